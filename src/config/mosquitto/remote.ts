@@ -11,7 +11,8 @@ import { placeCiphers, placeVersion } from './place.ts';
 import { placeTopics } from './topics.ts';
 
 /** mosquitto exempts its own bridges from the ACL file. */
-const NEEDS_RIGHTS = 'incoming messages need rights: add "user mqtt_bridge" and "topic write #" to the acl_file';
+const NEEDS_RIGHTS =
+  'incoming messages need rights: add "user mqtt_bridge" and "topic write #" to the acl_file, and their $ topics';
 
 export function placeBridges(draft: ConversionDraft, root: BlockNode, hostname: string, report: Report): void {
   for (const bridge of draft.bridges) {

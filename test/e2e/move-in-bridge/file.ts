@@ -108,7 +108,7 @@ export function randomFile(r: Random): RandomFile {
   const perListener = lines.maybe(5, 'per_listener_settings', true) !== null;
   if (!perListener) security(r, lines, 'main.acl');
   if (lines.maybe(4, 'persistence', true) !== null) lines.all.push('persistence_location {dir}/');
-  lines.maybe(3, 'queue_qos0_messages', true, true, false);
+  const qos0 = lines.maybe(3, 'queue_qos0_messages', true, true, false);
   const count = lines.maybe(3, 'max_queued_messages', 0, 2, 5, 1000);
   const bytes = lines.maybe(10, 'max_queued_bytes', 0, 700, 1_000_000);
   const inflight = lines.maybe(4, 'max_inflight_messages', 0, 1, 5, 100);
@@ -133,6 +133,8 @@ export function randomFile(r: Random): RandomFile {
   const bridges = Array.from({ length }, (_, index) => bridge(r, lines, index, length === 1 && !short));
   // Such a bridge of mosquitto announces a Receive Maximum of 0, and is refused.
   if (inflight === 0 && lines.all.includes('bridge_protocol_version mqttv50')) return randomFile(r);
+  // When a window's worth of QoS 0 comes from its queue, mosquitto sends the rest only with later messages.
+  if (qos0 === true && (inflight === 1 || inflight === 5)) return randomFile(r);
   const passwd = USERS.map((user) => `${user}:${HASH}\n`).join('');
   return { lines: lines.all, files: { passwd, 'main.acl': aclFile(r), 'side.acl': aclFile(r) }, bridges, short };
 }

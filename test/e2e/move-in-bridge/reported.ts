@@ -59,8 +59,8 @@ function withoutReturns(trial: Trial, line: number): void {
   const alone = bridges.length === 1 && !trial.told.some((message) => message.includes('overlaps line'));
   const unchanged = / both/.test(lines[line]) && alone && !has(/(try_private|outgoing_retain) false/);
   withoutChanges(trial);
-  // Above QoS 0 it could return at a lower one.
-  republish(trial, ({ retain }) => retain && (unchanged ? { qos: 0 } : { retain: false }));
+  // It could return at a lower QoS, or without its properties.
+  republish(trial, ({ retain }) => retain && (unchanged ? { qos: 0, properties: false } : { retain: false }));
   // The bridge cannot tell that the session is lost.
   if (has(/^cleansession true|mqttv31$/))
     restep(trial, (step) => (step.do === 'replace' ? { ...step, do: 'cut' } : step));
@@ -129,10 +129,14 @@ const REPORTED: readonly Reported[] = [
     allow: (trial) => republish(trial, ({ by, payload }) => typeof by === 'number' && { payload: payload.slice(0, 9) }),
   },
   {
-    text: /add "(user \w+)" and "(topic .+)" to the acl_file/,
+    text: /add "(user \w+)" and "(topic .+)" to the acl_file, and their \$ topics/,
     allow: (trial, _, [, user, right]) => {
       const { files } = trial.file;
-      trial.file = { ...trial.file, files: { ...files, 'main.acl': `${files['main.acl']}${user}\n${right}\n` } };
+      const dollars = 'topic write $SYS/#\ntopic write $app/#\n';
+      trial.file = {
+        ...trial.file,
+        files: { ...files, 'main.acl': `${files['main.acl']}${user}\n${right}\n${dollars}` },
+      };
     },
   },
   {
