@@ -133,7 +133,7 @@ export function randomFile(r: Random): RandomFile {
   const bridges = Array.from({ length }, (_, index) => bridge(r, lines, index, length === 1 && !short));
   // Such a bridge of mosquitto announces a Receive Maximum of 0, and is refused.
   if (inflight === 0 && lines.all.includes('bridge_protocol_version mqttv50')) return randomFile(r);
-  // When a window's worth of QoS 0 comes from its queue, mosquitto sends the rest only with later messages.
+  // When a window's worth of QoS 0 comes from its queue, mosquitto stops sending QoS 1 to that client.
   if (qos0 === true && (inflight === 1 || inflight === 5)) return randomFile(r);
   const passwd = USERS.map((user) => `${user}:${HASH}\n`).join('');
   return { lines: lines.all, files: { passwd, 'main.acl': aclFile(r), 'side.acl': aclFile(r) }, bridges, short };

@@ -23,7 +23,8 @@ const LARGE_BYTES = 400;
 
 function topicsOf(r: Random, filter: string): string[] {
   const own = filter.replace('$share/group/', '').replaceAll('+', () => r.pick(['a', 'b']));
-  const parent = own.endsWith('/#') && r.below(3) === 0 ? [own.slice(0, -2)] : [];
+  // mosquitto does not find a retained `$app` for `$app/#`.
+  const parent = own.endsWith('/#') && r.below(3) === 0 && !/^\$\w+\/#$/.test(own) ? [own.slice(0, -2)] : [];
   return [own.replace('#', 'b'), own.replace('#', r.pick(['b/c', 'k', 'a/b'])), ...parent];
 }
 

@@ -30,6 +30,9 @@ const OBSERVER: Login = { user: 'watcher', clientId: 'dev-observer', version: 5,
 /** Remotes drop nothing and keep the order. */
 const REMOTE = ['allow_anonymous true', 'set_tcp_nodelay true', 'max_inflight_messages 1000'];
 
+/** The ports of closed sites. freePort() never gives one back, so a long run would leave other tests none. */
+const sparePorts: number[] = [];
+
 export class Site {
   /** Since the last step began. */
   sights: Sight[] = [];
@@ -63,7 +66,8 @@ export class Site {
 
   async open(): Promise<void> {
     for (const [name, text] of Object.entries(this.file.files)) writeFileSync(join(this.folder, name), text);
-    for (const name of ['main', 'side', ...this.file.bridges.keys()]) this.ports.set(`${name}`, await freePort());
+    const names = ['main', 'side', ...this.file.bridges.flatMap((_, at) => [`${at}`, `remote ${at}`])];
+    for (const name of names) this.ports.set(name, sparePorts.shift() ?? (await freePort()));
     for (const at of this.file.bridges.keys()) {
       const connect = (packet: IConnectPacket, from: string): void => this.connected(`line ${at}`, packet, from);
       this.lines.push(new Line(this.ports.get(`${at}`) ?? 0, { busy: this.busy, connect }));
@@ -76,6 +80,7 @@ export class Site {
     for (const line of this.lines) line.refuse();
     for (const remote of this.remotes) await remote.stop();
     await this.broker?.stop();
+    sparePorts.push(...this.ports.values());
     rmSync(this.folder, { recursive: true, force: true });
   }
 
@@ -142,7 +147,8 @@ export class Site {
   }
 
   private async startRemote(at: number): Promise<void> {
-    this.remotes[at] = await Mosquitto.start(REMOTE);
+    const port = this.ports.get(`remote ${at}`);
+    this.remotes[at] = await Mosquitto.run([`listener ${port} 127.0.0.1`, ...REMOTE].join('\n'), {}, port);
     this.lines[at].remotePort = this.remotes[at].port;
     await this.join(`remote ${at}`, this.remotes[at].port, OBSERVER);
   }
