@@ -267,6 +267,18 @@ describe.skipIf(why !== null)(`PostgreSQL${why === null ? '' : ` (${why})`}`, ()
       expect(db.stalledMs).toBe(0);
     });
 
+    test('that is made like another goes straight to the host which that has found', async () => {
+      let dialled = 0;
+      const dead = createServer((socket) => socket.destroy()).on('connection', () => dialled++);
+      cleanups.push(() => dead.close());
+      await once(dead.listen(0, '127.0.0.1'), 'listening');
+      const first = connection(postgresUrl((dead.address() as AddressInfo).port, server.port));
+      const second = new PostgresConnection(first.options);
+      cleanups.push(() => second.close());
+      for (const db of [first, second]) await db.query('SELECT 1', [], LONG_MS);
+      expect(dialled).toBe(1);
+    });
+
     test('waits longer for a host that has begun to answer', async () => {
       const clock = new FakeClock();
       const slow = createServer((socket) => {

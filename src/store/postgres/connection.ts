@@ -20,6 +20,8 @@ export interface PostgresOptions {
   readonly connectMs: number;
   /** Default: that of the process. */
   readonly env?: PostgresEnv;
+  /** The host that is tried first. Connections made from another's options share it, and so pass a dead host by. */
+  readonly preferred?: { index: number };
 }
 
 /**
@@ -68,11 +70,9 @@ const TYPES = {
 type Client = pg.Client & { readonly processID: number };
 
 export class PostgresConnection {
-  readonly options: PostgresOptions;
+  readonly options: Required<PostgresOptions>;
   private client: pg.Client | null = null;
   private pooled = false;
-  /** The index of the host that is tried first. */
-  private preferred = 0;
   /** The last commit stopped waiting for its replica. */
   private unreplicated = false;
   /** When the first statement since the server's last answer was made; null if there is none. */
@@ -84,7 +84,7 @@ export class PostgresConnection {
   private readonly dialing = new AbortController();
 
   constructor(options: PostgresOptions) {
-    this.options = options;
+    this.options = { env: process.env, preferred: { index: 0 }, ...options };
   }
 
   /** How long statements have gone without a definite answer, over all attempts and connections. */
@@ -145,7 +145,7 @@ export class PostgresConnection {
   }
 
   private async connect(): Promise<pg.Client> {
-    const { url, env = process.env, connectMs } = this.options;
+    const { url, env, connectMs, preferred } = this.options;
     const libpq = setting(() => new Libpq(url, env));
     const problems = new Map<string, boolean>();
     const tryHost = async (host: PostgresHost): Promise<pg.Client | null> => {
@@ -173,12 +173,12 @@ export class PostgresConnection {
       }
       return null;
     };
-    for (let n = 0; n < libpq.hosts.length; n++) {
-      const at = (this.preferred + n) % libpq.hosts.length;
+    for (let n = 0, first = preferred.index; n < libpq.hosts.length; n++) {
+      const at = (first + n) % libpq.hosts.length;
       const client = await tryHost(libpq.hosts[at]);
       if (this.dialing.signal.aborted) throw new PostgresError('doubt', CLOSED);
       if (client === null) continue;
-      this.preferred = at;
+      preferred.index = at;
       return client;
     }
     throw new PostgresError(
