@@ -96,6 +96,19 @@ test.each([
   expect(got).toEqual(['d/later x', 'e/1 x']);
 });
 
+test('the levels of $delayed/ do not count against max_topic_levels', async () => {
+  const got = await seen(MESSAGES, {
+    base: { 'topics.delayed.enable': true, 'mqtt.max_topic_levels': 2 },
+    before: (stage) => stage.watch('d/#'),
+    async after(stage) {
+      for (const topic of ['d/1', 'd/1/2', 'd/1'])
+        await (await stage.client('new')).publish(`$delayed/1/${topic}`, 'x');
+      await stage.wait(2000);
+    },
+  });
+  expect(got).toEqual(['d/1 x', 'd/1 x']);
+});
+
 test('a transparent bridge asks for the filter behind $exclusive/, and for none of this gateway', async () => {
   const got = await seen(FILTERS, {
     base: bridge({ transparent: true }),

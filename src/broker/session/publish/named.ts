@@ -207,9 +207,10 @@ export class NamedTopics implements Submitter {
     if (known !== null && (most === 0 || known.levels <= most)) return known;
     const text = readText(buffer, topicStart, topicEnd);
     if (!isTopicName(text)) throw new ProtocolError(TOPIC_NAME_INVALID, 'topic name with wildcard'); // [MQTT-3.3.2-2]
-    if (most > 0 && exceedsLevels(text, most))
+    // The two levels of a delay do not count: admission checks the topic behind them.
+    if (most > 0 && exceedsLevels(text, text.startsWith('$delayed/') ? most + 2 : most))
       throw new ProtocolError(TOPIC_NAME_INVALID, `topic of more than ${most} levels`);
-    return router.known.meet(text, buffer, topicStart, topicEnd);
+    return known ?? router.known.meet(text, buffer, topicStart, topicEnd);
   }
 
   /** Asks the pipeline; null if the verdict is pending. */
