@@ -253,6 +253,8 @@ export interface ConfigKey {
   /** A change requires a restart. */
   readonly restart: boolean;
   readonly secret: boolean;
+  /** For a bridge's `preset`: those that it may name, with their defaults by key. */
+  readonly presets?: Readonly<Record<string, Readonly<Record<string, string>>>>;
 }
 
 export interface LogLine {

@@ -1,8 +1,9 @@
-// The configuration schema as a flat list of keys, for the console. Passed to admin/ by console.ts; computed on
-// request. Defaults are formatted as in `check --print`, so the two can be compared.
+// The configuration schema as a flat list of keys, for the console. Computed on request.
+// Defaults are formatted as in `check --print`, so the two can be compared.
 
 import type { ConfigKey, Json } from '../admin/admin.ts';
 import type { BlockKeys, Key } from '../config/schema/key.ts';
+import { presetDefaults } from '../config/schema/preset.ts';
 import { SECTIONS } from '../config/schema/schema.ts';
 import { DEFAULTS, Sink } from '../config/sink.ts';
 
@@ -27,6 +28,7 @@ function add(key: Key<unknown>, path: string, found: ConfigKey[]): void {
   else {
     const { type, text, unit = null, restart = false, secret = false } = key.doc;
     const fallback = shownDefault(key);
+    const bridgeType = /^bridges\..*?(\w+)\.\*\.preset$/.exec(path)?.[1];
     found.push({
       key: path,
       type,
@@ -35,6 +37,7 @@ function add(key: Key<unknown>, path: string, found: ConfigKey[]): void {
       restart,
       secret,
       ...(fallback === undefined ? {} : { default: fallback }),
+      ...(bridgeType === undefined ? {} : { presets: presetDefaults(bridgeType) }),
     });
   }
 }

@@ -10,16 +10,6 @@ import { CHINESE } from '../../src/console/web/chinese/chinese.ts';
 import { KEY_TEXTS } from '../../src/console/web/chinese/keys/keys.ts';
 import { inChinese } from '../../src/console/web/lib/answers.ts';
 import { barsOf } from '../../src/console/web/lib/bars.ts';
-import {
-  type BridgeForm,
-  bridgeDocument,
-  bridgeForm,
-  byField,
-  emptyBridge,
-  fieldOf,
-  ruleDocument,
-  ruleForm,
-} from '../../src/console/web/lib/bridge-doc.ts';
 import { asText, fromBase64, fromHex, hexDump, prettyJson, toBase64 } from '../../src/console/web/lib/bytes.ts';
 import { bytes, count, duration, percent, short } from '../../src/console/web/lib/format.ts';
 import { cut, cutPayload, indexOf, partAt } from '../../src/console/web/lib/frame.ts';
@@ -35,7 +25,7 @@ import {
   sorted,
 } from '../../src/console/web/lib/topic-tree.ts';
 import { directionOf, tracksOf } from '../../src/console/web/lib/tracks.ts';
-import type { Bridge, BridgeActivity, Traffic } from '../../src/console/web/lib/types.ts';
+import type { BridgeActivity, Traffic } from '../../src/console/web/lib/types.ts';
 import { configKeys } from '../../src/gateway/keys.ts';
 import { isTopicFilter as isFilter } from '../../src/mqtt/topic.ts';
 
@@ -306,71 +296,6 @@ describe('the configuration compared with its defaults', () => {
       ['listeners.tcp.bind', true],
       ['bridges.nng.pub.out.pub_url', true],
     ]);
-  });
-});
-
-describe('bridge documents', () => {
-  const shown: Bridge = {
-    ...{ kind: 'nng', type: 'sub', name: 'can', enable: true, state: 'listening', last_error: null, mode: 'dial' },
-    sub_url: ['tcp://127.0.0.1:1', 'ipc:///tmp/x'],
-    subscription: [
-      { remote_topic: 'can', nng_delimiter: ':', local_topic: 'car', qos: 1, match: 'exact', rate_limit: 5 },
-    ],
-    recv_max_size: 4096,
-    clientid: null,
-    endpoints: [],
-    peers: [],
-    clientId: 'nng-can-1',
-  };
-
-  test('a shown bridge becomes a form and the same document again', () => {
-    const made = bridgeDocument(bridgeForm(shown));
-    expect(made).toEqual({
-      document: {
-        type: 'sub',
-        name: 'can',
-        enable: true,
-        mode: 'dial',
-        sub_url: ['tcp://127.0.0.1:1', 'ipc:///tmp/x'],
-        recv_max_size: 4096,
-        subscription: [
-          {
-            ...{ enable: true, local_topic: 'car', remote_topic: 'can', nng_delimiter: ':', qos: 1, match: 'exact' },
-            rate_limit: 5,
-          },
-        ],
-      },
-    });
-  });
-
-  test('a pair has rules both ways and an address of its own', () => {
-    const made = bridgeDocument({ ...emptyBridge('pair'), name: 'p', urls: 'tcp://127.0.0.1:1' });
-    expect(made).toMatchObject({ document: { pair_url: ['tcp://127.0.0.1:1'], forwards: [{}], subscription: [{}] } });
-    expect(bridgeDocument(emptyBridge('push'))).not.toHaveProperty('document.subscription');
-    expect(bridgeDocument(emptyBridge('pull'))).not.toHaveProperty('document.forwards');
-  });
-
-  test('a rule keeps keys that the form has no field for, and non-numeric values', () => {
-    const rule = ruleForm({ local_topic: 'a', qos: 1, payload: 'base64', retain: true });
-    expect(ruleDocument('pub', { ...rule, qos: 'x' })).toMatchObject({ payload: 'base64', qos: 'x', retain: true });
-  });
-
-  test('other keys have to be a JSON object', () => {
-    const form = (more: string): BridgeForm => ({ ...emptyBridge('pub'), more });
-    for (const more of ['{', '[]', '1', 'null']) {
-      expect(bridgeDocument(form(more))).toMatchObject({ problem: { pointer: '/more' } });
-    }
-  });
-
-  test('problems are found at their fields', () => {
-    expect(
-      ['/name', '/pub_url/1', '/forwards/2/nng_delimiter', '/subscription/0', '/forwards', '/tls/ca', ''].map(fieldOf),
-    ).toEqual(['name', 'urls', 'forwards/2/nng_delimiter', 'subscription/0', 'forwards', 'more', '']);
-    const problems = byField([
-      { pointer: '/forwards/0/qos', message: 'first' },
-      { pointer: '/forwards/0/qos', message: 'second' },
-    ]);
-    expect([...problems]).toEqual([['forwards/0/qos', 'first']]);
   });
 });
 

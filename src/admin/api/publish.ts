@@ -46,24 +46,23 @@ const SLICE_MS = 4;
 const ACCEPT_MS = 10_000;
 
 const CODING = v.optional(v.picklist(['plain', 'base64']), 'plain');
+const FIELDS = v.strictObject({
+  topic: v.optional(TOPIC_NAME),
+  topics: v.optional(commaList(TOPIC_NAME, MAX_TOPICS)),
+  payload: TEXT,
+  encoding: CODING,
+  decoding: CODING,
+  clientid: v.optional(v.pipe(FILLED, v.maxLength(65_535, 'at most 65535 characters')), CLIENT_ID),
+  qos: v.optional(QOS, 0),
+  retain: v.optional(v.union([FLAG, v.picklist([0, 1])], 'true or false'), false),
+  properties: v.optional(v.nullable(ANY_OBJECT)),
+});
+const TO_ONE_TOPIC = v.required(FIELDS, ['topic']);
 const PUBLISH = component(
   'Publish',
-  annotated(
-    given(
-      v.strictObject({
-        topic: v.optional(TOPIC_NAME),
-        topics: v.optional(commaList(TOPIC_NAME, MAX_TOPICS)),
-        payload: TEXT,
-        encoding: CODING,
-        decoding: CODING,
-        clientid: v.optional(v.pipe(FILLED, v.maxLength(65_535, 'at most 65535 characters')), CLIENT_ID),
-        qos: v.optional(QOS, 0),
-        retain: v.optional(v.union([FLAG, v.picklist([0, 1])], 'true or false'), false),
-        properties: v.optional(v.nullable(ANY_OBJECT)),
-      }),
-    ),
-    { example: { topic: 'plant/1', payload: '21.5', qos: 1 } },
-  ),
+  annotated(given(v.lazy((body) => (isObject(body) && body.topics === undefined ? TO_ONE_TOPIC : FIELDS))), {
+    example: { topic: 'plant/1', payload: '21.5', qos: 1 },
+  }),
 );
 type PublishRequest = TypeOf<typeof PUBLISH>;
 
@@ -145,7 +144,6 @@ async function publish(
 ): Promise<Answer<'denied'> | null> {
   const { qos, retain } = request;
   const topics = [request.topic ?? [], request.topics ?? []].flat();
-  if (topics.length === 0) return fail('missing', 'topic', '/topic');
   if (topics.length > MAX_TOPICS) return fail('value', `more than ${MAX_TOPICS} topics`, '/topics');
   if (topics.some((topic) => topic.startsWith('$SYS/')))
     return fail('denied', 'topics below $SYS belong to the gateway', '/topic');

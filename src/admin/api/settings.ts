@@ -55,6 +55,7 @@ const KEY_INFO = component(
     restart: FLAG,
     secret: FLAG,
     default: v.optional(ANY),
+    presets: v.optional(mapOf(mapOf(TEXT))),
   }),
 );
 export type KeyInfo = TypeOf<typeof KEY_INFO>;

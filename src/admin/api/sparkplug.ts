@@ -85,15 +85,15 @@ export const SPARKPLUG_ROUTES = [
   route('GET /sparkplug/nodes/{group}/{node}/metrics', {
     text: 'latest values of a node or device',
     role: 'operator',
-    ...TRACKED,
     query: { device: parameter('a device of the edge node, instead of the node itself', TEXT, ''), ...NAME_LIST_QUERY },
     reply: paged(LATEST_METRIC),
     errors: ['sparkplug', 'edgeNode'],
-    handle: ({ params, query, found: control }) => {
-      const entity = control.find({ ...params, device: query.device });
-      if (entity === undefined) return fail('edgeNode');
-      return listing(entity.listMetrics(), query, { stale: entity.row().state !== 'online' });
-    },
+    find: ({ sparkplug }, { params: { group, node }, query }) =>
+      sparkplug?.control
+        ? (sparkplug.control.find({ group, node, device: query.get('device') ?? '' }) ?? fail('edgeNode'))
+        : fail('sparkplug'),
+    handle: ({ query, found: entity }) =>
+      listing(entity.listMetrics(), query, { stale: entity.row().state !== 'online' }),
   }),
   route('POST /sparkplug/nodes/{group}/{node}/rebirth', {
     text: 'asks an edge node for its births',

@@ -136,9 +136,16 @@ export function check<S extends Schema>(
   input: unknown,
   ...at: string[]
 ): { value: TypeOf<S> } | RequestFlaw {
-  const result = v.safeParse(schema, input, { abortEarly: true, message: requirementOf });
+  const result = v.safeParse(schema, input, { abortPipeEarly: true, message: requirementOf });
   if (result.success) return { value: result.output };
-  const [{ kind, path = [], message, expected, received }] = result.issues;
+  // A misspelled key comes first: it is why another is missing.
+  const {
+    kind,
+    path = [],
+    message,
+    expected,
+    received,
+  } = result.issues.find((issue) => issue.expected === 'never') ?? result.issues[0];
   const keys = [...at, ...path.map(({ key }) => key)];
   const name = keys.findLast((key) => typeof key === 'string') ?? 'the body';
   const pointer = pointerTo(...keys);

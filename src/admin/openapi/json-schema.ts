@@ -14,6 +14,7 @@ interface Part {
   readonly value?: Part;
   readonly entries?: Readonly<Record<string, Part>>;
   readonly options?: readonly Json[] | readonly Part[];
+  readonly getter?: () => Part;
   readonly requirement?: Json;
   readonly title?: string;
   readonly metadata?: JsonObject & { readonly schema?: Part };
@@ -61,6 +62,8 @@ export class JsonSchemas {
         return { type };
       case 'custom':
         return {};
+      case 'lazy':
+        return this.of(part.getter?.() ?? {});
       case 'picklist':
         return { type: typeof options[0] === 'number' ? 'integer' : 'string', enum: options as Json[] };
       case 'union':

@@ -92,6 +92,19 @@ const REMOTE_PRESETS: Readonly<Record<string, Readonly<Record<string, string>>>>
   nats: { proto_ver: '4', max_qos: '1' },
 };
 
+/** The presets of a type of bridge, with their defaults by key: "mode", "queue.max_age", "forwards.[].qos". */
+export function presetDefaults(type: string): Readonly<Record<string, Readonly<Record<string, string>>>> {
+  if (type === 'mqtt') return REMOTE_PRESETS;
+  const below = (prefix: string, keys = {}) => Object.entries<string>(keys).map(([key, text]) => [prefix + key, text]);
+  const fitting = Object.entries(PRESETS).filter(([, { types }]) => types.includes(type));
+  return Object.fromEntries(
+    fitting.map(([name, { bridge, queue, forwards, subscription }]) => {
+      const inner = [below('queue.', queue), below('forwards.[].', forwards), below('subscription.[].', subscription)];
+      return [name, { ...bridge, ...Object.fromEntries(inner.flat()) }];
+    }),
+  );
+}
+
 /** Wraps the key of an MQTT bridge to apply the defaults of the preset it names. */
 export function withRemotePreset<T>(key: Key<T>): Key<T> {
   return {

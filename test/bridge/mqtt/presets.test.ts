@@ -3,9 +3,6 @@ import { describe, expect, test } from 'vitest';
 import { connectPacket } from '../../../src/bridge/mqtt/connect.ts';
 import { remoteNotification } from '../../../src/bridge/mqtt/notifications.ts';
 import { credentialsOf, dialectOf } from '../../../src/bridge/mqtt/presets.ts';
-import { readMqttBridge } from '../../../src/config/documents.ts';
-import { REMOTE_PRESET_NAMES } from '../../../src/config/schema/preset.ts';
-import { emptyRemote, presetChange, REMOTE_PRESETS, remoteDocument } from '../../../src/console/web/lib/remote-doc.ts';
 import { DISCONNECT } from '../../../src/mqtt/packet-type.ts';
 import { config, problems } from '../../harness/config-files.ts';
 import { MqttBench, mqttForward, mqttOptions, PUBACK } from '../../harness/mqtt-remote.ts';
@@ -16,18 +13,6 @@ const HUB = { preset: 'azure-iot-hub', sas: { key: KEY, policy: null, lifetimeMs
 test('a preset supplies defaults, and keys that are set take precedence', () => {
   const [bridge] = config('bridges.mqtt.a { preset = aws-iot, server = "mqtts://h", proto_ver = 4 }').bridges.mqtt;
   expect(bridge).toMatchObject({ protoVer: 4, maxQos: 1, maxPacketSize: 131_072, maxMessageRate: 90 });
-});
-
-test.each(REMOTE_PRESET_NAMES.slice(1))("the console's form for %s gives the preset's own values", (preset) => {
-  const blank = { ...emptyRemote(), server: 'mqtts://h', forwards: [], more: '{"max_qos":2,"backoff_max":5}' };
-  const made = remoteDocument({ ...blank, ...presetChange(blank, preset), sasKey: KEY });
-  const { name: _, ...document } = 'document' in made ? made.document : { name: '' };
-  const [own] = config(
-    `bridges.mqtt.a { preset = ${preset}, clientid = d, server = "${REMOTE_PRESETS[preset].server}" }`,
-  ).bridges.mqtt;
-  const { protoVer, maxQos, backoffMaxMs, maxMessageRate } = own;
-  const value = { preset, protoVer, maxQos, backoffMaxMs, maxMessageRate };
-  expect(readMqttBridge('a', JSON.parse(JSON.stringify(document)), null)).toMatchObject({ ok: true, value });
 });
 
 function bridgeWith(keys: string) {

@@ -28,8 +28,6 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   'Remote broker': '远端 Broker',
   'More keys': '更多配置项',
   'Other keys as JSON': '其他配置项（JSON）',
-  'send_buffer, overflow, recv_max_size, reconnect_max, clientid, driver, tls etc.':
-    'send_buffer、overflow、recv_max_size、reconnect_max、clientid、driver、tls 等',
   Enabled: '启用',
   'Bridge {n} is on.': '桥接 {n} 已开启。',
   'Bridge {n} is off.': '桥接 {n} 已关闭。',
@@ -114,7 +112,6 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   'Messages per second, at most': '每秒消息数上限',
   'Bytes per second, at most': '每秒字节数上限',
   'On the wire: {sent} sent, {received} received': '线路流量：发送 {sent}，接收 {received}',
-  'as in the preset': '按预设',
   'Defaults that suit a known peer': '适合已知对端的默认值',
   'Topic filter of requests': '请求的主题过滤器',
   'Topic of replies without Response Topic': '没有响应主题时的应答主题',
@@ -145,6 +142,4 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   'Add a rule remote → local': '添加规则 远端 → 本地',
   'MQTT version': 'MQTT 版本',
   random: '随机',
-  'ssl, will, conn_properties, max_send_queue_len, retry_qos_0, hybrid_servers etc.':
-    'ssl、will、conn_properties、max_send_queue_len、retry_qos_0、hybrid_servers 等',
 };

@@ -4,11 +4,8 @@ import type { ApiProblem } from '../../../admin/admin.ts';
 import { ApiError } from '../../../admin/client.ts';
 import { textOf } from './api.ts';
 
-/** Messages by the path of their field, e.g. "forwards/0/qos"; "" is the form as a whole. */
+/** Messages by the name of their field. */
 export type Problems = ReadonlyMap<string, string>;
-
-/** Assigns the problems of a document to the fields of its form. */
-export type ByField = (problems: readonly ApiProblem[]) => Problems;
 
 export interface Binding<V> {
   readonly value: V;
@@ -23,13 +20,7 @@ export interface Form<T> {
   field<K extends keyof T & string>(key: K): Binding<T[K]>;
 }
 
-/** @param prefix the path of `values` within a larger form, with a trailing slash */
-export function bindForm<T>(
-  values: T,
-  onValues: (values: T) => void,
-  problems: Problems = new Map(),
-  prefix = '',
-): Form<T> {
+export function bindForm<T>(values: T, onValues: (values: T) => void, problems: Problems = new Map()): Form<T> {
   return {
     values,
     problems,
@@ -37,7 +28,7 @@ export function bindForm<T>(
     field: (key) => ({
       value: values[key],
       onValue: (value) => onValues({ ...values, [key]: value }),
-      problem: problems.get(prefix + key),
+      problem: problems.get(key),
     }),
   };
 }
@@ -48,9 +39,9 @@ export function useForm<T>(initial: T, problems?: Problems): Form<T> {
 }
 
 /** The problems to show for a failed request. */
-export function problemsOf(error: unknown, byField: ByField): Problems {
-  if (!(error instanceof ApiError)) return new Map([['', textOf(error)]]);
-  return byField(error.problems.length > 0 ? error.problems : [{ pointer: error.pointer, message: textOf(error) }]);
+export function problemsOf(error: unknown): readonly ApiProblem[] {
+  if (error instanceof ApiError && error.problems.length > 0) return error.problems;
+  return [{ pointer: error instanceof ApiError ? error.pointer : '', message: textOf(error) }];
 }
 
 /** Options that are labelled with their own values. */

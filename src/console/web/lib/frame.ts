@@ -78,3 +78,6 @@ export function cut(frame: Uint8Array, payload: Uint8Array, delimiter: Uint8Arra
 export function partAt(segments: readonly Segment[], at: number): FramePart {
   return segments.find(({ start, end }) => at >= start && at < end)?.part ?? 'frame';
 }
+
+/** Used when a rule's delimiter is empty. */
+export const DEFAULT_DELIMITER = '/';

@@ -9,3 +9,8 @@ export function isTopicFilter(text: string): boolean {
       level === '+' || (level === '#' && i === levels.length - 1) || !(level.includes('+') || level.includes('#')),
   );
 }
+
+/** A topic that matches a filter, to begin a test with. */
+export function sampleTopic(filter: string): string {
+  return filter.replaceAll('+', 'a').replace(/#$/, 'a') || 'a/b';
+}

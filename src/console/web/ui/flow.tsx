@@ -1,7 +1,7 @@
 // A bridge's flow diagram with live rates: MQTT side, rules, and NNG peers or remote broker.
 import type { ComponentChildren } from 'preact';
-import { DEFAULT_DELIMITER } from '../lib/bridge-doc.ts';
 import { bytes, count } from '../lib/format.ts';
+import { DEFAULT_DELIMITER } from '../lib/frame.ts';
 import { flows } from '../lib/live.ts';
 import { trackKey, tracksOf, type Way } from '../lib/tracks.ts';
 import type { BridgeActivity, Rule } from '../lib/types.ts';

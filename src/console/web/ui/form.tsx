@@ -89,16 +89,8 @@ export function SecretField(props: ComponentProps<typeof TextField>) {
   return <TextField {...props} autocomplete="new-password" secret mono />;
 }
 
-/** @param unset the label of the empty value; without it a QoS must be chosen */
-export function QosField({ label = 'QoS', unset, ...binding }: Binding<string> & { label?: string; unset?: string }) {
-  const levels = literalOptions(['0', '1', '2']);
-  return <SelectField label={label} {...binding} options={unset === undefined ? levels : [['', unset], ...levels]} />;
-}
-
-/** The fallback topic of a rule: shown if it is set, or if the topic `template` takes fields from the payload. */
-export function FallbackField({ template, ...binding }: Binding<string> & { readonly template: string }) {
-  if (!template.includes('{json:') && binding.value === '') return null;
-  return <TextField label={t('Topic if a field is missing')} {...binding} placeholder={t('dropped')} mono />;
+export function QosField(binding: Binding<string>) {
+  return <SelectField label="QoS" {...binding} options={literalOptions(['0', '1', '2'])} />;
 }
 
 /** A link that shows and hides the tester of a rule. */

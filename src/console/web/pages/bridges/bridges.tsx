@@ -1,12 +1,12 @@
 // Bridges page: flow diagrams with live rates; add, edit, switch, remove; a rule test bench.
 import { useState } from 'preact/hooks';
+import type { KeyInfo } from '../../../../admin/api/settings.ts';
 import type { InputOf } from '../../../../admin/client.ts';
 import { call, can } from '../../lib/api.ts';
-import { bridgeForm, type Direction, emptyRule, type RuleForm } from '../../lib/bridge-doc.ts';
+import { BlockSchema } from '../../lib/block.ts';
 import { bindForm, literalOptions } from '../../lib/form.ts';
 import { keeping, kept } from '../../lib/keep.ts';
-import { adoptBridges, bridges as liveBridges, useLoaded } from '../../lib/live.ts';
-import { remoteForm } from '../../lib/remote-doc.ts';
+import { adoptBridges, bridges as liveBridges, useData, useLoaded } from '../../lib/live.ts';
 import { useStore } from '../../lib/store.ts';
 import { directionOf } from '../../lib/tracks.ts';
 import type { Bridge, BridgeActivity, Rule } from '../../lib/types.ts';
@@ -28,8 +28,8 @@ import {
 } from '../../ui/parts.tsx';
 import { attempt, tell } from '../../ui/toast.tsx';
 import { ConnectionTest } from './connection-test.tsx';
-import { BridgeDialog, type Edited } from './dialog.tsx';
-import { RuleTester } from './rule-tester.tsx';
+import { BridgeDialog } from './dialog.tsx';
+import { type Direction, RuleTester } from './rule-tester.tsx';
 
 /** The bridge's latest streamed state, falling back to the loaded one. */
 function current(bridge: Bridge, live: readonly BridgeActivity[] | null): BridgeActivity {
@@ -41,10 +41,6 @@ function current(bridge: Bridge, live: readonly BridgeActivity[] | null): Bridge
 /** What a call needs to change a bridge. */
 function inputOf({ type, name }: Bridge): InputOf<'DELETE /nng/bridges/{name}'> {
   return { name, type: type ?? undefined, keep: kept() };
-}
-
-function edited(bridge: Bridge): Edited {
-  return bridge.kind === 'nng' ? { kind: 'nng', form: bridgeForm(bridge) } : { kind: 'mqtt', form: remoteForm(bridge) };
 }
 
 /** The MQTT-to-peer side: rules, requests, or the topics that requests may access. */
@@ -116,15 +112,17 @@ function BridgeCard({ bridge, live, onEdit, onRemove, onChanged }: CardProps) {
 }
 
 /** The test bench's initial rules. */
-const SAMPLES: Readonly<Record<Direction, RuleForm>> = {
-  pub: { ...emptyRule(), local_topic: 'sensor/#', remote_topic: 'sensors' },
-  sub: { ...emptyRule(), remote_topic: 'result' },
+const SAMPLES = {
+  pub: { local_topic: 'sensor/#', remote_topic: 'sensors', nng_delimiter: ':' },
+  sub: { local_topic: '', remote_topic: 'result', nng_delimiter: ':' },
 };
 
 /** A standalone rule to experiment with. */
-function Bench() {
+function Bench({ keys }: { readonly keys: readonly KeyInfo[] }) {
   const [type, setType] = useState<Direction>('pub');
-  const [rule, setRule] = useState<RuleForm>(SAMPLES.pub);
+  const [rule, setRule] = useState(SAMPLES.pub);
+  const [match, setMatch] = useState('prefix');
+  const matches = new BlockSchema(keys, 'bridges.nng.sub.*.subscription.[].').choices('match');
   const { field } = bindForm(rule, setRule);
   return (
     <Panel title={t('Test a rule')}>
@@ -146,10 +144,10 @@ function Bench() {
         <TextField label={type === 'pub' ? t('NNG topic') : t('NNG prefix')} {...field('remote_topic')} mono />
         <TextField label={t('Delimiter')} {...field('nng_delimiter')} mono />
         {type === 'sub' && (
-          <SelectField label={t('Match')} {...field('match')} options={literalOptions(['prefix', 'level', 'exact'])} />
+          <SelectField label={t('Match')} value={match} onValue={setMatch} options={literalOptions(matches)} />
         )}
       </div>
-      <RuleTester key={type} type={type} rule={rule} />
+      <RuleTester key={type} type={type} rule={type === 'sub' ? { ...rule, match } : rule} />
     </Panel>
   );
 }
@@ -186,7 +184,8 @@ export function BridgesPage() {
   const live = useStore(liveBridges);
   const list = useLoaded(() => load('nng'), 'bridges', 10_000);
   const remote = useLoaded(() => load('mqtt'), 'remote', 10_000);
-  const [editing, setEditing] = useState<Edited | null>(null);
+  const keys = useData('GET /config/keys', {});
+  const [editing, setEditing] = useState<{ bridge: Bridge | null } | null>(null);
   const [removing, setRemoving] = useState<Bridge | null>(null);
   const [bench, setBench] = useState(false);
   const all = [...(list.value ?? []), ...(remote.value ?? [])];
@@ -198,7 +197,7 @@ export function BridgesPage() {
     <>
       <div class="bar">
         {can('admin') && (
-          <Button kind="primary" icon="plus" onClick={() => setEditing({ kind: 'nng', form: null })}>
+          <Button kind="primary" icon="plus" onClick={() => setEditing({ bridge: null })}>
             {t('Add a bridge')}
           </Button>
         )}
@@ -208,8 +207,8 @@ export function BridgesPage() {
         <span class="spring" />
         <KeepCheck />
       </div>
-      <Failed error={list.error ?? remote.error} />
-      {bench && <Bench />}
+      <Failed error={list.error ?? remote.error ?? keys.error} />
+      {bench && <Bench keys={keys.value ?? []} />}
       {list.value?.length === 0 && remote.value?.length === 0 && (
         <Empty>{t('No bridges yet. A bridge forwards MQTT messages to NNG peers, or NNG frames to MQTT.')}</Empty>
       )}
@@ -218,12 +217,14 @@ export function BridgesPage() {
           key={`${bridge.kind}/${bridge.type ?? ''}/${bridge.name}`}
           bridge={bridge}
           live={current(bridge, live)}
-          onEdit={() => setEditing(edited(bridge))}
+          onEdit={() => setEditing({ bridge })}
           onRemove={() => setRemoving(bridge)}
           onChanged={reload}
         />
       ))}
-      {editing !== null && <BridgeDialog edited={editing} onClose={() => setEditing(null)} onSaved={reload} />}
+      {editing !== null && keys.value !== null && (
+        <BridgeDialog keys={keys.value} {...editing} onClose={() => setEditing(null)} onSaved={reload} />
+      )}
       {removing !== null && <RemoveBridge bridge={removing} onClose={() => setRemoving(null)} onRemoved={reload} />}
     </>
   );

@@ -1,18 +1,20 @@
-// The dialog for adding or editing a bridge: NNG (nng-form.tsx) or MQTT (mqtt-form.tsx).
-import { useEffect, useRef, useState } from 'preact/hooks';
-import type { NngDirection } from '../../../../admin/admin.ts';
-import type { BridgeForm } from '../../lib/bridge-doc.ts';
-import type { RemoteForm } from '../../lib/remote-doc.ts';
+// The dialog for adding or editing a bridge: NNG (nng-form.tsx) or MQTT (mqtt-form.tsx). Keys that have no field are
+// edited as JSON. Errors from the gateway are shown at their field.
+import { useState } from 'preact/hooks';
+import type { ApiProblem, NngDirection } from '../../../../admin/admin.ts';
+import type { KeyInfo } from '../../../../admin/api/settings.ts';
+import { call } from '../../lib/api.ts';
+import { BlockSchema, type Draft, fieldText, pick, problemsBeside } from '../../lib/block.ts';
+import { problemsOf } from '../../lib/form.ts';
+import { kept } from '../../lib/keep.ts';
+import type { Bridge } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
-import type { Closing } from '../../ui/form.tsx';
-import { Dialog, SelectField } from '../../ui/parts.tsx';
-import { RemoteBridgeForm } from './mqtt-form.tsx';
-import { NngBridgeForm } from './nng-form.tsx';
-
-/** The bridge being edited; `form` is null for a new one. */
-export type Edited =
-  | { readonly kind: 'nng'; readonly form: BridgeForm | null }
-  | { readonly kind: 'mqtt'; readonly form: RemoteForm | null };
+import { type BridgeLook, type EditedBlock, flagOf, KeyFields, NameField, RuleEditors } from '../../ui/block.tsx';
+import { BlockFooter, type Closing, useSave } from '../../ui/form.tsx';
+import { Alert, Dialog, SelectField, TextField } from '../../ui/parts.tsx';
+import { ConnectionTest } from './connection-test.tsx';
+import { mqttLook } from './mqtt-form.tsx';
+import { nngLook } from './nng-form.tsx';
 
 type Kind = NngDirection | 'mqtt';
 
@@ -28,37 +30,141 @@ const KINDS: readonly (readonly [Kind, string])[] = [
   ['mqtt', 'MQTT ↔ MQTT'],
 ];
 
-export function BridgeDialog({ edited, onClose, onSaved }: Closing & { readonly edited: Edited }) {
-  const isNew = edited.form === null;
-  const [kind, setKind] = useState<Kind>(edited.kind === 'mqtt' ? 'mqtt' : (edited.form?.type ?? 'pub'));
-  const [turned, setTurned] = useState(0);
-  const body = useRef<HTMLDivElement>(null);
-  const remote = kind === 'mqtt';
-  // Keep the keyboard focus when the form is swapped.
-  useEffect(() => {
-    if (turned > 0) body.current?.querySelector('select')?.focus();
-  }, [turned, remote]);
-  const field = (
-    <SelectField
-      label={t('Direction')}
-      value={kind}
-      onValue={(next) => {
-        setKind(next);
-        setTurned(turned + 1);
-      }}
-      options={KINDS}
-      disabled={!isNew}
-    />
+/** The pointer of a problem in the JSON of other keys. */
+const MORE = '/more';
+
+function formOf(keys: readonly KeyInfo[], kind: Kind): { schema: BlockSchema; look: BridgeLook } {
+  const schema = new BlockSchema(keys, kind === 'mqtt' ? 'bridges.mqtt.*.' : `bridges.nng.${kind}.*.`);
+  const look = kind === 'mqtt' ? mqttLook() : nngLook(kind);
+  return { schema, look: { ...look, lists: look.lists.filter(({ key }) => schema.names().includes(key)) } };
+}
+
+function jsonText(keys: object): string {
+  return Object.keys(keys).length === 0 ? '' : JSON.stringify(keys, null, 2);
+}
+
+function readJson(text: string): { document: Record<string, unknown> } | { problem: ApiProblem } {
+  try {
+    const document = JSON.parse(text.trim() || '{}');
+    if (typeof document === 'object' && document !== null && !Array.isArray(document)) return { document };
+    return { problem: { pointer: MORE, message: 'JSON object' } };
+  } catch (error) {
+    return { problem: { pointer: MORE, message: (error as Error).message } };
+  }
+}
+
+interface DialogProps extends Closing {
+  readonly keys: readonly KeyInfo[];
+  /** null for a new one. */
+  readonly bridge: Bridge | null;
+}
+
+export function BridgeDialog({ keys, bridge, ...closing }: DialogProps) {
+  const [kind, setKind] = useState<Kind>(bridge === null ? 'pub' : (bridge.type ?? 'mqtt'));
+  const { schema, look } = formOf(keys, kind);
+  const [initial] = useState<Draft>(() =>
+    bridge === null ? { ...look.starter, enable: true } : { ...schema.draftOf(bridge), name: bridge.name },
   );
-  const common = { direction: field, onClose, onSaved };
+  const [values, setValues] = useState(initial);
+  const [problems, setProblems] = useState<readonly ApiProblem[]>([]);
+  const { busy, save } = useSave(closing, (error) => setProblems(problemsOf(error)));
+  const set = (change: Draft): void => {
+    if (typeof change.preset === 'string') choosePreset(change.preset);
+    else setValues({ ...values, ...change });
+  };
+  const block: EditedBlock = { schema, values, initial, preset: schema.preset(values.preset), problems, set };
+  const fields = look.fields(block);
+  const shown = [
+    'name',
+    'enable',
+    ...[...fields, ...(look.section?.fields() ?? []), ...look.lists].map(({ key }) => key),
+  ];
+  const [more, setMore] = useState(() =>
+    jsonText(schema.documentOf(pick(bridge === null ? {} : initial, (key) => !shown.includes(key)))),
+  );
+  const name = fieldText(values.name).trim();
+
+  function choosePreset(preset: string): void {
+    const others = readJson(more);
+    if ('document' in others) setMore(jsonText(schema.givingWay(others.document, values.preset, preset)));
+    const starter = pick(look.starter, (key) => bridge === null && !(key in schema.preset(preset)));
+    setValues({ ...starter, ...schema.givingWay(values, values.preset, preset), preset });
+  }
+  const chooseKind = (next: Kind): void => {
+    const carried = {
+      ...pick(values, (key) => ['name', 'enable', 'mode'].includes(key)),
+      [`${next}_url`]: values[`${kind}_url`],
+    };
+    setValues({ ...formOf(keys, next).look.starter, ...carried });
+    setKind(next);
+    setProblems([]);
+  };
+  const document = (): ReturnType<typeof readJson> => {
+    const made = readJson(more);
+    if ('problem' in made) return made;
+    schema.documentOf(
+      pick(values, (key) => shown.includes(key)),
+      made.document,
+    );
+    look.finish?.(made.document, block);
+    return { document: { ...made.document, name, type: kind === 'mqtt' ? undefined : kind } };
+  };
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    const made = document();
+    if ('problem' in made) {
+      setProblems([made.problem]);
+      return;
+    }
+    const [list, type] = kind === 'mqtt' ? ([kind, undefined] as const) : (['nng', kind] as const);
+    const change = { keep: kept(), body: made.document };
+    if (bridge === null) save(call(`POST /${list}/bridges`, change), t('Bridge {n} added.', { n: name }));
+    else save(call(`PUT /${list}/bridges/{name}`, { name, type, ...change }), t('Bridge {n} changed.', { n: name }));
+  };
+
+  const others = problemsBeside(problems, shown);
+  const inMore = others.find(({ pointer }) => pointer !== '')?.message;
+  const { onClose } = closing;
   return (
-    <Dialog title={isNew ? t('Add a bridge') : t('Bridge {n}', { n: edited.form?.name ?? '' })} onClose={onClose} wide>
-      <div ref={body} class="dialog-form">
-        {kind === 'mqtt' ? (
-          <RemoteBridgeForm form={edited.kind === 'mqtt' ? edited.form : null} {...common} />
-        ) : (
-          <NngBridgeForm type={kind} form={edited.kind === 'nng' ? edited.form : null} {...common} />
-        )}
+    <Dialog title={bridge === null ? t('Add a bridge') : t('Bridge {n}', { n: name })} onClose={onClose} wide>
+      <div class="dialog-form">
+        <form class="bridge-form" onSubmit={submit} noValidate autocomplete="off">
+          <div class="dialog-body">
+            <KeyFields block={block} fields={fields}>
+              <SelectField
+                label={t('Direction')}
+                value={kind}
+                onValue={chooseKind}
+                options={KINDS}
+                disabled={bridge !== null}
+              />
+              <NameField block={block} disabled={bridge !== null} />
+            </KeyFields>
+            {look.section && <look.section.view {...block} />}
+            {look.lists.map((list) => (
+              <RuleEditors key={list.key} block={block} look={list} />
+            ))}
+            <ConnectionTest key={kind} tested={{ type: kind, name, document }} onProblems={setProblems} />
+            <details open={inMore !== undefined}>
+              <summary>{t('More keys')}</summary>
+              <TextField
+                label={t('Other keys as JSON')}
+                hint={schema
+                  .names()
+                  .filter((key) => !shown.includes(key))
+                  .join(', ')}
+                value={more}
+                onValue={setMore}
+                problem={inMore}
+                rows={6}
+                mono
+                wide
+              />
+            </details>
+            <Alert>{others.find(({ pointer }) => pointer === '')?.message}</Alert>
+          </div>
+          <BlockFooter disabled={busy} onClose={onClose} enable={flagOf(block, 'enable')} />
+        </form>
       </div>
     </Dialog>
   );

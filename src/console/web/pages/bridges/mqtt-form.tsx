@@ -1,159 +1,193 @@
-// The form for a bridge to a remote broker: address, credentials and rules. Errors from the gateway are shown at their
-// field.
-import { useState } from 'preact/hooks';
-import { bindForm, type Form, literalOptions } from '../../lib/form.ts';
-import {
-  durableId,
-  emptyRemote,
-  emptyRemoteRule,
-  presetChange,
-  problemsByField,
-  REMOTE_PRESETS,
-  type RemoteForm,
-  type RemoteList,
-  type RemoteRule,
-  remoteDocument,
-} from '../../lib/remote-doc.ts';
-import { isSecure } from '../../lib/tls-doc.ts';
+// The form for a bridge to a remote broker: address, credentials, TLS and rules.
+
+import type { ComponentProps } from 'preact';
+import type { ValueOf } from '../../../../config/schema/key.ts';
+import type { MQTT_BRIDGE } from '../../../../config/schema/remote.ts';
+import { fieldText, type KeysOf, problemsAt } from '../../lib/block.ts';
 import { t } from '../../lib/words.ts';
-import { FallbackField, QosField, SecretField } from '../../ui/form.tsx';
-import { Check, SelectField, TextField } from '../../ui/parts.tsx';
-import { type BridgeFormProps, BridgeFrame, RuleEditors, TraceField } from './frame.tsx';
-import { TlsFields } from './tls-fields.tsx';
+import {
+  type BridgeLook,
+  type EditedBlock,
+  effective,
+  fallbackField,
+  type KeyField,
+  KeyFields,
+  QOS_WORDS,
+  traceField,
+} from '../../ui/block.tsx';
+import { TextField } from '../../ui/parts.tsx';
 
-function RuleFields({ out, values: rule, field }: Form<RemoteRule> & { readonly out: boolean }) {
-  const local = (
-    <TextField
-      label={out ? t('Local MQTT topic filter') : t('Local MQTT topic')}
-      {...field('local_topic')}
-      placeholder={out ? 'up/#' : t('the same topic')}
-      mono
-    />
-  );
-  const remote = (
-    <TextField
-      label={out ? t('Remote MQTT topic') : t('Remote MQTT topic filter')}
-      {...field('remote_topic')}
-      placeholder={out ? t('the same topic') : 'down/#'}
-      mono
-    />
-  );
-  return (
-    <>
-      {out ? local : remote}
-      {out ? remote : local}
-      <QosField {...field('qos')} unset={out ? t('unchanged') : undefined} />
-      <SelectField
-        label="RETAIN"
-        {...field('retain')}
-        options={[['', t('unchanged')], ...literalOptions(['false', 'true'])]}
-      />
-      <TraceField {...field('trace')} />
-      <FallbackField template={out ? rule.remote_topic : rule.local_topic} {...field('fallback_topic')} />
-    </>
-  );
+type BridgeField = KeyField<KeysOf<typeof MQTT_BRIDGE>>;
+type RuleField = KeyField<keyof ValueOf<typeof MQTT_BRIDGE>['forwards'][number]>;
+
+const EXPIRY = 'conn_properties.session_expiry_interval';
+const DAY_SECONDS = 86_400;
+
+/** Examples, by preset. */
+const SERVERS: Readonly<Record<string, string>> = {
+  'aws-iot': 'ID-ats.iot.REGION.amazonaws.com',
+  'azure-iot-hub': 'HUB.azure-devices.net',
+  'azure-event-grid': 'NAME.REGION-1.ts.eventgrid.azure.net',
+};
+
+function isSecure(server: unknown): boolean {
+  return /^\s*(?:tls\+mqtt-tcp|mqtts|wss):/.test(String(server));
 }
 
-/** All rules of one list, plus the add button. */
-function RuleFieldset({ list, field, problems }: Form<RemoteForm> & { readonly list: RemoteList }) {
-  const out = list === 'forwards';
-  return (
-    <RuleEditors
-      list={list}
-      {...field(list)}
-      problems={problems}
-      empty={() => emptyRemoteRule(list)}
-      words={out ? t('Add a rule local → remote') : t('Add a rule remote → local')}
-      direction={out ? t('Local → remote') : t('Remote → local')}
-    >
-      {(rule) => <RuleFields out={out} {...rule} />}
-    </RuleEditors>
-  );
+function isDurable(bridge: EditedBlock): boolean {
+  return effective(bridge, 'clean_start') === 'false';
 }
 
-/** The broker's address and the gateway's credentials. */
-function Connection({ values: form, field, set }: Form<RemoteForm>) {
-  const unset = form.preset === '' ? t('none') : t('as in the preset');
+/** A persistent session needs a stable client id: a random one would orphan it. */
+function durableId({ values }: EditedBlock): string {
+  return `tidegate-${fieldText(values.name).trim()}`;
+}
+
+function hasExpiry(bridge: EditedBlock): boolean {
+  return isDurable(bridge) && effective(bridge, 'proto_ver') === '5';
+}
+
+function connectionFields(bridge: EditedBlock): BridgeField[] {
+  const preset = effective(bridge, 'preset');
+  return [
+    { key: 'preset', label: t('Preset'), words: { none: t('none') } },
+    {
+      key: 'server',
+      label: t('Server'),
+      placeholder: `tls+mqtt-tcp://${SERVERS[preset] ?? 'broker.example.org'}:8883`,
+      hint: t('tls+mqtt-tcp://host:8883 over TLS, mqtt-tcp://host:1883 without'),
+    },
+    { key: 'proto_ver', label: t('MQTT version'), words: { 3: '3.1', 4: '3.1.1', 5: '5.0' } },
+    { key: 'clientid', label: t('Client id'), placeholder: isDurable(bridge) ? durableId(bridge) : t('random') },
+    { key: 'username', label: t('User'), autocomplete: 'off' },
+    { key: 'password', label: t('Password') },
+    { key: 'sas.key', label: t('Device key'), hidden: preset !== 'azure-iot-hub' },
+    { key: 'keepalive', label: t('Keep alive') },
+    { key: 'max_message_rate', label: t('Messages per second, at most'), placeholder: t('none') },
+    { key: 'max_byte_rate', label: t('Bytes per second, at most'), placeholder: t('none') },
+    { key: 'clean_start', label: t('Durable session'), inverted: true },
+    { key: EXPIRY, label: t('Session expiry, seconds'), hidden: !hasExpiry(bridge) },
+  ];
+}
+
+/** Maximum bytes of a PEM file: enough for a short certificate chain. */
+const MAX_FILE = 65_536;
+
+/** Takes a path on the gateway, or PEM text that is pasted or loaded from a local file. */
+function PemField(props: ComponentProps<typeof TextField>) {
+  const { label, value, onValue } = props;
+  const read = (event: Event): void => {
+    const input = event.currentTarget as HTMLInputElement;
+    const file = input.files?.[0];
+    if (file !== undefined && file.size <= MAX_FILE) void file.text().then(onValue);
+    input.value = '';
+  };
   return (
-    <>
-      <SelectField
-        label={t('Preset')}
-        {...field('preset')}
-        onValue={(preset) => set(presetChange(form, preset))}
-        options={[['', t('none')], ...literalOptions(Object.keys(REMOTE_PRESETS))]}
-      />
-      <TextField
-        label={t('Server')}
-        {...field('server')}
-        placeholder={REMOTE_PRESETS[form.preset]?.server ?? 'tls+mqtt-tcp://broker.example.org:8883'}
-        hint={t('tls+mqtt-tcp://host:8883 over TLS, mqtt-tcp://host:1883 without')}
-        mono
-      />
-      <SelectField
-        label={t('MQTT version')}
-        {...field('proto_ver')}
-        options={[
-          ['3', '3.1'],
-          ['4', '3.1.1'],
-          ['5', '5.0'],
-        ]}
-      />
-      <TextField
-        label={t('Client id')}
-        {...field('clientid')}
-        placeholder={form.durable ? durableId(form) : t('random')}
-        mono
-      />
-      <TextField label={t('User')} {...field('username')} autocomplete="off" mono />
-      <SecretField
-        label={t('Password')}
-        {...field('password')}
-        hint={form.hasPassword ? t('empty = unchanged') : undefined}
-      />
-      {form.preset === 'azure-iot-hub' && (
-        <SecretField
-          label={t('Device key')}
-          {...field('sasKey')}
-          hint={form.sas === null ? undefined : t('empty = unchanged')}
+    <div class="pem">
+      <TextField {...props} rows={value.includes('\n') ? 5 : 2} mono wide />
+      <label class="pem-file">
+        {t('Read a file')}
+        <input
+          type="file"
+          accept=".pem,.crt,.cer,.key"
+          onChange={read}
+          aria-label={t('Read a file: {n}', { n: label })}
         />
-      )}
-      <TextField label={t('Keep alive')} {...field('keepalive')} mono />
-      <TextField label={t('Messages per second, at most')} {...field('max_message_rate')} placeholder={unset} mono />
-      <TextField label={t('Bytes per second, at most')} {...field('max_byte_rate')} placeholder={unset} mono />
-      <div class="field check-field">
-        <Check label={t('Durable session')} {...field('durable')} />
-      </div>
-      {form.durable && form.proto_ver === '5' && (
-        <TextField label={t('Session expiry, seconds')} {...field('expiry')} mono />
-      )}
-    </>
+      </label>
+    </div>
   );
 }
 
-export function RemoteBridgeForm({ form: initial, ...frame }: BridgeFormProps<RemoteForm>) {
-  const [values, setValues] = useState(initial ?? emptyRemote());
+function tlsFields(): BridgeField[] {
+  return [
+    {
+      key: 'ssl.cacertfile',
+      label: t('Certificate authority'),
+      placeholder: t('empty = those of the system'),
+      input: PemField,
+    },
+    {
+      key: 'ssl.certfile',
+      label: t('Client certificate'),
+      placeholder: t('if the broker requires one'),
+      input: PemField,
+    },
+    { key: 'ssl.keyfile', label: t('Private key'), placeholder: t('of the client certificate'), input: PemField },
+    { key: 'ssl.key_password', label: t('Key password') },
+    { key: 'ssl.servername', label: t('Name in the certificate'), placeholder: t('the host of the server') },
+    { key: 'ssl.verify_peer', label: t('Verify the certificate') },
+  ];
+}
+
+function TlsSection(bridge: EditedBlock) {
+  if (!isSecure(bridge.values.server) && problemsAt(bridge.problems, 'ssl').length === 0) return null;
   return (
-    <BridgeFrame
-      type="mqtt"
-      values={values}
-      onValues={setValues}
-      document={() => remoteDocument(values)}
-      byField={problemsByField}
-      isNew={initial === null}
-      autocomplete="off"
-      moreHint={t('ssl, will, conn_properties, max_send_queue_len, retry_qos_0, hybrid_servers etc.')}
-      connection={Connection}
-      {...frame}
-    >
-      {(form) => (
-        <>
-          {isSecure(values.server) && (
-            <TlsFields {...bindForm(values.tls, (tls) => form.set({ tls }), form.problems, 'ssl/')} />
-          )}
-          <RuleFieldset list="forwards" {...form} />
-          <RuleFieldset list="subscription" {...form} />
-        </>
+    <fieldset class="rule">
+      <legend>TLS</legend>
+      <p class="note">{t('Certificates: a path on the gateway, or the PEM text itself.')}</p>
+      <KeyFields block={bridge} fields={tlsFields()} />
+      {effective(bridge, 'ssl.verify_peer') === 'false' && (
+        <p class="warn-text">{t('Without verification anyone can pretend to be the broker.')}</p>
       )}
-    </BridgeFrame>
+    </fieldset>
   );
+}
+
+function ruleFields(out: boolean, rule: EditedBlock): RuleField[] {
+  const same = t('the same topic');
+  const topics = [
+    {
+      key: 'local_topic',
+      label: out ? t('Local MQTT topic filter') : t('Local MQTT topic'),
+      placeholder: out ? 'up/#' : same,
+    },
+    {
+      key: 'remote_topic',
+      label: out ? t('Remote MQTT topic') : t('Remote MQTT topic filter'),
+      placeholder: out ? same : 'down/#',
+    },
+  ] as const;
+  return [
+    ...(out ? topics : topics.toReversed()),
+    { key: 'qos', label: 'QoS', words: QOS_WORDS, unset: t('unchanged') },
+    { key: 'retain', label: 'RETAIN', unset: t('unchanged') },
+    traceField(),
+    fallbackField(rule, out ? 'remote_topic' : 'local_topic'),
+  ];
+}
+
+/** Fills in the client id, and leaves out what the other values make meaningless. */
+function finish(document: Record<string, unknown>, bridge: EditedBlock): void {
+  const trimmed = (key: string): string | undefined => fieldText(document[key]).trim() || undefined;
+  document.server = trimmed('server');
+  document.clientid = trimmed('clientid') ?? (isDurable(bridge) ? durableId(bridge) : undefined);
+  if (document.username === undefined && document.password === '***') document.password = undefined;
+  if (document.preset !== 'azure-iot-hub' && bridge.values['sas.key'] !== undefined) document.sas = undefined;
+  if (isSecure(bridge.initial.server) && !isSecure(document.server)) document.ssl = undefined;
+  if (!hasExpiry(bridge)) delete Object(document.conn_properties).session_expiry_interval;
+}
+
+export function mqttLook(): BridgeLook {
+  return {
+    starter: { proto_ver: 5, clean_start: false, [EXPIRY]: DAY_SECONDS, forwards: [{}] },
+    fields: connectionFields,
+    section: { fields: tlsFields, view: TlsSection },
+    lists: [
+      {
+        key: 'forwards',
+        words: t('Add a rule local → remote'),
+        direction: t('Local → remote'),
+        starter: {},
+        fields: (rule) => ruleFields(true, rule),
+      },
+      {
+        key: 'subscription',
+        words: t('Add a rule remote → local'),
+        direction: t('Remote → local'),
+        starter: { qos: 1 },
+        fields: (rule) => ruleFields(false, rule),
+      },
+    ],
+    finish,
+  };
 }

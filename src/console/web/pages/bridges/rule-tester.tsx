@@ -5,14 +5,18 @@ import type { ApiProblem } from '../../../../admin/admin.ts';
 import type { NngOutcomeJson } from '../../../../admin/api/nng-bridges.ts';
 import { ApiError, type InputOf } from '../../../../admin/client.ts';
 import { call, textOf } from '../../lib/api.ts';
-import { DEFAULT_DELIMITER, type Direction, type RuleForm, ruleDocument } from '../../lib/bridge-doc.ts';
 import { asText, encodeText, fromBase64, fromHex, toBase64 } from '../../lib/bytes.ts';
 import { delayed } from '../../lib/delayed.ts';
 import { useForm } from '../../lib/form.ts';
-import { cut, cutPayload } from '../../lib/frame.ts';
+import { cut, cutPayload, DEFAULT_DELIMITER } from '../../lib/frame.ts';
+import { sampleTopic } from '../../lib/topic-filter.ts';
+import type { Rule } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import { FrameBytes } from '../../ui/frame-bytes.tsx';
 import { Alert, Badge, Check, Choice, TextField } from '../../ui/parts.tsx';
+
+/** A rule's direction: pub turns messages into frames, sub frames into messages. */
+export type Direction = 'pub' | 'sub';
 
 interface Tried {
   readonly outcome: NngOutcomeJson | null;
@@ -30,8 +34,8 @@ function inputBytes(trial: Trial): Uint8Array | null {
   return trial.form === 'hex' ? fromHex(trial.input) : encodeText(trial.input);
 }
 
-function bodyOf(type: Direction, rule: RuleForm, trial: Trial, bytes: Uint8Array): InputOf<'POST /nng/test'>['body'] {
-  const document = { type, rule: ruleDocument(type, rule) };
+function bodyOf(type: Direction, rule: Rule, trial: Trial, bytes: Uint8Array): InputOf<'POST /nng/test'>['body'] {
+  const document = { type, rule };
   if (type === 'sub') return { ...document, frame_base64: toBase64(bytes) };
   return { ...document, topic: trial.topic, payload_base64: toBase64(bytes), retain: trial.retain };
 }
@@ -39,7 +43,7 @@ function bodyOf(type: Direction, rule: RuleForm, trial: Trial, bytes: Uint8Array
 const DELAY_MS = 200;
 
 /** The outcome for the current form values, debounced. */
-function useOutcome(type: Direction, rule: RuleForm, trial: Trial): Tried {
+function useOutcome(type: Direction, rule: Rule, trial: Trial): Tried {
   const [tried, setTried] = useState<Tried>({ outcome: null, problem: null });
   const key = JSON.stringify([type, rule, trial]);
   useEffect(() => {
@@ -62,11 +66,11 @@ function useOutcome(type: Direction, rule: RuleForm, trial: Trial): Tried {
 }
 
 /** The effective delimiter. */
-function inForce(rule: RuleForm): string {
+function inForce(rule: Rule): string {
   return rule.nng_delimiter || DEFAULT_DELIMITER;
 }
 
-function PubResult({ outcome, trial, rule }: { outcome: NngOutcomeJson; trial: Trial; rule: RuleForm }) {
+function PubResult({ outcome, trial, rule }: { outcome: NngOutcomeJson; trial: Trial; rule: Rule }) {
   const frame = fromBase64(outcome.frame_base64 ?? '');
   const input = inputBytes(trial) ?? new Uint8Array(0);
   const segments = rule.frame === 'payload' ? cutPayload(frame) : cut(frame, input, encodeText(inForce(rule)));
@@ -81,7 +85,7 @@ function PubResult({ outcome, trial, rule }: { outcome: NngOutcomeJson; trial: T
   );
 }
 
-function SubResult({ outcome, trial, rule }: { outcome: NngOutcomeJson; trial: Trial; rule: RuleForm }) {
+function SubResult({ outcome, trial, rule }: { outcome: NngOutcomeJson; trial: Trial; rule: Rule }) {
   const frame = inputBytes(trial) ?? new Uint8Array(0);
   const payload = fromBase64(outcome.payload_base64 ?? '');
   const segments = rule.frame === 'payload' ? cutPayload(frame) : cut(frame, payload, encodeText(inForce(rule)));
@@ -125,7 +129,7 @@ function SubResult({ outcome, trial, rule }: { outcome: NngOutcomeJson; trial: T
   );
 }
 
-function Result({ tried, type, rule, trial }: { tried: Tried; type: Direction; rule: RuleForm; trial: Trial }) {
+function Result({ tried, type, rule, trial }: { tried: Tried; type: Direction; rule: Rule; trial: Trial }) {
   const { outcome, problem } = tried;
   if (problem !== null && problem.pointer !== '/input') {
     return <Alert>{problem.message.replace(/^.*(?:forwards|subscription)\[0\]\.?/, '')}</Alert>;
@@ -145,19 +149,14 @@ function Result({ tried, type, rule, trial }: { tried: Tried; type: Direction; r
   );
 }
 
-/** An initial sample topic that matches the rule's filter. */
-function sampleTopic(filter: string): string {
-  return filter.replaceAll('+', 'a').replace(/#$/, 'a') || 'a/b';
-}
-
 /** An initial sample frame that matches the rule. */
-function sampleFrame(rule: RuleForm): string {
+function sampleFrame(rule: Rule): string {
   return rule.frame === 'payload' ? '{"temp":21.5}' : `${rule.remote_topic || 'a/b'}${inForce(rule)}21.5`;
 }
 
-export function RuleTester({ type, rule }: { readonly type: Direction; readonly rule: RuleForm }) {
+export function RuleTester({ type, rule }: { readonly type: Direction; readonly rule: Rule }) {
   const { values: trial, field } = useForm<Trial>({
-    topic: sampleTopic(rule.local_topic),
+    topic: sampleTopic(rule.local_topic ?? ''),
     input: type === 'pub' ? '21.5' : sampleFrame(rule),
     retain: false,
     form: 'text',

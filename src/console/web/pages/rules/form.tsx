@@ -1,166 +1,166 @@
 // The form for a rule: source, expressions, destination, and a test of the draft. Errors from the gateway are shown at
 // their field.
 import { useState } from 'preact/hooks';
+import type { ApiProblem } from '../../../../admin/admin.ts';
+import type { RULE } from '../../../../config/schema/rules.ts';
 import { call } from '../../lib/api.ts';
-import { bindForm, type Form, type Problems, problemsOf } from '../../lib/form.ts';
+import { BlockSchema, type Draft, fieldText, type KeysOf, problemsAt, problemsBeside } from '../../lib/block.ts';
+import { problemsOf } from '../../lib/form.ts';
 import { kept } from '../../lib/keep.ts';
-import { draftDocument, emptyDraft, type RuleDraft, ruleProblems, type SetRow } from '../../lib/rule-doc.ts';
+import type { RuleRow } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
-import { BlockFooter, type Closing, FallbackField, QosField, TestToggle, useSave } from '../../ui/form.tsx';
-import { Alert, Button, Check, Dialog, IconButton, SelectField, TextField } from '../../ui/parts.tsx';
+import {
+  type EditedBlock,
+  fallbackField,
+  flagOf,
+  type KeyField,
+  KeyFields,
+  NameField,
+  QOS_WORDS,
+} from '../../ui/block.tsx';
+import { BlockFooter, type Closing, TestToggle, useSave } from '../../ui/form.tsx';
+import { Alert, Button, Dialog, IconButton, TextField } from '../../ui/parts.tsx';
 import { RuleTrial } from './trial.tsx';
 
 /** Keys of the new object with their expressions. */
-function SetFields({ values: draft, problems, set }: Form<RuleDraft>) {
-  const change = (index: number, more: Partial<SetRow>): void =>
-    set({ set: draft.set.map((row, i) => (i === index ? { ...row, ...more } : row)) });
+function SetFields(rule: EditedBlock) {
+  const { set: value = {} } = rule.values;
+  const rows: readonly (readonly [key: string, expression: string])[] = Array.isArray(value)
+    ? value
+    : Object.entries(Object(value));
+  const setRows = (set: typeof rows): void => rule.set({ set });
+  const problemAt = (pointer: string) => rule.problems.find((one) => one.pointer === pointer)?.message;
   return (
     <fieldset class="rule">
       <legend>{t('New JSON object')}</legend>
       <p class="note">
-        {draft.set.length === 0
+        {rows.length === 0
           ? t('None: the payload is sent unchanged.')
           : t('Each key with a CEL expression. The key * copies all fields of an object.')}
       </p>
-      {draft.set.map((row, i) => (
+      {rows.map(([key, expression], i) => (
         <div key={i} class="fields set-row">
-          <TextField label={t('Key {n}', { n: i + 1 })} value={row.key} onValue={(key) => change(i, { key })} mono />
+          <TextField
+            label={t('Key {n}', { n: i + 1 })}
+            value={key}
+            onValue={(text) => setRows(rows.with(i, [text, expression]))}
+            mono
+          />
           <TextField
             label={t('Expression {n}', { n: i + 1 })}
-            value={row.expression}
-            onValue={(expression) => change(i, { expression })}
-            problem={problems.get(`set/${row.key}`)}
+            value={expression}
+            onValue={(text) => setRows(rows.with(i, [key, text]))}
+            problem={problemAt(`/set/${key.replaceAll('~', '~0').replaceAll('/', '~1')}`)}
             placeholder="payload.temp"
             mono
           />
           <IconButton
             icon="trash"
             label={t('Remove key {n}', { n: i + 1 })}
-            onClick={() => set({ set: draft.set.filter((_, other) => other !== i) })}
+            onClick={() => setRows(rows.toSpliced(i, 1))}
           />
         </div>
       ))}
-      <Alert>{problems.get('set')}</Alert>
-      <Button icon="plus" onClick={() => set({ set: [...draft.set, { key: '', expression: '' }] })}>
+      <Alert>{problemAt('/set')}</Alert>
+      <Button icon="plus" onClick={() => setRows([...rows, ['', '']])}>
         {t('Add a key')}
       </Button>
     </fieldset>
   );
 }
 
-function SourceFields({ field }: Form<RuleDraft>) {
-  return (
-    <>
-      <TextField
-        label={t('From: topic filters, one per line')}
-        {...field('from')}
-        hint={t('nng:<bridge> = messages received by that NNG bridge')}
-        placeholder="sensor/+/data"
-        rows={2}
-        mono
-        wide
-      />
-      <TextField
-        label={t('Where (CEL)')}
-        {...field('where')}
-        hint={t('Empty = every message. topic, payload, qos, retain, clientId, username, properties, now')}
-        placeholder="payload.temp > 20"
-        mono
-        wide
-      />
-    </>
-  );
-}
-
-function TargetFields({ values: draft, field }: Form<RuleDraft>) {
-  return (
-    <div class="fields">
-      <TextField label={t('To: topic')} {...field('to')} hint={'{1} {topic} {json:a.b}'} placeholder="alarm/{1}" mono />
-      <FallbackField template={draft.to} {...field('fallback_topic')} />
-      <TextField label={t('To: NNG bridge')} {...field('to_nng')} placeholder={t('none')} mono />
-      <QosField {...field('qos')} unset={t('unchanged')} />
-      <div class="field check-field">
-        <Check label="RETAIN" {...field('retain')} />
-        <Check label={t('to the webhook')} {...field('to_webhook')} />
-      </div>
-    </div>
-  );
-}
-
-function PaceFields({ values: draft, field, problems }: Form<RuleDraft>) {
-  const open = ['changed', 'by', 'throttle', 'payload'].some((key) => problems.has(key));
-  const used = draft.changed !== '' || draft.by !== '' || draft.throttle !== '' || draft.payload !== 'auto';
-  return (
-    <details open={open || used}>
-      <summary>{t('Only changes, rate, payload type')}</summary>
-      <div class="fields">
-        <TextField label={t('Only when this changes (CEL)')} {...field('changed')} placeholder="payload.temp" mono />
-        <TextField label={t('by at least')} {...field('by')} placeholder="0" mono />
-        <TextField label={t('At most one message per topic in')} {...field('throttle')} placeholder="10s" mono />
-        <SelectField
-          label={t('Payload type in expressions')}
-          {...field('payload')}
-          options={[
-            ['auto', t('JSON, else text, else bytes')],
-            ['json', 'JSON'],
-            ['text', t('Text')],
-            ['bytes', t('bytes')],
-          ]}
-        />
-      </div>
-    </details>
-  );
-}
-
-/**
- * @param draft the initial values; null for a new rule
- * @param taken names that a new rule cannot have
- */
-export function RuleDialog({
-  draft: initial,
-  taken,
-  ...closing
-}: Closing & { readonly draft: RuleDraft | null; readonly taken: readonly string[] }) {
-  const { onClose } = closing;
-  const isNew = initial === null;
-  const [draft, setDraft] = useState<RuleDraft>(initial ?? emptyDraft());
-  const [problems, setProblems] = useState<Problems>(new Map());
-  const { busy, save } = useSave(closing, (error) => setProblems(problemsOf(error, ruleProblems)));
-  const change = (next: RuleDraft): void => {
-    setDraft(next);
-    const changed: string[] = (Object.keys(next) as (keyof RuleDraft)[]).filter((key) => next[key] !== draft[key]);
-    // Editing a field clears its error.
-    setProblems(new Map([...problems].filter(([key]) => !changed.includes(key))));
+function fieldsOf(rule: EditedBlock): Record<'source' | 'target' | 'pace', KeyField<KeysOf<typeof RULE>>[]> {
+  return {
+    source: [
+      {
+        key: 'from',
+        label: t('From: topic filters, one per line'),
+        hint: t('nng:<bridge> = messages received by that NNG bridge'),
+        placeholder: 'sensor/+/data',
+      },
+      {
+        key: 'where',
+        label: t('Where (CEL)'),
+        hint: t('Empty = every message. topic, payload, qos, retain, clientId, username, properties, now'),
+        placeholder: 'payload.temp > 20',
+        wide: true,
+      },
+    ],
+    target: [
+      { key: 'to', label: t('To: topic'), hint: '{1} {topic} {json:a.b}', placeholder: 'alarm/{1}' },
+      fallbackField(rule, 'to'),
+      { key: 'to_nng', label: t('To: NNG bridge'), placeholder: t('none') },
+      { key: 'qos', label: 'QoS', words: QOS_WORDS, unset: t('unchanged') },
+      { key: 'retain', label: 'RETAIN' },
+      { key: 'to_webhook', label: t('to the webhook') },
+    ],
+    pace: [
+      { key: 'changed', label: t('Only when this changes (CEL)'), placeholder: 'payload.temp' },
+      { key: 'by', label: t('by at least') },
+      { key: 'throttle', label: t('At most one message per topic in'), placeholder: '10s' },
+      {
+        key: 'payload',
+        label: t('Payload type in expressions'),
+        words: { auto: t('JSON, else text, else bytes'), json: 'JSON', text: t('Text'), bytes: t('bytes') },
+      },
+    ],
   };
-  const part = bindForm(draft, change, problems);
-  const { field } = part;
+}
+
+interface DialogProps extends Closing {
+  readonly schema: BlockSchema;
+  /** null for a new one. */
+  readonly rule: RuleRow | null;
+  /** Names that a new rule cannot have. */
+  readonly taken: readonly string[];
+}
+
+export function RuleDialog({ schema, rule, taken, ...closing }: DialogProps) {
+  const { onClose } = closing;
+  const isNew = rule === null;
+  const [values, setValues] = useState<Draft>(
+    isNew ? {} : { ...schema.withoutDefaults(schema.draftOf(rule)), name: rule.name },
+  );
+  const [problems, setProblems] = useState<readonly ApiProblem[]>([]);
+  const { busy, save } = useSave(closing, (error) => setProblems(problemsOf(error)));
+  const set = (change: Draft): void => {
+    setValues({ ...values, ...change });
+    // Editing a field clears its error.
+    setProblems(problemsBeside(problems, Object.keys(change)));
+  };
+  const block: EditedBlock = { schema, values, initial: {}, preset: {}, problems, set };
+  const { source, target, pace } = fieldsOf(block);
+  const shown = ['name', 'set', ...[...source, ...target, ...pace].map(({ key }) => key)];
+  const name = fieldText(values.name).trim();
+  const body = schema.documentOf(values);
   const submit = (event: Event): void => {
     event.preventDefault();
-    const name = draft.name.trim();
     const wrong =
       name === '' ? t('A name is required.') : isNew && taken.includes(name) ? t('This name is taken.') : '';
     if (wrong !== '') {
-      setProblems(new Map([['name', wrong]]));
+      setProblems([{ pointer: '/name', message: wrong }]);
       return;
     }
     const notice = isNew ? t('Rule {n} added.', { n: name }) : t('Rule {n} changed.', { n: name });
-    save(call('PUT /rules/{name}', { name, keep: kept(), body: draftDocument(draft) }), notice);
+    save(call('PUT /rules/{name}', { name, keep: kept(), body }), notice);
   };
   return (
-    <Dialog title={isNew ? t('Add a rule') : t('Rule {n}', { n: draft.name })} onClose={onClose} wide>
+    <Dialog title={isNew ? t('Add a rule') : t('Rule {n}', { n: name })} onClose={onClose} wide>
       <form class="bridge-form" onSubmit={submit} noValidate autocomplete="off">
         <div class="dialog-body">
-          <div class="fields">
-            <TextField label={t('Name')} {...field('name')} disabled={!isNew} mono />
-            <SourceFields {...part} />
-          </div>
-          <SetFields {...part} />
-          <TargetFields {...part} />
-          <PaceFields {...part} />
-          <Alert>{problems.get('')}</Alert>
-          <TestToggle>{() => <RuleTrial rule={draftDocument(draft)} from={draft.from} />}</TestToggle>
+          <KeyFields block={block} fields={source}>
+            <NameField block={block} disabled={!isNew} />
+          </KeyFields>
+          <SetFields {...block} />
+          <KeyFields block={block} fields={target} />
+          <details open={pace.some(({ key }) => key in values || problemsAt(problems, key).length > 0)}>
+            <summary>{t('Only changes, rate, payload type')}</summary>
+            <KeyFields block={block} fields={pace} />
+          </details>
+          <Alert>{problemsBeside(problems, shown).at(0)?.message}</Alert>
+          <TestToggle>{() => <RuleTrial rule={body} from={fieldText(values.from)} />}</TestToggle>
         </div>
-        <BlockFooter disabled={busy} onClose={onClose} enable={field('enable')} />
+        <BlockFooter disabled={busy} onClose={onClose} enable={flagOf(block, 'enable')} />
       </form>
     </Dialog>
   );

@@ -2,10 +2,10 @@
 // sample or on live messages.
 import { useState } from 'preact/hooks';
 import { call, can } from '../../lib/api.ts';
+import { BlockSchema, fieldText } from '../../lib/block.ts';
 import { count, date } from '../../lib/format.ts';
 import { keeping, kept } from '../../lib/keep.ts';
 import { useData } from '../../lib/live.ts';
-import { draftDocument, draftOf, type RuleDraft } from '../../lib/rule-doc.ts';
 import { useStore } from '../../lib/store.ts';
 import type { RuleRow } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
@@ -55,7 +55,7 @@ function Saying({ rule }: { readonly rule: RuleRow }) {
   const code = (text: string) => <code>{text}</code>;
   const set = Object.entries(rule.set ?? {});
   const rows: (readonly [string, preact.ComponentChildren])[] = [
-    [t('From'), code(draftOf(rule).from.split('\n').join(', '))],
+    [t('From'), code([rule.from ?? []].flat().join(', '))],
     ...(rule.where ? [[t('Where'), code(rule.where)] as const] : []),
     ...(set.length > 0
       ? [[t('New object'), code(set.map(([key, value]) => `${key} = ${value}`).join('; '))] as const]
@@ -68,11 +68,13 @@ function Saying({ rule }: { readonly rule: RuleRow }) {
 
 function RuleCard({
   rule,
+  schema,
   onEdit,
   onRemove,
   onChanged,
 }: {
   readonly rule: RuleRow;
+  readonly schema: BlockSchema | null;
   readonly onEdit: () => void;
   readonly onRemove: () => void;
   readonly onChanged: () => void;
@@ -81,7 +83,7 @@ function RuleCard({
   const { name, enable, last_error: error } = rule;
   const flip = (on: boolean): void => {
     const done = on ? t('Rule {n} is on.', { n: name }) : t('Rule {n} is off.', { n: name });
-    const document = { ...draftDocument(draftOf(rule)), enable: on };
+    const document = { ...(schema?.documentOf(schema.withoutDefaults(schema.draftOf(rule))) ?? rule), enable: on };
     void attempt(() => call('PUT /rules/{name}', { name, keep: kept(), body: document }), done).then(onChanged);
   };
   return (
@@ -114,33 +116,30 @@ function RuleCard({
           {testing ? t('Hide the test') : t('Test this rule')}
         </button>
       )}
-      {testing && <RuleTrial rule={name} from={draftOf(rule).from} />}
+      {testing && <RuleTrial rule={name} from={fieldText(rule.from)} />}
     </Panel>
   );
 }
 
-/** The rule being edited; a null draft means a new rule. */
-interface Edited {
-  readonly draft: RuleDraft | null;
-}
-
 export function RulesPage() {
   const list = useData('GET /rules', {}, EVERY_MS);
-  const [editing, setEditing] = useState<Edited | null>(null);
+  const keys = useData('GET /config/keys', {});
+  const schema = keys.value && new BlockSchema(keys.value, 'rules.*.');
+  const [editing, setEditing] = useState<{ rule: RuleRow | null } | null>(null);
   const [removing, setRemoving] = useState<RuleRow | null>(null);
   const keep = useStore(keeping);
   return (
     <>
       <div class="bar">
         {can('admin') && (
-          <Button kind="primary" icon="plus" onClick={() => setEditing({ draft: null })}>
+          <Button kind="primary" icon="plus" onClick={() => setEditing({ rule: null })}>
             {t('Add a rule')}
           </Button>
         )}
         <span class="spring" />
         <KeepCheck />
       </div>
-      <Failed error={list.error} />
+      <Failed error={list.error ?? keys.error} />
       {list.value?.length === 0 && (
         <Empty>{t('No rules yet. A rule filters messages, builds new JSON from them and sends it on.')}</Empty>
       )}
@@ -148,14 +147,16 @@ export function RulesPage() {
         <RuleCard
           key={rule.name}
           rule={rule}
-          onEdit={() => setEditing({ draft: draftOf(rule) })}
+          schema={schema}
+          onEdit={() => setEditing({ rule })}
           onRemove={() => setRemoving(rule)}
           onChanged={list.reload}
         />
       ))}
-      {editing !== null && (
+      {editing !== null && schema !== null && (
         <RuleDialog
-          draft={editing.draft}
+          rule={editing.rule}
+          schema={schema}
           taken={(list.value ?? []).map(({ name }) => name)}
           onClose={() => setEditing(null)}
           onSaved={list.reload}

@@ -6,11 +6,12 @@ import type { Qos } from '../../../../mqtt/packet.ts';
 import { call, textOf } from '../../lib/api.ts';
 import { asText, encodeText, fromBase64, toBase64 } from '../../lib/bytes.ts';
 import { delayed } from '../../lib/delayed.ts';
-import { literalOptions } from '../../lib/form.ts';
+import { useForm } from '../../lib/form.ts';
 import { short } from '../../lib/format.ts';
-import { sampleTopic } from '../../lib/rule-doc.ts';
+import { sampleTopic } from '../../lib/topic-filter.ts';
 import { t } from '../../lib/words.ts';
-import { Alert, Badge, Button, SelectField, TextField } from '../../ui/parts.tsx';
+import { QosField } from '../../ui/form.tsx';
+import { Alert, Badge, Button, TextField } from '../../ui/parts.tsx';
 import { ScrollTable } from '../../ui/table.tsx';
 
 const DELAY_MS = 200;
@@ -128,27 +129,15 @@ function Live({ rule }: { readonly rule: Subject }) {
 
 /** @param from the rule's filters, one per line */
 export function RuleTrial({ rule, from }: { readonly rule: Subject; readonly from: string }) {
-  const [sample, setSample] = useState<Sample>({ topic: sampleTopic(from), payload: '{"temp":21.5}', qos: '0' });
+  const filter = from.split('\n').find((one) => one !== '' && !one.startsWith('nng:')) ?? '';
+  const { values: sample, field } = useForm<Sample>({ topic: sampleTopic(filter), payload: '{"temp":21.5}', qos: '0' });
   const { outcome, problem } = useOutcome(rule, sample);
-  const set = (more: Partial<Sample>): void => setSample({ ...sample, ...more });
   return (
     <div class="tester">
       <div class="fields">
-        <TextField label={t('Topic of the message')} value={sample.topic} onValue={(topic) => set({ topic })} mono />
-        <SelectField
-          label="QoS"
-          value={sample.qos}
-          onValue={(qos) => set({ qos })}
-          options={literalOptions(['0', '1', '2'])}
-        />
-        <TextField
-          label={t('Payload')}
-          value={sample.payload}
-          onValue={(payload) => set({ payload })}
-          rows={2}
-          mono
-          wide
-        />
+        <TextField label={t('Topic of the message')} {...field('topic')} mono />
+        <QosField {...field('qos')} />
+        <TextField label={t('Payload')} {...field('payload')} rows={2} mono wide />
       </div>
       <div class="outcome" aria-live="polite">
         <Alert>{problem}</Alert>
