@@ -12,8 +12,6 @@ export type ReplyOf<Id extends OperationId> = Operations[Id]['reply'] & {
   readonly message?: string;
 };
 export type DataOf<Id extends OperationId> = ReplyOf<Id> extends { data?: infer Data } ? Data : never;
-/** An item of a list. */
-export type RowOf<Id extends OperationId> = DataOf<Id> extends readonly (infer Row)[] ? Row : never;
 
 /** The arguments after the id: the input is required if any of its members is. */
 export type InputArgument<Id extends OperationId> = keyof InputOf<Id> extends never
@@ -36,7 +34,7 @@ export interface ApiRequest {
 export function requestOf(id: OperationId, input: object = {}): ApiRequest {
   const [method, template] = id.split(' ');
   const { body, ...values } = input as Record<string, unknown>;
-  const escaped = (name: string): string => encodeURIComponent(String(values[name]));
+  const escaped = (name: string): string => encodeURIComponent(String(values[name] ?? ''));
   const path = template.replaceAll(/\{(\w+)\}/g, (_, name: string) => escaped(name));
   const query = Object.keys(values)
     .filter((name) => values[name] !== undefined && !template.includes(`{${name}}`))

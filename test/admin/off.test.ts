@@ -31,7 +31,7 @@ test('the gateway and its command load nothing of the console', () => {
   for (const start of ['gateway/gateway.ts', 'cli/start.ts']) {
     const loaded = [...closure(start)];
     expect(loaded).toContain('base/errors.ts');
-    expect(loaded.filter((file) => /^admin\/|^hono|^@hono|^jose|^gateway\/(?:keys|web-hash)/.test(file))).toEqual([]);
+    expect(loaded.filter((file) => /^admin\/|^hono|^jose|^gateway\/(?:keys|web-hash)/.test(file))).toEqual([]);
   }
 });
 

@@ -16,7 +16,7 @@ function readMqtt(document: object) {
 
 test('a shown bridge becomes a draft and the same bridge again, without its status', () => {
   const { tree, value } = readMqtt({
-    ...{ server: 'mqtts://h', keepalive: '90s', ssl: { alpn: ['x'] }, will: { topic: 'w' } },
+    ...{ server: 'mqtts://h', keepalive: '90s', max_send_queue_len: 50, ssl: { alpn: ['x'] }, will: { topic: 'w' } },
     conn_properties: { user_property: { 'a.b': '1' } },
     forwards: [{ local_topic: 'a', priority: 1 }],
   });
@@ -42,7 +42,7 @@ test('choices and defaults are those of the schema and its presets', () => {
 });
 
 test.each(MQTT.choices('preset').slice(1))('choosing the preset %s gives its own values', (preset) => {
-  const base = { server: 'mqtts://h', clientid: 'd', clean_start: true };
+  const base = { server: 'mqtts://h', clientid: 'd', clean_start: true, max_send_queue_len: 50 };
   const before = MQTT.draftOf(documentOf('mqtt', readMqtt({ ...base, preset: 'aws-iot' }).tree));
   const chosen = MQTT.documentOf({ ...MQTT.givingWay(before, 'aws-iot', preset), preset });
   expect(readMqtt(chosen).value).toEqual(readMqtt({ ...base, preset }).value);

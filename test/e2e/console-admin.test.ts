@@ -74,6 +74,7 @@ describe.skipIf(missing !== null)(`changes in the console${missing === null ? ''
     const page = await console('Bridges');
     await page.getByRole('button', { name: 'Add a bridge' }).click();
     const form = page.getByRole('dialog');
+    await form.getByLabel('Direction').focus();
     await form.getByLabel('Direction').selectOption('mqtt');
     await expect.poll(() => page.evaluate('document.activeElement.tagName')).toBe('SELECT');
     await form.getByLabel('Name').fill('cloud');

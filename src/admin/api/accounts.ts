@@ -112,7 +112,6 @@ const DEFAULT_ACCESS = component(
     anonymous_group: v.optional(v.nullable(TEXT)),
   }),
 );
-export type DefaultAccessJson = TypeOf<typeof DEFAULT_ACCESS>;
 
 /** Per request. */
 const MOST_COMMANDS = 1000;
@@ -277,7 +276,7 @@ export const ACCOUNT_ROUTES = [
   route('PUT /mqtt/dynamic_security', {
     text: 'replaces all users, groups and roles',
     ...OF_ACCOUNTS,
-    body: checkedElsewhere(ANY_OBJECT),
+    body: ANY_OBJECT,
     handle: async (call) => outcomeOf(await call.found.replace(JSON.stringify(call.body), callerOf(call)), false),
   }),
   route('POST /mqtt/dynamic_security/commands', {

@@ -8,8 +8,8 @@ import { type RawCall, type RouteParts, route } from '../http/route.ts';
 import {
   arrayOf,
   check,
-  checkedElsewhere,
   component,
+  configBlock,
   FLAG,
   formerly,
   INT,
@@ -37,14 +37,14 @@ const KINDS = {
   mqtt: {
     words: 'bridges to remote brokers',
     directions: [null],
-    document: checkedElsewhere(['MqttBridge']),
+    document: configBlock('MqttBridge'),
     identity: v.object({ name: NAME }),
     query: {},
   },
   nng: {
     words: 'NNG bridges',
     directions: NNG_TYPE.options,
-    document: checkedElsewhere(NNG_TYPE.options.map((type) => `NngBridge_${type}`)),
+    document: configBlock(...NNG_TYPE.options.map((type) => `NngBridge_${type}`)),
     identity: v.object({ type: NNG_TYPE, name: NAME }),
     query: { type: parameter('if the name is ambiguous', NNG_TYPE) },
   },

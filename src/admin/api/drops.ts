@@ -9,7 +9,6 @@ import { booksOf } from './books.ts';
 import { searchIn } from './paging.ts';
 
 const REASON = v.object({ reason: TEXT, text: TEXT, intended: FLAG, count: INT });
-export type DropReasonJson = TypeOf<typeof REASON>;
 
 const DROP = v.object({
   time: MILLISECONDS,

@@ -10,6 +10,7 @@ import {
   arrayOf,
   check,
   checkedElsewhere,
+  configBlock,
   FLAG,
   INT,
   mapOf,
@@ -23,7 +24,7 @@ import { bridgeRoutes, NAME, ofBridge } from './bridges.ts';
 import { CHANGE, caution } from './keeping.ts';
 
 /** NanoMQ's form: the name of the bridge, then its block. */
-const NAMED_BLOCK = v.pipe(ANY_OBJECT, v.metadata({ schema: mapOf(checkedElsewhere(['MqttBridge'])) }));
+const NAMED_BLOCK = v.pipe(ANY_OBJECT, v.metadata({ schema: mapOf(configBlock('MqttBridge')) }));
 const NODES = v.object({ bridge: v.object({ nodes: arrayOf(ANY_OBJECT) }) });
 const REMOTE_RULE = open({ remote_topic: TEXT, local_topic: v.optional(TEXT), qos: v.optional(INT) });
 

@@ -7,11 +7,11 @@ import type { JsonObject, Trial } from '../admin.ts';
 import { type Answer, fail, refuse } from '../http/answer.ts';
 import { route } from '../http/route.ts';
 import {
-  ANY_OBJECT,
   annotated,
   BASE64,
   check,
   checkedElsewhere,
+  configBlock,
   FILLED,
   FLAG,
   INT,
@@ -36,7 +36,7 @@ const SAMPLE = {
   retain: v.optional(FLAG),
   traceparent: v.optional(TEXT),
 };
-const TRIED = v.object({ type: NNG_TYPE, rule: checkedElsewhere(ANY_OBJECT) });
+const TRIED = v.object({ type: NNG_TYPE, rule: configBlock() });
 const TRIAL = annotated(v.object({ ...TRIED.entries, ...SAMPLE }), {
   example: { type: 'pub', rule: { local_topic: 'a/#' }, topic: 'a/1', payload: '21' },
 });
@@ -84,7 +84,7 @@ export const NNG_ROUTES = [
   route('POST /nng/test', {
     text: 'shows what a rule would do',
     role: 'viewer',
-    body: checkedElsewhere(TRIAL) as Schema<v.InferInput<typeof TRIAL>, JsonObject>,
+    body: checkedElsewhere(TRIAL),
     reply: { data: NNG_OUTCOME },
     quiet: true,
     handle: ({ body }, { bridges }) => {

@@ -6,11 +6,10 @@ import type { BridgeRef, ProbeStep } from '../admin.ts';
 import { fail, refuse } from '../http/answer.ts';
 import { route } from '../http/route.ts';
 import {
-  ANY_OBJECT,
   annotated,
   arrayOf,
-  checkedElsewhere,
   component,
+  configBlock,
   given,
   INT,
   MILLISECONDS,
@@ -27,7 +26,7 @@ const REQUEST = annotated(
     v.object({
       type: v.picklist(['mqtt', ...NNG_TYPE.options]),
       name: v.optional(NAME, 'test'),
-      document: v.optional(v.nullable(checkedElsewhere(ANY_OBJECT)), null),
+      document: v.optional(v.nullable(configBlock()), null),
       publish_to: v.optional(v.nullable(TOPIC_NAME), null),
     }),
   ),

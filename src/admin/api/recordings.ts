@@ -83,7 +83,6 @@ const RECORDED_SERIES = component(
     points: arrayOf(v.object({ time: MILLISECONDS, count: INT, min: NUMBER, max: NUMBER, mean: NUMBER, last: NUMBER })),
   }),
 );
-export type RecordedSeriesJson = TypeOf<typeof RECORDED_SERIES>;
 
 function messageRow({ time, topic, qos, retain, payload, extra }: Row, shownBytes: number): RecordedMessageJson {
   const { from = null, username = null, ...properties } = JSON.parse(extra) as Extra;

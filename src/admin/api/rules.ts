@@ -10,7 +10,7 @@ import {
   arrayOf,
   BASE64,
   check,
-  checkedElsewhere,
+  configBlock,
   FILLED,
   FLAG,
   given,
@@ -49,7 +49,7 @@ const SAMPLE = {
   qos: v.optional(INT),
   retain: v.optional(FLAG),
 };
-const DOCUMENT = checkedElsewhere(['Rule']);
+const DOCUMENT = configBlock('Rule');
 const SECONDS = `above 0 and at most ${MOST_SECONDS}`;
 const LIVE = v.object({
   seconds: v.optional(v.pipe(v.number(SECONDS), v.gtValue(0, SECONDS), v.maxValue(MOST_SECONDS, SECONDS)), 5),

@@ -39,13 +39,11 @@ const PREVIEW = v.object({
 });
 
 const SPARKPLUG_STATUS = v.object({ enabled: FLAG, hosts: arrayOf(HOST_ROW) });
-export type SparkplugStatusJson = TypeOf<typeof SPARKPLUG_STATUS>;
 
 const LATEST_METRIC = v.object({ ...METRIC, stale: FLAG });
 export type LatestMetricJson = TypeOf<typeof LATEST_METRIC>;
 
 const DECODED = v.object({ message: v.nullable(PREVIEW), error: v.nullable(TEXT) });
-export type DecodedJson = TypeOf<typeof DECODED>;
 
 const TRACKED = {
   errors: ['sparkplug'],

@@ -1,9 +1,10 @@
-// The HTTP request pipeline: target, route, caller, query, body, handler, headers. hono routes; this file writes
-// the response itself, to control every header byte. The router and the operations are loaded at the first request.
-// Every failure is sent as a FailureJson; details of internal errors are never shown to the caller.
+// The HTTP request pipeline: target, route, caller, query, body, handler, headers. Of hono it uses only a router: its
+// fetch-style requests would cost megabytes. The router and the operations are loaded at the first request. Every
+// failure is sent as a FailureJson; details of internal errors are never shown to the caller.
 import type { IncomingHttpHeaders, IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
+import type { Router } from 'hono/router';
 import { errorText } from '../../base/errors.ts';
 import { hasMoreValues, MOST_VALUES } from '../../base/json.ts';
 import { ownerOf } from '../../base/networks.ts';
@@ -60,6 +61,11 @@ const PUBLIC_BODY_MS = 5000;
 
 const BUSY = fail('unavailable', 'too many requests at once', '', { 'retry-after': '1' });
 
+/** A host with an optional port, and no other part of a URL. */
+function isHost(header: string): boolean {
+  return !/[\s/\\?#@%]/.test(header) && URL.canParse(`http://${header}`);
+}
+
 function askingOf({ socket, headers }: IncomingMessage, locals: WeakSet<Socket>): RequestHead {
   const secure = socket instanceof TLSSocket;
   if (locals.has(socket)) return { headers, remote: 'local', secure, local: true };
@@ -111,47 +117,19 @@ export class App {
   /** Loads the router and returns the request listener for a node:http server. */
   async listener(): Promise<RequestListener> {
     this.routes = (await import('../api/routes.ts')).allRoutes(this.parts.cluster);
-    const { Hono } = await import('hono');
-    const { getRequestListener } = await import('@hono/node-server');
-    const { RESPONSE_ALREADY_SENT } = await import('@hono/node-server/utils/response');
-    type Bindings = { Bindings: { incoming: IncomingMessage; outgoing: ServerResponse } };
-    const app = new Hono<Bindings>({ strict: false });
-    const methods = new Map<string, string[]>();
-    for (const route of this.routes) {
-      const path = route.path.replaceAll('{', ':').replaceAll('}', '');
-      methods.set(path, [...(methods.get(path) ?? []), route.method]);
-      app.on(route.method, path, async (c) => {
-        await this.serve(route, c.req.param(), c.env.incoming, c.env.outgoing);
-        return RESPONSE_ALREADY_SENT;
-      });
-    }
-    for (const [path, allowed] of methods) {
-      const answer = fail('method', undefined, '', { allow: allowed.join(', ') });
-      app.all(path, async (c) => {
-        await this.turnAway(answer, c.env.incoming, c.env.outgoing);
-        return RESPONSE_ALREADY_SENT;
-      });
-    }
-    app.notFound(async (c) => {
-      await this.serveOther(c.env.incoming, c.env.outgoing);
-      return RESPONSE_ALREADY_SENT;
-    });
-    const toApp = getRequestListener((request, env) => app.fetch(request, env as Bindings['Bindings']), {
-      hostname: 'localhost',
-      overrideGlobalObjects: false,
-      autoCleanupIncoming: false,
-      errorHandler: () => undefined,
-    });
-    return (incoming, outgoing) => this.receive(toApp, incoming, outgoing);
+    const { PatternRouter } = await import('hono/router/pattern-router');
+    const router = new PatternRouter<ApiRoute>();
+    for (const route of this.routes) router.add('ALL', route.path.replaceAll('{', ':').replaceAll('}', ''), route);
+    return (incoming, outgoing) => this.receive(router, incoming, outgoing);
   }
 
   /** Runs before the router: rejects malformed targets and limits concurrency. */
-  private receive(toApp: RequestListener, incoming: IncomingMessage, outgoing: ServerResponse): void {
+  private receive(router: Router<ApiRoute>, incoming: IncomingMessage, outgoing: ServerResponse): void {
     // The connection may have ended while the router was loading: no 'close' would release the slot.
     if (outgoing.destroyed) return;
     outgoing.on('error', () => {});
     const target = readTarget(incoming.url ?? '');
-    if (target === null) {
+    if (target === null || !isHost(incoming.headers.host || 'localhost')) {
       this.finish(fail('escape'), incoming, outgoing);
       return;
     }
@@ -162,12 +140,28 @@ export class App {
     }
     this.counted.set(outgoing, leave);
     outgoing.once('close', () => this.release(outgoing));
-    Promise.resolve(toApp(incoming, outgoing))
-      .catch((error: unknown) => this.finish(this.internal(error), incoming, outgoing))
-      .finally(() => {
-        // No response was sent: the router could not build a request (invalid Host header).
-        if (!outgoing.headersSent) this.finish(fail('escape'), incoming, outgoing);
-      });
+    this.dispatch(router, target, incoming, outgoing).catch((error: unknown) =>
+      this.finish(this.internal(error), incoming, outgoing),
+    );
+  }
+
+  private async dispatch(
+    router: Router<ApiRoute>,
+    target: RequestTarget,
+    incoming: IncomingMessage,
+    outgoing: ServerResponse,
+  ): Promise<void> {
+    // Escapes of reserved characters stay, and so do those of the percent sign: a parameter is decoded once.
+    const [found] = router.match('ALL', decodeURI(target.path.replaceAll('%25', '%2525')));
+    if (found.length === 0) return this.serveOther(target, incoming, outgoing);
+    const method = incoming.method === 'HEAD' ? 'GET' : incoming.method;
+    const match = found.find(([route]) => route.method === method);
+    if (match === undefined) {
+      const allow = [...new Set(found.map(([route]) => route.method))].join(', ');
+      return this.turnAway(fail('method', undefined, '', { allow }), incoming, outgoing);
+    }
+    const params = Object.entries(match[1]).map(([name, value]) => [name, decodeURIComponent(value)]);
+    return this.serve(match[0], Object.fromEntries(params), target, incoming, outgoing);
   }
 
   private release(outgoing: ServerResponse): void {
@@ -178,6 +172,7 @@ export class App {
   private async serve(
     route: ApiRoute,
     params: RawCall['params'],
+    target: RequestTarget,
     incoming: IncomingMessage,
     outgoing: ServerResponse,
   ): Promise<void> {
@@ -192,16 +187,15 @@ export class App {
         return;
       }
       caller = admitted;
-      answer = await this.answer(route, params, asking, caller, incoming, body);
+      answer = await this.answer(route, { params, asking, caller }, target, incoming, body);
     } catch (error) {
       answer = this.internal(error);
     } finally {
       body.letGo();
     }
     if (route.method !== 'GET' && route.quiet !== true) {
-      const path = readTarget(incoming.url ?? '')?.path ?? route.path;
       const kind = route.role === 'admin' ? 'setup' : 'use';
-      this.parts.audit.note(kind, caller.username, asking.remote, route.method, path, answer.status);
+      this.parts.audit.note(kind, caller.username, asking.remote, route.method, target.path, answer.status);
     }
     if (answer.stream !== undefined) this.streams.watch(outgoing, this.parts.access.ticket(asking, caller));
     this.finish(answer, incoming, outgoing);
@@ -216,13 +210,12 @@ export class App {
 
   private async answer(
     route: ApiRoute,
-    params: RawCall['params'],
-    asking: RequestHead,
-    caller: Caller,
+    { params, asking, caller }: Omit<RawCall, 'query' | 'body'>,
+    target: RequestTarget,
     incoming: IncomingMessage,
     held: HeldBody,
   ): Promise<Answer<ErrorId>> {
-    const query = readQuery(readTarget(incoming.url ?? '')?.query ?? '', new Set(Object.keys(route.query ?? {})));
+    const query = readQuery(target.query, new Set(Object.keys(route.query ?? {})));
     if (typeof query === 'string') return fail('query', query);
     let body: Json = null;
     if (route.body !== undefined) {
@@ -272,9 +265,8 @@ export class App {
    * Console and documentation pages are public, as they contain no data. Any other path is reported as unknown, after
    * authentication.
    */
-  private async serveOther(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
-    const target = readTarget(incoming.url ?? '');
-    if (target !== null && (incoming.method === 'GET' || incoming.method === 'HEAD')) {
+  private async serveOther(target: RequestTarget, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+    if (incoming.method === 'GET' || incoming.method === 'HEAD') {
       const page = await this.page(target, incoming.headers);
       if (page !== null) {
         this.finish(page, incoming, outgoing);

@@ -96,11 +96,18 @@ export function given<S extends Schema>(object: S): Schema<v.InferInput<S>, Type
   return v.pipe(v.custom<unknown>(isObject, 'an object'), object);
 }
 
-/** An object that another stage validates, as it does a file; `schema` describes it. */
-export function checkedElsewhere(schema: Schema | readonly string[]): Schema<object, JsonObject> {
-  const refs = 'kind' in schema ? [] : schema.map((name) => ({ $ref: `#/components/schemas/${name}` }));
-  const described = 'kind' in schema ? { schema } : refs.length === 1 ? refs[0] : { oneOf: refs };
-  return v.pipe(v.custom<JsonObject>(isObject, 'an object'), v.metadata(described));
+/** An object that another stage validates, as it does a file; `schema` describes it and types the client. */
+export function checkedElsewhere<S extends Schema>(schema: S): Schema<v.InferInput<S>, JsonObject> {
+  return v.pipe(v.custom<JsonObject>(isObject, 'an object'), v.metadata({ schema }));
+}
+
+/** A block of the configuration, described by the components of these names (gateway/key-schema.ts). */
+export function configBlock(...names: string[]): Schema<object, JsonObject> {
+  const refs = names.map((name) => ({ $ref: `#/components/schemas/${name}` }));
+  return annotated(
+    v.custom<JsonObject>(isObject, 'an object'),
+    names.length > 1 ? { oneOf: refs } : (refs[0] ?? { type: 'object' }),
+  );
 }
 
 const TYPE_WORDS: Readonly<Record<string, string>> = {

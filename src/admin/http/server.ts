@@ -1,5 +1,5 @@
 // The HTTP server of `http_server`: REST API, events, console pages. Built and started by gateway/console.ts only when
-// the block is present. hono is loaded on the first request. Limits: header and body size, connections, concurrent
+// the block is present. Limits: header and body size, connections, concurrent
 // requests, time for each phase of a request. Without credentials it binds only to loopback, regardless of the
 // configuration.
 import { createServer, type RequestListener } from 'node:http';
@@ -152,7 +152,7 @@ export class HttpServer implements Service {
     }
   }
 
-  /** Loads the router and the operations lazily, saving 40 ms and 9 MB if the console is never opened. */
+  /** Loads the router and the operations lazily: a gateway that is never asked does without them. */
   private whenAsked(load: () => Promise<RequestListener>): RequestListener {
     let loading: Promise<RequestListener> | null = null;
     return (incoming, outgoing) => {

@@ -202,7 +202,7 @@ function addWhole(mqtt: Command, add: Adder): void {
     'import <file>',
     'replace all users, groups and roles with those of a dynamic-security.json',
     async (work, _, [file]) => {
-      await work.call('PUT /mqtt/dynamic_security', { body: await documentOf(file, work.io) });
+      await work.call('PUT /mqtt/dynamic_security', { body: await documentOf<JsonObject>(file, work.io) });
       say(work, { imported: true }, 'imported\n');
     },
   );

@@ -24,10 +24,9 @@
 //   api.ts              The REST client over fetch, and the login state
 //   bars.ts             A distribution as bars, one per bucket, from the first non-empty bucket to the last
 //   binary.ts           Payloads that are CBOR or MessagePack, as JSON text
-//   bridge-doc.ts       Converts between a bridge's document and form state, and maps problems to fields
+//   block.ts            A block of the configuration in a form: a bridge, one of its rules, or a rule of the gateway
 //   bytes.ts            Payloads and frames as bytes: base64, hex, text, JSON
 //   delayed.ts          Requests that follow what the user types
-//   form-doc.ts         Helpers shared by both bridge forms: other keys as JSON, and problems by field
 //   form.ts             The state of a form: its values
 //   format.ts           Human-readable numbers, sizes and times
 //   frame.ts            Splits a bridge frame into topic, delimiter and payload
@@ -36,14 +35,11 @@
 //   keep.ts             Whether console changes are written to tidegate.d, so that they survive a restart
 //   live.ts             Server-sent events for the pages
 //   rates.ts            Counters over time as rates: a bounded series of samples for charts
-//   remote-doc.ts       Converts between an MQTT bridge's document and form state, and maps problems to fields
 //   route.ts            Hash routing: the part of the URL after "#/" selects the page
-//   rule-doc.ts         Converts between a rule's document and form state, and maps problems to fields
 //   settings.ts         Compares the effective configuration with its defaults, key by key
 //   store.ts            An observable value
 //   templates.ts        Named message templates, stored in the browser
 //   theme.ts            The theme: light, dark or the system setting
-//   tls-doc.ts          Converts between an MQTT bridge's TLS keys and form state
 //   topic-filter.ts     Client-side validation of topic filters (MQTT 5.0 section 4.7)
 //   topic-tree.ts       Topics and topic filters as a tree of levels, with the traffic of each level
 //   tracks.ts           The rules and counters of any kind of bridge, by direction
@@ -70,12 +66,9 @@
 //   bridges.tsx          Bridges page: flow diagrams with live rates; add, edit, switch, remove; a rule test bench
 //   connection-test.tsx  Test connection: step-by-step results of connecting to a bridge's peer
 //   dialog.tsx           The dialog for adding or editing a bridge: NNG (nng-form.tsx) or MQTT (mqtt-form.tsx)
-//   frame.tsx            Parts shared by all bridge forms: rule list, other keys, errors and buttons
-//   mqtt-form.tsx        The form for a bridge to a remote broker: address, credentials and rules
+//   mqtt-form.tsx        The form for a bridge to a remote broker: address, credentials, TLS and rules
 //   nng-form.tsx         The form for an NNG bridge: addresses and rules, each rule with a tester
-//   request-fields.tsx   Form fields for the rules of a req bridge and the topics of a rep bridge
 //   rule-tester.tsx      Dry run of a bridge rule on one message or frame, shown byte by byte
-//   tls-fields.tsx       The TLS fields of a bridge to a remote broker: CA, certificate and key
 // pages/rules/
 //   form.tsx   The form for a rule: source, expressions, destination, and a test of the draft
 //   rules.tsx  Rules page: each rule's source, condition, output, destination and counters
@@ -95,6 +88,7 @@
 //   search.ts  Client-side search for the documentation site
 //   words.ts   Tokenizer and ranking of the documentation search
 // ui/
+//   block.tsx        The fields of a configuration block
 //   changes.tsx      What the pages share about changes of the configuration: the preview of one
 //   chart.tsx        A time-series chart, drawn by uPlot on a canvas
 //   flow.tsx         A bridge's flow diagram with live rates: MQTT side, rules, and NNG peers or remote broker

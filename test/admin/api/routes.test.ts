@@ -85,3 +85,11 @@ test('every route answers an odd body or query without an internal error', async
     expect((await ask(stage.server.port, method, `${at}?__proto__=1`)).status, where).toBe(400);
   }
 });
+
+test('a path is decoded once and may end in a slash; a wrong method gets the right ones', async () => {
+  const { port } = stage.server;
+  stage.broker.addClient('a/%2F é?');
+  const { json } = await ask(port, 'GET', `/api/v4/%63lients/${encodeURIComponent('a/%2F é?')}/`);
+  expect(json.data).toMatchObject([{ client_id: 'a/%2F é?' }]);
+  expect((await ask(port, 'PUT', '/api/v4/clients/a')).headers.allow).toBe('GET, DELETE');
+});

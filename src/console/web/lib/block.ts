@@ -98,7 +98,7 @@ export class BlockSchema {
     return document;
   }
 
-  /** The values after a preset is chosen: what the old or the new one has a default for gives way, if it is optional. */
+  /** The values after a preset is chosen: optional keys that the old or the new one fills give way. */
   givingWay(draft: Draft, from: unknown, to: string): Draft {
     const stripped = (values: Draft, list?: string): Draft => {
       const schema = list === undefined ? this : this.list(list);

@@ -1,5 +1,6 @@
 // Requests that follow what the user types: they start after a pause, and outdated responses are discarded.
 import { useEffect, useState } from 'preact/hooks';
+import type { PageJson } from '../../../admin/api/paging.ts';
 
 /** Calls `load` after `delayMs`. Returns a function that cancels it, after which `current()` is false. */
 export function delayed(delayMs: number, load: (current: () => boolean) => void): () => void {
@@ -11,17 +12,12 @@ export function delayed(delayMs: number, load: (current: () => boolean) => void)
   };
 }
 
-export interface CursorPage<Row, Cursor> {
-  readonly data: readonly Row[];
-  readonly meta: { readonly next: Cursor | null };
-}
-
 /**
  * A list that is loaded page by page and starts over when `key` changes. `rows` is null until the first page has
  * arrived; `more` appends the next page and is null after the last.
  */
 export function usePages<Row, Cursor>(
-  fetchPage: (cursor?: Cursor) => Promise<CursorPage<Row, Cursor>>,
+  fetchPage: (cursor?: Cursor) => Promise<PageJson<Row, { readonly next: Cursor | null }>>,
   key: string,
   delayMs: number,
 ) {

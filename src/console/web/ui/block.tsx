@@ -2,7 +2,7 @@
 // key, which input it gets, and what its choices and its default are (lib/block.ts).
 import type { ComponentChildren, ComponentProps, ComponentType } from 'preact';
 import type { ApiProblem } from '../../../admin/admin.ts';
-import { BlockSchema, type Draft, fieldText, problemsAt, problemsBeside } from '../lib/block.ts';
+import { type BlockSchema, type Draft, fieldText, problemsAt, problemsBeside } from '../lib/block.ts';
 import type { Binding } from '../lib/form.ts';
 import type { Rule } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
@@ -14,7 +14,7 @@ const MASK = '***';
 export const QOS_WORDS = { 0: '0', 1: '1', 2: '2' };
 
 /** A block while it is edited. */
-export interface EditedBlock {
+export interface FormBlock {
   readonly schema: BlockSchema;
   readonly values: Draft;
   /** The values when the form was opened. */
@@ -43,11 +43,11 @@ export interface KeyField<Key = string>
 }
 
 /** The value of a key, or else its default. */
-export function effective({ values, preset, schema }: EditedBlock, key: string): string {
+export function effective({ values, preset, schema }: FormBlock, key: string): string {
   return fieldText(values[key] ?? preset[key] ?? schema.defaultOf(key));
 }
 
-export function flagOf(block: EditedBlock, key: string, inverted = false): Binding<boolean> {
+export function flagOf(block: FormBlock, key: string, inverted = false): Binding<boolean> {
   return {
     value: (effective(block, key) === 'true') !== inverted,
     onValue: (on) => block.set({ [key]: on !== inverted }),
@@ -55,7 +55,7 @@ export function flagOf(block: EditedBlock, key: string, inverted = false): Bindi
   };
 }
 
-function KeyInput({ block, field }: { readonly block: EditedBlock; readonly field: KeyField }) {
+function KeyInput({ block, field }: { readonly block: FormBlock; readonly field: KeyField }) {
   const { key, words = {}, unset, inverted, hidden, input, ...look } = field;
   const info = block.schema.info(key);
   const problem = problemsAt(block.problems, key).at(0)?.message;
@@ -96,7 +96,7 @@ export function KeyFields({
   fields,
   children,
 }: {
-  readonly block: EditedBlock;
+  readonly block: FormBlock;
   readonly fields: readonly KeyField[];
   readonly children?: ComponentChildren;
 }) {
@@ -111,14 +111,14 @@ export function KeyFields({
 }
 
 /** The name of a bridge or rule, which is not a key of its block. */
-export function NameField({ block, disabled }: { readonly block: EditedBlock; readonly disabled: boolean }) {
+export function NameField({ block, disabled }: { readonly block: FormBlock; readonly disabled: boolean }) {
   const problem = problemsAt(block.problems, 'name').at(0)?.message;
   const onValue = (name: string): void => block.set({ name });
   return <TextField label={t('Name')} value={fieldText(block.values.name)} {...{ onValue, problem, disabled }} mono />;
 }
 
 /** The fallback topic of a rule: shown if it is set, or if the topic `template` takes fields from the payload. */
-export function fallbackField(rule: EditedBlock, template: string): KeyField<'fallback_topic'> {
+export function fallbackField(rule: FormBlock, template: string): KeyField<'fallback_topic'> {
   const hidden = !effective(rule, template).includes('{json:') && effective(rule, 'fallback_topic') === '';
   return { key: 'fallback_topic', label: t('Topic if a field is missing'), placeholder: t('dropped'), hidden };
 }
@@ -139,12 +139,12 @@ export interface RuleListLook {
   readonly direction?: string;
   /** The values of a new rule. */
   readonly starter: Draft;
-  readonly fields: (rule: EditedBlock) => readonly KeyField[];
+  readonly fields: (rule: FormBlock) => readonly KeyField[];
   readonly tester?: (rule: Rule) => ComponentChildren;
 }
 
 /** All rules of one list, plus the add button. */
-export function RuleEditors({ block, look }: { readonly block: EditedBlock; readonly look: RuleListLook }) {
+export function RuleEditors({ block, look }: { readonly block: FormBlock; readonly look: RuleListLook }) {
   const schema = block.schema.list(look.key);
   const preset = block.schema.preset(block.values.preset, look.key);
   const rules = (block.values[look.key] ?? []) as readonly Draft[];
@@ -199,10 +199,10 @@ export interface BridgeLook {
   /** The values of a new bridge. */
   readonly starter: Draft;
   /** The fields beside the name. */
-  readonly fields: (bridge: EditedBlock) => readonly KeyField[];
+  readonly fields: (bridge: FormBlock) => readonly KeyField[];
   /** Further fields, and what frames them. */
-  readonly section?: { readonly fields: () => readonly KeyField[]; readonly view: ComponentType<EditedBlock> };
+  readonly section?: { readonly fields: () => readonly KeyField[]; readonly view: ComponentType<FormBlock> };
   readonly lists: readonly RuleListLook[];
   /** Amends the document before it is sent. */
-  readonly finish?: (document: Record<string, unknown>, bridge: EditedBlock) => void;
+  readonly finish?: (document: Record<string, unknown>, bridge: FormBlock) => void;
 }

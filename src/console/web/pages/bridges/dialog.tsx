@@ -9,7 +9,7 @@ import { problemsOf } from '../../lib/form.ts';
 import { kept } from '../../lib/keep.ts';
 import type { Bridge } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
-import { type BridgeLook, type EditedBlock, flagOf, KeyFields, NameField, RuleEditors } from '../../ui/block.tsx';
+import { type BridgeLook, type FormBlock, flagOf, KeyFields, NameField, RuleEditors } from '../../ui/block.tsx';
 import { BlockFooter, type Closing, useSave } from '../../ui/form.tsx';
 import { Alert, Dialog, SelectField, TextField } from '../../ui/parts.tsx';
 import { ConnectionTest } from './connection-test.tsx';
@@ -72,7 +72,7 @@ export function BridgeDialog({ keys, bridge, ...closing }: DialogProps) {
     if (typeof change.preset === 'string') choosePreset(change.preset);
     else setValues({ ...values, ...change });
   };
-  const block: EditedBlock = { schema, values, initial, preset: schema.preset(values.preset), problems, set };
+  const block: FormBlock = { schema, values, initial, preset: schema.preset(values.preset), problems, set };
   const fields = look.fields(block);
   const shown = [
     'name',

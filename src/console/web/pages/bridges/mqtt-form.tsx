@@ -7,8 +7,8 @@ import { fieldText, type KeysOf, problemsAt } from '../../lib/block.ts';
 import { t } from '../../lib/words.ts';
 import {
   type BridgeLook,
-  type EditedBlock,
   effective,
+  type FormBlock,
   fallbackField,
   type KeyField,
   KeyFields,
@@ -34,20 +34,20 @@ function isSecure(server: unknown): boolean {
   return /^\s*(?:tls\+mqtt-tcp|mqtts|wss):/.test(String(server));
 }
 
-function isDurable(bridge: EditedBlock): boolean {
+function isDurable(bridge: FormBlock): boolean {
   return effective(bridge, 'clean_start') === 'false';
 }
 
 /** A persistent session needs a stable client id: a random one would orphan it. */
-function durableId({ values }: EditedBlock): string {
+function durableId({ values }: FormBlock): string {
   return `tidegate-${fieldText(values.name).trim()}`;
 }
 
-function hasExpiry(bridge: EditedBlock): boolean {
+function hasExpiry(bridge: FormBlock): boolean {
   return isDurable(bridge) && effective(bridge, 'proto_ver') === '5';
 }
 
-function connectionFields(bridge: EditedBlock): BridgeField[] {
+function connectionFields(bridge: FormBlock): BridgeField[] {
   const preset = effective(bridge, 'preset');
   return [
     { key: 'preset', label: t('Preset'), words: { none: t('none') } },
@@ -119,7 +119,7 @@ function tlsFields(): BridgeField[] {
   ];
 }
 
-function TlsSection(bridge: EditedBlock) {
+function TlsSection(bridge: FormBlock) {
   if (!isSecure(bridge.values.server) && problemsAt(bridge.problems, 'ssl').length === 0) return null;
   return (
     <fieldset class="rule">
@@ -133,7 +133,7 @@ function TlsSection(bridge: EditedBlock) {
   );
 }
 
-function ruleFields(out: boolean, rule: EditedBlock): RuleField[] {
+function ruleFields(out: boolean, rule: FormBlock): RuleField[] {
   const same = t('the same topic');
   const topics = [
     {
@@ -157,7 +157,7 @@ function ruleFields(out: boolean, rule: EditedBlock): RuleField[] {
 }
 
 /** Fills in the client id, and leaves out what the other values make meaningless. */
-function finish(document: Record<string, unknown>, bridge: EditedBlock): void {
+function finish(document: Record<string, unknown>, bridge: FormBlock): void {
   const trimmed = (key: string): string | undefined => fieldText(document[key]).trim() || undefined;
   document.server = trimmed('server');
   document.clientid = trimmed('clientid') ?? (isDurable(bridge) ? durableId(bridge) : undefined);

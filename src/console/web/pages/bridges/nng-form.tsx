@@ -6,8 +6,8 @@ import type { KeysOf } from '../../lib/block.ts';
 import { t } from '../../lib/words.ts';
 import {
   type BridgeLook,
-  type EditedBlock,
   effective,
+  type FormBlock,
   fallbackField,
   type KeyField,
   QOS_WORDS,
@@ -21,7 +21,7 @@ type BridgeKey = KeysOf<(typeof schema)[`NNG_${Uppercase<NngDirection>}`]>;
 /** The topics go from source to destination. */
 function ruleFields(
   type: Direction,
-  rule: EditedBlock,
+  rule: FormBlock,
 ): KeyField<KeysOf<typeof schema.FORWARD | typeof schema.SUBSCRIPTION>>[] {
   const out = type === 'pub';
   const hidden = effective(rule, 'frame') === 'payload';
@@ -79,7 +79,7 @@ export function nngLook(type: NngDirection): BridgeLook {
     ruleList('sub'),
     { key: 'requests', words: t('Add a rule'), starter: {}, fields: requestFields },
   ];
-  const fields = (bridge: EditedBlock): KeyField<BridgeKey>[] => [
+  const fields = (bridge: FormBlock): KeyField<BridgeKey>[] => [
     {
       key: 'preset',
       label: t('Preset'),

@@ -4,13 +4,13 @@ import { useState } from 'preact/hooks';
 import type { ApiProblem } from '../../../../admin/admin.ts';
 import type { RULE } from '../../../../config/schema/rules.ts';
 import { call } from '../../lib/api.ts';
-import { BlockSchema, type Draft, fieldText, type KeysOf, problemsAt, problemsBeside } from '../../lib/block.ts';
+import { type BlockSchema, type Draft, fieldText, type KeysOf, problemsAt, problemsBeside } from '../../lib/block.ts';
 import { problemsOf } from '../../lib/form.ts';
 import { kept } from '../../lib/keep.ts';
 import type { RuleRow } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import {
-  type EditedBlock,
+  type FormBlock,
   fallbackField,
   flagOf,
   type KeyField,
@@ -23,7 +23,7 @@ import { Alert, Button, Dialog, IconButton, TextField } from '../../ui/parts.tsx
 import { RuleTrial } from './trial.tsx';
 
 /** Keys of the new object with their expressions. */
-function SetFields(rule: EditedBlock) {
+function SetFields(rule: FormBlock) {
   const { set: value = {} } = rule.values;
   const rows: readonly (readonly [key: string, expression: string])[] = Array.isArray(value)
     ? value
@@ -69,7 +69,7 @@ function SetFields(rule: EditedBlock) {
   );
 }
 
-function fieldsOf(rule: EditedBlock): Record<'source' | 'target' | 'pace', KeyField<KeysOf<typeof RULE>>[]> {
+function fieldsOf(rule: FormBlock): Record<'source' | 'target' | 'pace', KeyField<KeysOf<typeof RULE>>[]> {
   return {
     source: [
       {
@@ -128,7 +128,7 @@ export function RuleDialog({ schema, rule, taken, ...closing }: DialogProps) {
     // Editing a field clears its error.
     setProblems(problemsBeside(problems, Object.keys(change)));
   };
-  const block: EditedBlock = { schema, values, initial: {}, preset: {}, problems, set };
+  const block: FormBlock = { schema, values, initial: {}, preset: {}, problems, set };
   const { source, target, pace } = fieldsOf(block);
   const shown = ['name', 'set', ...[...source, ...target, ...pace].map(({ key }) => key)];
   const name = fieldText(values.name).trim();
