@@ -1,6 +1,6 @@
 // SEAM of bridge/: bridges to NNG and to remote MQTT brokers as the rest of the gateway sees them. Options come from
 // the configuration (gateway/gateway.ts hands them in, the types of config/ fit), views go to REST, console and log. A
-// bridge is a supervised worker: one socket, one client of the broker. Sources: docs/concepts/nng-bridges.md and
+// bridge is a supervised instance: one socket, one client of the broker. Sources: docs/concepts/nng-bridges.md and
 // docs/concepts/mqtt-bridges.md, which say what users may rely on.
 //
 // Map (made by `make docs`):
@@ -9,7 +9,7 @@
 //   trace.ts       Adds and strips the trace header that eKuiper and Neuron put before a payload
 // mqtt/
 //   bridge.ts         A bridge to a remote MQTT broker: stays connected and relays messages both ways by rule
-//   bridges.ts        Creates MQTT bridge workers for the supervisor, loading their code on first use
+//   bridges.ts        Creates MQTT bridge instances for the supervisor, loading their code on first use
 //   connect.ts        Builds an MQTT bridge's dial target and its CONNECT and SUBSCRIBE packets
 //   connection.ts     One connection to a remote broker: the client side of MQTT over an open Connection
 //   forwards.ts       Local to remote: subscribes locally by the `forwards` rules
@@ -184,21 +184,21 @@ export interface RemoteStatus {
   readonly receivedBytes: number;
 }
 
-/** The supervisor's interface to a worker of any direction. */
-export interface BridgeWorker {
+/** The supervisor's interface to an instance of any direction. */
+export interface BridgeInstance {
   readonly options: BridgeOptions;
   /** Starts accepting messages that match its rules; they are queued until start(). */
   take(): void;
   /** Call after take(). Resolves once every listener has tried to bind; never rejects on network errors. */
   start(): Promise<void>;
-  /** Applies new rules and endpoints at run time; returns false if the change needs a new worker. */
+  /** Applies new rules and endpoints at run time; returns false if the change needs a new instance. */
   change(options: BridgeOptions): boolean;
   /** Stops accepting messages from the local broker. */
   leave(): void;
   /** Stops accepting messages from the remote end; unacknowledged ones stay there. */
   quiet(): void;
   /**
-   * Call after leave(). Drains the queue for up to `deadlineMs`. `replaced`: another worker takes over the kept
+   * Call after leave(). Drains the queue for up to `deadlineMs`. `replaced`: another instance takes over the kept
    * messages.
    */
   stop(deadlineMs: number, replaced: boolean): Promise<void>;

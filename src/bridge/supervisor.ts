@@ -5,11 +5,11 @@ import { errorText, GatewayError } from '../base/errors.ts';
 import type { Service } from '../base/service.ts';
 import type { Publication } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
-import type { BridgeOptions, BridgeStatus, BridgeType, BridgeWorker } from './bridge.ts';
+import type { BridgeInstance, BridgeOptions, BridgeStatus, BridgeType } from './bridge.ts';
 import { NngBridge } from './nng/bridge.ts';
 import { type BridgeParts, queueName } from './nng/link.ts';
 
-/** Time for a replaced worker to drain messages that its successor cannot take over. */
+/** Time for a replaced instance to drain messages that its successor cannot take over. */
 const CHANGE_DEADLINE_MS = 1000;
 /** Drain time for a bridge that is removed or disabled: its last chance to deliver. */
 const REMOVE_DEADLINE_MS = 3000;
@@ -17,11 +17,11 @@ const REMOVE_DEADLINE_MS = 3000;
 interface Entry {
   options: BridgeOptions;
   /** null while disabled. */
-  worker: BridgeWorker | null;
-  /** Takes the messages while `worker` is being replaced. */
-  successor?: BridgeWorker | null;
+  instance: BridgeInstance | null;
+  /** Takes the messages while `instance` is being replaced. */
+  successor?: BridgeInstance | null;
   /** Made in advance for the next change. */
-  preloaded: BridgeWorker | null;
+  preloaded: BridgeInstance | null;
   /** Tail of the queue of changes. */
   busy: Promise<void>;
 }
@@ -53,14 +53,14 @@ export class Supervisor implements Service {
     if (this.state === 'stopped') return;
     this.state = 'stopped';
     // Stop all input first: one bridge may have to forward what another receives.
-    for (const { worker } of this.entries.values()) worker?.quiet();
+    for (const { instance } of this.entries.values()) instance?.quiet();
     await Promise.all(
       [...this.entries.values()].map((entry) =>
         this.inLine(entry, async () => {
-          const { worker } = entry;
-          entry.worker = null;
-          worker?.leave();
-          await worker?.stop(deadlineMs, false);
+          const { instance } = entry;
+          entry.instance = null;
+          instance?.leave();
+          await instance?.stop(deadlineMs, false);
         }),
       ),
     );
@@ -79,8 +79,8 @@ export class Supervisor implements Service {
   inject(name: string, publication: Publication, qos: Qos): boolean {
     for (const type of ['pub', 'push', 'pair'] as const) {
       const entry = this.entries.get(`${type}:${name}`);
-      const worker = entry?.successor ?? entry?.worker;
-      if (worker instanceof NngBridge && worker.inject(publication, qos)) return true;
+      const instance = entry?.successor ?? entry?.instance;
+      if (instance instanceof NngBridge && instance.inject(publication, qos)) return true;
     }
     return false;
   }
@@ -122,7 +122,7 @@ export class Supervisor implements Service {
     return entry;
   }
 
-  /** Makes the worker of a bridge that is about to be enabled, which may have to load code. */
+  /** Makes the instance of a bridge that is about to be enabled, which may have to load code. */
   private load(entry: Entry, options: BridgeOptions): Promise<void> {
     return this.inLine(entry, async () => {
       if (this.state === 'running' && options.enable && !entry.options.enable)
@@ -137,10 +137,10 @@ export class Supervisor implements Service {
     this.entries.delete(key);
     return this.inLine(entry, async () => {
       await loaded;
-      const { worker } = entry;
-      entry.worker = null;
-      worker?.leave();
-      await worker?.stop(REMOVE_DEADLINE_MS, false);
+      const { instance } = entry;
+      entry.instance = null;
+      instance?.leave();
+      await instance?.stop(REMOVE_DEADLINE_MS, false);
       // A bridge of the same name may have been added meanwhile; keep its metrics.
       if (this.entries.has(key)) return;
       if (type === 'mqtt') this.parts.mqtt?.forget(name, false);
@@ -168,21 +168,21 @@ export class Supervisor implements Service {
     const before = entry.options;
     entry.options = options;
     if (this.state !== 'running' || same(before, options)) return;
-    const { worker } = entry;
+    const { instance } = entry;
     const atOnce = freed === null ? options : withEndpointsOf(before, options);
-    if (worker !== null && options.enable && worker.change(atOnce)) {
+    if (instance !== null && options.enable && instance.change(atOnce)) {
       await freed;
-      if (!same(atOnce, options)) worker.change(options);
+      if (!same(atOnce, options)) instance.change(options);
       return;
     }
     const next = options.enable ? (entry.preloaded ?? (await this.make(options))) : null;
     entry.preloaded = null;
-    // Switch synchronously, so that exactly one worker gets each message.
-    worker?.leave();
+    // Switch synchronously, so that exactly one instance gets each message.
+    instance?.leave();
     next?.take();
     entry.successor = next;
-    await worker?.stop(next === null ? REMOVE_DEADLINE_MS : CHANGE_DEADLINE_MS, next !== null);
-    entry.worker = next;
+    await instance?.stop(next === null ? REMOVE_DEADLINE_MS : CHANGE_DEADLINE_MS, next !== null);
+    entry.instance = next;
     entry.successor = null;
     await freed;
     await next?.start();
@@ -191,19 +191,19 @@ export class Supervisor implements Service {
   private prepare(entry: Entry): Promise<void> {
     return this.inLine(entry, async () => {
       if (!entry.options.enable || this.state !== 'running') return;
-      entry.worker = await this.make(entry.options);
-      entry.worker.take();
+      entry.instance = await this.make(entry.options);
+      entry.instance.take();
     });
   }
 
   private open(entry: Entry, prepared: Promise<unknown>): Promise<void> {
     return this.inLine(entry, async () => {
       await prepared;
-      await entry.worker?.start();
+      await entry.instance?.start();
     });
   }
 
-  private async make(options: BridgeOptions): Promise<BridgeWorker> {
+  private async make(options: BridgeOptions): Promise<BridgeInstance> {
     if (options.type !== 'mqtt') return new NngBridge(options, this.parts);
     if (this.parts.mqtt === undefined) throw new GatewayError('BRIDGE-NAME', 'no bridges to remote brokers here');
     return this.parts.mqtt.make(options);
@@ -221,10 +221,10 @@ export class Supervisor implements Service {
 }
 
 function newEntry(options: BridgeOptions): Entry {
-  return { options, worker: null, preloaded: null, busy: Promise.resolve() };
+  return { options, instance: null, preloaded: null, busy: Promise.resolve() };
 }
 
-/** Only NNG bridges change their endpoints without a new worker. */
+/** Only NNG bridges change their endpoints without a new instance. */
 function withEndpointsOf(before: BridgeOptions, options: BridgeOptions): BridgeOptions {
   if (before.type === 'mqtt' || options.type === 'mqtt') return options;
   return { ...options, mode: before.mode, urls: before.urls };
@@ -244,7 +244,7 @@ function plain(options: BridgeOptions): string {
 }
 
 function statusOf(entry: Entry): BridgeStatus {
-  if (entry.worker !== null) return entry.worker.status();
+  if (entry.instance !== null) return entry.instance.status();
   const { options } = entry;
   return {
     type: options.type,

@@ -35,30 +35,3 @@ export function retryAfterMs({ headers }: HttpResult, nowMs: number): number {
 function httpDate(text: string): number {
   return /^[A-Z][a-z]{2}/.test(text) ? Date.parse(/GMT$/.test(text) ? text : `${text} GMT`) : Number.NaN;
 }
-
-/** Waits that double with each failure in a row, or last as long as the server asks. */
-export class RetryDelay {
-  private readonly firstMs: number;
-  private readonly longestMs: number;
-  private lastMs = 0;
-
-  constructor(firstMs: number, longestMs: number) {
-    this.firstMs = firstMs;
-    this.longestMs = longestMs;
-  }
-
-  /** Whether anything has failed since the last reset(). */
-  get failing(): boolean {
-    return this.lastMs > 0;
-  }
-
-  /** @param nowMs wall-clock milliseconds */
-  after(result: HttpResult, nowMs: number): number {
-    this.lastMs = Math.min(this.longestMs, Math.max(this.firstMs, this.lastMs * 2));
-    return Math.max(this.lastMs, retryAfterMs(result, nowMs));
-  }
-
-  reset(): void {
-    this.lastMs = 0;
-  }
-}

@@ -1,7 +1,7 @@
 // What an HTTP result means, and how long the next request waits.
 import { expect, it } from 'vitest';
 import type { HttpResult } from '../../src/outbound/http.ts';
-import { RetryDelay, retryAfterMs, verdictOf } from '../../src/outbound/retry.ts';
+import { retryAfterMs, verdictOf } from '../../src/outbound/retry.ts';
 
 function result(status: number | null, more: Partial<HttpResult> = {}): HttpResult {
   return { status, failure: null, why: '', headers: {}, body: Buffer.alloc(0), ...more };
@@ -34,13 +34,4 @@ it.each([
   [{}, 0],
 ])('Retry-After in %j is %i ms', (headers, ms) => {
   expect(retryAfterMs(result(503, { headers }), Date.UTC(2030, 0, 1))).toBe(ms);
-});
-
-it('delays double up to the longest, give way to a longer Retry-After, and start again after a success', () => {
-  const delay = new RetryDelay(100, 500);
-  const asking = result(429, { headers: { 'retry-after': '2' } });
-  const results = [result(503), asking, result(503), result(503), result(503)];
-  expect(results.map((one) => delay.after(one, 0))).toEqual([100, 2000, 400, 500, 500]);
-  delay.reset();
-  expect(delay.after(result(503), 0)).toBe(100);
 });

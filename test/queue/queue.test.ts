@@ -7,7 +7,7 @@ import { laneKey } from '../../src/mqtt/queued.ts';
 import { type Entry, limitsOf, newEnvelope, type Queue, type QueueLimits } from '../../src/queue/queue.ts';
 import type { SqliteOptions } from '../../src/store/journal/options.ts';
 import { FakeClock } from '../harness/clock.ts';
-import { crashCopy, message, settled, storeClock, storePath, testJournal } from '../harness/journal.ts';
+import { crashCopy, message, queued, settled, storeClock, storePath, testJournal } from '../harness/journal.ts';
 import { testQueues } from '../harness/queues.ts';
 
 const MB = 2 ** 20;
@@ -163,13 +163,14 @@ describe.each([
     expect(open({ deadLetters: 3 }).deadLetters?.length).toBe(3);
   });
 
-  test('two moves at once both end, and share the messages', async () => {
+  test('several moves at once all end, and share the messages', async () => {
     const { open, journal } = await setUp(stored);
-    const [from, a, b] = ['from', 'a', 'b'].map((name) => open({}, `mqtt:${name}`));
-    for (const n of numbers(1, 200)) add(from, n);
+    const [from, ...targets] = ['from', 'a', 'b', 'c'].map((name) => open({}, `mqtt:${name}`));
+    for (const n of numbers(1, 200)) add(from, n.padEnd(4000));
     if (stored) await settled(journal);
-    const moved = await Promise.all([from.moveTo(a), from.moveTo(b)]);
-    expect([moved[0] + moved[1], a.length + b.length, from.length]).toEqual([200, 200, 0]);
+    const moved = await Promise.all(targets.map((target) => from.moveTo(target)));
+    expect(targets.map(({ length }) => length)).toEqual(moved);
+    expect([moved.reduce((sum, count) => sum + count), from.length]).toEqual([200, 0]);
   });
 
   test('moving to another queue keeps order and priority, and stops when that is full', async () => {
@@ -333,22 +334,24 @@ describe('a stored queue', () => {
   });
 });
 
-test('a page that is being read when the receiver leaves repeats and reorders nothing', async () => {
-  const { open, journal } = await setUp(true, { budget: 4 * MB });
+test('a page that is being read during a purge brings nothing back', async () => {
+  const { open, journal } = await setUp(true);
   const queue = open();
-  for (const n of numbers(1, 1000)) add(queue, n.padEnd(1000));
+  for (const n of numbers(1, 100)) add(queue, n.padEnd(4000));
   await settled(journal);
-  const taken: string[] = [];
-  while (taken.length < 1000) {
-    queue.online = true;
-    for (let left = 50; left > 0; left--) {
-      const entry = (await next(queue))!;
-      taken.push(Buffer.from(entry.message.payload).toString().trim());
-      queue.done(entry);
-    }
-    queue.online = false;
-    // Reads are answered in order.
-    await new Promise((read) => journal.read(laneKey('mqtt:up', 0), 2 ** 40, 1, read));
-  }
-  expect([taken, queue.length]).toEqual([numbers(1, 1000), 0]);
+  // Asking for an entry that is only on disk starts the read.
+  for (let entry = queue.take(); entry !== null; entry = queue.take()) queue.done(entry);
+  expect(queue.purge()).toBeGreaterThan(90);
+  // Reads are answered in order.
+  await new Promise((read) => journal.read(laneKey('mqtt:up', 0), 2 ** 40, 1, read));
+  add(queue, 'new');
+  expect(await drained(queue)).toEqual(['new']);
+});
+
+test('two purges that wait for the same page both end', async () => {
+  const { journal, path } = await setUp(true);
+  journal.messageQueued(laneKey('mqtt:up', 0), { ...queued(1, message('t')), state: 'sent', packetId: 1 });
+  await settled(journal);
+  const queue = (await setUp(true, { path: crashCopy(path) })).open();
+  expect((await Promise.all([queue.purgeUnsent(), queue.purgeUnsent()])).sort()).toEqual([0, 1]);
 });

@@ -7,7 +7,7 @@ import { Hold } from '../../src/mqtt/message.ts';
 import { compact } from '../../src/store/journal/compact.ts';
 import { DONE, Event, QUEUED, SESSION_DELETE, Slot } from '../../src/store/journal/event.ts';
 import type { SqliteOptions } from '../../src/store/journal/options.ts';
-import { SQLITE_IOERR } from '../../src/store/sqlite/driver.ts';
+import { openDatabase, SQLITE_IOERR } from '../../src/store/sqlite/driver.ts';
 import {
   faultyWriter,
   loadWhole,
@@ -44,6 +44,21 @@ test.each([1, 5])('%i MB for 200 sessions is accepted for all of them and writte
   expect(await settled(journal)).toBe(0);
   await journal.close();
   expect(statSync(path).size).toBeLessThan(2 * size * MB);
+});
+
+test('a shared message is gone for good once all its sessions have finished it', async () => {
+  const { journal, path, ids } = await withSessions(2);
+  const shared = message('t', Buffer.alloc(50_000));
+  for (const id of ids) journal.messageQueued(id, queued(1, shared));
+  await settled(journal);
+  for (const id of ids) journal.messageDone(id, 1);
+  await settled(journal);
+  journal.messageQueued(ids[0], queued(2, message('t')));
+  await journal.close();
+  const db = openDatabase(path);
+  const bodies = db.prepare('SELECT id FROM body', true).all([]);
+  db.close();
+  expect(bodies).toEqual([]);
 });
 
 test('a store that falls behind refuses after the turn, not between two receivers', async () => {

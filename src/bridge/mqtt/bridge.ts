@@ -20,10 +20,10 @@ import { PUBREL } from '../../mqtt/packet-type.ts';
 import { limitsOf, type Queue, type QueueLimits, type QueueUser } from '../../queue/queue.ts';
 import type { Connection } from '../../transport/transport.ts';
 import {
+  type BridgeInstance,
   type BridgeOptions,
   type BridgeState,
   type BridgeStatus,
-  type BridgeWorker,
   deniedText,
   type MqttBridgeOptions,
 } from '../bridge.ts';
@@ -74,7 +74,7 @@ const MEMORY_QUEUE_LENGTH = 1024;
 /** Local publishes are authorized as this user, with the bridge's client id. */
 const USERNAME = 'mqtt_bridge';
 
-/** Bridge state that outlives its workers; bridges.ts keeps it. */
+/** Bridge state that outlives its instances; bridges.ts keeps it. */
 export interface BridgeHoldings {
   readonly queue: Queue;
   readonly session: RemoteSession;
@@ -92,7 +92,7 @@ export function queueLimits(options: MqttBridgeOptions, durable: boolean, draini
   return limitsOf(queue, { maxCount, withTaken: true, overflow, atShare: 'refuse' });
 }
 
-export class MqttBridge implements BridgeWorker, ConnectionEvents, DialEvents, ForwardsHost {
+export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents, ForwardsHost {
   options: MqttBridgeOptions;
   readonly clientId: string;
   readonly sender: RemoteSender;
@@ -129,7 +129,7 @@ export class MqttBridge implements BridgeWorker, ConnectionEvents, DialEvents, F
   private warned = false;
   private warnedOfFallback = false;
 
-  /** @param kept state that outlives this worker */
+  /** @param kept state that outlives this instance */
   constructor(options: MqttBridgeOptions, parts: MqttParts, { queue, session }: BridgeHoldings) {
     const { clock, metrics, log } = parts;
     const labels = { bridge: options.name, type: 'mqtt' } as const;
@@ -171,7 +171,7 @@ export class MqttBridge implements BridgeWorker, ConnectionEvents, DialEvents, F
     metrics.read(BRIDGE_METRICS.queued, () => this.sender.bytes + (this.link?.unsentBytes ?? 0), labels);
   }
 
-  // ---- the worker
+  // ---- the instance
 
   take(): void {
     this.client = this.parts.broker.attach({
@@ -542,7 +542,7 @@ export class MqttBridge implements BridgeWorker, ConnectionEvents, DialEvents, F
   private setDraining(draining: boolean): void {
     const { queue } = this;
     this.draining = draining;
-    // A worker that is being replaced leaves the limits to its successor.
+    // An instance that is being replaced leaves the limits to its successor.
     if (queue.user === this.queueUser) queue.limits = queueLimits(this.options, queue.durable, draining);
   }
 }

@@ -1,10 +1,9 @@
-// Creates MQTT bridge workers for the supervisor, loading their code on first use. Keeps each bridge's queue and
+// Creates MQTT bridge instances for the supervisor, loading their code on first use. Keeps each bridge's queue and
 // session state across its restarts, and deletes them when the bridge is deleted. Built by gateway/bridging.ts.
-
 import { BRIDGE_SESSION } from '../../mqtt/client-id.ts';
 import type { QueueSet } from '../../queue/queue.ts';
 import type { RestoredSession } from '../../store/store.ts';
-import type { BridgeWorker, MqttBridgeOptions } from '../bridge.ts';
+import type { BridgeInstance, MqttBridgeOptions } from '../bridge.ts';
 import type { MqttWorkers } from '../nng/link.ts';
 import type { MqttParts } from './options.ts';
 import { RemoteSession } from './session.ts';
@@ -21,7 +20,7 @@ export class MqttBridges implements MqttWorkers {
   private readonly options: MqttBridgesOptions;
   /** By the name of the bridge's queue. */
   private readonly sessions = new Map<string, RemoteSession>();
-  /** Kept so that no message can arrive while a worker is being replaced. */
+  /** Kept so that no message can arrive while an instance is being replaced. */
   private code: typeof import('./bridge.ts') | null = null;
 
   /** @param names all configured bridges, enabled or not */
@@ -44,7 +43,7 @@ export class MqttBridges implements MqttWorkers {
     }
   }
 
-  async make(options: MqttBridgeOptions): Promise<BridgeWorker> {
+  async make(options: MqttBridgeOptions): Promise<BridgeInstance> {
     this.code ??= await import('./bridge.ts');
     const { queues, journal } = this.options;
     const name = PREFIX + options.name;

@@ -1,6 +1,6 @@
 // The packets of a bridge that expect an answer and are not queued messages: SUBSCRIBE, UNSUBSCRIBE and its state
-// notification. Made by bridge.ts, one per worker. Gives each a packet id and a deadline, and finds the one that makes
-// a remote close the connection: after two such closes they go one at a time, before any message.
+// notification. Gives each a packet id and a deadline, and finds the one that makes a remote close the connection:
+// after two such closes they go one at a time, before any message.
 import { Fifo } from '../../base/queue.ts';
 import { reasonText } from '../../mqtt/reason.ts';
 import { PUBLISH_IDS, type RemoteConnection } from './connection.ts';

@@ -129,7 +129,7 @@ export class RemoteSender implements DispatchTarget {
   private answeredAt = 0;
   /** By packet id: entries back in the queue that the remote's session may hold. */
   private readonly interrupted = new Map<number, Entry>();
-  /** Whether the remote still has the session in which an earlier worker left entries. */
+  /** Whether the remote still has the session in which an earlier instance left entries. */
   private inherited = true;
   /** Retained messages that a newer one on their topic has overtaken. */
   private readonly superseded = new WeakSet<Entry>();
@@ -156,7 +156,7 @@ export class RemoteSender implements DispatchTarget {
     this.dispatcher = new Dispatcher(queue, this, clock);
     this.window = new SendWindow(clock, queue.durable);
     this.window.configure(options);
-    // Unlikely to be an id that an earlier worker has left open.
+    // Unlikely to be an id that an earlier instance has left open.
     this.lastId = clock.now() % PUBLISH_IDS;
   }
 
@@ -334,7 +334,7 @@ export class RemoteSender implements DispatchTarget {
     if (resumed && entry.state === 'received') {
       exchange.state = 'received';
       this.inflight++;
-      // An earlier worker may not have seen the commit of this state.
+      // An earlier instance may not have seen the commit of this state.
       this.commit(exchange);
       this.release(exchange);
       return true;

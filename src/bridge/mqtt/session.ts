@@ -1,5 +1,5 @@
 // Client-side state of a bridge's remote session: its topic filters, and QoS 2 ids received but not yet released. One
-// per bridge; survives connections, workers and, through the journal, process restarts.
+// per bridge; survives connections, instances and, through the journal, process restarts.
 // An id is stored with its message before PUBREC and deleted before PUBCOMP, so after a crash a retransmission is
 // recognized and a reused id is not mistaken for one. Outgoing messages are in sender.ts. Sources: MQTT 5.0 and 3.1.1
 // sections 4.1 and 4.3.3.

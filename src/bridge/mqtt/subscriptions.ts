@@ -1,6 +1,5 @@
-// Remote to local: subscribes at the remote broker by the `subscription` rules and publishes its messages locally. Made
-// by bridge.ts, one per worker. Publishes as a local client, so permissions and limits apply.
-// Source: docs/concepts/mqtt-bridges.md.
+// Remote to local: subscribes at the remote broker by the `subscription` rules and publishes its messages locally.
+// Publishes as a local client, so permissions and limits apply. Source: docs/concepts/mqtt-bridges.md.
 import type { Log } from '../../base/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
 import type { LocalClient } from '../../broker/broker.ts';

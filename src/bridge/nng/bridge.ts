@@ -11,9 +11,9 @@ import type { LocalClient } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import {
+  type BridgeInstance,
   type BridgeOptions,
   type BridgeStatus,
-  type BridgeWorker,
   deniedText,
   type NngBridgeOptions,
 } from '../bridge.ts';
@@ -24,7 +24,7 @@ import { type BridgeParts, SpLink, sameSocket } from './link.ts';
 import { NngOut } from './out.ts';
 import { NngWork } from './work.ts';
 
-export class NngBridge implements BridgeWorker {
+export class NngBridge implements BridgeInstance {
   options: NngBridgeOptions;
   readonly clientId: string;
   private readonly parts: BridgeParts;

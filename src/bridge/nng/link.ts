@@ -10,9 +10,9 @@ import type { QueueSet } from '../../queue/queue.ts';
 import type { PipeView, Protocol, SpDriver, SpEvent, SpOptions, SpSocket } from '../../sp/sp.ts';
 import type { Journal } from '../../store/store.ts';
 import type {
+  BridgeInstance,
   NngBridgeOptions as BridgeOptions,
   BridgeState,
-  BridgeWorker,
   EndpointStatus,
   MqttBridgeOptions,
   NngType,
@@ -44,7 +44,7 @@ export interface BridgeParts {
 
 /** Creates MQTT bridge workers and owns their queues, which outlive the workers. */
 export interface MqttWorkers {
-  make(options: MqttBridgeOptions): Promise<BridgeWorker>;
+  make(options: MqttBridgeOptions): Promise<BridgeInstance>;
   /** A bridge is gone. `deleted`: on purpose, so its queue goes too; otherwise it is only missing from the file. */
   forget(name: string, deleted: boolean): void;
 }

@@ -1,6 +1,6 @@
 // One MQTT connection: dispatches each packet to its current phase. This is the only place that turns a ProtocolError
 // into a response. Made by broker/native/engine.ts for every accepted connection. reader.ts frames the packets;
-// Admission (connect/admission.ts) handles them until CONNACK, Served (served.ts) afterwards.
+// ConnectPhase (connect/phase.ts) handles them until CONNACK, Served (served.ts) afterwards.
 import { errorText, ProtocolError } from '../../base/errors.ts';
 import { Writer } from '../../base/writer.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
@@ -20,9 +20,9 @@ import {
 } from '../../mqtt/reason.ts';
 import type { CloseReason, Connection } from '../../transport/transport.ts';
 import type { ListenerContext } from '../broker.ts';
-import type { Arriving } from './connect/admission.ts';
-import { Admission } from './connect/admission.ts';
 import type { Opened } from './connect/opening.ts';
+import type { Arriving } from './connect/phase.ts';
+import { ConnectPhase } from './connect/phase.ts';
 import type { ServedPeer } from './peer.ts';
 import { type PacketHandler, Reader } from './reader.ts';
 import type { Registry } from './registry.ts';
@@ -56,7 +56,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
   private readonly stall = new Stall();
   private startedMs: number;
   /** Between CONNECT and CONNACK. */
-  private admission: Admission | null = null;
+  private phase: ConnectPhase | null = null;
   /** From CONNACK on. */
   private served: Served | null = null;
   /** Publish the will on close, unless a DISCONNECT cancelled it. */
@@ -133,7 +133,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
   }
 
   private get maximumPacketSize(): number {
-    return (this.served ?? this.admission)?.maximumPacketSize ?? Number.POSITIVE_INFINITY;
+    return (this.served ?? this.phase)?.maximumPacketSize ?? Number.POSITIVE_INFINITY;
   }
 
   private roomCame(): void {
@@ -142,19 +142,19 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     this.stall.moved(this.writer, this.core.limits.outbox.writeBuffer);
   }
 
-  // ---- from connect/admission.ts
+  // ---- from connect/phase.ts
 
   opened({ session }: Opened, connack: Buffer): void {
-    const { admission, core } = this;
-    if (admission === null) return;
-    this.served = new Served(this, admission);
-    this.admission = null;
+    const { phase, core } = this;
+    if (phase === null) return;
+    this.served = new Served(this, phase);
+    this.phase = null;
     this.state = 'open';
     this.send(connack);
     core.stats.connects++;
     core.stats.connected++;
     this.reader.inbound = this.served.taker();
-    const { version, cleanStart } = admission.packet;
+    const { version, cleanStart } = phase.packet;
     core.log('info', 'CLI-CONNECT', {
       clientId: session.clientId,
       username: session.identity.username,
@@ -165,7 +165,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
       keepAlive: session.keepAlive,
     });
     this.events.opened(session);
-    this.served.attach(admission);
+    this.served.attach(phase);
   }
 
   /** Applies changed quotas. */
@@ -215,7 +215,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
 
   private finish(endConnection = true): void {
     const { served } = this;
-    const session = served?.session ?? this.admission?.session ?? null;
+    const session = served?.session ?? this.phase?.session ?? null;
     this.state = 'closed';
     this.writer.flush();
     this.writer.close();
@@ -262,9 +262,9 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
 
   /** Handles any packet before admission, and all but PUBLISH afterwards. */
   packet(buffer: Buffer, frame: Frame): void {
-    const { served, admission } = this;
+    const { served, phase } = this;
     if (served !== null) served.packet(buffer, frame);
-    else if (admission !== null) admission.early(buffer, frame);
+    else if (phase !== null) phase.early(buffer, frame);
     else this.connect(decodePacket(4, buffer, frame) as ConnectPacket);
   }
 
@@ -274,8 +274,8 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
 
   private connect(packet: ConnectPacket): void {
     this.reader.fresh = false;
-    this.admission = new Admission(this.core, this.registry, this, packet);
-    this.admission.run();
+    this.phase = new ConnectPhase(this.core, this.registry, this, packet);
+    this.phase.run();
   }
 
   maxBytes(): number {

@@ -1,4 +1,4 @@
-// The connection interfaces for the rest of session/. They serve a connection's phases (connect/admission.ts,
+// The connection interfaces for the rest of session/. They serve a connection's phases (connect/phase.ts,
 // served.ts) and its session. client.ts is the only implementation. Types only.
 import type { Writer } from '../../base/writer.ts';
 import type { Connection } from '../../transport/transport.ts';

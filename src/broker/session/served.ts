@@ -28,8 +28,8 @@ import {
   SUCCESS,
 } from '../../mqtt/reason.ts';
 import type { ClientPolicy } from '../policy/policy.ts';
-import type { Admission } from './connect/admission.ts';
 import { type EnhancedAuthentication, takeAuth } from './connect/enhanced.ts';
+import type { ConnectPhase } from './connect/phase.ts';
 import type { SessionLimits } from './limits.ts';
 import { capExpiry } from './limits.ts';
 import type { Refusal, ServedPeer } from './peer.ts';
@@ -70,9 +70,9 @@ export class Served {
   /** As it was at CONNECT. */
   private readonly expiryInterval: number;
 
-  constructor(client: ServedPeer, admission: Admission) {
-    const { core, registry, packet, maximumPacketSize } = admission;
-    const { session } = admission.opened;
+  constructor(client: ServedPeer, phase: ConnectPhase) {
+    const { core, registry, packet, maximumPacketSize } = phase;
+    const { session } = phase.opened;
     const { version } = packet;
     this.core = core;
     this.registry = registry;
@@ -80,7 +80,7 @@ export class Served {
     this.session = session;
     this.version = version;
     this.maximumPacketSize = maximumPacketSize;
-    this.enhanced = admission.enhanced;
+    this.enhanced = phase.enhanced;
     this.expiryInterval = session.expiryInterval;
     this.granted = version === 5 ? core.limits : null;
     const asksForReasons = version === 5 && packet.properties?.requestProblemInformation !== false;
@@ -106,7 +106,7 @@ export class Served {
   }
 
   /** Starts the outbox. CONNACK must already have been written [MQTT-3.2.0-1]. */
-  attach({ packet }: Admission): void {
+  attach({ packet }: ConnectPhase): void {
     const asked = packet.properties;
     this.session.outbox.attach({
       writer: this.client.writer,

@@ -24,7 +24,6 @@
 //   weight.ts    Memory estimates for sessions and connections, and their limits
 //   wills.ts     Wills from disconnect until published or cancelled: delay, authorization, persistence
 // connect/
-//   admission.ts     Admits a connecting client: runs the steps of connect.ts and sends any refusal
 //   checks.ts        CONNECT checks that run before any takeover; each returns a refusal or null
 //   connack.ts       Encodes CONNACK for accepted and refused clients
 //   connect.ts       CONNECT as an array of named steps: read CONNECT_STEPS from top to bottom
@@ -32,6 +31,7 @@
 //   enhanced.ts      Enhanced authentication of one client (MQTT 5.0 section 4.12)
 //   first-packet.ts  Reads a connection's first packet, for engines that parse the rest themselves
 //   opening.ts       Opens a client's session: takeover, lookup or creation, and expiry
+//   phase.ts         Admits a connecting client: runs the steps of connect.ts and sends any refusal
 // publish/
 //   acks.ts        Acknowledges a client's QoS 1 and 2 publishes
 //   delayed.ts     Delayed messages ($delayed/<seconds>/<topic>)
@@ -50,7 +50,6 @@
 //   suback.ts         Sends SUBACK and UNSUBACK (MQTT 5.0 and 3.1.1 sections 3.9 and 3.11)
 //   subscribe.ts      SUBSCRIBE and UNSUBSCRIBE: grants filters and finds their retained messages
 //   subscriptions.ts  Adds and removes a session's subscriptions
-
 import type { Absentees, Identity } from '../../auth/auth.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Drops } from '../../base/drops.ts';

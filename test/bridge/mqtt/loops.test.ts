@@ -27,3 +27,16 @@ test('a trial releases a copy only after a silence, which each further copy star
   clock.advance(700);
   expect(released).toEqual([1000]);
 });
+
+test('a trial that has ended leaves no timer to cut the next one short', () => {
+  const clock = new FakeClock();
+  let released = 0;
+  const trial = new LoopTrial(clock, { letGo: () => released++, proven: () => {} }, () => 0);
+  const copy = { message: message('t', 'x'), rule: 0, hold: null };
+  trial.start(copy);
+  clock.advance(400);
+  trial.end();
+  trial.start(copy);
+  clock.advance(400);
+  expect(released).toBe(1);
+});

@@ -1,5 +1,5 @@
 // Encodes CONNACK for accepted and refused clients. See MQTT 5.0 and 3.1.1 section 3.2. Called by connect.ts and
-// admission.ts; broker/aedes/front.ts also uses it for refusals. Makes no decisions.
+// phase.ts; broker/aedes/front.ts also uses it for refusals. Makes no decisions.
 import { encodeConnack } from '../../../mqtt/codec/connect.ts';
 import type { ConnectPacket, Qos, Version } from '../../../mqtt/packet.ts';
 import { CONNACK } from '../../../mqtt/packet-type.ts';

@@ -29,7 +29,7 @@ export interface Arriving extends ClientLink {
 
 const NOTHING = Buffer.alloc(0);
 
-export class Admission {
+export class ConnectPhase {
   readonly core: Core;
   readonly registry: Registry;
   readonly client: Arriving;
