@@ -127,6 +127,19 @@ interface Round {
   beganMs: number;
 }
 
+/** What has happened since the last delivery. */
+interface Outage {
+  pauses: number;
+  witnesses: number;
+  /** How far the queue has been searched beyond the parked messages, as in takeFirst(), and whether that goes on. */
+  readonly searched: number[];
+  scanning: boolean;
+}
+
+function newOutage(): Outage {
+  return { pauses: 0, witnesses: 0, searched: [], scanning: false };
+}
+
 export class Dispatcher implements QueueConsumer {
   /** Why the queue is paused; null while the receiver takes messages, and during the first pause. */
   problem: string | null = null;
@@ -149,8 +162,7 @@ export class Dispatcher implements QueueConsumer {
   private parkedCount = 0;
   private parkedBytes = 0;
   private timer: Timer | null = null;
-  /** Since the last delivery: the pauses, and the witnesses that were tried. */
-  private outage = { pauses: 0, witnesses: 0 };
+  private outage = newOutage();
   /** Monotonic time before which the receiver has asked not to be called. */
   private notBeforeMs = 0;
   /** The only message keeps failing, so the next one to arrive ends the pause. */
@@ -417,7 +429,7 @@ export class Dispatcher implements QueueConsumer {
 
   private close(): void {
     this.circuit = 'closed';
-    this.outage = { pauses: 0, witnesses: 0 };
+    this.outage = newOutage();
     this.notBeforeMs = 0;
     this.timer?.cancel();
     this.timer = null;
@@ -505,6 +517,7 @@ export class Dispatcher implements QueueConsumer {
       if (!this.mayWitness(one, head)) return NEVER;
       return 2 * one.failures + (this.searching && failedKinds.has(kindOf(one)) ? 1 : 0);
     }, 1);
+    if (this.searching && this.crowded && (witness === null || failedKinds.has(kindOf(witness)))) void this.scan();
     if (witness === null) return null;
     if (round.witnesses > 0) {
       const { pauses, witnesses } = this.outage;
@@ -518,6 +531,19 @@ export class Dispatcher implements QueueConsumer {
     round.witnesses++;
     this.outage.witnesses++;
     return witness;
+  }
+
+  /** Looks behind the parked messages for one on another topic, so that no run of bad ones is too long. */
+  private async scan(): Promise<void> {
+    const { outage } = this;
+    if (outage.scanning) return;
+    outage.scanning = true;
+    const topics = new Set(Array.from(this.deliveries.keys(), ({ message }) => message.topic));
+    const wanted = ({ message }: Entry): boolean | null =>
+      this.outage === outage && this.suspensions === 0 ? !topics.has(message.topic) : null;
+    await this.queue.takeFirst(wanted, outage.searched, (entry) => this.park(this.track(entry), 'suspect'));
+    outage.scanning = false;
+    this.pump();
   }
 
   /** The oldest message of the lowest rank below NEVER. Reads on in the queue while that rank is above `enough`. */

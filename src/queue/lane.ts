@@ -79,8 +79,10 @@ export class Lane {
   private spilledExpiresAt = 0;
   /** Memory of its waiting and taken entries. */
   private memory = 0;
-  /** The last entry that a read put into `returned`; reading from before it would repeat it. */
+  /** The last entry that a read put into `returned`, or that was extracted; reading from before it would repeat it. */
   private lastSent = 0;
+  /** By sequence: entries from `unread` on that were taken out of turn. Reads skip them. */
+  private extracted: Map<number, Entry> | null = null;
   /** Entries of the latest page: the next is read when fewer are left. */
   private lastPage = 1;
   private loading = false;
@@ -227,6 +229,9 @@ export class Lane {
   clearSpilled(): number {
     const bytes = this.spilledBytes;
     if (this.spilled > 0) this.owner.store?.messagesDone(this.key, this.unread, this.nextSequence - 1);
+    for (const entry of this.extracted?.values() ?? [])
+      entry.stored &&= this.spilled === 0 || entry.sequence < this.unread;
+    this.extracted = null;
     this.cancelRead();
     this.spilled = 0;
     this.spilledSent = 0;
@@ -234,17 +239,39 @@ export class Lane {
     return bytes;
   }
 
-  /** @param held its entries that are taken or parked */
-  async *browse(held: readonly Entry[]): AsyncIterable<Entry> {
+  /** Takes a fresh entry that browse() has shown out of the lane. Returns null if it has left meanwhile. */
+  extract(shown: Entry): Entry | null {
+    const { sequence } = shown;
+    if (this.spilled === 0 || sequence < this.unread) {
+      const { head } = this;
+      this.head = new Fifo();
+      for (const entry of head) if (entry.sequence !== sequence) this.head.push(entry);
+      return this.reserve([...head].find((entry) => entry.sequence === sequence) ?? null);
+    }
+    if (this.extracted?.has(sequence) === true) return null;
+    (this.extracted ??= new Map()).set(sequence, shown);
+    this.cancelRead();
+    this.spilled--;
+    this.spilledBytes -= shown.size;
+    this.hold(shown, 1);
+    return this.reserve(shown);
+  }
+
+  /**
+   * @param held its entries that are taken or parked
+   * @param least entries in the store are read from this sequence on
+   */
+  async *browse(held: readonly Entry[], least = 0): AsyncIterable<Entry> {
     const { store, pager } = this.owner;
     const end = this.nextSequence;
-    let from = this.spilled > 0 ? this.unread : end;
+    let from = this.spilled > 0 ? Math.max(least, this.unread) : end;
     yield* [...held, ...this.returned, ...this.head].sort(bySequence);
     while (store !== null && from < end) {
       const page = await new Promise<QueuePage>((resolve) =>
         store.read(this.key, from, pager.pageBytes(true), resolve),
       );
-      for (const stored of page.entries) if (stored.sequence < end) yield entryOf(stored);
+      for (const stored of page.entries)
+        if (stored.sequence < end && this.extracted?.has(stored.sequence) !== true) yield entryOf(stored);
       from = page.last ? end : page.next;
     }
   }
@@ -255,6 +282,11 @@ export class Lane {
     this.unread = entry.sequence;
     this.spilledAt = entry.queuedAt;
     this.spilledExpiresAt = entry.message.expiresAt;
+  }
+
+  private reserve(entry: Entry | null): Entry | null {
+    this.lastSent = Math.max(this.lastSent, entry?.sequence ?? 0);
+    return entry;
   }
 
   private cancelRead(): void {
@@ -268,6 +300,7 @@ export class Lane {
     this.lastPage = Math.max(1, page.entries.length);
     const sent: Entry[] = [];
     for (const stored of page.entries) {
+      if (this.extracted?.has(stored.sequence) === true) continue;
       const entry = entryOf(stored);
       this.spilled--;
       this.spilledBytes -= entry.size;
@@ -276,10 +309,11 @@ export class Lane {
       if (entry.state === 'queued') this.head.push(entry);
       else sent.push(entry);
     }
+    for (const sequence of this.extracted?.keys() ?? []) if (sequence < this.unread) this.extracted?.delete(sequence);
     this.spilledExpiresAt = UNKNOWN;
     if (sent.length > 0) {
       this.spilledSent -= sent.length;
-      this.lastSent = sent[sent.length - 1].sequence;
+      this.lastSent = Math.max(this.lastSent, sent[sent.length - 1].sequence);
       this.putBack(sent);
     }
     // At the end, whatever has not turned up is lost, for example with a page that SQLite could not read.

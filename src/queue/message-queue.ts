@@ -303,13 +303,24 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     const lane = this.lane(entry.priority);
     if (lane.returned.peek() === entry) lane.returned.shift();
     else lane.head.shift();
-    this.length--;
-    this.bytes -= entry.size;
-    this.taken++;
-    this.takenBytes += entry.size;
-    lane.prefetch();
-    if (this.blocked !== null && !this.current.withTaken) this.unblock(1);
-    return entry;
+    return this.took(lane, entry);
+  }
+
+  async takeFirst(
+    wanted: (entry: Entry) => boolean | null,
+    searched: number[],
+    then: (entry: Entry) => void,
+  ): Promise<void> {
+    for (const lane of [...this.lanes])
+      for await (const shown of lane.browse([], searched[lane.priority])) {
+        searched[lane.priority] = Math.max(searched[lane.priority] ?? 0, shown.sequence + 1);
+        const verdict = wanted(shown);
+        if (verdict === null) return;
+        const entry = verdict && shown.state === 'queued' ? lane.extract(shown) : null;
+        if (entry === null) continue;
+        this.peeked = null;
+        return then(this.took(lane, entry));
+      }
   }
 
   mark(entry: Entry, state: QueuedState, packetId: number): void {
@@ -700,6 +711,16 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   private setParked(entry: Entry, parked: boolean): void {
     entry.parked = parked;
     this.lane(entry.priority).parked += parked ? 1 : -1;
+  }
+
+  private took(lane: Lane, entry: Entry): Entry {
+    this.length--;
+    this.bytes -= entry.size;
+    this.taken++;
+    this.takenBytes += entry.size;
+    lane.prefetch();
+    if (this.blocked !== null && !this.current.withTaken) this.unblock(1);
+    return entry;
   }
 
   private untake(entry: Entry): void {

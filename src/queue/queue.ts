@@ -226,6 +226,13 @@ export interface Queue {
   peek(): Entry | null;
   /** Takes the entry that peek() has just returned, or would return. */
   take(): Entry | null;
+  /**
+   * Searches the entries that were never taken, in the store too, and takes the first that is wanted out of its turn.
+   * @param wanted null ends the search
+   * @param searched by priority, the sequence that earlier calls have reached; this one continues there
+   * @param then gets the entry, at once when it is taken. Not called if there is none
+   */
+  takeFirst(wanted: (entry: Entry) => boolean | null, searched: number[], then: (entry: Entry) => void): Promise<void>;
   /** Records how far a taken entry has got. A restart brings it back with this state. */
   mark(entry: Entry, state: QueuedState, packetId: number): void;
   /** A taken entry was delivered. `handedOver`: it was just queued elsewhere, and must stay stored until that is. */

@@ -82,6 +82,17 @@ test.each(['mqtt', 'webhook'] as const)('%s: thousands on a refused topic are al
   }),
 );
 
+test.each(KINDS)('%s: a run of bad messages that is longer than the lookahead does not hold up another topic', (kind) =>
+  World.with(kind, {}, async (world) => {
+    await world.behave({ fault: 'away', on: 'all' });
+    for (const _ of numbers(70)) world.publish('job/a/bad', true, 1, 400_000);
+    world.publish('job/a/good');
+    await world.behave({ fault: 'refuses', on: 'marked' });
+    await world.run(15_000, () => world.far.taken.length > 0);
+    expect(world.far.taken).toEqual([70]);
+  }),
+);
+
 test.each([
   ['the only rule in use', ['job/b/1']],
   ['one of two rules', ['job/b/1', 'job/a/1']],

@@ -262,6 +262,23 @@ describe('a stored queue', () => {
     },
   );
 
+  test('gives an entry out of turn from the store, and then the others once and in order', async () => {
+    const { open, journal } = await setUp(true);
+    const queue = open();
+    const searched: number[] = [];
+    const found: Entry[] = [];
+    for (const n of numbers(1, 300)) add(queue, message(n.endsWith('50') ? 'other' : 't', n.padEnd(1000)));
+    await settled(journal);
+    const isOther = ({ message }: Entry): boolean => message.topic === 'other';
+    for (let i = 0; i < 4; i++) await queue.takeFirst(isOther, searched, (entry) => found.push(entry));
+    expect([found.map(({ sequence }) => sequence), queue.length]).toEqual([[50, 150, 250], 297]);
+    queue.done(found[0]);
+    queue.putBack([found[1]]);
+    expect(await drained(queue)).toEqual(['150', ...numbers(1, 300).filter((n) => !n.endsWith('50'))]);
+    queue.done(found[2]);
+    expect([queue.depth, queue.depthBytes]).toEqual([0, 0]);
+  });
+
   test('keeps dead letters up to its share, where they give way before waiting messages do', async () => {
     const { open, journal, drops, logged, clock } = await setUp(true, { maxSize: 4 * MB });
     const queue = open();

@@ -139,14 +139,14 @@ export class World {
   }
 
   /** Returns the number of the message. The client is named like the topic. */
-  publish(topic: string, marked = false, qos: Qos = 1): number {
+  publish(topic: string, marked = false, qos: Qos = 1, bytes = 8): number {
     const { process } = this;
     const number = this.topics.push(topic) - 1;
     const payload = marked ? `${number}${MARK}`.padEnd(this.kind === 'spool' ? MARKED_BYTES : 0) : `${number}`;
     if (marked) this.marked.add(number);
     // The router refuses a message before any receiver gets it.
     if (!this.store.accepting || !this.settings.enable) return number;
-    const hold: Hold | null = process.broker.publish(topic, payload.padEnd(8), qos, false, {
+    const hold: Hold | null = process.broker.publish(topic, payload.padEnd(bytes), qos, false, {
       ...CLIENT,
       clientId: topic,
     });
