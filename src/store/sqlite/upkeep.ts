@@ -9,8 +9,8 @@ import type { Space, WriterOptions } from '../journal/protocol.ts';
 import type { Statement } from './driver.ts';
 import type { OpenDatabase } from './open.ts';
 
-/** After this idle time, a log at least a quarter full is checkpointed, ready for the next burst. */
-const IDLE_MS = 250;
+/** After this idle time, a log at least a quarter full is checkpointed for the next burst. Longer than ack_delay. */
+const IDLE_MS = 2000;
 /** Free room of this size and a quarter of the file is given back, once it has not changed by as much for a while. */
 const VACUUM_BYTES = 1024 * 1024;
 const VACUUM_AFTER_MS = 5000;
