@@ -6,6 +6,7 @@ import { roomIn } from '../base/disk-room.ts';
 import type { Metrics } from '../base/metrics.ts';
 import { maskUrl } from '../base/url.ts';
 import type { PersistenceConfig } from '../config/config.ts';
+import { WEARING_BYTES_A_DAY } from '../store/journal/wear.ts';
 
 /** Free bytes on a file's disk; null if unknown. */
 function freeBytes(file: string): number | null {
@@ -44,6 +45,7 @@ export function storeView(metrics: Metrics, config: PersistenceConfig): JsonObje
     pending_bytes: figure('pending_bytes'),
     written_bytes: figure('written_bytes_total'),
     written_bytes_per_day: figure('written_per_day_bytes'),
+    wears_flash: config.url === '' && Number(figure('written_per_day_bytes')) > WEARING_BYTES_A_DAY,
     batches: figure('batches_total'),
     failed_batches: figure('failed_batches_total'),
     events: figure('events_total'),

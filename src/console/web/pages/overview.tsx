@@ -51,7 +51,9 @@ function storeNote(store: StatsJson['store']): { value: string; note: string; to
   }
   const used = typeof store.bytes === 'number' ? bytes(store.bytes) : t('on');
   if (store.state !== 'ok') return { value: used, note: t('accepts no messages'), tone: 'warn' };
-  return { value: used, note: typeof store.free === 'number' ? t('{n} free', { n: bytes(store.free) }) : '', tone: '' };
+  const notes = [t('writes {n} a day', { n: bytes(Number(store.written_bytes_per_day)) })];
+  if (typeof store.free === 'number') notes.unshift(t('{n} free', { n: bytes(store.free) }));
+  return { value: used, note: notes.join(' · '), tone: store.wears_flash === true ? 'warn' : '' };
 }
 
 function Tiles({ now }: { readonly now: StatsJson }) {
