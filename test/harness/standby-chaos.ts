@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { setTimeout as pause } from 'node:timers/promises';
 import mqtt, { type MqttClient } from 'mqtt';
+import { SLOW_MS } from './kill-client.ts';
 import { KillGateway, type Program } from './kill-gateway.ts';
 import { freePort } from './port.ts';
 import { TestPostgres } from './postgres.ts';
@@ -316,6 +317,7 @@ export async function standbyChaos(
     const [session, group, uplink] = [new Receiver(true), new Receiver(true), new Receiver(true)];
     const [atLeastOnce, worked] = [new Receiver(false), new Receiver(false)];
     const receivers = Object.entries({ session, group, uplink, atLeastOnce, ...(worker === null ? {} : { worked }) });
+    const reports = new Receiver(true);
     const work = worked.member();
     worker?.on('data', (payload) => {
       work(payload);
@@ -327,6 +329,7 @@ export async function standbyChaos(
       ['at-least-once', ports, 'stream', 1, atLeastOnce.member()],
       ['member-1', ports, '$share/group/stream', 2, group.member()],
       ['member-2', ports, '$share/group/stream', 2, group.member()],
+      ['reports', ports, 'report', 2, reports.member()],
       ['far', [farPort], 'stream', 2, uplink.member()],
     ] as const) {
       const client = roaming(id, at).on('message', (_, payload) => take(payload));
@@ -347,6 +350,16 @@ export async function standbyChaos(
         if (!error) acknowledged.push(n);
       });
     }, 5);
+    // A device that reports slowly: its acknowledgements wait for a shared commit.
+    const device = roaming('device', ports);
+    clients.push(device);
+    const reported: number[] = [];
+    let reportCount = 0;
+    const reporting = setInterval(() => {
+      if (!device.connected || reported.length < reportCount) return;
+      const n = ++reportCount;
+      device.publish('report', String(n), { qos: 2 }, (error) => error || reported.push(n));
+    }, SLOW_MS + 300);
     const progress = async (): Promise<void> => {
       const before = acknowledged.length;
       await eventually('messages flow', () => acknowledged.length >= before + BETWEEN);
@@ -354,7 +367,9 @@ export async function standbyChaos(
     const violations = async (): Promise<string[]> => {
       const soFar = [...acknowledged];
       await Promise.all(receivers.map(([, receiver]) => receiver.catchUp(soFar)));
-      const found = receivers.flatMap(([name, { violation }]) => (violation === null ? [] : `${name}: ${violation}`));
+      await reports.catchUp([...reported]);
+      const all = [...receivers, ['reports', reports] as const];
+      const found = all.flatMap(([name, { violation }]) => (violation === null ? [] : `${name}: ${violation}`));
       return [...site.violations, ...found];
     };
     try {
@@ -380,6 +395,7 @@ export async function standbyChaos(
       }
     } finally {
       clearInterval(feed);
+      clearInterval(reporting);
     }
     await eventually('all is answered', () => open === 0);
     return { acknowledged: acknowledged.length, violations: await violations(), slowestMs };
