@@ -1,6 +1,6 @@
 // Messages that are acknowledged before they had to be written are never written.
 import { afterEach, expect, test } from 'vitest';
-import { Hold } from '../../src/mqtt/message.ts';
+import { Hold, UNHURRIED } from '../../src/mqtt/message.ts';
 import type { Journal, QueuedState } from '../../src/store/store.ts';
 import { message, queued, session, settled, storePath, type TestJournal, testJournal } from '../harness/journal.ts';
 
@@ -73,6 +73,28 @@ test('a publisher of a retained message waits for the commit though its receiver
   t.journal.messageDone('c', 1);
   expect(hold.open).toBe(true);
   expect(await new Promise((resolve) => hold.whenDone(resolve))).toBe(0);
+});
+
+test.each(['acknowledged', 'stored'])('the publisher of a job waits until its result is %s', async (how) => {
+  const { journal, metrics } = testJournal(storePath(), { ackDelayMs: 10_000 });
+  open.push(journal);
+  await journal.load();
+  for (const clientId of ['jobs', 'results']) journal.sessionPut(session(clientId));
+  expect(await settled(journal)).toBe(0);
+  const [job, result] = [new Hold(UNHURRIED), new Hold(UNHURRIED)];
+  journal.messageQueued('jobs', queued(1, message('job'), 'sent'));
+  journal.barrier(job);
+  journal.gather(true);
+  journal.messageQueued('results', queued(1, message('result'), 'sent'));
+  journal.barrier(result);
+  journal.messageDone('jobs', 1, true);
+  journal.join();
+  expect(job.open).toBe(true);
+  if (how === 'stored') journal.hurry();
+  else journal.messageDone('results', 1);
+  expect(await new Promise((resolve) => job.whenDone(resolve))).toBe(0);
+  expect(job.refused).toBe(false);
+  expect(metrics.value('tidegate_store_batches_total')).toBe(how === 'stored' ? 2 : 1);
 });
 
 test('an offline session delays no publisher to an online one', async () => {

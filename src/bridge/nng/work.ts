@@ -8,7 +8,7 @@ import { within } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { Flushable } from '../../base/turn.ts';
 import type { LocalClient } from '../../broker/broker.ts';
-import type { Publication } from '../../mqtt/message.ts';
+import { type Publication, UNHURRIED } from '../../mqtt/message.ts';
 import { failureText, type PublishOutcome, UNHEARD } from '../../mqtt/outcome.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { type Delivery, Dispatcher, type DispatchTarget } from '../../queue/dispatcher.ts';
@@ -294,7 +294,8 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     const { resultQos, resultRetain } = rule;
     const correlationData = message.properties?.correlationData;
     const properties = correlationData === undefined ? null : { correlationData };
-    const outcome = client.publish(topic, reply, 0, reply.length, resultQos, resultRetain, properties);
+    const delayMs = this.heldCount < MOST_HELD / 2 ? UNHURRIED : 0;
+    const outcome = client.publish(topic, reply, 0, reply.length, resultQos, resultRetain, properties, delayMs);
     if (outcome.kind !== 'later' || outcome.reason !== 'store-full') {
       this.overdraftBytes = 0;
       return outcome;

@@ -274,7 +274,8 @@ export class Committer {
   handOver({ hold, bornMs, waitMs }: Event): void {
     if (hold === null) return;
     const leftMs = bornMs < 0 ? waitMs : bornMs + waitMs - this.options.clock.mono();
-    this.barrierAll(hold, Math.max(0, Math.min(leftMs, this.waitOf(hold.delayMs))));
+    const mostMs = Math.max(0, Math.min(leftMs, this.waitOf(hold.delayMs)));
+    if (!this.log.follow(hold, mostMs)) this.barrierAll(hold, mostMs);
   }
 
   /** Journal.hurry(). */

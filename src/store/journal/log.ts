@@ -203,6 +203,23 @@ export class OpenLog {
     }
   }
 
+  /**
+   * Makes `hold` wait like the holds of the messages since gather(true), which may then still be elided. Returns false
+   * if there are other changes among them, or outside gather().
+   */
+  follow(hold: Hold, waitMs: number): boolean {
+    const from = this.events.length - this.fresh;
+    const copies = this.gathering && from >= 0 ? this.events.slice(from) : null;
+    if (copies === null || copies.some((copy) => copy.hold === null)) return false;
+    for (const copy of copies) {
+      copy.waitMs = Math.min(copy.waitMs, waitMs);
+      hold.add();
+      copy.hold?.whenDone((reasonCode) => hold.unstored(reasonCode));
+    }
+    this.urgent ||= waitMs === 0;
+    return true;
+  }
+
   /** Makes `hold` wait for all events so far, without affecting the next barrier. */
   everything(hold: Hold, waitMs: number, posted: Batch | null): void {
     if (this.awaited || this.anyOpen()) {
