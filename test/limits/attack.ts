@@ -6,6 +6,8 @@ import { type Delays, WatchedGateway } from './watch.ts';
 
 const HELD_MS = 50;
 export const PING_MS = 200;
+/** Only ends a start that hangs: instrumenting all sources takes long on a busy machine. */
+export const START_LIMIT_MS = 600_000;
 const FULL = process.env.FULL === '1';
 const RUNS = FULL ? 10 : 1;
 /** A step of a scan over bytes takes a fraction of the time of the router's, by which work is reckoned. */

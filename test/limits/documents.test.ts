@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { MOST_VALUES } from '../../src/base/json.ts';
 import { freePort } from '../harness/port.ts';
-import { startTarget, withstands } from './attack.ts';
+import { START_LIMIT_MS, startTarget, withstands } from './attack.ts';
 import { bytesOf, spPeer, type WatchedGateway, Wire } from './watch.ts';
 
 const PATTERNS = ['^(a+)+$', '\\S{30}@', '^.*[a-z]{200}0', '^(a?){100}a*$'];
@@ -40,7 +40,7 @@ async function start(conf: string): Promise<void> {
     http_server { port = ${port}, username = admin, password = right-Pw, users.viewer.password = right-Pw }`);
 }
 
-beforeAll(() => start(CONF), 90_000);
+beforeAll(() => start(CONF), START_LIMIT_MS);
 
 afterAll(() => gateway.stop());
 

@@ -12,7 +12,7 @@ import { PBKDF2 } from '../../src/formats/hash-formats.ts';
 import { BINARY, encodeFrame, PING, PONG } from '../../src/transport/ws/frames.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { freePort } from '../harness/port.ts';
-import { startTarget, withstands } from './attack.ts';
+import { START_LIMIT_MS, startTarget, withstands } from './attack.ts';
 import { bytesOf, repeated, spPeer, type WatchedGateway, Wire } from './watch.ts';
 
 const MB = 1024 * 1024;
@@ -77,7 +77,7 @@ describe.skipIf(!hasOpenssl())('floods (needs openssl)', { timeout: 180_000 }, (
   beforeAll(async () => {
     authority = new Authority();
     gateway = await startTarget(await configuration());
-  }, 90_000);
+  }, START_LIMIT_MS);
 
   afterAll(async () => {
     await gateway.stop();

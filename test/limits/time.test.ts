@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { deflateSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { decodePayload } from '../../src/addons/sparkplug/payload.ts';
-import { type Attack, startTarget, withstands } from './attack.ts';
+import { type Attack, START_LIMIT_MS, startTarget, withstands } from './attack.ts';
 import { bytesOf, overlapping, repeated, type WatchedGateway, Wire } from './watch.ts';
 
 const CONF = 'listeners.tcp { bind = "127.0.0.1:0" }\npersistence { enable = false }\n';
@@ -12,7 +12,7 @@ let gateway: WatchedGateway;
 
 beforeAll(async () => {
   gateway = await startTarget(CONF);
-}, 90_000);
+}, START_LIMIT_MS);
 
 afterAll(() => gateway.stop());
 

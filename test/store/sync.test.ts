@@ -69,3 +69,13 @@ describe.each(['interval', 'off'] as const)('sync = %s', (sync) => {
     expect(await count(path)).toBe(1);
   });
 });
+
+test('a stop while the disk fails logs that changes are lost', async () => {
+  const { journal, path, logged } = testJournal(storePath(), { worker: await faultyWriter() });
+  await loadWhole(journal);
+  writeFileSync(`${path}.fail`, String(SQLITE_FULL));
+  journal.sessionPut(session('c'));
+  expect(await settled(journal)).toBe(0x97);
+  await journal.close();
+  expect(logged).toContain('STO-LOST');
+});

@@ -39,3 +39,13 @@ test('QoS 0 messages pass the queue by while the bridge is connected', async () 
   b.publish('up/a', 'live', 0);
   expect([await call.texts(1), append.mock.calls]).toEqual([['live'], []]);
 });
+
+test('a SUBACK with the packet id of a message does not acknowledge it', async () => {
+  const b = await started();
+  const call = await b.connected();
+  b.publish('up/a', 'open', 1);
+  const { packetId } = await call.publish();
+  call.send(Buffer.of(0x90, 3, packetId >> 8, packetId & 255, 0));
+  await b.run(100);
+  expect([call.closed, b.outbox.length]).toEqual([false, 1]);
+});
