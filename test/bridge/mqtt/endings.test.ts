@@ -47,5 +47,5 @@ test('a SUBACK with the packet id of a message does not acknowledge it', async (
   const { packetId } = await call.publish();
   call.send(Buffer.of(0x90, 3, packetId >> 8, packetId & 255, 0));
   await b.run(100);
-  expect([call.closed, b.outbox.length]).toEqual([false, 1]);
+  expect([call.closed, b.outbox.length, call.drain().packets]).toEqual([false, 1, []]);
 });
