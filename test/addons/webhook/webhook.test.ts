@@ -368,7 +368,13 @@ test.each([1, 7])(
   async (size) => {
     const b = await bench({ poolSize: 8, batch: { size, intervalMs: 1 } });
     let requests = 0;
-    b.service.verdict = () => (++requests % 5 === 0 ? 503 : 200);
+    // Without pauses one event can be every fifth request for ever, and after seven failures it may be overtaken.
+    const failed: string[] = [];
+    b.service.verdict = (body) => {
+      if (++requests % 5 !== 0 || failed.filter((one) => one === body).length >= 2) return 200;
+      failed.push(body);
+      return 503;
+    };
     for (let i = 0; i < 400; i++) b.publish(`c${(i * i) % 7}`, `${(i * i) % 7} ${i}`);
     await b.service.until(() => b.service.accepted.length === 400);
     const last = new Map<number, number>();
