@@ -1,4 +1,4 @@
-// A bounded cache whose entries expire. Used by http/http.ts. Keys may contain secrets, so only their HMACs are stored.
+// A bounded cache whose entries expire. Keys may contain secrets, so only their HMACs are stored.
 import { createHmac, randomBytes } from 'node:crypto';
 import type { Clock } from '../base/clock.ts';
 import { remember } from '../base/lru.ts';

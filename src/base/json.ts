@@ -1,6 +1,6 @@
 // JSON with exact integers. Integers too large for a double become bigint if they fit in 64 bits, and are written back
-// unchanged. Used by rules/ and mqtt/template.ts. Cost is bounded by input length (JSON.parse does the work). Source:
-// RFC 8259 (6. Numbers: interoperability ends at 2^53).
+// unchanged. Cost is bounded by input length (JSON.parse does the work). Source: RFC 8259 (6. Numbers: interoperability
+// ends at 2^53).
 import { randomUUID } from 'node:crypto';
 
 /** Integers with this many digits may exceed 2^53. */

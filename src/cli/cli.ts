@@ -1,7 +1,7 @@
-// SEAM of cli/: the command line as a function of arguments and streams, testable in-process. Called by main.ts. Finds
-// the command, loads its module lazily, and maps any outcome to an exit code (sysexits(3): 0 ok, 1 failed, 64 usage, 78
-// configuration) and one line on standard error. Each command has its own file and registers its options on the
-// program; it must not call process.exit.
+// SEAM of cli/: the command line as a function of arguments and streams, testable in-process. Finds the command, loads
+// its module lazily, and maps any outcome to an exit code (sysexits(3): 0 ok, 1 failed, 64 usage, 78 configuration) and
+// one line on standard error. Each command has its own file and registers its options on the program; it must not call
+// process.exit.
 //
 // Map (made by `make docs`):
 //   check.ts           `tidegate check [-c FILE] [--set key=value] [--print]`: validates a configuration

@@ -1,7 +1,7 @@
-// `tidegate start`: reads the configuration, opens the log, runs a gateway until signalled. Called by cli.ts. Handles
-// signals (SIGTERM and SIGINT stop, a second one forces exit, SIGHUP reloads, SIGUSR1 and SIGUSR2 are only logged) and
-// uncaught errors, which are logged and exit with code 1 because the state can no longer be trusted. Dependencies are
-// injected through StartParts, so tests can replace them.
+// `tidegate start`: reads the configuration, opens the log, runs a gateway until signalled. Handles signals (SIGTERM
+// and SIGINT stop, a second one forces exit, SIGHUP reloads, SIGUSR1 and SIGUSR2 are only logged) and uncaught errors,
+// which are logged and exit with code 1 because the state can no longer be trusted. Dependencies are injected through
+// StartParts, so tests can replace them.
 import type { EventEmitter } from 'node:events';
 import { statSync } from 'node:fs';
 import path from 'node:path';

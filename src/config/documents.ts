@@ -1,6 +1,6 @@
 // Reads bridges given as JSON documents at run time (REST, `ctl bridge add`). Uses the same schema and checks as for a
-// file. Called by gateway/bridges.ts. Pure. A document is a bridge's block; a bare number has the key's unit, as in a
-// file, and "***" leaves a secret unchanged.
+// file. Pure. A document is a bridge's block; a bare number has the key's unit, as in a file, and "***" leaves a secret
+// unchanged.
 import type {
   ForwardRuleConfig,
   MqttBridgeConfig,

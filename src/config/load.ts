@@ -1,7 +1,7 @@
 // Loads a configuration: finds, parses and checks the files and builds the frozen Config. The environment and --set
-// override the file and its tidegate.d. Called by cli/, library/library.ts and tests. Reads only the configuration
-// file, tidegate.d next to it, their includes and files named by TIDEGATE__..._FILE. Bounds: MAX_FILE_BYTES for the
-// file and all includes; includes must be under the main file's folder.
+// override the file and its tidegate.d. Reads only the configuration file, tidegate.d next to it, their includes and
+// files named by TIDEGATE__..._FILE. Bounds: MAX_FILE_BYTES for the file and all includes; includes must be under the
+// main file's folder.
 import { closeSync, openSync, readSync, realpathSync } from 'node:fs';
 import { dirname, extname, isAbsolute, join, resolve, sep } from 'node:path';
 import { GatewayError } from '../base/errors.ts';

@@ -1,6 +1,5 @@
-// Console and REST API users: http_server.username and http_server.users as one list. Called by config/build/core.ts.
-// Pure: problems go to the sink and never echo a password. Only the format of a hash is checked here; gateway/
-// verifies it.
+// Console and REST API users: http_server.username and http_server.users as one list. Pure: problems go to the sink and
+// never echo a password. Only the format of a hash is checked here; gateway/ verifies it.
 import { looksHashed, parseHash } from '../formats/password-hash.ts';
 import type { WebUserConfig } from './config.ts';
 import type { HTTP_SERVER } from './schema/http-server.ts';

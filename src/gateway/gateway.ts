@@ -1,6 +1,5 @@
-// The wiring: a gateway is a list of parts (parts.ts) that lifecycle.ts starts, changes and stops. Used by cli/start.ts
-// and library/library.ts. Knows only their dependencies, nothing about MQTT, SP or HTTP. Optional parts are loaded when
-// configured.
+// The wiring: a gateway is a list of parts (parts.ts) that lifecycle.ts starts, changes and stops. Knows only their
+// dependencies, nothing about MQTT, SP or HTTP. Optional parts are loaded when configured.
 //
 // Map (made by `make docs`):
 //   access.ts             The part that holds users and permissions

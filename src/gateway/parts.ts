@@ -1,6 +1,6 @@
 // The parts of a gateway, wired to each other, in the one order in which lifecycle.ts prepares and commits them; they
-// stop in reverse. Made by gateway.ts. Opens nothing. Parts reach each other through functions, when they need to, so
-// that any of them can be made later than the others.
+// stop in reverse. Opens nothing. Parts reach each other through functions, when they need to, so that any of them can
+// be made later than the others.
 import type { Happenings } from '../addons/archive/happenings.ts';
 import type { AccessControl } from '../auth/chain.ts';
 import { Taps } from '../bridge/nng/taps.ts';

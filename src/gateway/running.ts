@@ -1,7 +1,7 @@
 // A running gateway's configuration, and where the next one comes from: the files (SIGHUP, REST, the library), keys set
-// at run time, or an edit of one bridge or rule. Made by gateway.ts. Every change waits its turn here and then goes
-// through lifecycle.ts, so it is applied as a whole or not at all. A change may be put on probation: unless it is
-// confirmed in time, the configuration from before it returns, and stays until the files change or an admin reloads.
+// at run time, or an edit of one bridge or rule. Every change waits its turn here and then goes through lifecycle.ts,
+// so it is applied as a whole or not at all. A change may be put on probation: unless it is confirmed in time, the
+// configuration from before it returns, and stays until the files change or an admin reloads.
 import { dirname } from 'node:path';
 import type { Caution, ChangeResult, ConfigControl, JsonObject } from '../admin/admin.ts';
 import type { Timer } from '../base/clock.ts';

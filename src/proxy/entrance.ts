@@ -1,6 +1,5 @@
-// One configured proxy: its listener, rules, limits and connected clients. Made by proxies.ts. A reload changes the
-// rules for new clients only; the listener is reopened only if its own settings (address, TLS files, etc.) change.
-// Counts survive both.
+// One configured proxy: its listener, rules, limits and connected clients. A reload changes the rules for new clients
+// only; the listener is reopened only if its own settings (address, TLS files, etc.) change. Counts survive both.
 import { type Timer, within } from '../base/clock.ts';
 import type { LogFile } from '../base/log-file.ts';
 import { hintFor } from '../mqtt/codec/hint.ts';

@@ -1,5 +1,5 @@
-// All proxies and pools of a gateway: started, changed on reload and stopped together. Built by gateway/proxies.ts.
-// A proxy finds its pool by name at every connection, so a reload of one does not touch the other.
+// All proxies and pools of a gateway: started, changed on reload and stopped together. A proxy finds its pool by name
+// at every connection, so a reload of one does not touch the other.
 import { errorText, GatewayError } from '../base/errors.ts';
 import { LogFile } from '../base/log-file.ts';
 import type { Service } from '../base/service.ts';

@@ -1,5 +1,5 @@
-// One proxy client, from accept to its line in the access log. Made by entrance.ts. It keeps the rules it was accepted
-// under; a reload does not affect it.
+// One proxy client, from accept to its line in the access log. It keeps the rules it was accepted under; a reload does
+// not affect it.
 //
 //   reading --CONNECT--> judged --local--> handed to the broker (tap.ts)
 //      |                   |-----server--> dialing --connected--> open (session.ts) --> over

@@ -1,5 +1,5 @@
-// One queue: priorities, limits, expiry and dead letters over its lanes. Made by queues.ts. The contract and the
-// invariants are in queue.ts.
+// One queue: priorities, limits, expiry and dead letters over its lanes. The contract and the invariants are in
+// queue.ts.
 import type { Clock } from '../base/clock.ts';
 import type { Drops } from '../base/drops.ts';
 import type { Log } from '../base/log.ts';

@@ -1,6 +1,6 @@
 // Listening sockets, held apart from the listeners that serve them. A change of the configuration reserves every socket
 // it needs before anything is closed, and can take that back; a socket that it keeps stays open while one listener
-// replaces another. Used by acceptor.ts and gateway/addresses.ts. Must not read from a connection.
+// replaces another. Must not read from a connection.
 import type { AddressInfo, ListenOptions, Server, Socket } from 'node:net';
 import { createServer, isIP } from 'node:net';
 import { systemClock, type Timer } from '../base/clock.ts';

@@ -1,6 +1,6 @@
 // Metric history: samples the gateway every ten seconds. Aggregates samples into one- and ten-minute steps, keeps the
-// last hour in memory and writes everything to the archive. Built by gateway/archive.ts. Counters are converted to
-// rates, so a restart shows as a gap rather than a drop.
+// last hour in memory and writes everything to the archive. Counters are converted to rates, so a restart shows as a
+// gap rather than a drop.
 
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Archive, FigureRow, Figures } from './protocol.ts';

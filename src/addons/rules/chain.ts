@@ -1,6 +1,6 @@
-// Tracks the rules a message has passed, to prevent feedback and endless chains. Used by engine.ts. A rule publishes as
-// a separate client for each chain that leads to it, whose client id lists the rules. So the chain is stored with a
-// delayed message, and outlives a restart.
+// Tracks the rules a message has passed, to prevent feedback and endless chains. A rule publishes as a separate client
+// for each chain that leads to it, whose client id lists the rules. So the chain is stored with a delayed message, and
+// outlives a restart.
 import type { Broker, LocalClient } from '../../broker/broker.ts';
 import type { Origin } from '../../mqtt/message.ts';
 

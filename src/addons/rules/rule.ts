@@ -1,5 +1,5 @@
-// A running rule: one broker receiver per filter, plus counters, topic state and target. Made by engine.ts. A QoS 1 or
-// 2 publisher is acknowledged only once the rule's output is accepted too.
+// A running rule: one broker receiver per filter, plus counters, topic state and target. A QoS 1 or 2 publisher is
+// acknowledged only once the rule's output is accepted too.
 
 import type { Clock } from '../../base/clock.ts';
 import type { DropCause } from '../../base/drops.ts';

@@ -1,6 +1,6 @@
-// Verifies externally issued bearer tokens for http_server.auth_type = jwt with a public key. Called by access.ts. The
-// library is loaded on the first token. Asymmetric algorithms only: a public key must never serve as a shared secret
-// (RFC 8725 3.1). Source: RFC 7519. A token needs `exp`; its role is the `role` claim, viewer by default.
+// Verifies externally issued bearer tokens for http_server.auth_type = jwt with a public key. The library is loaded on
+// the first token. Asymmetric algorithms only: a public key must never serve as a shared secret (RFC 8725 3.1). Source:
+// RFC 7519. A token needs `exp`; its role is the `role` claim, viewer by default.
 import { createHash, createPublicKey, type KeyObject } from 'node:crypto';
 import type { Clock } from '../../base/clock.ts';
 import { GatewayError } from '../../base/errors.ts';

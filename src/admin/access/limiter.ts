@@ -1,5 +1,5 @@
-// Locks out an address temporarily after repeated failed logins. Called by access.ts. Bounded: the oldest address is
-// evicted; an IPv6 /64 counts as one address. Attempts while locked do not extend the lock.
+// Locks out an address temporarily after repeated failed logins. Bounded: the oldest address is evicted; an IPv6 /64
+// counts as one address. Attempts while locked do not extend the lock.
 import type { Clock } from '../../base/clock.ts';
 import { ownerOf } from '../../base/networks.ts';
 

@@ -1,6 +1,6 @@
-// Verifies submitted passwords against the configured ones, plain or hashed. Called by access.ts. Hashing is
-// deliberately slow, so the cost an attacker can cause is bounded: two at a time, a short queue, and verified passwords
-// are cached (as a keyed digest, in memory only) until the user changes.
+// Verifies submitted passwords against the configured ones, plain or hashed. Hashing is deliberately slow, so the cost
+// an attacker can cause is bounded: two at a time, a short queue, and verified passwords are cached (as a keyed digest,
+// in memory only) until the user changes.
 import { createHmac, randomBytes } from 'node:crypto';
 import type { MatchesHash, WebUser } from '../admin.ts';
 import { sameText } from './login.ts';

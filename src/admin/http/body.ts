@@ -1,5 +1,5 @@
-// Request bodies: bounded reading, JSON parsing, and time-limited draining of refused ones. Called by app.ts. A body
-// whose declared length is too large is refused unread.
+// Request bodies: bounded reading, JSON parsing, and time-limited draining of refused ones. A body whose declared
+// length is too large is refused unread.
 import type { IncomingMessage } from 'node:http';
 import type { Clock } from '../../base/clock.ts';
 import type { HttpSettings, Json } from '../admin.ts';

@@ -1,5 +1,5 @@
-// Accounts for a request body's memory, from its first chunk to the response. Used by app.ts. Counts towards the total
-// memory held for peers. Small requests pass even over the limit, because administrators need them to free memory.
+// Accounts for a request body's memory, from its first chunk to the response. Counts towards the total memory held for
+// peers. Small requests pass even over the limit, because administrators need them to free memory.
 
 import type { ConsoleOptions } from '../admin.ts';
 import type { BodyRoom } from './body.ts';

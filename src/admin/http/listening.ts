@@ -1,5 +1,4 @@
 // A bound node:http or node:https server: common limits, binding and shutdown. Shutdown does not wait for idle peers.
-// Used by server.ts and metrics/server.ts.
 import type { Server } from 'node:http';
 import type { Server as TlsServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';

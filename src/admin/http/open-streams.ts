@@ -1,5 +1,5 @@
-// Ends long-lived responses (event streams) whose reader is no longer authorized. Used by app.ts. A user's streams stop
-// within seconds of removal or a change of password or role.
+// Ends long-lived responses (event streams) whose reader is no longer authorized. A user's streams stop within seconds
+// of removal or a change of password or role.
 import type { ServerResponse } from 'node:http';
 import type { Clock, Timer } from '../../base/clock.ts';
 

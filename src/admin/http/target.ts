@@ -1,5 +1,5 @@
-// Validates the request target before routing. Called by app.ts. An irregular path is refused, never repaired. Source:
-// RFC 3986 sections 2.1 (escapes) and 3.3 (path), RFC 9112 section 3.2.1 (origin form).
+// Validates the request target before routing. An irregular path is refused, never repaired. Source: RFC 3986 sections
+// 2.1 (escapes) and 3.3 (path), RFC 9112 section 3.2.1 (origin form).
 
 export interface RequestTarget {
   /** As sent, still escaped. */

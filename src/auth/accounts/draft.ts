@@ -1,6 +1,6 @@
 // A working copy of the book of accounts. The commands of one request modify it, then it replaces the old book
-// atomically. Made by accounts.ts. Every method validates first: if it throws Refused, nothing has changed. Error texts
-// match mosquitto's where it has one, because tools display them.
+// atomically. Every method validates first: if it throws Refused, nothing has changed. Error texts match mosquitto's
+// where it has one, because tools display them.
 import {
   type Account,
   type AccountRole,

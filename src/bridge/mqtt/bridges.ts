@@ -1,5 +1,5 @@
 // Creates MQTT bridge instances for the supervisor, loading their code on first use. Keeps each bridge's queue and
-// session state across its restarts, and deletes them when the bridge is deleted. Built by gateway/bridging.ts.
+// session state across its restarts, and deletes them when the bridge is deleted.
 import { BRIDGE_SESSION } from '../../mqtt/client-id.ts';
 import type { QueueSet } from '../../queue/queue.ts';
 import type { RestoredSession } from '../../store/store.ts';

@@ -1,5 +1,5 @@
-// Builds an MQTT bridge's dial target and its CONNECT and SUBSCRIBE packets. Pure: options in, packets out. Called by
-// bridge.ts and probe.ts. Sources: MQTT 5.0 and 3.1.1 sections 3.1, 3.8; the bridge bit 0x80 of the Protocol Level.
+// Builds an MQTT bridge's dial target and its CONNECT and SUBSCRIBE packets. Pure: options in, packets out. Sources:
+// MQTT 5.0 and 3.1.1 sections 3.1, 3.8; the bridge bit 0x80 of the Protocol Level.
 import { parseBrokerUrl } from '../../base/broker-url.ts';
 import { SYSTEM_TLS } from '../../base/system-tls.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';

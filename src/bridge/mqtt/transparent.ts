@@ -1,5 +1,5 @@
-// transparent = true: mirrors local clients' subscriptions at the remote broker. Made by subscriptions.ts.
-// Reconciles the wanted and the current set at a limited rate, rather than tracking each change.
+// transparent = true: mirrors local clients' subscriptions at the remote broker. Reconciles the wanted and the current
+// set at a limited rate, rather than tracking each change.
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Broker } from '../../broker/broker.ts';
 import type { Qos } from '../../mqtt/packet.ts';

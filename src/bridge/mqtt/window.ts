@@ -1,5 +1,5 @@
-// The send window: how many messages may be unacknowledged, and how fast they may go. Used by sender.ts.
-// Sources: MQTT 5.0 sections 3.3.4 and 4.9; mosquitto.conf(5), max_inflight_messages.
+// The send window: how many messages may be unacknowledged, and how fast they may go. Sources: MQTT 5.0 sections 3.3.4
+// and 4.9; mosquitto.conf(5), max_inflight_messages.
 //
 // A 5.0 remote announces its Receive Maximum. Before 5.0 the limit is unknown: the window starts small and doubles
 // with each round trip, as TCP's does, until it fills the line. With or without a limit it shrinks when messages queue

@@ -1,5 +1,5 @@
-// Serves SP requests (req0) from local processes (type rep): read retained values or publish. Used by bridge.ts. Both
-// are restricted to the bridge's `topics`; publishes are also checked against the ACL as the bridge's client. Source:
+// Serves SP requests (req0) from local processes (type rep): read retained values or publish. Both are restricted to
+// the bridge's `topics`; publishes are also checked against the ACL as the bridge's client. Source:
 // docs/guides/local-analytics.md.
 //
 //   a/b                                            the raw payload of the retained message

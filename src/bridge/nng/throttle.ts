@@ -1,5 +1,5 @@
 // Back-pressure on a socket whose peers publish. Reading pauses while too many publishes await acknowledgement (a store
-// commit) or the gateway is over its memory budget. Used by in.ts and answer.ts.
+// commit) or the gateway is over its memory budget.
 import type { LocalClient, Source } from '../../broker/broker.ts';
 import { type Hold, UNHURRIED } from '../../mqtt/message.ts';
 

@@ -1,5 +1,5 @@
-// The native engine: wires session/, router/, delivery/ and store/ behind broker/broker.ts. Built by gateway/engine.ts.
-// The MQTT protocol logic is in session/ and delivery/. Restores the journal's state on start.
+// The native engine: wires session/, router/, delivery/ and store/ behind broker/broker.ts. The MQTT protocol logic is
+// in session/ and delivery/. Restores the journal's state on start.
 
 import { isDeepStrictEqual } from 'node:util';
 import type { Identity } from '../../auth/auth.ts';

@@ -1,6 +1,6 @@
 // Splits a connection's input into packets, in order. Complete packets are handled in place; fragmented ones are
-// reassembled first. Made by client.ts. While suspended, it buffers input in `unread` [MQTT-3.1.4-5]. Independent of
-// sessions and sends nothing; exceptions go to the client's fail().
+// reassembled first. While suspended, it buffers input in `unread` [MQTT-3.1.4-5]. Independent of sessions and sends
+// nothing; exceptions go to the client's fail().
 import { ProtocolError } from '../../base/errors.ts';
 import { SHARE_BYTES, type SharedBytes } from '../../base/shared-bytes.ts';
 import type { Writer } from '../../base/writer.ts';

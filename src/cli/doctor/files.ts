@@ -1,5 +1,5 @@
-// `tidegate doctor`, files: writable folders, readable files, permissions, disk speed. Called by doctor.ts. Writes one
-// small temporary file next to the store.
+// `tidegate doctor`, files: writable folders, readable files, permissions, disk speed. Writes one small temporary file
+// next to the store.
 import {
   accessSync,
   closeSync,

@@ -1,5 +1,5 @@
 // `tidegate doctor`, peers and certificates: bridge connectivity and certificate expiry. Runs the same test as the
-// console's "test connection". Called by doctor.ts. Sends no message.
+// console's "test connection". Sends no message.
 
 import type { ProbeStep } from '../../admin/admin.ts';
 import type { Config, Loaded } from '../../config/config.ts';

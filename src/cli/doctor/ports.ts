@@ -1,5 +1,5 @@
 // `tidegate doctor`, ports: checks that each configured address can be bound. Binds each briefly, and identifies the
-// owner of a port in use. Called by doctor.ts. Source: proc(5), /proc/net/tcp.
+// owner of a port in use. Source: proc(5), /proc/net/tcp.
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { parseSpUrl } from '../../base/sp-url.ts';
 import { listenErrorText } from '../../base/system-error.ts';

@@ -1,5 +1,5 @@
-// The commented configuration templates of `tidegate init`, with next steps. Read by init.ts. A test checks each with
-// `tidegate check` and starts it. FILE is a placeholder for the output file name.
+// The commented configuration templates of `tidegate init`, with next steps. A test checks each with `tidegate check`
+// and starts it. FILE is a placeholder for the output file name.
 
 export type DraftKind = 'local' | 'worker' | 'ekuiper' | 'central' | 'mosquitto' | 'standby' | keyof typeof UPLINKS;
 

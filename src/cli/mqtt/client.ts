@@ -1,5 +1,5 @@
-// The connection of `tidegate pub` and `tidegate sub`, using the lazily loaded mqtt package. Called by pub.ts and
-// sub.ts. Opens the socket itself, so that every failure has one clear message. Reconnects only on request.
+// The connection of `tidegate pub` and `tidegate sub`, using the lazily loaded mqtt package. Opens the socket itself,
+// so that every failure has one clear message. Reconnects only on request.
 
 import net from 'node:net';
 import type { Duplex } from 'node:stream';

@@ -1,6 +1,5 @@
-// `tidegate sub`: subscribes and prints messages, with the options of mosquitto_sub(1). Called by cli/cli.ts. Exits
-// with 0 after -C messages or on SIGTERM or SIGINT; with 1 if refused, or if -W seconds pass first. Once connected, it
-// reconnects indefinitely.
+// `tidegate sub`: subscribes and prints messages, with the options of mosquitto_sub(1). Exits with 0 after -C messages
+// or on SIGTERM or SIGINT; with 1 if refused, or if -W seconds pass first. Once connected, it reconnects indefinitely.
 import type { EventEmitter } from 'node:events';
 import { type Command, InvalidArgumentError } from 'commander';
 import type { IPublishPacket, MqttClient } from 'mqtt';

@@ -1,6 +1,6 @@
 // The JSON lines format of `tidegate store export` and `import`. Serializes a store and applies lines to a journal.
-// Called by store.ts. Payloads and correlation data are base64; "never" is null. Input is untrusted: a schema validates
-// every field, and only its fields are used.
+// Payloads and correlation data are base64; "never" is null. Input is untrusted: a schema validates every field, and
+// only its fields are used.
 import * as v from 'valibot';
 import { arrivalFields, arrivalOf } from '../../mqtt/arrival.ts';
 import { NAMED_QUEUE } from '../../mqtt/client-id.ts';

@@ -1,5 +1,5 @@
-// Builds AuthConfig from the checked tree: users, rights, tokens, limits, anonymous access. Called by build.ts. Pure:
-// problems go to the sink. Warns about settings that would admit everyone or no one.
+// Builds AuthConfig from the checked tree: users, rights, tokens, limits, anonymous access. Pure: problems go to the
+// sink. Warns about settings that would admit everyone or no one.
 import { isLoopback } from '../../base/networks.ts';
 import type { AclRule, AclWho, AuthConfig, HttpAuthConfig, JwtConfig, RemoteKeysConfig } from '../auth.ts';
 import { type ACL_RULE, AUTH, HTTP_AUTH, JWT, REMOTE_KEYS } from '../schema/auth.ts';

@@ -1,6 +1,5 @@
 // Builds the core sections from the checked tree, with cross-key checks. These are MqttConfig, PersistenceConfig,
-// HttpServerConfig, MetricsConfig, WebhookConfig, LogConfig and BrokerConfig. Called by build.ts. Pure: problems go to
-// the sink.
+// HttpServerConfig, MetricsConfig, WebhookConfig, LogConfig and BrokerConfig. Pure: problems go to the sink.
 import { isLoopback } from '../../base/networks.ts';
 import { isPostgresUrl } from '../../base/postgres-url.ts';
 import type {

@@ -1,4 +1,4 @@
-// Builds the listeners from the checked tree, with cross-key checks. Called by build.ts. Pure: problems go to the sink.
+// Builds the listeners from the checked tree, with cross-key checks. Pure: problems go to the sink.
 import { isLoopback } from '../../base/networks.ts';
 import type { ListenerConfig, ListenerKind, TlsNameConfig, TlsServerConfig } from '../listeners.ts';
 import { effectiveFields } from '../schema/effective.ts';

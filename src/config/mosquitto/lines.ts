@@ -1,7 +1,7 @@
-// The grammar of mosquitto.conf: splits a text into key-value lines and notes oddities. Called by read.ts and
-// mosquitto.ts. Pure. mosquitto splits only at spaces and recognises a comment only by the first byte; unambiguous
-// input that it refuses (a tab, an indented comment, a byte order mark) is accepted and reported. Sources:
-// mosquitto.conf(5), observed behaviour of mosquitto 2.0.11.
+// The grammar of mosquitto.conf: splits a text into key-value lines and notes oddities. Pure. mosquitto splits only at
+// spaces and recognises a comment only by the first byte; unambiguous input that it refuses (a tab, an indented
+// comment, a byte order mark) is accepted and reported. Sources: mosquitto.conf(5), observed behaviour of mosquitto
+// 2.0.11.
 
 import { asItLooks, betweenQuotes, oddCharacter } from '../../base/user-text.ts';
 import type { Position } from '../problem.ts';

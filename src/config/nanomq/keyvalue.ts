@@ -1,6 +1,5 @@
 // Reads NanoMQ's pre-0.14 format: one key=value per line, # for comments. A value runs to the end of its line. Produces
-// a tree in the current format, which nanomq.ts then adapts. Called by foreign.ts and converting.ts. Sources: NanoMQ's
-// documentation of 0.13.
+// a tree in the current format, which nanomq.ts then adapts. Sources: NanoMQ's documentation of 0.13.
 import { parseBrokerUrl } from '../../base/broker-url.ts';
 import { isLoopback } from '../../base/networks.ts';
 import { asItLooks, betweenQuotes, NOT_UTF8, oddCharacter, plainLines, undecodableAt } from '../../base/user-text.ts';

@@ -1,5 +1,5 @@
-// Writes a tree as HOCON or TOML text that reads back to the same tree. Called by cli/convert.ts. Comments and the
-// spelling of values are not kept. TOML has no null: under `set` of a proxy it is written as false, elsewhere left out.
+// Writes a tree as HOCON or TOML text that reads back to the same tree. Comments and the spelling of values are not
+// kept. TOML has no null: under `set` of a proxy it is written as false, elsewhere left out.
 import { type BlockNode, isNull, type ListNode, type Member, type Node, type ScalarNode } from './node.ts';
 
 const PLAIN_KEY = /^[A-Za-z0-9_-]+$/;

@@ -1,6 +1,5 @@
 // The files that move with the owner: kept changes, run-time accounts, SCRAM's secret and the history of realms. The
-// owner copies them to the database when they change; its successor writes them to its own disk before it starts. Made
-// by ownership.ts.
+// owner copies them to the database when they change; its successor writes them to its own disk before it starts.
 import { constants, existsSync } from 'node:fs';
 import { access } from 'node:fs/promises';
 import path from 'node:path';

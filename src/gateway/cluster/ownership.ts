@@ -1,6 +1,6 @@
-// One term as the owner, from the claim to its end: renews the lease and fences the output. Made by member.ts.
-// Invariant: output leaves only within FENCE leases of sending the last successful renewal. The database starts a lease
-// no earlier than that, so this gateway has fallen silent before another can claim. A term that has ended stays ended.
+// One term as the owner, from the claim to its end: renews the lease and fences the output. Invariant: output leaves
+// only within FENCE leases of sending the last successful renewal. The database starts a lease no earlier than that, so
+// this gateway has fallen silent before another can claim. A term that has ended stays ended.
 import { type Clock, sleep, type Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';

@@ -1,6 +1,6 @@
-// Discovery from Consul: the healthy instances of a service, watched with blocking queries. Made by discovery.ts. Each
-// query carries the last X-Consul-Index, and Consul holds it until something changes or WAIT_S has passed. An index
-// that goes backwards or is not positive resets to 0. Queries are at least MIN_GAP_MS apart. Sources:
+// Discovery from Consul: the healthy instances of a service, watched with blocking queries. Each query carries the last
+// X-Consul-Index, and Consul holds it until something changes or WAIT_S has passed. An index that goes backwards or is
+// not positive resets to 0. Queries are at least MIN_GAP_MS apart. Sources:
 // https://developer.hashicorp.com/consul/api-docs/health (Service.Address, Node.Address, Weights.Passing),
 // .../features/blocking.
 import { isRecord } from '../../base/json.ts';

@@ -1,7 +1,6 @@
-// Service discovery: polls an external source and reports changes to a pool's servers. Made by upstream/pool.ts. A
-// failed or empty response keeps the current servers and raises an alarm. Queries never overlap. Never throws or
-// rejects.
-// Sources: dns.ts, file.ts, http.ts, consul.ts, one row each in SOURCES.
+// Service discovery: polls an external source and reports changes to a pool's servers. A failed or empty response keeps
+// the current servers and raises an alarm. Queries never overlap. Never throws or rejects. Sources: dns.ts, file.ts,
+// http.ts, consul.ts, one row each in SOURCES.
 import type { Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import { UPSTREAM_METRICS as M } from '../metrics.ts';

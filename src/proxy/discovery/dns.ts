@@ -1,7 +1,6 @@
-// Discovery from DNS: A and AAAA records, or SRV targets with their ports and weights. Made by discovery.ts. Refreshes
-// after the shortest TTL, clamped between MIN_AGAIN_MS and LONGEST_AGAIN_MS. SRV: the lowest priority is primary, all
-// higher ones are backups; weight 0 counts as 1. Sources: RFC 1035 section 3.2, RFC 2782 (SRV), RFC 2308 (names without
-// records).
+// Discovery from DNS: A and AAAA records, or SRV targets with their ports and weights. Refreshes after the shortest
+// TTL, clamped between MIN_AGAIN_MS and LONGEST_AGAIN_MS. SRV: the lowest priority is primary, all higher ones are
+// backups; weight 0 counts as 1. Sources: RFC 1035 section 3.2, RFC 2782 (SRV), RFC 2308 (names without records).
 
 import type { DnsRecord } from '../../transport/transport.ts';
 import type { DiscoveryOptions, ProxyParts } from '../proxy.ts';

@@ -9,6 +9,7 @@
 //   - for changes that nobody waits for, at once while commits are rare, otherwise twice ack_delay after the last,
 //     by when a message would have brought one; for retained values of QoS 0 alone, VALUES_MS after it.
 // All changes so far share it.
+import { Backoff } from '../../base/backoff.ts';
 import type { Timer } from '../../base/clock.ts';
 import { GatewayError } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
@@ -49,9 +50,8 @@ const EARLY_BYTES = 8 * 1024 * 1024;
 const LAG_BYTES = 2 * EARLY_BYTES;
 /** With more uncommitted bytes than this, the store is behind and accepts no new messages. */
 const BEHIND_BYTES = 128 * 1024 * 1024;
-/** Exponential backoff after a failed write: initial and maximum delay. */
-const RETRY_FIRST_MS = 250;
-const RETRY_LAST_MS = 4000;
+/** After a failed write. */
+const RETRY = { firstMs: 250, maxMs: 4000 } as const;
 /** A batch also records the time if the record is this old; only one of IDLE_NOTE_MS gets a commit of its own. */
 const NOTE_MS = 60_000;
 const IDLE_NOTE_MS = 600_000;
@@ -85,7 +85,7 @@ export class Committer {
   private readonly steps: TokenBucket;
   private postedMs = 0;
   private retryTimer: Timer | null = null;
-  private retryMs = RETRY_FIRST_MS;
+  private readonly backoff = new Backoff(RETRY);
   private compactAt = 0;
   private full = false;
   private noteTimer: Timer | null = null;
@@ -516,8 +516,7 @@ export class Committer {
 
   private retryLater(): void {
     this.retryTimer?.cancel();
-    this.retryTimer = this.options.clock.after(this.retryMs, () => this.retry());
-    this.retryMs = Math.min(RETRY_LAST_MS, this.retryMs * 2);
+    this.retryTimer = this.options.clock.after(this.backoff.next(), () => this.retry());
   }
 
   /** Retries: deletions first, to free space, then the rest in pieces. */
@@ -543,7 +542,7 @@ export class Committer {
 
   private recovered(): void {
     this.state = 'running';
-    this.retryMs = RETRY_FIRST_MS;
+    this.backoff.reset();
     this.judge();
     this.planSoon();
     for (const then of this.stalled.splice(0)) this.whenDurable(then);

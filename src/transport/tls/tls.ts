@@ -1,7 +1,6 @@
-// The TLS listener. Built by gateway/transports.ts. The TLS server has no port of its own: acceptor.ts counts each
-// socket, reads its PROXY header and passes it in. Renewed files therefore just mean another server for new sockets;
-// existing connections keep theirs. Loaded only when TLS is configured. Source: RFC 8446, RFC 5246, RFC 6066 section 3
-// (SNI), RFC 7301 (ALPN).
+// The TLS listener. The TLS server has no port of its own: acceptor.ts counts each socket, reads its PROXY header and
+// passes it in. Renewed files therefore just mean another server for new sockets; existing connections keep theirs.
+// Loaded only when TLS is configured. Source: RFC 8446, RFC 5246, RFC 6066 section 3 (SNI), RFC 7301 (ALPN).
 import { readSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import type { SecureContext, Server, TLSSocket, TlsOptions } from 'node:tls';

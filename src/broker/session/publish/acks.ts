@@ -1,6 +1,5 @@
 // Acknowledges a client's QoS 1 and 2 publishes. Acknowledgements are sent in arrival order [MQTT-4.6.0-2]
 // [MQTT-4.6.0-3], and only after the message is accepted: routed and, where required, durable or queued for a peer.
-// Used by publish.ts and served.ts.
 import { InOrder, type Settled } from '../../../base/in-order.ts';
 import type { Writer } from '../../../base/writer.ts';
 import { Cadence } from '../../../mqtt/cadence.ts';

@@ -1,5 +1,5 @@
-// Rate-limits one client's publishes according to its quotas. Made by served.ts. Placed in front of publish.ts only
-// if such a quota applies. Prefers back-pressure: a client over its rate is paused until it is within it.
+// Rate-limits one client's publishes according to its quotas. Placed in front of publish.ts only if such a quota
+// applies. Prefers back-pressure: a client over its rate is paused until it is within it.
 
 import { ProtocolError } from '../../../base/errors.ts';
 import type { SharedBytes } from '../../../base/shared-bytes.ts';
