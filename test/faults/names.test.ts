@@ -28,7 +28,8 @@ const TABLE: readonly (readonly [Row, readonly string[] | string])[] = [
   [{ host, servers: ['refusing', 'closed', 'good'] }, A],
   [{ host, servers: ['silent', 'good'], resolv: 'options timeout:1' }, A],
   [{ host, servers: ['slow'], resolv: 'options timeout:30' }, A],
-  [{ host, servers: ['noAaaa'], resolv: 'options timeout:1' }, A],
+  // Its lookup of both families outlasts the row, and a later row with the same name would share it.
+  [{ host: 'broker.b.test', servers: ['noAaaa'], resolv: 'options timeout:1' }, ['127.0.1.2']],
   [{ host, servers: ['failing', 'refusing', 'closed', 'good'] }, 'EAI_AGAIN'],
   [{ host, servers: ['silent'], resolv: brief }, 'EAI_AGAIN'],
   [{ host: 'nobody.test' }, 'ENOTFOUND'],
