@@ -28,7 +28,10 @@ describe('layers', () => {
   });
 
   it('let pages use types of the gateway, but not its code', () => {
-    const page = (words: string) => ({ 'console/a.ts': FN, 'console/web/b.ts': `${words} { f } from '../a.ts';\n` });
+    const page = (words: string) => ({
+      'admin/a.ts': FN,
+      'console/web/b.ts': `${words} { f } from '../../admin/a.ts';\n`,
+    });
     expect(breaches(page('import type'))).toEqual([]);
     expect(one(page('import'))).toContain('pages may use its types only');
   });

@@ -84,7 +84,7 @@ describe('NNG to MQTT', () => {
   test.each([
     ['the whole body', alone({}), hex('{"t":1}'), ['l', hex('{"t":1}'), '']],
     ['bytes', alone({}), '0001ff', ['l', '0001ff', '']],
-    ['an empty body is nothing', alone({}), '', 'unmatched'],
+    ['an empty body is an empty payload', alone({}), '', ['l', '', '']],
     [
       'the delimiter of the rule means nothing',
       alone({ nngDelimiter: ':', remoteTopic: 'x' }),
