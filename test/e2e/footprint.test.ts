@@ -57,7 +57,7 @@ it('a start without TLS and HTTP loads neither, and nothing of fetch', async () 
   expect(modules).not.toMatch(/^NativeModule (?:tls|http|https|http2|internal\/deps\/undici\/undici)$/m);
 });
 
-it('a console loads its router with the first request', async () => {
+it('a console serves requests without loading fetch', async () => {
   const conf = `${LEAN}http_server { ip_addr = "127.0.0.1", port = 0 }\n`;
   const fetchLoaded = /^NativeModule internal\/deps\/undici\/undici$/m;
   expect(await loaded(conf)).not.toMatch(fetchLoaded);
@@ -70,7 +70,8 @@ it('a console loads its router with the first request', async () => {
     }
   });
   expect(statuses).toEqual([200, 200]);
-  expect(modules).toMatch(fetchLoaded);
+  expect(modules).toMatch(/^NativeModule http$/m);
+  expect(modules).not.toMatch(fetchLoaded);
 });
 
 it('the code that every start needs is in few files', () => {
