@@ -6,7 +6,7 @@ function drain(bucket: TokenBucket, nowMs: number): number {
   return Array.from({ length: 500 }).filter(() => bucket.tryTake(nowMs)).length;
 }
 
-it("allows one second's worth after any idle time, then the rate", () => {
+it('allows a burst of one second, then the configured rate', () => {
   const bucket = new TokenBucket(100, 0);
   expect([0, 100, 105, 110, 60_000].map((at) => drain(bucket, at))).toEqual([100, 10, 0, 1, 100]);
 });
