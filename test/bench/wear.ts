@@ -24,6 +24,8 @@ interface Load {
   readonly goal: number;
   readonly to: 'uplink' | 'nowhere' | 'webhook' | 'session' | 'work';
   readonly qos?: 2;
+  /** Without it, a 3.1.1 remote gets a small window around QoS 2, and a full window is committed at once. */
+  readonly maxInflight?: number;
   readonly retain?: true;
 }
 
@@ -40,11 +42,13 @@ const LOADS: readonly Load[] = [
   { name: 'stored session', ...AT_200, goal: 1, to: 'session' },
   { name: 'acknowledged work, results to the uplink', ...AT_200, goal: 25, to: 'work' },
   { name: 'QoS 2, from stored sessions to the uplink', ...AT_200, goal: 25, to: 'uplink', qos: 2 },
+  { name: 'the same with `max_inflight = 200`', ...AT_200, goal: 25, to: 'uplink', qos: 2, maxInflight: 200 },
   { name: 'retained values, to the uplink', ...AT_200, goal: 25, to: 'uplink', retain: true },
 ];
 
-function confOf({ to, qos }: Load, port: number): string {
+function confOf({ to, qos, maxInflight }: Load, port: number): string {
   const uplink = (filter: string): string => `bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${port}", proto_ver = 4,
+    ${maxInflight === undefined ? '' : `max_inflight = ${maxInflight}`}
     clean_start = ${qos !== 2}, forwards = [{ local_topic = "${filter}", remote_topic = "", qos = ${qos ?? 1} }] }`;
   const receivers = {
     uplink: uplink('plant/#'),
