@@ -139,7 +139,9 @@ export class NngIn {
   private received(bytes: Uint8Array, start: number, end: number, pipe: PipeView): void {
     this.throttle.count(1, end - start);
     const { extractor } = this;
-    const outcome = extractor.extract(bytes, start, end);
+    let outcome = extractor.extract(bytes, start, end);
+    // On a sub socket a message starts with its topic, so an empty one is only a payload where a rule says so.
+    if (start === end && this.options.type === 'sub' && extractor.rule?.frame !== 'payload') outcome = 'unmatched';
     if (outcome === 'match') {
       const { index, rule } = extractor;
       if (rule !== null) this.publish(this.rules[index], rule, bytes, extractor.payloadStart, end);
@@ -165,7 +167,10 @@ export class NngIn {
     for (let i = 0; i < count; ) {
       const at = start + i * stride;
       const matched =
-        this.plain && this.unpublished.length === 0 && extractor.extract(bytes, at, at + length) === 'match';
+        length > 0 &&
+        this.plain &&
+        this.unpublished.length === 0 &&
+        extractor.extract(bytes, at, at + length) === 'match';
       const same = matched ? extractor.alike(bytes, at, stride, count - i) : 1;
       if (!matched) this.received(bytes, at, at + length, pipe);
       else this.handMany(bytes, extractor.payloadStart, at + length, stride, same);
