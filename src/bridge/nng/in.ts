@@ -121,7 +121,7 @@ export class NngIn {
   private takeRules(): void {
     const { options, parts } = this;
     const { type } = options;
-    this.extractor = new Extractor(options.subscription, options.compat);
+    this.extractor = new Extractor(options.subscription, options.compat, options.type === 'sub');
     this.plain = options.subscription.every((rule) => !rule.enable || isPlain(rule));
     this.rules = options.subscription.map((rule, index) => ({
       counters: this.countersOf(type === 'pair' ? `subscription.${index}` : String(index)),
@@ -139,9 +139,7 @@ export class NngIn {
   private received(bytes: Uint8Array, start: number, end: number, pipe: PipeView): void {
     this.throttle.count(1, end - start);
     const { extractor } = this;
-    let outcome = extractor.extract(bytes, start, end);
-    // On a sub socket a message starts with its topic, so an empty one is only a payload where a rule says so.
-    if (start === end && this.options.type === 'sub' && extractor.rule?.frame !== 'payload') outcome = 'unmatched';
+    const outcome = extractor.extract(bytes, start, end);
     if (outcome === 'match') {
       const { index, rule } = extractor;
       if (rule !== null) this.publish(this.rules[index], rule, bytes, extractor.payloadStart, end);
@@ -167,10 +165,7 @@ export class NngIn {
     for (let i = 0; i < count; ) {
       const at = start + i * stride;
       const matched =
-        length > 0 &&
-        this.plain &&
-        this.unpublished.length === 0 &&
-        extractor.extract(bytes, at, at + length) === 'match';
+        this.plain && this.unpublished.length === 0 && extractor.extract(bytes, at, at + length) === 'match';
       const same = matched ? extractor.alike(bytes, at, stride, count - i) : 1;
       if (!matched) this.received(bytes, at, at + length, pipe);
       else this.handMany(bytes, extractor.payloadStart, at + length, stride, same);

@@ -103,28 +103,32 @@ export class Extractor {
   private readonly rules: CompiledRule[];
   /** The same rules, indexed by the first body byte they can match. */
   private readonly byFirst: CompiledRule[][] = [];
+  /** Those that may match an empty body. */
+  private readonly forEmpty: CompiledRule[];
   private readonly heads = new FrameHeads<CompiledRule>();
   /** Of the last match; null where its topic comes from the payload. */
   private head: FrameHead<CompiledRule> | null = null;
 
-  constructor(rules: readonly SubscriptionOptions[], compat: Compat) {
+  /** @param subscriber on a sub socket a body starts with its topic, so an empty one needs `frame = payload` */
+  constructor(rules: readonly SubscriptionOptions[], compat: Compat, subscriber = true) {
     this.compat = compat;
     const compiled = rules
       .map((options, index) => compile(options, index, compat))
       .filter((rule) => rule.options.enable);
     this.rules = compat === 'documented' ? compiled.sort(precedence) : compiled;
+    this.forEmpty = this.rules.filter((rule) => !subscriber || rule.options.frame === 'payload');
     for (let first = 0; first < 256; first++)
       this.byFirst.push(this.rules.filter((rule) => rule.prefix.length === 0 || rule.prefix[0] === first));
   }
 
   /** Parses body = bytes[start, end). O(rules with the same first byte) for a new topic, O(topic) if cached. */
   extract(bytes: Uint8Array, start: number, end: number): Extraction {
-    const head = this.heads.predict(bytes, start, end);
+    const head = end > start ? this.heads.predict(bytes, start, end) : null;
     return head === null ? this.search(bytes, start, end) : this.takeHead(head, start);
   }
 
   private search(bytes: Uint8Array, start: number, end: number): Extraction {
-    const rules = end > start ? this.byFirst[bytes[start]] : this.rules;
+    const rules = end > start ? this.byFirst[bytes[start]] : this.forEmpty;
     for (let i = 0; i < rules.length; i++) {
       const rule = rules[i];
       const delimiterAt = delimiterOf(rule, bytes, start, end);
