@@ -26,6 +26,7 @@
 //   lru.ts             A Map as a bounded table that forgets its least recently used entry
 //   messages.ts        All log messages, by stable id
 //   metrics.ts         The metrics registry behind /metrics, REST, the console and $SYS
+//   mutex.ts           A mutex for asynchronous work: one task at a time, in the order of the calls
 //   networks.ts        Matches peer addresses against configured addresses and networks
 //   pem.ts             Keys and certificates in the configuration: a path or inline PEM
 //   postgres-url.ts    Parses the URL of a PostgreSQL database into libpq's connection parameters

@@ -2,11 +2,13 @@
 // at run time, or an edit of one bridge or rule. Every change waits its turn here and then goes through lifecycle.ts,
 // so it is applied as a whole or not at all. A change may be put on probation: unless it is confirmed in time, the
 // configuration from before it returns, and stays until the files change or an admin reloads.
+
 import { dirname } from 'node:path';
 import type { Caution, ChangeResult, ConfigControl, JsonObject } from '../admin/admin.ts';
 import type { Timer } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
 import type { Cell } from '../base/metrics.ts';
+import { Mutex } from '../base/mutex.ts';
 import type { Config, Loaded } from '../config/config.ts';
 import { same, valueAt, withNode } from '../config/keep.ts';
 import { ConfigError, formatProblem } from '../config/problem.ts';
@@ -100,7 +102,7 @@ export class RunningConfig implements Editor {
   /** The startup configuration, still in effect for settings that require a restart. */
   private started: Loaded;
   private readonly ok: Cell;
-  private line: Promise<unknown> = Promise.resolve();
+  private readonly mutex = new Mutex();
   private readonly kept: KeptFile;
   private retry: Timer | null = null;
   private readonly previous: PreviousFile;
@@ -140,7 +142,7 @@ export class RunningConfig implements Editor {
   /** The change from no configuration. Throws what a part throws. */
   async start(): Promise<void> {
     try {
-      await this.inLine(async () => {
+      await this.mutex.run(async () => {
         await this.avoidUnconfirmed();
         await this.parts.lifecycle().change(this.loaded, { reread: true });
       });
@@ -166,14 +168,14 @@ export class RunningConfig implements Editor {
 
   /** Like reload(), but leaves files that were not confirmed alone: log rotation sends the same signal. */
   reloadOnSignal(): Promise<ChangeResult> {
-    return this.inLine(() =>
+    return this.mutex.run(() =>
       this.apply(() => (this.isUnconfirmed() ? this.revision : this.read(this.revision.set, []))),
     );
   }
 
   /** Ends a probation and keeps its changes. */
   confirm(): Promise<ChangeResult> {
-    return this.inLine(async () => {
+    return this.mutex.run(async () => {
       if (this.probation === null) return invalid(NO_PROBATION);
       try {
         await this.previous.remove();
@@ -191,7 +193,9 @@ export class RunningConfig implements Editor {
 
   /** Ends a probation at once and takes its changes back. */
   revert(): Promise<ChangeResult> {
-    return this.inLine(async () => (this.probation === null ? invalid(NO_PROBATION) : this.revertNow(this.probation)));
+    return this.mutex.run(async () =>
+      this.probation === null ? invalid(NO_PROBATION) : this.revertNow(this.probation),
+    );
   }
 
   edit(what: string, keep: boolean, caution: Caution, request: EditRequester): Promise<ChangeResult> {
@@ -219,7 +223,7 @@ export class RunningConfig implements Editor {
       view: () => this.loaded.masked as JsonObject,
       reload: (caution) => this.reload(caution),
       set: (values, keep = false, caution = {}) => this.cautiously(caution, (manner) => this.set(values, keep, manner)),
-      check: (values) => this.inLine(() => this.set(values, false, { dryRun: true })),
+      check: (values) => this.mutex.run(() => this.set(values, false, { dryRun: true })),
       keptFile: () => this.kept.file,
       confirm: () => this.confirm(),
       revert: () => this.revert(),
@@ -229,17 +233,11 @@ export class RunningConfig implements Editor {
 
   // ---- inside
 
-  private inLine<T>(work: () => Promise<T>): Promise<T> {
-    const next = this.line.then(work);
-    this.line = next.catch(() => {});
-    return next;
-  }
-
   /** Runs `work` in line, on probation if that is asked for. */
   private cautiously(caution: Caution, work: (manner: Manner) => Promise<ChangeResult>): Promise<ChangeResult> {
     const { dryRun = false, confirmWithin } = caution;
     const confirmMs = confirmWithin === undefined ? undefined : (parseDuration(confirmWithin, 's') ?? 0);
-    return this.inLine(async () => {
+    return this.mutex.run(async () => {
       if (confirmMs !== undefined && (confirmMs <= 0 || confirmMs > LONGEST_PROBATION_MS))
         return invalid('confirm_within: a duration such as 2m expected, at most 24h');
       if (confirmMs === undefined || dryRun) return work({ dryRun });
@@ -382,7 +380,7 @@ export class RunningConfig implements Editor {
     this.retry?.cancel();
     if (lifecycle().pending().length === 0) return;
     this.retry = clock.after(RETRY_MS, () => {
-      this.inLine(() => this.change(this.revision, { reread: false })).catch(() => {});
+      this.mutex.run(() => this.change(this.revision, { reread: false })).catch(() => {});
     });
   }
 
@@ -411,7 +409,7 @@ export class RunningConfig implements Editor {
     probation.endMs = clock.mono() + delayMs;
     const timer = clock.after(delayMs, () => {
       // A confirmation or a new deadline may be ahead in the line.
-      void this.inLine(async () => this.probation?.timer === timer && this.revertNow(probation));
+      void this.mutex.run(async () => this.probation?.timer === timer && this.revertNow(probation));
     });
     probation.timer = timer;
   }

@@ -5,6 +5,7 @@
 
 import { errorText, GatewayError } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
+import { Mutex } from '../../base/mutex.ts';
 import { type Account, type Book, EMPTY_BOOK, objectOf } from '../../formats/accounts.ts';
 import { BookError, bookText, parseBook, type ReadBook } from '../../formats/accounts-file.ts';
 import { PBKDF2 } from '../../formats/hash-formats.ts';
@@ -68,7 +69,7 @@ export class Accounts {
   private current: Book = EMPTY_BOOK;
   private judge = new Judge(EMPTY_BOOK);
   private readonly texts = new WeakMap<object, string>();
-  private line: Promise<unknown> = Promise.resolve();
+  private readonly mutex = new Mutex();
   private waiting = 0;
 
   constructor(path: string, deps: AccountsDeps) {
@@ -87,9 +88,7 @@ export class Accounts {
 
   /** Runs `work` after earlier requests and before later ones. A reload must read() and adopt() within one call. */
   exclusively<T>(work: () => Promise<T>): Promise<T> {
-    const next = this.line.then(work);
-    this.line = next.catch(() => {});
-    return next;
+    return this.mutex.run(work);
   }
 
   /** Reads the file without applying it. A missing file is an empty book. Throws AUTH-SOURCE. */
