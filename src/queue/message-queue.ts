@@ -230,7 +230,9 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     const { store } = this;
     const lane = this.lane(envelope.priority);
     const size = this.sizeOf(message);
-    const durable = store !== null && envelope.qos > 0;
+    // Its publisher sends it again after a crash, behind the later ones that the store has kept.
+    const waitsForStore = promised && hold !== null && !this.accepting;
+    const durable = store !== null && (envelope.qos > 0 || waitsForStore);
     this.totals.offered++;
     if (this.deadLetters !== null && !promised) this.displaceDeadLetters(this.deadLetters, size);
     const way = this.isFull(size) ? this.overflowFor(lane, size, hold) : null;

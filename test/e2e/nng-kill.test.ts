@@ -1,6 +1,6 @@
 // kill -9 of the gateway and of its peers: the spool keeps acknowledged messages, and the other side recovers
 // automatically.
-import { rmSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import type { Protocol, SpSocket } from '../../src/sp/sp.ts';
@@ -99,6 +99,26 @@ test('a kill while clients publish loses nothing that was acknowledged', async (
   const { watch } = peer('pull0', `ipc://${gateway.folder}/p.ipc`);
   await watch.until(() => watch.bodies.length >= acknowledged);
   expect(numbers(watch.bodies.slice(0, acknowledged))).toEqual(counted(acknowledged));
+}, 60_000);
+
+test('messages that wait for room in a full store are not overtaken by later ones after a kill', async () => {
+  await start(SPOOL);
+  await gateway.stop();
+  const roomy = readFileSync(`${gateway.folder}/kill.conf`, 'utf8');
+  gateway.conf = roomy.replace('sync = ack', 'sync = ack, max_size = 4KB');
+  await gateway.start();
+  const waiting = await firehose();
+  // More than the head of the queue keeps in memory.
+  await waiting.publish('b', 1, 300, numbered);
+  await expect.poll(() => readFileSync(`${gateway.folder}/data/t.db-wal`).includes(numbered(299))).toBe(true);
+  await gateway.kill();
+  expect(waiting.acknowledged).toBe(0);
+  gateway.conf = roomy;
+  await gateway.start();
+  await (await firehose()).publish('b', 1, 301, numbered);
+  const { watch } = peer('pull0', `ipc://${gateway.folder}/p.ipc`);
+  await watch.until(() => numbers(watch.bodies).includes(300));
+  expect(firsts(numbers(watch.bodies))).toEqual(counted(301));
 }, 60_000);
 
 test('acknowledged frames not yet sent to a stalled peer survive a kill', async () => {

@@ -3,6 +3,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
+import type { Hold, Publication } from '../../../src/mqtt/message.ts';
 import type { Version } from '../../../src/mqtt/packet.ts';
 import {
   CONNACK,
@@ -92,6 +93,28 @@ async function unsubscribe(client: RoomClient, topicFilter: string): Promise<num
   client.send({ type: UNSUBSCRIBE, packetId: 7, topicFilters: [topicFilter], properties: null });
   return (await client.packet(UNSUBACK)).reasonCodes[0];
 }
+
+it('nothing overtakes a message whose refusal will close the connection', async () => {
+  const { room } = await Place.open();
+  const taken: string[] = [];
+  const holds: Hold[] = [];
+  const receiver = {
+    refusal: (publication: Publication) => (String(publication.payload()) === 'refused' ? 'store-full' : null),
+    receive: (publication: Publication): void => {
+      taken.push(String(publication.payload()));
+      publication.hold().add();
+      holds.push(publication.hold());
+    },
+  } as const;
+  const local = room.broker.attach({ clientId: 'in', username: null, kind: 'api', bridge: null, trusted: true });
+  local.subscribe({ topicFilter: 't', qos: 1, receiver, retainHandling: 2 });
+  const client = await room.client('old', { version: 4 });
+  for (const payload of ['first', 'refused', 'later']) client.publish('t', payload, 1);
+  await room.advance(100);
+  for (const hold of holds) hold.done();
+  expect((await client.untilClosed()).map(({ type }) => type)).toEqual([PUBACK]);
+  expect(taken).toEqual(['first']);
+});
 
 describe.each(VERSIONS)('while the disk fails, version %i', (version) => {
   it('a new persistent session is refused and not created [MQTT-3.2.2-6]', async () => {

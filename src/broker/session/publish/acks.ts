@@ -43,6 +43,8 @@ export class Acks {
   private cadence: Cadence | null = null;
   private calm: (() => void) | null = null;
   private calmCount = 0;
+  /** A pending failure will close the connection. Later messages would overtake the one that must be resent. */
+  private failing = false;
   private readonly writer: Writer;
   private readonly version: Version;
   private readonly reasonStrings: boolean;
@@ -86,16 +88,16 @@ export class Acks {
 
   /**
    * Whether reading should pause: `most` acknowledgements or too many bytes are pending, or any are while the global
-   * limit is exceeded.
+   * limit is exceeded or one of them will close the connection.
    */
   crowded(most: number): boolean {
     const count = this.waiting.length;
-    return count > 0 && (count >= most || this.bytes >= CLIENT_HELD_BYTES || this.held.exceeded);
+    return count > 0 && (this.failing || count >= most || this.bytes >= CLIENT_HELD_BYTES || this.held.exceeded);
   }
 
   /** Resolves when the backlog is down to half the limits of crowded(). */
   calmed(most: number): Promise<void> {
-    this.calmCount = most >> 1;
+    this.calmCount = this.failing ? 0 : most >> 1;
     this.hurry();
     return new Promise((resolve) => {
       this.calm = resolve;
@@ -122,6 +124,7 @@ export class Acks {
     this.waiting.push(entry);
     this.bytes += bytes;
     if (type === PUBACK) this.pubacks++;
+    this.failing ||= fatal(type, Math.max(reasonCode, hold?.outcome ?? 0), this.version);
     if (hold === null) return;
     this.held.bytes += bytes;
     hold.whenDone((held) => {
