@@ -7,7 +7,8 @@
 //   3. A failure opens the circuit, a delivery closes it. While it is open, only probes are sent, one at a time and in
 //      rounds: first the oldest message, then witnesses. An outage nearly always ends in the pause between two rounds,
 //      so the oldest message is the first to pass, and the order is kept.
-//   4. Messages with the same key are sent in order, each when the one before it is done. Only a witness may overtake.
+//   4. Messages with the same key are sent in order, each when the one before it is done. Only a witness may overtake,
+//      and all may once a message goes on failing after its witness.
 //
 //   closed --failure--> half-open --every probe of the round fails--> open --pause--> half-open --delivery--> closed
 //
@@ -266,7 +267,7 @@ export class Dispatcher implements QueueConsumer {
       if (round?.head === delivery) round.head = null;
       // A busy receiver has asked for patience, which only ends when the parked messages hold up the others.
       if (failure === 'busy' ? this.crowded : delivery.failures >= attempts) this.giveUp(delivery);
-      else this.defer(delivery);
+      else this.defer(delivery, failure);
       return;
     }
     if (certain && delivery.failures >= attempts && this.isAlone(delivery, attempts)) {
@@ -513,10 +514,12 @@ export class Dispatcher implements QueueConsumer {
     if (!this.needsWitness(head) || round.witnesses >= ROUND_WITNESSES) return null;
     const failed = [...this.suspects].filter(({ failures }) => failures > 0);
     const failedKinds = new Set(this.searching ? failed.map(kindOf) : []);
-    const witness = this.best((one) => {
+    const rankOf = (one: Delivery): number => {
       if (!this.mayWitness(one, head)) return NEVER;
       return 2 * one.failures + (this.searching && failedKinds.has(kindOf(one)) ? 1 : 0);
-    }, 1);
+    };
+    const fromEnd = this.searching && round.witnesses === 0 && this.outage.pauses % 2 === 0;
+    const witness = (fromEnd ? this.firstOfNewestKind((one) => rankOf(one) === 0) : null) ?? this.best(rankOf, 1);
     if (this.searching && this.crowded && (witness === null || failedKinds.has(kindOf(witness)))) void this.scan();
     if (witness === null) return null;
     if (round.witnesses > 0) {
@@ -564,6 +567,13 @@ export class Dispatcher implements QueueConsumer {
       consider(next);
     }
     return best;
+  }
+
+  /** A run of bad messages may have more kinds than can be tried in turn. */
+  private firstOfNewestKind(fits: (delivery: Delivery) => boolean): Delivery | null {
+    const firsts = new Map<string, Delivery>();
+    for (const one of this.deliveries.values()) if (!firsts.has(kindOf(one)) && fits(one)) firsts.set(kindOf(one), one);
+    return [...firsts.values()].at(-1) ?? null;
   }
 
   private mayWitness(one: Delivery, suspect: Delivery): boolean {
@@ -618,23 +628,29 @@ export class Dispatcher implements QueueConsumer {
     return failure === 'busy' ? ATTEMPTS.busy : Math.max(1, Math.min(IN_ORDER_ATTEMPTS, this.attemptsFor(failure) - 1));
   }
 
-  private defer(delivery: Delivery): void {
-    const busy = delivery.failure === 'busy';
+  /** Gives a message that has a witness a pause of its own. Once patience is over, it holds up no other. */
+  private defer(delivery: Delivery, failure: DeliveryFailure): void {
     this.park(delivery, 'deferred');
     delivery.timer = this.clock.after(pauseMs(delivery.failures - 1), () => {
       this.unpark([delivery]);
       this.pump();
     });
-    if (!busy || delivery.failures !== ATTEMPTS.busy + 1) return;
-    if (this.target.strictOrder !== true) this.unlink(delivery);
-    this.target.deferred?.(delivery);
+    if (delivery.failures !== this.patienceFor(failure) + 1) return;
+    if (this.target.strictOrder !== true) this.stepAside(delivery);
+    if (failure === 'busy') this.target.deferred?.(delivery);
   }
 
-  private giveUp(delivery: Delivery): void {
+  /** Lets the next message with its key go. */
+  private stepAside(delivery: Delivery): void {
     const { after, firstStep } = delivery;
     // Had it not been held up by this one, the next of its key would have been overtaken too.
     if (after !== null && after.serial < this.lastDelivered.serial)
       after.firstStep = Math.min(after.firstStep, firstStep);
+    this.unlink(delivery);
+  }
+
+  private giveUp(delivery: Delivery): void {
+    this.stepAside(delivery);
     this.target.givenUp?.(delivery);
     this.queue.deadLetter(delivery.entry, delivery.reason);
   }

@@ -70,6 +70,31 @@ test('the only job becomes a dead letter after max_attempts crashes', () =>
     expect([world.far.attempts.get(0)?.length, await world.exported(true), problem(world)]).toEqual([3, [0], null]);
   }));
 
+test.each(['mqtt', 'webhook'] as const)(
+  '%s: a run of refused topics, however many, holds up no other for long',
+  (kind) =>
+    World.with(kind, {}, async (world) => {
+      await world.behave({ fault: 'refuses', on: 'marked' });
+      for (const i of numbers(1000)) world.publish(`job/a/bad${i}`, true);
+      for (const _ of numbers(3)) world.publish('job/a/good');
+      await world.run(10_000, () => world.far.taken.length > 0);
+      expect(world.far.taken[0]).toBe(1000);
+      await drained(world, 600_000);
+      expect([world.far.taken, (await world.exported(true)).length]).toEqual([[1000, 1001, 1002], 1000]);
+    }),
+);
+
+test.each([1, 10])('the retries of some events of %i clients hold up no others at a webhook', (clients) =>
+  World.with('webhook', {}, async (world) => {
+    await world.behave({ fault: 'refuses', code: 500, on: 'marked' });
+    for (const i of numbers(300)) world.publish(`job/a/${i % clients}`, i % 10 === 3);
+    await world.run(10_000, () => world.far.taken.length === 270);
+    expect(world.far.taken).toEqual(numbers(300).filter((i) => i % 10 !== 3));
+    await drained(world, 60_000);
+    expect((await world.exported(true)).length).toBe(30);
+  }),
+);
+
 test.each(['mqtt', 'webhook'] as const)('%s: thousands on a refused topic are all kept as dead letters', (kind) =>
   World.with(kind, {}, async (world) => {
     await world.behave({ fault: 'refuses', on: 'marked' });
