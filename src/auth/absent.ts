@@ -1,10 +1,11 @@
-// Permissions of offline clients: restored sessions, stored wills, stored messages. Built by chain.ts. A client is
-// checked against the listener it connected through. If that listener is no longer configured, an action must be
-// allowed by every listener with the same users. If only its names were stored, one listener that could know the user
-// is enough. Nothing is cached: the current configuration decides.
+// Permissions of offline clients: restored sessions, stored wills, stored messages. A client is checked against the
+// listener it connected through. If that listener is no longer configured, an action must be allowed by every listener
+// with the same users. If only its names were stored, one listener that could know the user is enough. Nothing is
+// cached: the current configuration decides.
 
 import type { Action } from './acl/rules.ts';
 import type { Access, Authenticator, Authorizer, DenyAction, EnhancedMethod, Identity, Verdict } from './auth.ts';
+import { type Hooks, withHooks } from './hooks.ts';
 import { abandon, allOf } from './verdict.ts';
 
 const REFUSED = { accepted: false, reasonCode: 0x87, why: 'absent' } as const;
@@ -14,12 +15,14 @@ const NO_METHODS: readonly EnhancedMethod[] = [];
 /** The listeners that judge a client; never empty. */
 type Ways = (identity: Identity) => readonly Access[];
 
-/** Allows an action only if every authorizer allows it. */
-class Unanimous implements Authorizer {
-  protected readonly ways: Ways;
+/** Allows an action if all of the authorizers do, or if one does. */
+class JointAuthorizer implements Authorizer {
+  private readonly needs: 'all' | 'one';
+  private readonly ways: Ways;
   private readonly global: Authorizer;
 
-  constructor(ways: Ways, global: Authorizer) {
+  constructor(needs: 'all' | 'one', ways: Ways, global: Authorizer) {
+    this.needs = needs;
     this.ways = ways;
     this.global = global;
   }
@@ -30,40 +33,26 @@ class Unanimous implements Authorizer {
   }
 
   publish(identity: Identity, topicName: string, qos: number, retain: boolean): Verdict {
-    return allOf(this.ways(identity).map(({ authorizer }) => authorizer.publish(identity, topicName, qos, retain)));
+    return this.join(identity, ({ authorizer }) => authorizer.publish(identity, topicName, qos, retain));
   }
 
   subscribe(identity: Identity, topicFilter: string, qos: number): Verdict {
-    return allOf(this.ways(identity).map(({ authorizer }) => authorizer.subscribe(identity, topicFilter, qos)));
+    return this.join(identity, ({ authorizer }) => authorizer.subscribe(identity, topicFilter, qos));
   }
 
   deliver(identity: Identity, topicName: string): boolean {
-    return this.ways(identity).every(({ authorizer }) => authorizer.deliver(identity, topicName));
+    const allows = ({ authorizer }: Access): boolean => authorizer.deliver(identity, topicName);
+    return this.needs === 'all' ? this.ways(identity).every(allows) : this.ways(identity).some(allows);
   }
 
   explain(identity: Identity, action: Action, topic: string): { allowed: boolean; rule: string } {
     const found = this.ways(identity).map(({ authorizer }) => authorizer.explain(identity, action, topic));
-    return found.find(({ allowed }) => !allowed) ?? found[0];
-  }
-}
-
-/** Allows an action if one authorizer allows it. */
-class AnyOne extends Unanimous {
-  override publish(identity: Identity, topicName: string, qos: number, retain: boolean): Verdict {
-    return anyOf(this.ways(identity).map(({ authorizer }) => authorizer.publish(identity, topicName, qos, retain)));
+    return found.find(({ allowed }) => (this.needs === 'all' ? !allowed : allowed)) ?? found[0];
   }
 
-  override subscribe(identity: Identity, topicFilter: string, qos: number): Verdict {
-    return anyOf(this.ways(identity).map(({ authorizer }) => authorizer.subscribe(identity, topicFilter, qos)));
-  }
-
-  override deliver(identity: Identity, topicName: string): boolean {
-    return this.ways(identity).some(({ authorizer }) => authorizer.deliver(identity, topicName));
-  }
-
-  override explain(identity: Identity, action: Action, topic: string): { allowed: boolean; rule: string } {
-    const found = this.ways(identity).map(({ authorizer }) => authorizer.explain(identity, action, topic));
-    return found.find(({ allowed }) => allowed) ?? found[0];
+  private join(identity: Identity, ask: (access: Access) => Verdict): Verdict {
+    const verdicts = this.ways(identity).map(ask);
+    return this.needs === 'all' ? allOf(verdicts) : anyOf(verdicts);
   }
 }
 
@@ -83,9 +72,10 @@ export class AbsentAccess implements Access {
   readonly denyAction: DenyAction = 'ignore';
   private readonly ways: Ways;
 
-  constructor(needs: 'all' | 'one', ways: Ways, global: Access) {
+  constructor(needs: 'all' | 'one', ways: Ways, global: Access, hooks: Hooks | null) {
     this.ways = ways;
-    this.authorizer = new (needs === 'all' ? Unanimous : AnyOne)(ways, global.authorizer);
+    // Hooks wrap the joint authorizer, so they are called once rather than per listener.
+    this.authorizer = withHooks(new JointAuthorizer(needs, ways, global.authorizer), hooks);
   }
 
   vouches(identity: Identity): boolean {

@@ -21,6 +21,7 @@
 //   password-file.ts  The mosquitto password file: `username:hash` lines
 //   realm.ts          A snapshot of one listener's user sources, permission sources and anonymous rule
 //   realms.ts         Reads every file that the options name and builds the realms of all listeners from them
+//   source-health.ts  Logs the outages of a remote source of users, keys or rights: its failures
 //   source.ts         The interfaces of sources of users and of permissions
 //   text-file.ts      Reads a size-limited file of users or permissions as lines of text
 //   timed-cache.ts    A bounded cache whose entries expire

@@ -139,6 +139,12 @@ function ask(sources: readonly UserSource[], credentials: Credentials, from = 0)
   return { kind: 'unknown' };
 }
 
+/** The result for a client that no source knows. */
+function unknownClient(credentials: Credentials, realm: Realm): AuthResult {
+  if (credentials.username !== null) return refuse('unknown-user');
+  return realm.allowAnonymous ? accept(credentials, realm, null, 'anonymous') : refuse('anonymous');
+}
+
 /** Whether the hook is the only source that could know this user name. */
 function onlyHookKnows({ hook, users, token, directory, remote }: Realm, username: string): boolean {
   if (hook === null || token !== null || directory !== null || remote !== null) return false;
@@ -199,12 +205,9 @@ export class ChainAuthenticator implements Authenticator {
     const sources: UserSource[] = token === null ? [] : [token];
     if (!realm.allowAnonymous && realm.remote !== null) sources.push(realm.remote);
     if (!realm.allowAnonymous && realm.hook !== null) sources.push(realm.hook);
-    if (sources.length === 0)
-      return realm.allowAnonymous ? accept(credentials, realm, null, 'anonymous') : refuse('anonymous');
+    if (sources.length === 0) return unknownClient(credentials, realm);
     if (this.limits.locked(credentials.remoteAddress, null)) return refuse('locked');
-    return this.conclude(ask(sources, credentials), credentials, realm, (unknown) =>
-      unknown && realm.allowAnonymous ? accept(credentials, realm, null, 'anonymous') : refuse('anonymous'),
-    );
+    return this.conclude(sources, credentials, realm);
   }
 
   private named(credentials: Credentials, username: string, realm: Realm): AuthResult | Promise<AuthResult> {
@@ -221,7 +224,7 @@ export class ChainAuthenticator implements Authenticator {
     if (directory !== null) sources.push(directory);
     if (remote !== null) sources.push(remote);
     if (hook !== null) sources.push(hook);
-    return this.conclude(ask(sources, credentials), credentials, realm, () => refuse('unknown-user'));
+    return this.conclude(sources, credentials, realm);
   }
 
   /** Lets the embedding program veto an accepted client, unless its hook accepted the client in the first place. */
@@ -242,22 +245,13 @@ export class ChainAuthenticator implements Authenticator {
     return now !== realm && revoked(realm, now, username, via) ? refuse('changed') : result;
   }
 
-  private conclude(
-    answer: SourceAnswer | Promise<SourceAnswer>,
-    credentials: Credentials,
-    realm: Realm,
-    unknown: (unknown: boolean) => AuthResult,
-  ): AuthResult | Promise<AuthResult> {
-    if (answer instanceof Promise) return answer.then((late) => this.result(late, credentials, realm, unknown));
-    return this.result(answer, credentials, realm, unknown);
+  private conclude(sources: UserSource[], credentials: Credentials, realm: Realm): AuthResult | Promise<AuthResult> {
+    const answer = ask(sources, credentials);
+    if (answer instanceof Promise) return answer.then((late) => this.result(late, credentials, realm));
+    return this.result(answer, credentials, realm);
   }
 
-  private result(
-    answer: SourceAnswer,
-    credentials: Credentials,
-    realm: Realm,
-    unknown: (unknown: boolean) => AuthResult,
-  ): AuthResult {
+  private result(answer: SourceAnswer, credentials: Credentials, realm: Realm): AuthResult {
     const { remoteAddress, username } = credentials;
     // Parallel guesses may have caused a lock since this one began: its outcome must not be revealed.
     if (this.limits.locked(remoteAddress, username)) return refuse('locked');
@@ -269,7 +263,8 @@ export class ChainAuthenticator implements Authenticator {
       this.limits.passed(remoteAddress, username);
       return acceptAs(credentials, realm, answer);
     }
-    const result = answer.kind === 'unknown' ? unknown(true) : refuse(answer.why, answer.reasonCode);
+    const result =
+      answer.kind === 'unknown' ? unknownClient(credentials, realm) : refuse(answer.why, answer.reasonCode);
     // An unavailable server or a full queue does not count against the client.
     if (!result.accepted && isFailedGuess(result.reasonCode)) this.limits.failed(remoteAddress, username);
     return result;

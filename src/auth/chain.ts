@@ -1,6 +1,6 @@
-// Builds authentication and authorization for every listener, at start and on reload. Called by gateway/gateway.ts. All
-// files are read before anything changes: an error aborts the start; on reload it keeps the last good state and is
-// returned. Users and permissions change atomically. Everything fails closed.
+// Builds authentication and authorization for every listener, at start and on reload. All files are read before
+// anything changes: an error aborts the start; on reload it keeps the last good state. Users and permissions
+// change atomically. Everything fails closed.
 
 import { errorText, GatewayError } from '../base/errors.ts';
 import type { Via } from '../mqtt/message.ts';
@@ -19,7 +19,7 @@ import type {
 import { AuthCounters, ChainAuthenticator } from './authenticator.ts';
 import { ChainAuthorizer, maySubscribeLocally } from './authorizer.ts';
 import { Gate } from './gate.ts';
-import { HookedAccess } from './hooks.ts';
+import { type Hooks, withHooks } from './hooks.ts';
 import type { Directory } from './ldap/directory.ts';
 import { FailureLimits } from './limits.ts';
 import { Lineage } from './lineage.ts';
@@ -45,12 +45,6 @@ export interface AuthChange {
   commit(): void;
   abort(): void;
 }
-
-/** The result of reload(). */
-export type AuthReload =
-  | ({ readonly ok: true } & Omit<AuthChange, 'commit' | 'abort'>)
-  /** Nothing has changed; `error` names file and line. */
-  | { readonly ok: false; readonly error: GatewayError };
 
 /** The realms under their lasting names. */
 interface State extends RealmsState {
@@ -112,8 +106,6 @@ class ListenerAccess implements Access {
 
 export class AccessControl {
   private state: State;
-  /** Passes the current state to the tools that outlive a reload. */
-  private readonly publish: (state: State) => void;
   private readonly past: Remembering;
   private readonly tools: Tools;
   private readonly versions = { current: 1 };
@@ -125,30 +117,29 @@ export class AccessControl {
   private readonly absent = new Map<'all' | 'one', Access>();
   /** The listeners of each realm, cleared on reload. */
   private readonly ways = new Map<string, readonly Access[]>();
-  private reloading: Promise<unknown> = Promise.resolve();
 
-  private constructor(state: State, publish: (state: State) => void, tools: Tools, file: LineageFile) {
+  private constructor(state: State, tools: Tools, file: LineageFile) {
     this.past = { lineage: () => this.state.lineage, file };
     this.state = state;
-    this.publish = publish;
     this.tools = tools;
     this.counters = new AuthCounters(tools.deps.metrics);
   }
 
   /** Reads all files and builds; throws AUTH-SOURCE naming file and line. */
   static async build(options: AuthOptions, deps: AuthDeps): Promise<AccessControl> {
-    const box: { state: State | null; secret: Buffer | null } = { state: null, secret: null };
+    let control: AccessControl | null = null;
+    let secret: Buffer | null = null;
     const tools: Tools = {
       deps,
       gate: new Gate(HASHES_AT_ONCE, HASHES_WAITING),
       limits: new FailureLimits(deps.clock, deps.log),
       get scramSecret(): Buffer {
         // Lazy: the secret is created only if SCRAM is used.
-        box.secret ??= stableSecret(deps.secretPath ?? null);
-        return box.secret;
+        secret ??= stableSecret(deps.secretPath ?? null);
+        return secret;
       },
       markNow: (listener, username) =>
-        box.state === null ? null : (realmOf(box.state, listener).users?.mark(username) ?? null),
+        control === null ? null : (realmOf(control.state, listener).users?.mark(username) ?? null),
       memberships: new Map(),
       http: null,
       remoteKeys: null,
@@ -156,39 +147,34 @@ export class AccessControl {
     };
     deps.ledger?.watch('failures', () => tools.limits.bytes);
     const file = new LineageFile(options.lineageFile ?? null, deps.log);
-    box.state = named(await loadRealms(options, tools), options, file.read());
-    file.save(box.state.lineage.history);
-    adopt(box.state, options, tools);
-    return new AccessControl(box.state, (state) => (box.state = state), tools, file);
+    const state = named(await loadRealms(options, tools), options, file.read());
+    file.save(state.lineage.history);
+    adopt(state, options, tools);
+    control = new AccessControl(state, tools, file);
+    return control;
   }
 
   /** The Access that session/ uses for this listener; "" for internal clients. */
   access(listener: string): Access {
-    let access = this.made.get(listener);
-    if (access === undefined) {
-      access = this.hooked(this.bareAccess(listener));
-      this.made.set(listener, access);
-    }
-    return access;
-  }
-
-  private hooked(access: Access): Access {
-    const { hooks = null } = this.tools.deps;
-    return hooks === null ? access : new HookedAccess(access, hooks);
+    return this.accessIn(this.made, listener, this.tools.deps.hooks ?? null);
   }
 
   /** Access from the configured sources only, without hooks. */
   private bareAccess(listener: string): Access {
-    let access = this.bare.get(listener);
+    return this.accessIn(this.bare, listener, null);
+  }
+
+  private accessIn(known: Map<string, Access>, listener: string, hooks: Hooks | null): Access {
+    let access = known.get(listener);
     if (access === undefined) {
       const realm = (): Realm => realmOf(this.state, listener);
       access = new ListenerAccess(
         realm,
         this.past,
         new ChainAuthenticator(realm, this.tools.limits, this.counters),
-        new ChainAuthorizer(realm, this.versions, this.tools.deps.clock),
+        withHooks(new ChainAuthorizer(realm, this.versions, this.tools.deps.clock), hooks),
       );
-      this.bare.set(listener, access);
+      known.set(listener, access);
     }
     return access;
   }
@@ -215,8 +201,7 @@ export class AccessControl {
     let access = this.absent.get(needs);
     if (access === undefined) {
       const ways = (of: Identity): readonly Access[] => (needs === 'one' ? this.likelyWays(of) : this.realmWays(of));
-      // Hooks wrap the combined Access, so they are called once rather than per listener.
-      access = this.hooked(new AbsentAccess(needs, ways, this.bareAccess('')));
+      access = new AbsentAccess(needs, ways, this.bareAccess(''), this.tools.deps.hooks ?? null);
       this.absent.set(needs, access);
     }
     return access;
@@ -241,21 +226,6 @@ export class AccessControl {
     const listed = possible.some(([, realm]) => isUser(realm, username));
     const likely = possible.filter(([, realm]) => !listed || realm.identity !== null || hasSource(realm));
     return (likely.length > 0 ? likely.map(([name]) => name) : ['']).map((name) => this.bareAccess(name));
-  }
-
-  /** prepare() and commit() in one step. Never rejects; calls are serialized. */
-  reload(options: AuthOptions): Promise<AuthReload> {
-    const mine = this.reloading.then(async (): Promise<AuthReload> => {
-      try {
-        const change = await this.prepare(options);
-        change.commit();
-        return { ok: true, ...change };
-      } catch (error) {
-        return { ok: false, error: error as GatewayError };
-      }
-    });
-    this.reloading = mine;
-    return mine;
   }
 
   /**
@@ -292,7 +262,6 @@ export class AccessControl {
         if (tools.http !== http) http?.server.retire();
         before.base.directory?.close();
         this.state = next;
-        this.publish(next);
         this.past.file.save(next.lineage.history);
         this.versions.current++;
         this.ways.clear();

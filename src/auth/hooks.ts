@@ -9,12 +9,9 @@ import type { Metrics } from '../base/metrics.ts';
 import { NOT_AUTHORIZED, SERVER_UNAVAILABLE } from '../mqtt/reason.ts';
 import type { Action } from './acl/rules.ts';
 import type {
-  Access,
-  Authenticator,
   Authorizer,
   ConnectionKey,
   Credentials,
-  DenyAction,
   EnhancedExchange,
   EnhancedMethod,
   EnhancedStep,
@@ -156,11 +153,6 @@ export class Hooks implements UserSource {
     return false;
   }
 
-  /** Counts an invalid return value. */
-  wrong(hook: string, why: string): void {
-    this.failed(hook, 'wrong-answer', why);
-  }
-
   /** Wraps a method so that the hook must confirm each login it accepts. */
   guard(method: EnhancedMethod): EnhancedMethod {
     const begin = (credentials: Credentials): EnhancedExchange => {
@@ -220,7 +212,8 @@ export class Hooks implements UserSource {
     return this.failed(hook, 'wrong-answer', `the answer is neither true nor false but ${typeof answer}`);
   }
 
-  private failed(hook: string, why: 'error' | 'timeout' | 'wrong-answer', error: unknown): 'failed' {
+  /** Counts and logs the failure of a hook. */
+  failed(hook: string, why: 'error' | 'timeout' | 'wrong-answer', error: unknown): 'failed' {
     this.deps.metrics.cell(HOOK_FAILURES, { hook, why }).value++;
     this.warn('error', 'HOOK-FAILED', { hook, why, error: safeText(error) });
     return 'failed';
@@ -305,37 +298,6 @@ class HookedAuthorizer implements Authorizer {
   }
 }
 
-/** Adds the hooks to the Access of a listener or of offline clients. */
-export class HookedAccess implements Access {
-  readonly authorizer: Authorizer;
-  private readonly inner: Access;
-
-  constructor(inner: Access, hooks: Hooks) {
-    this.inner = inner;
-    this.authorizer = new HookedAuthorizer(inner.authorizer, hooks);
-  }
-
-  get realm(): string {
-    return this.inner.realm;
-  }
-
-  get authenticator(): Authenticator {
-    return this.inner.authenticator;
-  }
-
-  get enhanced(): readonly EnhancedMethod[] {
-    return this.inner.enhanced;
-  }
-
-  get denyAction(): DenyAction {
-    return this.inner.denyAction;
-  }
-
-  vouches(identity: Identity): boolean {
-    return this.inner.vouches(identity);
-  }
-
-  watchLogin(username: string | null): (identity: Identity) => boolean {
-    return this.inner.watchLogin(username);
-  }
+export function withHooks(authorizer: Authorizer, hooks: Hooks | null): Authorizer {
+  return hooks === null ? authorizer : new HookedAuthorizer(authorizer, hooks);
 }

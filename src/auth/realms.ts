@@ -70,65 +70,47 @@ export interface RealmsState {
 }
 
 /** The files of one load, each read once however many listeners use it. */
-class Files {
-  private readonly passwords = new Map<string, Promise<PasswordFile>>();
-  private readonly acls = new Map<string, Promise<AclFile>>();
-
-  password(path: string): Promise<PasswordFile> {
-    return once(this.passwords, path, loadPasswordFile);
-  }
-
-  acl(path: string): Promise<AclFile> {
-    return once(this.acls, path, loadAclFile);
-  }
-
-  async loaded(): Promise<{ passwords: PasswordFile[]; acls: AclFile[] }> {
-    return { passwords: await Promise.all(this.passwords.values()), acls: await Promise.all(this.acls.values()) };
-  }
-}
-
-function once<T>(known: Map<string, Promise<T>>, path: string, load: (path: string) => Promise<T>): Promise<T> {
-  let file = known.get(path);
-  if (file === undefined) {
-    file = load(path);
-    known.set(path, file);
-  }
-  return file;
+interface Files {
+  readonly passwords: ReadonlyMap<string, PasswordFile>;
+  readonly acls: ReadonlyMap<string, AclFile>;
 }
 
 /** Reads every file that the options name; the first error, in the order of the keys, is thrown. */
 async function readFiles(options: AuthOptions): Promise<Files> {
-  const files = new Files();
-  const listeners = [...options.listeners.values()];
-  const paths = (list: (string | null | undefined)[]): string[] => list.filter((path) => typeof path === 'string');
-  const reads: Promise<unknown>[] = [
-    ...paths([options.passwordFile, ...listeners.map((one) => one.passwordFile)]).map((path) => files.password(path)),
-    ...paths([options.aclFile, ...listeners.map((one) => one.aclFile)]).map((path) => files.acl(path)),
-  ];
-  for (const outcome of await Promise.allSettled(reads)) if (outcome.status === 'rejected') throw outcome.reason;
-  return files;
+  const owners = [options, ...options.listeners.values()];
+  const read = async <T>(key: 'passwordFile' | 'aclFile', load: (path: string) => Promise<T>) => {
+    const files = new Map<string, T>();
+    for (const { [key]: path } of owners)
+      if (typeof path === 'string' && !files.has(path)) files.set(path, await load(path));
+    return files;
+  };
+  return { passwords: await read('passwordFile', loadPasswordFile), acls: await read('aclFile', loadAclFile) };
+}
+
+/** null without a path. */
+function fileAt<T>(files: ReadonlyMap<string, T>, path: string | null | undefined): T | null {
+  return typeof path === 'string' ? (files.get(path) ?? null) : null;
 }
 
 /** The realms of all listeners, not yet named (lineage.ts). Throws AUTH-SOURCE. */
 export async function loadRealms(options: AuthOptions, tools: Tools): Promise<RealmsState> {
   const files = await readFiles(options);
-  const { passwords, acls } = await files.loaded();
   const reading = await readAccounts(options, tools);
   const base = await baseRealm(options, files, tools, reading?.accounts ?? null);
   const made = new Map<string, Realm>();
-  for (const [name, own] of options.listeners) made.set(name, await listenerRealm(base, own, files, tools));
-  warn(passwords, acls, tools.deps.log);
+  for (const [name, own] of options.listeners) made.set(name, listenerRealm(base, own, files, tools));
+  warn(files, tools.deps.log);
   if (reading !== null) warnOfOpenDelivery(reading.reading.book, [base, ...made.values()], tools.deps.log);
   return { base, listeners: made, reading };
 }
 
-function warn(passwords: readonly PasswordFile[], acls: readonly AclFile[], log: Log): void {
-  for (const file of passwords) {
+function warn({ passwords, acls }: Files, log: Log): void {
+  for (const file of passwords.values()) {
     if ((file.mode & 0o007) !== 0) {
       log('warn', 'AUTH-WARNING', { text: `${file.path}: every user of this machine can read or change it` });
     }
   }
-  for (const acl of acls) for (const text of acl.warnings) log('warn', 'AUTH-WARNING', { text });
+  for (const acl of acls.values()) for (const text of acl.warnings) log('warn', 'AUTH-WARNING', { text });
 }
 
 /** An ACL file grants subscriptions and filters deliveries, but is not asked about those that the accounts allow. */
@@ -152,7 +134,7 @@ async function readAccounts(options: AuthOptions, tools: Tools): Promise<RealmsS
 
 async function baseRealm(options: AuthOptions, files: Files, tools: Tools, accounts: Accounts | null): Promise<Realm> {
   const { clock } = tools.deps;
-  const file = options.passwordFile === null ? null : await files.password(options.passwordFile);
+  const file = fileAt(files.passwords, options.passwordFile);
   const scram = typeof options.scramFile === 'string' ? await loadScramFile(options.scramFile) : null;
   const known = file !== null || options.passwords !== null || scram !== null;
   const jwt = options.jwt ? await JwtAuth.load(options.jwt, clock, await remoteKeysFor(options, tools)) : null;
@@ -179,7 +161,7 @@ async function baseRealm(options: AuthOptions, files: Files, tools: Tools, accou
     hook,
     identity: null,
     useUsernameAsClientId: false,
-    acl: options.aclFile === null ? null : await files.acl(options.aclFile),
+    acl: fileAt(files.acls, options.aclFile),
     aclSubscribe: options.aclSubscribe,
     rules: options.rules === null ? null : new AclRules({ ...options.rules, groupsOf }),
     rights,
@@ -193,7 +175,7 @@ async function baseRealm(options: AuthOptions, files: Files, tools: Tools, accou
 async function directoryFor({ ldap }: AuthOptions, { deps, memberships }: Tools): Promise<Directory | null> {
   if (!ldap) return null;
   const { Directory } = await import('./ldap/directory.ts');
-  return Directory.load(ldap, { clock: deps.clock, log: deps.log, memberships });
+  return new Directory(ldap, { clock: deps.clock, log: deps.log, memberships });
 }
 
 /** The HTTP source, reused if its options are unchanged. */
@@ -244,14 +226,14 @@ function scramFor(
   return [new ScramMethod({ passwords, stored: without(others) }, tools)];
 }
 
-async function listenerRealm(base: Realm, own: ListenerAuthOptions, files: Files, tools: Tools): Promise<Realm> {
+function listenerRealm(base: Realm, own: ListenerAuthOptions, files: Files, tools: Tools): Realm {
   const realm: { -readonly [K in keyof Realm]: Realm[K] } = { ...base, identity: own.identity ?? null };
   // The certificate identifies the client, so no other method is offered.
   if (realm.identity !== null) realm.enhanced = [];
   realm.useUsernameAsClientId = own.useUsernameAsClientId ?? false;
   if (typeof own.allowAnonymous === 'boolean') realm.allowAnonymous = own.allowAnonymous;
   if (typeof own.passwordFile === 'string') {
-    const file = await files.password(own.passwordFile);
+    const file = fileAt(files.passwords, own.passwordFile);
     realm.users = new Users({ file, passwords: null, scram: null }, tools.gate);
     realm.accounts = null;
     realm.token = null;
@@ -260,7 +242,7 @@ async function listenerRealm(base: Realm, own: ListenerAuthOptions, files: Files
     realm.enhanced = [];
   }
   if (typeof own.aclFile === 'string') {
-    realm.acl = await files.acl(own.aclFile);
+    realm.acl = fileAt(files.acls, own.aclFile);
     realm.rules = null;
   }
   return realm;

@@ -1,9 +1,8 @@
-// Reads a size-limited file of users or permissions as lines of text. Called by password-file.ts, acl/file.ts and
-// scram/scram.ts. Must never return part of a file: any read failure is an error that names the path.
+// Reads a size-limited file of users or permissions as lines of text. Must never return part of a file: any read
+// failure is an error that names the path.
 
-import { constants } from 'node:fs';
-import { open } from 'node:fs/promises';
-import { errorText, GatewayError } from '../base/errors.ts';
+import { errorCode, errorText, GatewayError } from '../base/errors.ts';
+import { loadRegularFile } from '../base/regular-file.ts';
 import { decodeText, NOT_UTF8, undecodableAt } from '../base/user-text.ts';
 
 /** About 300,000 users with the longest hashes; small enough to read at once. */
@@ -32,27 +31,6 @@ const WHY: ReadonlyMap<string, string> = new Map([
   ['ELOOP', 'too many symbolic links'],
 ]);
 
-function fileError(path: string, error: unknown): GatewayError {
-  if (error instanceof GatewayError) return error;
-  const code = error instanceof Error && 'code' in error ? String(error.code) : '';
-  return new GatewayError('AUTH-SOURCE', `${path}: ${WHY.get(code) ?? errorText(error)}`, error);
-}
-
-async function readBytes(path: string): Promise<{ bytes: Buffer; mode: number }> {
-  // Non-blocking, so a named pipe cannot hang the start. Follows symlinks, because mounted secrets use them.
-  const handle = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
-  try {
-    const stat = await handle.stat();
-    if (!stat.isFile()) throw new GatewayError('AUTH-SOURCE', `${path}: not a regular file`);
-    if (stat.size > LARGEST_BYTES) {
-      throw new GatewayError('AUTH-SOURCE', `${path}: larger than ${LARGEST_BYTES} bytes`);
-    }
-    return { bytes: await handle.readFile(), mode: stat.mode & 0o7777 };
-  } finally {
-    await handle.close();
-  }
-}
-
 /** Splits a file into lines. Throws AUTH-SOURCE with the line on a NUL, or on invalid UTF-8 outside a comment. */
 export function textFile(path: string, bytes: Buffer, mode: number): TextFile {
   const lines = decodeText(bytes).split('\n');
@@ -66,10 +44,11 @@ export function textFile(path: string, bytes: Buffer, mode: number): TextFile {
 /** Reads a whole file; throws AUTH-SOURCE naming the path (and line) when that is not possible. */
 export async function readTextFile(path: string): Promise<TextFile> {
   try {
-    const { bytes, mode } = await readBytes(path);
-    return textFile(path, bytes, mode);
+    const { bytes, stats } = await loadRegularFile(path, LARGEST_BYTES);
+    return textFile(path, bytes, stats.mode & 0o7777);
   } catch (error) {
-    throw fileError(path, error);
+    if (error instanceof GatewayError) throw error;
+    throw new GatewayError('AUTH-SOURCE', `${path}: ${WHY.get(errorCode(error)) ?? errorText(error)}`, error);
   }
 }
 

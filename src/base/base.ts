@@ -28,6 +28,7 @@
 //   metrics.ts         The metrics registry behind /metrics, REST, the console and $SYS
 //   mutex.ts           A mutex for asynchronous work: one task at a time, in the order of the calls
 //   networks.ts        Matches peer addresses against configured addresses and networks
+//   optional-files.ts  Looks at files and folders that may be missing or unreadable, where that is the same as empty
 //   pem.ts             Keys and certificates in the configuration: a path or inline PEM
 //   postgres-url.ts    Parses the URL of a PostgreSQL database into libpq's connection parameters
 //   queue.ts           A FIFO queue on a ring buffer: push and shift are O(1) and create no garbage

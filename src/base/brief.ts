@@ -23,6 +23,6 @@ export function brief(text: string, most: number): string {
  * Returns a key of bounded length: long text is hashed. Names never contain U+0000, so a hash cannot collide with a
  * short key.
  */
-export function boundedKey(text: string): string {
-  return text.length <= KEY_CHARACTERS ? text : `\0${createHash('sha256').update(text).digest('base64')}`;
+export function boundedKey(text: string, most = KEY_CHARACTERS): string {
+  return text.length <= most ? text : `\0${createHash('sha256').update(text).digest('base64')}`;
 }

@@ -1,7 +1,8 @@
 // An injectable clock, so that tests control time. The fake one is in test/harness/clock.ts. Called by every stage that
 // needs timers or timestamps. A timer does not keep the process alive unless you ask it to.
-import { readFileSync } from 'node:fs';
+
 import { uptime } from 'node:os';
+import { textOrEmpty } from './optional-files.ts';
 
 export interface Timer {
   cancel(): void;
@@ -159,13 +160,10 @@ export function within(clock: Clock, limitMs: number, promise: Promise<unknown>)
 }
 
 function systemBoot(): Boot {
-  try {
-    const id = readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim();
-    const uptimeMs = Number(readFileSync('/proc/uptime', 'latin1').split(' ')[0]) * 1000;
-    if (id !== '' && Number.isFinite(uptimeMs)) return { id, uptimeMs: Math.round(uptimeMs) };
-  } catch {
-    // Not Linux.
-  }
+  // Both are empty except on Linux.
+  const id = textOrEmpty('/proc/sys/kernel/random/boot_id').trim();
+  const uptimeMs = Number.parseFloat(textOrEmpty('/proc/uptime')) * 1000;
+  if (id !== '' && Number.isFinite(uptimeMs)) return { id, uptimeMs: Math.round(uptimeMs) };
   return { id: null, uptimeMs: Math.round(uptime() * 1000) };
 }
 

@@ -70,3 +70,8 @@ export function errorText(error: unknown): string {
   if (reason === undefined) return error.message.split(SYSTEM_CA_HINT)[0];
   return reason === 'wrong version number' ? 'the peer does not speak TLS (wrong version number)' : reason;
 }
+
+/** The code of a system or library error, such as "ENOENT"; "" if it has none. */
+export function errorCode(error: unknown): string {
+  return error instanceof Error && 'code' in error ? String(error.code) : '';
+}

@@ -2,7 +2,7 @@
 // form the next. If the descriptor fails or stalls, lines are dropped and this is reported once. A full disk never
 // hangs the process, even in flush(). Source: write(2) on EAGAIN and partial writes.
 import { closeSync, write, writeSync } from 'node:fs';
-import { errorText } from './errors.ts';
+import { errorCode, errorText } from './errors.ts';
 import type { Cell } from './metrics.ts';
 
 /** What a log may buffer for a slow disk or pipe. */
@@ -18,7 +18,7 @@ const PROMPT_WRITES = 4;
 const GATHER_MS = 20;
 
 function isBusy(error: unknown): boolean {
-  return error instanceof Error && 'code' in error && (error.code === 'EAGAIN' || error.code === 'EBUSY');
+  return ['EAGAIN', 'EBUSY'].includes(errorCode(error));
 }
 
 function linesIn(bytes: Buffer, from: number): number {

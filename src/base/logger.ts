@@ -1,7 +1,9 @@
 // The pino-based Log: one JSON line per call, or coloured output on a terminal. Other stages see only the Log of
 // log.ts. Lines are written asynchronously and flushed at exit. Untrusted data appears only in fields, where it is
 // truncated and its control characters are escaped. Source: ECMA-48 (C0, C1), Unicode TR 9 (bidirectional controls).
+
 import pino from 'pino';
+import { brief } from './brief.ts';
 import { escapeControls } from './json.ts';
 import { LineWriter, MAX_WAITING_CHARS } from './line-writer.ts';
 import type { Fields, Level, Log } from './log.ts';
@@ -52,13 +54,9 @@ const MAX_TEXT = 2048;
 const MAX_ITEMS = 64;
 const MAX_DEPTH = 5;
 
-function cut(text: string): string {
-  return text.length <= MAX_TEXT ? text : `${text.slice(0, MAX_TEXT)}... (${text.length} characters)`;
-}
-
 /** Makes a value safe to log: limits size and depth, replaces bytes with their count and errors with their text. */
 function plain(value: unknown, depth: number): unknown {
-  if (typeof value === 'string') return cut(value);
+  if (typeof value === 'string') return brief(value, MAX_TEXT);
   if (typeof value === 'bigint' || typeof value === 'symbol') return String(value);
   if (typeof value === 'function') return '(function)';
   if (typeof value !== 'object' || value === null) return value;
@@ -88,15 +86,15 @@ function plainObject(entries: Iterable<[unknown, unknown]>, depth: number): Reco
       out['(more)'] = true;
       break;
     }
-    out[cut(String(key))] = plain(value, depth + 1);
+    out[brief(String(key), MAX_TEXT)] = plain(value, depth + 1);
   }
   return out;
 }
 
 function errorFields(error: Error, depth: number): Record<string, unknown> {
-  const out: Record<string, unknown> = { message: cut(error.message) };
+  const out: Record<string, unknown> = { message: brief(error.message, MAX_TEXT) };
   if ('code' in error) out.code = plain(error.code, MAX_DEPTH);
-  if (error.stack !== undefined) out.stack = cut(error.stack);
+  if (error.stack !== undefined) out.stack = brief(error.stack, MAX_TEXT);
   if (error.cause !== undefined && depth < MAX_DEPTH) out.cause = plain(error.cause, depth + 1);
   return out;
 }

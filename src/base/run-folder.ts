@@ -1,9 +1,10 @@
 // Locates the folders that hold the control sockets of local gateways. Called by cli/start.ts, which creates a socket,
 // and cli/ctl/local.ts, which searches for them. The callers must check whether a folder can be trusted.
 // Source: systemd.exec(5) RUNTIME_DIRECTORY, the XDG Base Directory Specification.
-import { readdirSync } from 'node:fs';
+
 import { tmpdir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
+import { namesOrEmpty } from './optional-files.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 
@@ -29,11 +30,7 @@ export function runFolder(env: Env, uid: number): string {
 }
 
 function names(folder: string, wanted: RegExp): string[] {
-  try {
-    return readdirSync(folder).filter((name) => wanted.test(name));
-  } catch {
-    return [];
-  }
+  return namesOrEmpty(folder).filter((name) => wanted.test(name));
 }
 
 /** Folders to search: only TIDEGATE_RUN if set, else the service's and the user's; for root, every user's. */

@@ -1,8 +1,9 @@
 // Finds the certificate authorities that the operating system trusts. Node.js trusts only the list it was built with,
 // which lacks a company's own CA. Source: openssl-env(7), update-ca-certificates(8).
-import { readdirSync, readFileSync } from 'node:fs';
+
 import { delimiter, join } from 'node:path';
 import { rootCertificates } from 'node:tls';
+import { namesOrEmpty, textOrEmpty } from './optional-files.ts';
 
 /** The bundles of Debian and Alpine, Red Hat, SUSE, and of macOS and the BSDs. */
 const BUNDLES: readonly string[] = [
@@ -26,7 +27,7 @@ export function systemAuthorities(env: Readonly<Record<string, string | undefine
     ...(env.SSL_CERT_FILE ? [env.SSL_CERT_FILE] : BUNDLES),
     ...(env.SSL_CERT_DIR || FOLDER).split(delimiter).flatMap(hashedFiles),
     ...(env.NODE_EXTRA_CA_CERTS ? [env.NODE_EXTRA_CA_CERTS] : []),
-  ].map(readOrEmpty);
+  ].map(textOrEmpty);
   const found = new Map(texts.flatMap((text) => text.match(CERTIFICATE) ?? []).map((pem) => [unwrapped(pem), pem]));
   for (const pem of rootCertificates) found.delete(unwrapped(pem));
   return [...found.values()];
@@ -37,17 +38,5 @@ function unwrapped(pem: string): string {
 }
 
 function hashedFiles(folder: string): string[] {
-  try {
-    return readdirSync(folder).flatMap((name) => (HASHED_NAME.test(name) ? [join(folder, name)] : []));
-  } catch {
-    return [];
-  }
-}
-
-function readOrEmpty(file: string): string {
-  try {
-    return readFileSync(file, 'latin1');
-  } catch {
-    return '';
-  }
+  return namesOrEmpty(folder).flatMap((name) => (HASHED_NAME.test(name) ? [join(folder, name)] : []));
 }

@@ -1,7 +1,7 @@
 // Readable messages for operating system errors. Called by cli/, which prints a single line to stderr, and by
 // listeners; other logs and REST use errorText(), whose technical form is searchable. Unknown codes keep the system's
 // message. Source: errno(3), getaddrinfo(3).
-import { errorText } from './errors.ts';
+import { errorCode, errorText } from './errors.ts';
 
 const WORDS: ReadonlyMap<string, string> = new Map([
   ['ENOENT', 'no such file or folder'],
@@ -32,7 +32,7 @@ const LISTENING: ReadonlyMap<string, string> = new Map([
 
 function describe(error: unknown, special: ReadonlyMap<string, string> | null): string {
   const first: unknown = error instanceof AggregateError ? (error.errors[0] ?? error) : error;
-  const code = first instanceof Error && 'code' in first ? String(first.code) : '';
+  const code = errorCode(first);
   const words = special?.get(code) ?? WORDS.get(code);
   return words === undefined ? errorText(first) || code : `${words} (${code})`;
 }

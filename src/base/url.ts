@@ -17,6 +17,12 @@ export function maskUrl(url: string): string {
   );
 }
 
+/** For display: without user, password and query. Throws if it is not a URL. */
+export function shownUrl(url: string): string {
+  const { protocol, host, pathname } = new URL(url);
+  return `${protocol}//${host}${pathname}`;
+}
+
 function maskQuery(url: string): string {
   return url.replace(/\?(.+)/s, (_, query: string) => `?${query.split('&').map(maskParameter).join('&')}`);
 }

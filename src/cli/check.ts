@@ -1,5 +1,5 @@
 // `tidegate check [-c FILE] [--set key=value] [--print]`: validates a configuration. Can also print the effective one.
-// Called by cli.ts. Opens no port and starts nothing. Exit codes: 0 valid (even with warnings), 78 invalid.
+// Opens no port and starts nothing. Exit codes: 0 valid (even with warnings), 78 invalid.
 import { accessSync, constants } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
@@ -13,14 +13,11 @@ import { missingPackages } from '../gateway/packages.ts';
 import { checkPolicies } from '../gateway/policies.ts';
 import { checkRules } from '../gateway/rules.ts';
 import type { Context, Io } from './command.ts';
-import { checkSets, configOptions } from './start.ts';
+import { configOptions, type StartOptions } from './start.ts';
 
-export interface CheckOptions {
-  readonly config?: string;
-  readonly set?: readonly string[];
+export interface CheckOptions extends StartOptions {
   /** Show the effective configuration as JSON, secrets masked. */
   readonly print?: boolean;
-  readonly nanomqDefaults?: boolean;
 }
 
 export interface CheckPlace {
@@ -34,12 +31,8 @@ export async function check(
   io: Pick<Io, 'stdout' | 'stderr'>,
   place: CheckPlace,
 ): Promise<number> {
-  const loaded = loadConfig({
-    file: options.config,
-    set: options.set,
-    nanomqDefaults: options.nanomqDefaults,
-    ...place,
-  });
+  const { config: file, set, nanomqDefaults } = options;
+  const loaded = loadConfig({ file, set, nanomqDefaults, ...place });
   await checkRules(loaded.config);
   await checkPolicies(loaded.config);
   const warnings = [
@@ -87,8 +80,7 @@ export function registerCheck(program: Command, context: Context): void {
   configOptions(program.command('check'))
     .description('validate a configuration; nothing is started')
     .option('--print', 'show the effective configuration as JSON, secrets masked')
-    .action(async (options: { config?: string; set: string[]; print?: boolean; nanomqDefaults?: boolean }) => {
-      checkSets(options.set);
+    .action(async (options: CheckOptions) => {
       context.exit(await check(options, context.io, { env: process.env, cwd: process.cwd() }));
     });
 }

@@ -9,16 +9,18 @@
 //   completion.ts      `tidegate completion bash|zsh|fish`: prints a shell completion script
 //   convert.ts         `tidegate convert FILE [--to toml|hocon] [-o FILE] [--accept-weaker]`: converts a config
 //   examples.ts        Examples for every command, shown at the end of its --help and on its manual page
+//   lines.ts           Messages as lines: read from standard input or a file, and made safe to print
 //   nanomq-options.ts  The options of `nanomq start`
 //   passwd.ts          `tidegate passwd`: edits a mosquitto-format password file or a SCRAM key file
 //   run.ts             Bundle entry for `tidegate start`: imports everything that every start loads
 //   secret.ts          Reads a password: twice without echo from a terminal, or one line from a pipe
 //   start.ts           `tidegate start`: reads the configuration, opens the log, runs a gateway until signalled
 //   systemd.ts         Tells systemd that the gateway is ready, alive and stopping (Type=notify, WatchdogSec)
-//   usage.ts           The error for an invalid command line
+//   usage.ts           What the commands share in handling their arguments: errors, and repeated options
 // bench/
 //   bench.ts            `tidegate bench`: a load generator for MQTT brokers and for the SP side of bridges
 //   block.ts            A prebuilt buffer of equal-sized messages, resent with new times and sequence numbers
+//   client.ts           What the load generator's MQTT and SP clients share
 //   load.ts             Load generator options and the interfaces between run.ts and the MQTT and SP clients
 //   meter.ts            Measurements of one run: a latency histogram, and per-publisher order at each receiver
 //   mqtt-publisher.ts   The load generator's MQTT publisher: sends prebuilt PUBLISH blocks, tracks their acks
@@ -173,12 +175,6 @@ function commandNamed(argv: readonly string[]): CommandRow | undefined {
   return COMMANDS.find((row) => row.name === name);
 }
 
-/** The program with the requested command loaded and the others as stubs. */
-async function programFor(argv: readonly string[], context: Context): Promise<Command> {
-  const wanted = commandNamed(argv);
-  return programWith((row) => row === wanted, context, argv);
-}
-
 /** The program with every command loaded, for generating completion scripts and manual pages. */
 export function wholeProgram(): Promise<Command> {
   const nowhere = new PassThrough();
@@ -217,12 +213,6 @@ async function programWith(
   }
   showExamples(program);
   return program;
-}
-
-/** Subcommands created before exitOverride() do not inherit it, so set it recursively. */
-function overrideExits(command: Command): void {
-  command.exitOverride();
-  for (const child of command.commands) overrideExits(child);
 }
 
 /** Points to the help of the innermost command named in the arguments. */
@@ -276,8 +266,9 @@ export async function runCli(argv: readonly string[], io: Io): Promise<number> {
   };
   let program: Command | null = null;
   try {
-    program = await programFor(argv, context);
-    overrideExits(program);
+    // Only the requested command is loaded; the others are stubs.
+    const wanted = commandNamed(argv);
+    program = await programWith((row) => row === wanted, context, argv);
     if (argv.length === 0) program.help({ error: true });
     await program.parseAsync([...argv], { from: 'user' });
     return code;

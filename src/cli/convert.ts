@@ -1,8 +1,7 @@
 // `tidegate convert FILE [--to toml|hocon] [-o FILE] [--accept-weaker]`: converts a config. Translates between the
-// dialects and imports mosquitto.conf and nanomq.conf. Called by cli.ts. The result goes to standard output or the
-// file; lines not carried over go to standard error. It is parsed again first, to verify that the effective
-// configuration is unchanged. Exit codes: 0 written, 3 refused because security would be weaker (nothing is written),
-// 78 invalid.
+// dialects and imports mosquitto.conf and nanomq.conf. The result goes to standard output or the file; lines not
+// carried over go to standard error. It is parsed again first, to verify that the effective configuration is unchanged.
+// Exit codes: 0 written, 3 refused because security would be weaker (nothing is written), 78 invalid.
 import { writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
@@ -114,9 +113,7 @@ export function registerConvert(program: Command, context: Context): void {
     .option('--accept-weaker', 'omit settings that cannot be converted, even if that weakens security')
     .option('--nanomq-defaults', "use NanoMQ's defaults for keys that a nanomq.conf omits: listen on every address")
     .addHelpText('after', '\nExit codes: 0 written, 3 refused because security would be weaker, 78 not valid.')
-    .action(
-      (file: string, options: { to?: Dialect; output?: string; acceptWeaker?: boolean; nanomqDefaults?: boolean }) => {
-        context.exit(convert({ file, ...options }, context.io, { env: process.env, cwd: process.cwd() }));
-      },
-    );
+    .action((file: string, options: Omit<ConvertOptions, 'file'>) => {
+      context.exit(convert({ file, ...options }, context.io, { env: process.env, cwd: process.cwd() }));
+    });
 }

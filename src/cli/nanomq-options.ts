@@ -4,7 +4,7 @@
 import path from 'node:path';
 import { type Command, Option } from 'commander';
 import { LISTENER_URLS, listenerOf } from '../config/nanomq/environment.ts';
-import { usage } from './usage.ts';
+import { collect, usage } from './usage.ts';
 
 /** Options that set one key; a switch sets it to true. */
 const KEYS: readonly (readonly [flags: string, key: string])[] = [
@@ -43,7 +43,7 @@ export function nanomqOptions(command: Command): Command {
   command.option(
     '--url <url>',
     'a listener as NanoMQ writes it, e.g. nmq-tcp://127.0.0.1:1883; may be repeated',
-    (url: string, before: readonly string[] = []) => [...before, url],
+    collect,
   );
   for (const flags of [...KEYS.map(([one]) => one), ...NEEDLESS, '--old_conf <file>', '--log_file <file>'])
     command.addOption(new Option(flags).hideHelp());

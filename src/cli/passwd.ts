@@ -6,7 +6,7 @@ import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { DEFAULT_SCRAM_ITERATIONS, METHOD, makeScram } from '../auth/scram/scram.ts';
 import { trim } from '../auth/text-file.ts';
-import { GatewayError } from '../base/errors.ts';
+import { errorCode, GatewayError } from '../base/errors.ts';
 import { replaceFile } from '../base/replace-file.ts';
 import { systemErrorText } from '../base/system-error.ts';
 import { decodeText, utf16Order } from '../base/user-text.ts';
@@ -97,7 +97,7 @@ async function readContent(options: PasswdOptions): Promise<Content> {
   try {
     handle = await open(options.file, 'r');
   } catch (error) {
-    const missing = error instanceof Error && 'code' in error && error.code === 'ENOENT';
+    const missing = errorCode(error) === 'ENOENT';
     if (!missing || !options.create) {
       const hint = missing && options.user !== null && !options.remove ? ', -c creates it' : '';
       throw failed(`${options.file}: ${systemErrorText(error)}${hint}`, error);

@@ -2,8 +2,8 @@
 // and SIGINT stop, a second one forces exit, SIGHUP reloads, SIGUSR1 and SIGUSR2 are only logged) and uncaught errors,
 // which are logged and exit with code 1 because the state can no longer be trusted. Dependencies are injected through
 // StartParts, so tests can replace them.
+
 import type { EventEmitter } from 'node:events';
-import { statSync } from 'node:fs';
 import path from 'node:path';
 import type { Command } from 'commander';
 import { systemClock } from '../base/clock.ts';
@@ -12,6 +12,7 @@ import { GatewayError } from '../base/errors.ts';
 import type { Ledger } from '../base/ledger.ts';
 import type { Log } from '../base/log.ts';
 import { createLogger, type Logger, type LoggerOptions } from '../base/logger.ts';
+import { sizeOrZero } from '../base/optional-files.ts';
 import { runFolder } from '../base/run-folder.ts';
 import type { Service } from '../base/service.ts';
 import { systemErrorText } from '../base/system-error.ts';
@@ -22,6 +23,7 @@ import type { GatewayParts } from '../gateway/gateway.ts';
 import { startsWith } from '../gateway/probation.ts';
 import type { Context, Io } from './command.ts';
 import { nanomqOptions } from './nanomq-options.ts';
+import { collect, usage } from './usage.ts';
 
 /** How long a clean stop may take before connections are cut. */
 const STOP_DEADLINE_MS = 5000;
@@ -252,12 +254,8 @@ async function run(loaded: Loaded, options: StartOptions, parts: StartParts, run
 /** Size of the database to load at startup; 0 without one. */
 function storedBytes({ config: { persistence } }: Loaded, cwd: string): number {
   if (!persistence.enable || persistence.path === '') return 0;
-  try {
-    return statSync(path.resolve(cwd, persistence.path)).size;
-  } catch {
-    // Missing or unreadable; opening it will report any error.
-    return 0;
-  }
+  // If it is missing or unreadable, opening it will report any error.
+  return sizeOrZero(path.resolve(cwd, persistence.path));
 }
 
 async function begin(gateway: RunnableGateway): Promise<void> {
@@ -288,23 +286,16 @@ async function runUntil(
   clearInterval(alive);
 }
 
-function collect(value: string, list: string[]): string[] {
-  return [...list, value];
-}
-
 /** `-c FILE` and `--set key=value`, shared by the commands that read a configuration. */
 export function configOptions(command: Command): Command {
   command
     .option('-c, --config <file>', 'configuration file (.conf, .hocon, .json or .toml)')
     .option('--set <key=value>', 'set one key, literally; may be repeated', collect, [])
     .option('--nanomq-defaults', "use NanoMQ's defaults (listen on every address) and its NANOMQ_* variables");
-  return nanomqOptions(command);
-}
-
-/** Rejects `--set` arguments that are not key=value: exit code 64. */
-export function checkSets(sets: readonly string[]): void {
-  for (const set of sets)
-    if (set.indexOf('=') < 1) throw new GatewayError('CLI-USAGE', `--set expects key=value, not "${set}"`);
+  return nanomqOptions(command).hook('preAction', () => {
+    for (const set of command.opts<{ set: string[] }>().set)
+      if (set.indexOf('=') < 1) throw usage(`--set expects key=value, not "${set}"`);
+  });
 }
 
 async function makerFor(shared = false): Promise<MakeGateway> {
@@ -317,7 +308,6 @@ export function registerStart(program: Command, context: Context): void {
   configOptions(program.command('start'))
     .description('run the gateway in the foreground; SIGTERM stops it, SIGHUP reloads its configuration')
     .action(async (options: { config?: string; set: string[]; nanomqDefaults?: boolean }) => {
-      checkSets(options.set);
       const { fullSpeed, processParts, Tidy, thrift } = await import('../gateway/tidy.ts');
       const parts: StartParts = {
         thrift,

@@ -48,19 +48,7 @@ interface NngMade extends Placed {
 /** The bridge keys that are taken over unchanged. */
 type Own<K> = Omit<
   Effective<ValueOf<K>>,
-  | 'enable'
-  | 'tls'
-  | 'forwards'
-  | 'subscription'
-  | 'pubUrl'
-  | 'subUrl'
-  | 'pushUrl'
-  | 'pullUrl'
-  | 'pairUrl'
-  | 'reqUrl'
-  | 'repUrl'
-  | 'requests'
-  | 'work'
+  'enable' | 'tls' | 'forwards' | 'subscription' | 'requests' | 'work' | `${NngBridgeType}Url`
 >;
 
 interface Sending {
@@ -89,7 +77,7 @@ export type NngReqConfig = NngMade &
   };
 export type NngRepConfig = NngMade & Own<typeof NNG_REP> & { readonly type: 'rep' };
 export type NngBridgeConfig = NngPubConfig | NngSubConfig | NngPairConfig | NngReqConfig | NngRepConfig;
-export type NngBridgeType = NngBridgeConfig['type'];
+export type NngBridgeType = 'pub' | 'sub' | 'push' | 'pull' | 'pair' | 'req' | 'rep';
 
 export interface NngConfig {
   readonly compat: NngCompat;

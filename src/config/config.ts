@@ -137,7 +137,7 @@ import type { DiskSnapshot } from './snapshot.ts';
 import type { QuotaConfig, TopicsConfig, ValidationConfig } from './topics.ts';
 import type { Tree } from './tree.ts';
 
-export type { AuthConfig, HttpAuthConfig, JwtConfig, RemoteKeysConfig } from './auth.ts';
+export type { AclRule, AclWho, AuthConfig, HttpAuthConfig, JwtConfig, RemoteKeysConfig } from './auth.ts';
 export type {
   ForwardRuleConfig,
   MqttBridgeConfig,

@@ -1,6 +1,5 @@
 // The part of config/ behind `tidegate convert`. Reads a file into a tree of the settings that have an effect, reports
-// the differences, and compares trees. Called by cli/convert.ts. Only input that passes every check of `tidegate check`
-// is converted.
+// the differences, and compares trees. Only input that passes every check of `tidegate check` is converted.
 import { readdirSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { resolve } from 'node:path';
@@ -51,7 +50,7 @@ export interface ConvertFrom {
 
 type Env = Readonly<Record<string, string | undefined>>;
 
-const NO_FILES: ReadonlyMap<string, string> = new Map();
+const NO_EXTRAS = { refused: [], impossible: [], choices: [], files: new Map<string, string>() };
 
 /** Throws ConfigError and CFG-READ like loadConfig. References to the environment are resolved, and reported. */
 export function readForConvert(options: ConvertFrom): ConvertedTree {
@@ -74,8 +73,7 @@ export function readForConvert(options: ConvertFrom): ConvertedTree {
   if (/(?:^|\s)(?:#|\/\/)/m.test(text)) {
     dropped.push({ at: { file, line: 0, column: 0 }, key: 'comments', message: 'not carried over' });
   }
-  const plain = { refused: [], impossible: [], choices: [], files: NO_FILES };
-  return { tree: prune(tree, ROOT), form: isToml ? 'toml' : 'hocon', dropped, ...plain };
+  return { ...NO_EXTRAS, tree: prune(tree, ROOT), form: isToml ? 'toml' : 'hocon', dropped };
 }
 
 function fromMosquitto(text: string, file: string, cwd: string, output: string | null): ConvertedTree {
@@ -90,33 +88,21 @@ function fromMosquitto(text: string, file: string, cwd: string, output: string |
     return 'taken';
   };
   const { tree, report } = importMosquitto(text, file, { files, hostname: hostname(), importPlugin });
-  return { ...imported(tree, 'mosquitto', report, MOSQUITTO_CHOICES), files: written };
+  // Input that neither broker would start with.
+  if (report.wrong.length > 0) throw new ConfigError(report.wrong);
+  const { refused, impossible } = report;
+  if (impossible.length === 0) checked(tree, new Sink());
+  const dropped = report.lines();
+  return { tree, form: 'mosquitto', dropped, refused, impossible, choices: MOSQUITTO_CHOICES, files: written };
 }
 
 function fromKeyValue(text: string, file: string, nanomqDefaults: boolean): ConvertedTree {
   const report = new Report();
   const sink = new Sink();
-  const written = readKeyValue(text, file, report);
-  const tree = adaptNanomq(written, sink, nanomqDefaults);
+  const tree = adaptNanomq(readKeyValue(text, file, report), sink, nanomqDefaults);
   if (report.wrong.length > 0) throw new ConfigError(report.wrong);
-  const told = [...report.lines(), ...checked(tree, sink)];
-  return {
-    tree: prune(tree, ROOT),
-    form: 'keyvalue',
-    dropped: told,
-    refused: [],
-    impossible: [],
-    choices: NANOMQ_CHOICES,
-    files: NO_FILES,
-  };
-}
-
-/** Throws ConfigError for input that neither broker would start with. */
-function imported(tree: BlockNode, form: SourceForm, report: Report, choices: readonly string[]): ConvertedTree {
-  if (report.wrong.length > 0) throw new ConfigError(report.wrong);
-  const { refused, impossible } = report;
-  if (impossible.length === 0) checked(tree, new Sink());
-  return { tree, form, dropped: report.lines(), refused, impossible, choices, files: NO_FILES };
+  const dropped = [...report.lines(), ...checked(tree, sink)];
+  return { ...NO_EXTRAS, tree: prune(tree, ROOT), form: 'keyvalue', dropped, choices: NANOMQ_CHOICES };
 }
 
 /** Files included by a mosquitto.conf, limited to MAX_FILE_BYTES in total. */

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import type { Tree, TreeValue } from './config.ts';
 import { treeOf } from './load.ts';
 import { ConfigError } from './problem.ts';
-import { type BlockNode, blockNode, type Member, type Node, type ScalarNode } from './text/node.ts';
+import { type BlockNode, blockNode, type Member, type ScalarNode } from './text/node.ts';
 import { writeHocon } from './text/write.ts';
 import { isTree } from './tree.ts';
 
@@ -39,16 +39,6 @@ export function readKept(path: string): BlockNode {
 
 export function flagNode(value: boolean): ScalarNode {
   return { kind: 'scalar', value, text: String(value), quoted: false, at: PLACE };
-}
-
-/** The tree with `node` at the path, replacing any existing value. */
-export function withNode(block: BlockNode, path: readonly string[], node: Node): BlockNode {
-  const [key, ...rest] = path;
-  if (key === undefined) return node.kind === 'block' ? node : block;
-  const below = block.fields.get(key)?.value;
-  const inner = below?.kind === 'block' ? below : blockNode(PLACE);
-  const value = rest.length === 0 ? node : withNode(inner, rest, node);
-  return { ...block, fields: new Map([...block.fields, [key, { at: PLACE, value }]]) };
 }
 
 /** The tree without the node at the path and without any blocks this leaves empty. */

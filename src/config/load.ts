@@ -2,9 +2,11 @@
 // override the file and its tidegate.d. Reads only the configuration file, tidegate.d next to it, their includes and
 // files named by TIDEGATE__..._FILE. Bounds: MAX_FILE_BYTES for the file and all includes; includes must be under the
 // main file's folder.
-import { closeSync, openSync, readSync, realpathSync } from 'node:fs';
+
+import { closeSync, openSync, realpathSync } from 'node:fs';
 import { dirname, extname, isAbsolute, join, resolve, sep } from 'node:path';
 import { GatewayError } from '../base/errors.ts';
+import { readBounded } from '../base/regular-file.ts';
 import { decodeText, hasByteOrderMark, plainLines } from '../base/user-text.ts';
 import { buildConfig } from './build/build.ts';
 import type { Config, Loaded, LoadOptions, Tree } from './config.ts';
@@ -18,7 +20,7 @@ import { type CheckedRoot, ROOT } from './schema/schema.ts';
 import { DEFAULTS, Sink } from './sink.ts';
 import { DiskSnapshot } from './snapshot.ts';
 import { type IncludeSource, parseHocon } from './text/hocon.ts';
-import { type BlockNode, blockNode, MAX_FILE_BYTES } from './text/node.ts';
+import { type BlockNode, blockAt, blockNode, MAX_FILE_BYTES, nodeAt, textAt, withNode } from './text/node.ts';
 import { type EnvLookup, resolveTree } from './text/resolve.ts';
 import { parseToml } from './text/toml.ts';
 
@@ -169,22 +171,14 @@ function findFile(cwd: string): string | null {
 /** Without a listeners block, MQTT is on 127.0.0.1:1883, except for a proxy that never routes to the local broker. */
 function withListeners(tree: BlockNode): BlockNode {
   if (tree.fields.has('listeners') || (tree.fields.has('proxy') && !mentionsLocal(tree))) return tree;
-  const listeners = blockNode(DEFAULTS);
-  listeners.fields.set('tcp', { at: DEFAULTS, value: blockNode(DEFAULTS) });
-  return { ...tree, fields: new Map([...tree.fields, ['listeners', { at: DEFAULTS, value: listeners }]]) };
+  return withNode(tree, ['listeners', 'tcp'], blockNode(DEFAULTS));
 }
 
 function mentionsLocal(tree: BlockNode): boolean {
-  const proxies = tree.fields.get('proxy')?.value;
-  if (proxies?.kind !== 'block') return false;
-  return [...proxies.fields.values()].some(({ value: proxy }) => {
-    if (proxy.kind !== 'block') return false;
-    const routes = proxy.fields.get('routes')?.value;
-    const targets = [proxy.fields.get('default')?.value];
-    if (routes?.kind === 'list') {
-      for (const route of routes.items) if (route.kind === 'block') targets.push(route.fields.get('upstream')?.value);
-    }
-    return targets.some((target) => target?.kind === 'scalar' && target.text === 'local');
+  return [...(blockAt(tree, 'proxy')?.fields.values() ?? [])].some(({ value: proxy }) => {
+    const routes = nodeAt(proxy, ['routes']);
+    const targets = routes?.kind === 'list' ? routes.items.map((route) => textAt(route, 'upstream')) : [];
+    return [textAt(proxy, 'default'), ...targets].includes('local');
   });
 }
 
@@ -280,22 +274,4 @@ class Reader implements IncludeSource {
 function tooLarge(file: string): ConfigError {
   const message = `larger than ${MAX_FILE_BYTES / 1024 / 1024} MB, with what it includes`;
   return new ConfigError([{ at: { file, line: 1, column: 1 }, key: 'syntax', message }]);
-}
-
-/** The file, or null when it is longer than `limit`; never more than that is read. */
-function readBounded(path: string, limit: number): Buffer | null {
-  const fd = openSync(path, 'r');
-  try {
-    const chunks: Buffer[] = [];
-    for (let length = 0; ; ) {
-      const chunk = Buffer.allocUnsafe(65536);
-      const n = readSync(fd, chunk, 0, chunk.length, null);
-      if (n === 0) return Buffer.concat(chunks);
-      length += n;
-      if (length > limit) return null;
-      chunks.push(chunk.subarray(0, n));
-    }
-  } finally {
-    closeSync(fd);
-  }
 }

@@ -2,13 +2,13 @@
 // TIDEGATE__a__b_FILE=path) and `--set a.b=value` to a tree; values are literal strings. Called by load.ts after
 // reading the file. Trees may share nodes, so the path to a changed value is copied.
 
-import { closeSync, openSync, readSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { readBounded } from '../base/regular-file.ts';
 import { decodeSecret } from '../base/user-text.ts';
 import { fileError, type Position, type Problem } from './problem.ts';
 import { DiskSnapshot } from './snapshot.ts';
 import { parsePath } from './text/hocon.ts';
-import { type BlockNode, blockNode, FORBIDDEN_KEY, formatPath, type Node, textNode } from './text/node.ts';
+import { type BlockNode, FORBIDDEN_KEY, formatPath, textNode, withNode } from './text/node.ts';
 
 const PREFIX = 'TIDEGATE__';
 /** Secrets are short; a larger file means the path is wrong. */
@@ -30,7 +30,7 @@ export function applyOverrides(
   snapshot = new DiskSnapshot(),
 ): BlockNode {
   const overrides = [...fromEnvironment(env, cwd, problems, snapshot), ...fromSet(set, problems)];
-  for (const { path, value, at } of overrides) tree = withValue(tree, path, textNode(value, at));
+  for (const { path, value, at } of overrides) tree = withNode(tree, path, textNode(value, at));
   return tree;
 }
 
@@ -74,29 +74,9 @@ function fromSet(set: readonly string[], problems: Problem[]): Override[] {
 /** The file's text without its trailing newline. */
 function readSecret(path: string): { text: string } | { error: string } {
   try {
-    const bytes = Buffer.alloc(MAX_SECRET_BYTES + 1);
-    const fd = openSync(path, 'r');
-    let length = 0;
-    try {
-      for (let n = 1; n > 0 && length < bytes.length; length += n)
-        n = readSync(fd, bytes, length, bytes.length - length, null);
-    } finally {
-      closeSync(fd);
-    }
-    if (length > MAX_SECRET_BYTES) return { error: 'the file is larger than 1 MB' };
-    return { text: decodeSecret(bytes.subarray(0, length)) };
+    const bytes = readBounded(path, MAX_SECRET_BYTES);
+    return bytes === null ? { error: 'the file is larger than 1 MB' } : { text: decodeSecret(bytes) };
   } catch (error) {
     return { error: fileError(error) };
   }
-}
-
-/** A copy of `block` with one value set. */
-export function withValue(block: BlockNode, path: readonly string[], value: Node): BlockNode {
-  const { at } = value;
-  const [key, ...rest] = path;
-  const fields = new Map(block.fields);
-  const below = fields.get(key)?.value;
-  const inner = below?.kind === 'block' ? below : blockNode(at);
-  fields.set(key, { at, value: rest.length === 0 ? value : withValue(inner, rest, value) });
-  return { kind: 'block', fields, at: block.at };
 }

@@ -1,6 +1,6 @@
 // Configuration problems, their positions, and the error that config/ throws. Made by every file of config/, printed by
 // cli/ and by a failed reload. A message never shows a value that may be a secret.
-import { errorText, GatewayError } from '../base/errors.ts';
+import { errorCode, errorText, GatewayError } from '../base/errors.ts';
 
 /** Where a value was written: 1-based line and column; line 0 for the environment, `--set` and defaults. */
 export interface Position {
@@ -38,8 +38,7 @@ const FILE_ERRORS: ReadonlyMap<string, string> = new Map([
 
 /** A readable reason why a file could not be read. */
 export function fileError(error: unknown): string {
-  const code = error instanceof Error && 'code' in error ? String(error.code) : '';
-  return FILE_ERRORS.get(code) ?? errorText(error);
+  return FILE_ERRORS.get(errorCode(error)) ?? errorText(error);
 }
 
 /** CFG-INVALID with everything that was found; its message has one line for each problem. */

@@ -10,6 +10,7 @@ import { shownAccount, shownGroup, shownRole } from '../auth/accounts/shown.ts';
 import { CONTROL_RESPONSE, CONTROL_TOPIC } from '../auth/authorizer.ts';
 import type { AccessControl } from '../auth/chain.ts';
 import { errorText } from '../base/errors.ts';
+import { parseJson } from '../base/json.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Engine, LocalClient } from '../broker/broker.ts';
 import { DEFAULTS, objectOf } from '../formats/accounts.ts';
@@ -19,8 +20,6 @@ import { QUOTA_EXCEEDED, UNSPECIFIED_ERROR } from '../mqtt/reason.ts';
 import { type Common, type Part, type Prepared, started } from './lifecycle.ts';
 
 type Noted = (change: AccountsChange) => void;
-
-const NOT_JSON = { responses: [{ command: 'Unknown command', error: 'Payload not valid JSON' }] };
 
 export class AccountsPart implements Part {
   readonly name = 'accounts';
@@ -174,10 +173,7 @@ export class AccountsService {
       this.reply(origin.clientId, failed(`Payload larger than ${MOST_REQUEST_BYTES} bytes`));
       return;
     }
-    const text = Buffer.from(publication.buffer.subarray(publication.payloadStart, publication.payloadEnd)).toString(
-      'utf8',
-    );
-    const commands = commandsOf(text);
+    const commands = commandsOf(Buffer.from(publication.payload()).toString());
     if (!Array.isArray(commands)) {
       this.reply(origin.clientId, commands);
       return;
@@ -231,12 +227,8 @@ function failed(error: string): object {
 
 /** Returns a request's commands, or an error response. */
 function commandsOf(text: string): unknown[] | object {
-  let root: unknown;
-  try {
-    root = JSON.parse(text);
-  } catch {
-    return NOT_JSON;
-  }
+  const root = parseJson(text, false);
+  if (root === undefined) return failed('Payload not valid JSON');
   const commands = objectOf(root)?.commands;
   if (!Array.isArray(commands)) return failed('Invalid/missing commands');
   return commands.length > MOST_COMMANDS ? failed(`More than ${MOST_COMMANDS} commands`) : commands;

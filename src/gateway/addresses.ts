@@ -138,7 +138,8 @@ export function addressKeys(config: Config): string[] {
   return needsOf(config).map(keyOf);
 }
 
-function needsOf({ listeners, proxy, bridges }: Config): Need[] {
+/** The addresses of listeners, proxies and NNG bridges. */
+export function needsOf({ listeners, proxy, bridges }: Config): Need[] {
   const needs: Need[] = [];
   const add = (owner: string, address: PortAddress, kind: Need['kind'] = 'held', retries = false): void => {
     needs.push({ owner, address, kind: kind === 'held' && !isFixed(address) ? 'stream' : kind, retries });

@@ -1,6 +1,7 @@
 // The part that checks the TLS material of every client and server before a change, and watches its expiry. Also lists
 // subjects and expiry dates for REST (/certificates) and `tidegate doctor`. Those who use the material take it from
 // base/tls-source.ts.
+
 import { X509Certificate } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -20,6 +21,7 @@ import { nngBridges } from '../config/nng-bridges.ts';
 import { certificateFacts } from '../transport/tls/examine.ts';
 import type { TlsServerOptions } from '../transport/transport.ts';
 import type { Degradation, Part, Prepared, Transition } from './lifecycle.ts';
+import { namesOf } from './transports.ts';
 
 /** Keys that hold the gateway's own certificates, and keys that hold CAs. */
 const OWN = new Set(['certfile', 'cert', 'jwks_certfile']);
@@ -123,7 +125,7 @@ function usesOf({ listeners, proxy, upstreams, bridges, webhook }: Config, http:
     if (tls === null) return;
     const check = async (): Promise<void> => {
       const { TlsDoor } = await import('../transport/tls/tls.ts');
-      new TlsDoor(tls, new Map(names.map(({ name, ...files }) => [name, { ...tls, ...files }])), 0, () => {});
+      new TlsDoor(tls, namesOf(tls, names), 0, () => {});
     };
     uses.push({ owner, settings: { tls, names }, check, retries });
   };

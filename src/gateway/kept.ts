@@ -70,7 +70,7 @@ export class KeptFile {
       next = this.load([], text);
       if (!plan.holds(next, text)) return invalid(OVERRULED);
     } catch (error) {
-      return invalid(error instanceof ConfigError ? error.problems.map(formatProblem).join('\n') : errorText(error));
+      return invalid(reasonOf(error));
     }
     return this.write(file, text, what, plan, next);
   }
@@ -119,7 +119,12 @@ export class KeptFile {
   }
 }
 
-function invalid(message: string): ChangeResult {
+/** Why a change was refused: the problems of a configuration one per line, or the text of another error. */
+export function reasonOf(error: unknown): string {
+  return error instanceof ConfigError ? error.problems.map(formatProblem).join('\n') : errorText(error);
+}
+
+export function invalid(message: string): ChangeResult {
   return { ok: false, why: 'invalid', problems: [{ pointer: '', message }] };
 }
 

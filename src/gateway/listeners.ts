@@ -2,6 +2,7 @@
 // their certificates by certificates.ts. Connections belong to the broker; closing a listener does not affect them.
 
 import type { AccessControl } from '../auth/chain.ts';
+import { isLoopback } from '../base/networks.ts';
 import { withHint } from '../base/refusals.ts';
 import type { Broker, ListenerContext } from '../broker/broker.ts';
 import type { ListenerConfig } from '../config/listeners.ts';
@@ -109,7 +110,8 @@ export class Listeners implements Part {
     const bound = await listener.start();
     this.open.set(name, { config, listener, bound, maxPacketBytes, occupancy });
     for (const { kind, address } of bound) log('info', 'LSN-UP', { listener: name, kind, address });
-    if (config.allowAnonymous && !isLocal(config)) log('warn', 'LSN-ANONYMOUS', { listener: name, bind: config.bind });
+    if (config.allowAnonymous && config.kind !== 'unix' && !isLoopback(config.host))
+      log('warn', 'LSN-ANONYMOUS', { listener: name, bind: config.bind });
   }
 
   private async remove(name: string): Promise<void> {
@@ -131,9 +133,4 @@ export class Listeners implements Part {
   async stop(): Promise<void> {
     await Promise.all([...this.open.keys()].map((name) => this.remove(name)));
   }
-}
-
-function isLocal(config: ListenerConfig): boolean {
-  const { kind, host } = config;
-  return kind === 'unix' || host === 'localhost' || host === '::1' || host.startsWith('127.');
 }

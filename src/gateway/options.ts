@@ -14,7 +14,6 @@ import type { Config, HttpServerConfig, MetricsConfig } from '../config/config.t
 import type { ListenerConfig } from '../config/listeners.ts';
 import { nngBridges } from '../config/nng-bridges.ts';
 import { looksHashed } from '../formats/password-hash.ts';
-import type { ProxiesOptions } from '../proxy/proxies.ts';
 
 /**
  * CONNECT size limit: it is buffered before authentication. Allows one field at MQTT's maximum (65,535 bytes) plus the
@@ -121,9 +120,8 @@ function besideStore({ persistence }: Config, ending: string): string | null {
 }
 
 /** The file for recordings and history; "" = none. */
-export function archivePath({ record, persistence }: Config): string {
-  if (record.path !== '' || !persistence.enable) return record.path;
-  return persistence.path.replace(/(?:\.[A-Za-z0-9]{1,8})?$/, '-archive.db');
+export function archivePath(config: Config): string {
+  return config.record.path || (besideStore(config, '-archive.db') ?? '');
 }
 
 /** The file for the gateway's SCRAM secret, next to its store. */
@@ -148,10 +146,6 @@ export function bridgeOptions(config: Config): BridgeOptions[] {
 
 export function mqttBridgeOptions(bridge: MqttBridgeConfig): MqttBridgeOptions {
   return { type: 'mqtt', ...bridge };
-}
-
-export function proxiesOptions(config: Config): ProxiesOptions {
-  return { proxies: config.proxy, upstreams: config.upstreams };
 }
 
 function webUsers(http: HttpServerConfig | null): WebUser[] {

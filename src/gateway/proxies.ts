@@ -8,7 +8,6 @@ import type { ProxyConfig } from '../config/config.ts';
 import type { Proxies } from '../proxy/proxies.ts';
 import type { Addresses } from './addresses.ts';
 import type { Common, Part, Prepared, Transition } from './lifecycle.ts';
-import { proxiesOptions } from './options.ts';
 import { proxyTransports } from './transports.ts';
 
 export interface ProxiesParts extends Common {
@@ -29,8 +28,7 @@ export class ProxiesPart implements Part {
   }
 
   async prepare({ before, next: { config }, reread, dryRun }: Transition): Promise<Prepared> {
-    const options = proxiesOptions(config);
-    const enabled = options.proxies.filter((proxy) => proxy.enable);
+    const enabled = config.proxy.filter((proxy) => proxy.enable);
     if (this.proxies === null && enabled.length === 0) return {};
     // A change that rereads the files also reopens the access logs.
     const isSame = !reread && before?.config.proxy === config.proxy;
@@ -43,7 +41,10 @@ export class ProxiesPart implements Part {
         if (isSame && waiting === this.waiting) return;
         this.waiting = waiting;
         this.proxies = proxies;
-        const failed = await proxies.apply({ ...options, proxies: options.proxies.filter((proxy) => !waits(proxy)) });
+        const failed = await proxies.apply({
+          upstreams: config.upstreams,
+          proxies: config.proxy.filter((one) => !waits(one)),
+        });
         if (failed.length > 0) throw new GatewayError('TRANSPORT-BIND', `proxy.${failed[0]}`);
       },
     };
@@ -60,22 +61,19 @@ export class ProxiesPart implements Part {
     const { clock, log, metrics, addresses, broker, access } = this.parts;
     const transports = proxyTransports();
     const { ports } = addresses;
-    return new Proxies(
-      {
-        clock,
-        log,
-        metrics,
-        transports: { ...transports, listen: (at, options) => transports.listen(at, { ...options, ports }) },
-        local: (connection, proxy, connectTimeoutMs) => {
-          if (this.parts.cluster?.role === 'standby') return connection.destroy();
-          const name = `proxy.${proxy}`;
-          const control = access();
-          broker().accept(connection, { name, connectTimeoutMs, access: () => control.access(name) });
-        },
-        env: process.env,
+    return new Proxies({
+      clock,
+      log,
+      metrics,
+      transports: { ...transports, listen: (at, options) => transports.listen(at, { ...options, ports }) },
+      local: (connection, proxy, connectTimeoutMs) => {
+        if (this.parts.cluster?.role === 'standby') return connection.destroy();
+        const name = `proxy.${proxy}`;
+        const control = access();
+        broker().accept(connection, { name, connectTimeoutMs, access: () => control.access(name) });
       },
-      { proxies: [], upstreams: [] },
-    );
+      env: process.env,
+    });
   }
 }
 

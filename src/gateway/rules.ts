@@ -1,5 +1,6 @@
 // The part that runs the rules, wired to the broker, NNG bridges and the webhook. The engine is loaded with the first
 // rule. REST and console list, edit and test rules through it.
+
 import type { RuleProblem } from '../addons/rules/compiler.ts';
 import type { Rules } from '../addons/rules/engine.ts';
 import type { PayloadDecoder, RuleOptions } from '../addons/rules/rules.ts';
@@ -17,9 +18,10 @@ import type { Supervisor } from '../bridge/supervisor.ts';
 import type { Broker } from '../broker/broker.ts';
 import type { Config } from '../config/config.ts';
 import { type DocumentProblem, readRule, ruleDocument } from '../config/documents.ts';
-import { same, valueAt, withNode, withoutNode } from '../config/keep.ts';
+import { same, valueAt, withoutNode } from '../config/keep.ts';
 import { ConfigError, type Problem } from '../config/problem.ts';
 import type { RuleConfig } from '../config/rules.ts';
+import { withNode } from '../config/text/node.ts';
 import { isTree, type Tree } from '../config/tree.ts';
 import { type Edit, type EditedBlock, type Editor, withNamed } from './edits.ts';
 import type { Common, Part, Prepared, Transition } from './lifecycle.ts';

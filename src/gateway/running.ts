@@ -10,13 +10,13 @@ import { errorText } from '../base/errors.ts';
 import type { Cell } from '../base/metrics.ts';
 import { Mutex } from '../base/mutex.ts';
 import type { Config, Loaded } from '../config/config.ts';
-import { same, valueAt, withNode } from '../config/keep.ts';
-import { ConfigError, formatProblem } from '../config/problem.ts';
+import { same, valueAt } from '../config/keep.ts';
+import { formatProblem } from '../config/problem.ts';
 import { type Change, diffConfig } from '../config/reload.ts';
-import { type BlockNode, textNode } from '../config/text/node.ts';
+import { type BlockNode, textNode, withNode } from '../config/text/node.ts';
 import { parseDuration } from '../config/values.ts';
 import { type Edit, type Editor, type EditRequester, edited } from './edits.ts';
-import { KeptFile, keptPath, type LoadKept, type Plan } from './kept.ts';
+import { invalid, KeptFile, keptPath, type LoadKept, type Plan, reasonOf } from './kept.ts';
 import {
   type ChangeOptions,
   CommitError,
@@ -233,7 +233,7 @@ export class RunningConfig implements Editor {
 
   // ---- inside
 
-  /** Runs `work` in line, on probation if that is asked for. */
+  /** Runs `work` in its turn, on probation if that is asked for. */
   private cautiously(caution: Caution, work: (manner: Manner) => Promise<ChangeResult>): Promise<ChangeResult> {
     const { dryRun = false, confirmWithin } = caution;
     const confirmMs = confirmWithin === undefined ? undefined : (parseDuration(confirmWithin, 's') ?? 0);
@@ -299,7 +299,7 @@ export class RunningConfig implements Editor {
       if (!dryRun) warnings.push(...(await this.savePrevious()));
       effects = await this.change(next, { reread: true, dryRun });
     } catch (cause) {
-      const error = textOf(cause);
+      const error = reasonOf(cause);
       if (dryRun) return invalid(error);
       log('error', 'GW-RELOAD-FAILED', { error });
       this.count('refused');
@@ -348,7 +348,7 @@ export class RunningConfig implements Editor {
         return { ok: true, report: { warnings: [...unsaved, ...warnings], ...this.awaitConfirmation(confirmMs) } };
       }
     } catch (error) {
-      return invalid(textOf(error));
+      return invalid(reasonOf(error));
     }
     finish();
     return { ok: true };
@@ -419,7 +419,7 @@ export class RunningConfig implements Editor {
     try {
       await this.change(probation.previous, { reread: false });
     } catch (cause) {
-      const error = textOf(cause);
+      const error = reasonOf(cause);
       log('error', 'GW-RELOAD-FAILED', { error });
       this.revertIn(REVERT_MS);
       return invalid(error);
@@ -450,7 +450,7 @@ export class RunningConfig implements Editor {
       await (files === null ? this.previous.remove() : this.previous.save(previous.loaded, files));
       return [];
     } catch (error) {
-      return [`a restart would not return to the previous configuration: ${textOf(error)}`];
+      return [`a restart would not return to the previous configuration: ${reasonOf(error)}`];
     }
   }
 
@@ -472,7 +472,7 @@ export class RunningConfig implements Editor {
       this.ok.value = 0;
       log('error', 'GW-REVERTED');
     } catch (error) {
-      log('error', 'GW-INTERNAL', { part: 'previous configuration', error: textOf(error) });
+      log('error', 'GW-INTERNAL', { part: 'previous configuration', error: reasonOf(error) });
     }
   }
 
@@ -502,12 +502,4 @@ export class RunningConfig implements Editor {
 
 function nameOf({ part, name }: Change): string {
   return name === null ? part : `${part}.${name}`;
-}
-
-function textOf(error: unknown): string {
-  return error instanceof ConfigError ? error.problems.map(formatProblem).join('\n') : errorText(error);
-}
-
-function invalid(error: string): ChangeResult {
-  return { ok: false, why: 'invalid', problems: [{ pointer: '', message: error }] };
 }

@@ -2,8 +2,10 @@
 // instead of 87, measured after 14,000 connections. Made by cli/start.ts, never for an embedded gateway. To avoid
 // disruption it collects only under light load, and a large heap only when idle. Source:
 // https://nodejs.org/docs/latest-v20.x/api/v8.html (setFlagsFromString, getHeapStatistics).
+
 import { performance } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { Backoff } from '../base/backoff.ts';
 import { type Clock, processCpuMs, type Timer } from '../base/clock.ts';
 
 const LOOK_MS = 5000;
@@ -45,7 +47,7 @@ export class Tidy {
   /** Peak of `counted` since then. */
   private mostCounted = 0;
   private pause = 0;
-  private nextPause = FIRST_PAUSE;
+  private readonly pauses = new Backoff({ firstMs: FIRST_PAUSE * LOOK_MS, maxMs: LONGEST_PAUSE * LOOK_MS });
 
   constructor(parts: TidyParts) {
     this.parts = parts;
@@ -85,8 +87,8 @@ export class Tidy {
     const after = heap();
     this.settled = after.total;
     const useless = after.total * WORTH > before.total;
-    this.pause = useless ? this.nextPause : FIRST_PAUSE;
-    this.nextPause = useless ? Math.min(LONGEST_PAUSE, this.nextPause * 2) : FIRST_PAUSE;
+    if (!useless) this.pauses.reset();
+    this.pause = useless ? this.pauses.next() / LOOK_MS : FIRST_PAUSE;
   }
 
   /** CPU use since the last check, as a fraction of one core. */
@@ -145,10 +147,7 @@ export function processParts(clock: Clock): TidyParts {
       const { total_heap_size: total, used_heap_size: used } = getHeapStatistics();
       return { total, used };
     },
-    cpuUs: () => {
-      const { user, system } = process.cpuUsage();
-      return user + system;
-    },
+    cpuUs: () => processCpuMs() * 1000,
   };
 }
 

@@ -14,8 +14,10 @@ import { encodeProxyHeader } from '../transport/proxy-line.ts';
 import { withPushback } from '../transport/pushback.ts';
 import { LargeBuffers } from '../transport/read-buffers.ts';
 import { listenTcp } from '../transport/tcp.ts';
+import type { listenTls } from '../transport/tls/tls.ts';
 import type { Bound, Listener, ListenerOptions, TlsServerOptions } from '../transport/transport.ts';
 import { listenUnix } from '../transport/unix.ts';
+import type { listenWs } from '../transport/ws/listener.ts';
 import { dialProgram, ProgramListener, type ProgramTransports } from './program-transport.ts';
 import { watchedFiles } from './watched-files.ts';
 
@@ -36,6 +38,18 @@ class LazyListener implements Listener {
   async stop(): Promise<void> {
     await this.listener?.stop();
   }
+}
+
+function lazyTls(options: Parameters<typeof listenTls>[0]): Listener {
+  return new LazyListener(async () => (await import('../transport/tls/tls.ts')).listenTls(options));
+}
+
+/** For MQTT, unless `subprotocols` are given. */
+function lazyWs(options: Omit<Parameters<typeof listenWs>[0], 'subprotocols'>, subprotocols?: string[]): Listener {
+  return new LazyListener(async () => {
+    const { listenWs, MQTT_SUBPROTOCOLS } = await import('../transport/ws/listener.ts');
+    return listenWs({ ...options, subprotocols: subprotocols ?? MQTT_SUBPROTOCOLS });
+  });
 }
 
 /** Transports for SP sockets. `network` is the inproc namespace; `own` serves program://. */
@@ -63,29 +77,15 @@ function spListener(
       return listenUnix({ ...options, path: target.path, mode: octal(target.mode), group: target.group });
     case 'memory':
       return listenMemory({ ...options, network, name: target.name });
-    case 'tls':
-      return new LazyListener(async () => {
-        const { listenTls } = await import('../transport/tls/tls.ts');
-        const { host, port, ipv6Only, tls } = target;
-        return listenTls({ ...options, host, port, ipv6Only, tls });
-      });
+    case 'tls': {
+      const { host, port, ipv6Only, tls } = target;
+      return lazyTls({ ...options, host, port, ipv6Only, tls });
+    }
     case 'ws':
-    case 'wss':
-      return new LazyListener(async () => {
-        const { listenWs } = await import('../transport/ws/listener.ts');
-        const { host, port, ipv6Only, path, subprotocol, maxMessage, tls } = target;
-        return listenWs({
-          ...options,
-          host,
-          port,
-          ipv6Only,
-          path,
-          subprotocols: [subprotocol],
-          maxMessageBytes: maxMessage,
-          framed: true,
-          tls,
-        });
-      });
+    case 'wss': {
+      const { host, port, ipv6Only, path, subprotocol, maxMessage: maxMessageBytes, tls } = target;
+      return lazyWs({ ...options, host, port, ipv6Only, path, maxMessageBytes, framed: true, tls }, [subprotocol]);
+    }
   }
 }
 
@@ -105,20 +105,14 @@ export function mqttListener(
     case 'unix':
       return listenUnix({ ...options, path, mode: octal(mode), group });
     case 'ssl':
-      return new LazyListener(async () => {
-        const { listenTls } = await import('../transport/tls/tls.ts');
-        if (tls === null) throw new Error(`listeners.${config.name} has no certificate`);
-        return listenTls({ ...options, host, port, ipv6Only, tls, names: namesOf(tls, config.tlsNames) });
-      });
+      if (tls === null) throw new Error(`listeners.${config.name} has no certificate`);
+      return lazyTls({ ...options, host, port, ipv6Only, tls, names: namesOf(tls, config.tlsNames) });
     case 'ws':
-    case 'wss':
-      return new LazyListener(async () => {
-        const { listenWs, MQTT_SUBPROTOCOLS } = await import('../transport/ws/listener.ts');
-        const { origins, paths } = config;
-        const at = { host, port, ipv6Only, path, paths, origins };
-        const shared = { ...options, ...at, subprotocols: MQTT_SUBPROTOCOLS, maxMessageBytes };
-        return listenWs(tls === null ? shared : { ...shared, tls, names: namesOf(tls, config.tlsNames) });
-      });
+    case 'wss': {
+      const { origins, paths } = config;
+      const shared = { ...options, host, port, ipv6Only, path, paths, origins, maxMessageBytes };
+      return lazyWs(tls === null ? shared : { ...shared, tls, names: namesOf(tls, config.tlsNames) });
+    }
   }
 }
 
@@ -171,18 +165,10 @@ export function proxyTransports(): ProxyTransports {
 
 function proxyListener(at: ListenAt, options: ListenerOptions): Listener {
   const { host, port, tls, tlsNames, web } = at;
-  if (web !== null) {
-    return new LazyListener(async () => {
-      const { listenWs, MQTT_SUBPROTOCOLS } = await import('../transport/ws/listener.ts');
-      const shared = { ...options, host, port, path: '/mqtt', ...web, subprotocols: MQTT_SUBPROTOCOLS };
-      return listenWs(tls === null ? shared : { ...shared, tls, names: namesOf(tls, tlsNames) });
-    });
-  }
-  if (tls === null) return listenTcp({ ...options, host, port });
-  return new LazyListener(async () => {
-    const { listenTls } = await import('../transport/tls/tls.ts');
-    return listenTls({ ...options, host, port, tls, names: namesOf(tls, tlsNames) });
-  });
+  const plain = { ...options, host, port };
+  const secure = tls === null ? null : { ...plain, tls, names: namesOf(tls, tlsNames) };
+  if (web !== null) return lazyWs({ ...(secure ?? plain), path: '/mqtt', ...web });
+  return secure === null ? listenTcp(plain) : lazyTls(secure);
 }
 
 /** Dialling for MQTT bridges. */
@@ -194,7 +180,7 @@ export function remoteDialing(): Pick<MqttParts, 'dial' | 'random'> {
 }
 
 /** Certificates by server name; all settings but the files are inherited from `tls`. */
-function namesOf(tls: TlsServerOptions, names: readonly TlsNameConfig[]): ReadonlyMap<string, TlsServerOptions> {
+export function namesOf(tls: TlsServerOptions, names: readonly TlsNameConfig[]): ReadonlyMap<string, TlsServerOptions> {
   return new Map(names.map(({ name, ...files }) => [name, { ...tls, ...files }]));
 }
 

@@ -1,6 +1,8 @@
-// Server list files of the proxy: change detection, reading and parsing. Used by transports.ts. Reads are size-limited;
-// TOML uses the gateway's own bounded parser.
-import { open, stat } from 'node:fs/promises';
+// Server list files of the proxy: change detection, reading and parsing. Reads are size-limited; TOML uses the
+// gateway's own bounded parser.
+
+import { stat } from 'node:fs/promises';
+import { loadRegularFile } from '../base/regular-file.ts';
 import { decodeText, parseJsonText } from '../base/user-text.ts';
 import type { Node } from '../config/text/node.ts';
 import { parseToml } from '../config/text/toml.ts';
@@ -11,18 +13,7 @@ export const watchedFiles: WatchedFiles = {
     const { mtimeNs, ctimeNs, size, ino } = await stat(path, { bigint: true });
     return `${ino}:${size}:${mtimeNs}:${ctimeNs}`;
   },
-  read: async (path, maxBytes) => {
-    const handle = await open(path, 'r');
-    try {
-      const { size } = await handle.stat();
-      if (size > maxBytes) throw new Error(`more than ${maxBytes} bytes`);
-      const buffer = Buffer.allocUnsafe(size + 1);
-      const { bytesRead } = await handle.read(buffer, 0, size + 1, 0);
-      return decodeText(buffer.subarray(0, bytesRead));
-    } finally {
-      await handle.close();
-    }
-  },
+  read: async (path, maxBytes) => decodeText((await loadRegularFile(path, maxBytes)).bytes),
   parse: (text, dialect) => (dialect === 'json' ? parseJsonText(text) : plain(parseToml(text, 'file'))),
 };
 

@@ -18,9 +18,9 @@ import type { BridgeStatus } from '../bridge/bridge.ts';
 import type { ClientView, LocalClient, LocalSubscription } from '../broker/broker.ts';
 import { loadConfig } from '../config/load.ts';
 import { Gateway } from '../gateway/gateway.ts';
-import { checkHooks, type GatewayHooks } from '../gateway/plugins/hooks.ts';
+import { checkHooks, type GatewayHooks, messageOf } from '../gateway/plugins/hooks.ts';
 import type { ProgramTransports } from '../gateway/program-transport.ts';
-import type { Hold, Publication } from '../mqtt/message.ts';
+import type { Hold } from '../mqtt/message.ts';
 import { isMessageProperty } from '../mqtt/message-property.ts';
 import { failureLabel, failureText } from '../mqtt/outcome.ts';
 import type { Qos } from '../mqtt/packet.ts';
@@ -258,7 +258,7 @@ export class EmbeddedGateway {
       topicFilter,
       qos: options.qos ?? 0,
       retainHandling: options.retained === false ? 2 : 0,
-      receiver: { receive: (publication, qos) => acks.call(handler, received(publication, qos), publication) },
+      receiver: { receive: (publication, qos) => acks.call(handler, messageOf(publication, qos), publication) },
     };
     client.subscribe(subscription);
     return () => client.unsubscribe(subscription);
@@ -304,11 +304,6 @@ export class EmbeddedGateway {
     if (this.client === null) throw new GatewayError('GW-STATE', 'the gateway is not running');
     return this.client;
   }
-}
-
-function received(publication: Publication, qos: Qos): ReceivedMessage {
-  const { topic, retain, properties } = publication;
-  return { topic, payload: Uint8Array.from(publication.payload()), qos, retain, properties };
 }
 
 function settled(hold: Hold): Promise<void> {

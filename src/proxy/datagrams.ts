@@ -4,7 +4,7 @@
 import type { Timer } from '../base/clock.ts';
 import type { Cell } from '../base/metrics.ts';
 import type { Bound, DatagramSocket } from '../transport/transport.ts';
-import type { AccessEntry, Status } from './access-log.ts';
+import { type AccessEntry, clientFields, type Status } from './access-log.ts';
 import { addressFacts } from './connect/facts.ts';
 import type { EntranceContext } from './entrance.ts';
 import { ConnectionCount } from './limits.ts';
@@ -262,12 +262,7 @@ export class DatagramEntrance {
     if (accessLog === null) return;
     const entry: AccessEntry = {
       timeMs: clock.now(),
-      remoteAddress: session.address,
-      remotePort: String(session.port),
-      listener: this.options.name,
-      version: 0,
-      clientId: null,
-      username: null,
+      ...clientFields(addressFacts(proxy, session.address, session.port)),
       rewrittenClientId: null,
       upstreams: session.tried,
       bytesReceived: session.bytesIn,
@@ -275,7 +270,6 @@ export class DatagramEntrance {
       sessionMs: clock.mono() - session.startMs,
       status,
       reason,
-      facts: addressFacts(this.options.name, session.address, session.port),
     };
     this.context.accessLog(accessLog.file)?.write(this.logLine(entry));
   }

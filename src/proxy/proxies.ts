@@ -1,8 +1,8 @@
 // All proxies and pools of a gateway: started, changed on reload and stopped together. A proxy finds its pool by name
 // at every connection, so a reload of one does not touch the other.
-import { errorText, GatewayError } from '../base/errors.ts';
+import { within } from '../base/clock.ts';
+import { errorText } from '../base/errors.ts';
 import { LogFile } from '../base/log-file.ts';
-import type { Service } from '../base/service.ts';
 import type { Bound } from '../transport/transport.ts';
 import { DatagramEntrance } from './datagrams.ts';
 import { Entrance, type EntranceContext } from './entrance.ts';
@@ -15,33 +15,22 @@ export interface ProxiesOptions {
   readonly upstreams: readonly UpstreamOptions[];
 }
 
-export class Proxies implements Service {
+export class Proxies {
   private readonly parts: ProxyParts;
-  private options: ProxiesOptions;
+  private options: ProxiesOptions = { proxies: [], upstreams: [] };
   private readonly pools = new Map<string, Pool>();
   private readonly entrances = new Map<string, Entrance | DatagramEntrance>();
   /** Removed proxies that still have sessions, with their last options. */
   private readonly retired = new Map<Entrance | DatagramEntrance, ProxyOptions>();
   private readonly logs = new Map<string, LogFile>();
 
-  constructor(parts: ProxyParts, options: ProxiesOptions) {
+  constructor(parts: ProxyParts) {
     this.parts = parts;
-    this.options = options;
   }
 
   /** Addresses that are bound. */
   get bound(): Bound[] {
     return [...this.entrances.values()].flatMap((entrance) => [...entrance.addresses]);
-  }
-
-  /** Throws TRANSPORT-BIND, TRANSPORT-TLS, or CFG-INVALID for an access log that cannot be opened. */
-  async start(): Promise<void> {
-    const { proxies, upstreams } = this.options;
-    const wanted = proxies.filter((proxy) => proxy.enable);
-    this.openLogs(wanted, true);
-    await Promise.all(upstreams.map((options) => this.addPool(options)));
-    for (const options of wanted) await this.addEntrance(options);
-    this.checkDescriptors(wanted);
   }
 
   async stop(deadlineMs: number): Promise<void> {
@@ -55,13 +44,11 @@ export class Proxies implements Service {
     this.retired.clear();
     for (const pool of this.pools.values()) pool.stop();
     this.pools.clear();
-    await new Promise<void>((resolve) => {
-      const timer = clock.after(Math.max(0, endMs - clock.mono()), resolve);
-      void Promise.all([...this.logs.values()].map((log) => log.idle())).then(() => {
-        timer.cancel();
-        resolve();
-      });
-    });
+    await within(
+      clock,
+      Math.max(0, endMs - clock.mono()),
+      Promise.all([...this.logs.values()].map((log) => log.idle())),
+    );
     for (const log of this.logs.values()) log.close();
     this.logs.clear();
   }
@@ -88,7 +75,7 @@ export class Proxies implements Service {
       await this.retire(entrance, before.get(name));
     }
     for (const log of this.logs.values()) log.reopen();
-    this.openLogs([...wanted.values(), ...this.retired.values()], false);
+    this.openLogs([...wanted.values(), ...this.retired.values()]);
     for (const proxy of wanted.values()) {
       try {
         const entrance = this.entrances.get(proxy.name) ?? this.recall(proxy);
@@ -169,7 +156,7 @@ export class Proxies implements Service {
     await entrance.start();
   }
 
-  private openLogs(proxies: readonly ProxyOptions[], fail: boolean): void {
+  private openLogs(proxies: readonly ProxyOptions[]): void {
     const wanted = new Map(
       proxies.flatMap(({ accessLog }) => (accessLog === null ? [] : [[accessLog.file, accessLog]])),
     );
@@ -189,7 +176,6 @@ export class Proxies implements Service {
       try {
         log.open();
       } catch (error) {
-        if (fail) throw new GatewayError('CFG-INVALID', `access_log ${file}: ${errorText(error)}`, error);
         this.parts.log('error', 'PXY-LOG', { error: errorText(error) });
         continue;
       }

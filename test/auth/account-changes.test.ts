@@ -1,8 +1,10 @@
 // Changes of accounts together with other features: reloads, tokens, hooks, imports, replaced client ids.
+
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { Hooks } from '../../src/auth/hooks.ts';
 import type { AuthOptions } from '../../src/auth/options.ts';
 import type { AuthDeps } from '../../src/auth/realms.ts';
+import { reloadAuth } from '../harness/auth-reload.ts';
 import { INITIAL } from '../harness/dynsec.ts';
 import { JWT_DEFAULTS } from '../harness/jwt-defaults.ts';
 import { build, deps, Folder, identity, OFF } from './support.ts';
@@ -57,7 +59,7 @@ describe('a reload', () => {
       for (let i = 0; i < 200 && !accounts.get('admin')?.disabled; i++) await read();
       return reading;
     });
-    await control.reload(options);
+    await reloadAuth(control, options);
     expect(await change).toMatchObject({ ok: true });
     expect(accounts.get('admin')?.disabled).toBe(true);
     expect(await run({ command: 'createRole', rolename: 'r' })).toMatchObject({ ok: true });
@@ -65,14 +67,14 @@ describe('a reload', () => {
 
   it('waits for a change that has begun', async () => {
     const { control, accounts, options, run } = await open();
-    const outcomes = await Promise.all([run(...Array(1000).fill(DISABLE)), control.reload(options)]);
+    const outcomes = await Promise.all([run(...Array(1000).fill(DISABLE)), reloadAuth(control, options)]);
     expect(outcomes).toMatchObject([{ ok: true }, { ok: true }]);
     expect(accounts.get('admin')?.disabled).toBe(true);
   });
 
   it('to another file refuses changes meant for the old one', async () => {
     const { control, options, run } = await open();
-    await control.reload({ ...options, accountsFile: folder.put('other.json', INITIAL) });
+    await reloadAuth(control, { ...options, accountsFile: folder.put('other.json', INITIAL) });
     expect(await run(DISABLE)).toMatchObject({ ok: false });
   });
 
@@ -83,7 +85,7 @@ describe('a reload', () => {
     await run(...names.toReversed().map((groupname) => ({ command: 'addGroupClient', groupname, username: 'admin' })));
     const order = () => accounts.get('admin')?.groups.map(({ name }) => name);
     expect(order()).toEqual(names);
-    await control.reload(options);
+    await reloadAuth(control, options);
     expect(order()).toEqual(names);
   });
 });
@@ -105,7 +107,7 @@ it('a role with allowwildcardsubs false denies the wildcards that no earlier rol
   expect(may()).toEqual([true, true, true]);
   await run({ command: 'modifyRole', rolename: 'admin', allowwildcardsubs: false });
   await run({ command: 'modifyRole', rolename: 'admin', textname: 'other keys leave it alone' });
-  await control.reload(options);
+  await reloadAuth(control, options);
   expect(may()).toEqual([true, false, false]);
   expect(await run({ command: 'modifyRole', rolename: 'admin', allowwildcardsubs: 'no' })).toMatchObject({
     responses: [{ error: 'Invalid allowwildcardsubs' }],

@@ -1,4 +1,5 @@
 // Users, groups and roles at run time: the file, what roles allow, who may log in, and changes that cannot be written.
+
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { BookDraft } from '../../src/auth/accounts/draft.ts';
@@ -8,6 +9,7 @@ import type { AccessControl } from '../../src/auth/chain.ts';
 import type { Right } from '../../src/formats/accounts.ts';
 import { EMPTY_BOOK } from '../../src/formats/accounts.ts';
 import { bookText, parseBook } from '../../src/formats/accounts-file.ts';
+import { reloadAuth } from '../harness/auth-reload.ts';
 import { INITIAL } from '../harness/dynsec.ts';
 import { build, credentials, Folder, identity, line7, OFF, word } from './support.ts';
 
@@ -263,9 +265,9 @@ describe('a listener with accounts', () => {
     const control = await withAccounts();
     const options = { ...OFF, accountsFile: folder.at('ds.json') };
     writeFileSync(folder.at('ds.json'), 'no JSON');
-    expect(await control.reload(options)).toMatchObject({ ok: false });
+    expect(await reloadAuth(control, options)).toMatchObject({ ok: false });
     rmSync(folder.at('ds.json'));
-    expect(await control.reload(options)).toMatchObject({ ok: false });
+    expect(await reloadAuth(control, options)).toMatchObject({ ok: false });
     const came = control.access('tcp').authenticator.authenticate(credentials('admin', 'pw'));
     expect(await word(came)).toBe('ok');
   });
@@ -359,7 +361,7 @@ describe('a large set of accounts', () => {
     const control = await build({ accountsFile });
     const running = control.accounts?.run(Array(1000).fill({ command: 'disableClient', username: 'admin' }), BY);
     writeFileSync(accountsFile, INITIAL.replace('"admin"', '"boss"'));
-    await control.reload({ ...OFF, accountsFile });
+    await reloadAuth(control, { ...OFF, accountsFile });
     expect(await running).toMatchObject({ ok: false });
     expect(control.accounts?.get('boss')).toBeDefined();
     expect(readFileSync(accountsFile, 'utf8')).toContain('boss');

@@ -1,8 +1,10 @@
 // The authentication and authorization chains together, as listeners see them; start and reload.
+
 import { mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { AccessControl } from '../../src/auth/chain.ts';
 import type { AuthOptions } from '../../src/auth/options.ts';
+import { reloadAuth } from '../harness/auth-reload.ts';
 import { build, credentials, Folder, identity, line7, OFF, word } from './support.ts';
 
 let folder: Folder;
@@ -253,7 +255,7 @@ describe('permissions', () => {
 
 describe('reload', () => {
   async function reloaded(control: AccessControl, options: Partial<AuthOptions>) {
-    const result = await control.reload({ ...OFF, ...options });
+    const result = await reloadAuth(control, { ...OFF, ...options });
     if (!result.ok) throw result.error;
     return result;
   }
@@ -285,7 +287,7 @@ describe('reload', () => {
       () => mkdirSync(folder.at('acl')),
     ]) {
       spoil();
-      const result = await control.reload({ ...OFF, ...options });
+      const result = await reloadAuth(control, { ...OFF, ...options });
       expect(result).toMatchObject({ ok: false });
       if (!result.ok) expect(result.error.message).toContain(options.aclFile);
       expect(await login(control, 'bob', 'p')).not.toBe('ok');

@@ -1,4 +1,5 @@
 // An embedding program's hooks alongside the configured sources: when they are called, and their limits.
+
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Identity, Verdict } from '../../src/auth/auth.ts';
 import type { AccessControl } from '../../src/auth/chain.ts';
@@ -7,6 +8,7 @@ import type { AuthOptions } from '../../src/auth/options.ts';
 import { nullLog } from '../../src/base/log.ts';
 import { Metrics } from '../../src/base/metrics.ts';
 import { checkHooks } from '../../src/gateway/plugins/hooks.ts';
+import { reloadAuth } from '../harness/auth-reload.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { build, credentials, Folder, identity, line7, OFF, word } from './support.ts';
 
@@ -340,10 +342,10 @@ describe('offline clients', () => {
 
   it('accepted by a hook survive a reload, unless a configured user now has their name', async () => {
     const control = await hooked({ authenticate: () => true });
-    const same = await control.reload(OFF);
+    const same = await reloadAuth(control, OFF);
     if (!same.ok) throw same.error;
     expect([same.revoked('tcp', 'bob', 'hook'), same.revoked('tcp', null, 'hook')]).toEqual([false, false]);
-    const known = await control.reload({ ...OFF, passwordFile: folder.put('pw', line7('bob', 'p')) });
+    const known = await reloadAuth(control, { ...OFF, passwordFile: folder.put('pw', line7('bob', 'p')) });
     if (!known.ok) throw known.error;
     expect([known.revoked('tcp', 'bob', 'hook'), known.revoked('tcp', 'eve', 'hook')]).toEqual([true, false]);
   });

@@ -1,5 +1,6 @@
 // Files as people save them: every format, with other line ends, encodings, odd spaces and quotes.
 
+import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
@@ -68,6 +69,12 @@ describe.each([...SAVED, WINDOWS_1252])('saved as %s', (_, save) => {
     expect([...parseBook((await new KeptText(file).read()).text ?? '').book.accounts.keys()]).toEqual(['ann']);
     expect(watchedFiles.parse(await watchedFiles.read(file, 1000), 'json')).toEqual({ clients: [{ username: 'ann' }] });
   });
+});
+
+test('a server list that is a named pipe is refused instead of waited for', async () => {
+  const pipe = `${fileOf(Buffer.alloc(0))}.pipe`;
+  execFileSync('mkfifo', [pipe]);
+  await expect(watchedFiles.read(pipe, 1000)).rejects.toThrow('not a regular file');
 });
 
 describe('bytes that are not UTF-8 outside a comment are refused with their line', () => {

@@ -144,8 +144,8 @@ export const routing: FuzzTarget = {
       topicRouting: { ...proxyOptions().topicRouting, lost: random.pick(['close', 'refuse'] as const) },
       filter: random.below(3) === 1 ? { ...OPEN_FILTER, publish: { allow: [], deny: ['b'] } } : null,
     });
-    const proxies = new Proxies(parts, { proxies: [options], upstreams });
-    await proxies.start();
+    const proxies = new Proxies(parts);
+    assert.deepEqual(await proxies.apply({ proxies: [options], upstreams }), []);
     const advance = (ms: number) => Promise.all([clock.advanceAsync(ms), ...places.map((place) => place.advance(ms))]);
     await talk(() => network.dial('proxy:1'), advance, random);
     await Promise.all([proxies.stop(0), ...places.map((place) => place.stop()), clock.advanceAsync(10)]);

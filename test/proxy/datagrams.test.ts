@@ -53,8 +53,8 @@ async function datagrams(fields: Partial<ProxyOptions> = {}) {
   };
   const options = proxyOptions({ protocol: 'udp', preread: false, udpTimeoutMs: 5000, ...fields });
   const pool = upstreamOptions('pool', [serverOptions('10.0.0.1:1'), serverOptions('10.0.0.2:1')]);
-  running = new Proxies({ ...memory.parts, transports }, { proxies: [options], upstreams: [pool] });
-  await running.start();
+  running = new Proxies({ ...memory.parts, transports });
+  expect(await running.apply({ proxies: [options], upstreams: [pool] })).toEqual([]);
   const send = async (text: string, port: number): Promise<void> => {
     door.receive(Buffer.from(text), '127.0.0.1', port);
     await settled();

@@ -32,9 +32,9 @@ afterEach(async () => {
 async function proxy(fields: Partial<ProxyOptions> = {}, pools: UpstreamOptions[] = [upstreamOptions('pool', [A, B])]) {
   const memory = memoryParts({ PW: 's3' });
   const options = { proxies: [proxyOptions(fields)], upstreams: pools };
-  const proxies = new Proxies(memory.parts, options);
+  const proxies = new Proxies(memory.parts);
   running = proxies;
-  await proxies.start();
+  expect(await proxies.apply(options)).toEqual([]);
   const dial = async (): Promise<Catch> => new Catch(await memory.network.dial('proxy:1'), true);
   const send = async (bytes: Buffer): Promise<Catch> => {
     const client = await dial();
@@ -171,8 +171,8 @@ describe('a client', () => {
     };
     const parts = { ...memory.parts, transports: { ...memory.parts.transports, dial } };
     const pools = [upstreamOptions('pool', [A, B])];
-    running = new Proxies(parts, { proxies: [proxyOptions({ connectTimeoutMs: 700 })], upstreams: pools });
-    await running.start();
+    running = new Proxies(parts);
+    expect(await running.apply({ proxies: [proxyOptions({ connectTimeoutMs: 700 })], upstreams: pools })).toEqual([]);
     const client = new Catch(await memory.network.dial('proxy:1'), true);
     client.connection.write(connectBytes(), () => {});
     await settled();
@@ -194,8 +194,8 @@ describe('a client', () => {
     };
     const parts = { ...memory.parts, transports: { ...memory.parts.transports, dial } };
     const options = { proxies: [proxyOptions({ reject: 'connack' })], upstreams: [upstreamOptions('pool', [A, B])] };
-    running = new Proxies(parts, options);
-    await running.start();
+    running = new Proxies(parts);
+    expect(await running.apply(options)).toEqual([]);
     const send = async (): Promise<Catch> => {
       const client = new Catch(await memory.network.dial('proxy:1'), true);
       client.connection.write(connectBytes(), () => {});
@@ -273,8 +273,8 @@ describe('max_connections', () => {
       transports: { ...memory.parts.transports, descriptorLimit: 100 },
     };
     const pools = [upstreamOptions('pool', [A])];
-    running = new Proxies(parts, { proxies: [proxyOptions({ maxConnections })], upstreams: pools });
-    await running.start();
+    running = new Proxies(parts);
+    expect(await running.apply({ proxies: [proxyOptions({ maxConnections })], upstreams: pools })).toEqual([]);
     expect(told).toEqual(warnings);
   });
 });

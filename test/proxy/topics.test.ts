@@ -169,9 +169,9 @@ async function stage(routing: Partial<TopicRoutingOptions> = {}, fields: Partial
   const topicRouting = { ...proxyOptions().topicRouting, ...routing };
   const options = proxyOptions({ default: 'main', topics: RULES, topicRouting, ...fields });
   const upstreams = Object.entries(PLACES).map(([name, addr]) => upstreamOptions(name, [serverOptions(addr)]));
-  const proxies = new Proxies(memory.parts, { proxies: [options], upstreams });
+  const proxies = new Proxies(memory.parts);
   running = proxies;
-  await proxies.start();
+  expect(await proxies.apply({ proxies: [options], upstreams })).toEqual([]);
   const servers = new Map<string, Talker[]>();
   const listeners = new Map<string, Listener>();
   const back = async (upstream: string): Promise<void> => {

@@ -1,5 +1,6 @@
 // Extracts a number from a payload: the whole payload, or one JSON field. Used for series of recorded messages
 // (recordings.ts) and for sparklines of recent values. Pure; input size is bounded.
+import { jsonAt, parseJson } from '../../base/json.ts';
 
 /** Longer payloads are not read. */
 const MOST_BYTES = 65_536;
@@ -10,16 +11,7 @@ export function numberIn(payload: Uint8Array, field: string): number | null {
   if (payload.length === 0 || payload.length > MOST_BYTES) return null;
   const text = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength).toString();
   if (field === '') return NUMBER.test(text) ? finite(Number(text)) : null;
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch {
-    return null;
-  }
-  for (const key of field.split('.')) {
-    if (typeof value !== 'object' || value === null || !Object.hasOwn(value, key)) return null;
-    value = (value as Record<string, unknown>)[key];
-  }
+  const value = jsonAt(parseJson(text, false), field.split('.'));
   if (typeof value === 'boolean') return value ? 1 : 0;
   return typeof value === 'number' ? finite(value) : null;
 }

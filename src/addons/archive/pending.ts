@@ -1,8 +1,10 @@
 // The file of history rows that are not in the archive yet: one line of JSON for each write. Appending needs no SQLite,
 // and so no thread. thread.ts appends only while no thread runs; worker.ts takes the rows over when it starts.
-import { readFileSync, rmSync, statSync } from 'node:fs';
+
+import { readFileSync, rmSync } from 'node:fs';
 import { appendFile, mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { sizeOrZero } from '../../base/optional-files.ts';
 import type { Written } from './protocol.ts';
 
 export type HistoryRows = Exclude<Written, { what: 'messages' }>;
@@ -19,11 +21,7 @@ export async function appendPending(archive: string, written: HistoryRows): Prom
 
 /** 0 if there is no file. */
 export function pendingBytes(archive: string): number {
-  try {
-    return statSync(fileOf(archive)).size;
-  } catch {
-    return 0;
-  }
+  return sizeOrZero(fileOf(archive));
 }
 
 /** Hands the intact lines to `write`, then deletes the file. If `write` throws, the file stays. */

@@ -1,6 +1,6 @@
 // The gateway's side of the archive: runs its thread and relays writes and queries. Restarts the thread if it exits.
-// Built by gateway/archive.ts. Never throws synchronously: promises reject. Without recording, the thread's memory is
-// spent on demand only: history rows go to a file (pending.ts), and the thread runs for queries and once an hour.
+// Never throws synchronously: promises reject. Without recording, the thread's memory is spent on demand only: history
+// rows go to a file (pending.ts), and the thread runs for queries and once an hour.
 import type { Worker } from 'node:worker_threads';
 import { type Clock, type Timer, within } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log.ts';
@@ -48,6 +48,8 @@ export class ArchiveThread implements Archive {
   private readonly waiting = new Map<number, Waiting>();
   private asked = 0;
   private lastId = 0;
+  /** Resolves after the last answer that is due, and so after all: the thread answers in order. */
+  private answered: Promise<void> = Promise.resolve();
   private stopped = false;
   /** The thread is not needed now: `worker` is null, and history rows go to the pending file. */
   private resting = false;
@@ -118,7 +120,7 @@ export class ArchiveThread implements Archive {
     this.stopped = true;
     for (const timer of [this.again, this.upkeep, this.linger]) timer?.cancel();
     const endMs = this.clock.mono() + deadlineMs;
-    const drained = this.resting || this.waking !== null ? this.settled.then(() => this.drained()) : this.drained();
+    const drained = this.resting || this.waking !== null ? this.settled.then(() => this.answered) : this.answered;
     await within(this.clock, deadlineMs, drained);
     const { worker } = this;
     this.worker = null;
@@ -167,32 +169,17 @@ export class ArchiveThread implements Archive {
     this.settled = worker.terminate();
   }
 
-  private drained(): Promise<void> {
-    const done = [...this.waiting.values()].map((one) => {
-      return new Promise<void>((resolve) => {
-        const { resolve: pass, reject } = one;
-        one.resolve = (answer) => {
-          pass(answer);
-          resolve();
-        };
-        one.reject = (error) => {
-          reject(error);
-          resolve();
-        };
-      });
-    });
-    return Promise.all(done).then(() => {});
-  }
-
   private send(isQuestion: boolean, make: (id: number) => ToThread, transfer: ArrayBuffer[]): Promise<unknown> {
     if (this.waking !== null) return this.waking.then(() => this.send(isQuestion, make, transfer));
     if (this.worker === null) return Promise.reject(new Error(this.problem ?? 'the archive is not open'));
     const id = ++this.lastId;
-    return new Promise((resolve, reject) => {
+    const answer = new Promise((resolve, reject) => {
       this.waiting.set(id, { isQuestion, resolve, reject });
       if (isQuestion) this.asked++;
       this.post(make(id), transfer);
     });
+    this.answered = Promise.allSettled([answer]).then(() => {});
+    return answer;
   }
 
   private post(message: ToThread, transfer: ArrayBuffer[] = []): void {

@@ -34,38 +34,32 @@ export interface NamedProblem extends RuleProblem {
 
 /** Validates rules without running them. */
 export class RuleChecker {
-  private readonly compiler = new Compiler();
+  protected readonly compiler: Compiler;
+
+  constructor(decoder: PayloadDecoder | null = null) {
+    this.compiler = new Compiler(decoder);
+  }
 
   check(rules: readonly RuleOptions[]): NamedProblem[] {
-    return problemsIn(this.compiler, rules);
+    return rules.flatMap((options) => {
+      const compiled = this.compiler.compile(options);
+      return 'sources' in compiled ? [] : compiled.map((problem) => ({ rule: options.name, ...problem }));
+    });
   }
 }
 
-function problemsIn(compiler: Compiler, rules: readonly RuleOptions[]): NamedProblem[] {
-  return rules.flatMap((options) => {
-    const compiled = compiler.compile(options);
-    return 'sources' in compiled ? [] : compiled.map((problem) => ({ rule: options.name, ...problem }));
-  });
-}
-
-export class Rules {
+export class Rules extends RuleChecker {
   private readonly parts: RulesParts;
-  private readonly compiler: Compiler;
   private readonly chains: Chains;
   private readonly warn: Log;
   private readonly running = new Map<string, RunningRule>();
 
   constructor(parts: RulesParts) {
+    super(parts.decoder);
     this.parts = parts;
-    this.compiler = new Compiler(parts.decoder);
     parts.ledger?.watch('rules', () => [...this.running.values()].reduce((sum, rule) => sum + rule.bytes, 0));
     this.chains = new Chains(parts.broker);
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
-  }
-
-  /** Returns all problems of these rules, which need not be running. */
-  check(rules: readonly RuleOptions[]): NamedProblem[] {
-    return problemsIn(this.compiler, rules);
   }
 
   /** Replaces the rule set. Unchanged rules keep their state; invalid ones are skipped (see check()). */

@@ -1,6 +1,6 @@
 // Limits a rule's output per topic: on change only, or throttled to the latest message. Used by rule.ts for rules that
 // enable them. The topic count is bounded: the oldest is evicted, and its pending message is sent.
-import { createHash } from 'node:crypto';
+import { boundedKey } from '../../base/brief.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { remember } from '../../base/lru.ts';
 
@@ -15,7 +15,7 @@ const LONG_CHARACTERS = 128;
 
 /** The text, or its hash behind a NUL, which no topic and no JSON text contains. */
 function shortened(text: string): string {
-  return text.length <= LONG_CHARACTERS ? text : `\0${createHash('sha256').update(text).digest('base64')}`;
+  return boundedKey(text, LONG_CHARACTERS);
 }
 
 export interface ChangedValue {

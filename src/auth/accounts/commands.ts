@@ -24,7 +24,8 @@ export interface CommandResult {
   readonly changed: { readonly command: string; readonly name: string } | null;
 }
 
-type Command = (draft: BookDraft, request: JsonRecord, hash: PasswordHash | null) => JsonRecord | undefined;
+/** A command that reads returns the `data` of its response. */
+type Command = (draft: BookDraft, request: JsonRecord, hash: PasswordHash | null) => unknown;
 
 /** Response size in characters above which further read commands are refused: about one list of 50,000 users. */
 const MOST_ANSWERED = 8 * 1024 * 1024;
@@ -136,7 +137,6 @@ function adding(membership: Membership, duplicate: string): Command {
     const { list, named, store } = membership(draft, request);
     if (list.some((use) => use.name === named)) refuse(duplicate);
     store([...list, { name: named, priority: priority(request) }]);
-    return undefined;
   };
 }
 
@@ -144,7 +144,18 @@ function removing(membership: Membership): Command {
   return (draft, request) => {
     const { list, named, store } = membership(draft, request);
     store(list.filter((use) => use.name !== named));
-    return undefined;
+  };
+}
+
+function writingGroup(write: 'addGroup' | 'changeGroup'): Command {
+  return (draft, request) => {
+    const groupname = name(request, 'groupname');
+    if (write === 'changeGroup') draft.group(groupname);
+    const roles = uses(request, 'roles', 'rolename');
+    const clients = uses(request, 'clients', 'username');
+    for (const { name: username } of clients ?? []) draft.account(username);
+    draft[write](groupname, { ...described(request), ...(roles === undefined ? {} : { roles }) });
+    if (clients !== undefined) draft.setMembers(groupname, clients);
   };
 }
 
@@ -152,38 +163,31 @@ const CLIENTS: Record<string, Command> = {
   createClient: (draft, request, hash) => {
     const username = name(request, 'username');
     draft.addAccount(username, accountOf(request, hash));
-    return undefined;
   },
   modifyClient: (draft, request, hash) => {
     const username = name(request, 'username');
     draft.account(username);
     draft.changeAccount(username, accountOf(request, hash));
-    return undefined;
   },
   deleteClient: (draft, request) => {
     draft.removeAccount(name(request, 'username'));
-    return undefined;
   },
   enableClient: (draft, request) => {
     draft.changeAccount(name(request, 'username'), { disabled: false });
-    return undefined;
   },
   disableClient: (draft, request) => {
     draft.changeAccount(name(request, 'username'), { disabled: true });
-    return undefined;
   },
   setClientPassword: (draft, request, hash) => {
     const username = name(request, 'username');
     if (typeof request.password !== 'string') refuse('Invalid/missing password');
     if (hash === null) refuse('Empty password is not allowed');
     draft.changeAccount(username, { hash });
-    return undefined;
   },
   setClientId: (draft, request) => {
     const username = name(request, 'username');
     const bound = clientId(request, 'client ID');
     draft.changeAccount(username, { clientId: null, isPattern: false, ...bound });
-    return undefined;
   },
   addClientRole: adding(clientRole, 'Client already has this role'),
   removeClientRole: removing(clientRole),
@@ -200,28 +204,10 @@ const CLIENTS: Record<string, Command> = {
 };
 
 const GROUPS: Record<string, Command> = {
-  createGroup: (draft, request) => {
-    const groupname = name(request, 'groupname');
-    const roles = uses(request, 'roles', 'rolename');
-    const clients = uses(request, 'clients', 'username');
-    for (const { name: username } of clients ?? []) draft.account(username);
-    draft.addGroup(groupname, { ...described(request), ...(roles === undefined ? {} : { roles }) });
-    if (clients !== undefined) draft.setMembers(groupname, clients);
-    return undefined;
-  },
-  modifyGroup: (draft, request) => {
-    const groupname = name(request, 'groupname');
-    draft.group(groupname);
-    const roles = uses(request, 'roles', 'rolename');
-    const clients = uses(request, 'clients', 'username');
-    for (const { name: username } of clients ?? []) draft.account(username);
-    draft.changeGroup(groupname, { ...described(request), ...(roles === undefined ? {} : { roles }) });
-    if (clients !== undefined) draft.setMembers(groupname, clients);
-    return undefined;
-  },
+  createGroup: writingGroup('addGroup'),
+  modifyGroup: writingGroup('changeGroup'),
   deleteGroup: (draft, request) => {
     draft.removeGroup(name(request, 'groupname'));
-    return undefined;
   },
   addGroupRole: adding(groupRole, 'Group is already in this role'),
   removeGroupRole: removing(groupRole),
@@ -243,7 +229,6 @@ const GROUPS: Record<string, Command> = {
     const { groupname } = request;
     if (typeof groupname !== 'string') refuse('Invalid/missing groupname');
     draft.setAnonymousGroup(groupname === '' ? null : groupname);
-    return undefined;
   },
   getAnonymousGroup: (draft) => ({ group: { groupname: draft.book.anonymousGroup ?? '' } }),
 };
@@ -257,17 +242,14 @@ const ROLES: Record<string, Command> = {
   createRole: (draft, request) => {
     const rolename = name(request, 'rolename');
     draft.addRole(rolename, roleOf(request));
-    return undefined;
   },
   modifyRole: (draft, request) => {
     const rolename = name(request, 'rolename');
     roleToChange(draft, rolename);
     draft.changeRole(rolename, roleOf(request));
-    return undefined;
   },
   deleteRole: (draft, request) => {
     draft.removeRole(name(request, 'rolename'));
-    return undefined;
   },
   addRoleACL: (draft, request) => {
     const rolename = name(request, 'rolename');
@@ -275,7 +257,6 @@ const ROLES: Record<string, Command> = {
     const right = readRight(request);
     if (typeof right === 'string') refuse(right);
     draft.changeRole(rolename, { rights: [...role.rights, right] });
-    return undefined;
   },
   removeRoleACL: (draft, request) => {
     const rolename = name(request, 'rolename');
@@ -286,7 +267,6 @@ const ROLES: Record<string, Command> = {
     const left = role.rights.filter(({ kind, topic }) => kind !== named.kind || topic !== named.topic);
     if (left.length === role.rights.length) refuse('ACL not found');
     draft.changeRole(rolename, { rights: left });
-    return undefined;
   },
   getRole: (draft, request) => {
     const rolename = name(request, 'rolename');
@@ -318,7 +298,6 @@ const DEFAULT_ACCESS: Record<string, Command> = {
       change[kind] = allow;
     }
     draft.setDefaults(change);
-    return undefined;
   },
   getDefaultACLAccess: (draft) => ({
     acls: DEFAULTS.map((kind) => ({ acltype: kind, allow: draft.book.defaults[kind] })),

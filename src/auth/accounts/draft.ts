@@ -17,8 +17,6 @@ import {
 /** A refused command. The message becomes the error in the response. */
 export class Refused extends Error {}
 
-type Described<T> = Partial<Pick<Account & Group & AccountRole, 'textName' | 'textDescription'>> & T;
-
 const NO_TEXT = { textName: null, textDescription: null };
 const NEW_ACCOUNT: Account = {
   ...NO_TEXT,
@@ -112,7 +110,7 @@ export class BookDraft {
     return this.book.groups.get(name) ?? refuse('Group not found');
   }
 
-  addGroup(name: string, group: Described<{ readonly roles?: readonly Use[] }>): void {
+  addGroup(name: string, group: Partial<Group>): void {
     if (this.book.groups.has(name)) refuse('Group already exists');
     this.fits(name, this.book.groups, 'groupname');
     this.setGroup(name, { ...NO_TEXT, roles: [], ...group });
@@ -125,7 +123,7 @@ export class BookDraft {
   removeGroup(name: string): void {
     this.group(name);
     this.writableGroups().delete(name);
-    this.withoutUse('groups', name);
+    withoutUse(this.writableAccounts(), 'groups', name);
     if (this.anonymousGroup === name) this.anonymousGroup = null;
   }
 
@@ -169,12 +167,8 @@ export class BookDraft {
   removeRole(name: string): void {
     this.role(name);
     this.writableRoles().delete(name);
-    this.withoutUse('roles', name);
-    const groups = this.writableGroups();
-    for (const [group, value] of groups) {
-      if (value.roles.some((use) => use.name === name))
-        groups.set(group, { ...value, roles: value.roles.filter((use) => use.name !== name) });
-    }
+    withoutUse(this.writableAccounts(), 'roles', name);
+    withoutUse(this.writableGroups(), 'roles', name);
   }
 
   private setRole(name: string, role: AccountRole): void {
@@ -199,14 +193,6 @@ export class BookDraft {
     if (name !== null) this.group(name);
     this.anonymousGroup = name;
     this.changed = true;
-  }
-
-  private withoutUse(list: 'roles' | 'groups', name: string): void {
-    const accounts = this.writableAccounts();
-    for (const [username, account] of accounts) {
-      if (account[list].some((use) => use.name === name))
-        accounts.set(username, { ...account, [list]: account[list].filter((use) => use.name !== name) });
-    }
   }
 
   private fits(name: string, names: ReadonlyMap<string, unknown>, what: string): void {
@@ -235,6 +221,18 @@ export class BookDraft {
 
 export function refuse(text: string): never {
   throw new Refused(text);
+}
+
+/** Takes a role or group off this list of every account or group. */
+function withoutUse<List extends string>(
+  owners: Map<string, Record<List, readonly Use[]>>,
+  list: List,
+  name: string,
+): void {
+  for (const [key, owner] of owners) {
+    const left = owner[list].filter((use) => use.name !== name);
+    if (left.length < owner[list].length) owners.set(key, { ...owner, [list]: left });
+  }
 }
 
 /** Removes duplicate names (the first wins) and sorts by priority. */

@@ -141,14 +141,10 @@ function matchesLine(line: Line, who: Subject, topic: string, parts: readonly st
   if (outer === null) return !line.allow;
   // Clients choose their names: a leading $SYS or $CONTROL must come from the entry itself.
   if (line.allow && outer[0] !== line.parts[0] && outer[0].startsWith('$')) return false;
-  if (line.literal) return outer === line.parts ? line.topic === topic : same(outer, parts);
+  if (line.literal) return outer === line.parts ? line.topic === topic : outer.join('/') === topic;
   if (line.topic === '') return false;
   // Filters are compared level by level; a leading $ is special only in topic names [MQTT-4.7.2-1].
   return covers(outer, parts, isFilter);
-}
-
-function same(a: readonly string[], b: readonly string[]): boolean {
-  return a.length === b.length && a.every((level, i) => level === b[i]);
 }
 
 /** Substitutes placeholders (whole levels only). Returns null if the name is not valid as a level. */

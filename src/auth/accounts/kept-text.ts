@@ -1,7 +1,10 @@
 // A small text file that is replaced atomically, and never over changes made by another process.
-import { constants, type Stats } from 'node:fs';
-import { type FileHandle, mkdir, open, stat } from 'node:fs/promises';
+
+import type { Stats } from 'node:fs';
+import { type FileHandle, mkdir, stat } from 'node:fs/promises';
 import path from 'node:path';
+import { errorCode } from '../../base/errors.ts';
+import { loadRegularFile } from '../../base/regular-file.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import { decodeText } from '../../base/user-text.ts';
 
@@ -28,21 +31,12 @@ export class KeptText {
 
   /** Throws on file system errors, and if the file is not a regular file or is too large. */
   async read(): Promise<ReadText> {
-    let handle: FileHandle;
     try {
-      handle = await open(this.path, constants.O_RDONLY | constants.O_NONBLOCK);
+      const { bytes, stats } = await loadRegularFile(this.path, LARGEST_BYTES);
+      return { text: decodeText(bytes), mode: stats.mode & 0o7777, mark: markOf(stats) };
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return NONE;
+      if (errorCode(error) === 'ENOENT') return NONE;
       throw error;
-    }
-    try {
-      const found = await handle.stat();
-      if (!found.isFile()) throw new Error('not a regular file');
-      if (found.size > LARGEST_BYTES) throw new Error(`larger than ${LARGEST_BYTES} bytes`);
-      const text = decodeText(await handle.readFile());
-      return { text, mode: found.mode & 0o7777, mark: markOf(found) };
-    } finally {
-      await handle.close();
     }
   }
 

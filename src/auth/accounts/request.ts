@@ -18,7 +18,7 @@ export function name(request: JsonRecord, key: 'username' | 'groupname' | 'rolen
   return typeof value === 'string' && value !== '' ? value : refuse(`Invalid/missing ${key}`);
 }
 
-function optionalText(request: JsonRecord, key: string, error: string): string | undefined {
+function optionalText(request: JsonRecord, key: string, error = key): string | undefined {
   const value = request[key];
   if (value === undefined) return undefined;
   return typeof value === 'string' && value.length <= 4096 ? value : refuse(`Invalid/missing ${error}`);
@@ -29,8 +29,8 @@ export function priority(request: JsonRecord): number {
 }
 
 export function described(request: JsonRecord): Partial<Pick<Account, 'textName' | 'textDescription'>> {
-  const textName = optionalText(request, 'textname', 'textname');
-  const textDescription = optionalText(request, 'textdescription', 'textdescription');
+  const textName = optionalText(request, 'textname');
+  const textDescription = optionalText(request, 'textdescription');
   return {
     ...(textName === undefined ? {} : { textName: textName || null }),
     ...(textDescription === undefined ? {} : { textDescription: textDescription || null }),

@@ -2,7 +2,9 @@
 // the clients it applies to. Built by realms.ts from the configuration; queried for each verdict that session/ has not
 // cached. SUBSCRIBE is checked, and so is each delivery, so a granted `#` never delivers a denied topic. Sources:
 // NanoMQ's acl.md.
+
 import { GatewayError } from '../../base/errors.ts';
+import type { AclRule, AclWho, Given } from '../../config/config.ts';
 import type { Arrival } from '../../mqtt/message.ts';
 import { sharedFilter } from '../../mqtt/topic.ts';
 import { covers } from '../../mqtt/topic-sets.ts';
@@ -11,24 +13,15 @@ import type { Explanation } from './file.ts';
 import { isWildName, PLACEHOLDERS, type Placeholder, type Subject } from './placeholder.ts';
 import { isRuleFilter } from './tree.ts';
 
-/** The clients a rule applies to: every field that is set must match. "#" matches anyone. */
-export interface WhoOptions {
-  readonly username: string | null;
-  readonly clientId: string | null;
-  /** Name of a directory group, case-insensitive. */
-  readonly group?: string | null;
-  /** Addresses or networks ("10.0.0.0/8"), one of which must match; empty = any. */
-  readonly ipaddrs: readonly string[];
-}
-/** One element of auth.acl.rules. */
-export interface AclRuleOptions extends WhoOptions {
-  readonly permit: 'allow' | 'deny';
-  readonly action: 'publish' | 'subscribe' | 'pubsub';
-  /** Filters; `@x` matches x literally; ${clientid} and ${username} are substituted. Empty: every topic. */
-  readonly topics: readonly string[];
-  /** All of these must also match. */
+/** The clients a rule applies to: every field that is set must match. "#" matches anyone; `group` ignores case. */
+type WhoOptions = Given<AclWho, 'group'>;
+
+/**
+ * One element of auth.acl.rules. In `topics`, `@x` matches x literally, and ${clientid} and ${username} are
+ * substituted; an empty list is every topic. All of `and` must also match, and one of `or` unless that is empty.
+ */
+export interface AclRuleOptions extends WhoOptions, Pick<AclRule, 'permit' | 'action' | 'topics'> {
   readonly and: readonly WhoOptions[];
-  /** One of these must also match, unless the list is empty. */
   readonly or: readonly WhoOptions[];
   /** Where it is configured, for explanations. */
   readonly source?: { readonly file: string; readonly line: number };

@@ -1,11 +1,12 @@
 // NanoMQ's auth.http_auth: authentication and authorization by a web server. It decides who may connect (auth_req), who
 // is a superuser (super_req) and who may publish or subscribe (acl_req). Status 200 allows and 4xx refuses; 408, 429
-// and anything else mean the server is down, and logins are refused. Called by realms.ts; serves authenticator.ts and
-// authorizer.ts. Requests are bounded in number and time, and never throw.
+// and anything else mean the server is down, and logins are refused. Requests are bounded in number and time, and never
+// throw.
+
 import { backoffMs } from '../../base/backoff.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
 import { GatewayError, ProtocolError } from '../../base/errors.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import type { Log } from '../../base/log.ts';
 import type { HttpAuthConfig } from '../../config/config.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY, SERVER_UNAVAILABLE } from '../../mqtt/reason.ts';
 import type { Explanation } from '../acl/file.ts';
@@ -13,6 +14,7 @@ import type { Action } from '../acl/rules.ts';
 import type { Credentials, Identity, Verdict } from '../auth.ts';
 import { type Asker, Gate } from '../gate.ts';
 import type { Rights, SourceAnswer, UserSource } from '../source.ts';
+import { SourceHealth } from '../source-health.ts';
 import { TimedCache } from '../timed-cache.ts';
 import { type HttpOutcome, type HttpRequestOptions, type Placeholders, RequestTemplate } from './request.ts';
 
@@ -27,7 +29,6 @@ const WAITING_PER_SLOT = 64;
 /** First retry delay for an unresponsive source. It doubles with each retry, until the request timeout. */
 const FIRST_RETRY_MS = 100;
 const CACHED = 10_000;
-const LOG_PERIOD_MS = 10_000;
 const SHORTEST_RIGHTS_MS = 1000;
 /** NanoMQ's "0s means never" would leak connections, so timeouts are capped at one minute. */
 const LONGEST_TIMEOUT_MS = 60_000;
@@ -67,12 +68,10 @@ export class HttpAuth implements UserSource, Rights {
   private readonly acl: RequestTemplate | null;
   private readonly gate: Gate;
   private readonly clock: Clock;
-  private readonly log: Log;
-  private readonly warn: Log;
+  private readonly health: SourceHealth;
   private readonly logins: TimedCache<HttpOutcome>;
   private readonly verdicts: TimedCache<boolean>;
   private readonly asking = new Map<string, Promise<boolean>>();
-  private down = false;
   /** Interval at which verdicts may change. Half their lifetime: they spend the other half cached in `verdicts`. */
   readonly periodMs: number;
 
@@ -80,8 +79,7 @@ export class HttpAuth implements UserSource, Rights {
   constructor(options: HttpAuthOptions, clock: Clock, log: Log) {
     this.options = options;
     this.clock = clock;
-    this.log = log;
-    this.warn = limitLog(log, () => clock.mono(), LOG_PERIOD_MS);
+    this.health = new SourceHealth(log, clock);
     const slots = Math.max(1, options.poolSize);
     this.gate = new Gate(slots, slots * WAITING_PER_SLOT);
     this.periodMs = Math.max(options.cacheTtlMs, SHORTEST_RIGHTS_MS) / 2;
@@ -229,18 +227,10 @@ export class HttpAuth implements UserSource, Rights {
     const outcome = job === null ? 'source-busy' : ((await job) ?? 'dropped');
     // The request was abandoned or evicted, which says nothing about the server's health.
     if (outcome === 'dropped') return 'source-busy';
-    this.note(outcome, template);
-    if (outcome === 'allowed' || outcome === 'refused') cache?.set(key, outcome);
+    if (outcome === 'allowed' || outcome === 'refused') {
+      this.health.answered(template.where);
+      cache?.set(key, outcome);
+    } else this.health.failed(template.where, template.lastError ?? outcome);
     return outcome;
-  }
-
-  private note(outcome: HttpOutcome, template: RequestTemplate): void {
-    if (outcome === 'source-busy' || outcome === 'source-down') {
-      this.down = true;
-      this.warn('warn', 'AUTH-SOURCE-DOWN', { source: template.where, reason: template.lastError ?? outcome });
-    } else if (this.down) {
-      this.down = false;
-      this.log('info', 'AUTH-SOURCE-UP', { source: template.where });
-    }
   }
 }

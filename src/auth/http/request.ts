@@ -1,19 +1,17 @@
-// One request template of auth.http_auth: fills it in for a client and sends it. Used by http.ts. Every value is
-// encoded for its target format, so a client cannot inject a parameter or header. Sending never throws: it yields
-// 'allowed', 'refused' or 'source-down'.
+// One request template of auth.http_auth: fills it in for a client and sends it. Every value is encoded for its target
+// format, so a client cannot inject a parameter or header. Sending never throws: it yields 'allowed', 'refused' or
+// 'source-down'.
+
+import { isUtf8 } from 'node:buffer';
 import { validateHeaderName, validateHeaderValue } from 'node:http';
 import type { Clock } from '../../base/clock.ts';
 import { GatewayError } from '../../base/errors.ts';
+import type { HttpAuthConfig } from '../../config/config.ts';
 import { HttpClient, type HttpService } from '../../outbound/http.ts';
 import { verdictOf } from '../../outbound/retry.ts';
 
-export interface HttpRequestOptions {
-  readonly url: string;
-  readonly method: 'post' | 'get';
-  readonly headers: readonly (readonly [string, string])[];
-  /** Name and value; values with %u %c %a %P %p %C %d %t %m %A %r, and %% for a percent sign. */
-  readonly params: readonly (readonly [string, string])[];
-}
+/** The values of `params` may hold %u %c %a %P %p %C %d %t %m %A %r, and %% for a percent sign. */
+export type HttpRequestOptions = NonNullable<HttpAuthConfig['authReq']>;
 
 /** Placeholder values by letter. */
 export type Placeholders = Readonly<
@@ -61,14 +59,6 @@ function formEncode(bytes: Buffer): string {
   return text;
 }
 
-function utf8(bytes: Buffer): string | null {
-  try {
-    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch {
-    return null;
-  }
-}
-
 export class RequestTemplate {
   /** Name of the configuration key. */
   readonly where: string;
@@ -105,9 +95,9 @@ export class RequestTemplate {
     if (this.json) {
       const values: [string, string][] = [];
       for (const [name, parts] of this.params) {
-        const value = utf8(bytesOf(parts, fields));
-        if (value === null) return null;
-        values.push([name, value]);
+        const value = bytesOf(parts, fields);
+        if (!isUtf8(value)) return null;
+        values.push([name, value.toString()]);
       }
       return { path: pathname + search, body: JSON.stringify(Object.fromEntries(values)) };
     }

@@ -5,7 +5,7 @@
 import { createHash, createPublicKey, createSecretKey, type KeyObject } from 'node:crypto';
 import type { JWTPayload, JWTVerifyGetKey, JWTVerifyOptions } from 'jose';
 import type { Clock } from '../../base/clock.ts';
-import { errorText, GatewayError } from '../../base/errors.ts';
+import { errorCode, errorText, GatewayError } from '../../base/errors.ts';
 import { isRecord } from '../../base/json.ts';
 import type { Given, JwtConfig } from '../../config/config.ts';
 import { NOT_AUTHORIZED, SERVER_UNAVAILABLE } from '../../mqtt/reason.ts';
@@ -304,10 +304,7 @@ export class JwtAuth implements UserSource, Rights {
 }
 
 function refusal(error: unknown): SourceAnswer {
-  if (!(error instanceof KeysUnavailable)) return refuse(isExpired(error) ? 'token-expired' : 'token-invalid');
+  if (!(error instanceof KeysUnavailable))
+    return refuse(errorCode(error) === 'ERR_JWT_EXPIRED' ? 'token-expired' : 'token-invalid');
   return { kind: 'refuse', reasonCode: SERVER_UNAVAILABLE, why: 'token-keys-unavailable' };
-}
-
-function isExpired(error: unknown): boolean {
-  return error instanceof Error && 'code' in error && error.code === 'ERR_JWT_EXPIRED';
 }

@@ -1,15 +1,17 @@
-// Fetches an issuer's public keys by URL, directly or through its discovery document. Made by realms.ts; serves jwt.ts.
-// Keys are cached, and refetched when old or when a key id is unknown. While the server is down, stale keys stay in use
-// for a limited time. Without keys, every token is refused. jose selects the key; its own remote key set is not used
-// because it ignores the gateway's limits and clock. Sources: RFC 7517 section 5, RFC 8414 section 3, OpenID Connect
-// Discovery 1.0 section 4.
+// Fetches an issuer's public keys by URL, directly or through its discovery document. Keys are cached, and refetched
+// when old or when a key id is unknown. While the server is down, stale keys stay in use for a limited time. Without
+// keys, every token is refused. jose selects the key; its own remote key set is not used because it ignores the
+// gateway's limits and clock. Sources: RFC 7517 section 5, RFC 8414 section 3, OpenID Connect Discovery 1.0 section 4.
+
 import type { JWTVerifyGetKey } from 'jose';
 import type { Clock } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import { isRecord } from '../../base/json.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import type { Log } from '../../base/log.ts';
 import { TokenBucket } from '../../base/token-bucket.ts';
+import { shownUrl } from '../../base/url.ts';
 import type { RemoteKeysConfig } from '../../config/config.ts';
+import { SourceHealth } from '../source-health.ts';
 
 export type RemoteKeyOptions = RemoteKeysConfig;
 
@@ -45,20 +47,18 @@ const UNKNOWN_BURST = 3;
 const UNKNOWN_PERIOD_MS = 10_000;
 /** Minimum delay after a failed fetch. */
 const RETRY_MS = 2000;
-const LOG_PERIOD_MS = 10_000;
 
 type Jose = typeof import('jose');
 
 export class RemoteKeys {
   private readonly options: RemoteKeyOptions;
   private readonly deps: RemoteKeyDeps;
-  private readonly warn: Log;
+  private readonly health: SourceHealth;
   private readonly ended = new AbortController();
   private readonly jose: Jose;
   private keys: JWTVerifyGetKey | null = null;
   private fetchedAtMs = 0;
   private failedAtMs = -RETRY_MS;
-  private down = false;
   private pending: Promise<boolean> | null = null;
   private readonly refetches = new TokenBucket(1000 / UNKNOWN_PERIOD_MS, 0, UNKNOWN_BURST);
 
@@ -66,7 +66,7 @@ export class RemoteKeys {
     this.options = options;
     this.deps = deps;
     this.jose = jose;
-    this.warn = limitLog(deps.log, () => deps.clock.mono(), LOG_PERIOD_MS);
+    this.health = new SourceHealth(deps.log, deps.clock);
   }
 
   /** The key for a token. Rejects with KeysUnavailable when there are no keys, with jose's error when none fits. */
@@ -127,26 +127,23 @@ export class RemoteKeys {
     this.keys = keys;
     this.fetchedAtMs = this.deps.clock.mono();
     this.failedAtMs = -RETRY_MS;
-    if (this.down) this.deps.log('info', 'AUTH-SOURCE-UP', { source: 'auth.jwt' });
-    this.down = false;
+    this.health.answered('auth.jwt');
     return true;
   }
 
   private failed(error: unknown): boolean {
     this.failedAtMs = this.deps.clock.mono();
-    if (this.ended.signal.aborted) return false;
-    this.down = true;
-    this.warn('warn', 'AUTH-SOURCE-DOWN', { source: 'auth.jwt', reason: errorText(error) });
+    if (!this.ended.signal.aborted) this.health.failed('auth.jwt', errorText(error));
     return false;
   }
 
   private async fetch(): Promise<JWTVerifyGetKey> {
     const url = this.options.jwksUrl ?? (await this.discover());
     const { keys } = await this.get(url);
-    if (!Array.isArray(keys)) throw new Error(`${shown(url)}: not a key set`);
+    if (!Array.isArray(keys)) throw new Error(`${shownUrl(url)}: not a key set`);
     // Skip symmetric keys: anyone who can read the set could sign with them.
     const usable = keys.filter((key: unknown) => isRecord(key) && typeof key.kty === 'string' && key.kty !== 'oct');
-    if (usable.length === 0) throw new Error(`${shown(url)}: no public key in it`);
+    if (usable.length === 0) throw new Error(`${shownUrl(url)}: no public key in it`);
     return this.jose.createLocalJWKSet({ keys: usable });
   }
 
@@ -155,12 +152,12 @@ export class RemoteKeys {
     const at = `${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`;
     const document = await this.get(at);
     // Another issuer's document would install that issuer's keys.
-    if (document.issuer !== issuer) throw new Error(`${shown(at)}: the document belongs to another issuer`);
+    if (document.issuer !== issuer) throw new Error(`${shownUrl(at)}: the document belongs to another issuer`);
     const uri = document.jwks_uri;
     if (typeof uri !== 'string' || !/^https?:\/\//.test(uri) || !URL.canParse(uri))
-      throw new Error(`${shown(at)}: jwks_uri is missing or not a web address`);
+      throw new Error(`${shownUrl(at)}: jwks_uri is missing or not a web address`);
     if (at.startsWith('https:') && !uri.startsWith('https:'))
-      throw new Error(`${shown(at)}: jwks_uri does not use TLS; keys are not fetched over http`);
+      throw new Error(`${shownUrl(at)}: jwks_uri does not use TLS; keys are not fetched over http`);
     return uri;
   }
 
@@ -180,14 +177,8 @@ export class RemoteKeys {
       const json: unknown = JSON.parse(body.toString('utf8'));
       if (isRecord(json)) return json;
     } catch (error) {
-      throw new Error(`${shown(url)}: ${error instanceof SyntaxError ? 'not JSON' : errorText(error)}`);
+      throw new Error(`${shownUrl(url)}: ${error instanceof SyntaxError ? 'not JSON' : errorText(error)}`);
     }
-    throw new Error(`${shown(url)}: not a JSON object`);
+    throw new Error(`${shownUrl(url)}: not a JSON object`);
   }
-}
-
-/** For the log: without user, password and query. */
-function shown(url: string): string {
-  const { origin, pathname } = new URL(url);
-  return `${origin}${pathname}`;
 }

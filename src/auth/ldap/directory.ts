@@ -65,7 +65,9 @@ export class Directory implements UserSource, Rights {
   private due = new Set<string>();
   private forgetAbove = REMEMBERED_USERS;
 
-  private constructor(options: LdapOptions, contexts: TlsSource<SecureContext>, deps: DirectoryDeps) {
+  /** Reads the certificates; connects to nothing. Throws AUTH-SOURCE for a bad file or filter. */
+  constructor(options: LdapOptions, deps: DirectoryDeps) {
+    const contexts = contextsOf(options);
     const { startTls, proxyUrl } = options;
     const servers = options.url.map((url) => ({ url, startTls, contexts, proxyUrl }));
     this.deps = deps;
@@ -73,11 +75,6 @@ export class Directory implements UserSource, Rights {
     this.pool = new LdapPool(servers, options, deps.clock, deps.log);
     this.required = options.requireGroups.map((group) => group.toLowerCase());
     this.recheckMs = options.recheckMs;
-  }
-
-  /** Reads the certificates; connects to nothing. Throws AUTH-SOURCE for a bad file or filter. */
-  static async load(options: LdapOptions, deps: DirectoryDeps): Promise<Directory> {
-    return new Directory(options, contextsOf(options), deps);
   }
 
   /** Looks up the users of these clients immediately and every `recheck` after that, until close(). */

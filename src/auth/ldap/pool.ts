@@ -1,9 +1,11 @@
-// The connections to the servers of one directory: bounded in number, reused, with failover. Used by directory.ts. Work
-// waits in a bounded queue for a bounded time. Failures are logged and returned, never thrown.
+// The connections to the servers of one directory: bounded in number, reused, with failover. Work waits in a bounded
+// queue for a bounded time. Failures are logged and returned, never thrown.
+
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import type { Log } from '../../base/log.ts';
 import { type Asker, Gate } from '../gate.ts';
+import { SourceHealth } from '../source-health.ts';
 import { LdapConnection, type LdapWork, type Server } from './connection.ts';
 import type { LdapOptions } from './options.ts';
 
@@ -11,7 +13,6 @@ import type { LdapOptions } from './options.ts';
 const WAITING_PER_CONNECTION = 128;
 /** Firewalls drop idle connections silently, but not this soon. */
 const IDLE_MS = 30_000;
-const LOG_PERIOD_MS = 10_000;
 /** Limits the logged reason, which includes text from the server. */
 const REASON_CHARACTERS = 300;
 
@@ -21,8 +22,7 @@ interface Replica {
   readonly server: Server;
   /** Idle connections and the timers that close them. */
   readonly idle: Map<LdapConnection, Timer>;
-  readonly warn: Log;
-  down: boolean;
+  readonly health: SourceHealth;
 }
 
 export class LdapPool {
@@ -30,18 +30,15 @@ export class LdapPool {
   private readonly timeoutMs: number;
   private readonly gate: Gate;
   private readonly clock: Clock;
-  private readonly log: Log;
   /** Index of the replica that answered last. */
   private preferred = 0;
   private closed = false;
 
   constructor(servers: readonly Server[], { poolSize, timeoutMs }: LdapOptions, clock: Clock, log: Log) {
-    const limited = (): Log => limitLog(log, () => clock.mono(), LOG_PERIOD_MS);
-    this.replicas = servers.map((server) => ({ server, idle: new Map(), warn: limited(), down: false }));
+    this.replicas = servers.map((server) => ({ server, idle: new Map(), health: new SourceHealth(log, clock) }));
     this.timeoutMs = timeoutMs;
     this.gate = new Gate(poolSize, poolSize * WAITING_PER_CONNECTION);
     this.clock = clock;
-    this.log = log;
   }
 
   /** Tries the servers in turn until one completes the work, so it may run more than once. */
@@ -57,7 +54,7 @@ export class LdapPool {
   }
 
   private async onAny<T>(work: LdapWork<T>, endsAt: number): Promise<T | Unavailable> {
-    const { replicas, preferred, clock, log } = this;
+    const { replicas, preferred, clock } = this;
     if (clock.mono() >= endsAt) return 'source-busy';
     for (let tried = 0; tried < replicas.length; tried++) {
       const index = (preferred + tried) % replicas.length;
@@ -66,13 +63,11 @@ export class LdapPool {
       try {
         // Split the timeout, so an unresponsive server leaves time for the others.
         const result = await this.on(replica, work, (endsAt - clock.mono()) / (replicas.length - tried));
-        if (replica.down) log('info', 'AUTH-SOURCE-UP', { source });
-        replica.down = false;
+        replica.health.answered(source);
         this.preferred = index;
         return result;
       } catch (error) {
-        replica.down = true;
-        replica.warn('warn', 'AUTH-SOURCE-DOWN', { source, reason: errorText(error).slice(0, REASON_CHARACTERS) });
+        replica.health.failed(source, errorText(error).slice(0, REASON_CHARACTERS));
       }
     }
     return 'source-down';

@@ -3,6 +3,7 @@
 // proof all get the same refusal, the last two after the same number of steps.
 //   client-first  n,,n=<user>,r=<nonce>            server-first  r=<nonce><ours>,s=<salt>,i=<iterations>
 //   client-final  c=<header>,r=<nonce>,p=<proof>   server-final  v=<signature>
+import { isUtf8 } from 'node:buffer';
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { boundedKey } from '../../base/brief.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY } from '../../mqtt/reason.ts';
@@ -181,13 +182,8 @@ class ScramExchange implements EnhancedExchange {
       // The first message may be empty (RFC 4422 section 5): ask the client to continue.
       return this.state === 'first' ? { kind: 'continue', data: null } : this.fail('scram-message');
     }
-    if (data.length > LONGEST_MESSAGE_BYTES) return this.fail('scram-message');
-    let message: string;
-    try {
-      message = new TextDecoder('utf-8', { fatal: true }).decode(data);
-    } catch {
-      return this.fail('scram-message');
-    }
+    if (data.length > LONGEST_MESSAGE_BYTES || !isUtf8(data)) return this.fail('scram-message');
+    const message = new TextDecoder().decode(data);
     if (this.state === 'first') return this.clientFirst(message);
     return this.state === 'final' ? this.clientFinal(message) : this.fail('scram-message');
   }

@@ -1,8 +1,10 @@
 // A gateway secret that survives restarts, used for SCRAM's decoy salts. Called by chain.ts at start. Kept in a file
 // next to the store if there is one; otherwise derived from the machine id; otherwise random. Sources: machine-id(5),
 // which must only be used through a keyed hash.
+
 import { createHmac, randomBytes } from 'node:crypto';
-import { closeSync, openSync, readFileSync, writeSync } from 'node:fs';
+import { closeSync, openSync, writeSync } from 'node:fs';
+import { textOrEmpty } from '../../base/optional-files.ts';
 
 const BYTES = 32;
 const MACHINE_IDS = ['/etc/machine-id', '/var/lib/dbus/machine-id'] as const;
@@ -15,8 +17,8 @@ export function stableSecret(path: string | null, machineIds: readonly string[] 
 
 /** Reads the secret file, or creates it; null if neither works. */
 function keptSecret(path: string): Buffer | null {
-  const known = readSecret(path);
-  if (known !== null) return known;
+  const known = Buffer.from(textOrEmpty(path), 'base64');
+  if (known.length === BYTES) return known;
   const made = randomBytes(BYTES);
   try {
     const file = openSync(path, 'wx', 0o600);
@@ -28,23 +30,10 @@ function keptSecret(path: string): Buffer | null {
   }
 }
 
-function readSecret(path: string): Buffer | null {
-  try {
-    const secret = Buffer.from(readFileSync(path, 'latin1'), 'base64');
-    return secret.length === BYTES ? secret : null;
-  } catch {
-    return null;
-  }
-}
-
 function machineSecret(paths: readonly string[]): Buffer | null {
   for (const path of paths) {
-    try {
-      const id = readFileSync(path, 'latin1').trim();
-      if (/^[0-9a-f]{32}$/.test(id) && !/^0+$/.test(id)) return createHmac('sha256', id).update(PURPOSE).digest();
-    } catch {
-      // Try the next path.
-    }
+    const id = textOrEmpty(path).trim();
+    if (/^[0-9a-f]{32}$/.test(id) && !/^0+$/.test(id)) return createHmac('sha256', id).update(PURPOSE).digest();
   }
   return null;
 }

@@ -1,6 +1,6 @@
 // `tidegate bench`: a load generator for MQTT brokers and for the SP side of bridges; also what `make bench` runs.
-// Called by cli/cli.ts. Turns options into LoadOptions, shows a progress line on a terminal and a table (or JSON) at
-// the end. Exit code 1 when messages were lost or came out of order at QoS 1 and 2, or a client was refused.
+// Turns options into LoadOptions, shows a progress line on a terminal and a table (or JSON) at the end. Exit code 1
+// when messages were lost or came out of order at QoS 1 and 2, or a client was refused.
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
 import { SYSTEM_TLS } from '../../base/system-tls.ts';
@@ -8,7 +8,7 @@ import { remoteTarget } from '../../bridge/mqtt/connect.ts';
 import type { Qos, Version } from '../../mqtt/packet.ts';
 import type { DialTarget } from '../../transport/transport.ts';
 import type { Context, Io } from '../command.ts';
-import { qos } from '../mqtt/options.ts';
+import { qos, VERSIONS } from '../mqtt/options.ts';
 import type { SpTarget, WorkloadOptions } from './load.ts';
 import { MIN_PAYLOAD } from './payload.ts';
 import { type LoadResult, LoadRun, type Progress } from './run.ts';
@@ -67,20 +67,8 @@ function positive(text: string): number {
   return value;
 }
 
-const VERSIONS: Readonly<Record<string, Version>> = Object.assign(Object.create(null), {
-  '31': 3,
-  mqttv31: 3,
-  '3.1': 3,
-  '311': 4,
-  mqttv311: 4,
-  '3.1.1': 4,
-  '4': 4,
-  '5': 5,
-  mqttv5: 5,
-});
-
 function protocolVersion(text: string): Version {
-  const version = VERSIONS[text];
+  const version = text === '4' ? 4 : VERSIONS.get(text);
   if (version === undefined) throw new InvalidArgumentError('It must be 31, 311 or 5.');
   return version;
 }

@@ -63,21 +63,6 @@ export interface LoadEvents {
   failed(why: string): void;
 }
 
-export interface LoadPublisher {
-  /** Resolves when it may send. */
-  readonly ready: Promise<void>;
-  /** Messages per block. */
-  readonly blockCount: number;
-  sent: number;
-  /** Acknowledged by the broker; QoS 0 and SP: written. */
-  acknowledged: number;
-  /** Whether a block is free. */
-  free(): boolean;
-  /** Sends `count` messages (1 to blockCount), stamped with `timeUs`. */
-  send(count: number, timeUs: number): void;
-  close(): void;
-}
-
 export interface Subscriber {
   readonly ready: Promise<void>;
   readonly meter: { readonly received: number; readonly disorder: number; readonly gaps: number };

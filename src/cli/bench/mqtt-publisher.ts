@@ -1,5 +1,6 @@
-// The load generator's MQTT publisher: sends prebuilt PUBLISH blocks, tracks their acks. Used by run.ts. Each block has
-// fixed packet ids and is reused once all its messages are acknowledged [MQTT-2.2.1-3].
+// The load generator's MQTT publisher: sends prebuilt PUBLISH blocks, tracks their acks. Each block has fixed packet
+// ids and is reused once all its messages are acknowledged [MQTT-2.2.1-3].
+
 import { ProtocolError } from '../../base/errors.ts';
 import { writeAck } from '../../mqtt/codec/ack.ts';
 import { newFrame } from '../../mqtt/codec/codec.ts';
@@ -8,16 +9,9 @@ import { readFrame } from '../../mqtt/codec/frame.ts';
 import { encodePublish } from '../../mqtt/codec/publish.ts';
 import { CONNACK, CONNECT, DISCONNECT, PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../mqtt/packet-type.ts';
 import { Block, topicDigits } from './block.ts';
-import {
-  BLOCK_BYTES,
-  blockCount,
-  type LoadEvents,
-  type LoadPublisher,
-  prefixOf,
-  type WorkloadOptions,
-} from './load.ts';
+import { LoadPublisher } from './client.ts';
+import { BLOCK_BYTES, blockCount, type LoadEvents, prefixOf, type WorkloadOptions } from './load.ts';
 import { makePayload } from './payload.ts';
-import { Wire } from './wire.ts';
 
 /** A publisher expects only CONNACK and acknowledgements, which are short. */
 const MAX_PACKET = 65_536;
@@ -47,52 +41,16 @@ export function topicOf(options: WorkloadOptions, n: number, publisher = 0): str
   return prefixOf(options, publisher) + String(n % options.topics).padStart(width, '0');
 }
 
-export class MqttPublisher implements LoadPublisher {
-  readonly ready: Promise<void>;
-  blockCount = 1;
-  sent = 0;
-  acknowledged = 0;
-  private blocks: Block[] = [];
-  private next = 0;
-  private readonly written: (() => void)[] = [];
-  private readonly wire: Wire;
+export class MqttPublisher extends LoadPublisher {
   private readonly options: WorkloadOptions;
-  private readonly events: LoadEvents;
   private readonly index: number;
   private readonly frame = newFrame();
-  private becomeReady: () => void = () => {};
   private connected = false;
 
   constructor(options: WorkloadOptions, index: number, clientId: string, events: LoadEvents) {
+    super(`publisher ${index}`, events, options.broker, BLOCK_BYTES, connectPacket(options, clientId));
     this.options = options;
-    this.events = events;
     this.index = index;
-    this.ready = new Promise((resolve) => {
-      this.becomeReady = resolve;
-    });
-    this.wire = new Wire(options.broker, BLOCK_BYTES, this, connectPacket(options, clientId));
-  }
-
-  free(): boolean {
-    return this.blocks[this.next].pending === 0;
-  }
-
-  send(count: number, timeUs: number): void {
-    const block = this.blocks[this.next];
-    block.pending = count;
-    const bytes = block.fill(count, timeUs, this.sent);
-    this.sent += count;
-    if (this.options.qos === 0) this.wire.write(bytes, this.written[this.next]);
-    else this.wire.write(bytes);
-    this.next = (this.next + 1) % this.blocks.length;
-  }
-
-  close(): void {
-    this.wire.close();
-  }
-
-  lost(why: string): void {
-    this.events.failed(`publisher ${this.index}: ${why}`);
   }
 
   consume(buffer: Buffer, start: number, end: number): number {
@@ -172,12 +130,8 @@ export class MqttPublisher implements LoadPublisher {
       const messages: Buffer[] = [];
       for (let i = 0; i < this.blockCount; i++) messages.push(message(0, first + i + 1));
       const block = new Block(messages, bytes - size, digits);
-      this.blocks.push(block);
-      this.written.push(() => {
-        this.acknowledged += block.pending;
-        block.pending = 0;
-        this.events.progress();
-      });
+      if (qos === 0) this.addUnacknowledged(block);
+      else this.blocks.push(block);
     }
   }
 }

@@ -1,6 +1,7 @@
 // The load generator's MQTT subscriber. All messages are the same size, so runs are counted by their length. Only the
-// first and last of a run are checked (order, latency, validity), or all on request. Used by run.ts. QoS 1 and 2 are
-// acknowledged with one write per chunk read.
+// first and last of a run are checked (order, latency, validity), or all on request. QoS 1 and 2 are acknowledged with
+// one write per chunk read.
+
 import { ProtocolError } from '../../base/errors.ts';
 import { writeAck } from '../../mqtt/codec/ack.ts';
 import { newFrame } from '../../mqtt/codec/codec.ts';
@@ -8,6 +9,7 @@ import { decodeConnack } from '../../mqtt/codec/connect.ts';
 import { readFrame } from '../../mqtt/codec/frame.ts';
 import { decodeSuback, encodeSubscribe } from '../../mqtt/codec/subscribe.ts';
 import { CONNACK, PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL, SUBACK, SUBSCRIBE } from '../../mqtt/packet-type.ts';
+import { LoadClient } from './client.ts';
 import { type LoadEvents, prefixOf, type Subscriber, type WorkloadOptions } from './load.ts';
 import { type LatencyHistogram, Meter } from './meter.ts';
 import { connectPacket } from './mqtt-publisher.ts';
@@ -18,17 +20,13 @@ const READ_BYTES = 262_144;
 /** Enough for the CONNACK that forget() waits for. */
 const FORGET_BYTES = 1024;
 
-export class MqttSubscriber implements Subscriber {
-  readonly ready: Promise<void>;
+export class MqttSubscriber extends LoadClient implements Subscriber {
   readonly meter: Meter;
-  private readonly wire: Wire;
   private readonly options: WorkloadOptions;
-  private readonly events: LoadEvents;
   private readonly index: number;
   private readonly clientId: string;
   private readonly maxPacket: number;
   private readonly frame = newFrame();
-  private becomeReady: () => void = () => {};
   /** Bytes of each PUBLISH, known from the first one. */
   private stride = 0;
   /** Offset of the packet id in a PUBLISH above QoS 0. */
@@ -43,25 +41,18 @@ export class MqttSubscriber implements Subscriber {
     latency: LatencyHistogram,
     events: LoadEvents,
   ) {
+    super(
+      `subscriber ${index}`,
+      events,
+      options.subscribersBroker,
+      READ_BYTES,
+      connectPacket(options, clientId, !options.durable),
+    );
     this.options = options;
-    this.events = events;
     this.index = index;
     this.clientId = clientId;
     this.maxPacket = options.size + 66_000;
     this.meter = new Meter(options.publishers, latency, options.checkAll);
-    this.ready = new Promise((resolve) => {
-      this.becomeReady = resolve;
-    });
-    this.wire = new Wire(
-      options.subscribersBroker,
-      READ_BYTES,
-      this,
-      connectPacket(options, clientId, !options.durable),
-    );
-  }
-
-  close(): void {
-    this.wire.close();
   }
 
   forget(): Promise<void> {
@@ -81,10 +72,6 @@ export class MqttSubscriber implements Subscriber {
         connectPacket(this.options, this.clientId),
       );
     });
-  }
-
-  lost(why: string): void {
-    this.events.failed(`subscriber ${this.index}: ${why}`);
   }
 
   consume(buffer: Buffer, start: number, end: number): number {

@@ -1,9 +1,11 @@
 // One load generator run: connects, sustains the window or rate, detects stalls, reports. Called by bench.ts with plain
 // options. Closed loop: nothing is sent beyond the window, so a slow broker is measured, not flooded. Throughput is
 // measured from the end of the warm-up to the last message received.
+
 import { randomBytes } from 'node:crypto';
 import { GatewayError } from '../../base/errors.ts';
-import type { LoadEvents, LoadPublisher, Subscriber, WorkloadOptions } from './load.ts';
+import type { LoadPublisher } from './client.ts';
+import type { LoadEvents, Subscriber, WorkloadOptions } from './load.ts';
 import { LatencyHistogram } from './meter.ts';
 import { MqttPublisher } from './mqtt-publisher.ts';
 import { MqttSubscriber } from './mqtt-subscriber.ts';

@@ -1,6 +1,7 @@
 // The load generator's SP publisher (pub0 or pair0) and subscriber (sub0 or pair0). The publisher sends prebuilt blocks
 // of `prefix + payload` frames; the subscriber counts frames by length and accepts any that end in the payload. Both
-// dial. Used by run.ts.
+// dial.
+
 import { ProtocolError } from '../../base/errors.ts';
 import {
   encodeGreeting,
@@ -12,18 +13,17 @@ import {
   writeFrameHeader,
 } from '../../sp/wire.ts';
 import { Block, topicDigits } from './block.ts';
+import { LoadClient, LoadPublisher } from './client.ts';
 import {
   BLOCK_BYTES,
   blockCount,
   type LoadEvents,
-  type LoadPublisher,
   type SpTarget,
   type Subscriber,
   type WorkloadOptions,
 } from './load.ts';
 import { type LatencyHistogram, Meter } from './meter.ts';
 import { makePayload, nowUs } from './payload.ts';
-import { Wire, type WireUser } from './wire.ts';
 
 /** Protocol numbers on the wire (sp.ts). */
 const PUB0 = 0x20;
@@ -31,40 +31,12 @@ const SUB0 = 0x21;
 const PAIR0 = 0x10;
 const READ_BYTES = 262_144;
 
-/** Exchanges greetings, then passes frames to the subclass. */
-abstract class SpWire implements WireUser {
-  readonly ready: Promise<void>;
-  protected readonly wire: Wire;
-  protected readonly target: SpTarget;
-  private readonly greeting: GreetingReader;
-  private greeted = false;
-  private becomeReady: () => void = () => {};
-
-  constructor(target: SpTarget, own: number, peer: number, bufferBytes: number) {
-    this.target = target;
-    this.greeting = new GreetingReader(peer);
-    this.ready = new Promise((resolve) => {
-      this.becomeReady = resolve;
-    });
-    this.wire = new Wire(target.address, bufferBytes, this, encodeGreeting(own));
-  }
-
-  abstract lost(why: string): void;
-  protected abstract frames(buffer: Buffer, start: number, end: number): number;
-
-  close(): void {
-    this.wire.close();
-  }
-
-  consume(buffer: Buffer, start: number, end: number): number {
-    if (this.greeted) return this.frames(buffer, start, end);
-    if (end - start < GREETING_BYTES) return start;
-    const result = this.greeting.push(buffer.subarray(start, start + GREETING_BYTES), 0);
-    if (result !== 'ok') throw new ProtocolError(0x82, `SP greeting: ${result}`);
-    this.greeted = true;
-    this.becomeReady();
-    return this.frames(buffer, start + GREETING_BYTES, end);
-  }
+/** Checks the peer's greeting at `start`. False while it is incomplete; throws ProtocolError for a wrong one. */
+function isGreeting(buffer: Buffer, start: number, end: number, peer: number): boolean {
+  if (end - start < GREETING_BYTES) return false;
+  const result = new GreetingReader(peer).push(buffer.subarray(start, start + GREETING_BYTES), 0);
+  if (result !== 'ok') throw new ProtocolError(0x82, `SP greeting: ${result}`);
+  return true;
 }
 
 /** The prefix of frame `n`, with {topic} replaced by a fixed-width topic number. */
@@ -73,18 +45,13 @@ function prefixOf({ framePrefix, topics }: WorkloadOptions, n: number): string {
   return framePrefix.replaceAll('{topic}', String(n % topics).padStart(width, '0'));
 }
 
-export class SpPublisher extends SpWire implements LoadPublisher {
-  readonly blockCount: number;
-  sent = 0;
-  acknowledged = 0;
-  private readonly blocks: Block[] = [];
-  private readonly written: (() => void)[] = [];
-  private next = 0;
-  private readonly events: LoadEvents;
+export class SpPublisher extends LoadPublisher {
+  /** The protocol that the peer must announce; null once it has. */
+  private awaited: number | null;
 
   constructor(options: WorkloadOptions, target: SpTarget, index: number, events: LoadEvents) {
-    super(target, options.pair ? PAIR0 : PUB0, options.pair ? PAIR0 : SUB0, BLOCK_BYTES);
-    this.events = events;
+    super('SP publisher', events, target.address, BLOCK_BYTES, encodeGreeting(options.pair ? PAIR0 : PUB0));
+    this.awaited = options.pair ? PAIR0 : SUB0;
     const payload = makePayload(options.size, index);
     const frame = (n: number): Buffer => {
       const body = Buffer.concat([Buffer.from(prefixOf(options, n)), payload]);
@@ -96,50 +63,32 @@ export class SpPublisher extends SpWire implements LoadPublisher {
     this.blockCount = blockCount(length, options.window, options.rate);
     const digits = topicDigits(options.topics, 0, frame);
     const frames = new Array<Buffer>(this.blockCount).fill(frame(0));
-    for (let b = 0; b < 8; b++) {
-      const block = new Block(frames, length - options.size, digits);
-      this.blocks.push(block);
-      this.written.push(() => {
-        this.acknowledged += block.pending;
-        block.pending = 0;
-        this.events.progress();
-      });
-    }
+    for (let b = 0; b < 8; b++) this.addUnacknowledged(new Block(frames, length - options.size, digits));
   }
 
-  free(): boolean {
-    return this.blocks[this.next].pending === 0;
-  }
-
-  send(count: number, timeUs: number): void {
-    const block = this.blocks[this.next];
-    block.pending = count;
-    this.wire.write(block.fill(count, timeUs, this.sent), this.written[this.next]);
-    this.sent += count;
-    this.next = (this.next + 1) % this.blocks.length;
-  }
-
-  lost(why: string): void {
-    this.events.failed(`SP publisher: ${why}`);
-  }
-
-  protected frames(_buffer: Buffer, _start: number, end: number): number {
+  consume(buffer: Buffer, start: number, end: number): number {
+    if (this.awaited !== null && !isGreeting(buffer, start, end, this.awaited)) return start;
+    this.awaited = null;
+    this.becomeReady();
     // The load is one-way: discard any input.
     return end;
   }
 }
 
-export class SpSubscriber extends SpWire implements Subscriber {
+export class SpSubscriber extends LoadClient implements Subscriber {
   readonly meter: Meter;
-  private readonly events: LoadEvents;
+  /** The protocol that the peer must announce; null once it has. */
+  private awaited: number | null;
+  private readonly headerBytes: number;
   private readonly size: number;
   private readonly checkAll: boolean;
   /** Bytes of each frame with its header, known from the first one. */
   private stride = 0;
 
   constructor(options: WorkloadOptions, target: SpTarget, latency: LatencyHistogram, events: LoadEvents) {
-    super(target, options.pair ? PAIR0 : SUB0, options.pair ? PAIR0 : PUB0, READ_BYTES);
-    this.events = events;
+    super('SP subscriber', events, target.address, READ_BYTES, encodeGreeting(options.pair ? PAIR0 : SUB0));
+    this.awaited = options.pair ? PAIR0 : PUB0;
+    this.headerBytes = target.ipc ? IPC_HEADER_BYTES : TCP_HEADER_BYTES;
     this.size = options.size;
     this.checkAll = options.checkAll;
     this.meter = new Meter(options.publishers, latency, options.checkAll);
@@ -150,14 +99,17 @@ export class SpSubscriber extends SpWire implements Subscriber {
     return Promise.resolve();
   }
 
-  lost(why: string): void {
-    this.events.failed(`SP subscriber: ${why}`);
+  consume(buffer: Buffer, start: number, end: number): number {
+    if (this.awaited === null) return this.frames(buffer, start, end);
+    if (!isGreeting(buffer, start, end, this.awaited)) return start;
+    this.awaited = null;
+    this.becomeReady();
+    return this.frames(buffer, start + GREETING_BYTES, end);
   }
 
-  protected frames(buffer: Buffer, start: number, end: number): number {
-    const { meter, size } = this;
+  private frames(buffer: Buffer, start: number, end: number): number {
+    const { meter, size, headerBytes } = this;
     const timeUs = nowUs();
-    const headerBytes = this.target.ipc ? IPC_HEADER_BYTES : TCP_HEADER_BYTES;
     const before = meter.received;
     let at = start;
     while (end - at >= headerBytes) {

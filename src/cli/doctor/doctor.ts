@@ -1,14 +1,15 @@
-// `tidegate doctor [-c FILE]`: checks that this machine can run a configuration. Suggests fixes. Called by cli.ts.
-// Starts no gateway and does not disturb a running one. Exit codes: 0 no failures (warnings allowed), 1 failures, 78
-// invalid configuration.
+// `tidegate doctor [-c FILE]`: checks that this machine can run a configuration. Suggests fixes. Starts no gateway and
+// does not disturb a running one. Exit codes: 0 no failures (warnings allowed), 1 failures, 78 invalid configuration.
+
 import type { Command } from 'commander';
 import { loadConfig } from '../../config/load.ts';
 import { formatProblem } from '../../config/problem.ts';
 import { bridgeRights } from '../../gateway/bridge-rights.ts';
 import { missingPackages } from '../../gateway/packages.ts';
+import type { CheckPlace } from '../check.ts';
 import type { Context, Io } from '../command.ts';
 import { localGateways } from '../ctl/local.ts';
-import { checkSets, configOptions } from '../start.ts';
+import { configOptions, type StartOptions } from '../start.ts';
 import { checkDisk, checkFiles } from './files.ts';
 import { type Finding, Findings } from './finding.ts';
 import { checkClock, checkLimits, checkMemory, checkService } from './machine.ts';
@@ -16,10 +17,7 @@ import { checkCertificates, checkPeers } from './peers.ts';
 import { checkPorts } from './ports.ts';
 import { checkRunning } from './running.ts';
 
-export interface DoctorOptions {
-  readonly config?: string;
-  readonly set?: readonly string[];
-  readonly nanomqDefaults?: boolean;
+export interface DoctorOptions extends StartOptions {
   readonly json?: boolean;
   /** Show only warnings and failures. */
   readonly quiet?: boolean;
@@ -27,13 +25,8 @@ export interface DoctorOptions {
   readonly peers?: boolean;
 }
 
-export interface DoctorPlace {
-  readonly env: Readonly<Record<string, string | undefined>>;
-  readonly cwd: string;
-}
-
 /** Returns the exit code. Throws ConfigError and CFG-READ like loadConfig. */
-export async function doctor(options: DoctorOptions, io: Pick<Io, 'stdout'>, place: DoctorPlace): Promise<number> {
+export async function doctor(options: DoctorOptions, io: Pick<Io, 'stdout'>, place: CheckPlace): Promise<number> {
   const { config: file, set, nanomqDefaults } = options;
   const { env, cwd } = place;
   const loaded = loadConfig({ file, set, nanomqDefaults, env, cwd });
@@ -88,8 +81,7 @@ export function registerDoctor(program: Command, context: Context): void {
       '\nRun it as the user of the gateway: sudo -u tidegate tidegate doctor -c FILE\n' +
         'Exit codes: 0 no errors, 1 errors found, 78 invalid configuration.',
     )
-    .action(async (options: DoctorOptions & { set: string[] }) => {
-      checkSets(options.set);
+    .action(async (options: DoctorOptions) => {
       context.exit(await doctor(options, context.io, { env: process.env, cwd: process.cwd() }));
     });
 }

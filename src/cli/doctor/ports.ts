@@ -1,10 +1,11 @@
 // `tidegate doctor`, ports: checks that each configured address can be bound. Binds each briefly, and identifies the
 // owner of a port in use. Source: proc(5), /proc/net/tcp.
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
-import { parseSpUrl } from '../../base/sp-url.ts';
+
+import { readlinkSync } from 'node:fs';
+import { namesOrEmpty, textOrEmpty } from '../../base/optional-files.ts';
 import { listenErrorText } from '../../base/system-error.ts';
 import type { Config } from '../../config/config.ts';
-import { nngBridges } from '../../config/nng-bridges.ts';
+import { needsOf } from '../../gateway/addresses.ts';
 import { bindError } from '../../gateway/probe/nng.ts';
 import { type Finding, Findings } from './finding.ts';
 
@@ -16,23 +17,16 @@ export interface WantedPort {
 
 /** TCP addresses that this configuration listens on, except those with port 0. */
 function wantedPorts(config: Config): WantedPort[] {
-  const { listeners, httpServer, metrics, bridges } = config;
-  const wanted: WantedPort[] = listeners
-    .filter(({ kind }) => kind !== 'unix')
-    .map(({ name, host, port }) => ({ key: `listeners.${name}`, host, port }));
+  const { httpServer, metrics } = config;
+  const needs = needsOf(config).flatMap(({ owner: key, kind, address }): WantedPort[] =>
+    kind !== 'datagram' && 'host' in address ? [{ key, ...address }] : [],
+  );
+  const wanted = needs.filter(({ key }) => key.startsWith('listeners.'));
+  const others = needs.slice(wanted.length);
   if (httpServer !== null) wanted.push({ key: 'http_server', host: httpServer.ipAddr, port: httpServer.port });
   if (metrics !== null) wanted.push({ key: 'metrics', host: metrics.host, port: metrics.port });
-  for (const { name, enable, protocol, otherBinds, ...first } of config.proxy)
-    for (const { host, port } of enable && protocol !== 'udp' ? [first, ...otherBinds] : [])
-      wanted.push({ key: `proxy.${name}`, host, port });
-  for (const bridge of nngBridges(bridges.nng)) {
-    if (!bridge.enable || bridge.mode !== 'listen') continue;
-    for (const url of bridge.urls) {
-      const parsed = parseSpUrl(url);
-      if ('port' in parsed) wanted.push({ key: `bridges.nng.${bridge.type}.${bridge.name}`, ...parsed });
-    }
-  }
-  return wanted.filter(({ port }) => port !== 0);
+
+  return [...wanted, ...others].filter(({ port }) => port !== 0);
 }
 
 /** @param pids running gateways, whose ports do not count as conflicts */
@@ -69,7 +63,7 @@ function adviceFor(code: string | undefined, port: number, owner: { pid: number;
 
 /** A gateway without http_server has no control socket, so it is known by its command line. */
 function isGateway(pid: number): boolean {
-  const words = textOf(`/proc/${pid}/cmdline`).split('\0');
+  const words = textOrEmpty(`/proc/${pid}/cmdline`).split('\0');
   return words.some((word, i) => /(?:^|\/)(?:tidegate|dist\/main\.js)$/.test(word) && words[i + 1] === 'start');
 }
 
@@ -77,11 +71,11 @@ function isGateway(pid: number): boolean {
 function listenerOf(port: number): { pid: number; name: string } | null {
   const inodes = new Set(['/proc/net/tcp', '/proc/net/tcp6'].flatMap((file) => listeningInodes(file, port)));
   if (inodes.size === 0) return null;
-  for (const pid of entries('/proc').filter((name) => /^\d+$/.test(name))) {
-    for (const fd of entries(`/proc/${pid}/fd`)) {
+  for (const pid of namesOrEmpty('/proc').filter((name) => /^\d+$/.test(name))) {
+    for (const fd of namesOrEmpty(`/proc/${pid}/fd`)) {
       const inode = /^socket:\[(\d+)\]$/.exec(linkOf(`/proc/${pid}/fd/${fd}`))?.[1];
       if (inode !== undefined && inodes.has(inode))
-        return { pid: Number(pid), name: textOf(`/proc/${pid}/comm`).trim() };
+        return { pid: Number(pid), name: textOrEmpty(`/proc/${pid}/comm`).trim() };
     }
   }
   return null;
@@ -90,27 +84,11 @@ function listenerOf(port: number): { pid: number; name: string } | null {
 /** Lines of /proc/net/tcp: number, local address, remote address, state (0A = listening) ... the tenth is the inode. */
 function listeningInodes(file: string, port: number): string[] {
   const wanted = `:${port.toString(16).toUpperCase().padStart(4, '0')}`;
-  return textOf(file)
+  return textOrEmpty(file)
     .split('\n')
     .map((line) => line.trim().split(/\s+/))
     .filter((columns) => columns[1]?.endsWith(wanted) && columns[3] === '0A')
     .map((columns) => columns[9]);
-}
-
-function entries(folder: string): string[] {
-  try {
-    return readdirSync(folder);
-  } catch {
-    return [];
-  }
-}
-
-function textOf(file: string): string {
-  try {
-    return readFileSync(file, 'utf8');
-  } catch {
-    return '';
-  }
 }
 
 function linkOf(path: string): string {

@@ -1,9 +1,9 @@
-// `tidegate init KIND [-o FILE]`: writes a commented starter configuration. Called by cli.ts. Overwrites an existing
-// file only with --force. The templates pass `tidegate check`. Starts nothing. Exit codes: 0 written, 1 failed.
+// `tidegate init KIND [-o FILE]`: writes a commented starter configuration. Overwrites an existing file only with
+// --force. The templates pass `tidegate check`. Starts nothing. Exit codes: 0 written, 1 failed.
 import { writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
-import { GatewayError } from '../../base/errors.ts';
+import { errorCode, GatewayError } from '../../base/errors.ts';
 import { systemErrorText } from '../../base/system-error.ts';
 import type { Context, Io } from '../command.ts';
 import { usage } from '../usage.ts';
@@ -35,8 +35,8 @@ export function init(options: InitOptions, io: Pick<Io, 'stdout' | 'stderr'>, cw
   try {
     writeFileSync(resolve(cwd, output), text, { mode: FILE_MODE, flag: options.force === true ? 'w' : 'wx' });
   } catch (error) {
-    const there = error instanceof Error && 'code' in error && error.code === 'EEXIST';
-    const what = there ? 'the file already exists; --force replaces it' : systemErrorText(error);
+    const what =
+      errorCode(error) === 'EEXIST' ? 'the file already exists; --force replaces it' : systemErrorText(error);
     throw new GatewayError('CLI-FAILED', `${output}: ${what}`, error);
   }
   const steps = next.map((line, i) => `  ${i + 1}. ${line.replaceAll('FILE', output)}\n`);

@@ -26,18 +26,7 @@ function openStream(settings: ClientSettings): net.Socket {
   const address = unix === null ? { host, port, localAddress: bind, ...TCP } : { path: unix };
   if (secure === null) return net.connect(address);
   const servername = net.isIP(host) === 0 ? host : undefined;
-  return tls.connect({
-    ...address,
-    ca: secure.ca === undefined ? undefined : [...secure.ca],
-    cert: secure.cert,
-    key: secure.key,
-    ciphers: secure.ciphers,
-    minVersion: secure.version,
-    ALPNProtocols: secure.alpn === undefined ? undefined : [secure.alpn],
-    servername,
-    // As in mosquitto, --insecure skips only the host name check; the certificate must still be valid.
-    checkServerIdentity: secure.verify ? tls.checkServerIdentity : () => undefined,
-  });
+  return tls.connect({ ...address, ...secure, servername });
 }
 
 function clientOptions(settings: ClientSettings, reconnect: boolean): IClientOptions {
@@ -54,7 +43,7 @@ function clientOptions(settings: ClientSettings, reconnect: boolean): IClientOpt
     reconnectPeriod: reconnect ? RECONNECT_MS : 0,
     resubscribe: false,
     properties: properties.get('connect'),
-    will: will === null ? undefined : { ...will, properties: will.properties },
+    will,
   };
 }
 

@@ -1,8 +1,10 @@
-// Output of `tidegate sub`: payload, topic and payload (-v), or a %-code format (-F). Follows mosquitto_sub(1). Called
-// by sub.ts. A format is compiled once; unknown codes throw CLI-USAGE. Payloads are written as raw bytes, except on a
-// terminal, where control characters are escaped so that publishers cannot control it.
+// Output of `tidegate sub`: payload, topic and payload (-v), or a %-code format (-F). Follows mosquitto_sub(1). A
+// format is compiled once; unknown codes throw CLI-USAGE. Payloads are written as raw bytes, except on a terminal,
+// where control characters are escaped so that publishers cannot control it.
+
 import type { IPublishPacket } from 'mqtt';
 import { GatewayError } from '../../base/errors.ts';
+import { printable } from '../lines.ts';
 
 type Piece = (packet: IPublishPacket, timeMs: number) => string | Buffer;
 
@@ -176,21 +178,6 @@ export interface FormatOptions {
   readonly tty: boolean;
 }
 
-/** Escapes all control characters except tab and line feed. */
-function printable(bytes: Buffer): string {
-  let shown = '';
-  for (const c of bytes.toString('utf8')) {
-    const code = c.codePointAt(0) ?? 0;
-    const control =
-      (code < 32 && code !== 9 && code !== 10) ||
-      (code > 126 && code < 160) ||
-      (code >= 0x202a && code <= 0x202e) ||
-      (code >= 0x2066 && code <= 0x2069);
-    shown += control ? `\\x${code.toString(16).padStart(2, '0')}` : c;
-  }
-  return shown;
-}
-
 /** Returns the function that formats a message. Throws CLI-USAGE for an invalid format. */
 export function formatter(options: FormatOptions): (packet: IPublishPacket, timeMs: number) => Buffer {
   const pieces = compile(options.format ?? (options.verbose ? '%t %p' : '%p'), options.pretty);
@@ -202,6 +189,6 @@ export function formatter(options: FormatOptions): (packet: IPublishPacket, time
     }
     if (!options.noEnd) parts.push(Buffer.from('\n'));
     const bytes = Buffer.concat(parts);
-    return options.tty ? Buffer.from(printable(bytes)) : bytes;
+    return options.tty ? Buffer.from(printable(bytes.toString())) : bytes;
   };
 }

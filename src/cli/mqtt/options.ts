@@ -1,17 +1,18 @@
-// Options shared by `tidegate pub` and `tidegate sub`, and the resulting client settings. Called by pub.ts and sub.ts.
-// Pure except for reading TLS files; conflicting options throw CLI-USAGE. Option names follow mosquitto_pub(1) and
-// mosquitto_sub(1).
+// Options shared by `tidegate pub` and `tidegate sub`, and the resulting client settings. Pure except for reading TLS
+// files; conflicting options throw CLI-USAGE. Option names follow mosquitto_pub(1) and mosquitto_sub(1).
+
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
-import { rootCertificates, type SecureVersion } from 'node:tls';
+import { type ConnectionOptions, checkServerIdentity, rootCertificates, type SecureVersion } from 'node:tls';
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import type { IClientOptions } from 'mqtt';
 import { GatewayError } from '../../base/errors.ts';
 import { systemAuthorities } from '../../base/system-cas.ts';
-import { systemErrorText } from '../../base/system-error.ts';
+import { hostOf } from '../../base/url.ts';
 import { decodeText } from '../../base/user-text.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
-import { usage } from '../usage.ts';
+import { cannotRead, collect, usage } from '../usage.ts';
 import { type PropertyCommand, type PropertySet, parseProperties } from './property.ts';
 
 /** The options as parsed by commander. */
@@ -48,35 +49,19 @@ export interface MqttFlags {
   readonly tlsUseOsCerts?: boolean;
 }
 
-export interface TlsSettings {
-  readonly ca: readonly (string | Buffer)[] | undefined;
-  readonly cert: Buffer | undefined;
-  readonly key: Buffer | undefined;
-  readonly verify: boolean;
-  readonly ciphers: string | undefined;
-  readonly version: SecureVersion | undefined;
-  readonly alpn: string | undefined;
-}
-
 export interface ClientSettings {
   readonly host: string;
   readonly port: number;
   readonly unix: string | null;
   readonly bind: string | undefined;
-  readonly tls: TlsSettings | null;
+  readonly tls: ConnectionOptions | null;
   readonly protocol: 3 | 4 | 5;
   readonly clientId: string;
   readonly username: string | undefined;
   readonly password: string | undefined;
   readonly clean: boolean;
   readonly keepaliveSeconds: number;
-  readonly will: {
-    topic: string;
-    payload: Buffer;
-    qos: Qos;
-    retain: boolean;
-    properties: PropertySet | undefined;
-  } | null;
+  readonly will: IClientOptions['will'];
   readonly properties: ReadonlyMap<PropertyCommand, PropertySet>;
   readonly debug: boolean;
   readonly quiet: boolean;
@@ -107,7 +92,7 @@ export function qos(text: string): Qos {
   throw new InvalidArgumentError('It must be 0, 1 or 2.');
 }
 
-const VERSIONS: ReadonlyMap<string, 3 | 4 | 5> = new Map<string, 3 | 4 | 5>([
+export const VERSIONS: ReadonlyMap<string, 3 | 4 | 5> = new Map<string, 3 | 4 | 5>([
   ['mqttv31', 3],
   ['31', 3],
   ['3.1', 3],
@@ -137,10 +122,6 @@ function tlsVersion(text: string): SecureVersion {
   if (text === 'tlsv1.2') return 'TLSv1.2';
   if (text === 'tlsv1.1') return 'TLSv1.1';
   throw new InvalidArgumentError('It must be tlsv1.3, tlsv1.2 or tlsv1.1.');
-}
-
-export function collect(value: string, list: string[]): string[] {
-  return [...list, value];
 }
 
 /** Adds the options that pub and sub share. -h is the host, so help is --help only. */
@@ -202,18 +183,14 @@ function part(text: string, what: string): string {
 }
 
 function parseUrl(text: string): UrlParts {
-  let url: URL;
-  try {
-    url = new URL(text);
-  } catch {
-    throw usage(`-L ${text}: not a URL`);
-  }
+  if (!URL.canParse(text)) throw usage(`-L ${text}: not a URL`);
+  const url = new URL(text);
   if (url.protocol !== 'mqtt:' && url.protocol !== 'mqtts:') throw usage('-L wants mqtt:// or mqtts://');
   if (url.hostname === '') throw usage('-L lacks the host');
   const topic = text.replace(/^[a-z]+:\/\/[^/]*\/?/i, '');
   return {
     tls: url.protocol === 'mqtts:',
-    host: url.hostname.replace(/^\[|\]$/g, ''),
+    host: hostOf(url),
     port: url.port === '' ? undefined : Number(url.port),
     username: url.username === '' ? undefined : part(url.username, 'user name'),
     password: url.password === '' ? undefined : part(url.password, 'password'),
@@ -225,7 +202,7 @@ function readTlsFile(file: string): Buffer {
   try {
     return Buffer.from(decodeText(readFileSync(file)));
   } catch (error) {
-    throw new GatewayError('CLI-FAILED', `cannot read ${file}: ${systemErrorText(error)}`, error);
+    throw cannotRead(file, error);
   }
 }
 
@@ -233,7 +210,7 @@ function filesOf(folder: string): string[] {
   try {
     return readdirSync(folder);
   } catch (error) {
-    throw new GatewayError('CLI-FAILED', `cannot read ${folder}: ${systemErrorText(error)}`, error);
+    throw cannotRead(folder, error);
   }
 }
 
@@ -252,7 +229,7 @@ function caList(flags: MqttFlags): (string | Buffer)[] {
   return list;
 }
 
-function tlsSettings(flags: MqttFlags, url: UrlParts | null): TlsSettings | null {
+function tlsSettings(flags: MqttFlags, url: UrlParts | null): ConnectionOptions | null {
   const wanted =
     flags.cafile !== undefined || flags.capath !== undefined || flags.tlsUseOsCerts === true || url?.tls === true;
   if (!wanted) {
@@ -265,10 +242,11 @@ function tlsSettings(flags: MqttFlags, url: UrlParts | null): TlsSettings | null
     ca: caList(flags),
     cert: flags.cert === undefined ? undefined : readTlsFile(flags.cert),
     key: flags.key === undefined ? undefined : readTlsFile(flags.key),
-    verify: flags.insecure !== true,
     ciphers: flags.ciphers,
-    version: flags.tlsVersion,
-    alpn: flags.tlsAlpn,
+    minVersion: flags.tlsVersion,
+    ALPNProtocols: flags.tlsAlpn === undefined ? undefined : [flags.tlsAlpn],
+    // As in mosquitto, --insecure skips only the host name check; the certificate must still be valid.
+    checkServerIdentity: flags.insecure === true ? () => undefined : checkServerIdentity,
   };
 }
 
@@ -277,7 +255,7 @@ function will(flags: MqttFlags, properties: PropertySet | undefined): ClientSett
   if (topic === undefined) {
     const given = flags.willPayload !== undefined || flags.willQos !== undefined || flags.willRetain === true;
     if (given || properties !== undefined) throw usage('a will needs --will-topic');
-    return null;
+    return undefined;
   }
   if (!isTopicName(topic)) throw usage(`--will-topic ${topic}: not a topic name`);
   const payload = Buffer.from(flags.willPayload ?? '');

@@ -1,5 +1,6 @@
-// `tidegate pub`: publishes messages, with the options of mosquitto_pub(1). Called by cli/cli.ts. Exits with 0 once
-// every message is sent and, at QoS 1 and 2, acknowledged; with 1 if the broker refuses one or the connection fails.
+// `tidegate pub`: publishes messages, with the options of mosquitto_pub(1). Exits with 0 once every message is sent
+// and, at QoS 1 and 2, acknowledged; with 1 if the broker refuses one or the connection fails.
+
 import { open, readFile } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { buffer as readAll } from 'node:stream/consumers';
@@ -7,10 +8,10 @@ import { setTimeout as wait } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { IClientPublishOptions, MqttClient } from 'mqtt';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import { systemErrorText } from '../../base/system-error.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
 import type { Context, Io } from '../command.ts';
-import { usage } from '../usage.ts';
+import { lines } from '../lines.ts';
+import { cannotRead, usage } from '../usage.ts';
 import { openClient } from './client.ts';
 import { type ClientSettings, clientSettings, type MqttFlags, mqttOptions, seconds, whole } from './options.ts';
 
@@ -27,31 +28,6 @@ export interface PubFlags extends MqttFlags {
   readonly maxInflight: number;
 }
 
-/** Input line limit: the maximum length of an MQTT packet. */
-const MAX_LINE = 268_435_455;
-
-/** Yields a stream's lines as bytes, without newlines; the last may be unterminated. */
-export async function* lines(input: Readable): AsyncGenerator<Buffer> {
-  let pieces: Buffer[] = [];
-  let held = 0;
-  for await (const read of input) {
-    const chunk: Buffer = typeof read === 'string' ? Buffer.from(read) : read;
-    let start = 0;
-    for (let end = chunk.indexOf(10); end >= 0; end = chunk.indexOf(10, start)) {
-      pieces.push(chunk.subarray(start, end));
-      yield Buffer.concat(pieces);
-      pieces = [];
-      held = 0;
-      start = end + 1;
-    }
-    if (start === chunk.length) continue;
-    held += chunk.length - start;
-    if (held > MAX_LINE) throw new GatewayError('CLI-FAILED', 'a line is longer than an MQTT packet can be');
-    pieces.push(chunk.subarray(start));
-  }
-  if (pieces.length > 0) yield Buffer.concat(pieces);
-}
-
 /** The single payload, in every mode except -l. */
 async function payloadOf(flags: PubFlags, io: Io): Promise<Buffer> {
   if (flags.message !== undefined) return Buffer.from(flags.message);
@@ -60,7 +36,7 @@ async function payloadOf(flags: PubFlags, io: Io): Promise<Buffer> {
   try {
     return flags.file === '-' ? await readAll(io.stdin) : await readFile(flags.file);
   } catch (error) {
-    throw new GatewayError('CLI-FAILED', `cannot read ${flags.file}: ${systemErrorText(error)}`, error);
+    throw cannotRead(flags.file, error);
   }
 }
 
@@ -68,7 +44,7 @@ async function openLines(file: string): Promise<Readable> {
   try {
     return (await open(file)).createReadStream();
   } catch (error) {
-    throw new GatewayError('CLI-FAILED', `cannot read ${file}: ${systemErrorText(error)}`, error);
+    throw cannotRead(file, error);
   }
 }
 

@@ -7,10 +7,10 @@ import { systemClock, within } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { isTopicFilter, matches } from '../../mqtt/topic.ts';
 import type { Context, Io } from '../command.ts';
-import { usage } from '../usage.ts';
+import { collect, usage } from '../usage.ts';
 import { openClient, Unacknowledged } from './client.ts';
 import { formatter } from './format.ts';
-import { type ClientSettings, clientSettings, collect, type MqttFlags, mqttOptions, whole } from './options.ts';
+import { type ClientSettings, clientSettings, type MqttFlags, mqttOptions, whole } from './options.ts';
 import { quietly } from './pub.ts';
 
 export interface SubFlags extends MqttFlags {
@@ -73,18 +73,12 @@ class Printer {
   private readonly now: () => number;
   private readonly show: (packet: IPublishPacket, timeMs: number) => Buffer;
 
-  constructor(flags: SubFlags, client: MqttClient, io: Io, parts: SubParts) {
+  constructor(flags: SubFlags, client: MqttClient, io: Io, now: () => number, show: Printer['show']) {
     this.flags = flags;
     this.client = client;
     this.io = io;
-    this.now = parts.now;
-    this.show = formatter({
-      format: flags.format ?? null,
-      verbose: flags.verbose === true,
-      pretty: flags.pretty === true,
-      noEnd: !flags.end,
-      tty: parts.tty,
-    });
+    this.now = now;
+    this.show = show;
     this.done = new Promise((resolve) => {
       this.finish = resolve;
     });
@@ -193,7 +187,8 @@ export async function sub(flags: SubFlags, io: Io, parts: SubParts): Promise<num
   const settings = clientSettings(flags, 'tidegate-sub');
   const filters = filtersOf(flags, settings);
   // Report an invalid format before connecting.
-  formatter({ format: flags.format ?? null, verbose: false, pretty: false, noEnd: false, tty: false });
+  const { format = null, verbose = false, pretty = false } = flags;
+  const show = formatter({ format, verbose, pretty, noEnd: !flags.end, tty: parts.tty });
   const signal = untilSignal(parts.signals);
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<number>((resolve) => {
@@ -209,7 +204,7 @@ export async function sub(flags: SubFlags, io: Io, parts: SubParts): Promise<num
     let finished: Promise<unknown> = Promise.resolve();
     let finish = async (): Promise<void> => {};
     const prepare = (client: MqttClient): void => {
-      const printer = new Printer(flags, client, io, parts);
+      const printer = new Printer(flags, client, io, parts.now, show);
       finish = printBeforeAcknowledging(client, printer);
       cut = () => client.end(true);
       if (flags.exitAfterSub !== true) finished = printer.done;

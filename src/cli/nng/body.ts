@@ -1,8 +1,9 @@
-// Parses and prints message bodies as text, hex or raw bytes. Pure except for the output. Used by nng.ts and
-// request.ts.
+// Parses and prints message bodies as text, hex or raw bytes. Pure except for the output.
+import { isUtf8 } from 'node:buffer';
 import { escapeBytes } from '../../bridge/nng/in.ts';
 import { hasTrace, TRACE_BYTES, traceHeader } from '../../bridge/trace.ts';
 import type { Io } from '../command.ts';
+import { printable } from '../lines.ts';
 import { usage } from '../usage.ts';
 import type { NngSubOptions, Trace } from './options.ts';
 
@@ -45,15 +46,5 @@ export function printBody(
   const body = Buffer.from(bytes.subarray(start, end));
   if (options.raw) io.stdout.write(body);
   else if (options.hex) io.stdout.write(`${body.toString('hex')}\n`);
-  else io.stdout.write(`${printable(body)}\n`);
-}
-
-// biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
-const CONTROLS = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f]/g;
-
-/** Escapes terminal control characters; invalid UTF-8 is escaped byte by byte. */
-function printable(body: Buffer): string {
-  const text = body.toString();
-  if (!Buffer.from(text).equals(body)) return escapeBytes(body, 0, body.length);
-  return text.replaceAll(CONTROLS, (c) => `\\x${c.charCodeAt(0).toString(16).padStart(2, '0')}`);
+  else io.stdout.write(`${isUtf8(body) ? printable(body.toString()) : escapeBytes(body, 0, body.length)}\n`);
 }

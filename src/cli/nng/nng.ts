@@ -1,22 +1,23 @@
 // `tidegate nng pub`, `sub`, `push`, `pull`, `pair` and `bus`: command-line SP peers. For scripts and for inspecting a
-// bridge; `req`, `rep`, `survey` and `respond` are in request.ts. Called through cli/cli.ts. Needs no configuration or
-// broker: station.ts wraps the socket, options.ts parses the options. Source: docs/concepts/nng-bridges.md (command
-// line), nngcat(1) for conventions.
+// bridge; `req`, `rep`, `survey` and `respond` are in request.ts. Needs no configuration or broker: station.ts wraps
+// the socket, options.ts parses the options. Source: docs/concepts/nng-bridges.md (command line), nngcat(1) for
+// conventions.
+
 import type { Readable } from 'node:stream';
 import type { Command } from 'commander';
 import type { Protocol } from '../../sp/sp.ts';
 import type { Context, Io } from '../command.ts';
-import { usage } from '../usage.ts';
+import { lines } from '../lines.ts';
+import { collect, usage } from '../usage.ts';
 import { bodyOf, printBody, traced, withoutTrace } from './body.ts';
 import {
-  collect,
   commonOf,
   duration,
   type NngFlags,
   type NngPairOptions,
   type NngPubOptions,
   type NngSubOptions,
-  singleTopic,
+  sendingOf,
   wholeNumber,
   withCommon,
   withSending,
@@ -26,7 +27,7 @@ import { Station, within } from './station.ts';
 
 const NO_BYTES = new Uint8Array(0);
 
-function headOf({ topic, delimiter, raw, frame }: NngPairOptions | NngPubOptions): Uint8Array {
+function headOf({ topic, delimiter, raw, frame }: NngPairOptions): Uint8Array {
   return topic === null || raw || frame === 'payload' ? NO_BYTES : Buffer.from(topic + delimiter);
 }
 
@@ -73,15 +74,7 @@ async function* bodies(
     for (let i = 0; i < options.count; i++) yield single;
     return;
   }
-  let rest = Buffer.alloc(0);
-  for await (const chunk of stdin) {
-    rest = Buffer.concat([rest, Buffer.from(chunk as Uint8Array)]);
-    for (let end = rest.indexOf(10); end >= 0; end = rest.indexOf(10)) {
-      yield options.hex ? bodyOf(rest.toString('latin1', 0, end), true) : Buffer.from(rest.subarray(0, end));
-      rest = rest.subarray(end + 1);
-    }
-  }
-  if (rest.length > 0) yield options.hex ? bodyOf(rest.toString('latin1'), true) : rest;
+  for await (const line of lines(stdin)) yield options.hex ? bodyOf(line.toString('latin1'), true) : line;
 }
 
 type Printing = Pick<NngSubOptions, 'raw' | 'hex' | 'count' | 'frame' | 'trace' | 'delimiter'>;
@@ -142,11 +135,7 @@ function addSender(nng: Command, context: Context, name: 'pub' | 'push', text: s
     .option('--interval <duration>', 'wait between messages (bare numbers are seconds)')
     .action(async (flags: NngFlags) => {
       const options: NngPubOptions = {
-        ...commonOf(flags, ['pub0', 'push0', 'pair0', 'pair1']),
-        topic: singleTopic(flags),
-        delimiter: flags.delimiter ?? '/',
-        data: flags.data ?? null,
-        count: wholeNumber(flags.count, '--count', 1),
+        ...sendingOf(flags, ['pub0', 'push0', 'pair0', 'pair1'], 1),
         intervalMs: duration(flags.interval, '--interval'),
       };
       context.exit(await nngPub(options, context.io));
@@ -207,13 +196,6 @@ function addTalker(
     .option('--raw', 'send the data alone, print the bytes as they are')
     .option('--count <n>', 'exit after receiving this many messages (default: never)')
     .action(async (flags: NngFlags) => {
-      const options: NngPairOptions = {
-        ...commonOf(flags, protocols),
-        topic: singleTopic(flags),
-        delimiter: flags.delimiter ?? '/',
-        data: flags.data ?? null,
-        count: wholeNumber(flags.count, '--count', 0),
-      };
-      context.exit(await nngPair(options, context.io));
+      context.exit(await nngPair(sendingOf(flags, protocols, 0), context.io));
     });
 }

@@ -1,13 +1,14 @@
-// The options of the `tidegate nng` commands. Invalid combinations throw CLI-USAGE. Called by nng.ts. Pure. Source:
+// The options of the `tidegate nng` commands. Invalid combinations throw CLI-USAGE. Pure. Source:
 // docs/concepts/nng-bridges.md (command line).
+
 import type { Command } from 'commander';
 import { errorText } from '../../base/errors.ts';
 import { parseSpUrl } from '../../base/sp-url.ts';
+import { SYSTEM_TLS } from '../../base/system-tls.ts';
 import { parseDuration } from '../../config/values.ts';
-import { PROTOCOLS } from '../../sp/protocol.ts';
 import type { Protocol } from '../../sp/sp.ts';
 import type { TlsClientOptions, TlsServerOptions } from '../../transport/transport.ts';
-import { usage } from '../usage.ts';
+import { collect, usage } from '../usage.ts';
 
 /** Message format: topic + delimiter + payload, or the payload alone. */
 export type FrameFormat = 'topic' | 'payload';
@@ -27,14 +28,6 @@ export interface NngCommon {
   readonly tlsClient: TlsClientOptions | null;
   readonly tlsServer: TlsServerOptions | null;
 }
-export interface NngPubOptions extends NngCommon {
-  readonly topic: string | null;
-  readonly delimiter: string;
-  /** null: every line of standard input is a message. */
-  readonly data: string | null;
-  readonly count: number;
-  readonly intervalMs: number;
-}
 export interface NngSubOptions extends NngCommon {
   /** Prefixes; none = everything. */
   readonly topics: readonly string[];
@@ -48,8 +41,12 @@ export interface NngPairOptions extends NngCommon {
   readonly delimiter: string;
   /** null: every line of standard input is a message. */
   readonly data: string | null;
-  /** Messages to print before exiting, 0 = unlimited. */
+  /** Messages to print before exiting, 0 = unlimited; for pub and push, how often `data` is sent. */
   readonly count: number;
+}
+
+export interface NngPubOptions extends NngPairOptions {
+  readonly intervalMs: number;
 }
 
 export interface NngFlags {
@@ -106,18 +103,9 @@ export function commonOf(flags: NngFlags, allowed: readonly Protocol[]): NngComm
       throw usage(errorText(error));
     }
   }
-  const protocol = (Object.keys(PROTOCOLS) as Protocol[]).find(
-    (name) => name === flags.protocol && allowed.includes(name),
-  );
+  const protocol = allowed.find((name) => name === flags.protocol);
   if (protocol === undefined) throw usage(`--protocol takes ${allowed.join(', ')}`);
-  const tlsClient = {
-    ca: cafile ?? null,
-    cert: cert ?? null,
-    key: key ?? null,
-    keyPassword: null,
-    verify: insecure !== true,
-    serverName: null,
-  };
+  const tlsClient = { ...SYSTEM_TLS, ca: cafile ?? null, cert: cert ?? null, key: key ?? null, verify: !insecure };
   const server = cert === undefined || key === undefined ? null : { certfile: cert, keyfile: key };
   const tlsServer: TlsServerOptions | null =
     server === null
@@ -152,11 +140,6 @@ function frameOf(flags: NngFlags): FrameFormat {
   return frame;
 }
 
-/** For options that may be repeated. */
-export function collect(value: string, before: string[] | undefined): string[] {
-  return [...(before ?? []), value];
-}
-
 /** Adds the options common to all commands. */
 export function withCommon(command: Command, protocol: string): Command {
   return command
@@ -179,8 +162,10 @@ export function withSending(command: Command): Command {
     .option('--data <text>', 'the message; without it each line of standard input is one');
 }
 
-/** The topic to send on, null = none. Throws CLI-USAGE. */
-export function singleTopic(flags: NngFlags): string | null {
-  if ((flags.topic ?? []).length > 1) throw usage('--topic may be given once');
-  return flags.topic?.[0] ?? null;
+/** Parses the options of a command that sends; `count` is the default of --count. Throws CLI-USAGE. */
+export function sendingOf(flags: NngFlags, allowed: readonly Protocol[], count: number): NngPairOptions {
+  const common = commonOf(flags, allowed);
+  const { topic = [], delimiter = '/', data = null } = flags;
+  if (topic.length > 1) throw usage('--topic may be given once');
+  return { ...common, topic: topic[0] ?? null, delimiter, data, count: wholeNumber(flags.count, '--count', count) };
 }

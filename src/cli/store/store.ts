@@ -1,6 +1,5 @@
-// `tidegate store`: checks a stopped gateway's database, exports and imports JSON lines. Called through cli/cli.ts.
-// check and export are read-only; import uses the gateway's own journal writer. A database in use by a gateway is
-// refused (STORE-OPEN).
+// `tidegate store`: checks a stopped gateway's database, exports and imports JSON lines. check and export are
+// read-only; import uses the gateway's own journal writer. A database in use by a gateway is refused (STORE-OPEN).
 
 import { once } from 'node:events';
 import { createWriteStream, existsSync, realpathSync, statSync } from 'node:fs';
@@ -28,6 +27,7 @@ import { FORMAT_VERSION } from '../../store/sqlite/schema.ts';
 import { sqliteJournal } from '../../store/sqlite/sqlite.ts';
 import type { Journal, StoredMessage } from '../../store/store.ts';
 import type { Context } from '../command.ts';
+import { cannotRead } from '../usage.ts';
 import { finishImport, type ImportState, linesOf, type StoreDump, tellLine } from './lines.ts';
 import { MAGIC, readMosquittoDb } from './mosquitto-db.ts';
 import type { PostgresPlace } from './postgres.ts';
@@ -133,16 +133,6 @@ function attempt<T>(read: () => T, problems: string[], what: string): T | null {
   }
 }
 
-/** Feeds a table's readable rows to a restorer; calls `fault` on a read error. */
-function readTable({ db }: Inspected, table: Table, into: Restorer, fault: (text: string) => void): void {
-  try {
-    for (const pack of readPacks(db, [table])) into.add(pack);
-  } catch (error) {
-    if (!(error instanceof SqliteError)) throw error;
-    fault(`${table}: ${error.message}`);
-  }
-}
-
 /** The entries of a stored queue, read page by page. What cannot be read is added to `faults`. */
 function* entriesOf({ applier }: Inspected, slot: number, faults: string[]): Iterable<StoredMessage> {
   const decoder = new PageDecoder();
@@ -158,7 +148,10 @@ function* entriesOf({ applier }: Inspected, slot: number, faults: string[]): Ite
 /** As much of a store as can be read; the rest is added to `faults`, for queues while they are iterated. */
 function dumpOf(inspected: Inspected, faults: string[]): StoreDump {
   const restorer = new Restorer();
-  for (const table of TABLES) readTable(inspected, table, restorer, (text) => faults.push(text));
+  const read = (table: Table): void => {
+    for (const pack of readPacks(inspected.db, [table])) restorer.add(pack);
+  };
+  for (const table of TABLES) attempt(() => read(table), faults, table);
   const skipped = restorer.skipped + inspected.skipped;
   if (skipped > 0) faults.push(`${skipped} rows are invalid`);
   const { sessions, retained, queues } = restorer.finish();
@@ -297,7 +290,7 @@ async function linesFrom(file: string): Promise<Readable> {
     }
     return handle.createReadStream();
   } catch (error) {
-    throw new GatewayError('CLI-FAILED', `cannot read ${file}: ${systemErrorText(error)}`, error);
+    throw cannotRead(file, error);
   }
 }
 

@@ -1,6 +1,8 @@
 // Builds AuthConfig from the checked tree: users, rights, tokens, limits, anonymous access. Pure: problems go to the
 // sink. Warns about settings that would admit everyone or no one.
+
 import { isLoopback } from '../../base/networks.ts';
+import { hostOf } from '../../base/url.ts';
 import type { AclRule, AclWho, AuthConfig, HttpAuthConfig, JwtConfig, RemoteKeysConfig } from '../auth.ts';
 import { type ACL_RULE, AUTH, HTTP_AUTH, JWT, REMOTE_KEYS } from '../schema/auth.ts';
 import { effective, effectiveFields } from '../schema/effective.ts';
@@ -11,8 +13,6 @@ import type { OpenListener } from './listeners.ts';
 import { checkHttpUrl } from './values.ts';
 
 type JwtKeys = NonNullable<CheckedRoot['auth']['jwt']>;
-
-const LOOPBACK: ReadonlySet<string> = new Set(['localhost', '127.0.0.1', '[::1]']);
 
 /** `reachable`: whether anything that leads to the broker can be reached from another machine. */
 export function buildAuth(
@@ -94,7 +94,7 @@ function buildRemoteKeys(jwt: JwtKeys, sink: Sink): RemoteKeysConfig | null {
   const address = url ?? issuer ?? '';
   if (!/^https?:\/\/[^\s/]+/.test(address) || !URL.canParse(address)) {
     sink.refuse(jwt, key, 'an http:// or https:// URL expected');
-  } else if (address.startsWith('http:') && !LOOPBACK.has(new URL(address).hostname)) {
+  } else if (address.startsWith('http:') && !isLoopback(hostOf(new URL(address)))) {
     sink.doubt(jwt, key, 'keys come over http: an attacker on the network can replace them and sign any token');
   }
   if ((jwt.jwks_certfile === null) !== (jwt.jwks_certkeyfile === null)) {
@@ -110,7 +110,7 @@ function checkLdap({ auth: { ldap } }: CheckedRoot, sink: Sink): void {
   if (!ldap.bind_dn !== !ldap.bind_password) problem('bind_dn and bind_password must be set together');
   if ((ldap.certfile === null) !== (ldap.keyfile === null)) problem('certfile and keyfile must be set together');
   if (ldap.require_groups.length > 0 && ldap.group_base_dn === null) problem('require_groups needs group_base_dn');
-  const exposed = (url: string): boolean => url.startsWith('ldap:') && !LOOPBACK.has(new URL(url).hostname);
+  const exposed = (url: string): boolean => url.startsWith('ldap:') && !isLoopback(hostOf(new URL(url)));
   if (!ldap.start_tls && ldap.url.some(exposed))
     sink.doubt(ldap, 'start_tls', 'passwords are sent unencrypted: anyone on the network path can read them');
 }

@@ -1,6 +1,7 @@
 // Builds NngConfig and MqttBridgeConfig from the checked tree, with cross-key checks. Called by build.ts, and by the
 // REST API through config/documents.ts. Pure: problems go to the sink; loops are found by config/loops.ts. Sources: the
 // documented rules of NNG bridges (matching, frame format); NanoMQ's MQTT bridge keys.
+
 import { type BrokerUrl, parseBrokerUrl } from '../../base/broker-url.ts';
 import { spScheme } from '../../base/sp-url.ts';
 import { SYSTEM_TLS } from '../../base/system-tls.ts';
@@ -8,6 +9,7 @@ import { maskUrl } from '../../base/url.ts';
 import type {
   ForwardRuleConfig,
   MqttBridgeConfig,
+  NngBridgeType,
   NngCompat,
   NngConfig,
   NngPairConfig,
@@ -18,6 +20,7 @@ import type {
   SubscriptionRule,
 } from '../bridges.ts';
 import type { TlsClientConfig } from '../listeners.ts';
+import type { Position } from '../problem.ts';
 import { type Effective, effective } from '../schema/effective.ts';
 import type { ValueOf } from '../schema/key.ts';
 import {
@@ -75,7 +78,7 @@ const LOCAL_SCHEMES = ['ipc', 'abstract', 'inproc', 'program'];
 /** Bridge fields derived from several keys. */
 function buildCommon(
   block: NngKeys,
-  key: `${'pub' | 'sub' | 'push' | 'pull' | 'pair' | 'req' | 'rep'}_url`,
+  key: `${NngBridgeType}_url`,
   urls: readonly string[],
   compat: NngCompat,
   sink: Sink,
@@ -166,16 +169,8 @@ export function buildReq(name: string, block: ReqKeys, compat: NngCompat, sink: 
   if (common.enable && block.requests.length + block.work.length === 0)
     sink.doubt(block, 'requests', 'there are no rules, so no requests are sent');
   needsNative(block, sink);
-  const requests = block.requests.map((rule) => ({
-    ...effective(REQUEST, rule),
-    nngDelimiter: rule.nng_delimiter || '/',
-    source: sink.at(rule),
-  }));
-  const work = block.work.map((rule) => ({
-    ...effective(WORK, rule),
-    nngDelimiter: rule.nng_delimiter || '/',
-    source: sink.at(rule),
-  }));
+  const requests = block.requests.map((rule) => sendingRule(effective(REQUEST, rule), sink.at(rule)));
+  const work = block.work.map((rule) => sendingRule(effective(WORK, rule), sink.at(rule)));
   return { ...own, type: 'req', name, ...common, requests, work };
 }
 
@@ -215,11 +210,11 @@ function sending(block: PubKeys | PushKeys | PairKeys, needed: boolean, sink: Si
   for (const rule of block.forwards)
     if (rule.frame === 'payload' && rule.remote_topic !== '')
       sink.doubt(rule, 'remote_topic', 'no effect with frame = payload');
-  return block.forwards.map((rule) => ({
-    ...effective(FORWARD, rule),
-    nngDelimiter: rule.nng_delimiter || '/',
-    source: sink.at(rule),
-  }));
+  return block.forwards.map((rule) => sendingRule(effective(FORWARD, rule), sink.at(rule)));
+}
+
+function sendingRule<Rule extends { readonly nngDelimiter: string }>(rule: Rule, source: Position) {
+  return { ...rule, nngDelimiter: rule.nngDelimiter || '/', source };
 }
 
 function receiving(

@@ -1,5 +1,6 @@
 // Assembles the sections into a frozen Config and runs the cross-section checks. These cover duplicate addresses and
 // anonymous access. Called by config/load.ts with a tree that the schema has accepted. Pure: problems go to the sink.
+
 import { isIP } from 'node:net';
 import { isLoopback } from '../../base/networks.ts';
 import type { Config } from '../config.ts';
@@ -10,6 +11,7 @@ import { nngBridges } from '../nng-bridges.ts';
 import type { Position } from '../problem.ts';
 import type { ProxyConfig } from '../proxy.ts';
 import { effective } from '../schema/effective.ts';
+import { MQTT } from '../schema/mqtt.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
 import { SPARKPLUG } from '../schema/sparkplug.ts';
 import type { Sink } from '../sink.ts';
@@ -20,7 +22,6 @@ import {
   buildHttpServer,
   buildLog,
   buildMetrics,
-  buildMqtt,
   buildPersistence,
   buildPresets,
   buildRecord,
@@ -28,18 +29,19 @@ import {
   buildWebhook,
 } from './core.ts';
 import { buildListeners, type OpenListener } from './listeners.ts';
-import { buildProxies, buildUpstreams, type HasEnv } from './proxy.ts';
+import { buildProxies, buildUpstreams, type HasEnv, leadsTo } from './proxy.ts';
 import { buildRules } from './rules.ts';
 import { buildQuotas, buildTopics, buildValidation } from './topics.ts';
+import { address } from './values.ts';
 
 export function buildConfig(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): Config {
   const open = buildListeners(root, sink);
   const proxy = buildProxies(root, hasEnv, sink);
-  const auth = buildAuth(root, open, isReachable(open, proxy), sink);
+  const auth = buildAuth(root, open, isReachable(open, root), sink);
   const persistence = buildPersistence(root, sink);
   const config: Config = {
     listeners: open.map((listener) => closeListener(listener, auth.allowAnonymous)),
-    mqtt: buildMqtt(root),
+    mqtt: effective(MQTT, root.mqtt),
     auth,
     persistence,
     record: buildRecord(root, persistence, sink),
@@ -71,23 +73,12 @@ function bindsOf({ host, port, otherBinds }: ProxyConfig): readonly { readonly h
 }
 
 /** Whether the broker is reachable from another machine. */
-function isReachable(listeners: readonly OpenListener[], proxies: readonly ProxyConfig[]): boolean {
+function isReachable(listeners: readonly OpenListener[], { proxy }: CheckedRoot): boolean {
   const open = listeners.some((listener) => listener.kind !== 'unix' && !isLoopback(listener.host));
+  const isOpen = (bind: string): boolean => !isLoopback(address(bind).host);
   return (
-    open ||
-    proxies.some((proxy) => proxy.enable && leadsHere(proxy) && !bindsOf(proxy).every(({ host }) => isLoopback(host)))
+    open || [...proxy.values()].some((one) => one.enable && leadsTo(one).includes('local') && one.bind.some(isOpen))
   );
-}
-
-/** Whether the proxy can route clients to the built-in broker. */
-function leadsHere(proxy: Pick<ProxyConfig, 'default' | 'routes' | 'map' | 'split'>): boolean {
-  const targets = [
-    proxy.default,
-    proxy.map?.default,
-    ...(proxy.map?.values ?? []).map((entry) => entry.upstream),
-    ...[...proxy.split, ...proxy.routes, ...proxy.routes.flatMap((route) => route.split)].map((one) => one.upstream),
-  ];
-  return targets.includes('local');
 }
 
 function closeListener({ anonymous, ...listener }: OpenListener, fallback: boolean): ListenerConfig {

@@ -1,13 +1,14 @@
 // Builds the core sections from the checked tree, with cross-key checks. These are MqttConfig, PersistenceConfig,
 // HttpServerConfig, MetricsConfig, WebhookConfig, LogConfig and BrokerConfig. Pure: problems go to the sink.
+
 import { isLoopback } from '../../base/networks.ts';
 import { isPostgresUrl } from '../../base/postgres-url.ts';
+import { hostOf } from '../../base/url.ts';
 import type {
   BrokerConfig,
   HttpServerConfig,
   LogConfig,
   MetricsConfig,
-  MqttConfig,
   PersistenceConfig,
   PresetSession,
   RecordConfig,
@@ -18,7 +19,6 @@ import { BROKER } from '../schema/broker.ts';
 import { effective } from '../schema/effective.ts';
 import { HTTP_SERVER } from '../schema/http-server.ts';
 import { LOG } from '../schema/log.ts';
-import { MQTT } from '../schema/mqtt.ts';
 import { PERSISTENCE } from '../schema/persistence.ts';
 import { RECORD } from '../schema/record.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
@@ -27,10 +27,6 @@ import { WEBHOOK } from '../schema/webhook.ts';
 import type { Sink } from '../sink.ts';
 import { buildWebUsers } from '../web-users.ts';
 import { address, checkHttpUrl, qos, tlsClient, tlsServer } from './values.ts';
-
-export function buildMqtt({ mqtt }: CheckedRoot): MqttConfig {
-  return effective(MQTT, mqtt);
-}
 
 export function buildPersistence(root: CheckedRoot, sink: Sink): PersistenceConfig {
   const { persistence, sqlite } = root;
@@ -155,7 +151,7 @@ export function buildTracing(root: CheckedRoot, sink: Sink): TracingConfig | nul
   if (tracing === null || !tracing.enable) return null;
   checkService(tracing, sink);
   const isPlain = tracing.url.startsWith('http:') && URL.canParse(tracing.url);
-  if (tracing.headers.length > 0 && isPlain && !isLoopback(new URL(tracing.url).hostname))
+  if (tracing.headers.length > 0 && isPlain && !isLoopback(hostOf(new URL(tracing.url))))
     sink.doubt(tracing, 'headers', 'headers cross the network in clear; https:// is safer');
   const { enable: _, ...keys } = effective(TRACING, tracing);
   return { ...keys, tls: tracing.tls === null ? null : tlsClient(tracing.tls), source: sink.at(tracing) };

@@ -1,5 +1,5 @@
 // Builds ProxyConfig and UpstreamConfig from the checked tree, with cross-key checks. Routes need a target, pools need
-// servers, environment variables must be set. Called by build.ts. Pure: problems go to the sink.
+// servers, environment variables must be set. Pure: problems go to the sink.
 
 import { networkTest } from '../../base/networks.ts';
 import type { TlsServerConfig } from '../listeners.ts';
@@ -242,7 +242,8 @@ function checkTopics(block: ProxyKeys, pools: readonly string[], sink: Sink): vo
     sink.doubt(routing, 'max_sessions', `fewer than there are upstreams: some topics will be refused`);
 }
 
-function leadsTo(block: ProxyKeys): readonly (string | null)[] {
+/** Every target that the proxy can route a client to. */
+export function leadsTo(block: ProxyKeys): readonly (string | null)[] {
   const shares = [...block.split, ...block.routes.flatMap((route) => route.split)];
   const mapped =
     block.map === null ? [] : [block.map.default, ...[...block.map.values].map(([, upstream]) => upstream)];

@@ -1,33 +1,23 @@
-// Rewrites NanoMQ's bridges.aws and the cache of its bridges as keys of bridges.mqtt. Called by nanomq.ts. Pure: the
-// input tree is not modified. Source: NanoMQ's documentation of data bridges.
+// Rewrites NanoMQ's bridges.aws and the cache of its bridges as keys of bridges.mqtt. Pure: the input tree is not
+// modified. Source: NanoMQ's documentation of data bridges.
 import type { Sink } from '../sink.ts';
 import { nodeOf } from '../text/grow.ts';
-import { type BlockNode, blockNode, type Member, type Node, textNode } from '../text/node.ts';
+import { type BlockNode, blockAt, blockNode, type Node, textAt, textNode, withNode } from '../text/node.ts';
 import { change, isOn, textOf } from './tidy.ts';
 
 /** NanoMQ's default for disk_cache_size, in messages. */
 const CACHE_SIZE = 102_400;
 
-function blockIn(node: Node | undefined, key: string): BlockNode | null {
-  const value = node?.kind === 'block' ? node.fields.get(key)?.value : undefined;
-  return value?.kind === 'block' ? value : null;
-}
-
-/** A copy of `block` with one member set. */
-function withMember(block: BlockNode, key: string, value: Node): BlockNode {
-  return { ...block, fields: new Map<string, Member>(block.fields).set(key, { at: value.at, value }) };
-}
-
 function withDefault(block: BlockNode, key: string, value: Node): BlockNode {
-  return block.fields.has(key) ? block : withMember(block, key, value);
+  return block.fields.has(key) ? block : withNode(block, [key], value);
 }
 
 /** Each block of bridges.aws becomes a bridge with the preset aws-iot, named aws-<name> if its name is taken. */
 export function withAws(tree: BlockNode): BlockNode {
-  const bridges = blockIn(tree, 'bridges');
-  const aws = blockIn(bridges ?? undefined, 'aws');
+  const bridges = blockAt(tree, 'bridges');
+  const aws = blockAt(tree, 'bridges', 'aws');
   if (bridges === null || aws === null) return tree;
-  let mqtt = blockIn(bridges, 'mqtt') ?? blockNode(aws.at);
+  let mqtt = blockAt(bridges, 'mqtt') ?? blockNode(aws.at);
   for (const [given, { at, value }] of aws.fields) {
     if (value.kind !== 'block') continue;
     let name = given;
@@ -37,11 +27,11 @@ export function withAws(tree: BlockNode): BlockNode {
       if (server === '' || server.includes('://')) return member;
       return { at: member.at, value: textNode(`tls+mqtt-tcp://${server}`, member.value.at) };
     });
-    mqtt = withMember(mqtt, name, withDefault(bridge, 'preset', textNode('aws-iot', at)));
+    mqtt = withNode(mqtt, [name], withDefault(bridge, 'preset', textNode('aws-iot', at)));
   }
-  const moved = withMember(bridges, 'mqtt', mqtt);
+  const moved = withNode(bridges, ['mqtt'], mqtt);
   moved.fields.delete('aws');
-  return withMember(tree, 'bridges', moved);
+  return withNode(tree, ['bridges'], moved);
 }
 
 /**
@@ -51,8 +41,8 @@ export function withAws(tree: BlockNode): BlockNode {
 export function withCache(given: BlockNode, sink: Sink): BlockNode {
   let tree = given;
   for (const name of ['cache', 'sqlite']) {
-    const mqtt = blockIn(blockIn(tree, 'bridges') ?? undefined, 'mqtt');
-    const cache = blockIn(mqtt ?? undefined, name);
+    const mqtt = blockAt(tree, 'bridges', 'mqtt');
+    const cache = blockAt(tree, 'bridges', 'mqtt', name);
     if (mqtt === null || cache === null || cache.fields.has('server')) continue;
     tree = change(tree, ['bridges', 'mqtt', name], () => null);
     const size = cache.fields.get('disk_cache_size')?.value ?? nodeOf(CACHE_SIZE, cache.at);
@@ -75,18 +65,18 @@ function withLimit(mqtt: Node, size: Node): Node {
   const fields = new Map(mqtt.fields);
   for (const [name, { at, value }] of mqtt.fields) {
     if (value.kind !== 'block') continue;
-    const queue = withDefault(blockIn(value, 'queue') ?? blockNode(size.at), 'max_count', size);
+    const queue = withDefault(blockAt(value, 'queue') ?? blockNode(size.at), 'max_count', size);
     const limited = withDefault(queue, 'overflow', textNode('drop_oldest', size.at));
-    fields.set(name, { at, value: withMember(value, 'queue', limited) });
+    fields.set(name, { at, value: withNode(value, ['queue'], limited) });
   }
   return { ...mqtt, fields };
 }
 
 function withStore(tree: BlockNode, cache: BlockNode): BlockNode {
   // That engine has no store.
-  const isAedes = textOf(blockIn(tree, 'broker')?.fields.get('engine')?.value) === 'aedes';
+  const isAedes = textAt(tree, 'broker', 'engine') === 'aedes';
   if (isAedes || tree.fields.has('persistence') || isOn(tree, 'sqlite')) return tree;
   const folder = cache.fields.get('mounted_file_path')?.value;
   const sqlite = blockNode(cache.at);
-  return withMember(tree, 'sqlite', folder === undefined ? sqlite : withMember(sqlite, 'mounted_file_path', folder));
+  return withNode(tree, ['sqlite'], folder === undefined ? sqlite : withNode(sqlite, ['mounted_file_path'], folder));
 }

@@ -1,10 +1,9 @@
 // Applies NanoMQ's environment variables (NANOMQ_*) to a tree. Called by config/load.ts before our own overrides. They
 // count only with --nanomq-defaults, because a machine may still run NanoMQ beside this gateway. Sources: NanoMQ's
 // documentation of its Docker image.
-import { withValue } from '../overrides.ts';
 import type { Sink } from '../sink.ts';
 import { listOf } from '../text/grow.ts';
-import { type BlockNode, type Node, textNode } from '../text/node.ts';
+import { type BlockNode, type Node, nodeAt, textNode, withNode } from '../text/node.ts';
 import { textOf } from './tidy.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
@@ -89,15 +88,16 @@ export function applyNanomqEnvironment(given: BlockNode, env: Env, take: boolean
   const set = (path: string, value: Node): void => {
     // Without a listeners block NanoMQ listens on TCP, whichever listeners are added.
     if (path.startsWith('listeners.') && !tree.fields.has('listeners'))
-      tree = withValue(tree, ['listeners', 'tcp', 'bind'], textNode('0.0.0.0:1883', value.at));
-    const written = nodeAt(given, path);
+      tree = withNode(tree, ['listeners', 'tcp', 'bind'], textNode('0.0.0.0:1883', value.at));
+    const written = nodeAt(given, path.split('.'));
     if (written?.kind === 'scalar' && value.kind === 'scalar' && textOf(written) !== value.text)
       sink.warn(value.at, path, `replaces the value in ${written.at.file}, which NanoMQ would keep`);
-    tree = withValue(tree, path.split('.'), value);
+    tree = withNode(tree, path.split('.'), value);
   };
   for (const [variables, block] of OFF_BY_DEFAULT) {
     const first = names.find((name) => name.startsWith(variables));
-    if (first !== undefined && nodeAt(given, block) === undefined) set(`${block}.enable`, textNode('no', place(first)));
+    if (first !== undefined && nodeAt(given, block.split('.')) === undefined)
+      set(`${block}.enable`, textNode('no', place(first)));
   }
   for (const name of names) {
     const at = place(name);
@@ -112,10 +112,4 @@ export function applyNanomqEnvironment(given: BlockNode, env: Env, take: boolean
     } else if (name !== 'CONF_PATH') sink.warn(at, 'defaults', 'this variable has no effect');
   }
   return tree;
-}
-
-function nodeAt(tree: BlockNode, path: string): Node | undefined {
-  let node: Node | undefined = tree;
-  for (const name of path.split('.')) node = node?.kind === 'block' ? node.fields.get(name)?.value : undefined;
-  return node;
 }

@@ -6,7 +6,7 @@ import { asItLooks, betweenQuotes, NOT_UTF8, oddCharacter, plainLines, undecodab
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
 import { append, child, listOf, type NodeValue, put } from '../text/grow.ts';
-import { type BlockNode, blockNode, FORBIDDEN_KEY, type Node, textNode } from '../text/node.ts';
+import { type BlockNode, blockAt, blockNode, FORBIDDEN_KEY, type Node, textNode } from '../text/node.ts';
 import { readSql } from '../text/rule-sql.ts';
 import { listenerOf } from './environment.ts';
 
@@ -118,6 +118,11 @@ const to =
   (path: string, read: (value: string) => NodeValue = typed): Place =>
   ({ at, value }, root) =>
     put(root, path, read(value), at);
+/** Keeps the rest of the key, under another prefix. */
+const under =
+  (old: string, prefix: string): Place =>
+  ({ at, value }, root, key) =>
+    put(root, key.replace(old, prefix), typed(value), at);
 const needless: Place = ({ at }, _root, key, report) => report.cosmetic(at, key);
 const lost =
   (what: string): Place =>
@@ -147,7 +152,7 @@ const PLACES: readonly (readonly [RegExp, Place])[] = [
   [/^tls\.url$/, to('listeners.ssl.bind', address)],
   [
     /^tls\.(?:key_password|keyfile|certfile|cacertfile|verify_peer|fail_if_no_peer_cert)$/,
-    ({ at, value }, root, key) => put(root, `listeners.ssl.${key.slice(4)}`, typed(value), at),
+    under('tls.', 'listeners.ssl.'),
   ],
   [/^websocket\.url$/, to('listeners.ws.bind', address)],
   [/^websocket\.tls_url$/, to('listeners.wss.bind', address)],
@@ -162,25 +167,16 @@ const PLACES: readonly (readonly [RegExp, Place])[] = [
     /^auth\.http\.\w+_req\.headers\./,
     ({ at, value }, root, key) => pair(root, key.replace('auth.http.', 'auth.http_auth.'), 'headers', value, at),
   ],
-  [
-    /^auth\.http\./,
-    ({ at, value }, root, key) => put(root, key.replace('auth.http.', 'auth.http_auth.'), typed(value), at),
-  ],
+  [/^auth\.http\./, under('auth.http.', 'auth.http_auth.')],
   [
     /^web\.hook\.headers\./,
     ({ at, value }, root, key) => pair(root, key.replace('web.hook.', 'webhook.'), 'headers', value, at),
   ],
   [/^web\.hook\.body\.encoding_of_payload_field$/, to('webhook.body.encoding')],
   [/^web\.hook\.rule\./, placeHook],
-  [
-    /^web\.hook\.(?:url|pool_size)$/,
-    ({ at, value }, root, key) => put(root, key.replace('web.hook.', 'webhook.'), typed(value), at),
-  ],
+  [/^web\.hook\.(?:url|pool_size)$/, under('web.hook.', 'webhook.')],
   [/^bridge\.mqtt\./, placeBridge],
-  [
-    /^bridge\.sqlite\./,
-    ({ at, value }, root, key) => put(root, key.replace('bridge.sqlite.', 'bridges.mqtt.cache.'), typed(value), at),
-  ],
+  [/^bridge\.sqlite\./, under('bridge.sqlite.', 'bridges.mqtt.cache.')],
   [anyKey(REPUB_FIELD, REPUB_SQL, /rule_option(?:\.repub)?/), done],
   [/^rule/, lost('rules that write to a database are not supported')],
 ];
@@ -257,10 +253,7 @@ function repubRule(lines: Lines, number: string, at: Position): BlockNode | stri
 
 /** A bridge runs with bridge_mode = true only. */
 function switchBridges(lines: Lines, root: BlockNode, report: Report): void {
-  const bridges = root.fields.get('bridges')?.value;
-  const mqtt = bridges?.kind === 'block' ? bridges.fields.get('mqtt')?.value : undefined;
-  if (mqtt?.kind !== 'block') return;
-  for (const [name, { at, value }] of mqtt.fields) {
+  for (const [name, { at, value }] of blockAt(root, 'bridges', 'mqtt')?.fields ?? []) {
     const mode = lines.get(`bridge.mqtt.${name}.bridge_mode`);
     if (isTrue(mode?.value) || value.kind !== 'block' || (name === 'cache' && !value.fields.has('server'))) continue;
     put(value, 'enable', false, mode?.at ?? at);

@@ -6,7 +6,7 @@ import { basename } from 'node:path';
 import { DATABASES } from '../schema/rules.ts';
 import type { Sink } from '../sink.ts';
 import { put } from '../text/grow.ts';
-import { type BlockNode, blockNode, joinPath, type Member } from '../text/node.ts';
+import { type BlockNode, blockNode, joinPath, type Member, nodeAt } from '../text/node.ts';
 import { parseSize } from '../values.ts';
 import { withAws, withCache } from './bridges.ts';
 import { change, isOn, textOf, withoutEmpty } from './tidy.ts';
@@ -78,10 +78,8 @@ function looksLikeNanomq(tree: BlockNode): boolean {
   return /nanomq/i.test(basename(tree.at.file)) || OWN_KEYS.some((path) => has(tree, path));
 }
 
-function has(block: BlockNode, [name, ...rest]: readonly string[]): boolean {
-  const value = block.fields.get(name)?.value;
-  if (value === undefined || rest.length === 0) return value !== undefined;
-  return value.kind === 'block' && has(value, rest);
+function has(tree: BlockNode, path: readonly string[]): boolean {
+  return nodeAt(tree, path) !== undefined;
 }
 
 /** NanoMQ's more permissive defaults: applied on request, otherwise reported in one warning. */

@@ -4,7 +4,7 @@
 import type { Position } from '../problem.ts';
 import type { Sink } from '../sink.ts';
 import { child, put } from '../text/grow.ts';
-import { type BlockNode, blockNode, type Member, type Node } from '../text/node.ts';
+import { type BlockNode, blockAt, blockNode, type Member, type Node, nodeAt, textAt } from '../text/node.ts';
 import { change, textOf } from './tidy.ts';
 
 export function adaptFirstForm(given: BlockNode, sink: Sink): BlockNode {
@@ -14,16 +14,6 @@ export function adaptFirstForm(given: BlockNode, sink: Sink): BlockNode {
   tree = withShortRules(tree, 'forwards', forwardOf);
   tree = withShortRules(tree, 'subscription', subscriptionOf);
   return withSources(tree, sink);
-}
-
-function blockAt(block: BlockNode, ...path: readonly string[]): BlockNode | null {
-  let inner: BlockNode = block;
-  for (const key of path) {
-    const value = inner.fields.get(key)?.value;
-    if (value?.kind !== 'block') return null;
-    inner = value;
-  }
-  return inner;
 }
 
 /** A shallow copy without `key`, safe to modify. */
@@ -96,7 +86,7 @@ function withNodes(tree: BlockNode, sink: Sink): BlockNode {
     const made = without(mqtt, 'nodes');
     for (const [i, node] of nodes.items.entries()) {
       if (node.kind !== 'block') continue;
-      const name = textOf(node.fields.get('name')?.value) || `node${i + 1}`;
+      const name = textAt(node, 'name') || `node${i + 1}`;
       made.fields.set(name, { at: node.at, value: bridgeOf(node, `bridges.mqtt.nodes[${i}]`, sink) });
     }
     return { at: member.at, value: made };
@@ -161,8 +151,8 @@ function withSources(tree: BlockNode, sink: Sink): BlockNode {
 function placeSource(source: Node, root: BlockNode, at: Position, sink: Sink): void {
   if (source.kind !== 'block') return;
   const { fields } = source;
-  const type = textOf(fields.get('type')?.value);
-  if (/^(?:false|off|no)$/.test(textOf(fields.get('enable')?.value))) return;
+  const type = textAt(source, 'type');
+  if (/^(?:false|off|no)$/.test(textAt(source, 'enable'))) return;
   const auth = child(root, 'auth', at);
   const taken =
     type === 'file' ? blockAt(auth, 'acl')?.fields.has('rules') : type === 'http' && auth.fields.has('http_auth');
@@ -170,8 +160,8 @@ function placeSource(source: Node, root: BlockNode, at: Position, sink: Sink): v
   else if (type === 'simple') {
     const users = fields.get('users')?.value;
     for (const user of users?.kind === 'list' ? users.items : []) {
-      const name = user.kind === 'block' ? textOf(user.fields.get('username')?.value) : '';
-      const password = user.kind === 'block' ? user.fields.get('password')?.value : undefined;
+      const name = textAt(user, 'username');
+      const password = nodeAt(user, ['password']);
       if (name !== '' && password !== undefined) child(auth, 'password', at).fields.set(name, { at, value: password });
     }
   } else if (type === 'file') {

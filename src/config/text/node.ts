@@ -65,3 +65,33 @@ export function formatPath(keys: readonly string[]): string {
 export function isNull(node: Node): boolean {
   return node.kind === 'scalar' && node.value === null;
 }
+
+/** The node at a path of keys; undefined if there is none. */
+export function nodeAt(root: Node, path: readonly string[]): Node | undefined {
+  let node: Node | undefined = root;
+  for (const key of path) node = node?.kind === 'block' ? node.fields.get(key)?.value : undefined;
+  return node;
+}
+
+/** null if there is no block at this path. */
+export function blockAt(root: Node, ...path: readonly string[]): BlockNode | null {
+  const node = nodeAt(root, path);
+  return node?.kind === 'block' ? node : null;
+}
+
+/** The text of the scalar at this path; "" for anything else. */
+export function textAt(root: Node, ...path: readonly string[]): string {
+  const node = nodeAt(root, path);
+  return node?.kind === 'scalar' ? node.text : '';
+}
+
+/** A copy of `block` with one value set. Trees may share nodes, so the blocks on its path are copied too. */
+export function withNode(block: BlockNode, path: readonly string[], value: Node): BlockNode {
+  const { at } = value;
+  const [key, ...rest] = path;
+  const fields = new Map(block.fields);
+  const below = fields.get(key)?.value;
+  const inner = below?.kind === 'block' ? below : blockNode(at);
+  fields.set(key, { at, value: rest.length === 0 ? value : withNode(inner, rest, value) });
+  return { kind: 'block', fields, at: block.at };
+}

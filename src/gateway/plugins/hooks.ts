@@ -1,5 +1,5 @@
-// Hooks of an embedding program: validates them and dispatches events. Called by gateway.ts and library/library.ts.
-// Hooks that decide access run in auth/hooks.ts. Nothing is awaited here; hook errors are counted and logged.
+// Hooks of an embedding program: validates them and dispatches events. Hooks that decide access run in auth/hooks.ts.
+// Nothing is awaited here; hook errors are counted and logged.
 import type { Identity } from '../../auth/auth.ts';
 import { type AuthHooks, type HookClient, type HookDeps, Hooks, hookClient } from '../../auth/hooks.ts';
 import { GatewayError } from '../../base/errors.ts';
@@ -120,7 +120,7 @@ export class ProgramHooks {
       return (publication, qos, retain) => {
         const message = { ...messageOf(publication), qos, retain };
         const answer = this.auth.ask('deliver', () => deliver(message, client));
-        return alteration(answer, message, (why) => this.auth.wrong('deliver', why));
+        return alteration(answer, message, (why) => this.auth.failed('deliver', 'wrong-answer', why));
       };
     };
   }
@@ -189,8 +189,8 @@ function areProperties(properties: unknown): properties is Properties {
   return Object.entries(properties).every(([name, value]) => isMessageProperty(name, value));
 }
 
-function messageOf(publication: Publication): PublishedMessage {
-  const { topic, qos, retain, properties } = publication;
+export function messageOf(publication: Publication, qos: Qos = publication.qos): PublishedMessage {
+  const { topic, retain, properties } = publication;
   return { topic, payload: Uint8Array.from(publication.payload()), qos, retain, properties };
 }
 

@@ -1,6 +1,6 @@
 // "Test connection" for an NNG bridge: connect, TLS and peer greeting for each URL. For a listening bridge it tests the
-// bind. Called by bridges.ts and `tidegate doctor`. Sends no greeting itself, so the other side does not treat it as a
-// peer and send it work. Sources: sp-tcp-mapping-01, sp-ipc-mapping-01.
+// bind. Sends no greeting itself, so the other side does not treat it as a peer and send it work. Sources:
+// sp-tcp-mapping-01, sp-ipc-mapping-01.
 import { connect, createServer, isIP, type Socket } from 'node:net';
 import type { ProbeStep } from '../../admin/admin.ts';
 import { errorText } from '../../base/errors.ts';
@@ -14,7 +14,7 @@ import { openSocket } from '../../outbound/socket.ts';
 import { PROTOCOLS } from '../../sp/protocol.ts';
 import { GREETING_BYTES } from '../../sp/wire.ts';
 import { closeAfterGreeting } from '../../transport/socket-file.ts';
-import { connectStep, resolveStep, Steps, tlsStep } from './probe.ts';
+import { connectStep, resolveStep, tlsStep } from './probe.ts';
 import type { Keys } from './texts.ts';
 
 /** A peer sends its greeting as soon as it connects. */
@@ -35,12 +35,12 @@ function keysOf(options: NngBridgeOptions): Keys {
 export async function probeNngBridge(options: NngBridgeOptions, running: BridgeStatus | null): Promise<ProbeStep[]> {
   const steps: ProbeStep[] = [];
   for (const url of options.urls.slice(0, MAX_URLS)) {
-    const one = new Steps();
+    const one: ProbeStep[] = [];
     try {
       if (options.mode === 'listen') await listenUrl(url, running, keysOf(options), one);
       else await dialUrl(parseSpUrl(url), options, one);
     } catch (error) {
-      one.add({
+      one.push({
         step: 'connect',
         outcome: 'failed',
         about: url,
@@ -48,15 +48,15 @@ export async function probeNngBridge(options: NngBridgeOptions, running: BridgeS
         pointer: keysOf(options).place,
       });
     }
-    steps.push(...one.list);
+    steps.push(...one);
   }
   return steps;
 }
 
-async function dialUrl(url: SpUrl, options: NngBridgeOptions, steps: Steps): Promise<void> {
+async function dialUrl(url: SpUrl, options: NngBridgeOptions, steps: ProbeStep[]): Promise<void> {
   const keys = keysOf(options);
   if (url.scheme === 'inproc' || url.scheme === 'program') {
-    steps.add({ step: 'connect', outcome: 'skipped', about: url.name, text: 'not tested: inside this process' });
+    steps.push({ step: 'connect', outcome: 'skipped', about: url.name, text: 'not tested: inside this process' });
     return;
   }
   if (!('port' in url)) {
@@ -80,31 +80,31 @@ async function dialUrl(url: SpUrl, options: NngBridgeOptions, steps: Steps): Pro
   else {
     first.destroy();
     const text = 'not tested: over WebSocket a peer would take the test for a new peer';
-    steps.add({ step: 'sp', outcome: 'skipped', text });
+    steps.push({ step: 'sp', outcome: 'skipped', text });
   }
 }
 
-function unixStep(path: string, keys: Keys, steps: Steps): Promise<Socket | null> {
+function unixStep(path: string, keys: Keys, steps: ProbeStep[]): Promise<Socket | null> {
   const about = path.startsWith('\0') ? `@${path.slice(1)}` : path;
   if (path.startsWith('\0')) {
-    steps.add({ step: 'connect', outcome: 'skipped', about, text: 'not tested: an abstract name' });
+    steps.push({ step: 'connect', outcome: 'skipped', about, text: 'not tested: an abstract name' });
     return Promise.resolve(null);
   }
   return new Promise((resolve) => {
     const socket = connect({ path });
     socket.once('error', (error) => {
-      steps.add({ step: 'connect', outcome: 'failed', about, text: systemErrorText(error), pointer: keys.place });
+      steps.push({ step: 'connect', outcome: 'failed', about, text: systemErrorText(error), pointer: keys.place });
       resolve(null);
     });
     socket.once('connect', () => {
-      steps.add({ step: 'connect', outcome: 'ok', about, text: 'connected' });
+      steps.push({ step: 'connect', outcome: 'ok', about, text: 'connected' });
       resolve(socket);
     });
   });
 }
 
 /** Reads the greeting over a new TLS connection, because the TLS step closed the first. */
-async function securedGreeting(to: Destination, options: NngBridgeOptions, steps: Steps): Promise<void> {
+async function securedGreeting(to: Destination, options: NngBridgeOptions, steps: ProbeStep[]): Promise<void> {
   const { secure } = await import('../../outbound/tls.ts');
   const attempt = new Attempt(to.host, { timeoutMs: GREETING_MS });
   try {
@@ -112,11 +112,11 @@ async function securedGreeting(to: Destination, options: NngBridgeOptions, steps
     const secured = await attempt.within(socket, secure(socket, options.tlsClient ?? SYSTEM_TLS, to));
     await greetingStep(secured, options, steps);
   } catch (error) {
-    steps.add({ step: 'tls', outcome: 'failed', text: errorText(error), pointer: '/tls/cert' });
+    steps.push({ step: 'tls', outcome: 'failed', text: errorText(error), pointer: '/tls/cert' });
   }
 }
 
-async function greetingStep(socket: Socket, options: NngBridgeOptions, steps: Steps): Promise<void> {
+async function greetingStep(socket: Socket, options: NngBridgeOptions, steps: ProbeStep[]): Promise<void> {
   const own = protocolOf(options);
   const wanted = PROTOCOLS[own].peer;
   const bytes = await greeting(socket);
@@ -125,15 +125,15 @@ async function greetingStep(socket: Socket, options: NngBridgeOptions, steps: St
   const pointer = keysOf(options).place;
   if (bytes.length < GREETING_BYTES) {
     const text = 'the peer does not say which protocol it speaks: it may not be an SP peer, or may be full';
-    steps.add({ step: 'sp', outcome: 'failed', text, pointer });
+    steps.push({ step: 'sp', outcome: 'failed', text, pointer });
   } else if (bytes[0] !== 0 || bytes[1] !== 0x53 || bytes[2] !== 0x50) {
-    steps.add({ step: 'sp', outcome: 'failed', text: 'no SP peer answers here', pointer });
+    steps.push({ step: 'sp', outcome: 'failed', text: 'no SP peer answers here', pointer });
   } else {
     const number = bytes.readUInt16BE(4);
     const about = nameOf(number);
     const fits = number === wanted;
     const text = fits ? 'the peer is compatible' : `a peer for ${own} must be ${nameOf(wanted)}`;
-    steps.add({ step: 'sp', outcome: fits ? 'ok' : 'failed', about, text, ...(fits ? {} : { pointer }) });
+    steps.push({ step: 'sp', outcome: fits ? 'ok' : 'failed', about, text, ...(fits ? {} : { pointer }) });
   }
 }
 
@@ -159,21 +159,21 @@ function greeting(socket: Socket): Promise<Buffer> {
   });
 }
 
-async function listenUrl(url: string, running: BridgeStatus | null, keys: Keys, steps: Steps): Promise<void> {
+async function listenUrl(url: string, running: BridgeStatus | null, keys: Keys, steps: ProbeStep[]): Promise<void> {
   const here = running?.endpoints.find((endpoint) => endpoint.url === url);
   if (here?.state === 'listening') {
     const text = `the bridge listens here, ${running?.peers.length ?? 0} peers are connected`;
-    steps.add({ step: 'listen', outcome: 'ok', about: url, text });
+    steps.push({ step: 'listen', outcome: 'ok', about: url, text });
     return;
   }
   const parsed = parseSpUrl(url);
   if (!('port' in parsed)) {
-    steps.add({ step: 'listen', outcome: 'skipped', about: url, text: 'not tested' });
+    steps.push({ step: 'listen', outcome: 'skipped', about: url, text: 'not tested' });
     return;
   }
   const error = await bindError(parsed.host, parsed.port);
-  if (error === null) steps.add({ step: 'listen', outcome: 'ok', about: url, text: 'the address is free' });
-  else steps.add({ step: 'listen', outcome: 'failed', about: url, text: listenErrorText(error), pointer: keys.place });
+  if (error === null) steps.push({ step: 'listen', outcome: 'ok', about: url, text: 'the address is free' });
+  else steps.push({ step: 'listen', outcome: 'failed', about: url, text: listenErrorText(error), pointer: keys.place });
 }
 
 /** Binds the address briefly; returns the error, or null on success. */

@@ -27,30 +27,17 @@ const CONNECT_MS = 6000;
 /** Pointers to the server and TLS keys of an MQTT bridge document. */
 const MQTT_KEYS: Keys = { place: '/server', ca: '/ssl/cacertfile', cert: '/ssl/certfile', name: '/ssl/servername' };
 
-/** Collects steps; the first one that fails ends the test. */
-export class Steps {
-  readonly list: ProbeStep[] = [];
-
-  get failed(): boolean {
-    return this.list.some((step) => step.outcome === 'failed');
-  }
-
-  add(step: ProbeStep): void {
-    this.list.push(step);
-  }
-}
-
 /** Resolves a host, unless a proxy does. Returns false on failure. */
-export async function resolveStep({ host, proxy }: Destination, keys: Keys, steps: Steps): Promise<boolean> {
+export async function resolveStep({ host, proxy }: Destination, keys: Keys, steps: ProbeStep[]): Promise<boolean> {
   if (isIP(host) !== 0 || proxy) return true;
   const startedMs = performance.now();
   try {
     const text = (await lookupHost(host, { signal: AbortSignal.timeout(CONNECT_MS) })).join(', ');
-    steps.add({ step: 'resolve', outcome: 'ok', about: host, text, ms: since(startedMs) });
+    steps.push({ step: 'resolve', outcome: 'ok', about: host, text, ms: since(startedMs) });
     return true;
   } catch (error) {
     const text = systemErrorText(error);
-    steps.add({ step: 'resolve', outcome: 'failed', about: host, text, pointer: keys.place });
+    steps.push({ step: 'resolve', outcome: 'failed', about: host, text, pointer: keys.place });
     return false;
   }
 }
@@ -60,18 +47,18 @@ function since(startedMs: number): number {
 }
 
 /** Returns a connected socket, which the caller must destroy, or null on failure. */
-export async function connectStep(place: Destination, keys: Keys, steps: Steps): Promise<Socket | null> {
+export async function connectStep(place: Destination, keys: Keys, steps: ProbeStep[]): Promise<Socket | null> {
   const startedMs = performance.now();
   const about = place.host.includes(':') ? `[${place.host}]:${place.port}` : `${place.host}:${place.port}`;
   try {
     const socket = await openSocket(place, new Attempt(about, { timeoutMs: CONNECT_MS }));
     const text = `${socket.remoteAddress ?? ''}:${socket.remotePort ?? ''}`;
-    steps.add({ step: 'connect', outcome: 'ok', about, text, ms: since(startedMs) });
+    steps.push({ step: 'connect', outcome: 'ok', about, text, ms: since(startedMs) });
     return socket;
   } catch (error) {
     const cause = !place.proxy && error instanceof GatewayError ? (error.cause ?? error) : error;
     const pointer = place.proxy ? '/proxy_url' : keys.place;
-    steps.add({ step: 'connect', outcome: 'failed', about, text: systemErrorText(cause), pointer });
+    steps.push({ step: 'connect', outcome: 'failed', about, text: systemErrorText(cause), pointer });
     return null;
   }
 }
@@ -83,7 +70,7 @@ export async function tlsStep(
   host: string,
   alpn: readonly string[] | undefined,
   keys: Keys,
-  steps: Steps,
+  steps: ProbeStep[],
 ): Promise<boolean> {
   // With a pre-shared key there is no certificate to inspect; dialling verifies the key.
   if (tls.psk) {
@@ -94,12 +81,12 @@ export async function tlsStep(
   const timer = setTimeout(() => socket.destroy(), CONNECT_MS);
   try {
     const look = await lookAtTls(socket, tls, host, alpn);
-    steps.add({ ...tlsFinding(look, tls, host, keys), ms: since(startedMs) });
-    return !steps.failed;
+    steps.push({ ...tlsFinding(look, tls, host, keys), ms: since(startedMs) });
+    return steps.every(({ outcome }) => outcome !== 'failed');
   } catch (error) {
     const own = error instanceof GatewayError && error.code === 'TRANSPORT-TLS' && error.cause === undefined;
     const pointer = own ? keys.ca : keys.place;
-    steps.add({ step: 'tls', outcome: 'failed', text: errorText(error), pointer });
+    steps.push({ step: 'tls', outcome: 'failed', text: errorText(error), pointer });
     return false;
   } finally {
     clearTimeout(timer);
@@ -148,23 +135,23 @@ async function probeServer(
   publishTo: string | null,
   signal: AbortSignal,
 ): Promise<ProbeStep[]> {
-  const steps = new Steps();
+  const steps: ProbeStep[] = [];
   const target = remoteTarget(server, options);
   if (target === null) {
-    steps.add({ step: 'resolve', outcome: 'failed', text: 'not a valid server address', pointer: '/server' });
-    return steps.list;
+    steps.push({ step: 'resolve', outcome: 'failed', text: 'not a valid server address', pointer: '/server' });
+    return steps;
   }
   const place = placeOf(target);
-  if (place === null) return steps.list;
-  if (!(await resolveStep(place, MQTT_KEYS, steps))) return steps.list;
+  if (place === null) return steps;
+  if (!(await resolveStep(place, MQTT_KEYS, steps))) return steps;
   const socket = await connectStep(place, MQTT_KEYS, steps);
-  if (socket === null) return steps.list;
+  if (socket === null) return steps;
   if ('tls' in target && target.tls !== undefined) {
     const alpn = target.kind === 'tls' ? target.alpn : ['http/1.1'];
-    if (!(await tlsStep(socket, target.tls, place.host, alpn, MQTT_KEYS, steps))) return steps.list;
+    if (!(await tlsStep(socket, target.tls, place.host, alpn, MQTT_KEYS, steps))) return steps;
   } else socket.destroy();
   await askStep(server, target, options, publishTo, signal, steps);
-  return steps.list;
+  return steps;
 }
 
 /** Where a target's TCP connection goes; null if it has none. */
@@ -181,7 +168,7 @@ async function askStep(
   options: MqttBridgeOptions,
   publishTo: string | null,
   signal: AbortSignal,
-  steps: Steps,
+  steps: ProbeStep[],
 ): Promise<void> {
   const startedMs = performance.now();
   try {
@@ -191,7 +178,7 @@ async function askStep(
   } catch (error) {
     const distrusted = error instanceof GatewayError && error.code === 'TRANSPORT-TLS';
     const pointer = distrusted ? MQTT_KEYS.cert : MQTT_KEYS.place;
-    steps.add({ step: distrusted ? 'tls' : 'mqtt', outcome: 'failed', text: errorText(error), pointer });
+    steps.push({ step: distrusted ? 'tls' : 'mqtt', outcome: 'failed', text: errorText(error), pointer });
   }
 }
 
@@ -200,38 +187,38 @@ function tellAnswers(
   { protoVer, forwards }: MqttBridgeOptions,
   publishTo: string | null,
   ms: number,
-  steps: Steps,
+  steps: ProbeStep[],
 ): void {
   const { text, pointer } = connackText(answers.connack, protoVer);
   const about = answers.clientId;
   if (answers.connack !== 0) {
-    steps.add({ step: 'mqtt', outcome: 'failed', about, text, pointer, code: answers.connack });
+    steps.push({ step: 'mqtt', outcome: 'failed', about, text, pointer, code: answers.connack });
     return;
   }
-  steps.add({ step: 'mqtt', outcome: 'ok', about, text, ms });
+  steps.push({ step: 'mqtt', outcome: 'ok', about, text, ms });
   if (answers.withoutBit) {
     const text = 'the broker does not take the bridge bit: the bridge connects without it and filters echoes itself';
-    steps.add({ step: 'mqtt', outcome: 'warning', text, pointer: '/no_local_v4' });
+    steps.push({ step: 'mqtt', outcome: 'warning', text, pointer: '/no_local_v4' });
   }
   for (const { index, filter, code } of answers.filters) {
     const pointer = `/subscription/${index}/remote_topic`;
     if (code === 'shared') {
       const text = 'not tested: a shared subscription would take messages from its other members';
-      steps.add({ step: 'subscribe', outcome: 'skipped', about: filter, text });
+      steps.push({ step: 'subscribe', outcome: 'skipped', about: filter, text });
     } else if (code === 'closes') {
       const text = 'the broker closes the connection on this subscription';
-      steps.add({ step: 'subscribe', outcome: 'failed', about: filter, text, pointer });
+      steps.push({ step: 'subscribe', outcome: 'failed', about: filter, text, pointer });
     } else {
       const outcome = code < 0x80 ? 'ok' : 'failed';
       const more = outcome === 'ok' ? {} : { pointer, code };
-      steps.add({ step: 'subscribe', outcome, about: filter, text: filterText(code, protoVer), ...more });
+      steps.push({ step: 'subscribe', outcome, about: filter, text: filterText(code, protoVer), ...more });
     }
   }
   if (publishTo !== null && answers.publish !== null) {
     const { outcome, text } = publishText(answers.publish, protoVer);
-    steps.add({ step: 'publish', outcome, about: publishTo, text });
+    steps.push({ step: 'publish', outcome, about: publishTo, text });
   } else if (forwards.length > 0) {
     const text = 'not tested: a test message must be sent for it';
-    steps.add({ step: 'publish', outcome: 'skipped', text });
+    steps.push({ step: 'publish', outcome: 'skipped', text });
   }
 }

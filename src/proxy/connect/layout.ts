@@ -29,8 +29,8 @@ export interface ConnectLayout {
   readonly end: number;
 }
 
-const USERNAME_FLAG = 0x80;
-const PASSWORD_FLAG = 0x40;
+export const USERNAME_FLAG = 0x80;
+export const PASSWORD_FLAG = 0x40;
 const WILL_FLAG = 0x04;
 
 /** `bytes` must start with the complete packet; anything after it is ignored. Throws ConnectError. */

@@ -6,10 +6,10 @@
 //     | id' | will | user name' | password'
 import { TEXT_MAX_BYTES } from '../../mqtt/codec/text.ts';
 import { CONNECT } from '../../mqtt/packet-type.ts';
-import { varintBytes, writeVarint } from '../../mqtt/varint.ts';
+import { VARINT_MAX, varintBytes, writeVarint } from '../../mqtt/varint.ts';
 import type { SetOptions } from '../proxy.ts';
 import type { Facts } from './facts.ts';
-import type { ConnectLayout } from './layout.ts';
+import { type ConnectLayout, PASSWORD_FLAG, USERNAME_FLAG } from './layout.ts';
 import { compileTemplate, type FactTemplate } from './template.ts';
 
 /** undefined = leave the field, null = remove it. */
@@ -34,10 +34,6 @@ export interface Rewritten {
   readonly bytes: Buffer;
   readonly clientId: string;
 }
-
-const USERNAME_FLAG = 0x80;
-const PASSWORD_FLAG = 0x40;
-const REMAINING_MAX = 268_435_455;
 
 /** The new bytes of one field: a range of the old packet, a new value, or nothing. */
 type Field = Uint8Array | null;
@@ -99,7 +95,7 @@ function assemble(layout: ConnectLayout, id: Uint8Array, username: Field, passwo
   let remaining = headEnd - bodyStart + 2 + id.length + (willEnd - idEnd);
   if (username !== null) remaining += 2 + username.length;
   if (password !== null) remaining += 2 + password.length;
-  if (remaining > REMAINING_MAX) return null;
+  if (remaining > VARINT_MAX) return null;
   const out = Buffer.allocUnsafe(1 + varintBytes(remaining) + remaining);
   // 3.1 clients may set the low bits; they have no meaning anywhere.
   out[0] = layout.packet.version === 3 ? bytes[0] : CONNECT << 4;

@@ -3,10 +3,11 @@
 // not positive resets to 0. Queries are at least MIN_GAP_MS apart. Sources:
 // https://developer.hashicorp.com/consul/api-docs/health (Service.Address, Node.Address, Weights.Passing),
 // .../features/blocking.
+
 import { isRecord } from '../../base/json.ts';
+import { shownUrl } from '../../base/url.ts';
 import type { DiscoveryOptions, ProxyParts } from '../proxy.ts';
 import { type DiscoveredServer, type DiscoverySource, distinct, foundServer, MAX_ANSWER, metadataOf } from './found.ts';
-import { shownUrl } from './http.ts';
 
 const WAIT_S = 60;
 /** Consul may hold a query a sixteenth longer than it was asked to. */

@@ -1,6 +1,7 @@
 // Service discovery: polls an external source and reports changes to a pool's servers. A failed or empty response keeps
 // the current servers and raises an alarm. Queries never overlap. Never throws or rejects. Sources: dns.ts, file.ts,
 // http.ts, consul.ts, one row each in SOURCES.
+import { Backoff } from '../../base/backoff.ts';
 import type { Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import { UPSTREAM_METRICS as M } from '../metrics.ts';
@@ -38,7 +39,7 @@ export class Discovery {
   private lastAnswer: readonly DiscoveredServer[] = [];
   private answeredMs: number | null = null;
   private error: string | null = null;
-  private retryMs = FIRST_RETRY_MS;
+  private readonly retries: Backoff;
 
   constructor(
     upstream: string,
@@ -51,6 +52,8 @@ export class Discovery {
     this.parts = parts;
     this.onServers = onServers;
     this.source = SOURCES[options.type](options, parts);
+    const maxMs = Math.max(FIRST_RETRY_MS, Math.min(options.refreshMs, LAST_RETRY_MS));
+    this.retries = new Backoff({ firstMs: FIRST_RETRY_MS, maxMs });
     const labels = { upstream };
     parts.metrics.read(M.discovered, () => this.servers.length, labels);
     parts.metrics.read(M.discoveryFailing, () => (this.error === null ? 0 : 1), labels);
@@ -86,16 +89,12 @@ export class Discovery {
       this.lastAnswer = answer.servers ?? this.lastAnswer;
       if (answer.servers !== null || this.error !== null) this.take(this.lastAnswer);
       this.answeredMs = this.parts.clock.mono();
-      this.retryMs = FIRST_RETRY_MS;
+      this.retries.reset();
       againMs = answer.againMs;
     } catch (error) {
       if (this.abort.signal.aborted) return;
       this.failed(errorText(error));
-      againMs = this.retryMs;
-      this.retryMs = Math.min(
-        this.retryMs * 2,
-        Math.max(FIRST_RETRY_MS, Math.min(this.options.refreshMs, LAST_RETRY_MS)),
-      );
+      againMs = this.retries.next();
     }
     this.timer = this.parts.clock.after(againMs, () => void this.ask());
   }

@@ -1,5 +1,6 @@
-// Discovery over HTTP: Prometheus http_sd, or the file format (listed.ts). Made by discovery.ts. A GET with a timeout
-// and a size limit; any status but 200 or 304 is a failure. ETags avoid reparsing.
+// Discovery over HTTP: Prometheus http_sd, or the file format (listed.ts). A GET with a timeout and a size limit; any
+// status but 200 or 304 is a failure. ETags avoid reparsing.
+import { shownUrl } from '../../base/url.ts';
 import type { DiscoveryOptions, ProxyParts } from '../proxy.ts';
 import { type DiscoverySource, MAX_ANSWER } from './found.ts';
 import { listedServers } from './listed.ts';
@@ -22,10 +23,4 @@ export function httpSource(options: DiscoveryOptions, parts: ProxyParts): Discov
       return { servers, againMs: options.refreshMs };
     },
   };
-}
-
-/** A URL safe for display: without user, password and query. */
-export function shownUrl(text: string): string {
-  const { protocol, host, pathname } = new URL(text);
-  return `${protocol}//${host}${pathname}`;
 }

@@ -25,18 +25,15 @@ const FIRST_LOOKUP_MS = 2000;
 const LITERAL = /^[0-9]{1,3}(?:\.[0-9]{1,3}){3}$|:/;
 
 /** A server and the peers its name currently resolves to. */
-interface Place {
-  server: ServerOptions;
+interface Place extends Wanted {
   peers: UpstreamPeer[];
-  readonly from: PeerView['from'];
-  metadata: PeerView['metadata'];
 }
 
 /** A server that belongs in the pool, configured or discovered. */
 interface Wanted {
-  readonly server: ServerOptions;
+  server: ServerOptions;
   readonly from: PeerView['from'];
-  readonly metadata: PeerView['metadata'];
+  metadata: PeerView['metadata'];
 }
 
 export class Pool {

@@ -8,6 +8,7 @@ import type { HttpAuthOptions } from '../../../src/auth/http/http.ts';
 import type { HttpRequestOptions } from '../../../src/auth/http/request.ts';
 import { allOf } from '../../../src/auth/verdict.ts';
 import type { MsgId } from '../../../src/base/messages.ts';
+import { reloadAuth } from '../../harness/auth-reload.ts';
 import { JWT_DEFAULTS } from '../../harness/jwt-defaults.ts';
 import { onLoopback } from '../../harness/loopback.ts';
 import { build, credentials, deps, Folder, identity, line7, OFF, word } from '../support.ts';
@@ -368,7 +369,7 @@ describe('http_auth.acl_req', () => {
     const of = await control(options, { allowAnonymous: true });
     const { authorizer } = of.access('tcp');
     await authorizer.publish(identity('u'), 't', 0, false);
-    const reload = await of.reload({ ...OFF, allowAnonymous: true, http: options });
+    const reload = await reloadAuth(of, { ...OFF, allowAnonymous: true, http: options });
     expect(reload.ok).toBe(true);
     expect(authorizer.publish(identity('u'), 't', 0, false)).toBe(true);
     expect(web.seen).toHaveLength(1);
@@ -443,7 +444,7 @@ it('a cached login does not answer a superuser request with the same path and bo
 it('a reload without the web server revokes its clients, although tokens are still accepted', async () => {
   const jwt = { ...JWT_DEFAULTS, secret: 's'.repeat(40), keyfile: null };
   const of = await control(http({ authReq: request('/auth') }), { jwt });
-  const result = await of.reload({ ...OFF, jwt });
+  const result = await reloadAuth(of, { ...OFF, jwt });
   expect(result.ok && [result.revoked('tcp', 'u', 'http'), result.revoked('tcp', 'u', 'token')]).toEqual([true, false]);
 });
 

@@ -1,4 +1,5 @@
 // Tokens in the password field: keys, claims, permissions, expiry, reload, and tokens that must be refused.
+
 import {
   constants,
   createHmac,
@@ -12,6 +13,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { AccessControl } from '../../../src/auth/chain.ts';
 import type { JwtOptions } from '../../../src/auth/jwt/jwt.ts';
 import { packArrival } from '../../../src/mqtt/arrival.ts';
+import { reloadAuth } from '../../harness/auth-reload.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { JWT_DEFAULTS } from '../../harness/jwt-defaults.ts';
 import { build, credentials, deps, Folder, line7, OFF, word } from '../support.ts';
@@ -184,7 +186,7 @@ describe('token reload', () => {
   ])('revokes by key, even if the token names a local user or no user: %s', async (secret, gone) => {
     const more = { allowAnonymous: true, passwordFile: folder.put('pw', line7('ann', 'p')) };
     const of = await control({ secret: SECRET }, more);
-    const result = await of.reload({ ...OFF, ...more, jwt: secret === null ? null : jwt({ secret }) });
+    const result = await reloadAuth(of, { ...OFF, ...more, jwt: secret === null ? null : jwt({ secret }) });
     if (!result.ok) throw result.error;
     expect([result.revoked('tcp', 'ann', 'token'), result.revoked('tcp', null, 'token')]).toEqual([gone, gone]);
     expect(result.revoked('tcp', 'ann', 'users')).toBe(false);
@@ -197,7 +199,7 @@ describe('token reload', () => {
   ])('with %s disconnects clients: %s', async (_name, secret, gone) => {
     const of = await control({ secret: SECRET });
     const after = secret === null ? null : jwt({ secret });
-    const result = await of.reload({ ...OFF, jwt: after });
+    const result = await reloadAuth(of, { ...OFF, jwt: after });
     if (!result.ok) throw result.error;
     expect([result.revoked('tcp', 'ann'), result.revoked('tcp', null)]).toEqual([gone, gone]);
   });

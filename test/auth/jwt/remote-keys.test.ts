@@ -1,5 +1,6 @@
 // Token keys by URL and by discovery: rotation, unknown key ids, huge responses, and servers that are down, slow or
 // impostors.
+
 import { generateKeyPairSync, type KeyPairKeyObjectResult } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createServer, type Server, type ServerResponse } from 'node:http';
@@ -12,6 +13,7 @@ import type { JwtOptions } from '../../../src/auth/jwt/jwt.ts';
 import type { RemoteKeyOptions } from '../../../src/auth/jwt/remote-keys.ts';
 import { fetchKeys } from '../../../src/gateway/fetch-keys.ts';
 import { SERVER_UNAVAILABLE } from '../../../src/mqtt/reason.ts';
+import { reloadAuth } from '../../harness/auth-reload.ts';
 import { Authority, hasOpenssl } from '../../harness/certificates.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { JWT_DEFAULTS } from '../../harness/jwt-defaults.ts';
@@ -159,10 +161,10 @@ describe('fetched keys', () => {
     expect(await login(of, await sign(old, 'old'))).toBe('ok');
     answer = broken;
     const same = { ...OFF, jwt: options() };
-    expect((await of.reload(same)).ok).toBe(true);
+    expect((await reloadAuth(of, same)).ok).toBe(true);
     expect(await login(of, await sign(old, 'old'))).toBe('ok');
     const other = { ...OFF, jwt: options({ jwksUrl: `${origin}/other` }, { algorithms: ['HS256'] }) };
-    expect((await of.reload(other)).ok).toBe(false);
+    expect((await reloadAuth(of, other)).ok).toBe(false);
     expect(await login(of, await sign(old, 'old'))).toBe('ok');
   });
 

@@ -1,4 +1,5 @@
 // SCRAM-SHA-256 (RFC 5802, RFC 7677): the vectors, stored keys, everything a peer can get wrong.
+
 import { createHash, createHmac, pbkdf2Sync, randomBytes } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
@@ -6,6 +7,7 @@ import type { EnhancedExchange, EnhancedStep } from '../../../src/auth/auth.ts';
 import type { AccessControl } from '../../../src/auth/chain.ts';
 import { deriveScram, makeScram, parseScram, parseScramFile } from '../../../src/auth/scram/scram.ts';
 import { stableSecret } from '../../../src/auth/scram/secret.ts';
+import { reloadAuth } from '../../harness/auth-reload.ts';
 import { build, credentials, Folder, fileOf, line7, OFF, word } from '../support.ts';
 
 let folder: Folder;
@@ -187,7 +189,7 @@ describe('SCRAM-SHA-256', () => {
       const to = exchange(control);
       const through: EnhancedExchange = {
         step: async (data) => {
-          if (data !== null && Buffer.from(data).includes('p=')) await control.reload({ ...OFF, passwords });
+          if (data !== null && Buffer.from(data).includes('p=')) await reloadAuth(control, { ...OFF, passwords });
           return to.step(data);
         },
       };

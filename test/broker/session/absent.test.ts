@@ -1,5 +1,6 @@
 // Permissions of offline clients: wills after a restart, retained messages from publishers on other listeners, restored
 // sessions. Uses real files, tokens and rules; a restart is a second broker on the same store.
+
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { SignJWT } from 'jose';
@@ -9,6 +10,7 @@ import type { AccessControl } from '../../../src/auth/chain.ts';
 import type { AuthOptions } from '../../../src/auth/options.ts';
 import type { Journal } from '../../../src/store/store.ts';
 import { build, deps, Folder, line7, OFF } from '../../auth/support.ts';
+import { reloadAuth } from '../../harness/auth-reload.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { message, session, storePath, subscription, testJournal } from '../../harness/journal.ts';
 import { JWT_DEFAULTS } from '../../harness/jwt-defaults.ts';
@@ -168,7 +170,7 @@ it("a retained message is checked with its publisher's permissions, not the subs
   expect((await reader.messages()).map((m) => m.topic)).toEqual(['a/1']);
   // The permission is revoked on the publisher's listener.
   folder.put('inner', 'topic read a/#\n');
-  await of.reload({ ...OFF, allowAnonymous: true, listeners });
+  await reloadAuth(of, { ...OFF, allowAnonymous: true, listeners });
   room.broker.accessChanged();
   const later = await room.client('later', { listener: 'outer' });
   await later.subscribe('#');
@@ -257,7 +259,7 @@ describe('a will that becomes due while its client is offline', () => {
     const of = await control({ listeners });
     const { room, watcher } = await delayed(of, { username: 'u', password });
     folder.put('users', `${line7('v', 'p')}\n`);
-    await of.reload({ ...OFF, allowAnonymous: true, listeners });
+    await reloadAuth(of, { ...OFF, allowAnonymous: true, listeners });
     await room.advance(101_000);
     expect(await watcher.messages()).toEqual([]);
     expect(room.metric('denied_total', { action: 'will' })).toBe(1);
@@ -272,7 +274,7 @@ describe('a will that becomes due while its client is offline', () => {
     const of = await control({ listeners });
     const { room, watcher } = await delayed(of, { username: 'u', password });
     folder.put('users', `${line7('u', 'q')}\n`);
-    await of.reload({ ...OFF, allowAnonymous: true, listeners });
+    await reloadAuth(of, { ...OFF, allowAnonymous: true, listeners });
     await room.advance(101_000);
     expect((await watcher.messages()).map((m) => m.topic)).toEqual(['t']);
   });
@@ -286,7 +288,7 @@ describe('a will that becomes due while its client is offline', () => {
     const of = await control({ listeners });
     const { room, watcher } = await delayed(of, {});
     folder.put('acl', 'topic read t\n');
-    await of.reload({ ...OFF, allowAnonymous: true, listeners });
+    await reloadAuth(of, { ...OFF, allowAnonymous: true, listeners });
     await room.advance(101_000);
     expect(await watcher.messages()).toEqual([]);
   });

@@ -5,6 +5,7 @@ import { type QuotaOptions, QuotaSet } from '../../../src/broker/policy/quota.ts
 import type { Hold, Publication } from '../../../src/mqtt/message.ts';
 import { CONNACK, DISCONNECT, PUBACK } from '../../../src/mqtt/packet-type.ts';
 import { build, OFF } from '../../auth/support.ts';
+import { reloadAuth } from '../../harness/auth-reload.ts';
 import { openRoom, type Room, type RoomClient, type RoomOptions, settled } from '../room.ts';
 
 const NONE: QuotaOptions = {
@@ -190,7 +191,7 @@ describe('connects per second', () => {
     const late = room.open();
     late.connect('b');
     await settled();
-    await control.reload({ ...OFF, allowAnonymous });
+    await reloadAuth(control, { ...OFF, allowAnonymous });
     await room.advance(1000);
     expect(await late.packet(CONNACK)).toMatchObject({ reasonCode });
   });

@@ -1,4 +1,5 @@
 // `tidegate pub` and `tidegate sub` against an in-process broker, partly compared with mosquitto's clients.
+
 import { EventEmitter } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
@@ -9,7 +10,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import mqtt, { type MqttClient } from 'mqtt';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { runCli } from '../../../src/cli/cli.ts';
-import { lines } from '../../../src/cli/mqtt/pub.ts';
+import { lines } from '../../../src/cli/lines.ts';
 import { type SubFlags, sub } from '../../../src/cli/mqtt/sub.ts';
 import { encodeAck } from '../../../src/mqtt/codec/ack.ts';
 import { PacketCutter } from '../../../src/mqtt/codec/cutter.ts';

@@ -104,6 +104,8 @@ describe('nng sub', () => {
   });
   test('prints no terminal control sequences', async () => {
     expect((await fed(['--count', '1'], 'a\x1b[31m')).stdout.text()).toBe('a\\x1b[31m\n');
+    // U+202E in UTF-8, which would reverse the rest of the line.
+    expect((await fed(['--count', '1'], 'a\xe2\x80\xae')).stdout.text()).toBe('a\\x202e\n');
     expect((await fed(['--count', '1'], 'a\xff')).stdout.text()).toBe('a\\xff\n');
   });
   test('with a delimiter takes only messages where it follows the topic', async () => {

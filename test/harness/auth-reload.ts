@@ -1,0 +1,17 @@
+// Reloads users and permissions in one step, as the gateway's lifecycle does in two.
+import type { AccessControl, AuthChange } from '../../src/auth/chain.ts';
+import type { AuthOptions } from '../../src/auth/options.ts';
+import { GatewayError } from '../../src/base/errors.ts';
+
+type Reloaded = ({ readonly ok: true } & AuthChange) | { readonly ok: false; readonly error: GatewayError };
+
+export async function reloadAuth(control: AccessControl, options: AuthOptions): Promise<Reloaded> {
+  try {
+    const change = await control.prepare(options);
+    change.commit();
+    return { ok: true, ...change };
+  } catch (error) {
+    if (!(error instanceof GatewayError)) throw error;
+    return { ok: false, error };
+  }
+}
