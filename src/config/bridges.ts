@@ -77,7 +77,8 @@ export type NngReqConfig = NngMade &
   };
 export type NngRepConfig = NngMade & Own<typeof NNG_REP> & { readonly type: 'rep' };
 export type NngBridgeConfig = NngPubConfig | NngSubConfig | NngPairConfig | NngReqConfig | NngRepConfig;
-export type NngBridgeType = 'pub' | 'sub' | 'push' | 'pull' | 'pair' | 'req' | 'rep';
+export const NNG_TYPES = ['pub', 'sub', 'push', 'pull', 'pair', 'req', 'rep'] as const;
+export type NngBridgeType = (typeof NNG_TYPES)[number];
 
 export interface NngConfig {
   readonly compat: NngCompat;

@@ -2,7 +2,7 @@
 // that check and start can name the format, and by converting.ts.
 import { looksLikeMosquitto } from './mosquitto/mosquitto.ts';
 import { looksLikeKeyValue } from './nanomq/keyvalue.ts';
-import { ConfigError } from './problem.ts';
+import { syntaxError } from './problem.ts';
 
 export type ForeignForm = 'mosquitto' | 'keyvalue';
 
@@ -21,5 +21,5 @@ export function refuseForeign(text: string, file: string): void {
   const form = foreignForm(text);
   if (form === null) return;
   const message = `${CALLED[form]}; \`tidegate convert ${file} -o tidegate.conf\` converts it`;
-  throw new ConfigError([{ at: { file, line: 1, column: 1 }, key: 'syntax', message }]);
+  throw syntaxError({ file, line: 1, column: 1 }, message);
 }

@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import type { Tree, TreeValue } from './config.ts';
 import { treeOf } from './load.ts';
-import { ConfigError } from './problem.ts';
+import { syntaxError } from './problem.ts';
 import { type BlockNode, blockNode, type Member, type ScalarNode } from './text/node.ts';
 import { writeHocon } from './text/write.ts';
 import { isTree } from './tree.ts';
@@ -34,7 +34,7 @@ export function readKept(path: string): BlockNode {
   if (files.length === 1 && !refers) return tree;
   // Includes and references would be lost, or replaced by their values, which may be secrets.
   const message = 'a file that the gateway writes cannot contain includes or outside references';
-  throw new ConfigError([{ at: { file: path, line: 1, column: 1 }, key: 'syntax', message }]);
+  throw syntaxError({ file: path, line: 1, column: 1 }, message);
 }
 
 export function flagNode(value: boolean): ScalarNode {

@@ -15,7 +15,7 @@ import { refuseForeign } from './foreign.ts';
 import { applyNanomqEnvironment, nanomqFile } from './nanomq/environment.ts';
 import { adaptNanomq } from './nanomq/nanomq.ts';
 import { applyOverrides } from './overrides.ts';
-import { ConfigError, fileError, type Position, type Problem } from './problem.ts';
+import { ConfigError, fileError, type Position, type Problem, syntaxError } from './problem.ts';
 import { type CheckedRoot, ROOT } from './schema/schema.ts';
 import { DEFAULTS, Sink } from './sink.ts';
 import { DiskSnapshot } from './snapshot.ts';
@@ -232,7 +232,7 @@ class Reader implements IncludeSource {
     const at = { file: path, line: 1, column: 1 };
     const text = this.open(path, at, 'syntax');
     // It existed when the folder was listed: do not apply a configuration without it.
-    if (text === null) throw new ConfigError([{ at, key: 'syntax', message: 'the file is gone' }]);
+    if (text === null) throw syntaxError(at, 'the file is gone');
     return text;
   }
 
@@ -273,5 +273,5 @@ class Reader implements IncludeSource {
 
 function tooLarge(file: string): ConfigError {
   const message = `larger than ${MAX_FILE_BYTES / 1024 / 1024} MB, with what it includes`;
-  return new ConfigError([{ at: { file, line: 1, column: 1 }, key: 'syntax', message }]);
+  return syntaxError({ file, line: 1, column: 1 }, message);
 }

@@ -50,3 +50,8 @@ export class ConfigError extends GatewayError {
     this.problems = problems;
   }
 }
+
+/** For a file that cannot be parsed. */
+export function syntaxError(at: Position, message: string): ConfigError {
+  return new ConfigError([{ at, key: 'syntax', message }]);
+}

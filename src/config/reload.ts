@@ -1,5 +1,6 @@
 // Diffs two configurations and determines what applying each change requires. Called by gateway/running.ts for every
 // run-time change. Pure. Source positions are ignored.
+import { NNG_TYPES, type NngBridgeType } from './bridges.ts';
 import type { Config, Loaded } from './config.ts';
 import type { ListenerConfig } from './listeners.ts';
 import type { Key } from './schema/key.ts';
@@ -11,33 +12,9 @@ export type ChangeKind = 'added' | 'removed' | 'changed';
 export interface Change {
   readonly part:
     | 'listeners'
-    | 'mqtt'
-    | 'auth'
-    | 'persistence'
-    | 'record'
-    | 'sparkplug'
-    | 'bridges.nng.pub'
-    | 'bridges.nng.sub'
-    | 'bridges.nng.push'
-    | 'bridges.nng.pull'
-    | 'bridges.nng.pair'
-    | 'bridges.nng.req'
-    | 'bridges.nng.rep'
-    | 'bridges.mqtt'
-    | 'plugins'
-    | 'topics'
-    | 'validation'
-    | 'quotas'
-    | 'rules'
-    | 'proxy'
-    | 'upstreams'
-    | 'http_server'
-    | 'metrics'
-    | 'webhook'
-    | 'tracing'
-    | 'log'
-    | 'broker'
-    | 'preset';
+    | (typeof WHOLE)[number][0]
+    | `bridges.${'mqtt' | `nng.${NngBridgeType}`}`
+    | (typeof LISTS)[number];
   /** Name of the listener, bridge, proxy or upstream; null for whole sections. */
   readonly name: string | null;
   readonly kind: ChangeKind;
@@ -63,7 +40,10 @@ const WHOLE = [
   ['broker', 'broker'],
   ['preset', 'presets'],
   ['log', 'log'],
-] as const satisfies readonly (readonly [Change['part'], keyof Config])[];
+] as const satisfies readonly (readonly [keyof typeof ROOT_FIELDS, keyof Config])[];
+
+/** Sections compared item by item, besides listeners and bridges. */
+const LISTS = ['validation', 'quotas', 'rules', 'proxy', 'upstreams'] as const;
 
 /** A configuration and the tree it was built from. */
 type Side = Pick<Loaded, 'config' | 'tree'>;
@@ -79,19 +59,9 @@ export function diffConfig({ config: before, tree: was }: Side, { config: after,
   }
   return [
     ...changes,
-    ...named('bridges.nng.pub', before.bridges.nng.pub, after.bridges.nng.pub),
-    ...named('bridges.nng.sub', before.bridges.nng.sub, after.bridges.nng.sub),
-    ...named('bridges.nng.push', before.bridges.nng.push, after.bridges.nng.push),
-    ...named('bridges.nng.pull', before.bridges.nng.pull, after.bridges.nng.pull),
-    ...named('bridges.nng.pair', before.bridges.nng.pair, after.bridges.nng.pair),
-    ...named('bridges.nng.req', before.bridges.nng.req, after.bridges.nng.req),
-    ...named('bridges.nng.rep', before.bridges.nng.rep, after.bridges.nng.rep),
+    ...NNG_TYPES.flatMap((type) => named(`bridges.nng.${type}`, before.bridges.nng[type], after.bridges.nng[type])),
     ...named('bridges.mqtt', before.bridges.mqtt, after.bridges.mqtt),
-    ...named('validation', before.validation, after.validation),
-    ...named('quotas', before.quotas, after.quotas),
-    ...named('rules', before.rules, after.rules),
-    ...named('proxy', before.proxy, after.proxy),
-    ...named('upstreams', before.upstreams, after.upstreams),
+    ...LISTS.flatMap((part) => named(part, before[part], after[part])),
   ];
 }
 
@@ -142,11 +112,11 @@ function kindOf(before: unknown, after: unknown): ChangeKind | null {
   return before === null ? 'added' : after === null ? 'removed' : 'changed';
 }
 
-function named<T extends { readonly name: string }>(
+function named(
   part: Change['part'],
-  before: readonly T[],
-  after: readonly T[],
-  rebind: (before: T, after: T) => boolean = () => false,
+  before: readonly { readonly name: string }[],
+  after: readonly { readonly name: string }[],
+  rebind: (before: object, after: object) => boolean = () => false,
 ): Change[] {
   const old = new Map(before.map((item) => [item.name, item]));
   const changes: Change[] = [];

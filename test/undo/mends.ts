@@ -143,8 +143,8 @@ export const MENDS: readonly Mend[] = [
   {
     fault: 'failed logins keep names of 64 KB',
     folder: 'base',
-    now: 'text.length <= KEY_CHARACTERS ?',
-    before: 'true ?',
+    now: 'text.length <= most ? text : `\\0',
+    before: 'true ? text : `\\0',
     tests: ['test/limits/memory.test.ts', '-t', 'failed logins'],
   },
   {

@@ -3,7 +3,7 @@
 // taken literally. Work is bounded: a tree with more than MAX_NODES nodes or MAX_TEXT characters of joined text is
 // refused, not built.
 
-import { ConfigError, type Position, type Problem } from '../problem.ts';
+import { ConfigError, type Position, type Problem, syntaxError } from '../problem.ts';
 import { type BlockNode, MAX_NODES, type Member, type Node, textNode } from './node.ts';
 import { joinText, type Raw, type RawBlock, type RawConcat, type RawField, type RawReference } from './raw.ts';
 
@@ -235,7 +235,7 @@ class Resolver {
   }
 
   private tooLarge(at: Position): never {
-    throw new ConfigError([{ at, key: 'syntax', message: 'references make this configuration too large' }]);
+    throw syntaxError(at, 'references make this configuration too large');
   }
 }
 

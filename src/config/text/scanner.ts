@@ -3,7 +3,7 @@
 // "Multi-line strings"; RFC 8259 section 7 for escapes.
 
 import { NOT_UTF8, undecodableAt } from '../../base/user-text.ts';
-import { ConfigError, type Position } from '../problem.ts';
+import { type Position, syntaxError } from '../problem.ts';
 
 const BLANKS = /[^\S\n]+/y;
 const COMMENT = /(?:#|\/\/)[^\n]*/y;
@@ -115,7 +115,7 @@ export class Scanner {
   }
 
   failAt(at: Position, message: string): never {
-    throw new ConfigError([{ at, key: 'syntax', message }]);
+    throw syntaxError(at, message);
   }
 
   parseString(): string {

@@ -5,7 +5,7 @@
 // `line` and `col`; `col` can be up to two past the end of the line.
 import { createRequire } from 'node:module';
 import { NOT_UTF8, oddCharacter, plainLines, undecodableAt } from '../../base/user-text.ts';
-import { ConfigError, type Position } from '../problem.ts';
+import { ConfigError, type Position, syntaxError } from '../problem.ts';
 import { type BlockNode, FORBIDDEN_KEY, MAX_DEPTH, MAX_KEY, MAX_NODES, type Member, type Node } from './node.ts';
 
 interface TomlPackage {
@@ -26,7 +26,7 @@ export function parseToml(text: string, file: string): BlockNode {
   const value = parse(finder.safeText(), file);
   const node = finder.finished ? convert(value, root, 0) : null;
   if (node?.kind === 'block') return node;
-  throw new ConfigError([{ at: finder.here(), key: 'syntax', message: 'not TOML' }]);
+  throw syntaxError(finder.here(), 'not TOML');
 }
 
 /** Prefix for names inherited from Object.prototype; a private-use character that no key starts with by chance. */
@@ -55,13 +55,13 @@ function parse(text: string, file: string): unknown {
     const first = (message ?? 'not TOML').split('\n')[0].replace(/ at row \d+, col \d+, pos \d+:?$/, '');
     const odd = oddCharacter(written);
     const why = `TOML: ${first}${odd === null ? '' : `; this line has ${odd}, which TOML does not take for a space`}`;
-    throw new ConfigError([{ at: { file, line: row + 1, column }, key: 'syntax', message: why }]);
+    throw syntaxError({ file, line: row + 1, column }, why);
   }
 }
 
 function convert(value: unknown, spot: Spot, depth: number): Node {
   const at = spot.at;
-  if (depth > MAX_DEPTH) throw new ConfigError([{ at, key: 'syntax', message: `more than ${MAX_DEPTH} levels` }]);
+  if (depth > MAX_DEPTH) throw syntaxError(at, `more than ${MAX_DEPTH} levels`);
   if (Array.isArray(value)) {
     return { kind: 'list', items: value.map((item, i) => convert(item, spot.items[i] ?? nowhere(at), depth + 1)), at };
   }
@@ -72,9 +72,9 @@ function convert(value: unknown, spot: Spot, depth: number): Node {
     return { kind: 'scalar', value, text: String(value), quoted: false, at };
   }
   const text = String(value);
-  if (undecodableAt(text) >= 0) throw new ConfigError([{ at, key: 'syntax', message: NOT_UTF8 }]);
+  if (undecodableAt(text) >= 0) throw syntaxError(at, NOT_UTF8);
   if (/\p{Surrogate}/u.test(text)) {
-    throw new ConfigError([{ at, key: 'syntax', message: 'this string contains half of a surrogate pair' }]);
+    throw syntaxError(at, 'this string contains half of a surrogate pair');
   }
   return scalar(text, at);
 }
@@ -90,7 +90,7 @@ function table(value: object, spot: Spot, depth: number): BlockNode {
     const inner = Object.getOwnPropertyDescriptor(value, isInherited(name) ? MARK + name : name)?.value;
     if (inner === undefined) continue;
     const place = spot.keys.get(name) ?? nowhere(spot.at);
-    if (undecodableAt(name) >= 0) throw new ConfigError([{ at: place.at, key: 'syntax', message: NOT_UTF8 }]);
+    if (undecodableAt(name) >= 0) throw syntaxError(place.at, NOT_UTF8);
     fields.set(name, { at: place.at, value: convert(inner, place, depth + 1) });
   }
   return { kind: 'block', fields, at: spot.at };
@@ -193,9 +193,9 @@ class Finder {
 
   private value(spot: Spot, depth: number): void {
     spot.at = this.here();
-    if (++this.values > MAX_NODES) throw this.error(spot.at, `more than ${MAX_NODES} values`);
+    if (++this.values > MAX_NODES) throw syntaxError(spot.at, `more than ${MAX_NODES} values`);
     const c = this.text[this.pos];
-    if (depth > MAX_DEPTH) throw this.error(spot.at, `more than ${MAX_DEPTH} levels`);
+    if (depth > MAX_DEPTH) throw syntaxError(spot.at, `more than ${MAX_DEPTH} levels`);
     if (c === '[') {
       this.members(']', () => {
         const item = nowhere(this.here());
@@ -235,12 +235,12 @@ class Finder {
       const quoted = c === '"' || c === "'" ? this.quoted(c, false) : '';
       const key = quoted === '' ? this.match(BARE) : c === '"' ? unquoteKey(quoted) : quoted.slice(1, -1);
       if (key === '' && quoted === '') return null;
-      if (key.length > MAX_KEY) throw this.error(at, `a name of more than ${MAX_KEY} characters`);
+      if (key.length > MAX_KEY) throw syntaxError(at, `a name of more than ${MAX_KEY} characters`);
       if (key === FORBIDDEN_KEY)
         throw new ConfigError([{ at, key: FORBIDDEN_KEY, message: 'this name cannot be used' }]);
       if (isInherited(key)) this.renamed.push({ from, to: this.pos, text: JSON.stringify(MARK + key) });
       path.push(key);
-      if (path.length > MAX_DEPTH) throw this.error(at, `more than ${MAX_DEPTH} levels`);
+      if (path.length > MAX_DEPTH) throw syntaxError(at, `more than ${MAX_DEPTH} levels`);
       this.match(BLANKS);
       if (this.text[this.pos] !== '.') return path;
       this.pos++;
@@ -274,10 +274,6 @@ class Finder {
   /** Skips whitespace, newlines and comments. */
   private skipSpace(): void {
     while (this.match(SPACE) !== '' || this.match(COMMENT) !== '') {}
-  }
-
-  private error(at: Position, message: string): ConfigError {
-    return new ConfigError([{ at, key: 'syntax', message }]);
   }
 
   private enter(spot: Spot, key: string, at: Position): Spot {
