@@ -1,23 +1,16 @@
-// MQTT users, groups and roles: conversion to and from name lists in forms. Pure; used by
-// pages/security/mqtt-users.tsx and its dialogs.
+// MQTT users, groups and roles: conversion to and from name lists in forms. Pure.
 import type { AssignmentJson } from '../../../admin/api/accounts.ts';
-
-export const ACL_TYPES = [
-  'publishClientSend',
-  'publishClientReceive',
-  'subscribePattern',
-  'subscribeLiteral',
-  'unsubscribePattern',
-  'unsubscribeLiteral',
-] as const;
 
 export function namesOf(list: readonly AssignmentJson[] | undefined): string[] {
   return (list ?? []).map((one) => one.rolename ?? one.groupname ?? one.username ?? '');
 }
 
-/** The names in a field, separated by newlines or commas. */
-function readNames(text: string): string[] {
-  return [...new Set(text.split(/[\n,]/).map((name) => name.trim()))].filter((name) => name !== '');
+/** The names in a field, separated by newlines or commas. A name that is `known` may have commas and outer spaces. */
+function readNames(text: string, known: readonly string[]): string[] {
+  const names = text
+    .split('\n')
+    .flatMap((line) => (known.includes(line) ? line : line.split(',').map((name) => name.trim())));
+  return [...new Set(names)].filter((name) => name !== '');
 }
 
 /**
@@ -29,5 +22,7 @@ export function usesOf(
   key: keyof AssignmentJson,
   before: readonly AssignmentJson[] | undefined,
 ): AssignmentJson[] {
-  return readNames(text).map((name) => (before ?? []).find((one) => one[key] === name) ?? { [key]: name });
+  return readNames(text, namesOf(before)).map(
+    (name) => (before ?? []).find((one) => one[key] === name) ?? { [key]: name },
+  );
 }

@@ -1,15 +1,17 @@
 // Requests that follow what the user types: they start after a pause, and outdated responses are discarded.
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import type { PageJson } from '../../../admin/api/paging.ts';
 
-/** Calls `load` after `delayMs`. Returns a function that cancels it, after which `current()` is false. */
-export function delayed(delayMs: number, load: (current: () => boolean) => void): () => void {
-  let current = true;
-  const timer = setTimeout(() => load(() => current), delayMs);
-  return () => {
-    current = false;
-    clearTimeout(timer);
-  };
+const TYPING_MS = 250;
+
+/** The value as it was when it last stayed unchanged for a moment. */
+export function useSettled<T>(value: T): T {
+  const [settled, setSettled] = useState(value);
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(value), TYPING_MS);
+    return () => clearTimeout(timer);
+  }, [JSON.stringify(value)]);
+  return settled;
 }
 
 /**
@@ -19,22 +21,26 @@ export function delayed(delayMs: number, load: (current: () => boolean) => void)
 export function usePages<Row, Cursor>(
   fetchPage: (cursor?: Cursor) => Promise<PageJson<Row, { readonly next: Cursor | null }>>,
   key: string,
-  delayMs: number,
 ) {
   const [rows, setRows] = useState<readonly Row[] | null>(null);
   const [next, setNext] = useState<Cursor | null>(null);
   const [error, setError] = useState<unknown>(null);
-  const load = async (current: () => boolean, cursor?: Cursor): Promise<void> => {
+  const latest = useRef(0);
+  const load = async (cursor?: Cursor): Promise<void> => {
+    const turn = ++latest.current;
     try {
       const page = await fetchPage(cursor);
-      if (!current()) return;
+      if (turn !== latest.current) return;
       setRows((now) => [...(cursor === undefined ? [] : (now ?? [])), ...page.data]);
       setNext(page.meta.next);
       setError(null);
     } catch (problem) {
-      if (current()) setError(problem);
+      if (turn === latest.current) setError(problem);
     }
   };
-  useEffect(() => delayed(delayMs, load), [key]);
-  return { rows, error, more: next === null ? null : () => void load(() => true, next) };
+  useEffect(() => {
+    setNext(null);
+    void load();
+  }, [key]);
+  return { rows, error, more: next === null ? null : () => void load(next) };
 }

@@ -38,6 +38,20 @@ export function useForm<T>(initial: T, problems?: Problems): Form<T> {
   return bindForm(values, setValues, problems);
 }
 
+/** A request that the user starts: whether it is under way, and how it last ended. */
+export function useAction<Input extends unknown[], T>(work: (...input: Input) => Promise<T>) {
+  const idle = { busy: false, value: null as T | null, error: null as unknown };
+  const [state, setState] = useState(idle);
+  const run = (...input: Input): void => {
+    setState({ ...idle, busy: true });
+    work(...input).then(
+      (value) => setState({ ...idle, value }),
+      (error: unknown) => setState({ ...idle, error }),
+    );
+  };
+  return { ...state, run };
+}
+
 /** The problems to show for a failed request. */
 export function problemsOf(error: unknown): readonly ApiProblem[] {
   if (error instanceof ApiError && error.problems.length > 0) return error.problems;

@@ -84,3 +84,10 @@ export function short(value: unknown, limit = 120): string {
   const text = typeof value === 'string' ? value : (JSON.stringify(value) ?? '');
   return text.length > limit ? `${text.slice(0, limit - 1)}…` : text;
 }
+
+/** The fields of a log line or an event: "name=value  name=value". */
+export function fieldsText(fields: object): string {
+  return Object.entries(fields)
+    .map(([key, value]) => `${key}=${short(value, 200)}`)
+    .join('  ');
+}

@@ -1,9 +1,11 @@
 // Clients page: search, sorting, paging, details and disconnect. Details show subscriptions, in-flight and queued
 // messages, and the last error.
-import { useEffect, useState } from 'preact/hooks';
-import type { ClientJson, ClientSortKey } from '../../../admin/api/clients.ts';
+
+import { useState } from 'preact/hooks';
+import type { ClientJson, ClientSortKey, SubscriptionJson } from '../../../admin/api/clients.ts';
 import type { MetaJson } from '../../../admin/api/paging.ts';
 import { call, can } from '../lib/api.ts';
+import { useSettled } from '../lib/delayed.ts';
 import { bytes, count, date, duration } from '../lib/format.ts';
 import { useData, useReply } from '../lib/live.ts';
 import { go, place } from '../lib/route.ts';
@@ -21,88 +23,87 @@ import {
   Facts,
   Failed,
   IconButton,
-  Scroll,
+  Panel,
   SearchBox,
 } from '../ui/parts.tsx';
-import { Table } from '../ui/table.tsx';
+import { type Column, Table } from '../ui/table.tsx';
 import { tell } from '../ui/toast.tsx';
 
 const PAGE = 50;
 const EVERY_MS = 5000;
-const TYPING_MS = 250;
 
-interface Column {
-  readonly key: ClientSortKey;
-  readonly title: string;
-  readonly number?: boolean;
-  readonly cell: (client: ClientJson) => string;
+const VERSIONS: Readonly<Record<number, string>> = { 3: '3.1', 4: '3.1.1', 5: '5.0' };
+
+type Sort = ClientSortKey | `-${ClientSortKey}`;
+type SortableColumn = Column<ClientJson> & { readonly key: ClientSortKey };
+
+function idCell(client: ClientJson) {
+  return (
+    <>
+      <span class={`dot ${client.conn_state}`} title={t(client.conn_state)} />
+      <button type="button" class="link" onClick={() => go('clients', client.client_id)}>
+        <Identifier text={client.client_id} />
+      </button>
+      {client.conn_state === 'disconnected' && <span class="hidden"> ({t('disconnected')})</span>}
+      {client.last_error !== null && (
+        <span class="bad-text" title={client.last_error}>
+          {' '}
+          !
+        </span>
+      )}
+    </>
+  );
 }
 
-function columns(): readonly Column[] {
+function clientColumns(): readonly SortableColumn[] {
   return [
+    { key: 'client_id', title: t('Client id'), look: 'first', cell: idCell },
     { key: 'username', title: t('User'), cell: (c) => c.username ?? '–' },
     { key: 'remote', title: t('Address'), cell: (c) => c.remote },
     { key: 'listener', title: t('Listener'), cell: (c) => c.listener },
     { key: 'proto_ver', title: 'MQTT', cell: (c) => VERSIONS[c.proto_ver] ?? String(c.proto_ver) },
-    { key: 'subscriptions', title: t('Subscriptions'), number: true, cell: (c) => count(c.subscriptions) },
-    { key: 'inflight', title: t('In flight'), number: true, cell: (c) => count(c.inflight) },
-    { key: 'queued', title: t('Queued'), number: true, cell: (c) => count(c.queued) },
-    { key: 'recv_msg', title: t('Received'), number: true, cell: (c) => count(c.recv_msg) },
-    { key: 'send_msg', title: t('Sent'), number: true, cell: (c) => count(c.send_msg) },
-    { key: 'dropped', title: t('Dropped'), number: true, cell: (c) => count(c.dropped) },
+    { key: 'subscriptions', title: t('Subscriptions'), look: 'number', cell: (c) => count(c.subscriptions) },
+    { key: 'inflight', title: t('In flight'), look: 'number', cell: (c) => count(c.inflight) },
+    { key: 'queued', title: t('Queued'), look: 'number', cell: (c) => count(c.queued) },
+    { key: 'recv_msg', title: t('Received'), look: 'number', cell: (c) => count(c.recv_msg) },
+    { key: 'send_msg', title: t('Sent'), look: 'number', cell: (c) => count(c.send_msg) },
+    { key: 'dropped', title: t('Dropped'), look: 'number', cell: (c) => count(c.dropped) },
   ];
 }
-const VERSIONS: Readonly<Record<number, string>> = { 3: '3.1', 4: '3.1.1', 5: '5.0' };
 
-function SortHead({
-  column,
-  sort,
-  onSort,
-}: {
-  column: Pick<Column, 'key' | 'title' | 'number'>;
-  sort: string;
-  onSort: (sort: string) => void;
-}) {
-  const up = sort === column.key;
-  const down = sort === `-${column.key}`;
+/** The column with a heading that sorts by it. */
+function sortable(column: SortableColumn, sort: Sort, onSort: (sort: Sort) => void): Column<ClientJson> {
+  const [up, down] = [column.key, `-${column.key}`] as const;
   // Numeric columns sort descending first.
-  const next = column.number === true ? (down ? column.key : `-${column.key}`) : up ? `-${column.key}` : column.key;
-  return (
-    <th class={column.number === true ? 'number' : ''} aria-sort={up ? 'ascending' : down ? 'descending' : undefined}>
-      <button type="button" onClick={() => onSort(next)}>
-        {column.title}
-        <span aria-hidden="true">{up ? '↑' : down ? '↓' : ''}</span>
-      </button>
-    </th>
+  const [first, second] = column.look === 'number' ? [down, up] : [up, down];
+  const title = (
+    <button type="button" onClick={() => onSort(sort === first ? second : first)}>
+      {column.title}
+      <span aria-hidden="true">{sort === up ? '↑' : sort === down ? '↓' : ''}</span>
+    </button>
   );
+  return { ...column, title, sorted: sort === up ? 'ascending' : sort === down ? 'descending' : undefined };
+}
+
+function optionsText(s: SubscriptionJson): string {
+  const options = [
+    s.no_local && 'no local',
+    s.retain_as_published && 'retain as published',
+    s.retain_handling > 0 && `retain handling ${s.retain_handling}`,
+    s.subscription_identifier > 0 && `id ${s.subscription_identifier}`,
+  ];
+  return options.filter(Boolean).join(', ') || '–';
 }
 
 function Subscriptions({ clientId }: { readonly clientId: string }) {
   const list = useData('GET /subscriptions', { clientid: clientId, limit: 500 }, EVERY_MS);
   if (list.value === null) return <Failed error={list.error} />;
-  if (list.value.length === 0) return <Empty>{t('No subscriptions.')}</Empty>;
-  return (
-    <Table heads={[t('Topic filter'), 'QoS', t('Options')]}>
-      {list.value.map((s) => (
-        <tr key={s.topic}>
-          <td>
-            <code>{s.topic}</code>
-          </td>
-          <td>{s.qos}</td>
-          <td class="muted">
-            {[
-              s.no_local ? 'no local' : '',
-              s.retain_as_published ? 'retain as published' : '',
-              s.retain_handling > 0 ? `retain handling ${s.retain_handling}` : '',
-              s.subscription_identifier > 0 ? `id ${s.subscription_identifier}` : '',
-            ]
-              .filter((text) => text !== '')
-              .join(', ') || '–'}
-          </td>
-        </tr>
-      ))}
-    </Table>
-  );
+  const columns: Column<SubscriptionJson>[] = [
+    { title: t('Topic filter'), cell: ({ topic }) => <code>{topic}</code> },
+    { title: 'QoS', cell: ({ qos }) => qos },
+    { title: t('Options'), look: 'muted', cell: optionsText },
+  ];
+  return <Table rows={list.value} columns={columns} empty={t('No subscriptions.')} />;
 }
 
 function expiry(seconds: number): string {
@@ -192,16 +193,6 @@ function Kick({ clientId, onClose, onDone }: { clientId: string; onClose: () => 
 
 type State = '' | 'connected' | 'disconnected';
 
-/** The text, debounced. */
-function useSettled(text: string): string {
-  const [settled, setSettled] = useState(text);
-  useEffect(() => {
-    const timer = setTimeout(() => setSettled(text), TYPING_MS);
-    return () => clearTimeout(timer);
-  }, [text]);
-  return settled;
-}
-
 function Pager({ meta, onPage }: { readonly meta: MetaJson; readonly onPage: (page: number) => void }) {
   const pages = Math.max(1, Math.ceil(meta.count / meta.limit));
   const first = meta.count === 0 ? 0 : (meta.page - 1) * meta.limit + 1;
@@ -227,79 +218,38 @@ function Pager({ meta, onPage }: { readonly meta: MetaJson; readonly onPage: (pa
   );
 }
 
-function ClientRow({ client, onKick }: { readonly client: ClientJson; readonly onKick: () => void }) {
-  return (
-    <tr>
-      <td class="first">
-        <span class={`dot ${client.conn_state}`} title={t(client.conn_state)} />
-        <button type="button" class="link" onClick={() => go('clients', client.client_id)}>
-          <Identifier text={client.client_id} />
-        </button>
-        {client.conn_state === 'disconnected' && <span class="hidden"> ({t('disconnected')})</span>}
-        {client.last_error !== null && (
-          <span class="bad-text" title={client.last_error}>
-            {' '}
-            !
-          </span>
-        )}
-      </td>
-      {columns().map((column) => (
-        <td key={column.key} class={column.number === true ? 'number' : ''}>
-          {column.cell(client)}
-        </td>
-      ))}
-      <td class="actions">
-        {can('operator') && (
-          <IconButton icon="close" label={t('Disconnect {n}', { n: client.client_id })} onClick={onKick} />
-        )}
-      </td>
-    </tr>
-  );
-}
-
-function ClientHeads({ sort, onSort }: { readonly sort: string; readonly onSort: (sort: string) => void }) {
-  return (
-    <thead>
-      <tr>
-        <SortHead column={{ key: 'client_id', title: t('Client id') }} sort={sort} onSort={onSort} />
-        {columns().map((column) => (
-          <SortHead key={column.key} column={column} sort={sort} onSort={onSort} />
-        ))}
-        <th>
-          <span class="hidden">{t('Actions')}</span>
-        </th>
-      </tr>
-    </thead>
-  );
-}
-
 export function ClientsPage() {
   const [search, setSearch] = useState('');
   const [state, setState] = useState<State>('');
-  const [sort, setSort] = useState('client_id');
+  const [sort, setSort] = useState<Sort>('client_id');
   const [page, setPage] = useState(1);
   const [kicking, setKicking] = useState<string | null>(null);
   const open = useStore(place).rest;
   const settled = useSettled(search);
-  const asked = { search: settled, conn_state: state || undefined, sort: sort as ClientSortKey, page, limit: PAGE };
+  const asked = { search: settled, conn_state: state || undefined, sort, page, limit: PAGE };
   const list = useReply('GET /clients', asked, EVERY_MS);
-  const from = (set: () => void) => () => {
-    setPage(1);
-    set();
+  const narrow =
+    <T,>(set: (value: T) => void) =>
+    (value: T) => {
+      setPage(1);
+      set(value);
+    };
+  const actions: Column<ClientJson> = {
+    title: <span class="hidden">{t('Actions')}</span>,
+    look: 'actions',
+    cell: ({ client_id: id }) =>
+      can('operator') && (
+        <IconButton icon="close" label={t('Disconnect {n}', { n: id })} onClick={() => setKicking(id)} />
+      ),
   };
-  const rows = list.value?.data ?? [];
   return (
     <>
       <div class="bar">
-        <SearchBox
-          label={t('Client id, user or address')}
-          value={search}
-          onValue={(text) => from(() => setSearch(text))()}
-        />
+        <SearchBox label={t('Client id, user or address')} value={search} onValue={narrow(setSearch)} />
         <Choice
           label={t('State')}
           value={state}
-          onValue={(next) => from(() => setState(next))()}
+          onValue={narrow<State>(setState)}
           options={[
             ['', t('all')],
             ['connected', t('connected')],
@@ -310,19 +260,16 @@ export function ClientsPage() {
         {list.value !== null && <Pager meta={list.value.meta} onPage={setPage} />}
       </div>
       <Failed error={list.error} />
-      <Scroll look="table-box panel flush" label={t('Clients')}>
-        <table class="list">
-          <ClientHeads sort={sort} onSort={setSort} />
-          <tbody>
-            {rows.map((client) => (
-              <ClientRow key={client.client_id} client={client} onKick={() => setKicking(client.client_id)} />
-            ))}
-          </tbody>
-        </table>
-        {list.value !== null && rows.length === 0 && (
-          <Empty>{settled === '' ? t('No clients.') : t('No matching clients.')}</Empty>
-        )}
-      </Scroll>
+      <Panel flush>
+        <Table
+          label={t('Clients')}
+          look="list"
+          rows={list.value?.data}
+          columns={[...clientColumns().map((column) => sortable(column, sort, setSort)), actions]}
+          keyOf={(client) => client.client_id}
+          empty={settled === '' ? t('No clients.') : t('No matching clients.')}
+        />
+      </Panel>
       {open !== '' && kicking === null && (
         <ClientDialog clientId={open} onClose={() => go('clients')} onKick={() => setKicking(open)} />
       )}

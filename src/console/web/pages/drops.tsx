@@ -1,13 +1,15 @@
 // Drops page: the latest dropped messages with their reasons, and the books of each receiver.
+
 import { useState } from 'preact/hooks';
+import type { ReceiverBookJson } from '../../../admin/api/books.ts';
 import type { DropJson } from '../../../admin/api/drops.ts';
 import { clock, count, date } from '../lib/format.ts';
 import { useData } from '../lib/live.ts';
 import { hrefOf } from '../lib/route.ts';
 import { isTopicFilter } from '../lib/topic-filter.ts';
 import { t } from '../lib/words.ts';
-import { Badge, Empty, Failed, Panel, SearchBox } from '../ui/parts.tsx';
-import { numeric, ScrollTable } from '../ui/table.tsx';
+import { Badge, Failed, Panel, SearchBox } from '../ui/parts.tsx';
+import { type Column, Table } from '../ui/table.tsx';
 
 const REFRESH_MS = 2000;
 
@@ -44,54 +46,53 @@ function Reasons({ chosen, onChoose }: { readonly chosen: string; readonly onCho
   );
 }
 
-function DropRow({ drop }: { readonly drop: DropJson }) {
-  const { time, topic, source, receiver, reason, text, key, intended } = drop;
+function topicCell({ reason, topic }: DropJson) {
+  if (reason === 'unmatched' || !isTopicFilter(topic)) return topic || '–';
   return (
-    <tr>
-      <td>
-        <time title={date(time)}>{clock(time)}</time>
-      </td>
-      <td class="number">{count(drop.count)}</td>
-      <td class="mono">
-        {reason !== 'unmatched' && isTopicFilter(topic) ? (
-          <a href={hrefOf('follow', topic)} title={t('Follow this topic')}>
-            {topic}
-          </a>
-        ) : (
-          topic || '–'
-        )}
-      </td>
-      <td>{source || '–'}</td>
-      <td>{receiver || '–'}</td>
-      <td>
-        <Badge state={intended ? 'info' : 'warn'} text={reason} /> {t(text)}
-      </td>
-      <td>
-        {key !== '' && <KeyLink name={key} />}
-        {key === '' && (reason === 'dead-letter' ? <a href={hrefOf('queues')}>{t('Dead letters')}</a> : '–')}
-      </td>
-    </tr>
+    <a href={hrefOf('follow', topic)} title={t('Follow this topic')}>
+      {topic}
+    </a>
   );
+}
+
+function keyCell({ reason, key }: DropJson) {
+  if (key !== '') return <KeyLink name={key} />;
+  return reason === 'dead-letter' ? <a href={hrefOf('queues')}>{t('Dead letters')}</a> : '–';
+}
+
+function dropColumns(): Column<DropJson>[] {
+  return [
+    { title: t('Time'), cell: ({ time }) => <time title={date(time)}>{clock(time)}</time> },
+    { title: t('Messages'), look: 'number', cell: (drop) => count(drop.count) },
+    { title: t('Topic'), look: 'mono', cell: topicCell },
+    { title: t('Source'), cell: ({ source }) => source || '–' },
+    { title: t('Receiver'), cell: ({ receiver }) => receiver || '–' },
+    {
+      title: t('Reason'),
+      cell: ({ intended, reason, text }) => (
+        <>
+          <Badge state={intended ? 'info' : 'warn'} text={reason} /> {t(text)}
+        </>
+      ),
+    },
+    { title: t('Key'), cell: keyCell },
+  ];
 }
 
 function Books() {
   const { value, error } = useData('GET /books', {}, REFRESH_MS);
-  const heads = [t('Receiver'), ...[t('Offered'), t('Delivered'), t('Queued'), t('Dropped')].map(numeric)];
+  const allClients = <a href={hrefOf('clients')}>{t('All MQTT clients')}</a>;
+  const columns: Column<ReceiverBookJson>[] = [
+    { title: t('Receiver'), cell: ({ receiver }) => (receiver === 'clients' ? allClients : receiver) },
+    { title: t('Offered'), look: 'number', cell: ({ offered }) => offered.toLocaleString('en') },
+    { title: t('Delivered'), look: 'number', cell: ({ delivered }) => delivered.toLocaleString('en') },
+    { title: t('Queued'), look: 'number', cell: ({ queued }) => queued.toLocaleString('en') },
+    { title: t('Dropped'), look: 'number', cell: ({ dropped }) => dropped.toLocaleString('en') },
+  ];
   return (
     <Panel title={t('Receivers')} flush>
       <Failed error={error} />
-      <ScrollTable label={t('Receivers')} heads={heads}>
-        {(value?.receivers ?? []).map(({ receiver, offered, delivered, queued, dropped }) => (
-          <tr key={receiver}>
-            <td>{receiver === 'clients' ? <a href={hrefOf('clients')}>{t('All MQTT clients')}</a> : receiver}</td>
-            {[offered, delivered, queued, dropped].map((n, i) => (
-              <td key={i} class="number">
-                {n.toLocaleString('en')}
-              </td>
-            ))}
-          </tr>
-        ))}
-      </ScrollTable>
+      <Table label={t('Receivers')} rows={value?.receivers} columns={columns} />
     </Panel>
   );
 }
@@ -100,7 +101,7 @@ export function DropsPage() {
   const [reason, setReason] = useState('');
   const [search, setSearch] = useState('');
   const { value: rows, error } = useData('GET /drops', { reason, search }, REFRESH_MS);
-  const heads = [t('Time'), numeric(t('Messages')), t('Topic'), t('Source'), t('Receiver'), t('Reason'), t('Key')];
+  const empty = reason + search === '' ? t('Nothing has been dropped.') : t('No drop matches.');
   return (
     <>
       <p class="subtitle">
@@ -114,16 +115,7 @@ export function DropsPage() {
         flush
       >
         <Failed error={error} />
-        {rows?.length === 0 && (
-          <Empty>{reason + search === '' ? t('Nothing has been dropped.') : t('No drop matches.')}</Empty>
-        )}
-        {rows !== null && rows.length > 0 && (
-          <ScrollTable label={t('Latest drops')} heads={heads} look="drops" tall>
-            {rows.map((drop, i) => (
-              <DropRow key={i} drop={drop} />
-            ))}
-          </ScrollTable>
-        )}
+        <Table label={t('Latest drops')} look="drops" tall rows={rows} columns={dropColumns()} empty={empty} />
       </Panel>
       <Books />
     </>

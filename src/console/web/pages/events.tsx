@@ -1,11 +1,10 @@
 // Events page: the event history across restarts, with filters, paging and export. Covers starts, changes and their
 // authors, bridges, alarms and client totals; filters by kind and text.
 import { useState } from 'preact/hooks';
-import type { HappeningJson } from '../../../admin/api/history.ts';
 import { call, urlOf } from '../lib/api.ts';
-import { usePages } from '../lib/delayed.ts';
+import { usePages, useSettled } from '../lib/delayed.ts';
 import { literalOptions } from '../lib/form.ts';
-import { date, short } from '../lib/format.ts';
+import { date } from '../lib/format.ts';
 import { t } from '../lib/words.ts';
 import {
   Badge,
@@ -25,25 +24,15 @@ type Kind = (typeof KINDS)[number];
 const SINCE = ['1h', '24h', '7d', '30d'] as const;
 type Since = (typeof SINCE)[number];
 const PAGE = 100;
-/** Debounce delay while typing. */
-const PATIENCE_MS = 250;
-
-function fieldsText(fields: HappeningJson['fields']): string {
-  return Object.entries(fields)
-    .filter(([key]) => key !== 'id')
-    .map(([key, value]) => `${key}=${short(value, 120)}`)
-    .join('  ');
-}
 
 export function EventsPage() {
   const [kind, setKind] = useState<Kind>('all');
   const [since, setSince] = useState<Since>('24h');
   const [search, setSearch] = useState('');
-  const asked = { from: `-${since}`, kinds: kind === 'all' ? undefined : kind, search };
+  const asked = { from: `-${since}`, kinds: kind === 'all' ? undefined : kind, search: useSettled(search) };
   const { rows, error, more } = usePages(
     (before?: number) => call('GET /happenings', { ...asked, before, limit: PAGE }),
     JSON.stringify(asked),
-    search === '' ? 0 : PATIENCE_MS,
   );
   return (
     <>
@@ -57,11 +46,11 @@ export function EventsPage() {
       <Scroll look="panel flush log-box" label={t('Events')}>
         {rows !== null && rows.length === 0 && <Empty>{t('No events in this period.')}</Empty>}
         <ol class="plain log-lines">
-          {(rows ?? []).map((row) => (
+          {(rows ?? []).map(({ fields: { id: _, ...fields }, ...row }) => (
             <li key={row.id} class={`log-line event ${row.level}`}>
               <time>{date(row.time)}</time>
               <Badge state={row.level} text={t(row.kind)} />
-              <LogText text={row.text} fields={fieldsText(row.fields)} />
+              <LogText text={row.text} fields={fields} />
             </li>
           ))}
         </ol>

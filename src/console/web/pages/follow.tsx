@@ -10,7 +10,7 @@ import { place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { isTopicFilter } from '../lib/topic-filter.ts';
 import { t } from '../lib/words.ts';
-import { Alert, Badge, Button, Empty, Panel, SelectField, TextField } from '../ui/parts.tsx';
+import { ActionForm, Alert, Badge, Button, Empty, Panel, SelectField, TextField } from '../ui/parts.tsx';
 import { KeyLink } from './drops.tsx';
 
 /** Paths that are kept on the page. */
@@ -133,13 +133,9 @@ export function FollowPage() {
   const { paths, run, skipped } = usePaths(asked);
   const names = [...new Set((useStore(bridges) ?? []).map(({ kind, name }) => `${kind}:${name}`))];
   const active = run === 'opening' || run === 'running';
-  const submit = (event: Event): void => {
-    event.preventDefault();
-    if (valid(topic)) setAsked(ask());
-  };
   return (
     <>
-      <form class="bar follow-bar" onSubmit={submit}>
+      <ActionForm class="bar follow-bar" onSend={() => valid(topic) && setAsked(ask())}>
         <TextField
           label={t('Topic filter')}
           value={topic}
@@ -160,7 +156,7 @@ export function FollowPage() {
         <Button icon="pause" disabled={!active} onClick={() => setAsked(null)}>
           {t('Stop')}
         </Button>
-      </form>
+      </ActionForm>
       {run === 'failed' && <Alert>{t('The gateway has ended or refused the stream. Try again.')}</Alert>}
       <p class="subtitle" role="status">
         {run === 'running' && t('Following, for five minutes or 1,000 messages.')}

@@ -2,7 +2,7 @@
 import { useEffect, useState } from 'preact/hooks';
 import type { LogLineJson } from '../../../admin/api/inspect.ts';
 import { call, urlOf } from '../lib/api.ts';
-import { clock, short } from '../lib/format.ts';
+import { clock, fieldsText } from '../lib/format.ts';
 import { Stream } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Choice, Empty, IconButton, LogText, Scroll, SearchBox } from '../ui/parts.tsx';
@@ -15,12 +15,6 @@ type Level = 'all' | 'info' | 'warn' | 'error';
 
 function rank(level: string): number {
   return Math.max(0, LEVELS.indexOf(level));
-}
-
-function fieldsText(fields: LogLineJson['fields']): string {
-  return Object.entries(fields)
-    .map(([key, value]) => `${key}=${short(value, 200)}`)
-    .join('  ');
 }
 
 /** Recent log lines and those that follow, newest first. */
@@ -72,7 +66,9 @@ export function LogPage() {
           onClick={() => setHeld(held === null ? lines : null)}
         />
         {held !== null && (
-          <span class="warn-text">{t('Paused: {n} new lines', { n: lines.length - held.length })}</span>
+          <span class="warn-text">
+            {t('Paused: {n} new lines', { n: lines.filter((line) => !held.includes(line)).length })}
+          </span>
         )}
       </div>
       <Scroll look="panel flush log-box" label={t('Log')}>
@@ -83,7 +79,7 @@ export function LogPage() {
               <time>{clock(line.time, true)}</time>
               <Badge state={line.level} />
               <code class="log-id">{line.msgid}</code>
-              <LogText text={line.text} fields={fieldsText(line.fields)} />
+              <LogText text={line.text} fields={line.fields} />
             </li>
           ))}
         </ol>

@@ -1,11 +1,11 @@
-// Login by user and password, or by token if the gateway accepts tokens. Shown by shell.tsx while no user is logged in.
+// Login by user and password, or by token if the gateway accepts tokens.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { ApiError } from '../../../admin/client.ts';
-import { login } from '../lib/api.ts';
-import { useForm } from '../lib/form.ts';
+import { login, textOf } from '../lib/api.ts';
+import { useAction, useForm } from '../lib/form.ts';
 import { t } from '../lib/words.ts';
 import { Mark } from '../ui/icons.tsx';
-import { Alert, Button, TextField } from '../ui/parts.tsx';
+import { ActionForm, Alert, Button, TextField } from '../ui/parts.tsx';
 import { Switches } from '../ui/switches.tsx';
 
 function reasonOf(error: unknown): string {
@@ -14,7 +14,7 @@ function reasonOf(error: unknown): string {
   if (error.id === 'credentials') return t('Wrong user name or password.');
   if (error.id === 'token') return t('The token is not valid or has expired.');
   if (error.status === 429) return t('Too many failed logins. Try again in half a minute.');
-  return error.message;
+  return textOf(error);
 }
 
 /** Login over the current page. Modal, because the page's own open dialogs would block anything else. */
@@ -32,24 +32,14 @@ export function LoginAgain() {
 export function LoginPage({ again = false }: { readonly again?: boolean }) {
   const { values, field } = useForm({ username: '', password: '' });
   const [token, setToken] = useState<string | null>(null);
-  const [problem, setProblem] = useState<string | null>(null);
-  const [busy, setBusy] = useState(false);
-  const submit = (event: Event): void => {
-    event.preventDefault();
-    setBusy(true);
-    setProblem(null);
-    login(token === null ? values : { token: token.trim() }).catch((error: unknown) => {
-      setProblem(reasonOf(error));
-      setBusy(false);
-    });
-  };
+  const { busy, error, run } = useAction(() => login(token === null ? values : { token: token.trim() }));
   return (
     <div class="login">
       <div class="login-tools">
         <Switches />
       </div>
       <main>
-        <form class="panel" onSubmit={submit}>
+        <ActionForm class="panel" onSend={run}>
           <div class="login-brand">
             <Mark />
             <h1>Tidegate</h1>
@@ -72,14 +62,14 @@ export function LoginPage({ again = false }: { readonly again?: boolean }) {
           ) : (
             <TextField label={t('Token')} value={token} onValue={setToken} rows={5} mono name="token" />
           )}
-          <Alert>{problem}</Alert>
+          {error !== null && <Alert>{reasonOf(error)}</Alert>}
           <Button kind="primary" type="submit" disabled={busy}>
             {t('Log in')}
           </Button>
           <button type="button" class="link" onClick={() => setToken(token === null ? '' : null)}>
             {token === null ? t('Use a token instead') : t('Use a password instead')}
           </button>
-        </form>
+        </ActionForm>
       </main>
     </div>
   );

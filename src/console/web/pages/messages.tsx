@@ -5,12 +5,11 @@ import type { LiveMessage } from '../../../admin/api/messages.ts';
 import type { InputOf } from '../../../admin/client.ts';
 import { csvLine } from '../../../base/csv.ts';
 import { can, urlOf } from '../lib/api.ts';
-import { asText, fromBase64 } from '../lib/bytes.ts';
 import { bytes, clock, count, short } from '../lib/format.ts';
 import { Stream, type StreamState } from '../lib/live.ts';
 import { isTopicFilter } from '../lib/topic-filter.ts';
 import { t } from '../lib/words.ts';
-import { Badge, Button, Check, Empty, Facts, IconButton, Panel, Scroll, TextField } from '../ui/parts.tsx';
+import { ActionForm, Badge, Button, Check, Empty, Facts, IconButton, Panel, Scroll, TextField } from '../ui/parts.tsx';
 import { Payload } from '../ui/payload.tsx';
 import { Publish } from './publish.tsx';
 
@@ -118,8 +117,7 @@ function save(list: readonly Shown[], format: 'jsonl' | 'csv'): void {
 
 function previewOf(message: LiveMessage): string {
   if (message.bytes === 0) return t('(empty)');
-  const text = message.payload ?? asText(fromBase64(message.payload_base64));
-  return text === null || text === undefined ? `${message.bytes} B` : short(text, 100);
+  return message.payload === undefined ? `${message.bytes} B` : short(message.payload, 100);
 }
 
 function MessageRow({
@@ -217,8 +215,7 @@ function Live() {
   const [problem, setProblem] = useState<string | null>(null);
   const still = useRef(false);
   const { list, skipped, link, clear } = useMessages(filters, retained, paused, still);
-  const add = (event: Event): void => {
-    event.preventDefault();
+  const add = (): void => {
     const wanted = filter.trim();
     const why = filters.includes(wanted) ? null : refusal(wanted, filters);
     setProblem(why);
@@ -247,13 +244,13 @@ function Live() {
         )
       }
     >
-      <form class="line subscribe" onSubmit={add}>
+      <ActionForm class="line subscribe" onSend={add}>
         <TextField label={t('Topic filter')} value={filter} onValue={setFilter} problem={problem} mono />
         <Check label={t('with retained messages')} value={retained} onValue={setRetained} />
         <Button type="submit" kind="primary">
           {t('Subscribe')}
         </Button>
-      </form>
+      </ActionForm>
       {filters.length > 0 && <FilterChips filters={filters} onFilters={setFilters} />}
       {skipped > 0 && <p class="warn-text">{t('{n} messages arrived too fast to be shown.', { n: count(skipped) })}</p>}
       {filters.length === 0 ? (

@@ -1,12 +1,12 @@
 // Proxy page: pools with server health, routes, and draining servers.
 
-import type { UpstreamJson } from '../../../admin/api/proxy.ts';
+import type { UpstreamJson, UpstreamServerJson } from '../../../admin/api/proxy.ts';
 import { call, can } from '../lib/api.ts';
 import { count } from '../lib/format.ts';
 import { type Fetched, useData } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Button, Empty, Failed, Panel } from '../ui/parts.tsx';
-import { numeric, ScrollTable, Table } from '../ui/table.tsx';
+import { type Column, Table } from '../ui/table.tsx';
 import { attempt } from '../ui/toast.tsx';
 
 const EVERY_MS = 2000;
@@ -35,15 +35,13 @@ function Routes({ proxies }: { readonly proxies: Readonly<Record<string, Proxy>>
           <h3>
             {name} <code>{proxy.bind}</code>
           </h3>
-          <Table heads={[t('Clients where'), t('go to')]}>
-            {(proxy.routes ?? []).map((route, i) => (
-              <tr key={i}>
-                <td>
-                  <code>{matchText(route.match)}</code>
-                </td>
-                <td>{route.upstream}</td>
-              </tr>
-            ))}
+          <Table
+            rows={proxy.routes ?? []}
+            columns={[
+              { title: t('Clients where'), cell: ({ match }) => <code>{matchText(match)}</code> },
+              { title: t('go to'), cell: ({ upstream }) => upstream },
+            ]}
+          >
             <tr>
               <td class="muted">{t('all other clients')}</td>
               <td>{proxy.default ?? t('refused')}</td>
@@ -67,37 +65,14 @@ function Discovery({ pool: { discovery } }: { readonly pool: UpstreamJson }) {
   );
 }
 
-function ServerRow({
-  server,
-  drain,
-}: {
-  readonly server: UpstreamJson['servers'][number];
-  readonly drain: (server: string, on: boolean) => void;
-}) {
+function serverCell({ server, address, from, backup }: UpstreamServerJson) {
   return (
-    <tr>
-      <td>
-        <code>{server.server}</code>
-        {server.address !== server.server && <span class="muted"> {server.address}</span>}
-        {server.from !== 'config' && <span class="mini">{server.from}</span>}
-        {server.backup && <span class="mini">{t('backup')}</span>}
-      </td>
-      <td>
-        <Badge state={server.state} />
-      </td>
-      <td class="number">{count(server.connections)}</td>
-      <td class="number">{count(server.served)}</td>
-      <td class="number">{count(server.fails)}</td>
-      <td class="number">{server.weight}</td>
-      <td class="muted">{server.last_error ?? '–'}</td>
-      <td class="actions">
-        {can('operator') && server.state !== 'down' && (
-          <Button onClick={() => drain(server.server, server.state !== 'draining')}>
-            {server.state === 'draining' ? t('Undrain') : t('Drain')}
-          </Button>
-        )}
-      </td>
-    </tr>
+    <>
+      <code>{server}</code>
+      {address !== server && <span class="muted"> {address}</span>}
+      {from !== 'config' && <span class="mini">{from}</span>}
+      {backup && <span class="mini">{t('backup')}</span>}
+    </>
   );
 }
 
@@ -109,6 +84,23 @@ function Pool({ pool, onChanged }: { readonly pool: UpstreamJson; readonly onCha
       done,
     ).then(onChanged);
   };
+  const drainCell = ({ server, state }: UpstreamServerJson) =>
+    can('operator') &&
+    state !== 'down' && (
+      <Button onClick={() => drain(server, state !== 'draining')}>
+        {state === 'draining' ? t('Undrain') : t('Drain')}
+      </Button>
+    );
+  const columns: Column<UpstreamServerJson>[] = [
+    { title: t('Server'), cell: serverCell },
+    { title: t('State'), cell: ({ state }) => <Badge state={state} /> },
+    { title: t('Connections'), look: 'number', cell: ({ connections }) => count(connections) },
+    { title: t('Served'), look: 'number', cell: ({ served }) => count(served) },
+    { title: t('Failures'), look: 'number', cell: ({ fails }) => count(fails) },
+    { title: t('Weight'), look: 'number', cell: ({ weight }) => weight },
+    { title: t('Last error'), look: 'muted', cell: (server) => server.last_error ?? '–' },
+    { title: <span class="hidden">{t('Actions')}</span>, look: 'actions', cell: drainCell },
+  ];
   return (
     <Panel
       title={
@@ -123,23 +115,7 @@ function Pool({ pool, onChanged }: { readonly pool: UpstreamJson; readonly onCha
       }
     >
       <Discovery pool={pool} />
-      <ScrollTable
-        label={pool.name}
-        heads={[
-          t('Server'),
-          t('State'),
-          numeric(t('Connections')),
-          numeric(t('Served')),
-          numeric(t('Failures')),
-          numeric(t('Weight')),
-          t('Last error'),
-          { title: <span class="hidden">{t('Actions')}</span>, look: 'actions' },
-        ]}
-      >
-        {pool.servers.map((server) => (
-          <ServerRow key={`${server.server}/${server.address}`} server={server} drain={drain} />
-        ))}
-      </ScrollTable>
+      <Table label={pool.name} rows={pool.servers} columns={columns} keyOf={(one) => `${one.server}/${one.address}`} />
     </Panel>
   );
 }

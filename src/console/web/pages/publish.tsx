@@ -10,7 +10,7 @@ import { dropTemplate, keepTemplate, type PublishTemplate, templates } from '../
 import { readUserProperties } from '../lib/user-properties.ts';
 import { t } from '../lib/words.ts';
 import { QosField } from '../ui/form.tsx';
-import { Button, Check, Panel, SelectField, TextField } from '../ui/parts.tsx';
+import { ActionForm, Button, Check, Panel, SelectField, TextField } from '../ui/parts.tsx';
 import { attempt } from '../ui/toast.tsx';
 
 const EMPTY = {
@@ -153,8 +153,7 @@ export function Publish() {
   const [problems, setProblems] = useState<Problems>();
   const form = useForm(EMPTY, problems);
   const { values: fields, field, set } = form;
-  const submit = (event: Event): void => {
-    event.preventDefault();
+  const submit = (): void => {
     const made = bodyOf(fields);
     setProblems('problems' in made ? made.problems : undefined);
     if ('body' in made)
@@ -162,7 +161,7 @@ export function Publish() {
   };
   return (
     <Panel title={t('Publish')}>
-      <form onSubmit={submit}>
+      <ActionForm onSend={submit}>
         <div class="fields">
           <TextField label={t('Topic')} {...field('topic')} mono required wide />
           <TextField label={t('Payload')} {...field('payload')} rows={5} mono wide />
@@ -186,7 +185,7 @@ export function Publish() {
             {t('Publish')}
           </Button>
         </div>
-      </form>
+      </ActionForm>
     </Panel>
   );
 }

@@ -9,7 +9,7 @@ import { go, hrefOf, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Button, Choice, Confirm, Empty, Facts, Failed, Panel, SearchBox, SelectField } from '../ui/parts.tsx';
-import { numeric, ScrollTable } from '../ui/table.tsx';
+import { type Column, Table } from '../ui/table.tsx';
 import { tell } from '../ui/toast.tsx';
 import { KeyLink } from './drops.tsx';
 
@@ -76,31 +76,16 @@ function MoveDialog({ queue, onChanged, onClose }: ActionProps & { readonly onCl
   );
 }
 
-function MessageTable({ rows, dead }: { readonly rows: readonly QueuedMessageJson[]; readonly dead: boolean }) {
-  const heads = [
-    t('Time'),
-    t('Topic'),
-    numeric('QoS'),
-    numeric(t('Size')),
-    ...(dead ? [t('Reason')] : []),
-    t('Payload'),
+function messageColumns(dead: boolean): Column<QueuedMessageJson>[] {
+  const reason: Column<QueuedMessageJson> = { title: t('Reason'), cell: (row) => <span lang="en">{row.reason}</span> };
+  return [
+    { title: t('Time'), cell: (row) => <time>{date(row.queued_at)}</time> },
+    { title: t('Topic'), look: 'mono', cell: (row) => row.topic || '–' },
+    { title: 'QoS', look: 'number', cell: (row) => row.qos },
+    { title: t('Size'), look: 'number', cell: (row) => bytes(row.bytes) },
+    ...(dead ? [reason] : []),
+    { title: t('Payload'), look: 'mono', cell: (row) => short(row.payload ?? `base64 ${row.payload_base64}`) },
   ];
-  return (
-    <ScrollTable label={t('First messages')} heads={heads} tall>
-      {rows.map((row, i) => (
-        <tr key={i}>
-          <td>
-            <time>{date(row.queued_at)}</time>
-          </td>
-          <td class="mono">{row.topic || '–'}</td>
-          <td class="number">{row.qos}</td>
-          <td class="number">{bytes(row.bytes)}</td>
-          {dead && <td lang="en">{row.reason}</td>}
-          <td class="mono">{short(row.payload ?? `base64 ${row.payload_base64}`)}</td>
-        </tr>
-      ))}
-    </ScrollTable>
-  );
 }
 
 function Messages({ queue, contents, onChanged }: ActionProps & { readonly contents: Contents }) {
@@ -108,7 +93,7 @@ function Messages({ queue, contents, onChanged }: ActionProps & { readonly conte
   const dead = contents === 'dead-letters';
   const total = dead ? queue.dead_letters : queue.messages;
   const { value, error } = useLoaded(() => call(`GET /queues/{name}/${contents}`, { name }), String(total));
-  const rows = value?.data ?? null;
+  const empty = dead ? t('There are no dead letters.') : t('No message is waiting.');
   const [purging, setPurging] = useState(false);
   const purge = async (): Promise<void> => {
     tellPurged(await call(`DELETE /queues/{name}/${contents}`, { name }));
@@ -133,8 +118,7 @@ function Messages({ queue, contents, onChanged }: ActionProps & { readonly conte
   return (
     <Panel title={t('First messages')} tools={tools} flush>
       <Failed error={error} />
-      {rows?.length === 0 && <Empty>{dead ? t('There are no dead letters.') : t('No message is waiting.')}</Empty>}
-      {rows !== null && rows.length > 0 && <MessageTable rows={rows} dead={dead} />}
+      <Table label={t('First messages')} tall rows={value?.data} columns={messageColumns(dead)} empty={empty} />
       {purging && (
         <Confirm title={t('Purge')} action={t('Purge')} onYes={purge} onClose={() => setPurging(false)}>
           <p>{t('{n} messages of {name} are dropped for good.', { n: count(total), name: queue.name })}</p>
@@ -215,34 +199,25 @@ function QueueDetail({ name }: { readonly name: string }) {
 function QueueList() {
   const [search, setSearch] = useState('');
   const { value, error } = useReply('GET /queues', { search, limit: LISTED }, REFRESH_MS);
-  const figures = [t('Messages'), t('Size'), t('Oldest message'), t('Dead letters')].map(numeric);
+  const empty = search === '' ? t('No message is waiting.') : t('No queue matches.');
+  const columns: Column<QueueJson>[] = [
+    { title: t('Name'), cell: ({ name }) => <a href={hrefOf('queues', name)}>{name}</a> },
+    { title: t('State'), cell: (queue) => <State queue={queue} /> },
+    { title: t('Messages'), look: 'number', cell: (queue) => count(queue.messages) },
+    { title: t('Size'), look: 'number', cell: (queue) => bytes(queue.bytes) },
+    { title: t('Oldest message'), look: 'number', cell: oldest },
+    { title: t('Dead letters'), look: 'number', cell: (queue) => count(queue.dead_letters) },
+    {
+      title: t('Forecast'),
+      cell: (queue) => (queue.key === null || queue.empty_in_ms ? forecast(queue) : <KeyLink name={queue.key} />),
+    },
+  ];
   return (
     <>
       <p class="subtitle">{t('Messages that wait for a bridge, the webhook or a session.')}</p>
       <Panel title={t('Receivers')} tools={<SearchBox label={t('Name')} value={search} onValue={setSearch} />} flush>
         <Failed error={error} />
-        {value?.data.length === 0 && (
-          <Empty>{search === '' ? t('No message is waiting.') : t('No queue matches.')}</Empty>
-        )}
-        {value !== null && value.data.length > 0 && (
-          <ScrollTable label={t('Queues')} heads={[t('Name'), t('State'), ...figures, t('Forecast')]} tall>
-            {value.data.map((queue) => (
-              <tr key={queue.name}>
-                <td>
-                  <a href={hrefOf('queues', queue.name)}>{queue.name}</a>
-                </td>
-                <td>
-                  <State queue={queue} />
-                </td>
-                <td class="number">{count(queue.messages)}</td>
-                <td class="number">{bytes(queue.bytes)}</td>
-                <td class="number">{oldest(queue)}</td>
-                <td class="number">{count(queue.dead_letters)}</td>
-                <td>{queue.key === null || queue.empty_in_ms ? forecast(queue) : <KeyLink name={queue.key} />}</td>
-              </tr>
-            ))}
-          </ScrollTable>
-        )}
+        <Table label={t('Queues')} tall rows={value?.data} columns={columns} keyOf={({ name }) => name} empty={empty} />
         {value?.meta.hasnext === true && (
           <Empty>{t('{n} more queues: search by name.', { n: count(value.meta.count - LISTED) })}</Empty>
         )}

@@ -4,7 +4,7 @@ import { useEffect, useState } from 'preact/hooks';
 import type { RecordingJson } from '../../../admin/api/recordings.ts';
 import { ApiError } from '../../../admin/client.ts';
 import { call, can, urlOf } from '../lib/api.ts';
-import { usePages } from '../lib/delayed.ts';
+import { usePages, useSettled } from '../lib/delayed.ts';
 import { literalOptions } from '../lib/form.ts';
 import { bytes, count, date, duration, short } from '../lib/format.ts';
 import { useData } from '../lib/live.ts';
@@ -20,7 +20,6 @@ type Since = (typeof SINCE)[number];
 const STATUS_MS = 5000;
 const PAGE = 50;
 const POINTS = 200;
-const PATIENCE_MS = 300;
 const COLOURS = ['one', 'two', 'three'];
 
 function StatusFacts({ now }: { readonly now: RecordingJson }) {
@@ -44,9 +43,10 @@ function StatusFacts({ now }: { readonly now: RecordingJson }) {
 
 export function Messages({ wanted }: { readonly wanted: RecordingQuery }) {
   const [open, setOpen] = useState<number | null>(null);
-  const load = (after?: string) => call('GET /recording/messages', { ...wanted, limit: PAGE, after });
-  const key = JSON.stringify([wanted.topic, wanted.from]);
-  const { rows: loaded, error, more } = usePages(load, key, PATIENCE_MS);
+  const asked = useSettled(wanted);
+  const load = (after?: string) => call('GET /recording/messages', { ...asked, limit: PAGE, after });
+  const key = JSON.stringify(asked);
+  const { rows: loaded, error, more } = usePages(load, key);
   const rows = loaded ?? [];
   useEffect(() => setOpen(null), [key]);
   return (

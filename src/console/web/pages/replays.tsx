@@ -1,7 +1,9 @@
-// Starts a replay of the recording page's selection and lists running and finished replays. Part of recording.tsx.
+// Starts a replay of the recording page's selection and lists running and finished replays.
+
 import { useState } from 'preact/hooks';
 import type { ReplayJson } from '../../../admin/api/replays.ts';
 import { call } from '../lib/api.ts';
+import { useAction } from '../lib/form.ts';
 import { count, date } from '../lib/format.ts';
 import { useData } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
@@ -36,18 +38,8 @@ export function Replays({ wanted }: { readonly wanted: RecordingQuery }) {
   const list = useData('GET /recording/replays', {}, LOOK_MS);
   const [prefix, setPrefix] = useState('replay/');
   const [speed, setSpeed] = useState<Speed>('1');
-  const [error, setError] = useState<unknown>(null);
-  const act = async (work: () => Promise<unknown>): Promise<void> => {
-    try {
-      await work();
-      setError(null);
-    } catch (problem) {
-      setError(problem);
-    }
-    list.reload();
-  };
-  const start = (): Promise<void> =>
-    act(() => call('POST /recording/replays', { body: { ...wanted, prefix, speed: Number(speed) } }));
+  const { error, run } = useAction((request: Promise<unknown>) => request.finally(list.reload));
+  const start = (): void => run(call('POST /recording/replays', { body: { ...wanted, prefix, speed: Number(speed) } }));
   const shown = [...(list.value ?? [])].reverse();
   return (
     <Panel title={t('Publish again')}>
@@ -65,7 +57,7 @@ export function Replays({ wanted }: { readonly wanted: RecordingQuery }) {
           onValue={setSpeed}
           options={SPEEDS.map((one) => [one, speedText(one)])}
         />
-        <Button kind="primary" onClick={() => void start()}>
+        <Button kind="primary" onClick={start}>
           {t('Publish again')}
         </Button>
       </div>
@@ -78,7 +70,7 @@ export function Replays({ wanted }: { readonly wanted: RecordingQuery }) {
             <ReplayRow
               key={one.id}
               one={one}
-              onStop={() => void act(() => call('DELETE /recording/replays/{id}', { id: String(one.id) }))}
+              onStop={() => run(call('DELETE /recording/replays/{id}', { id: String(one.id) }))}
             />
           ))}
         </ul>

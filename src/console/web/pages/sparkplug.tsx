@@ -10,7 +10,7 @@ import { useStore } from '../lib/store.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Button, Empty, Failed, Panel, SearchBox } from '../ui/parts.tsx';
 import { MetricTable } from '../ui/sparkplug.tsx';
-import { numeric, ScrollTable } from '../ui/table.tsx';
+import { type Column, Table } from '../ui/table.tsx';
 import { attempt } from '../ui/toast.tsx';
 
 const EVERY_MS = 2000;
@@ -21,7 +21,7 @@ function nameOf({ group, node, device }: NodeRow): string {
   return [group, node, device].filter((id) => id !== '').join('/');
 }
 
-function problemText(problem: string | null): string {
+function problemText(problem: string): string {
   const texts: Readonly<Record<string, string>> = {
     unreadable: t('A message could not be decoded'),
     'no-birth': t('Data without a birth'),
@@ -29,7 +29,7 @@ function problemText(problem: string | null): string {
     'unknown-metric': t('A metric is not in the birth'),
     memory: t('Memory limit reached'),
   };
-  return problem === null ? '–' : (texts[problem] ?? problem);
+  return texts[problem] ?? problem;
 }
 
 /** The first rows of a list, its search box and its footer notes. */
@@ -49,43 +49,26 @@ function useListing<Row>(load: (query: { search: string; limit: number }) => Pro
   return { rows: value?.data ?? [], box: <SearchBox label={label} value={search} onValue={setSearch} />, notes };
 }
 
-function NodeTable({ rows, chosen }: { readonly rows: readonly NodeRow[]; readonly chosen: string }) {
-  return (
-    <ScrollTable
-      tall
-      label={t('Edge nodes and devices')}
-      look="list"
-      heads={[
-        t('Name'),
-        t('State'),
-        t('State changed'),
-        t('Last message'),
-        numeric(t('Metrics')),
-        numeric(<code>bdSeq</code>),
-        numeric(<code>seq</code>),
-        t('Last error'),
-      ]}
-    >
-      {rows.map((row) => (
-        <tr key={nameOf(row)}>
-          <td>
-            <a href={hrefOf('sparkplug', nameOf(row))} aria-current={nameOf(row) === chosen}>
-              <code>{nameOf(row)}</code>
-            </a>
-          </td>
-          <td>
-            <Badge state={TONES[row.state]} text={t(row.state)} />
-          </td>
-          <td class="muted">{date(row.since)}</td>
-          <td class="muted">{date(row.last_message_at)}</td>
-          <td class="number">{count(row.metrics)}</td>
-          <td class="number">{String(row.bd_seq ?? '–')}</td>
-          <td class="number">{row.seq ?? '–'}</td>
-          <td class={row.problem === null ? 'muted' : 'warn-text'}>{problemText(row.problem)}</td>
-        </tr>
-      ))}
-    </ScrollTable>
+function nodeColumns(chosen: string): Column<NodeRow>[] {
+  const link = (name: string) => (
+    <a href={hrefOf('sparkplug', name)} aria-current={name === chosen}>
+      <code>{name}</code>
+    </a>
   );
+  return [
+    { title: t('Name'), cell: (row) => link(nameOf(row)) },
+    { title: t('State'), cell: ({ state }) => <Badge state={TONES[state]} text={t(state)} /> },
+    { title: t('State changed'), look: 'muted', cell: (row) => date(row.since) },
+    { title: t('Last message'), look: 'muted', cell: (row) => date(row.last_message_at) },
+    { title: t('Metrics'), look: 'number', cell: (row) => count(row.metrics) },
+    { title: <code>bdSeq</code>, look: 'number', cell: (row) => String(row.bd_seq ?? '–') },
+    { title: <code>seq</code>, look: 'number', cell: (row) => row.seq ?? '–' },
+    {
+      title: t('Last error'),
+      look: 'muted',
+      cell: ({ problem }) => (problem === null ? '–' : <span class="warn-text">{problemText(problem)}</span>),
+    },
+  ];
 }
 
 function Metrics({ name }: { readonly name: string }) {
@@ -103,7 +86,7 @@ function Metrics({ name }: { readonly name: string }) {
   );
   return (
     <Panel title={<code>{name}</code>} tools={tools}>
-      {rows.length > 0 && <MetricTable metrics={rows} />}
+      <MetricTable metrics={rows} />
       {notes}
     </Panel>
   );
@@ -133,7 +116,14 @@ export function SparkplugPage() {
     <>
       <Hosts />
       <Panel title={t('Edge nodes and devices')} tools={box}>
-        {rows.length > 0 && <NodeTable rows={rows} chosen={chosen} />}
+        <Table
+          label={t('Edge nodes and devices')}
+          look="list"
+          tall
+          rows={rows}
+          columns={nodeColumns(chosen)}
+          keyOf={nameOf}
+        />
         {notes}
       </Panel>
       {chosen !== '' && can('operator') && <Metrics key={chosen} name={chosen} />}

@@ -1,10 +1,12 @@
 // What the pages share about changes of the configuration: the preview of one, a button that switches a feature on,
 // and the alarms for what is degraded or waits for a confirmation.
+
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ReloadReportJson } from '../../../admin/api/configuration.ts';
 import { ApiError } from '../../../admin/client.ts';
 import { call, can, textOf } from '../lib/api.ts';
+import { useAction } from '../lib/form.ts';
 import { duration } from '../lib/format.ts';
 import { kept } from '../lib/keep.ts';
 import { useData } from '../lib/live.ts';
@@ -54,30 +56,28 @@ interface SwitchOnProps {
 export function SwitchOn({ label, values, onDone, children }: SwitchOnProps) {
   const asked = JSON.stringify(values);
   const [shown, setShown] = useState<{ readonly asked: string; readonly report: ChangeReport } | null>(null);
-  const [problem, setProblem] = useState<string | null>(null);
   const warned = shown?.asked === asked ? shown.report : null;
   const post = async (query: { dry_run?: true; keep?: true }): Promise<ChangeReport> =>
     (await call('POST /config', { ...query, body: { values } })).data ?? {};
-  const send = async (): Promise<void> => {
-    setProblem(null);
+  const { error, run } = useAction(async () => {
     const report = await post({ dry_run: true });
     if (warned === null && (report.clients_dropped ?? 0) > 0) return setShown({ asked, report });
     const { need_restart: pending = [] } = await post({ keep: kept() });
     if (pending.length > 0) tell(t('Requires a restart: {n}', { n: pending.join(', ') }), true);
     onDone();
-  };
+  });
   if (!can('admin')) return <p class="muted">{t('An admin can switch this on.')}</p>;
   return (
     <>
       <div class="bar switch-on">
         {children}
         <KeepCheck />
-        <Button kind="primary" onClick={() => void send().catch((error) => setProblem(problemsText(error)))}>
+        <Button kind="primary" onClick={run}>
           {warned === null ? label : t('Apply anyway')}
         </Button>
       </div>
       {warned !== null && <Preview report={warned} />}
-      <Alert>{problem}</Alert>
+      {error !== null && <Alert>{problemsText(error)}</Alert>}
     </>
   );
 }

@@ -1,11 +1,13 @@
-// Parts that the console's forms share: saving, removing, the dialog footer, and fields that recur.
+// Parts that the console's forms share: their dialog, removing, and fields that recur.
+
 import type { ComponentChildren, ComponentProps } from 'preact';
 import { useState } from 'preact/hooks';
+import type { ApiProblem } from '../../../admin/admin.ts';
 import type { KeptJson } from '../../../admin/api/keeping.ts';
-import { type Binding, literalOptions } from '../lib/form.ts';
+import { type Binding, literalOptions, problemsOf, useAction } from '../lib/form.ts';
 import { t } from '../lib/words.ts';
 import { KeepCheck } from './keep-check.tsx';
-import { Button, Check, Confirm, SelectField, TextField } from './parts.tsx';
+import { ActionForm, Button, Check, Confirm, Dialog, Failed, SelectField, TextField } from './parts.tsx';
 import { tell } from './toast.tsx';
 
 export interface Closing {
@@ -13,54 +15,52 @@ export interface Closing {
   readonly onSaved: () => void;
 }
 
-/** `save` awaits a request, then shows `notice` and closes the dialog. After a failure the dialog stays open. */
-export function useSave({ onSaved, onClose }: Closing, onError: (error: unknown) => void) {
-  const [busy, setBusy] = useState(false);
-  const save = (request: Promise<unknown>, notice: string): void => {
-    setBusy(true);
-    request.then(
-      () => {
-        tell(notice);
-        onSaved();
-        onClose();
-      },
-      (error: unknown) => {
-        onError(error);
-        setBusy(false);
-      },
-    );
-  };
-  return { busy, save };
+interface FormDialogProps extends Closing {
+  readonly title: string;
+  readonly wide?: boolean;
+  readonly incomplete?: boolean;
+  /** Resolves to the notice to show. If it rejects, the dialog stays open. */
+  readonly save: () => Promise<string>;
+  /** Takes a failure, to show it at its fields. By default it is shown below them. */
+  readonly onProblems?: (problems: readonly ApiProblem[]) => void;
+  /** Whether the bridge or rule is enabled. */
+  readonly enable?: Binding<boolean>;
+  /** The change can be written to tidegate.d. */
+  readonly keepable?: boolean;
+  readonly children: ComponentChildren;
 }
 
-export function SaveFooter({
-  disabled,
-  onClose,
-  children,
-}: {
-  readonly disabled: boolean;
-  readonly onClose: () => void;
-  readonly children?: ComponentChildren;
-}) {
+/** A dialog that adds or changes something. */
+export function FormDialog(props: FormDialogProps) {
+  const { title, wide, incomplete, save, onProblems, enable, keepable, onSaved, onClose, children } = props;
+  const { busy, error, run } = useAction(async () => {
+    try {
+      tell(await save());
+    } catch (failure) {
+      if (onProblems === undefined) throw failure;
+      return onProblems(problemsOf(failure));
+    }
+    onSaved();
+    onClose();
+  });
   return (
-    <footer class="dialog-foot">
-      {children}
-      <span class="spring" />
-      <Button onClick={onClose}>{t('Cancel')}</Button>
-      <Button kind="primary" type="submit" disabled={disabled}>
-        {t('Save')}
-      </Button>
-    </footer>
-  );
-}
-
-/** The footer of a bridge's or rule's form. */
-export function BlockFooter({ enable, ...footer }: ComponentProps<typeof SaveFooter> & { enable: Binding<boolean> }) {
-  return (
-    <SaveFooter {...footer}>
-      <Check label={t('Enabled')} {...enable} />
-      <KeepCheck />
-    </SaveFooter>
+    <Dialog title={title} onClose={onClose} wide={wide}>
+      <ActionForm onSend={run} noValidate autocomplete="off">
+        <div class="dialog-body">
+          {children}
+          <Failed error={error} />
+        </div>
+        <footer class="dialog-foot">
+          {enable && <Check label={t('Enabled')} {...enable} />}
+          {keepable && <KeepCheck />}
+          <span class="spring" />
+          <Button onClick={onClose}>{t('Cancel')}</Button>
+          <Button kind="primary" type="submit" disabled={busy || incomplete}>
+            {t('Save')}
+          </Button>
+        </footer>
+      </ActionForm>
+    </Dialog>
   );
 }
 

@@ -1,7 +1,10 @@
 // Basic components of all pages: buttons, badges, fields, panels, notices. They load no data.
-import type { ButtonHTMLAttributes, ComponentChildren } from 'preact';
-import { useEffect, useId, useRef, useState } from 'preact/hooks';
+
+import type { ButtonHTMLAttributes, ComponentChildren, FormHTMLAttributes } from 'preact';
+import { useEffect, useId, useRef } from 'preact/hooks';
 import { textOf } from '../lib/api.ts';
+import { useAction } from '../lib/form.ts';
+import { fieldsText } from '../lib/format.ts';
 import { answerText, t } from '../lib/words.ts';
 import { Icon } from './icons.tsx';
 
@@ -82,7 +85,7 @@ export function IconButton({
 }
 
 /** A labelled input; `problem` is shown below it and read out with it. */
-export function Field({
+function Field({
   label,
   hint,
   problem,
@@ -173,7 +176,7 @@ export function SelectField<T extends string>({
         <select
           value={value}
           disabled={disabled}
-          onChange={(event) => onValue((event.currentTarget as HTMLSelectElement).value as T)}
+          onChange={(event) => onValue(event.currentTarget.value as T)}
           {...ids}
         >
           {options.map(([key, text]) => (
@@ -194,7 +197,7 @@ export function Check({ label, value, onValue, disabled }: ToggleProps) {
         type="checkbox"
         checked={value}
         disabled={disabled}
-        onChange={(event) => onValue((event.currentTarget as HTMLInputElement).checked)}
+        onChange={(event) => onValue(event.currentTarget.checked)}
       />
       <span>{label}</span>
     </label>
@@ -242,7 +245,7 @@ export function SearchBox({ label, value, onValue }: InputProps<string>) {
         placeholder={label}
         value={value}
         spellcheck={false}
-        onInput={(event) => onValue((event.currentTarget as HTMLInputElement).value)}
+        onInput={(event) => onValue(event.currentTarget.value)}
       />
     </div>
   );
@@ -258,6 +261,15 @@ export function Scroll({ label, look, children }: Children & { readonly label: s
   );
 }
 
+/** A form that the page sends itself. */
+export function ActionForm({ onSend, ...rest }: FormHTMLAttributes<HTMLFormElement> & { readonly onSend: () => void }) {
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    onSend();
+  };
+  return <form onSubmit={submit} {...rest} />;
+}
+
 export function Empty({ children }: Children) {
   return <p class="empty">{children}</p>;
 }
@@ -267,7 +279,7 @@ export function Alert({ children }: Children) {
   if (children === null || children === undefined) return null;
   return (
     <p class="failed" role="alert">
-      {children}
+      {typeof children === 'string' ? answerText(children) : children}
     </p>
   );
 }
@@ -327,22 +339,14 @@ export function Confirm({
   readonly onYes: () => Promise<void>;
   readonly onClose: () => void;
 }) {
-  const [error, setError] = useState<unknown>(null);
-  const [busy, setBusy] = useState(false);
-  const yes = (): void => {
-    setBusy(true);
-    onYes().then(onClose, (problem: unknown) => {
-      setError(problem);
-      setBusy(false);
-    });
-  };
+  const { busy, error, run } = useAction(() => onYes().then(onClose));
   return (
     <Dialog title={title} onClose={onClose}>
       <div class="dialog-body">{children}</div>
       <Failed error={error} />
       <footer class="dialog-foot">
         <Button onClick={onClose}>{t('Cancel')}</Button>
-        <Button kind="danger" onClick={yes} disabled={busy}>
+        <Button kind="danger" onClick={run} disabled={busy}>
           {action}
         </Button>
       </footer>
@@ -365,13 +369,13 @@ export function ExportLinks({ file }: { readonly file: (format: 'jsonl' | 'csv')
 }
 
 /** The text of a log line. It stays in English, so that it can be found in the log file. */
-export function LogText({ text, fields }: { readonly text: string; readonly fields: string }) {
+export function LogText({ text, fields }: { readonly text: string; readonly fields: object }) {
   return (
     <>
       <span class="log-text" lang="en">
         {text}
       </span>
-      <code class="log-fields">{fields}</code>
+      <code class="log-fields">{fieldsText(fields)}</code>
     </>
   );
 }

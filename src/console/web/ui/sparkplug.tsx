@@ -5,7 +5,7 @@ import { date } from '../lib/format.ts';
 import { useData } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Failed } from './parts.tsx';
-import { numeric, ScrollTable } from './table.tsx';
+import { type Column, Table } from './table.tsx';
 
 const GOOD_QUALITY = 192;
 
@@ -23,32 +23,27 @@ function valueText({ value, type, omitted }: ShownMetric): string {
   return typeof value === 'string' ? value : JSON.stringify(value);
 }
 
-export function MetricTable({ metrics }: { readonly metrics: readonly ShownMetric[] }) {
+function valueCell(metric: ShownMetric) {
   return (
-    <ScrollTable
-      label={t('Metrics')}
-      look="list"
-      heads={[t('Name'), t('Value'), t('Type'), numeric(t('Alias')), t('Time')]}
-    >
-      {metrics.map((metric, i) => (
-        <tr key={i}>
-          <td>{metric.name === null ? t('unknown alias') : <code>{metric.name}</code>}</td>
-          <td class="metric-value">
-            <code>{valueText(metric)}</code> {metric.unit} {metric.stale && <Badge state="warn" text={t('outdated')} />}
-            {metric.historical && <Badge state="info" text={t('historical')} />}
-            {metric.quality !== null && metric.quality !== GOOD_QUALITY && (
-              <Badge state="bad" text={t('quality {n}', { n: metric.quality })} />
-            )}
-          </td>
-          <td>
-            <code>{metric.type}</code>
-          </td>
-          <td class="number">{String(metric.alias ?? '–')}</td>
-          <td class="muted">{timeText(metric.timestamp)}</td>
-        </tr>
-      ))}
-    </ScrollTable>
+    <>
+      <code>{valueText(metric)}</code> {metric.unit} {metric.stale && <Badge state="warn" text={t('outdated')} />}
+      {metric.historical && <Badge state="info" text={t('historical')} />}
+      {metric.quality !== null && metric.quality !== GOOD_QUALITY && (
+        <Badge state="bad" text={t('quality {n}', { n: metric.quality })} />
+      )}
+    </>
   );
+}
+
+export function MetricTable({ metrics }: { readonly metrics: readonly ShownMetric[] }) {
+  const columns: Column<ShownMetric>[] = [
+    { title: t('Name'), cell: ({ name }) => (name === null ? t('unknown alias') : <code>{name}</code>) },
+    { title: t('Value'), look: 'metric-value', cell: valueCell },
+    { title: t('Type'), cell: ({ type }) => <code>{type}</code> },
+    { title: t('Alias'), look: 'number', cell: ({ alias }) => String(alias ?? '–') },
+    { title: t('Time'), look: 'muted', cell: ({ timestamp }) => timeText(timestamp) },
+  ];
+  return <Table label={t('Metrics')} look="list" rows={metrics} columns={columns} />;
 }
 
 export interface Received {

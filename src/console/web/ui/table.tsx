@@ -1,51 +1,63 @@
-// A table with a row of column headings; the children are the rows of its body.
+// A table, declared by its columns.
 import type { ComponentChildren } from 'preact';
-import { Scroll } from './parts.tsx';
+import { Empty, Scroll } from './parts.tsx';
 
-/** A column title, optionally with a CSS class. */
-type Heading = string | { readonly title: ComponentChildren; readonly look: string };
-
-interface TableProps {
-  readonly heads: readonly Heading[];
+export interface Column<Row> {
+  readonly title: ComponentChildren;
+  readonly cell: (row: Row, index: number) => ComponentChildren;
+  /** The CSS class of its heading and cells. */
   readonly look?: string;
-  readonly children: ComponentChildren;
+  readonly sorted?: 'ascending' | 'descending';
 }
 
-/** The heading of a column of numbers. */
-export function numeric(title: ComponentChildren): Heading {
-  return { title, look: 'number' };
+interface TableProps<Row> {
+  /** null while they are loaded. */
+  readonly rows: readonly Row[] | null | undefined;
+  readonly columns: readonly Column<NoInfer<Row>>[];
+  /** Needed if rows have controls: the focus must stay with its row when the order changes. */
+  readonly keyOf?: (row: Row) => string;
+  /** Shown instead of a table without rows. */
+  readonly empty?: string;
+  /** Puts the table in a box of this name that scrolls. */
+  readonly label?: string;
+  readonly tall?: boolean;
+  readonly look?: string;
+  /** Further rows, at the end. */
+  readonly children?: ComponentChildren;
 }
 
-export function Table({ heads, look, children }: TableProps) {
-  return (
+export function Table<Row>({ rows, columns, keyOf, empty, label, tall, look, children }: TableProps<Row>) {
+  if (rows === null || rows === undefined) return null;
+  if (rows.length === 0 && children === undefined) return empty === undefined ? null : <Empty>{empty}</Empty>;
+  const table = (
     <table class={look}>
       <thead>
         <tr>
-          {heads.map((head, i) =>
-            typeof head === 'string' ? (
-              <th key={i}>{head}</th>
-            ) : (
-              <th key={i} class={head.look}>
-                {head.title}
-              </th>
-            ),
-          )}
+          {columns.map((column, i) => (
+            <th key={i} class={column.look} aria-sort={column.sorted}>
+              {column.title}
+            </th>
+          ))}
         </tr>
       </thead>
-      <tbody>{children}</tbody>
+      <tbody>
+        {rows.map((row, index) => (
+          <tr key={keyOf?.(row) ?? index}>
+            {columns.map((column, i) => (
+              <td key={i} class={column.look}>
+                {column.cell(row, index)}
+              </td>
+            ))}
+          </tr>
+        ))}
+        {children}
+      </tbody>
     </table>
   );
-}
-
-/** A table in a box that scrolls. */
-export function ScrollTable({
-  label,
-  tall,
-  ...table
-}: TableProps & { readonly label: string; readonly tall?: boolean }) {
+  if (label === undefined) return table;
   return (
     <Scroll look={tall ? 'table-box tall' : 'table-box'} label={label}>
-      <Table {...table} />
+      {table}
     </Scroll>
   );
 }

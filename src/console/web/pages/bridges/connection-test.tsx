@@ -1,9 +1,11 @@
-// Test connection: step-by-step results of connecting to a bridge's peer. Used in the bridge forms and cards. The form
-// receives the failed steps and shows each at its field.
+// Test connection: step-by-step results of connecting to a bridge's peer. The form receives the
+// failed steps and shows each at its field.
+
 import { useEffect, useState } from 'preact/hooks';
 import type { ApiProblem, NngDirection } from '../../../../admin/admin.ts';
 import type { ProbeStepJson } from '../../../../admin/api/probe.ts';
 import { call } from '../../lib/api.ts';
+import { useAction } from '../../lib/form.ts';
 import { date } from '../../lib/format.ts';
 import { answerText, t } from '../../lib/words.ts';
 import { Badge, Button, Failed, TextField } from '../../ui/parts.tsx';
@@ -12,26 +14,17 @@ type Certificate = NonNullable<ProbeStepJson['certificate']>;
 
 const TONES = { ok: 'good', warning: 'warn', failed: 'bad', skipped: 'disabled' } as const;
 
-/** The translated label of a step. */
-function stepName(step: string): string {
-  switch (step) {
-    case 'resolve':
-      return t('Name');
-    case 'connect':
-      return t('Connection');
-    case 'tls':
-      return 'TLS';
-    case 'mqtt':
-      return t('Login');
-    case 'subscribe':
-      return t('Subscribe');
-    case 'publish':
-      return t('Publish');
-    case 'listen':
-      return t('Listen');
-    default:
-      return t('Protocol');
-  }
+function stepName(step: ProbeStepJson['step']): string {
+  return {
+    resolve: t('Name'),
+    connect: t('Connection'),
+    tls: 'TLS',
+    mqtt: t('Login'),
+    subscribe: t('Subscribe'),
+    publish: t('Publish'),
+    listen: t('Listen'),
+    sp: t('Protocol'),
+  }[step];
 }
 
 function CertificateFacts({ certificate }: { readonly certificate: Certificate }) {
@@ -77,38 +70,25 @@ interface ConnectionTestProps {
 
 /** @param onProblems receives the errors, with pointers into the document */
 export function ConnectionTest({ tested, onProblems }: ConnectionTestProps) {
-  const [steps, setSteps] = useState<readonly ProbeStepJson[] | null>(null);
-  const [error, setError] = useState<unknown>(null);
-  const [busy, setBusy] = useState(false);
   const [topic, setTopic] = useState('');
-  const run = (): void => {
+  const test = async (): Promise<readonly ProbeStepJson[] | null> => {
     const made = tested.document?.() ?? null;
     if (made !== null && 'problem' in made) {
       onProblems?.([made.problem]);
-      return;
+      return null;
     }
-    setBusy(true);
-    setError(null);
     const body = {
       type: tested.type,
       name: tested.name || undefined,
       document: made?.document,
       publish_to: topic.trim() || undefined,
     };
-    call('POST /test_connection', { body }).then(
-      ({ data }) => {
-        setSteps(data);
-        setBusy(false);
-        const failed = data.filter(({ outcome, pointer }) => outcome === 'failed' && pointer !== undefined);
-        onProblems?.(failed.map(({ pointer = '', text }) => ({ pointer, message: text })));
-      },
-      (problem: unknown) => {
-        setSteps(null);
-        setBusy(false);
-        setError(problem);
-      },
-    );
+    const { data } = await call('POST /test_connection', { body });
+    const failed = data.filter(({ outcome, pointer }) => outcome === 'failed' && pointer !== undefined);
+    onProblems?.(failed.map(({ pointer = '', text }) => ({ pointer, message: text })));
+    return data;
   };
+  const { busy, value: steps, error, run } = useAction(test);
   // On a card, opening the panel starts the test.
   useEffect(() => {
     if (tested.document === null) run();

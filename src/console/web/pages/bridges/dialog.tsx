@@ -3,15 +3,15 @@
 import { useState } from 'preact/hooks';
 import type { ApiProblem, NngDirection } from '../../../../admin/admin.ts';
 import type { KeyInfo } from '../../../../admin/api/settings.ts';
+import { ApiError } from '../../../../admin/client.ts';
 import { call } from '../../lib/api.ts';
 import { BlockSchema, type Draft, fieldText, pick, problemsBeside } from '../../lib/block.ts';
-import { problemsOf } from '../../lib/form.ts';
 import { kept } from '../../lib/keep.ts';
 import type { Bridge } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import { type BridgeLook, type FormBlock, flagOf, KeyFields, NameField, RuleEditors } from '../../ui/block.tsx';
-import { BlockFooter, type Closing, useSave } from '../../ui/form.tsx';
-import { Alert, Dialog, SelectField, TextField } from '../../ui/parts.tsx';
+import { type Closing, FormDialog } from '../../ui/form.tsx';
+import { Alert, SelectField, TextField } from '../../ui/parts.tsx';
 import { ConnectionTest } from './connection-test.tsx';
 import { mqttLook } from './mqtt-form.tsx';
 import { nngLook } from './nng-form.tsx';
@@ -67,7 +67,6 @@ export function BridgeDialog({ keys, bridge, ...closing }: DialogProps) {
   );
   const [values, setValues] = useState(initial);
   const [problems, setProblems] = useState<readonly ApiProblem[]>([]);
-  const { busy, save } = useSave(closing, (error) => setProblems(problemsOf(error)));
   const set = (change: Draft): void => {
     if (typeof change.preset === 'string') choosePreset(change.preset);
     else setValues({ ...values, ...change });
@@ -109,63 +108,60 @@ export function BridgeDialog({ keys, bridge, ...closing }: DialogProps) {
     look.finish?.(made.document, block);
     return { document: { ...made.document, name, type: kind === 'mqtt' ? undefined : kind } };
   };
-  const submit = (event: Event): void => {
-    event.preventDefault();
+  const save = async (): Promise<string> => {
     const made = document();
-    if ('problem' in made) {
-      setProblems([made.problem]);
-      return;
-    }
+    if ('problem' in made) throw new ApiError(0, made.problem);
     const [list, type] = kind === 'mqtt' ? ([kind, undefined] as const) : (['nng', kind] as const);
     const change = { keep: kept(), body: made.document };
-    if (bridge === null) save(call(`POST /${list}/bridges`, change), t('Bridge {n} added.', { n: name }));
-    else save(call(`PUT /${list}/bridges/{name}`, { name, type, ...change }), t('Bridge {n} changed.', { n: name }));
+    if (bridge === null) await call(`POST /${list}/bridges`, change);
+    else await call(`PUT /${list}/bridges/{name}`, { name, type, ...change });
+    return bridge === null ? t('Bridge {n} added.', { n: name }) : t('Bridge {n} changed.', { n: name });
   };
 
   const others = problemsBeside(problems, shown);
   const inMore = others.find(({ pointer }) => pointer !== '')?.message;
-  const { onClose } = closing;
+  const title = bridge === null ? t('Add a bridge') : t('Bridge {n}', { n: name });
   return (
-    <Dialog title={bridge === null ? t('Add a bridge') : t('Bridge {n}', { n: name })} onClose={onClose} wide>
-      <div class="dialog-form">
-        <form class="bridge-form" onSubmit={submit} noValidate autocomplete="off">
-          <div class="dialog-body">
-            <KeyFields block={block} fields={fields}>
-              <SelectField
-                label={t('Direction')}
-                value={kind}
-                onValue={chooseKind}
-                options={KINDS}
-                disabled={bridge !== null}
-              />
-              <NameField block={block} disabled={bridge !== null} />
-            </KeyFields>
-            {look.section && <look.section.view {...block} />}
-            {look.lists.map((list) => (
-              <RuleEditors key={list.key} block={block} look={list} />
-            ))}
-            <ConnectionTest key={kind} tested={{ type: kind, name, document }} onProblems={setProblems} />
-            <details open={inMore !== undefined}>
-              <summary>{t('More keys')}</summary>
-              <TextField
-                label={t('Other keys as JSON')}
-                hint={schema
-                  .names()
-                  .filter((key) => !shown.includes(key))
-                  .join(', ')}
-                value={more}
-                onValue={setMore}
-                problem={inMore}
-                rows={6}
-                mono
-                wide
-              />
-            </details>
-            <Alert>{others.find(({ pointer }) => pointer === '')?.message}</Alert>
-          </div>
-          <BlockFooter disabled={busy} onClose={onClose} enable={flagOf(block, 'enable')} />
-        </form>
-      </div>
-    </Dialog>
+    <FormDialog
+      {...{ title, save }}
+      {...closing}
+      onProblems={setProblems}
+      enable={flagOf(block, 'enable')}
+      keepable
+      wide
+    >
+      <KeyFields block={block} fields={fields}>
+        <SelectField
+          label={t('Direction')}
+          value={kind}
+          onValue={chooseKind}
+          options={KINDS}
+          disabled={bridge !== null}
+        />
+        <NameField block={block} disabled={bridge !== null} />
+      </KeyFields>
+      {look.section && <look.section.view {...block} />}
+      {look.lists.map((list) => (
+        <RuleEditors key={list.key} block={block} look={list} />
+      ))}
+      <ConnectionTest key={kind} tested={{ type: kind, name, document }} onProblems={setProblems} />
+      <details open={inMore !== undefined}>
+        <summary>{t('More keys')}</summary>
+        <TextField
+          label={t('Other keys as JSON')}
+          hint={schema
+            .names()
+            .filter((key) => !shown.includes(key))
+            .join(', ')}
+          value={more}
+          onValue={setMore}
+          problem={inMore}
+          rows={6}
+          mono
+          wide
+        />
+      </details>
+      <Alert>{others.find(({ pointer }) => pointer === '')?.message}</Alert>
+    </FormDialog>
   );
 }

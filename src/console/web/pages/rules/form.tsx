@@ -2,10 +2,10 @@
 // their field.
 import { useState } from 'preact/hooks';
 import type { ApiProblem } from '../../../../admin/admin.ts';
+import { ApiError } from '../../../../admin/client.ts';
 import type { RULE } from '../../../../config/schema/rules.ts';
 import { call } from '../../lib/api.ts';
 import { type BlockSchema, type Draft, fieldText, type KeysOf, problemsAt, problemsBeside } from '../../lib/block.ts';
-import { problemsOf } from '../../lib/form.ts';
 import { kept } from '../../lib/keep.ts';
 import type { RuleRow } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
@@ -18,8 +18,8 @@ import {
   NameField,
   QOS_WORDS,
 } from '../../ui/block.tsx';
-import { BlockFooter, type Closing, TestToggle, useSave } from '../../ui/form.tsx';
-import { Alert, Button, Dialog, IconButton, TextField } from '../../ui/parts.tsx';
+import { type Closing, FormDialog, TestToggle } from '../../ui/form.tsx';
+import { Alert, Button, IconButton, TextField } from '../../ui/parts.tsx';
 import { RuleTrial } from './trial.tsx';
 
 /** Keys of the new object with their expressions. */
@@ -116,13 +116,11 @@ interface DialogProps extends Closing {
 }
 
 export function RuleDialog({ schema, rule, taken, ...closing }: DialogProps) {
-  const { onClose } = closing;
   const isNew = rule === null;
   const [values, setValues] = useState<Draft>(
     isNew ? {} : { ...schema.withoutDefaults(schema.draftOf(rule)), name: rule.name },
   );
   const [problems, setProblems] = useState<readonly ApiProblem[]>([]);
-  const { busy, save } = useSave(closing, (error) => setProblems(problemsOf(error)));
   const set = (change: Draft): void => {
     setValues({ ...values, ...change });
     // Editing a field clears its error.
@@ -133,35 +131,33 @@ export function RuleDialog({ schema, rule, taken, ...closing }: DialogProps) {
   const shown = ['name', 'set', ...[...source, ...target, ...pace].map(({ key }) => key)];
   const name = fieldText(values.name).trim();
   const body = schema.documentOf(values);
-  const submit = (event: Event): void => {
-    event.preventDefault();
-    const wrong =
-      name === '' ? t('A name is required.') : isNew && taken.includes(name) ? t('This name is taken.') : '';
-    if (wrong !== '') {
-      setProblems([{ pointer: '/name', message: wrong }]);
-      return;
-    }
-    const notice = isNew ? t('Rule {n} added.', { n: name }) : t('Rule {n} changed.', { n: name });
-    save(call('PUT /rules/{name}', { name, keep: kept(), body }), notice);
+  const save = async (): Promise<string> => {
+    if (name === '') throw new ApiError(0, { pointer: '/name', message: t('A name is required.') });
+    if (isNew && taken.includes(name)) throw new ApiError(0, { pointer: '/name', message: t('This name is taken.') });
+    await call('PUT /rules/{name}', { name, keep: kept(), body });
+    return isNew ? t('Rule {n} added.', { n: name }) : t('Rule {n} changed.', { n: name });
   };
+  const title = isNew ? t('Add a rule') : t('Rule {n}', { n: name });
   return (
-    <Dialog title={isNew ? t('Add a rule') : t('Rule {n}', { n: name })} onClose={onClose} wide>
-      <form class="bridge-form" onSubmit={submit} noValidate autocomplete="off">
-        <div class="dialog-body">
-          <KeyFields block={block} fields={source}>
-            <NameField block={block} disabled={!isNew} />
-          </KeyFields>
-          <SetFields {...block} />
-          <KeyFields block={block} fields={target} />
-          <details open={pace.some(({ key }) => key in values || problemsAt(problems, key).length > 0)}>
-            <summary>{t('Only changes, rate, payload type')}</summary>
-            <KeyFields block={block} fields={pace} />
-          </details>
-          <Alert>{problemsBeside(problems, shown).at(0)?.message}</Alert>
-          <TestToggle>{() => <RuleTrial rule={body} from={fieldText(values.from)} />}</TestToggle>
-        </div>
-        <BlockFooter disabled={busy} onClose={onClose} enable={flagOf(block, 'enable')} />
-      </form>
-    </Dialog>
+    <FormDialog
+      {...{ title, save }}
+      {...closing}
+      onProblems={setProblems}
+      enable={flagOf(block, 'enable')}
+      keepable
+      wide
+    >
+      <KeyFields block={block} fields={source}>
+        <NameField block={block} disabled={!isNew} />
+      </KeyFields>
+      <SetFields {...block} />
+      <KeyFields block={block} fields={target} />
+      <details open={pace.some(({ key }) => key in values || problemsAt(problems, key).length > 0)}>
+        <summary>{t('Only changes, rate, payload type')}</summary>
+        <KeyFields block={block} fields={pace} />
+      </details>
+      <Alert>{problemsBeside(problems, shown).at(0)?.message}</Alert>
+      <TestToggle>{() => <RuleTrial rule={body} from={fieldText(values.from)} />}</TestToggle>
+    </FormDialog>
   );
 }

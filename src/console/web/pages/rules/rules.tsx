@@ -9,7 +9,7 @@ import { useData } from '../../lib/live.ts';
 import { useStore } from '../../lib/store.ts';
 import type { RuleRow } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
-import { ConfirmRemove } from '../../ui/form.tsx';
+import { ConfirmRemove, TestToggle } from '../../ui/form.tsx';
 import { KeepCheck } from '../../ui/keep-check.tsx';
 import { Badge, Button, Empty, Facts, Failed, IconButton, Panel, Switch } from '../../ui/parts.tsx';
 import { attempt, tell } from '../../ui/toast.tsx';
@@ -79,7 +79,6 @@ function RuleCard({
   readonly onRemove: () => void;
   readonly onChanged: () => void;
 }) {
-  const [testing, setTesting] = useState(false);
   const { name, enable, last_error: error } = rule;
   const flip = (on: boolean): void => {
     const done = on ? t('Rule {n} is on.', { n: name }) : t('Rule {n} is off.', { n: name });
@@ -111,12 +110,7 @@ function RuleCard({
           {t('Last error')} ({date(Date.parse(error.at))}, <code>{error.topic}</code>): {error.text}
         </p>
       )}
-      {can('operator') && (
-        <button type="button" class="link" aria-expanded={testing} onClick={() => setTesting(!testing)}>
-          {testing ? t('Hide the test') : t('Test this rule')}
-        </button>
-      )}
-      {testing && <RuleTrial rule={name} from={fieldText(rule.from)} />}
+      {can('operator') && <TestToggle>{() => <RuleTrial rule={name} from={fieldText(rule.from)} />}</TestToggle>}
     </Panel>
   );
 }

@@ -1,14 +1,16 @@
 // Dialogs for adding or editing an MQTT user, group or role. Errors from the gateway are shown below the fields.
+
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import type { AclJson, MqttGroupJson, MqttRoleJson, MqttUserJson } from '../../../../admin/api/accounts.ts';
 import { ApiError, type InputOf } from '../../../../admin/client.ts';
-import { ACL_TYPES, namesOf, usesOf } from '../../lib/accounts.ts';
+import { RIGHTS } from '../../../../formats/accounts.ts';
+import { namesOf, usesOf } from '../../lib/accounts.ts';
 import { call } from '../../lib/api.ts';
-import { bindForm } from '../../lib/form.ts';
+import { type Binding, bindForm, useForm } from '../../lib/form.ts';
 import { t } from '../../lib/words.ts';
-import { type Closing, SaveFooter, SecretField, useSave } from '../../ui/form.tsx';
-import { Button, Check, Dialog, Failed, IconButton, SelectField, TextField } from '../../ui/parts.tsx';
+import { type Closing, FormDialog, SecretField } from '../../ui/form.tsx';
+import { Button, Check, IconButton, SelectField, TextField } from '../../ui/parts.tsx';
 
 interface FrameProps extends Closing {
   readonly title: string;
@@ -19,48 +21,32 @@ interface FrameProps extends Closing {
   readonly children: ComponentChildren;
 }
 
-/** The shared layout: name, fields, error, buttons. */
-function Frame({ title, name: initial, wide, send, onClose, onSaved, children }: FrameProps) {
+/** A dialog whose first field is the name. */
+function Frame({ name: initial, send, children, ...dialog }: FrameProps) {
   const [name, setName] = useState(initial ?? '');
-  const [error, setError] = useState<unknown>(null);
-  const { busy, save } = useSave({ onSaved, onClose }, setError);
-  const submit = (event: Event): void => {
-    event.preventDefault();
-    save(send(name.trim()), t('{n} saved.', { n: name }));
-  };
+  const save = (): Promise<string> => send(initial ?? name.trim()).then(() => t('{n} saved.', { n: name }));
   return (
-    <Dialog title={title} onClose={onClose} wide={wide}>
-      <form onSubmit={submit} noValidate autocomplete="off">
-        <div class="dialog-body">
-          <TextField label={t('Name')} value={name} onValue={setName} disabled={initial !== undefined} mono />
-          {children}
-          <Failed error={error} />
-        </div>
-        <SaveFooter disabled={busy || name.trim() === ''} onClose={onClose} />
-      </form>
-    </Dialog>
+    <FormDialog {...dialog} save={save} incomplete={name.trim() === ''}>
+      <TextField label={t('Name')} value={name} onValue={setName} disabled={initial !== undefined} mono />
+      {children}
+    </FormDialog>
   );
 }
 
-function NamesField({
-  label,
-  value,
-  onValue,
-}: {
-  readonly label: string;
-  readonly value: string;
-  readonly onValue: (value: string) => void;
-}) {
-  return <TextField label={label} value={value} onValue={onValue} hint={t('names, one per line')} rows={2} mono wide />;
+function NamesField(props: Binding<string> & { readonly label: string }) {
+  return <TextField {...props} hint={t('names, one per line')} rows={2} mono wide />;
 }
 
 /** @param user null for a new one */
 export function MqttUserDialog({ user, ...closing }: Closing & { readonly user: MqttUserJson | null }) {
-  const [password, setPassword] = useState('');
-  const [clientId, setClientId] = useState(user?.clientid ?? '');
-  const [roles, setRoles] = useState(namesOf(user?.roles).join('\n'));
-  const [groups, setGroups] = useState(namesOf(user?.groups).join('\n'));
-  const [enabled, setEnabled] = useState(user?.disabled !== true);
+  const { values, field } = useForm({
+    password: '',
+    clientId: user?.clientid ?? '',
+    roles: namesOf(user?.roles).join('\n'),
+    groups: namesOf(user?.groups).join('\n'),
+    enabled: user?.disabled !== true,
+  });
+  const { password, clientId, roles, groups, enabled } = values;
   const send = (name: string): Promise<unknown> =>
     put('users', name, user === null, {
       ...(password === '' ? {} : { password }),
@@ -78,31 +64,26 @@ export function MqttUserDialog({ user, ...closing }: Closing & { readonly user: 
     >
       <SecretField
         label={t('Password')}
-        value={password}
-        onValue={setPassword}
+        {...field('password')}
         hint={user === null ? t('empty = cannot log in with a password') : t('empty = unchanged')}
       />
-      <TextField
-        label={t('Client id')}
-        value={clientId}
-        onValue={setClientId}
-        hint={t('the only one it may use; empty = any')}
-        mono
-      />
-      <NamesField label={t('Roles')} value={roles} onValue={setRoles} />
-      <NamesField label={t('Groups')} value={groups} onValue={setGroups} />
-      <Check label={t('may log in')} value={enabled} onValue={setEnabled} />
+      <TextField label={t('Client id')} {...field('clientId')} hint={t('the only one it may use; empty = any')} mono />
+      <NamesField label={t('Roles')} {...field('roles')} />
+      <NamesField label={t('Groups')} {...field('groups')} />
+      <Check label={t('may log in')} {...field('enabled')} />
     </Frame>
   );
 }
 
 export function MqttGroupDialog({ group, ...closing }: Closing & { readonly group: MqttGroupJson | null }) {
-  const [roles, setRoles] = useState(namesOf(group?.roles).join('\n'));
-  const [members, setMembers] = useState(namesOf(group?.clients).join('\n'));
+  const { values, field } = useForm({
+    roles: namesOf(group?.roles).join('\n'),
+    members: namesOf(group?.clients).join('\n'),
+  });
   const send = (name: string): Promise<unknown> =>
     put('groups', name, group === null, {
-      roles: usesOf(roles, 'rolename', group?.roles),
-      clients: usesOf(members, 'username', group?.clients),
+      roles: usesOf(values.roles, 'rolename', group?.roles),
+      clients: usesOf(values.members, 'username', group?.clients),
     });
   return (
     <Frame
@@ -111,30 +92,22 @@ export function MqttGroupDialog({ group, ...closing }: Closing & { readonly grou
       send={send}
       {...closing}
     >
-      <NamesField label={t('Roles')} value={roles} onValue={setRoles} />
-      <NamesField label={t('Members')} value={members} onValue={setMembers} />
+      <NamesField label={t('Roles')} {...field('roles')} />
+      <NamesField label={t('Members')} {...field('members')} />
     </Frame>
   );
 }
 
 /** The label of an ACL type. */
-export function aclWords(acltype: string): string {
-  switch (acltype) {
-    case 'publishClientSend':
-      return t('publish');
-    case 'publishClientReceive':
-      return t('receive');
-    case 'subscribePattern':
-      return t('subscribe to what the filter covers');
-    case 'subscribeLiteral':
-      return t('subscribe to exactly this filter');
-    case 'unsubscribePattern':
-      return t('unsubscribe from what the filter covers');
-    case 'unsubscribeLiteral':
-      return t('unsubscribe from exactly this filter');
-    default:
-      return acltype;
-  }
+export function aclWords(acltype: AclJson['acltype']): string {
+  return {
+    publishClientSend: t('publish'),
+    publishClientReceive: t('receive'),
+    subscribePattern: t('subscribe to what the filter covers'),
+    subscribeLiteral: t('subscribe to exactly this filter'),
+    unsubscribePattern: t('unsubscribe from what the filter covers'),
+    unsubscribeLiteral: t('unsubscribe from exactly this filter'),
+  }[acltype];
 }
 
 interface AclText extends Omit<AclJson, 'priority'> {
@@ -163,7 +136,7 @@ function AclFields({
         <SelectField
           label={t('Action')}
           {...field('acltype')}
-          options={ACL_TYPES.map((one) => [one, aclWords(one)] as const)}
+          options={RIGHTS.map((one) => [one, aclWords(one)] as const)}
         />
         <TextField label={t('Topic filter')} {...field('topic')} hint={t('%c = client id, %u = user name')} mono />
         <SelectField

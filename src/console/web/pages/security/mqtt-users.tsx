@@ -8,20 +8,20 @@ import { call } from '../../lib/api.ts';
 import { useData, useLoaded } from '../../lib/live.ts';
 import { t } from '../../lib/words.ts';
 import { SwitchOn } from '../../ui/changes.tsx';
-import { type Closing, ConfirmRemove, type Removing } from '../../ui/form.tsx';
-import { Badge, Button, Choice, Empty, Failed, IconButton, Panel, SearchBox, Switch } from '../../ui/parts.tsx';
-import { ScrollTable } from '../../ui/table.tsx';
+import { type Closing, ConfirmRemove } from '../../ui/form.tsx';
+import { Badge, Button, Choice, Failed, IconButton, Panel, SearchBox, Switch } from '../../ui/parts.tsx';
+import { type Column, Table } from '../../ui/table.tsx';
 import { attempt } from '../../ui/toast.tsx';
 import { aclWords, MqttGroupDialog, MqttRoleDialog, MqttUserDialog } from './mqtt-dialogs.tsx';
 
 type Kind = 'users' | 'groups' | 'roles';
-type Row = MqttUserJson | MqttGroupJson | MqttRoleJson;
+/** Which members it has depends on its kind. */
+type Row = Partial<MqttUserJson & MqttGroupJson & MqttRoleJson>;
 
 const DRAWN = 200;
 
 function nameOf(row: Row): string {
-  if ('username' in row) return row.username;
-  return 'groupname' in row ? row.groupname : row.rolename;
+  return row.username ?? row.groupname ?? row.rolename ?? '';
 }
 
 function Names({ list }: { readonly list: readonly AssignmentJson[] | undefined }) {
@@ -29,92 +29,44 @@ function Names({ list }: { readonly list: readonly AssignmentJson[] | undefined 
   return names.length === 0 ? <span class="muted">–</span> : <span>{names.join(', ')}</span>;
 }
 
-function UserCells({ user, onChanged }: { readonly user: MqttUserJson; readonly onChanged: () => void }) {
-  const flip = (on: boolean): void => {
-    const done = on ? t('{n} may log in.', { n: user.username }) : t('{n} may not log in.', { n: user.username });
-    void attempt(() => call('PUT /mqtt/users/{name}', { name: user.username, body: { disabled: !on } }), done).then(
-      onChanged,
-    );
-  };
+function rightsCell({ acls = [] }: Row) {
   return (
-    <>
-      <td>
-        <Names list={user.roles} />
-      </td>
-      <td>
-        <Names list={user.groups} />
-      </td>
-      <td class="muted">{user.clientid ?? t('any')}</td>
-      <td>
-        <Switch label={t('{n} may log in', { n: user.username })} value={user.disabled !== true} onValue={flip} />
-      </td>
-    </>
-  );
-}
-
-function GroupCells({ group }: { readonly group: MqttGroupJson }) {
-  return (
-    <>
-      <td>
-        <Names list={group.roles} />
-      </td>
-      <td>
-        <Names list={group.clients} />
-      </td>
-    </>
-  );
-}
-
-function RoleCells({ role }: { readonly role: MqttRoleJson }) {
-  return (
-    <td>
-      <ul class="plain">
-        {(role.acls ?? []).map((acl, i) => (
-          <li key={i}>
-            <Badge state={acl.allow ? 'allowed' : 'denied'} /> {aclWords(acl.acltype)} <code>{acl.topic}</code>
-          </li>
-        ))}
-      </ul>
-    </td>
-  );
-}
-
-function headsOf(kind: Kind): readonly string[] {
-  if (kind === 'users') return [t('User'), t('Roles'), t('Groups'), t('Client id'), t('may log in')];
-  return kind === 'groups' ? [t('Group'), t('Roles'), t('Members')] : [t('Role'), t('Permissions')];
-}
-
-function AccountTable({
-  kind,
-  rows,
-  onEdit,
-  onRemove,
-  onChanged,
-}: {
-  readonly kind: Kind;
-  readonly rows: readonly Row[];
-  readonly onEdit: (row: Row) => void;
-  readonly onRemove: (row: Row) => void;
-  readonly onChanged: () => void;
-}) {
-  return (
-    <ScrollTable label={t('MQTT users')} heads={[...headsOf(kind), { title: t('Change'), look: 'cell-tools' }]}>
-      {rows.slice(0, DRAWN).map((row) => (
-        <tr key={nameOf(row)}>
-          <td class="name-cell">
-            <code>{nameOf(row)}</code>
-          </td>
-          {kind === 'users' && <UserCells user={row as MqttUserJson} onChanged={onChanged} />}
-          {kind === 'groups' && <GroupCells group={row as MqttGroupJson} />}
-          {kind === 'roles' && <RoleCells role={row as MqttRoleJson} />}
-          <td class="cell-tools">
-            <IconButton icon="edit" label={t('Change {n}', { n: nameOf(row) })} onClick={() => onEdit(row)} />
-            <IconButton icon="trash" label={t('Remove {n}', { n: nameOf(row) })} onClick={() => onRemove(row)} />
-          </td>
-        </tr>
+    <ul class="plain">
+      {acls.map((acl, i) => (
+        <li key={i}>
+          <Badge state={acl.allow ? 'allowed' : 'denied'} /> {aclWords(acl.acltype)} <code>{acl.topic}</code>
+        </li>
       ))}
-    </ScrollTable>
+    </ul>
   );
+}
+
+function LoginSwitch({ user, onChanged }: { readonly user: Row; readonly onChanged: () => void }) {
+  const name = nameOf(user);
+  const flip = (on: boolean): void => {
+    const done = on ? t('{n} may log in.', { n: name }) : t('{n} may not log in.', { n: name });
+    void attempt(() => call('PUT /mqtt/users/{name}', { name, body: { disabled: !on } }), done).then(onChanged);
+  };
+  return <Switch label={t('{n} may log in', { n: name })} value={user.disabled !== true} onValue={flip} />;
+}
+
+function columnsOf(kind: Kind, onChanged: () => void): Column<Row>[] {
+  const name = (title: string): Column<Row> => ({
+    title,
+    look: 'name-cell',
+    cell: (row) => <code>{nameOf(row)}</code>,
+  });
+  const roles: Column<Row> = { title: t('Roles'), cell: (row) => <Names list={row.roles} /> };
+  if (kind === 'roles') return [name(t('Role')), { title: t('Permissions'), cell: rightsCell }];
+  if (kind === 'groups')
+    return [name(t('Group')), roles, { title: t('Members'), cell: (row) => <Names list={row.clients} /> }];
+  return [
+    name(t('User')),
+    roles,
+    { title: t('Groups'), cell: (row) => <Names list={row.groups} /> },
+    { title: t('Client id'), look: 'muted', cell: (row) => row.clientid ?? t('any') },
+    { title: t('may log in'), cell: (row) => <LoginSwitch user={row} onChanged={onChanged} /> },
+  ];
 }
 
 /** Default access, used when no role matches. */
@@ -145,21 +97,6 @@ function DefaultAccess() {
   );
 }
 
-function RemoveDialog({ kind, row, onClose, onRemoved }: Removing & { readonly kind: Kind; readonly row: Row }) {
-  return (
-    <ConfirmRemove
-      title={t('Remove {n}?', { n: nameOf(row) })}
-      remove={() => call(`DELETE /mqtt/${kind}/{name}`, { name: nameOf(row) })}
-      onClose={onClose}
-      onRemoved={onRemoved}
-    >
-      {kind === 'users'
-        ? t('Its connections end immediately.')
-        : t('Its members lose these rights immediately; they stay connected.')}
-    </ConfirmRemove>
-  );
-}
-
 function EditDialog({ kind, row, ...closing }: Closing & { readonly kind: Kind; readonly row: Row | null }) {
   if (kind === 'users') return <MqttUserDialog user={row as MqttUserJson | null} {...closing} />;
   if (kind === 'groups') return <MqttGroupDialog group={row as MqttGroupJson | null} {...closing} />;
@@ -185,12 +122,19 @@ export function MqttUsersPage() {
     10_000,
   );
   const [editing, setEditing] = useState<{ row: Row | null } | null>(null);
-  const [removing, setRemoving] = useState<Row | null>(null);
+  const [removing, setRemoving] = useState<string | null>(null);
   if (list.error instanceof ApiError && list.error.id === 'accounts') return <NotConfigured onDone={list.reload} />;
   // Do not render stale rows of the previously selected kind.
-  const rows = list.value?.kind === kind ? list.value.rows : [];
+  const rows: readonly Row[] = list.value?.kind === kind ? list.value.rows : [];
   const closing = { onClose: () => setEditing(null), onSaved: list.reload };
   const added = { users: t('Add an MQTT user'), groups: t('Add a group'), roles: t('Add a role') }[kind];
+  const tools = (row: Row) => (
+    <>
+      <IconButton icon="edit" label={t('Change {n}', { n: nameOf(row) })} onClick={() => setEditing({ row })} />
+      <IconButton icon="trash" label={t('Remove {n}', { n: nameOf(row) })} onClick={() => setRemoving(nameOf(row))} />
+    </>
+  );
+  const columns = [...columnsOf(kind, list.reload), { title: t('Change'), look: 'cell-tools', cell: tools }];
   return (
     <>
       <div class="bar">
@@ -212,22 +156,21 @@ export function MqttUsersPage() {
       </div>
       <Failed error={list.error} />
       <Panel flush>
-        {rows.length === 0 ? (
-          <Empty>{t('None found.')}</Empty>
-        ) : (
-          <AccountTable
-            kind={kind}
-            rows={rows}
-            onEdit={(row) => setEditing({ row })}
-            onRemove={setRemoving}
-            onChanged={list.reload}
-          />
-        )}
+        <Table label={t('MQTT users')} rows={rows} columns={columns} keyOf={nameOf} empty={t('None found.')} />
       </Panel>
       <DefaultAccess />
       {editing !== null && <EditDialog kind={kind} row={editing.row} {...closing} />}
       {removing !== null && (
-        <RemoveDialog kind={kind} row={removing} onClose={() => setRemoving(null)} onRemoved={list.reload} />
+        <ConfirmRemove
+          title={t('Remove {n}?', { n: removing })}
+          remove={() => call(`DELETE /mqtt/${kind}/{name}`, { name: removing })}
+          onClose={() => setRemoving(null)}
+          onRemoved={list.reload}
+        >
+          {kind === 'users'
+            ? t('Its connections end immediately.')
+            : t('Its members lose these rights immediately; they stay connected.')}
+        </ConfirmRemove>
       )}
     </>
   );

@@ -1,15 +1,17 @@
 // Security page: authentication and authorization per listener, permission check, audit log.
+
 import { useState } from 'preact/hooks';
+import type { AuditEntry } from '../../../../admin/access/audit.ts';
 import type { ExplainedJson } from '../../../../admin/api/inspect.ts';
 import type { ListenerJson } from '../../../../admin/api/security.ts';
 import type { InputOf } from '../../../../admin/client.ts';
-import { call, textOf } from '../../lib/api.ts';
-import { useForm } from '../../lib/form.ts';
+import { call } from '../../lib/api.ts';
+import { useAction, useForm } from '../../lib/form.ts';
 import { date } from '../../lib/format.ts';
 import { type Fetched, useData } from '../../lib/live.ts';
 import { t } from '../../lib/words.ts';
-import { Alert, Badge, Button, Empty, Failed, Panel, SearchBox, SelectField, TextField } from '../../ui/parts.tsx';
-import { ScrollTable } from '../../ui/table.tsx';
+import { ActionForm, Badge, Button, Empty, Failed, Panel, SearchBox, SelectField, TextField } from '../../ui/parts.tsx';
+import { type Column, Table } from '../../ui/table.tsx';
 import { WebUsers } from './web-users.tsx';
 
 /** The identity assumed for a client that is not connected. */
@@ -37,24 +39,10 @@ const EMPTY_QUESTION: Required<InputOf<'GET /access/explain'>> = {
 
 function Explain() {
   const { values, field } = useForm(EMPTY_QUESTION);
-  const [verdict, setVerdict] = useState<ExplainedJson | null>(null);
-  const [problem, setProblem] = useState<string | null>(null);
-  const submit = (event: Event): void => {
-    event.preventDefault();
-    call('GET /access/explain', values).then(
-      ({ data: found }) => {
-        setVerdict(found);
-        setProblem(null);
-      },
-      (error: unknown) => {
-        setVerdict(null);
-        setProblem(textOf(error));
-      },
-    );
-  };
+  const { value: verdict, error, run } = useAction(async () => (await call('GET /access/explain', values)).data);
   return (
     <Panel title={t('Check a permission')}>
-      <form onSubmit={submit}>
+      <ActionForm onSend={run}>
         <div class="fields">
           <TextField label={t('Client id')} {...field('clientid')} mono required />
           <SelectField
@@ -84,14 +72,10 @@ function Explain() {
           </span>
         </div>
         {verdict !== null && !verdict.connected && <JudgedAs verdict={verdict} />}
-        <Alert>{problem}</Alert>
-      </form>
+        <Failed error={error} />
+      </ActionForm>
     </Panel>
   );
-}
-
-function listenerName(name: string): string {
-  return name === '' ? t('all listeners without their own settings') : name;
 }
 
 function rightsOf(row: ListenerJson): string {
@@ -100,27 +84,30 @@ function rightsOf(row: ListenerJson): string {
   return parts.length === 0 ? t('no ACL: all actions are allowed') : parts.join(', ');
 }
 
+function usersCell({ users_count: count, sources }: ListenerJson) {
+  return (
+    <>
+      {count ?? t('no users of its own')}
+      {sources.length > 0 && <span class="muted"> + {sources.join(', ')}</span>}
+    </>
+  );
+}
+
 function Listeners({ rows }: { readonly rows: readonly ListenerJson[] }) {
+  const columns: Column<ListenerJson>[] = [
+    { title: t('Listener'), cell: ({ listener }) => listener || t('all listeners without their own settings') },
+    {
+      title: t('Anonymous'),
+      cell: ({ anonymous }) => (
+        <Badge state={anonymous ? 'warn' : 'good'} text={anonymous ? t('allowed') : t('refused')} />
+      ),
+    },
+    { title: t('Users'), cell: usersCell },
+    { title: t('Permissions'), look: 'muted', cell: rightsOf },
+  ];
   return (
     <Panel title={t('Listeners and authentication')}>
-      <ScrollTable
-        label={t('Listeners and authentication')}
-        heads={[t('Listener'), t('Anonymous'), t('Users'), t('Permissions')]}
-      >
-        {rows.map((row) => (
-          <tr key={row.listener}>
-            <td>{listenerName(row.listener)}</td>
-            <td>
-              <Badge state={row.anonymous ? 'warn' : 'good'} text={row.anonymous ? t('allowed') : t('refused')} />
-            </td>
-            <td>
-              {row.users_count ?? t('no users of its own')}
-              {row.sources.length > 0 && <span class="muted"> + {row.sources.join(', ')}</span>}
-            </td>
-            <td class="muted">{rightsOf(row)}</td>
-          </tr>
-        ))}
-      </ScrollTable>
+      <Table label={t('Listeners and authentication')} rows={rows} columns={columns} />
     </Panel>
   );
 }
@@ -171,25 +158,16 @@ function whoOf({ permit: _, action: __, topics: ___, ...who }: AclRule): string 
 function Rules({ auth }: { readonly auth: AuthConfig }) {
   const rules = auth.acl?.rules ?? [];
   if (rules.length === 0) return null;
+  const columns: Column<AclRule>[] = [
+    { title: '#', look: 'muted', cell: (_, index) => index },
+    { title: t('Verdict'), cell: ({ permit }) => <Badge state={permit === 'allow' ? 'allowed' : 'denied'} /> },
+    { title: t('Action'), cell: ({ action }) => action },
+    { title: t('Topics'), cell: ({ topics }) => <code>{topics?.join(' ')}</code> },
+    { title: t('Applies to'), cell: whoOf },
+  ];
   return (
     <Panel title={t('Rules in the configuration')}>
-      <ScrollTable
-        label={t('Rules in the configuration')}
-        heads={['#', t('Verdict'), t('Action'), t('Topics'), t('Applies to')]}
-      >
-        {rules.map((rule, i) => (
-          <tr key={i}>
-            <td class="muted">{i}</td>
-            <td>
-              <Badge state={rule.permit === 'allow' ? 'allowed' : 'denied'} />
-            </td>
-            <td>{rule.action}</td>
-            <td>
-              <code>{(rule.topics ?? []).join(' ')}</code>
-            </td>
-            <td>{whoOf(rule)}</td>
-          </tr>
-        ))}
+      <Table label={t('Rules in the configuration')} rows={rules} columns={columns}>
         <tr>
           <td class="muted">–</td>
           <td>
@@ -199,41 +177,27 @@ function Rules({ auth }: { readonly auth: AuthConfig }) {
             {t('if no rule matches')}
           </td>
         </tr>
-      </ScrollTable>
+      </Table>
     </Panel>
   );
 }
 
 function Audit() {
   const list = useData('GET /audit', {}, 5000);
-  const rows = list.value ?? [];
+  const title = t('Changes made in the console and through the API');
+  const columns: Column<AuditEntry>[] = [
+    { title: t('Time'), cell: ({ time }) => date(time) },
+    { title: t('User'), cell: ({ user }) => user },
+    { title: t('Address'), look: 'muted', cell: ({ remote }) => remote },
+    { title: t('Call'), cell: ({ method, path }) => <code>{`${method} ${path}`}</code> },
+    {
+      title: t('Outcome'),
+      cell: ({ status }) => <Badge state={status < 400 ? 'good' : 'bad'} text={String(status)} />,
+    },
+  ];
   return (
-    <Panel title={t('Changes made in the console and through the API')}>
-      {rows.length === 0 ? (
-        <Empty>{t('None since the gateway started.')}</Empty>
-      ) : (
-        <ScrollTable
-          tall
-          label={t('Changes made in the console and through the API')}
-          heads={[t('Time'), t('User'), t('Address'), t('Call'), t('Outcome')]}
-        >
-          {rows.map((row) => (
-            <tr key={`${row.time}/${row.path}/${row.method}`}>
-              <td>{date(row.time)}</td>
-              <td>{row.user}</td>
-              <td class="muted">{row.remote}</td>
-              <td>
-                <code>
-                  {row.method} {row.path}
-                </code>
-              </td>
-              <td>
-                <Badge state={row.status < 400 ? 'good' : 'bad'} text={String(row.status)} />
-              </td>
-            </tr>
-          ))}
-        </ScrollTable>
-      )}
+    <Panel title={title}>
+      <Table label={title} tall rows={list.value} columns={columns} empty={t('None since the gateway started.')} />
     </Panel>
   );
 }

@@ -1,27 +1,17 @@
 // Security page: listing, adding, editing and removing console and API users. Admins only.
 import { useState } from 'preact/hooks';
-import type { Role } from '../../../../admin/admin.ts';
+import type { ApiProblem, Role } from '../../../../admin/admin.ts';
 import type { WebUserJson } from '../../../../admin/api/users.ts';
-import { ApiError, type InputOf, type ReplyOf } from '../../../../admin/client.ts';
-import { call, me, textOf } from '../../lib/api.ts';
+import type { ReplyOf } from '../../../../admin/client.ts';
+import { call, me } from '../../lib/api.ts';
+import { problemsBeside } from '../../lib/block.ts';
+import { useForm } from '../../lib/form.ts';
 import { kept } from '../../lib/keep.ts';
 import { useReply } from '../../lib/live.ts';
 import { t } from '../../lib/words.ts';
-import { type Closing, ConfirmRemove, SaveFooter, SecretField, useSave } from '../../ui/form.tsx';
-import { KeepCheck } from '../../ui/keep-check.tsx';
-import {
-  Alert,
-  Badge,
-  Button,
-  Dialog,
-  Empty,
-  Failed,
-  IconButton,
-  Panel,
-  SelectField,
-  TextField,
-} from '../../ui/parts.tsx';
-import { ScrollTable } from '../../ui/table.tsx';
+import { type Closing, ConfirmRemove, FormDialog, SecretField } from '../../ui/form.tsx';
+import { Alert, Badge, Button, Failed, IconButton, Panel, SelectField, TextField } from '../../ui/parts.tsx';
+import { type Column, Table } from '../../ui/table.tsx';
 
 const TONES: Readonly<Record<Role, string>> = { viewer: 'off', operator: 'info', admin: 'good' };
 
@@ -33,50 +23,34 @@ function roles(): readonly (readonly [Role, string])[] {
   ];
 }
 
-/** PUT also overwrites, so the name of a new user is looked up first. */
-async function putUser(name: string, isNew: boolean, body: InputOf<'PUT /users/{name}'>['body']): Promise<void> {
-  if (isNew && (await call('GET /users')).data.some(({ username }) => username === name))
-    throw new Error(t('This name is taken.'));
-  await call('PUT /users/{name}', { name, keep: kept(), body });
-}
-
 /** @param user null for a new one */
-function UserDialog({ user, onClose, onSaved }: Closing & { readonly user: WebUserJson | null }) {
-  const [name, setName] = useState(user?.username ?? '');
-  const [role, setRole] = useState<Role>(user?.role ?? 'viewer');
-  const [password, setPassword] = useState('');
-  const [problem, setProblem] = useState<{ field: string; text: string } | null>(null);
-  const at = (field: string): string | undefined => (problem?.field === field ? problem.text : undefined);
-  const { save } = useSave({ onSaved, onClose }, (error: unknown) => {
-    const field = error instanceof ApiError ? error.pointer.slice(1) : '';
-    setProblem({ field: ['role', 'password'].includes(field) ? field : '', text: textOf(error) });
-  });
-  const submit = (event: Event): void => {
-    event.preventDefault();
-    const body = { role, ...(password === '' ? {} : { password }) };
-    const notice = user === null ? t('User {n} added.', { n: name }) : t('User {n} changed.', { n: name });
-    save(putUser(name.trim(), user === null, body), notice);
+function UserDialog({ user, ...closing }: Closing & { readonly user: WebUserJson | null }) {
+  const [problems, setProblems] = useState<readonly ApiProblem[]>([]);
+  const { values, field } = useForm(
+    { name: user?.username ?? '', role: user?.role ?? 'viewer', password: '' },
+    new Map(problems.map(({ pointer, message }) => [pointer.slice(1), message])),
+  );
+  const name = values.name.trim();
+  const save = async (): Promise<string> => {
+    // PUT also overwrites, so the name of a new user is looked up first.
+    if (user === null && (await call('GET /users')).data.some(({ username }) => username === name))
+      throw new Error(t('This name is taken.'));
+    const body = { role: values.role, password: values.password || undefined };
+    await call('PUT /users/{name}', { name, keep: kept(), body });
+    return user === null ? t('User {n} added.', { n: name }) : t('User {n} changed.', { n: name });
   };
+  const title = user === null ? t('Add a user') : t('User {n}', { n: name });
   return (
-    <Dialog title={user === null ? t('Add a user') : t('User {n}', { n: user.username })} onClose={onClose}>
-      <form onSubmit={submit} noValidate autocomplete="off">
-        <div class="dialog-body">
-          <TextField label={t('Name')} value={name} onValue={setName} disabled={user !== null} mono />
-          <SelectField label={t('Role')} value={role} onValue={setRole} options={roles()} problem={at('role')} />
-          <SecretField
-            label={t('Password')}
-            value={password}
-            onValue={setPassword}
-            problem={at('password')}
-            hint={user === null ? t('at least 8 characters; stored as a hash') : t('empty = unchanged')}
-          />
-          <Alert>{at('')}</Alert>
-        </div>
-        <SaveFooter disabled={name.trim() === ''} onClose={onClose}>
-          <KeepCheck />
-        </SaveFooter>
-      </form>
-    </Dialog>
+    <FormDialog {...{ title, save }} {...closing} onProblems={setProblems} incomplete={name === ''} keepable>
+      <TextField label={t('Name')} {...field('name')} disabled={user !== null} mono />
+      <SelectField label={t('Role')} {...field('role')} options={roles()} />
+      <SecretField
+        label={t('Password')}
+        {...field('password')}
+        hint={user === null ? t('at least 8 characters; stored as a hash') : t('empty = unchanged')}
+      />
+      <Alert>{problemsBeside(problems, Object.keys(values)).at(0)?.message}</Alert>
+    </FormDialog>
   );
 }
 
@@ -96,32 +70,16 @@ function Note({ users }: { readonly users: ReplyOf<'GET /users'> }) {
   return null;
 }
 
-interface RowProps {
-  readonly user: WebUserJson;
-  readonly onEdit: () => void;
-  readonly onRemove: () => void;
+function nameCell({ username }: WebUserJson) {
+  return (
+    <>
+      {username} {username === me.get()?.username && <span class="muted">({t('you')})</span>}
+    </>
+  );
 }
 
-function UserRow({ user, onEdit, onRemove }: RowProps) {
-  return (
-    <tr>
-      <td>
-        {user.username} {user.username === me.get()?.username && <span class="muted">({t('you')})</span>}
-      </td>
-      <td>
-        <Badge state={TONES[user.role]} text={t(user.role)} />
-      </td>
-      <td class={user.hashed ? 'muted' : 'warn-text'}>{user.hashed ? t('hashed') : t('plain text')}</td>
-      <td class="cell-tools">
-        {!user.fixed && (
-          <>
-            <IconButton icon="edit" label={t('Change user {n}', { n: user.username })} onClick={onEdit} />
-            <IconButton icon="trash" label={t('Remove user {n}', { n: user.username })} onClick={onRemove} />
-          </>
-        )}
-      </td>
-    </tr>
-  );
+function passwordCell({ hashed }: WebUserJson) {
+  return hashed ? <span class="muted">{t('hashed')}</span> : <span class="warn-text">{t('plain text')}</span>;
 }
 
 export function WebUsers() {
@@ -129,6 +87,18 @@ export function WebUsers() {
   const [editing, setEditing] = useState<{ user: WebUserJson | null } | null>(null);
   const [removing, setRemoving] = useState<WebUserJson | null>(null);
   const users = list.value;
+  const tools = (user: WebUserJson) => (
+    <>
+      <IconButton icon="edit" label={t('Change user {n}', { n: user.username })} onClick={() => setEditing({ user })} />
+      <IconButton icon="trash" label={t('Remove user {n}', { n: user.username })} onClick={() => setRemoving(user)} />
+    </>
+  );
+  const columns: Column<WebUserJson>[] = [
+    { title: t('User'), cell: nameCell },
+    { title: t('Role'), cell: ({ role }) => <Badge state={TONES[role]} text={t(role)} /> },
+    { title: t('Password'), cell: passwordCell },
+    { title: t('Change'), look: 'cell-tools', cell: (user) => !user.fixed && tools(user) },
+  ];
   return (
     <Panel
       title={t('Console users')}
@@ -140,22 +110,13 @@ export function WebUsers() {
     >
       <Failed error={list.error} />
       {users !== null && <Note users={users} />}
-      {users !== null && users.data.length === 0 && <Empty>{t('No users.')}</Empty>}
-      {users !== null && users.data.length > 0 && (
-        <ScrollTable
-          label={t('Console users')}
-          heads={[t('User'), t('Role'), t('Password'), { title: t('Change'), look: 'cell-tools' }]}
-        >
-          {users.data.map((user) => (
-            <UserRow
-              key={user.username}
-              user={user}
-              onEdit={() => setEditing({ user })}
-              onRemove={() => setRemoving(user)}
-            />
-          ))}
-        </ScrollTable>
-      )}
+      <Table
+        label={t('Console users')}
+        rows={users?.data}
+        columns={columns}
+        keyOf={({ username }) => username}
+        empty={t('No users.')}
+      />
       {editing !== null && <UserDialog user={editing.user} onClose={() => setEditing(null)} onSaved={list.reload} />}
       {removing !== null && (
         <ConfirmRemove

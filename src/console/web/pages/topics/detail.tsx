@@ -10,7 +10,7 @@ import { t } from '../../lib/words.ts';
 import { BYTE_STEPS, Chart } from '../../ui/chart.tsx';
 import { Button, Confirm, Empty, Facts, Failed, Panel } from '../../ui/parts.tsx';
 import { Payload } from '../../ui/payload.tsx';
-import { Table } from '../../ui/table.tsx';
+import { type Column, Table } from '../../ui/table.tsx';
 import { TopicHistory } from './history.tsx';
 import { LastValue } from './last-value.tsx';
 
@@ -136,22 +136,14 @@ function Subscribers({ topic, wild }: { readonly topic: string; readonly wild: b
   );
   if (loaded.value === null) return <Failed error={loaded.error} />;
   const { data, meta } = loaded.value;
-  if (data.length === 0) return <Empty>{t('No subscribers.')}</Empty>;
+  const columns: Column<(typeof data)[number]>[] = [
+    { title: t('Client id'), cell: ({ clientid }) => <a href={hrefOf('clients', clientid)}>{clientid}</a> },
+    { title: t('Topic filter'), cell: (s) => <code>{s.topic}</code> },
+    { title: 'QoS', cell: ({ qos }) => qos },
+  ];
   return (
     <>
-      <Table heads={[t('Client id'), t('Topic filter'), 'QoS']}>
-        {data.map((s) => (
-          <tr key={`${s.clientid}/${s.topic}`}>
-            <td>
-              <a href={hrefOf('clients', s.clientid)}>{s.clientid}</a>
-            </td>
-            <td>
-              <code>{s.topic}</code>
-            </td>
-            <td>{s.qos}</td>
-          </tr>
-        ))}
-      </Table>
+      <Table rows={data} columns={columns} keyOf={(s) => `${s.clientid}/${s.topic}`} empty={t('No subscribers.')} />
       {meta.count > data.length && <p class="note">{t('and {n} more', { n: count(meta.count - data.length) })}</p>}
     </>
   );

@@ -1,9 +1,8 @@
-// A topic's last message: payload, changed JSON values and a chart of one number. Part of detail.tsx. Starts with
+// A topic's last message: payload, changed JSON values and a chart of one number. Starts with
 // the message cached by the gateway, then follows live ones.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { LastMessageJson } from '../../../../admin/api/topics.ts';
 import { call, urlOf } from '../../lib/api.ts';
-import { asText, fromBase64 } from '../../lib/bytes.ts';
 import { bytes, count, date } from '../../lib/format.ts';
 import { type Leaf, leavesOf } from '../../lib/json-leaves.ts';
 import { Stream } from '../../lib/live.ts';
@@ -30,8 +29,7 @@ function useTopic(topic: string, held: boolean): { readonly last: Last | null; r
     let newest: Last | null = null;
     const take = (message: Last): void => {
       newest = message;
-      const text = asText(fromBase64(message.payload_base64));
-      seen.current.push({ time: message.time, leaves: (text === null ? null : leavesOf(text)) ?? [] });
+      seen.current.push({ time: message.time, leaves: leavesOf(message.payload ?? '') ?? [] });
       if (seen.current.length > DRAWN) seen.current.shift();
     };
     const catchUp = async (): Promise<void> => {
