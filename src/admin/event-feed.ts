@@ -1,6 +1,6 @@
 // Live gateway events for the console and `ctl top`, as server-sent events. See the HTML Living Standard, section 9.2.
-// Fed by the broker's events and the log tail. Every reader's buffer is
-// bounded: a slow one is disconnected and counted, so it never ties up memory or delays others.
+// Every reader's buffer is bounded: a slow one is disconnected and counted, so it never ties up memory or delays
+// others.
 
 import type { ServerResponse } from 'node:http';
 import { brief } from '../base/brief.ts';

@@ -1,5 +1,7 @@
 // Payload parsing in the pages: JSON values by path, CBOR and MessagePack, User Properties of a form.
+
 import { expect, test } from 'vitest';
+import { usesOf } from '../../src/console/web/lib/accounts.ts';
 import { unpacked } from '../../src/console/web/lib/binary.ts';
 import { leavesOf } from '../../src/console/web/lib/json-leaves.ts';
 import { readUserProperties } from '../../src/console/web/lib/user-properties.ts';
@@ -32,4 +34,9 @@ test('User Properties are one per line; a missing colon and a repeated name are 
   expect(readUserProperties('unit')).toBeNull();
   expect(readUserProperties('a: 1\na: 2')).toBeNull();
   expect(Object.keys(readUserProperties('__proto__: x') ?? {})).toEqual(['__proto__']);
+});
+
+test('a role whose name has a comma stays assigned when its user is saved', () => {
+  const before = [{ rolename: 'read, write', priority: 3 }];
+  expect(usesOf('read, write\na, b', 'rolename', before)).toEqual([...before, { rolename: 'a' }, { rolename: 'b' }]);
 });

@@ -20,9 +20,9 @@ import {
   addRetained,
   addSubscriber,
   addTraffic,
-  emptyTree,
   nodeOf,
   sorted,
+  TopicNode,
 } from '../../src/console/web/lib/topic-tree.ts';
 import { directionOf, tracksOf } from '../../src/console/web/lib/tracks.ts';
 import type { BridgeActivity, Traffic } from '../../src/console/web/lib/types.ts';
@@ -224,7 +224,7 @@ describe('rates', () => {
 
 describe('the tree of topics', () => {
   test('level counts include their descendants', () => {
-    const root = emptyTree();
+    const root = new TopicNode();
     for (const topic of ['a/b', 'a/c', 'a/b', '/x']) addRetained(root, topic);
     for (const filter of ['a/#', 'a/b']) addSubscriber(root, filter);
     const a = root.children.get('a');
@@ -234,13 +234,13 @@ describe('the tree of topics', () => {
   });
 
   test('wildcards come first, numbers in their order', () => {
-    const root = emptyTree();
+    const root = new TopicNode();
     for (const filter of ['b10', 'b2', '+', '#', 'a']) addSubscriber(root, filter);
     expect(sorted(root.children).map(({ name }) => name)).toEqual(['#', '+', 'a', 'b2', 'b10']);
   });
 
   test('branches sum the rates below them, and can be sorted by rate', () => {
-    const root = emptyTree();
+    const root = new TopicNode();
     const traffic = (rate: number): Traffic => ({ messages: 9, bytes: 90, messages_rate: rate, bytes_rate: rate * 10 });
     addSubscriber(root, 'c/#');
     addTraffic(root, 'a/x', traffic(1));

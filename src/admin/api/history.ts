@@ -1,7 +1,7 @@
 // REST: metric history and past events.
 
 import * as v from 'valibot';
-import type { JsonObject, PastControl } from '../admin.ts';
+import type { EventRow } from '../../addons/archive/archive.ts';
 import { fail } from '../http/answer.ts';
 import { type RouteParts, route } from '../http/route.ts';
 import {
@@ -45,8 +45,6 @@ const MOST_EVENTS = 1000;
 const LONGEST_STEP_MS = 3_600_000;
 const EVENT_COLUMNS = ['time', 'at', 'kind', 'level', 'text', 'fields'];
 
-type EventOf = Awaited<ReturnType<PastControl['events']>>['rows'][number];
-
 const HISTORY = v.object({ times: arrayOf(INT), values: mapOf(arrayOf(v.nullable(NUMBER))) });
 export type HistoryJson = TypeOf<typeof HISTORY>;
 
@@ -56,9 +54,9 @@ const HAPPENING = component(
 );
 export type HappeningJson = TypeOf<typeof HAPPENING>;
 
-function eventRow({ id, time, kind, level, text, fields }: EventOf): HappeningJson {
+function eventRow({ id, time, kind, level, text, fields }: EventRow): HappeningJson {
   const at = new Date(time).toISOString();
-  return { id, time, at, kind, level, text, fields: JSON.parse(fields) as JsonObject };
+  return { id, time, at, kind, level, text, fields: JSON.parse(fields) };
 }
 
 const OF_PAST = { errors: ['past'], find: ({ past }: RouteParts) => past?.() ?? fail('past') } as const;

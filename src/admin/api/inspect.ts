@@ -14,6 +14,7 @@ import {
   FLAG,
   INT,
   MILLISECONDS,
+  NUMBER,
   open,
   parameter,
   TEXT,
@@ -37,20 +38,17 @@ const EXPLAINED = component(
 );
 export type ExplainedJson = TypeOf<typeof EXPLAINED>;
 
+export const CERTIFICATE_FACTS = v.object({
+  subject: TEXT,
+  issuer: TEXT,
+  names: arrayOf(TEXT),
+  valid_from: MILLISECONDS,
+  valid_to: MILLISECONDS,
+  fingerprint: TEXT,
+});
 const CERTIFICATE = component(
   'Certificate',
-  v.object({
-    key: TEXT,
-    file: TEXT,
-    own: FLAG,
-    error: v.optional(TEXT),
-    subject: v.optional(TEXT),
-    issuer: v.optional(TEXT),
-    names: v.optional(arrayOf(TEXT)),
-    valid_from: v.optional(MILLISECONDS),
-    valid_to: v.optional(MILLISECONDS),
-    fingerprint: v.optional(TEXT),
-  }),
+  v.object({ key: TEXT, file: TEXT, own: FLAG, error: v.optional(TEXT), ...v.partial(CERTIFICATE_FACTS).entries }),
 );
 export type CertificateJson = TypeOf<typeof CERTIFICATE>;
 
@@ -60,7 +58,16 @@ const LOG_LINE = component(
 );
 export type LogLineJson = TypeOf<typeof LOG_LINE>;
 
-const STORE = open({ enable: FLAG });
+const STORE = open({
+  enable: FLAG,
+  state: v.optional(v.picklist(['ok', 'full', 'failing'])),
+  bytes: v.optional(INT),
+  /** On its disk. */
+  free: v.optional(v.nullable(INT)),
+  written_bytes_per_day: v.optional(v.nullable(NUMBER)),
+  wears_flash: v.optional(FLAG),
+});
+export type StoreJson = TypeOf<typeof STORE>;
 
 const AUDIT_ENTRY = component(
   'AuditEntry',

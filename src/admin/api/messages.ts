@@ -6,7 +6,7 @@ import { eventStream, type StreamLimits } from '../http/event-stream.ts';
 import { route } from '../http/route.ts';
 import { commaList, FLAG, parameter, TOPIC_FILTER } from '../http/schema.ts';
 import { apiClient } from './publish.ts';
-import { payloadFields } from './text.ts';
+import { payloadStart } from './text.ts';
 
 /** More messages a second would be unreadable, and each costs about 10 us. */
 const LIMITS: StreamLimits = { kind: 'messages', streams: 16, rate: 200 };
@@ -32,9 +32,7 @@ export interface LiveMessage {
 }
 
 function liveMessage(publication: Publication, time: number): LiveMessage {
-  const { payloadStart, payloadEnd, origin } = publication;
-  const bytes = payloadEnd - payloadStart;
-  const shown = publication.buffer.subarray(payloadStart, Math.min(payloadEnd, payloadStart + MAX_PAYLOAD));
+  const { origin, buffer } = publication;
   return {
     time,
     topic: publication.topic,
@@ -43,9 +41,7 @@ function liveMessage(publication: Publication, time: number): LiveMessage {
     from: origin.clientId,
     bridge: origin.bridge,
     content_type: publication.properties?.contentType ?? null,
-    bytes,
-    ...(bytes > MAX_PAYLOAD ? { cut: true } : {}),
-    ...payloadFields(shown, 'payload'),
+    ...payloadStart(buffer.subarray(publication.payloadStart, publication.payloadEnd), MAX_PAYLOAD),
   };
 }
 

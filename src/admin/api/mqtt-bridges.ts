@@ -37,20 +37,16 @@ function seconds(value: Json | undefined): Json {
   return typeof value === 'number' ? value / 1000 : (value ?? null);
 }
 
-function plain(value: Json | undefined): Json {
-  return value ?? null;
-}
-
 /** One bridge in NanoMQ's shape, plus its state. */
 function bridgeNode(view: BridgeView): JsonObject {
   const { config } = view;
   const connector = {
-    server: plain(config.server),
-    proto_ver: plain(config.proto_ver),
-    clientid: plain(config.clientid),
-    clean_start: plain(config.clean_start),
-    username: plain(config.username),
-    password: plain(config.password) === null ? null : '***',
+    server: config.server ?? null,
+    proto_ver: config.proto_ver ?? null,
+    clientid: config.clientid ?? null,
+    clean_start: config.clean_start ?? null,
+    username: config.username ?? null,
+    password: (config.password ?? null) === null ? null : '***',
     keepalive: seconds(config.keepalive),
     ...(config.conn_properties === undefined ? {} : { conn_properties: config.conn_properties }),
   };

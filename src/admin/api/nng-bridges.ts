@@ -14,7 +14,6 @@ import {
   configBlock,
   FILLED,
   FLAG,
-  INT,
   open,
   QOS,
   refusal,
@@ -23,17 +22,14 @@ import {
   type TypeOf,
 } from '../http/schema.ts';
 import { bridgeRoutes, NNG_TYPE } from './bridges.ts';
+import { SAMPLE as MESSAGE_SAMPLE } from './rules.ts';
 import { payloadFields } from './text.ts';
 
 /** A message or a frame, before or after a rule. */
 const SAMPLE = {
-  topic: v.optional(TEXT),
-  payload: v.optional(TEXT),
-  payload_base64: v.optional(TEXT),
+  ...MESSAGE_SAMPLE,
   frame: v.optional(TEXT),
   frame_base64: v.optional(TEXT),
-  qos: v.optional(INT),
-  retain: v.optional(FLAG),
   traceparent: v.optional(TEXT),
 };
 const TRIED = v.object({ type: NNG_TYPE, rule: configBlock() });

@@ -109,15 +109,12 @@ export async function collectSorted<T, Row>(
   keep: (thing: T) => boolean,
   order: (a: T, b: T) => number,
   row: (thing: T) => Row,
-  { page, limit }: PageRequest,
+  request: PageRequest,
 ): Promise<PageJson<Row>> {
   const kept: T[] = [];
   await walk(things, (thing) => {
     if (keep(thing)) kept.push(thing);
     return true;
   });
-  kept.sort(order);
-  const first = (page - 1) * limit;
-  const rows = kept.slice(first, first + limit).map(row);
-  return { data: rows, meta: { page, limit, count: kept.length, hasnext: kept.length > first + rows.length } };
+  return collect(kept.sort(order), () => true, row, request);
 }

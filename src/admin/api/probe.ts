@@ -12,7 +12,6 @@ import {
   configBlock,
   given,
   INT,
-  MILLISECONDS,
   NUMBER,
   TEXT,
   TOPIC_NAME,
@@ -20,6 +19,7 @@ import {
 } from '../http/schema.ts';
 import { wantedBlock } from './bridge-document.ts';
 import { NAME, NNG_TYPE } from './bridges.ts';
+import { CERTIFICATE_FACTS } from './inspect.ts';
 
 const REQUEST = annotated(
   given(
@@ -43,16 +43,7 @@ const PROBE_STEP = component(
     ms: v.optional(NUMBER),
     pointer: v.optional(TEXT),
     code: v.optional(INT),
-    certificate: v.optional(
-      v.object({
-        subject: TEXT,
-        issuer: TEXT,
-        names: arrayOf(TEXT),
-        valid_from: MILLISECONDS,
-        valid_to: MILLISECONDS,
-        fingerprint: TEXT,
-      }),
-    ),
+    certificate: v.optional(CERTIFICATE_FACTS),
   }),
 );
 export type ProbeStepJson = TypeOf<typeof PROBE_STEP>;

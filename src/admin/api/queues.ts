@@ -23,7 +23,7 @@ import {
 } from '../http/schema.ts';
 import { download } from './download.ts';
 import { collect, NAME_LIST_QUERY, paged } from './paging.ts';
-import { payloadFields } from './text.ts';
+import { payloadStart } from './text.ts';
 
 /** Payload bytes shown in a list; exports contain the full payload. */
 const SHOWN_BYTES = 4096;
@@ -78,7 +78,6 @@ export type QueuedMessageJson = TypeOf<typeof QUEUED>;
 
 const PURGED = v.object({ purged: INT });
 const MOVED = component('QueueMove', v.object({ moved: INT, left: INT, running: FLAG }));
-export type QueueMovedJson = TypeOf<typeof MOVED>;
 
 function queueRow(control: QueueControl, queue: Queue): QueueJson {
   const { state, key, oldestAgeMs, growth, fullInMs, emptyInMs, movingTo } = control.view(queue);
@@ -132,9 +131,7 @@ function messageRow({ clock }: ConsoleOptions, entry: Entry, shownBytes: number)
     from_client_id: origin.clientId,
     from_username: origin.username,
     properties: propertiesJson(properties),
-    bytes: payload.length,
-    ...(payload.length > shownBytes ? { cut: true } : {}),
-    ...payloadFields(payload.subarray(0, shownBytes), 'payload'),
+    ...payloadStart(payload, shownBytes),
   };
 }
 
@@ -154,7 +151,7 @@ function exported(options: ConsoleOptions, queue: Queue | null, file: string): A
   });
 }
 
-function moved(result: QueueMove | string): { data: QueueMovedJson } | Answer<'queueState'> {
+function moved(result: QueueMove | string): { data: QueueMove } | Answer<'queueState'> {
   return typeof result === 'string' ? fail('queueState', result) : { data: result };
 }
 

@@ -1,7 +1,7 @@
 // REST: querying, downsampling and exporting recorded messages.
 
 import * as v from 'valibot';
-import type { Json, JsonObject, RecordingControl } from '../admin.ts';
+import type { MessageRow } from '../../addons/archive/archive.ts';
 import { fail } from '../http/answer.ts';
 import { type RouteParts, route } from '../http/route.ts';
 import {
@@ -19,7 +19,7 @@ import {
   whole,
 } from '../http/schema.ts';
 import { download, FORMAT } from './download.ts';
-import { payloadFields } from './text.ts';
+import { payloadStart } from './text.ts';
 import { fromArchive, rangeQuery, timesOf, within } from './time-range.ts';
 
 const MOST_TOPICS = 1000;
@@ -27,14 +27,6 @@ const EXPORT_ROWS = 1000;
 /** Payload bytes shown in a list; exports contain the full payload. */
 const SHOWN_BYTES = 16 * 1024;
 const COLUMNS = ['time', 'at', 'topic', 'qos', 'retain', 'payload', 'payload_base64', 'from', 'properties'];
-
-type Row = Awaited<ReturnType<RecordingControl['messages']>>['rows'][number];
-
-interface Extra {
-  readonly from?: string;
-  readonly username?: string;
-  readonly [property: string]: Json | undefined;
-}
 
 const RECORDING = component(
   'Recording',
@@ -84,9 +76,8 @@ const RECORDED_SERIES = component(
   }),
 );
 
-function messageRow({ time, topic, qos, retain, payload, extra }: Row, shownBytes: number): RecordedMessageJson {
-  const { from = null, username = null, ...properties } = JSON.parse(extra) as Extra;
-  const shown = payload.subarray(0, shownBytes);
+function messageRow({ time, topic, qos, retain, payload, extra }: MessageRow, shownBytes: number): RecordedMessageJson {
+  const { from = null, username = null, ...properties } = JSON.parse(extra);
   return {
     time,
     at: new Date(time).toISOString(),
@@ -95,10 +86,8 @@ function messageRow({ time, topic, qos, retain, payload, extra }: Row, shownByte
     retain,
     from,
     username,
-    properties: properties as JsonObject,
-    bytes: payload.length,
-    ...(payload.length > shown.length ? { cut: true } : {}),
-    ...payloadFields(shown, 'payload'),
+    properties,
+    ...payloadStart(payload, shownBytes),
   };
 }
 

@@ -2,7 +2,8 @@
 // rules.<name>; validation is left to the schema and the engine.
 
 import * as v from 'valibot';
-import type { JsonObject, RuleControl, RunningRuleView } from '../admin.ts';
+import type { RuleTrial } from '../../addons/rules/rules.ts';
+import type { JsonObject, RunningRuleView } from '../admin.ts';
 import { changed, fail, isObject, refuse } from '../http/answer.ts';
 import { type RouteParts, route } from '../http/route.ts';
 import {
@@ -42,7 +43,8 @@ const RULE_STATUS = open({
 });
 export type RuleStatusJson = TypeOf<typeof RULE_STATUS>;
 
-const SAMPLE = {
+/** A message, before or after a rule. */
+export const SAMPLE = {
   topic: v.optional(TEXT),
   payload: v.optional(TEXT),
   payload_base64: v.optional(TEXT),
@@ -110,9 +112,7 @@ function wanted(document: JsonObject): JsonObject {
   return Object.fromEntries(Object.entries(block).filter(([, value]) => value !== null));
 }
 
-type Tried = Extract<Awaited<ReturnType<RuleControl['test']>>, { ok: true }>['result'];
-
-function triedFields(result: Tried): RuleOutcomeJson {
+function triedFields(result: RuleTrial): RuleOutcomeJson {
   if (result.outcome !== 'passed') return { ...result };
   const { outcome, topic, payload, qos, retain } = result;
   return { outcome, topic, qos, retain, ...payloadFields(payload, 'payload') };

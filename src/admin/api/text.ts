@@ -1,4 +1,4 @@
-// Formats bytes and times for responses. Called by the route files; pure.
+// Formats bytes and times for responses. Pure.
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
@@ -19,6 +19,12 @@ export function payloadFields<Name extends string>(bytes: Uint8Array, name: Name
   const text = asText(bytes);
   const fields = text === null ? { [`${name}_base64`]: base64 } : { [name]: text, [`${name}_base64`]: base64 };
   return fields as PayloadFields<Name>;
+}
+
+/** The size of a payload and up to `most` bytes of it; `cut` if there are more. */
+export function payloadStart(payload: Uint8Array, most: number) {
+  const cut = payload.length > most ? { cut: true } : {};
+  return { bytes: payload.length, ...cut, ...payloadFields(payload.subarray(0, most), 'payload') };
 }
 
 /** "3 Hours, 2 minutes, 1 seconds", in NanoMQ's wording. */

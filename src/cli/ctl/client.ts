@@ -26,7 +26,7 @@ import { looksHashed } from '../../formats/password-hash.ts';
 import { Attempt } from '../../outbound/attempt.ts';
 import { openSocket, openUnixSocket } from '../../outbound/socket.ts';
 import { secure } from '../../outbound/tls.ts';
-import { localGateways } from './local.ts';
+import { type Env, localGateways } from './local.ts';
 
 /** Response timeout and size limit. */
 const ANSWER_MS = 15_000;
@@ -46,8 +46,6 @@ export interface CtlOptions {
   readonly json?: boolean;
 }
 
-export type Env = Readonly<Record<string, string | undefined>>;
-
 interface Target {
   readonly base: URL;
   /** Path of a control socket; null: over TCP. */
@@ -56,21 +54,17 @@ interface Target {
   readonly ca: string | null;
 }
 
-/** Reads a secret from a file, without the trailing newline. */
-async function secretFile(path: string): Promise<string> {
+/** Throws CLI-FAILED if the file cannot be read. @param what how the message calls it */
+async function textIn(path: string, decode: (bytes: Buffer) => string, what = path): Promise<string> {
   try {
-    return decodeSecret(await readFile(path));
+    return decode(await readFile(path));
   } catch (error) {
-    throw new GatewayError('CLI-FAILED', `password file ${path}: ${systemErrorText(error)}`, error);
+    throw new GatewayError('CLI-FAILED', `${what}: ${systemErrorText(error)}`, error);
   }
 }
 
-async function authorities(path: string): Promise<string> {
-  try {
-    return decodeText(await readFile(path));
-  } catch (error) {
-    throw new GatewayError('CLI-FAILED', `${path}: ${systemErrorText(error)}`, error);
-  }
+function socketTarget(socket: string): Target {
+  return { base: new URL('http://localhost'), socket, authorization: null, ca: null };
 }
 
 function addressOf(server: HttpServerConfig): string {
@@ -121,7 +115,7 @@ async function localSocket(options: CtlOptions, env: Env): Promise<string | null
 
 async function resolve(options: CtlOptions, env: Env): Promise<Target> {
   const socket = await localSocket(options, env);
-  if (socket !== null) return { base: new URL('http://localhost'), socket, authorization: null, ca: null };
+  if (socket !== null) return socketTarget(socket);
   const url = options.url ?? env.TIDEGATE_URL;
   const server = url === undefined ? configured(options, env) : null;
   const text = url ?? (server === null ? DEFAULT_URL : addressOf(server));
@@ -135,13 +129,13 @@ async function resolve(options: CtlOptions, env: Env): Promise<Target> {
   const user = named ?? known?.username ?? null;
   const password =
     options.password ??
-    (file === undefined ? undefined : await secretFile(file)) ??
+    (file === undefined ? undefined : await textIn(file, decodeSecret, `password file ${file}`)) ??
     env.TIDEGATE_PASSWORD ??
     known?.password;
   const token = options.token ?? env.TIDEGATE_TOKEN;
   const basic =
     user === null ? basicAuthorization(base) : `Basic ${Buffer.from(`${user}:${password ?? ''}`).toString('base64')}`;
-  const ca = options.cafile === undefined ? null : await authorities(options.cafile);
+  const ca = options.cafile === undefined ? null : await textIn(options.cafile, decodeText);
   return { base, socket: null, authorization: token === undefined ? basic : `Bearer ${token}`, ca };
 }
 
@@ -159,7 +153,7 @@ export class CtlClient {
 
   /** A client of one local gateway's control socket. */
   static local(socket: string): CtlClient {
-    return new CtlClient({ base: new URL('http://localhost'), socket, authorization: null, ca: null });
+    return new CtlClient(socketTarget(socket));
   }
 
   get address(): string {

@@ -7,7 +7,7 @@ import type { LogLineJson } from '../../admin/api/inspect.ts';
 import type { ListenerJson } from '../../admin/api/security.ts';
 import { GatewayError } from '../../base/errors.ts';
 import { reloadText } from './reload.ts';
-import { type Column, column, facts, fieldsText } from './table.ts';
+import { type Column, column, facts, fieldsText, timeColumn } from './table.ts';
 import {
   type Adder,
   cautionOptions,
@@ -67,18 +67,14 @@ async function setKeys(work: Work, { check, ...options }: SetOptions, pairs: rea
   else say(work, report ?? reply, options.dryRun === true ? reloadText(report) : outcome(`set${waits}`, report));
 }
 
-const TIME: Column<LogLineJson | AuditEntry> = {
-  title: 'TIME',
-  value: ({ time }) => new Date(time).toISOString(),
-};
 const LOG_COLUMNS: readonly Column<LogLineJson>[] = [
-  TIME,
+  timeColumn('TIME', 'time'),
   column('LEVEL', 'level'),
   column('ID', 'msgid'),
   { title: 'TEXT', value: (row) => `${row.text} ${fieldsText(row.fields)}`.trimEnd() },
 ];
 const AUDIT_COLUMNS: readonly Column<AuditEntry>[] = [
-  TIME,
+  timeColumn('TIME', 'time'),
   column('USER', 'user'),
   column('ADDRESS', 'remote'),
   column('STATUS', 'status', true),
@@ -103,7 +99,8 @@ interface SubscriptionOptions {
   readonly limit: number;
 }
 
-function addSetting(ctl: Command, add: Adder): void {
+/** Adds the subcommands. */
+export function addConfigCommands(ctl: Command, add: Adder): void {
   add(
     ctl,
     'config [key]',
@@ -113,11 +110,6 @@ function addSetting(ctl: Command, add: Adder): void {
   cautionOptions(add<SetOptions>(ctl, 'set <key=value...>', 'set keys until the next start; all or nothing', setKeys))
     .option('--check', 'only validate them')
     .option(...KEEP_OPTION);
-}
-
-/** Adds the subcommands. */
-export function addConfigCommands(ctl: Command, add: Adder): void {
-  addSetting(ctl, add);
   add<ListOptions>(ctl, 'log', 'the last log lines, the newest last', (work, { limit }) =>
     showList(work, work.call('GET /log', { limit }), LOG_COLUMNS),
   ).option('--limit <lines>', 'maximum number of lines', wholeNumber, 200);

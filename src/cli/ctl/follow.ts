@@ -5,7 +5,7 @@ import type { DropJson } from '../../admin/api/drops.ts';
 import type { PathJson, PathStepJson } from '../../admin/api/follow.ts';
 import type { InputOf } from '../../admin/client.ts';
 import { sentEvents } from './event-stream.ts';
-import { type Column, column, facts, printable, table } from './table.ts';
+import { type Column, column, facts, printable, table, timeColumn } from './table.ts';
 import { type Adder, LIMIT_OPTION, say, showList, type Work, wholeNumber } from './work.ts';
 
 interface FollowOptions {
@@ -16,7 +16,7 @@ interface FollowOptions {
 }
 
 const DROP_COLUMNS: readonly Column<DropJson>[] = [
-  { title: 'TIME', value: ({ time }) => new Date(time).toISOString() },
+  timeColumn('TIME', 'time'),
   column('COUNT', 'count', true),
   column('TOPIC', 'topic'),
   column('SOURCE', 'source'),

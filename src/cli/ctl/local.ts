@@ -1,6 +1,5 @@
-// Finds local gateways by their control sockets, for `tidegate ctl` without an address. Called by client.ts and
-// `tidegate doctor`. To prevent spoofing, a socket and its folder must have the same owner, and the folder must not be
-// writable by others.
+// Finds local gateways by their control sockets, for `tidegate ctl` without an address. To prevent spoofing, a socket
+// and its folder must have the same owner, and the folder must not be writable by others.
 import { lstatSync, readdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -15,7 +14,7 @@ export interface LocalGateway {
   readonly trusted: boolean;
 }
 
-type Env = Readonly<Record<string, string | undefined>>;
+export type Env = Readonly<Record<string, string | undefined>>;
 
 const PROBE_MS = 2000;
 

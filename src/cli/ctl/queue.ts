@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import type { QueuedMessageJson, QueueJson } from '../../admin/api/queues.ts';
 import type { ReplyOf } from '../../admin/client.ts';
 import { GatewayError } from '../../base/errors.ts';
-import { type Column, column, durationText, sizeColumn } from './table.ts';
+import { type Column, column, durationText, sizeColumn, timeColumn } from './table.ts';
 import {
   type Adder,
   LIMIT_OPTION,
@@ -24,7 +24,7 @@ interface DeadOption {
   readonly dead?: boolean;
 }
 
-function timeText(ms: number | null): string {
+function spanText(ms: number | null): string {
   return ms === null ? '' : durationText(ms / 1000);
 }
 
@@ -39,15 +39,15 @@ const QUEUES: readonly Column<QueueJson>[] = [
   column('STATE', 'state'),
   column('MESSAGES', 'messages', true),
   sizeColumn('BYTES', 'bytes'),
-  { title: 'OLDEST', right: true, value: (row) => timeText(row.messages > 0 ? row.oldest_age_ms : null) },
-  { title: 'FULL IN', right: true, value: (row) => timeText(row.full_in_ms || null) },
-  { title: 'EMPTY IN', right: true, value: (row) => timeText(row.empty_in_ms || null) },
+  { title: 'OLDEST', right: true, value: (row) => spanText(row.messages > 0 ? row.oldest_age_ms : null) },
+  { title: 'FULL IN', right: true, value: (row) => spanText(row.full_in_ms || null) },
+  { title: 'EMPTY IN', right: true, value: (row) => spanText(row.empty_in_ms || null) },
   column('DEAD', 'dead_letters', true),
   { title: 'NOTE', value: noteOf },
 ];
 
 const MESSAGES: readonly Column<QueuedMessageJson>[] = [
-  { title: 'QUEUED', value: (row) => new Date(row.queued_at).toISOString() },
+  timeColumn('QUEUED', 'queued_at'),
   column('TOPIC', 'topic'),
   column('QOS', 'qos', true),
   sizeColumn('BYTES', 'bytes'),

@@ -4,7 +4,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { RecordedMessageJson, RecordedTopicJson } from '../../admin/api/recordings.ts';
 import type { ReplayJson } from '../../admin/api/replays.ts';
 import type { InputOf } from '../../admin/client.ts';
-import { type Column, column, durationText, facts, sizeColumn, sizeText } from './table.ts';
+import { type Column, column, durationText, facts, sizeColumn, sizeText, timeColumn, timeText } from './table.ts';
 import {
   type Adder,
   LIMIT_OPTION,
@@ -15,10 +15,6 @@ import {
   showList,
   type Work,
 } from './work.ts';
-
-function timeText(value: unknown): string {
-  return typeof value === 'number' ? new Date(value).toISOString() : '';
-}
 
 async function status(work: Work): Promise<void> {
   const { data: now } = await work.call('GET /recording');
@@ -37,10 +33,7 @@ async function status(work: Work): Promise<void> {
   say(work, now, text);
 }
 
-const TOPICS: readonly Column<RecordedTopicJson>[] = [
-  column('TOPIC', 'topic'),
-  { title: 'NEWEST', value: ({ newest }) => timeText(newest) },
-];
+const TOPICS: readonly Column<RecordedTopicJson>[] = [column('TOPIC', 'topic'), timeColumn('NEWEST', 'newest')];
 
 const MESSAGES: readonly Column<RecordedMessageJson>[] = [
   column('TIME', 'at'),
@@ -80,7 +73,7 @@ const REPLAYS: readonly Column<ReplayJson>[] = [
   column('SPEED', 'speed', true),
   column('PUBLISHED', 'published', true),
   column('REFUSED', 'refused', true),
-  { title: 'POSITION', value: ({ position }) => timeText(position) },
+  timeColumn('POSITION', 'position'),
   column('ERROR', 'last_error'),
 ];
 

@@ -4,12 +4,8 @@ import type { Command } from 'commander';
 import type { HostRow, NodeRow } from '../../addons/sparkplug/sparkplug.ts';
 import type { LatestMetricJson } from '../../admin/api/sparkplug.ts';
 import { GatewayError } from '../../base/errors.ts';
-import { type Column, column } from './table.ts';
+import { type Column, column, timeColumn } from './table.ts';
 import { type Adder, type ListOptions, SEARCH_OPTION, say, show, showPages, type Work } from './work.ts';
-
-function time<Row>(title: string, key: NoInfer<keyof Row>): Column<Row> {
-  return { title, value: (row) => (row[key] === null ? null : new Date(Number(row[key])).toJSON()) };
-}
 
 function note({ stale, omitted, quality }: LatestMetricJson): string {
   return [stale && 'stale', omitted && 'omitted', quality !== null && `quality ${quality}`].filter(Boolean).join(', ');
@@ -20,7 +16,7 @@ const NODES: readonly Column<NodeRow>[] = [
   column('NODE', 'node'),
   column('DEVICE', 'device'),
   column('STATE', 'state'),
-  time('SINCE', 'since'),
+  timeColumn('SINCE', 'since'),
   column('METRICS', 'metrics', true),
   column('BDSEQ', 'bd_seq', true),
   column('SEQ', 'seq', true),
@@ -32,13 +28,13 @@ const METRICS: readonly Column<LatestMetricJson>[] = [
   column('UNIT', 'unit'),
   column('TYPE', 'type'),
   column('ALIAS', 'alias', true),
-  time('TIME', 'timestamp'),
+  timeColumn('TIME', 'timestamp'),
   { title: 'NOTE', value: note },
 ];
 const HOSTS: readonly Column<HostRow>[] = [
   column('HOST', 'host'),
   column('ONLINE', 'online'),
-  time('TIME', 'timestamp'),
+  timeColumn('TIME', 'timestamp'),
   column('OWN', 'own'),
 ];
 

@@ -1,5 +1,5 @@
-// Formats tables and values for human readers. Called by ctl.ts and top.ts. Client ids, topics and errors are
-// untrusted: control characters are escaped, never sent to the terminal.
+// Formats tables and values for human readers. Client ids, topics and errors are untrusted: control
+// characters are escaped, never sent to the terminal.
 
 export type TableRow = Readonly<Record<string, unknown>>;
 
@@ -47,8 +47,8 @@ export function table<Row>(columns: readonly Column<Row>[], rows: readonly Row[]
 
 /** Lines of "name  value". */
 export function facts(pairs: readonly (readonly [string, unknown])[]): string {
-  const width = pairs.reduce((max, [name]) => Math.max(max, name.length), 0);
-  return pairs.map(([name, value]) => `${name.padEnd(width)}  ${shown(value)}\n`).join('');
+  const width = pairs.reduce((max, [name]) => Math.max(max, printable(name).length), 0);
+  return pairs.map(([name, value]) => `${printable(name).padEnd(width)}  ${shown(value)}\n`).join('');
 }
 
 /** The fields of a log line or an event: "name=value name=value". */
@@ -72,6 +72,15 @@ export function sizeText(bytes: unknown): string {
 /** A column of human-readable sizes. */
 export function sizeColumn<Row = TableRow>(title: string, key: NoInfer<keyof Row>): Column<Row> {
   return { title, right: true, value: (row) => sizeText(row[key]) };
+}
+
+/** Milliseconds since the epoch in ISO 8601; null for anything that is no time. */
+export function timeText(ms: unknown): string | null {
+  return typeof ms === 'number' ? new Date(ms).toJSON() : null;
+}
+
+export function timeColumn<Row = TableRow>(title: string, key: NoInfer<keyof Row>): Column<Row> {
+  return { title, value: (row) => timeText(row[key]) };
 }
 
 const UNITS = [

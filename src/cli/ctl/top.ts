@@ -17,40 +17,36 @@ export interface TopOptions {
   readonly topics: number;
 }
 
-function numberOf(sample: StatsJson | null, key: keyof StatsJson): number {
-  const value = sample?.[key];
-  return typeof value === 'number' ? value : 0;
-}
+type Counter = 'received' | 'sent' | 'dropped';
 
 /** Change of a counter per second between two samples. */
-function rate(before: StatsJson | null, now: StatsJson, key: keyof StatsJson): number {
-  const seconds = (numberOf(now, 'time') - numberOf(before, 'time')) / 1000;
-  return before === null || seconds <= 0 ? 0 : Math.max(0, (numberOf(now, key) - numberOf(before, key)) / seconds);
+function rate(before: StatsJson | null, now: StatsJson, key: Counter): number {
+  if (before === null || now.time <= before.time) return 0;
+  return Math.max(0, (now[key] - before[key]) / ((now.time - before.time) / 1000));
 }
 
 function screen(address: string, before: StatsJson | null, now: StatsJson): string {
-  const each = (key: keyof StatsJson): string =>
-    `${Math.round(rate(before, now, key))}/s, ${numberOf(now, key)} in all`;
+  const each = (key: Counter): string => `${Math.round(rate(before, now, key))}/s, ${now[key]} in all`;
   return facts([
-    ['gateway', `${address}, up ${durationText(numberOf(now, 'uptime_ms') / 1000)}`],
-    ['clients', numberOf(now, 'clients')],
-    ['sessions', numberOf(now, 'sessions')],
-    ['subscriptions', numberOf(now, 'subscriptions')],
-    ['retained', numberOf(now, 'retained')],
+    ['gateway', `${address}, up ${durationText(now.uptime_ms / 1000)}`],
+    ['clients', now.clients],
+    ['sessions', now.sessions],
+    ['subscriptions', now.subscriptions],
+    ['retained', now.retained],
     ['received', each('received')],
     ['sent', each('sent')],
     ['dropped', each('dropped')],
-    ['processor', `${(numberOf(now, 'cpu') * 100).toFixed(1)} %`],
-    ['memory', sizeText(numberOf(now, 'memory'))],
-    ['latency p99', `${(numberOf(now, 'latency_p99') * 1000).toFixed(2)} ms`],
-    ['event loop p99', `${(numberOf(now, 'lag_p99') * 1000).toFixed(1)} ms`],
+    ['processor', `${(now.cpu * 100).toFixed(1)} %`],
+    ['memory', sizeText(now.memory)],
+    ['latency p99', `${(now.latency_p99 * 1000).toFixed(2)} ms`],
+    ['event loop p99', `${(now.lag_p99 * 1000).toFixed(1)} ms`],
   ]);
 }
 
 function lineOf(before: StatsJson | null, now: StatsJson): string {
-  const per = (key: keyof StatsJson): string => `${key} ${Math.round(rate(before, now, key))}/s`;
+  const per = (key: Counter): string => `${key} ${Math.round(rate(before, now, key))}/s`;
   const { clients, subscriptions } = now;
-  const use = `processor ${(numberOf(now, 'cpu') * 100).toFixed(1)} %  memory ${sizeText(now.memory)}`;
+  const use = `processor ${(now.cpu * 100).toFixed(1)} %  memory ${sizeText(now.memory)}`;
   return (
     `clients ${clients}  subscriptions ${subscriptions}  ` +
     `${per('received')}  ${per('sent')}  ${per('dropped')}  ${use}\n`

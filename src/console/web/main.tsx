@@ -7,7 +7,7 @@
 //   bridges.ts    The texts of the pages for bridges and rules in Chinese
 //   chinese.ts    The texts of the pages in Chinese, by the English ones
 //   drops.ts      The texts of the Drops and Follow pages, and the reasons for drops, in Chinese
-//   errors.ts     The errors of the REST API in Chinese, by id
+//   errors.ts     Errors in Chinese, by their stable id or code
 //   history.ts    The texts of what looks back, in Chinese: recording, events, charts of the past
 //   queues.ts     The texts of the Queues page in Chinese
 //   sparkplug.ts  The texts of the Sparkplug page and preview in Chinese
@@ -20,7 +20,7 @@
 //   queue.ts    The descriptions of the keys of queues in Chinese, by their English text
 // lib/
 //   accounts.ts         MQTT users, groups and roles: conversion to and from name lists in forms
-//   answers.ts          Translates gateway messages into Chinese
+//   answers.ts          Translates gateway messages that have no id of their own into Chinese
 //   api.ts              The REST client over fetch, and the login state
 //   bars.ts             A distribution as bars, one per bucket, from the first non-empty bucket to the last
 //   binary.ts           Payloads that are CBOR or MessagePack, as JSON text
@@ -92,7 +92,7 @@
 //   changes.tsx      What the pages share about changes of the configuration: the preview of one
 //   chart.tsx        A time-series chart, drawn by uPlot on a canvas
 //   flow.tsx         A bridge's flow diagram with live rates: MQTT side, rules, and NNG peers or remote broker
-//   form.tsx         Parts that the console's forms share: saving, removing, the dialog footer, and fields that recur
+//   form.tsx         Parts that the console's forms share: their dialog, removing, and fields that recur
 //   frame-bytes.tsx  A frame byte by byte, each in the colour of its part
 //   histogram.tsx    A histogram of durations, with a text alternative for each bar
 //   icons.tsx        The console's icons: strokes on a 24 by 24 grid, in the text colour
@@ -103,7 +103,7 @@
 //   shell.tsx        The app shell: header with switches, navigation and the current page, or the login page
 //   sparkplug.tsx    Sparkplug B metrics as a table, and one message decoded
 //   switches.tsx     The switches for theme and language, in the page header and on the login page
-//   table.tsx        A table with a row of column headings; the children are the rows of its body
+//   table.tsx        A table, declared by its columns
 //   toast.tsx        Toast notifications for successes and failures
 import { render } from 'preact';
 import { whoAmI } from './lib/api.ts';

@@ -1,6 +1,7 @@
-// The errors of the REST API in Chinese, by id. A missing one fails the type check.
+// Errors in Chinese, by their stable id or code.
 import type { ErrorId } from '../../../admin/http/answer.ts';
 
+/** Of the REST API. A missing one fails the type check. */
 export const ERRORS: Readonly<Record<ErrorId, string>> = {
   internal: '网关内部出错，调用失败',
   section: '没有这个配置段',
@@ -45,4 +46,47 @@ export const ERRORS: Readonly<Record<ErrorId, string>> = {
   slow: '请求体未及时到达',
   partly: '已读取，但未全部生效',
   readers: '打开的事件流过多',
+};
+
+/** Of the operating system. */
+export const SYSTEM_ERRORS: Readonly<Record<string, string>> = {
+  ENOENT: '没有这个文件或文件夹',
+  EACCES: '权限不足',
+  ECONNREFUSED: '连接被拒绝',
+  ECONNRESET: '连接被重置',
+  ETIMEDOUT: '未及时应答',
+  EHOSTUNREACH: '无法到达该主机',
+  ENETUNREACH: '无法到达该网络',
+  EADDRNOTAVAIL: '不是本机的地址',
+  ENOTFOUND: '没有这个主机名',
+  EAI_AGAIN: '当前无法解析该名称',
+  EADDRINUSE: '地址已被占用',
+  ENOSPC: '磁盘已满',
+  EPERM: '权限不足',
+  ENOTDIR: '没有这个文件或文件夹',
+};
+
+/** Of a CONNACK: the return codes of MQTT 3, then the reason codes of 5.0. */
+export const REFUSALS: Readonly<Record<number, string>> = {
+  1: '代理不支持此 MQTT 版本',
+  2: '代理不接受此客户端 ID',
+  3: '代理不可用',
+  4: '用户名或密码错误',
+  5: '未授权：用户名、密码错误或缺少权限',
+  128: '被拒绝，未说明原因',
+  129: '代理无法解析 CONNECT',
+  130: '代理认为 CONNECT 违反协议',
+  132: '代理不支持此 MQTT 版本',
+  133: '代理不接受此客户端 ID',
+  134: '用户名或密码错误',
+  135: '未授权：用户名、密码错误或缺少权限',
+  136: '代理不可用',
+  137: '代理繁忙',
+  138: '该客户端已被禁止',
+  140: '代理要求使用其他认证方式',
+  149: 'CONNECT 对代理来说过大',
+  151: '超出代理的配额',
+  156: '代理要求使用其他服务器',
+  157: '代理已迁移到其他服务器',
+  159: '代理每秒连接数过多',
 };

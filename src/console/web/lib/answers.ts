@@ -1,44 +1,33 @@
-// Translates gateway messages into Chinese. Whole sentences come from the dictionary; those with names or numbers are
-// matched by pattern. Called by words.ts for every REST response shown. Pure. Untranslated text is left unchanged: a
+// Translates gateway messages that have no id of their own into Chinese. A system error is known by its code; other
+// sentences come from the dictionary, with gaps for names and numbers. Pure. Untranslated text is left unchanged: a
 // wrong translation would be worse.
 
 import { ANSWERS } from '../chinese/answers.ts';
 import { CHINESE } from '../chinese/chinese.ts';
+import { SYSTEM_ERRORS } from '../chinese/errors.ts';
 
-interface Pattern {
-  readonly found: RegExp;
-  readonly chinese: string;
-}
-
-/** Compiles "{a} to {b} expected" to a regex with one group per placeholder. */
-function patternOf(english: string, chinese: string): Pattern {
-  const gaps: string[] = [];
-  const escaped = english.replace(/[.*+?^$()|[\]\\]/g, '\\$&').replace(/\{(\w+)\}/g, (_, name: string) => {
-    gaps.push(name);
-    // A placeholder never spans two parts of a message.
-    return `(?<${name}>(?:(?!: ).){1,500}?)`;
-  });
-  return { found: new RegExp(`^${escaped}$`, 's'), chinese };
-}
-
-function compile(): readonly Pattern[] {
-  return Object.entries(ANSWERS)
-    .filter(([english]) => english.includes('{'))
-    .map(([english, chinese]) => patternOf(english, chinese));
-}
-
+const GAP = /\{(\w+)\}/g;
 /** Longer text is not translated; no sentence is this long. */
 const MAX_TEXT = 600;
-/** Separators between a code's text and its detail. */
-const PARTS = /: | \(|, /;
 
-/** The Chinese sentence, or null if unknown. @param patterns the result of compile() */
-function translate(text: string, patterns: readonly Pattern[]): string | null {
+/** Compiles "{a} to {b} expected" to a regex with one group per placeholder. */
+function patternOf(english: string): RegExp {
+  // A placeholder never spans two parts of a message.
+  const source = english.replace(/[.*+?^$()|[\]\\]/g, '\\$&').replace(GAP, '(?<$1>(?:(?!: ).){1,500}?)');
+  return new RegExp(`^${source}$`, 's');
+}
+
+const PATTERNS = Object.entries(ANSWERS).map(([english, chinese]) => [patternOf(english), chinese] as const);
+
+/** The Chinese sentence, or null if unknown. */
+function translate(text: string): string | null {
+  const code = /^[a-z ]+ \((E[A-Z_]+)\)$/.exec(text)?.[1] ?? '';
+  if (code in SYSTEM_ERRORS) return `${SYSTEM_ERRORS[code]}（${code}）`;
   if (Object.hasOwn(ANSWERS, text)) return ANSWERS[text];
   if (Object.hasOwn(CHINESE, text)) return CHINESE[text];
-  for (const { found, chinese } of patterns) {
-    const groups = found.exec(text)?.groups;
-    if (groups !== undefined) return chinese.replace(/\{(\w+)\}/g, (_, name: string) => groups[name] ?? '');
+  for (const [pattern, chinese] of PATTERNS) {
+    const groups = pattern.exec(text)?.groups;
+    if (groups !== undefined) return chinese.replace(GAP, (_, name: string) => groups[name]);
   }
   return null;
 }
@@ -46,12 +35,7 @@ function translate(text: string, patterns: readonly Pattern[]): string | null {
 /** Translates as much of the text as possible. */
 export function inChinese(text: string): string {
   if (text.length > MAX_TEXT) return text;
-  const patterns = compile();
-  const whole = translate(text, patterns);
-  if (whole !== null) return whole;
   // "qos: 0 to 2 expected": key, sentence.
-  const colon = text.search(PARTS);
-  if (!text.includes(': ') || colon < 0) return text;
-  const parts = text.split(': ');
-  return parts.map((part) => translate(part, patterns) ?? part).join('：');
+  const parts = text.split(': ').map((part) => translate(part) ?? part);
+  return translate(text) ?? parts.join('：');
 }

@@ -1,7 +1,9 @@
-// Payloads that are CBOR or MessagePack, as JSON text. Loaded by the payload view when somebody asks for it. What is
+// Payloads that are CBOR or MessagePack, as JSON text. Loaded only when somebody asks for it. What is
 // not of the format, or goes on behind its value, gives null.
+
 import { decode as decodeMessagePack } from '@msgpack/msgpack';
 import { decode as decodeCbor } from 'cborg';
+import { hexByte } from './bytes.ts';
 
 export type Packing = 'cbor' | 'msgpack';
 
@@ -11,7 +13,7 @@ function asJson(value: unknown): string | null {
     value,
     (_key, one: unknown) => {
       if (typeof one === 'bigint') return one.toString();
-      if (one instanceof Uint8Array) return `0x${[...one].map((byte) => byte.toString(16).padStart(2, '0')).join('')}`;
+      if (one instanceof Uint8Array) return `0x${[...one].map(hexByte).join('')}`;
       if (one instanceof Map)
         return Object.fromEntries([...one].map(([key, inner]) => [String(key), inner as unknown]));
       return one;

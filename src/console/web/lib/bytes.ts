@@ -1,11 +1,7 @@
-// Payloads and frames as bytes: base64, hex, text, JSON. Pure; used by the message, topic and bridge pages and their
-// tests.
+// Payloads and frames as bytes: base64, hex, text, JSON. Pure.
 
 export function fromBase64(text: string): Uint8Array {
-  const raw = atob(text);
-  const bytes = new Uint8Array(raw.length);
-  for (let i = 0; i < raw.length; i++) bytes[i] = raw.charCodeAt(i);
-  return bytes;
+  return Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
 }
 
 export function toBase64(bytes: Uint8Array): string {

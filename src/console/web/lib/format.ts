@@ -1,4 +1,4 @@
-// Human-readable numbers, sizes and times. Pure; used by every page.
+// Human-readable numbers, sizes and times. Pure.
 
 /** A compact count: 1234 -> "1,234", 12345678 -> "12.3 M". */
 export function count(value: number): string {

@@ -1,46 +1,31 @@
-// Topics and topic filters as a tree of levels, with the traffic of each level. Pure; used by the topic page and its
-// tests.
+// Topics and topic filters as a tree of levels, with the traffic of each level. Pure.
 import type { Traffic } from './types.ts';
 
-export interface TopicNode {
+export class TopicNode {
   readonly name: string;
   /** The whole topic up to here. */
   readonly topic: string;
-  readonly children: Map<string, TopicNode>;
+  readonly children = new Map<string, TopicNode>();
   /** Has a retained message of its own. */
-  retained: boolean;
+  retained = false;
   /** Subscriptions to exactly this filter. */
-  subscribers: number;
+  subscribers = 0;
   /** Retained messages here and below. */
-  retainedBelow: number;
-  subscribersBelow: number;
+  retainedBelow = 0;
+  subscribersBelow = 0;
   /** Traffic on exactly this topic; null if not counted. */
-  traffic: Traffic | null;
+  traffic: Traffic | null = null;
   /** Topics with traffic, here and below. */
-  topicsBelow: number;
+  topicsBelow = 0;
   /** Per second, here and below. */
-  messageRate: number;
-  byteRate: number;
-}
+  messageRate = 0;
+  byteRate = 0;
 
-function node(name: string, topic: string): TopicNode {
-  return {
-    name,
-    topic,
-    children: new Map(),
-    retained: false,
-    subscribers: 0,
-    retainedBelow: 0,
-    subscribersBelow: 0,
-    traffic: null,
-    topicsBelow: 0,
-    messageRate: 0,
-    byteRate: 0,
-  };
-}
-
-export function emptyTree(): TopicNode {
-  return node('', '');
+  /** Without arguments: the root of a tree. */
+  constructor(name = '', topic = '') {
+    this.name = name;
+    this.topic = topic;
+  }
 }
 
 /** The nodes on the path to `topic`, excluding the root; missing ones are created. */
@@ -52,7 +37,7 @@ function path(root: TopicNode, topic: string): TopicNode[] {
     name = i === 0 ? level : `${name}/${level}`;
     let next = at.children.get(level);
     if (next === undefined) {
-      next = node(level, name);
+      next = new TopicNode(level, name);
       at.children.set(level, next);
     }
     found.push(next);

@@ -1,22 +1,24 @@
 // REST documents as the pages combine them: the keys of a configuration block, which the REST shapes leave open, with
-// the status of its bridge or rule. All other REST types come from the route files in console/api.
+// the status of its bridge or rule. All other REST types come from the route files in admin/api.
 
 import type { NngDirection } from '../../../admin/admin.ts';
 import type { BridgeStatusJson } from '../../../admin/api/bridges.ts';
 import type { RuleStatusJson } from '../../../admin/api/rules.ts';
 import type { TopicValueJson, TotalsJson, TrafficJson } from '../../../admin/api/topics.ts';
+import type { ValueOf } from '../../../config/schema/key.ts';
+import type { SUBSCRIPTION } from '../../../config/schema/nng.ts';
+import type { RULE } from '../../../config/schema/rules.ts';
+import type { CheckedRoot } from '../../../config/schema/schema.ts';
 
-export interface Rule {
-  readonly enable?: boolean;
-  readonly local_topic?: string;
-  readonly remote_topic?: string;
-  readonly nng_delimiter?: string;
-  readonly qos?: number;
-  readonly retain?: boolean | string;
-  readonly match?: string;
-  readonly from?: string;
-  readonly [key: string]: unknown;
-}
+/** A block of the configuration in JSON, where a map is an object. */
+type Shown<Block> = {
+  readonly [Key in keyof Block]?: Block[Key] extends ReadonlyMap<string, infer Item>
+    ? Record<string, Item>
+    : Block[Key];
+};
+
+/** A rule of a bridge. The pages read only keys that the receiving rule of an NNG bridge has too. */
+export type Rule = Shown<ValueOf<typeof SUBSCRIPTION>>;
 
 /** The pages do not count on the other fields of a status. */
 type BasicField = 'name' | 'enable' | 'state' | 'last_error';
@@ -32,22 +34,16 @@ export interface BridgeActivity
 
 /** A bridge with its document. */
 export interface Bridge extends BridgeActivity {
-  readonly mode?: string;
   readonly forwards?: readonly Rule[];
   readonly subscription?: readonly Rule[];
   readonly [key: string]: unknown;
 }
 
 /** A rule of the gateway with its document and counters. */
-export interface RuleRow extends RuleStatusJson {
-  readonly from?: string | readonly string[];
-  readonly where?: string;
-  readonly set?: Readonly<Record<string, string>>;
-  readonly to?: string;
-  readonly to_nng?: string;
-  readonly changed?: string;
-  readonly [key: string]: unknown;
-}
+export type RuleRow = RuleStatusJson & Shown<ValueOf<typeof RULE>>;
+
+/** The data of GET /config. */
+export type ConfigTree = Shown<CheckedRoot>;
 
 /** Traffic on one or more topics. Only operators get `value`. */
 export type Traffic = TotalsJson & Partial<Pick<TopicValueJson, 'value'>>;

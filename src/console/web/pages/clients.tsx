@@ -26,7 +26,7 @@ import {
   Panel,
   SearchBox,
 } from '../ui/parts.tsx';
-import { type Column, Table } from '../ui/table.tsx';
+import { Table, type TableColumn } from '../ui/table.tsx';
 import { tell } from '../ui/toast.tsx';
 
 const PAGE = 50;
@@ -35,7 +35,7 @@ const EVERY_MS = 5000;
 const VERSIONS: Readonly<Record<number, string>> = { 3: '3.1', 4: '3.1.1', 5: '5.0' };
 
 type Sort = ClientSortKey | `-${ClientSortKey}`;
-type SortableColumn = Column<ClientJson> & { readonly key: ClientSortKey };
+type SortableColumn = TableColumn<ClientJson> & { readonly key: ClientSortKey };
 
 function idCell(client: ClientJson) {
   return (
@@ -72,7 +72,7 @@ function clientColumns(): readonly SortableColumn[] {
 }
 
 /** The column with a heading that sorts by it. */
-function sortable(column: SortableColumn, sort: Sort, onSort: (sort: Sort) => void): Column<ClientJson> {
+function sortable(column: SortableColumn, sort: Sort, onSort: (sort: Sort) => void): TableColumn<ClientJson> {
   const [up, down] = [column.key, `-${column.key}`] as const;
   // Numeric columns sort descending first.
   const [first, second] = column.look === 'number' ? [down, up] : [up, down];
@@ -98,7 +98,7 @@ function optionsText(s: SubscriptionJson): string {
 function Subscriptions({ clientId }: { readonly clientId: string }) {
   const list = useData('GET /subscriptions', { clientid: clientId, limit: 500 }, EVERY_MS);
   if (list.value === null) return <Failed error={list.error} />;
-  const columns: Column<SubscriptionJson>[] = [
+  const columns: TableColumn<SubscriptionJson>[] = [
     { title: t('Topic filter'), cell: ({ topic }) => <code>{topic}</code> },
     { title: 'QoS', cell: ({ qos }) => qos },
     { title: t('Options'), look: 'muted', cell: optionsText },
@@ -234,7 +234,7 @@ export function ClientsPage() {
       setPage(1);
       set(value);
     };
-  const actions: Column<ClientJson> = {
+  const actions: TableColumn<ClientJson> = {
     title: <span class="hidden">{t('Actions')}</span>,
     look: 'actions',
     cell: ({ client_id: id }) =>

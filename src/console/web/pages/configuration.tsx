@@ -5,6 +5,7 @@ import { useMemo, useState } from 'preact/hooks';
 import type { KeyInfo } from '../../../admin/api/settings.ts';
 import type { ReplyOf } from '../../../admin/client.ts';
 import { call, can } from '../lib/api.ts';
+import { useAction } from '../lib/form.ts';
 import { bytes, duration } from '../lib/format.ts';
 import { keeping, kept } from '../lib/keep.ts';
 import { useData, useLoaded } from '../lib/live.ts';
@@ -14,7 +15,7 @@ import { useStore } from '../lib/store.ts';
 import { language, t } from '../lib/words.ts';
 import { type ChangeReport, GatewayAlarms, Preview, problemsText } from '../ui/changes.tsx';
 import { KeepCheck } from '../ui/keep-check.tsx';
-import { Button, Check, Empty, Failed, IconButton, Panel, SearchBox } from '../ui/parts.tsx';
+import { Alert, Button, Check, Empty, Failed, IconButton, Panel, SearchBox } from '../ui/parts.tsx';
 import { tell } from '../ui/toast.tsx';
 
 type Staged = ReadonlyMap<string, string>;
@@ -81,7 +82,7 @@ function Row({ setting, staged, onStage }: RowProps) {
               value={staged}
               autofocus={editing}
               spellcheck={false}
-              onInput={(event) => onStage((event.currentTarget as HTMLInputElement).value)}
+              onInput={(event) => onStage(event.currentTarget.value)}
             />
             <IconButton icon="close" label={t('Undo the change of {n}', { n: path })} onClick={() => onStage(null)} />
           </>
@@ -100,12 +101,6 @@ function Row({ setting, staged, onStage }: RowProps) {
       )}
     </li>
   );
-}
-
-interface Outcome {
-  readonly good: boolean;
-  readonly text: string;
-  readonly report?: ChangeReport;
 }
 
 /** The time to confirm a change in, if it is on probation. */
@@ -130,20 +125,18 @@ interface StagedProps {
 
 function StagedBar({ staged, probation, onDone, onDrop }: StagedProps) {
   const keep = useStore(keeping) === true;
-  const [outcome, setOutcome] = useState<Outcome | null>(null);
-  const send = (check: boolean): void => {
+  const {
+    value: valid,
+    error,
+    run: send,
+  } = useAction(async (check: boolean) => {
     const query = check ? {} : { keep: kept(), confirm_within: confirmWithin(probation) };
-    call('POST /config', { ...query, body: { values: Object.fromEntries(staged), check } }).then(
-      (reply) => {
-        setOutcome(check ? { good: true, text: t('These values are valid.'), report: reply.data } : null);
-        if (!check) {
-          tellApplied(reply, keep ? t('Applied and saved.') : t('Applied until the next restart.'));
-          onDone();
-        }
-      },
-      (error: unknown) => setOutcome({ good: false, text: problemsText(error) }),
-    );
-  };
+    const reply = await call('POST /config', { ...query, body: { values: Object.fromEntries(staged), check } });
+    if (check) return reply;
+    tellApplied(reply, keep ? t('Applied and saved.') : t('Applied until the next restart.'));
+    onDone();
+    return null;
+  });
   return (
     <section class="panel staged-bar" aria-label={t('Changes')}>
       <div class="line">
@@ -157,12 +150,13 @@ function StagedBar({ staged, probation, onDone, onDrop }: StagedProps) {
           {t('Apply')}
         </Button>
       </div>
-      {outcome !== null && (
-        <p class={outcome.good ? 'good-text' : 'failed'} role="alert">
-          {outcome.text}
+      {error !== null && <Alert>{problemsText(error)}</Alert>}
+      {valid !== null && (
+        <p class="good-text" role="alert">
+          {t('These values are valid.')}
         </p>
       )}
-      {outcome?.report !== undefined && <Preview report={outcome.report} />}
+      {valid?.data !== undefined && <Preview report={valid.data} />}
     </section>
   );
 }
@@ -179,35 +173,6 @@ async function loadKeys(): Promise<readonly KeyInfo[]> {
 function typeWords(type: string): string {
   const [, item] = /^list of (.+)$/.exec(type) ?? [];
   return item === undefined ? t(type) : t('list of {n}', { n: t(item) });
-}
-
-function Section({
-  section,
-  found,
-  staged,
-  stage,
-}: {
-  readonly section: string;
-  readonly found: readonly Setting[];
-  readonly staged: Staged;
-  readonly stage: (path: string, value: string | null) => void;
-}) {
-  return (
-    <Panel title={<code>{section}</code>}>
-      <ul class="plain settings">
-        {found
-          .filter((setting) => setting.section === section)
-          .map((setting) => (
-            <Row
-              key={setting.path}
-              setting={setting}
-              staged={staged.get(setting.path)}
-              onStage={(value) => stage(setting.path, value)}
-            />
-          ))}
-      </ul>
-    </Panel>
-  );
 }
 
 function reloadFile(probation: boolean): Promise<void> {
@@ -254,6 +219,14 @@ export function ConfigurationPage() {
     else next.set(path, value);
     setStaged(next);
   };
+  const row = (setting: Setting) => (
+    <Row
+      key={setting.path}
+      setting={setting}
+      staged={staged.get(setting.path)}
+      onStage={(value) => stage(setting.path, value)}
+    />
+  );
   return (
     <>
       <div class="bar">
@@ -292,7 +265,9 @@ export function ConfigurationPage() {
         <Empty>{only && part === '' ? t('All keys have their default values.') : t('No matching keys.')}</Empty>
       )}
       {sections.map((section) => (
-        <Section key={section} section={section} found={found} staged={staged} stage={stage} />
+        <Panel key={section} title={<code>{section}</code>}>
+          <ul class="plain settings">{found.filter((setting) => setting.section === section).map(row)}</ul>
+        </Panel>
       ))}
     </>
   );

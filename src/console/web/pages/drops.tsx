@@ -9,7 +9,7 @@ import { hrefOf } from '../lib/route.ts';
 import { isTopicFilter } from '../lib/topic-filter.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Failed, Panel, SearchBox } from '../ui/parts.tsx';
-import { type Column, Table } from '../ui/table.tsx';
+import { Table, type TableColumn } from '../ui/table.tsx';
 
 const REFRESH_MS = 2000;
 
@@ -60,7 +60,7 @@ function keyCell({ reason, key }: DropJson) {
   return reason === 'dead-letter' ? <a href={hrefOf('queues')}>{t('Dead letters')}</a> : '–';
 }
 
-function dropColumns(): Column<DropJson>[] {
+function dropColumns(): TableColumn<DropJson>[] {
   return [
     { title: t('Time'), cell: ({ time }) => <time title={date(time)}>{clock(time)}</time> },
     { title: t('Messages'), look: 'number', cell: (drop) => count(drop.count) },
@@ -82,7 +82,7 @@ function dropColumns(): Column<DropJson>[] {
 function Books() {
   const { value, error } = useData('GET /books', {}, REFRESH_MS);
   const allClients = <a href={hrefOf('clients')}>{t('All MQTT clients')}</a>;
-  const columns: Column<ReceiverBookJson>[] = [
+  const columns: TableColumn<ReceiverBookJson>[] = [
     { title: t('Receiver'), cell: ({ receiver }) => (receiver === 'clients' ? allClients : receiver) },
     { title: t('Offered'), look: 'number', cell: ({ offered }) => offered.toLocaleString('en') },
     { title: t('Delivered'), look: 'number', cell: ({ delivered }) => delivered.toLocaleString('en') },

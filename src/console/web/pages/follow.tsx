@@ -135,7 +135,7 @@ export function FollowPage() {
   const active = run === 'opening' || run === 'running';
   return (
     <>
-      <ActionForm class="bar follow-bar" onSend={() => valid(topic) && setAsked(ask())}>
+      <ActionForm class="bar" onSend={() => valid(topic) && setAsked(ask())}>
         <TextField
           label={t('Topic filter')}
           value={topic}

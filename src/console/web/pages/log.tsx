@@ -67,7 +67,7 @@ export function LogPage() {
         />
         {held !== null && (
           <span class="warn-text">
-            {t('Paused: {n} new lines', { n: lines.filter((line) => !held.includes(line)).length })}
+            {t('Paused: {n} new lines', { n: lines.includes(held[0]) ? lines.indexOf(held[0]) : lines.length })}
           </span>
         )}
       </div>

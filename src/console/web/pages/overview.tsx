@@ -1,6 +1,7 @@
 // Overview page: current and recent traffic, gateway health, bridges and recent events.
 
 import { useState } from 'preact/hooks';
+import type { StoreJson } from '../../../admin/api/inspect.ts';
 import type { StatsJson } from '../../../admin/event-feed.ts';
 import { bytes, clock, count, duration, percent } from '../lib/format.ts';
 import { type History, linesOf, loadHistory, loadMarks, RANGES, type Range, refreshMs } from '../lib/history.ts';
@@ -45,15 +46,15 @@ function perSecond(value: number | null): string {
 }
 
 /** The store's status, if persistence is on. */
-function storeNote(store: StatsJson['store']): { value: string; note: string; tone: string } {
+function storeNote(store: Partial<StoreJson> | null): { value: string; note: string; tone: string } {
   if (store === null || store.enable !== true) {
     return { value: t('off'), note: t('persistence is off'), tone: '' };
   }
-  const used = typeof store.bytes === 'number' ? bytes(store.bytes) : t('on');
+  const used = store.bytes === undefined ? t('on') : bytes(store.bytes);
   if (store.state !== 'ok') return { value: used, note: t('accepts no messages'), tone: 'warn' };
-  const notes = [t('writes {n} a day', { n: bytes(Number(store.written_bytes_per_day)) })];
+  const notes = [t('writes {n} a day', { n: bytes(store.written_bytes_per_day ?? 0) })];
   if (typeof store.free === 'number') notes.unshift(t('{n} free', { n: bytes(store.free) }));
-  return { value: used, note: notes.join(' · '), tone: store.wears_flash === true ? 'warn' : '' };
+  return { value: used, note: notes.join('\n'), tone: store.wears_flash === true ? 'warn' : '' };
 }
 
 function Tiles({ now }: { readonly now: StatsJson }) {
@@ -212,14 +213,6 @@ function wordsOf(event: Happening): string {
   return why === '' ? `${who} ${String(event.remote ?? '')}` : `${who} · ${why}`;
 }
 
-const EVENT_TONES: Readonly<Record<string, string>> = {
-  connected: 'good',
-  disconnected: 'off',
-  refused: 'bad',
-  dropped: 'warn',
-  bridge: 'calm',
-};
-
 function Happenings() {
   const list = useStore(happenings);
   if (list.length === 0) return <Empty>{t('No events since this page was opened.')}</Empty>;
@@ -228,7 +221,7 @@ function Happenings() {
       {list.map((event, i) => (
         <li key={`${event.time}-${list.length - i}`}>
           <time>{clock(event.time)}</time>
-          <span class={`badge ${EVENT_TONES[event.event] ?? ''}`}>{t(event.event)}</span>
+          <Badge state={event.event} />
           <span class="happening-text">{wordsOf(event)}</span>
         </li>
       ))}

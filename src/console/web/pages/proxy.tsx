@@ -4,18 +4,13 @@ import type { UpstreamJson, UpstreamServerJson } from '../../../admin/api/proxy.
 import { call, can } from '../lib/api.ts';
 import { count } from '../lib/format.ts';
 import { type Fetched, useData } from '../lib/live.ts';
+import type { ConfigTree } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Button, Empty, Failed, Panel } from '../ui/parts.tsx';
-import { type Column, Table } from '../ui/table.tsx';
+import { Table, type TableColumn } from '../ui/table.tsx';
 import { attempt } from '../ui/toast.tsx';
 
 const EVERY_MS = 2000;
-
-interface Proxy {
-  readonly bind?: string;
-  readonly default?: string | null;
-  readonly routes?: readonly { readonly match?: unknown; readonly upstream?: string }[];
-}
 
 function matchText(match: unknown): string {
   if (typeof match === 'string') return match;
@@ -27,7 +22,7 @@ function matchText(match: unknown): string {
   return parts.join(' & ');
 }
 
-function Routes({ proxies }: { readonly proxies: Readonly<Record<string, Proxy>> }) {
+function Routes({ proxies }: { readonly proxies: NonNullable<ConfigTree['proxy']> }) {
   return (
     <Panel title={t('Routes')}>
       {Object.entries(proxies).map(([name, proxy]) => (
@@ -91,7 +86,7 @@ function Pool({ pool, onChanged }: { readonly pool: UpstreamJson; readonly onCha
         {state === 'draining' ? t('Undrain') : t('Drain')}
       </Button>
     );
-  const columns: Column<UpstreamServerJson>[] = [
+  const columns: TableColumn<UpstreamServerJson>[] = [
     { title: t('Server'), cell: serverCell },
     { title: t('State'), cell: ({ state }) => <Badge state={state} /> },
     { title: t('Connections'), look: 'number', cell: ({ connections }) => count(connections) },
@@ -122,7 +117,7 @@ function Pool({ pool, onChanged }: { readonly pool: UpstreamJson; readonly onCha
 
 export function ProxyPage() {
   const pools = useData('GET /proxy/upstreams', {}, EVERY_MS);
-  const config: Fetched<{ proxy?: Readonly<Record<string, Proxy>> }> = useData('GET /config', {});
+  const config: Fetched<ConfigTree> = useData('GET /config', {});
   return (
     <>
       <Failed error={pools.error} />

@@ -1,5 +1,4 @@
-// The publish form, with all MQTT 5 publisher properties and browser-stored templates. Publishes through the API. Part
-// of messages.tsx.
+// The publish form, with all MQTT 5 publisher properties and browser-stored templates. Publishes through the API.
 import { useState } from 'preact/hooks';
 import type { InputOf } from '../../../admin/client.ts';
 import type { Qos } from '../../../mqtt/packet.ts';

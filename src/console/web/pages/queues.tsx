@@ -9,7 +9,7 @@ import { go, hrefOf, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Button, Choice, Confirm, Empty, Facts, Failed, Panel, SearchBox, SelectField } from '../ui/parts.tsx';
-import { type Column, Table } from '../ui/table.tsx';
+import { Table, type TableColumn } from '../ui/table.tsx';
 import { tell } from '../ui/toast.tsx';
 import { KeyLink } from './drops.tsx';
 
@@ -76,8 +76,11 @@ function MoveDialog({ queue, onChanged, onClose }: ActionProps & { readonly onCl
   );
 }
 
-function messageColumns(dead: boolean): Column<QueuedMessageJson>[] {
-  const reason: Column<QueuedMessageJson> = { title: t('Reason'), cell: (row) => <span lang="en">{row.reason}</span> };
+function messageColumns(dead: boolean): TableColumn<QueuedMessageJson>[] {
+  const reason: TableColumn<QueuedMessageJson> = {
+    title: t('Reason'),
+    cell: (row) => <span lang="en">{row.reason}</span>,
+  };
   return [
     { title: t('Time'), cell: (row) => <time>{date(row.queued_at)}</time> },
     { title: t('Topic'), look: 'mono', cell: (row) => row.topic || '–' },
@@ -200,7 +203,7 @@ function QueueList() {
   const [search, setSearch] = useState('');
   const { value, error } = useReply('GET /queues', { search, limit: LISTED }, REFRESH_MS);
   const empty = search === '' ? t('No message is waiting.') : t('No queue matches.');
-  const columns: Column<QueueJson>[] = [
+  const columns: TableColumn<QueueJson>[] = [
     { title: t('Name'), cell: ({ name }) => <a href={hrefOf('queues', name)}>{name}</a> },
     { title: t('State'), cell: (queue) => <State queue={queue} /> },
     { title: t('Messages'), look: 'number', cell: (queue) => count(queue.messages) },

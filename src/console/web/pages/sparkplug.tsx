@@ -10,7 +10,7 @@ import { useStore } from '../lib/store.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Button, Empty, Failed, Panel, SearchBox } from '../ui/parts.tsx';
 import { MetricTable } from '../ui/sparkplug.tsx';
-import { type Column, Table } from '../ui/table.tsx';
+import { Table, type TableColumn } from '../ui/table.tsx';
 import { attempt } from '../ui/toast.tsx';
 
 const EVERY_MS = 2000;
@@ -49,7 +49,7 @@ function useListing<Row>(load: (query: { search: string; limit: number }) => Pro
   return { rows: value?.data ?? [], box: <SearchBox label={label} value={search} onValue={setSearch} />, notes };
 }
 
-function nodeColumns(chosen: string): Column<NodeRow>[] {
+function nodeColumns(chosen: string): TableColumn<NodeRow>[] {
   const link = (name: string) => (
     <a href={hrefOf('sparkplug', name)} aria-current={name === chosen}>
       <code>{name}</code>

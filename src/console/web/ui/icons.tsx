@@ -35,7 +35,6 @@ const PATHS: Readonly<Record<string, string>> = {
   right: 'M9 5l7 7-7 7',
   down: 'M5 9l7 7 7-7',
   refresh: 'M20 11a8 8 0 1 0-2 6m2-11v5h-5',
-  up: 'M12 19V5m-6 6 6-6 6 6',
 };
 
 export function Icon({ name }: { readonly name: string }) {

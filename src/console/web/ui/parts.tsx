@@ -29,15 +29,15 @@ export function Panel({
   );
 }
 
-/** Colour by state; a badge always has text as well. */
+/** Colour by state, `calm` by default; a badge always has text as well. */
 const TONES: Readonly<Record<string, string>> = {
   connected: 'good',
-  listening: 'calm',
-  starting: 'calm',
   retrying: 'warn',
   error: 'bad',
   disabled: 'off',
   disconnected: 'off',
+  refused: 'bad',
+  dropped: 'warn',
   up: 'good',
   down: 'off',
   draining: 'warn',
@@ -46,11 +46,11 @@ const TONES: Readonly<Record<string, string>> = {
   allowed: 'good',
   denied: 'bad',
   debug: 'off',
-  info: 'calm',
   warn: 'warn',
   fatal: 'bad',
   good: 'good',
   bad: 'bad',
+  off: 'off',
 };
 
 export function Badge({ state, text }: { readonly state: string; readonly text?: string }) {

@@ -5,7 +5,7 @@ import { date } from '../lib/format.ts';
 import { useData } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Failed } from './parts.tsx';
-import { type Column, Table } from './table.tsx';
+import { Table, type TableColumn } from './table.tsx';
 
 const GOOD_QUALITY = 192;
 
@@ -36,7 +36,7 @@ function valueCell(metric: ShownMetric) {
 }
 
 export function MetricTable({ metrics }: { readonly metrics: readonly ShownMetric[] }) {
-  const columns: Column<ShownMetric>[] = [
+  const columns: TableColumn<ShownMetric>[] = [
     { title: t('Name'), cell: ({ name }) => (name === null ? t('unknown alias') : <code>{name}</code>) },
     { title: t('Value'), look: 'metric-value', cell: valueCell },
     { title: t('Type'), cell: ({ type }) => <code>{type}</code> },

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from 'preact';
 import { Empty, Scroll } from './parts.tsx';
 
-export interface Column<Row> {
+export interface TableColumn<Row> {
   readonly title: ComponentChildren;
   readonly cell: (row: Row, index: number) => ComponentChildren;
   /** The CSS class of its heading and cells. */
@@ -13,7 +13,7 @@ export interface Column<Row> {
 interface TableProps<Row> {
   /** null while they are loaded. */
   readonly rows: readonly Row[] | null | undefined;
-  readonly columns: readonly Column<NoInfer<Row>>[];
+  readonly columns: readonly TableColumn<NoInfer<Row>>[];
   /** Needed if rows have controls: the focus must stay with its row when the order changes. */
   readonly keyOf?: (row: Row) => string;
   /** Shown instead of a table without rows. */

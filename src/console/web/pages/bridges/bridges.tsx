@@ -121,8 +121,8 @@ const SAMPLES = {
 function Bench({ keys }: { readonly keys: readonly KeyInfo[] }) {
   const [type, setType] = useState<Direction>('pub');
   const [rule, setRule] = useState(SAMPLES.pub);
-  const [match, setMatch] = useState('prefix');
-  const matches = new BlockSchema(keys, 'bridges.nng.sub.*.subscription.[].').choices('match');
+  const [match, setMatch] = useState<NonNullable<Rule['match']>>('prefix');
+  const matches = new BlockSchema(keys, 'bridges.nng.sub.*.subscription.[].').choices('match') as (typeof match)[];
   const { field } = bindForm(rule, setRule);
   return (
     <Panel title={t('Test a rule')}>

@@ -4,10 +4,11 @@
 import { useEffect, useState } from 'preact/hooks';
 import type { ApiProblem, NngDirection } from '../../../../admin/admin.ts';
 import type { ProbeStepJson } from '../../../../admin/api/probe.ts';
+import { REFUSALS } from '../../chinese/errors.ts';
 import { call } from '../../lib/api.ts';
 import { useAction } from '../../lib/form.ts';
 import { date } from '../../lib/format.ts';
-import { answerText, t } from '../../lib/words.ts';
+import { answerText, language, t } from '../../lib/words.ts';
 import { Badge, Button, Failed, TextField } from '../../ui/parts.tsx';
 
 type Certificate = NonNullable<ProbeStepJson['certificate']>;
@@ -27,6 +28,10 @@ function stepName(step: ProbeStepJson['step']): string {
   }[step];
 }
 
+function stepText({ step, code = 0, text }: ProbeStepJson): string {
+  return (language.get() === 'zh' && step === 'mqtt' && REFUSALS[code]) || answerText(text);
+}
+
 function CertificateFacts({ certificate }: { readonly certificate: Certificate }) {
   return (
     <span class="muted small">
@@ -38,7 +43,7 @@ function CertificateFacts({ certificate }: { readonly certificate: Certificate }
   );
 }
 
-export function Steps({ steps }: { readonly steps: readonly ProbeStepJson[] }) {
+function Steps({ steps }: { readonly steps: readonly ProbeStepJson[] }) {
   return (
     <ol class="plain steps" aria-label={t('Result of the test')}>
       {steps.map((step, i) => (
@@ -46,7 +51,7 @@ export function Steps({ steps }: { readonly steps: readonly ProbeStepJson[] }) {
           <Badge state={TONES[step.outcome]} text={t(step.outcome)} />
           <b>{stepName(step.step)}</b>
           <span class="step-text">
-            {step.about !== undefined && <code>{step.about}</code>} {step.about !== step.text && answerText(step.text)}
+            {step.about !== undefined && <code>{step.about}</code>} {step.about !== step.text && stepText(step)}
             {step.certificate !== undefined && <CertificateFacts certificate={step.certificate} />}
           </span>
         </li>
@@ -85,7 +90,7 @@ export function ConnectionTest({ tested, onProblems }: ConnectionTestProps) {
     };
     const { data } = await call('POST /test_connection', { body });
     const failed = data.filter(({ outcome, pointer }) => outcome === 'failed' && pointer !== undefined);
-    onProblems?.(failed.map(({ pointer = '', text }) => ({ pointer, message: text })));
+    onProblems?.(failed.map((step) => ({ pointer: step.pointer ?? '', message: stepText(step) })));
     return data;
   };
   const { busy, value: steps, error, run } = useAction(test);

@@ -13,7 +13,7 @@ import { sampleTopic } from '../../lib/topic-filter.ts';
 import { t } from '../../lib/words.ts';
 import { QosField } from '../../ui/form.tsx';
 import { Badge, Button, Failed, TextField } from '../../ui/parts.tsx';
-import { type Column, Table } from '../../ui/table.tsx';
+import { Table, type TableColumn } from '../../ui/table.tsx';
 
 const LIVE = { seconds: 5, count: 20 };
 
@@ -63,7 +63,7 @@ function resultCell(one: LiveOutcomeJson) {
 function Live({ rule }: { readonly rule: Subject }) {
   const { busy, value, error, run } = useAction(() => call('POST /rules/test', { body: { rule, live: LIVE } }));
   const seen = value === null || 'outcome' in value.data ? null : value.data;
-  const columns: Column<LiveOutcomeJson>[] = [
+  const columns: TableColumn<LiveOutcomeJson>[] = [
     { title: t('Message'), cell: ({ from }) => messageCell(from) },
     { title: t('Result'), cell: resultCell },
   ];

@@ -4,7 +4,6 @@ import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import type { AclJson, MqttGroupJson, MqttRoleJson, MqttUserJson } from '../../../../admin/api/accounts.ts';
 import { ApiError, type InputOf } from '../../../../admin/client.ts';
-import { RIGHTS } from '../../../../formats/accounts.ts';
 import { namesOf, usesOf } from '../../lib/accounts.ts';
 import { call } from '../../lib/api.ts';
 import { type Binding, bindForm, useForm } from '../../lib/form.ts';
@@ -98,8 +97,8 @@ export function MqttGroupDialog({ group, ...closing }: Closing & { readonly grou
   );
 }
 
-/** The label of an ACL type. */
-export function aclWords(acltype: AclJson['acltype']): string {
+/** The labels of the ACL types. */
+export function aclWords(): Record<AclJson['acltype'], string> {
   return {
     publishClientSend: t('publish'),
     publishClientReceive: t('receive'),
@@ -107,7 +106,7 @@ export function aclWords(acltype: AclJson['acltype']): string {
     subscribeLiteral: t('subscribe to exactly this filter'),
     unsubscribePattern: t('unsubscribe from what the filter covers'),
     unsubscribeLiteral: t('unsubscribe from exactly this filter'),
-  }[acltype];
+  };
 }
 
 interface AclText extends Omit<AclJson, 'priority'> {
@@ -136,7 +135,7 @@ function AclFields({
         <SelectField
           label={t('Action')}
           {...field('acltype')}
-          options={RIGHTS.map((one) => [one, aclWords(one)] as const)}
+          options={Object.entries(aclWords()) as [AclJson['acltype'], string][]}
         />
         <TextField label={t('Topic filter')} {...field('topic')} hint={t('%c = client id, %u = user name')} mono />
         <SelectField

@@ -10,7 +10,7 @@ import { t } from '../../lib/words.ts';
 import { SwitchOn } from '../../ui/changes.tsx';
 import { type Closing, ConfirmRemove } from '../../ui/form.tsx';
 import { Badge, Button, Choice, Failed, IconButton, Panel, SearchBox, Switch } from '../../ui/parts.tsx';
-import { type Column, Table } from '../../ui/table.tsx';
+import { Table, type TableColumn } from '../../ui/table.tsx';
 import { attempt } from '../../ui/toast.tsx';
 import { aclWords, MqttGroupDialog, MqttRoleDialog, MqttUserDialog } from './mqtt-dialogs.tsx';
 
@@ -34,7 +34,7 @@ function rightsCell({ acls = [] }: Row) {
     <ul class="plain">
       {acls.map((acl, i) => (
         <li key={i}>
-          <Badge state={acl.allow ? 'allowed' : 'denied'} /> {aclWords(acl.acltype)} <code>{acl.topic}</code>
+          <Badge state={acl.allow ? 'allowed' : 'denied'} /> {aclWords()[acl.acltype]} <code>{acl.topic}</code>
         </li>
       ))}
     </ul>
@@ -50,13 +50,13 @@ function LoginSwitch({ user, onChanged }: { readonly user: Row; readonly onChang
   return <Switch label={t('{n} may log in', { n: name })} value={user.disabled !== true} onValue={flip} />;
 }
 
-function columnsOf(kind: Kind, onChanged: () => void): Column<Row>[] {
-  const name = (title: string): Column<Row> => ({
+function columnsOf(kind: Kind, onChanged: () => void): TableColumn<Row>[] {
+  const name = (title: string): TableColumn<Row> => ({
     title,
     look: 'name-cell',
     cell: (row) => <code>{nameOf(row)}</code>,
   });
-  const roles: Column<Row> = { title: t('Roles'), cell: (row) => <Names list={row.roles} /> };
+  const roles: TableColumn<Row> = { title: t('Roles'), cell: (row) => <Names list={row.roles} /> };
   if (kind === 'roles') return [name(t('Role')), { title: t('Permissions'), cell: rightsCell }];
   if (kind === 'groups')
     return [name(t('Group')), roles, { title: t('Members'), cell: (row) => <Names list={row.clients} /> }];

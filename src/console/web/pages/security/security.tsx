@@ -9,9 +9,10 @@ import { call } from '../../lib/api.ts';
 import { useAction, useForm } from '../../lib/form.ts';
 import { date } from '../../lib/format.ts';
 import { type Fetched, useData } from '../../lib/live.ts';
+import type { ConfigTree } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import { ActionForm, Badge, Button, Empty, Failed, Panel, SearchBox, SelectField, TextField } from '../../ui/parts.tsx';
-import { type Column, Table } from '../../ui/table.tsx';
+import { Table, type TableColumn } from '../../ui/table.tsx';
 import { WebUsers } from './web-users.tsx';
 
 /** The identity assumed for a client that is not connected. */
@@ -94,7 +95,7 @@ function usersCell({ users_count: count, sources }: ListenerJson) {
 }
 
 function Listeners({ rows }: { readonly rows: readonly ListenerJson[] }) {
-  const columns: Column<ListenerJson>[] = [
+  const columns: TableColumn<ListenerJson>[] = [
     { title: t('Listener'), cell: ({ listener }) => listener || t('all listeners without their own settings') },
     {
       title: t('Anonymous'),
@@ -136,17 +137,8 @@ function Users({ rows }: { readonly rows: readonly ListenerJson[] }) {
   );
 }
 
-interface AclRule {
-  readonly permit?: string;
-  readonly action?: string;
-  readonly topics?: readonly string[];
-  readonly [key: string]: unknown;
-}
-interface AuthConfig {
-  readonly acl?: { readonly rules?: readonly AclRule[] } | null;
-  readonly no_match?: string;
-  readonly deny_action?: string;
-}
+type AuthConfig = NonNullable<ConfigTree['auth']>;
+type AclRule = NonNullable<AuthConfig['acl']>['rules'][number];
 
 function whoOf({ permit: _, action: __, topics: ___, ...who }: AclRule): string {
   const parts = Object.entries(who).filter(
@@ -158,7 +150,7 @@ function whoOf({ permit: _, action: __, topics: ___, ...who }: AclRule): string 
 function Rules({ auth }: { readonly auth: AuthConfig }) {
   const rules = auth.acl?.rules ?? [];
   if (rules.length === 0) return null;
-  const columns: Column<AclRule>[] = [
+  const columns: TableColumn<AclRule>[] = [
     { title: '#', look: 'muted', cell: (_, index) => index },
     { title: t('Verdict'), cell: ({ permit }) => <Badge state={permit === 'allow' ? 'allowed' : 'denied'} /> },
     { title: t('Action'), cell: ({ action }) => action },
@@ -185,7 +177,7 @@ function Rules({ auth }: { readonly auth: AuthConfig }) {
 function Audit() {
   const list = useData('GET /audit', {}, 5000);
   const title = t('Changes made in the console and through the API');
-  const columns: Column<AuditEntry>[] = [
+  const columns: TableColumn<AuditEntry>[] = [
     { title: t('Time'), cell: ({ time }) => date(time) },
     { title: t('User'), cell: ({ user }) => user },
     { title: t('Address'), look: 'muted', cell: ({ remote }) => remote },
@@ -204,7 +196,7 @@ function Audit() {
 
 export function SecurityPage() {
   const access = useData('GET /access', {}, 10_000);
-  const config: Fetched<{ auth?: AuthConfig }> = useData('GET /config', {});
+  const config: Fetched<ConfigTree> = useData('GET /config', {});
   const rows = access.value ?? [];
   return (
     <>

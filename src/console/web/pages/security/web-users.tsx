@@ -11,7 +11,7 @@ import { useReply } from '../../lib/live.ts';
 import { t } from '../../lib/words.ts';
 import { type Closing, ConfirmRemove, FormDialog, SecretField } from '../../ui/form.tsx';
 import { Alert, Badge, Button, Failed, IconButton, Panel, SelectField, TextField } from '../../ui/parts.tsx';
-import { type Column, Table } from '../../ui/table.tsx';
+import { Table, type TableColumn } from '../../ui/table.tsx';
 
 const TONES: Readonly<Record<Role, string>> = { viewer: 'off', operator: 'info', admin: 'good' };
 
@@ -93,7 +93,7 @@ export function WebUsers() {
       <IconButton icon="trash" label={t('Remove user {n}', { n: user.username })} onClick={() => setRemoving(user)} />
     </>
   );
-  const columns: Column<WebUserJson>[] = [
+  const columns: TableColumn<WebUserJson>[] = [
     { title: t('User'), cell: nameCell },
     { title: t('Role'), cell: ({ role }) => <Badge state={TONES[role]} text={t(role)} /> },
     { title: t('Password'), cell: passwordCell },

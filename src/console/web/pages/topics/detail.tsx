@@ -10,7 +10,7 @@ import { t } from '../../lib/words.ts';
 import { BYTE_STEPS, Chart } from '../../ui/chart.tsx';
 import { Button, Confirm, Empty, Facts, Failed, Panel } from '../../ui/parts.tsx';
 import { Payload } from '../../ui/payload.tsx';
-import { type Column, Table } from '../../ui/table.tsx';
+import { Table, type TableColumn } from '../../ui/table.tsx';
 import { TopicHistory } from './history.tsx';
 import { LastValue } from './last-value.tsx';
 
@@ -136,7 +136,7 @@ function Subscribers({ topic, wild }: { readonly topic: string; readonly wild: b
   );
   if (loaded.value === null) return <Failed error={loaded.error} />;
   const { data, meta } = loaded.value;
-  const columns: Column<(typeof data)[number]>[] = [
+  const columns: TableColumn<(typeof data)[number]>[] = [
     { title: t('Client id'), cell: ({ clientid }) => <a href={hrefOf('clients', clientid)}>{clientid}</a> },
     { title: t('Topic filter'), cell: (s) => <code>{s.topic}</code> },
     { title: 'QoS', cell: ({ qos }) => qos },

@@ -7,15 +7,7 @@ import { ApiError } from '../../../../admin/client.ts';
 import { call, can } from '../../lib/api.ts';
 import { bytes, count } from '../../lib/format.ts';
 import { useLoaded } from '../../lib/live.ts';
-import {
-  addRetained,
-  addSubscriber,
-  addTraffic,
-  emptyTree,
-  nodeOf,
-  sorted,
-  type TopicNode,
-} from '../../lib/topic-tree.ts';
+import { addRetained, addSubscriber, addTraffic, nodeOf, sorted, TopicNode } from '../../lib/topic-tree.ts';
 import type { Topic } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import { Icon } from '../../ui/icons.tsx';
@@ -73,7 +65,7 @@ async function loadTraffic(search: string, system: boolean): Promise<Published |
 }
 
 function treeOf(all: Everything, published: Published | null): TopicNode {
-  const root = emptyTree();
+  const root = new TopicNode();
   for (const { topic } of all.retained) addRetained(root, topic);
   for (const { topic } of all.subscriptions) addSubscriber(root, topic);
   for (const one of published?.topics ?? []) addTraffic(root, one.topic, one);

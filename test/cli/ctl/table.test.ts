@@ -1,0 +1,11 @@
+// Values and names as `ctl` prints them.
+import { expect, test } from 'vitest';
+import { facts, timeText } from '../../../src/cli/ctl/table.ts';
+
+test('a name that the user chose cannot send control characters to the terminal', () => {
+  expect(facts([['rules.a\x1b[2J', 1]])).toBe('rules.a\\x1b[2J  1\n');
+});
+
+test('a number that is no time is shown as none', () => {
+  expect([0, 1e20, null].map(timeText)).toEqual(['1970-01-01T00:00:00.000Z', null, null]);
+});

@@ -1,0 +1,61 @@
+// The gateway's own answers to common mistakes, as the Chinese console shows them. They come from the code that makes
+// them, so that a reworded sentence fails here instead of turning English on the page.
+import * as v from 'valibot';
+import { expect, test } from 'vitest';
+import { NAME } from '../../src/admin/api/bridges.ts';
+import { check, FILLED, type Schema, TOPIC_FILTER, TOPIC_NAME, whole } from '../../src/admin/http/schema.ts';
+import { listenErrorText, systemErrorText } from '../../src/base/system-error.ts';
+import { loadConfig } from '../../src/config/load.ts';
+import { REFUSALS, SYSTEM_ERRORS } from '../../src/console/web/chinese/errors.ts';
+import { inChinese } from '../../src/console/web/lib/answers.ts';
+import { connackText } from '../../src/gateway/probe/texts.ts';
+import { reasonText } from '../../src/mqtt/reason.ts';
+
+const HAN = /\p{Script=Han}/u;
+
+test.each<[string, Schema, unknown]>([
+  ['name', NAME, 'a b'],
+  ['server', FILLED, ''],
+  ['topic', TOPIC_NAME, 'a/#'],
+  ['topic', TOPIC_FILTER, 'a/#/b'],
+  ['limit', whole(1, 9), 10],
+  ['role', v.picklist(['viewer', 'admin']), 'root'],
+])('a wrong %s in a request is explained in Chinese', (name, schema, value) => {
+  const flaw = check(schema, value, name);
+  expect('id' in flaw && inChinese(flaw.detail)).toMatch(HAN);
+});
+
+test.each([
+  'mqtt.max_qos=7',
+  'mqtt.max_qos=x',
+  'mqtt.max_packet_size=big',
+  'record.keep=soon',
+  'auth.allow_anonymous=perhaps',
+  'log.level=loud',
+  'listeners.tcp.bind=nowhere',
+  'auth.jwt.zzzzzz=1',
+  'auth.jwt.secrett=x',
+])('the setting %s is explained in Chinese', (setting) => {
+  expect(inChinese(problemOf(setting))).toMatch(HAN);
+});
+
+function problemOf(setting: string): string {
+  try {
+    loadConfig({ file: '/dev/null', set: [setting], env: {} });
+  } catch (error) {
+    return (error as Error).message.split('\n').find((line) => line.includes(setting.split('=')[0])) ?? '';
+  }
+  return 'accepted without a problem';
+}
+
+test.each(Object.keys(SYSTEM_ERRORS))('the system error %s is known by its code, however it is worded', (code) => {
+  const error = Object.assign(new Error(code), { code });
+  expect(inChinese(`/a/file: ${listenErrorText(error)}`)).toBe(`/a/file：${SYSTEM_ERRORS[code]}（${code}）`);
+  expect(inChinese(systemErrorText(error))).toContain(code);
+});
+
+test('every refusal that a connection test explains is translated by its code', () => {
+  const codes = Array.from({ length: 0x80 }, (_, i) => 0x80 + i);
+  const explained = codes.filter((code) => connackText(code, 5).text !== reasonText(code));
+  expect([1, 2, 3, 4, 5, ...explained].filter((code) => !(code in REFUSALS))).toEqual([]);
+});
