@@ -1,6 +1,6 @@
 // Local (in-process) clients: bridges, rules, REST and the embedding program. They submit to admission/ and subscribe
-// like any other client, but have no wire format, session or packet ids. Made by broker/base.ts (attach). Each
-// subscription is a separate receiver, so every matching rule gets the message, in order.
+// like any other client, but have no wire format, session or packet ids. Each subscription is a separate receiver, so
+// every matching rule gets the message, in order.
 
 import type { Access, Identity } from '../auth/auth.ts';
 import { partyOf } from '../base/drops.ts';

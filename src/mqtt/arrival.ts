@@ -1,6 +1,5 @@
 // Converts an Arrival (how a client connected) to and from JSON. The text appears in session and publisher rows and in
-// `tidegate store` lines. Called by store/, cli/store and broker/aedes. Unreadable input becomes null (unknown), which
-// auth/ denies.
+// `tidegate store` lines. Unreadable input becomes null (unknown), which auth/ denies.
 import { isRecord } from '../base/json.ts';
 import type { Arrival, Via } from './message.ts';
 

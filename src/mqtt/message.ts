@@ -1,7 +1,6 @@
-// An Application Message as Publication (borrowed) or Message (kept), and its Hold.
-// A Publication is the PUBLISH being handled: a reusable view of the input
-// bytes, valid until the handler returns. A Message is the copy that outlives them: in flight, queued, retained or
-// spooled. Made by session/ (from the wire) and by internal clients; read by router/, delivery/ and bridge/.
+// An Application Message as Publication (borrowed) or Message (kept), and its Hold. A Publication is the PUBLISH being
+// handled: a reusable view of the input bytes, valid until the handler returns. A Message is the copy that outlives
+// them: in flight, queued, retained or spooled.
 
 import type { Clock } from '../base/clock.ts';
 import { textBytes } from '../base/ledger.ts';

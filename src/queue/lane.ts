@@ -1,5 +1,5 @@
-// The entries of one priority of a queue: a head in memory, the rest in the store. Made by message-queue.ts, which
-// decides what enters and leaves. In the order of their sequence numbers, entries are:
+// The entries of one priority of a queue: a head in memory, the rest in the store. In the order of their sequence
+// numbers, entries are:
 //
 //   done, taken, parked or returned | head | spilled (from `unread` on, only in the store)
 import { Fifo } from '../base/queue.ts';

@@ -1,5 +1,4 @@
-// The queues of one gateway: creates and restores them, and sweeps out what has waited too long. Made by the broker's
-// engine.
+// The queues of one gateway: creates and restores them, and sweeps out what has waited too long.
 import type { Clock, Timer } from '../base/clock.ts';
 import type { Drops } from '../base/drops.ts';
 import { type Log, limitLog } from '../base/log.ts';

@@ -1,8 +1,7 @@
-// SEAM of sp/: Scalability Protocols sockets (names are nng's: socket, pipe, dialer, listener). Used by bridge/, cli/
-// and the library API. Protocols: the table protocol.ts, one file each in protocols/, their contract in pattern.ts.
-// Drivers: native.ts (our own) and nanomsg.ts (the C library, loaded on demand). Both pass test/contract/sp.ts. Wire
-// (sp-tcp-mapping, sp-ipc-mapping): greeting 00 53 50 00 <protocol u16> 00 00, then frames u64 length + body; ipc puts
-// 01 before each.
+// SEAM of sp/: Scalability Protocols sockets (names are nng's: socket, pipe, dialer, listener). Protocols: the table
+// protocol.ts, one file each in protocols/, their contract in pattern.ts. Drivers: native.ts (our own) and nanomsg.ts
+// (the C library, loaded on demand). Both pass test/contract/sp.ts. Wire (sp-tcp-mapping, sp-ipc-mapping): greeting 00
+// 53 50 00 <protocol u16> 00 00, then frames u64 length + body; ipc puts 01 before each.
 //
 // Map (made by `make docs`):
 //   counting-sink.ts   Wraps a pipe's transport for its writer, counting bytes accepted and bytes lost

@@ -1,6 +1,5 @@
-// Accepts, counts and limits the incoming sockets of a listener's port (ports.ts). Used by tcp.ts, tls/tls.ts,
-// ws/listener.ts and unix.ts, which wrap the sockets in Connections. Must not read from a socket, except for a PROXY
-// protocol header. One peer's error never affects another.
+// Accepts, counts and limits the incoming sockets of a listener's port (ports.ts). Must not read from a socket, except
+// for a PROXY protocol header. One peer's error never affects another.
 import type { Socket } from 'node:net';
 import { GatewayError } from '../base/errors.ts';
 import { type AddressTest, networkTest } from '../base/networks.ts';

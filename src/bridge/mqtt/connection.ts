@@ -1,6 +1,6 @@
-// One connection to a remote broker: the client side of MQTT over an open Connection. Made by bridge.ts for each
-// attempt. Handles packets, the remote's limits and keep alive; knows no rules, queue or retries.
-// Sources: MQTT 5.0 and 3.1.1 chapters 3 and 4; 3.1 for version 3.
+// One connection to a remote broker: the client side of MQTT over an open Connection. Handles packets, the remote's
+// limits and keep alive; knows no rules, queue or retries. Sources: MQTT 5.0 and 3.1.1 chapters 3 and 4; 3.1 for
+// version 3.
 //
 //   connecting -> open -> closed
 //

@@ -1,6 +1,6 @@
-// The state of a bridge (1 or 0) as a retained message at QoS 1, locally and at the remote broker. Optional; used by
-// bridge.ts and connect.ts. If the connection is lost, the remote publishes the 0 as the bridge's will.
-// Source: mosquitto.conf(5), notifications and notification_topic.
+// The state of a bridge (1 or 0) as a retained message at QoS 1, locally and at the remote broker. Optional. If the
+// connection is lost, the remote publishes the 0 as the bridge's will. Source: mosquitto.conf(5), notifications and
+// notification_topic.
 import type { Broker } from '../../broker/broker.ts';
 import type { Will } from '../../mqtt/packet.ts';
 import type { RemoteMessage } from './connection.ts';

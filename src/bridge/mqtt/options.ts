@@ -1,6 +1,5 @@
-// Options and dependencies of an MQTT bridge. The configuration's MqttBridgeConfig is compatible. Read by bridge.ts and
-// its helpers; supplied by the wiring. Types only. Source: docs/concepts/mqtt-bridges.md, which states the guarantees
-// to users.
+// Options and dependencies of an MQTT bridge. The configuration's MqttBridgeConfig is compatible. Types only. Source:
+// docs/concepts/mqtt-bridges.md, which states the guarantees to users.
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { Metrics } from '../../base/metrics.ts';

@@ -1,7 +1,7 @@
-// Takes a remote broker's messages from decoded PUBLISH to acknowledgement. Made by bridge.ts for each connection.
-// Resolves topic aliases, deduplicates QoS 2 [MQTT-4.3.3-10], and acknowledges a message once it is accepted locally or
-// rejected for good, in the order of arrival [MQTT-4.6.0-2] [MQTT-4.6.0-3]. A message that cannot be accepted yet is
-// kept and offered again; the connection stays, because draining the bridge's own queue may be what makes room.
+// Takes a remote broker's messages from decoded PUBLISH to acknowledgement. Resolves topic aliases, deduplicates QoS 2
+// [MQTT-4.3.3-10], and acknowledges a message once it is accepted locally or rejected for good, in the order of arrival
+// [MQTT-4.6.0-2] [MQTT-4.6.0-3]. A message that cannot be accepted yet is kept and offered again; the connection stays,
+// because draining the bridge's own queue may be what makes room.
 import type { Clock, Timer } from '../../base/clock.ts';
 import { ProtocolError } from '../../base/errors.ts';
 import { InOrder, type Settled } from '../../base/in-order.ts';

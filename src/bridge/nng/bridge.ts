@@ -1,5 +1,5 @@
 // One NNG bridge: a socket (link.ts), a broker client, and the halves its type needs. out.ts sends, in.ts receives,
-// ask.ts and work.ts request, answer.ts replies. Made by the supervisor. Rules and frames are left to the halves.
+// ask.ts and work.ts request, answer.ts replies. Rules and frames are left to the halves.
 //
 //   pub, push    MQTT -> out.ts -> socket
 //   sub, pull    socket -> in.ts -> MQTT

@@ -1,5 +1,5 @@
 // The rules of a bridge that send MQTT messages to NNG, as receivers of the broker: each decides by loop, rate, retain
-// flag and origin whether a message is sent. Used by out.ts and work.ts, which send or queue what the rules pass on.
+// flag and origin whether a message is sent.
 import type { DropCause } from '../../base/drops.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import { TokenBucket } from '../../base/token-bucket.ts';

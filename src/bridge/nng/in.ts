@@ -1,6 +1,6 @@
-// The receiving half of an NNG bridge: parses frames and publishes them to MQTT. Applies the `subscription` rules. Used
-// by bridge.ts for sub, pull and pair. A frame yields at most one publish; drops are counted by reason.
-// While the broker cannot take a message yet, it waits, those behind it too, and the socket is not read.
+// The receiving half of an NNG bridge: parses frames and publishes them to MQTT. Applies the `subscription` rules. A
+// frame yields at most one publish; drops are counted by reason. While the broker cannot take a message yet, it waits,
+// those behind it too, and the socket is not read.
 import type { Timer } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { Cell } from '../../base/metrics.ts';

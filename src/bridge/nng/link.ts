@@ -1,5 +1,5 @@
-// The SP side of a bridge: its socket and endpoints, with their state, logs and metrics. Made by bridge.ts, one per
-// bridge. Knows nothing of rules or the broker.
+// The SP side of a bridge: its socket and endpoints, with their state, logs and metrics. Knows nothing of rules or the
+// broker.
 import type { Clock } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';

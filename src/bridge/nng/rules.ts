@@ -1,6 +1,6 @@
 // NNG bridge rule semantics: from message to frame, and from frame to topic and payload. Pure; knows no sockets or
-// broker. Called by outgoing.ts, out.ts and in.ts for every message, and by gateway/ for the tester. Sources:
-// docs/concepts/nng-bridges.md; fully covered by the truth tables in test/vectors/sp-forward.json and sp-extract.json.
+// broker. Sources: docs/concepts/nng-bridges.md; fully covered by the truth tables in test/vectors/sp-forward.json and
+// sp-extract.json.
 //
 //   frame = topic part + delimiter + payload, or the payload alone
 import { isUtf8 } from 'node:buffer';

@@ -1,6 +1,6 @@
-// Types and lazy loading of the packages behind engine = aedes. Called by engine.ts and redis.ts. The packages are
-// optional: a missing one causes a BROKER-ENGINE error, never a later crash. Sources: the public interfaces of aedes
-// 1.x, aedes-persistence 10/11, mqemitter 7 and ioredis 5.
+// Types and lazy loading of the packages behind engine = aedes. The packages are optional: a missing one causes a
+// BROKER-ENGINE error, never a later crash. Sources: the public interfaces of aedes 1.x, aedes-persistence 10/11,
+// mqemitter 7 and ioredis 5.
 import { createRequire } from 'node:module';
 import type { Duplex, Readable } from 'node:stream';
 import { errorText, GatewayError } from '../../base/errors.ts';

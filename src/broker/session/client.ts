@@ -1,6 +1,6 @@
 // One MQTT connection: dispatches each packet to its current phase. This is the only place that turns a ProtocolError
-// into a response. Made by broker/native/engine.ts for every accepted connection. reader.ts frames the packets;
-// ConnectPhase (connect/phase.ts) handles them until CONNACK, Served (served.ts) afterwards.
+// into a response. reader.ts frames the packets; ConnectPhase (connect/phase.ts) handles them until CONNACK, Served
+// (served.ts) afterwards.
 import { errorText, ProtocolError } from '../../base/errors.ts';
 import { Writer } from '../../base/writer.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';

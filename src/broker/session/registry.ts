@@ -1,5 +1,5 @@
-// A broker's sessions by client id: opening, disconnect handling and expiry. Wills are in wills.ts. Called by
-// connect/opening.ts (open) and client.ts (close). Sources: MQTT 5.0 sections 3.1.2.11.2, 4.1; 3.1.1 section 3.1.2.4.
+// A broker's sessions by client id: opening, disconnect handling and expiry. Wills are in wills.ts. Sources: MQTT 5.0
+// sections 3.1.2.11.2, 4.1; 3.1.1 section 3.1.2.4.
 import type { Access, Identity } from '../../auth/auth.ts';
 import type { Version } from '../../mqtt/packet.ts';
 import { isShared } from '../../mqtt/topic.ts';

@@ -1,6 +1,5 @@
-// An admitted client's state: session, pending acknowledgements and packet handlers. Made by client.ts just before
-// CONNACK; lives until the client disconnects. PUBLISH bypasses this file and goes to publish/publish.ts. Closes
-// nothing itself.
+// An admitted client's state: session, pending acknowledgements and packet handlers. PUBLISH bypasses this file and
+// goes to publish/publish.ts. Closes nothing itself.
 import type { Access, Credentials } from '../../auth/auth.ts';
 import { sleep } from '../../base/clock.ts';
 import { ProtocolError } from '../../base/errors.ts';

@@ -1,5 +1,4 @@
-// The marks of a block, which record what has become of its entries (block.ts). Pure; used by the writers of both
-// databases.
+// The marks of a block, which record what has become of its entries (block.ts). Pure.
 
 import type { Value } from '../sqlite/driver.ts';
 import { FINISHED, MARK_BYTES, readIndex } from './block.ts';

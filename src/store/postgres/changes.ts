@@ -1,5 +1,5 @@
-// The net effect of one batch on the tables of PostgreSQL, as the arguments of one call of `apply` (schema.ts). Made by
-// writer.ts for each batch. Does no I/O: the caller reads the blocks that ranges() names and passes them to settle().
+// The net effect of one batch on the tables of PostgreSQL, as the arguments of one call of `apply` (schema.ts). Does no
+// I/O: the caller reads the blocks that ranges() names and passes them to settle().
 
 import { FINISHED, readVarints } from '../format/block.ts';
 import { BlockBuilder, type FramedEntry } from '../format/block-builder.ts';

@@ -1,5 +1,5 @@
-// Reads a broker's data from PostgreSQL: everything but queued messages at a start, and pages of queues. Called by
-// writer.ts and by `tidegate store`. Changes nothing.
+// Reads a broker's data from PostgreSQL: everything but queued messages at a start, and pages of queues. Changes
+// nothing.
 import type { BlockPage, StoredBlock } from '../format/block.ts';
 import { readVarints } from '../format/block.ts';
 import { isIntact } from '../format/block-builder.ts';

@@ -1,7 +1,6 @@
-// The statements by which gateways agree on a broker's owner. All times are the database's. Called by
-// gateway/cluster/ and by `tidegate store`. Has no timers: the caller decides when to claim and to renew.
-// Invariants: a claim succeeds only after the last lease has ended or was released, and raises the epoch; an owner of
-// an earlier epoch can neither renew nor write.
+// The statements by which gateways agree on a broker's owner. All times are the database's. Has no timers: the caller
+// decides when to claim and to renew. Invariants: a claim succeeds only after the last lease has ended or was released,
+// and raises the epoch; an owner of an earlier epoch can neither renew nor write.
 import { randomUUID } from 'node:crypto';
 import { version } from '../../base/version.ts';
 import type { PostgresConnection, PostgresError } from './connection.ts';

@@ -1,7 +1,7 @@
 // TLS contexts and peer certificates. Reads and validates keys and certificates (files or inline PEM), builds contexts
-// from them, and extracts a peer certificate's fields. Called by tls.ts for both sides. Fails closed: a file without
-// the expected certificate, key or CRL is an error, because TLS would silently take empty text to mean "none" or "the
-// system CAs". Source: RFC 2253 (subject), RFC 7468 (PEM), Node's tls.createSecureContext.
+// from them, and extracts a peer certificate's fields. Fails closed: a file without the expected certificate, key or
+// CRL is an error, because TLS would silently take empty text to mean "none" or "the system CAs". Source: RFC 2253
+// (subject), RFC 7468 (PEM), Node's tls.createSecureContext.
 import { constants, createHash, randomBytes, type X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls';
 import { PSK_CIPHERS, SERVER_CIPHERS } from '../../base/ciphers.ts';

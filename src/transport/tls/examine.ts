@@ -1,6 +1,6 @@
-// Inspects a TLS server's certificate: names, validity and whether it would be trusted. Called by
-// gateway/probe/probe.ts for "test connection" and `tidegate doctor`. Uses a separate connection that sends nothing
-// after the handshake, so an untrusted server learns nothing. Source: RFC 5280, Node's verification codes.
+// Inspects a TLS server's certificate: names, validity and whether it would be trusted. Uses a separate connection that
+// sends nothing after the handshake, so an untrusted server learns nothing. Source: RFC 5280, Node's verification
+// codes.
 import type { X509Certificate } from 'node:crypto';
 import { isIP, type Socket } from 'node:net';
 import { checkServerIdentity, connect } from 'node:tls';

@@ -1,5 +1,4 @@
-// Encodes CONNACK for accepted and refused clients. See MQTT 5.0 and 3.1.1 section 3.2. Called by connect.ts and
-// phase.ts; broker/aedes/front.ts also uses it for refusals. Makes no decisions.
+// Encodes CONNACK for accepted and refused clients. See MQTT 5.0 and 3.1.1 section 3.2. Makes no decisions.
 import { encodeConnack } from '../../../mqtt/codec/connect.ts';
 import type { ConnectPacket, Qos, Version } from '../../../mqtt/packet.ts';
 import { CONNACK } from '../../../mqtt/packet-type.ts';

@@ -1,7 +1,7 @@
-// CONNECT as an array of named steps: read CONNECT_STEPS from top to bottom. Run by phase.ts for a connection's
-// first packet. A step returns null (continue), a refusal, a promise of either, or BY_AUTH to wait for an AUTH
-// exchange. A refused client has no side effects: authentication precedes takeover, and the will applies only after
-// CONNACK 0. Sources: MQTT 5.0 sections 3.1.4 and 4.12, 3.1.1 section 3.1.4.
+// CONNECT as an array of named steps: read CONNECT_STEPS from top to bottom. A step returns null (continue), a refusal,
+// a promise of either, or BY_AUTH to wait for an AUTH exchange. A refused client has no side effects: authentication
+// precedes takeover, and the will applies only after CONNACK 0. Sources: MQTT 5.0 sections 3.1.4 and 4.12, 3.1.1
+// section 3.1.4.
 import { randomBytes } from 'node:crypto';
 import type { AuthResult, Credentials } from '../../../auth/auth.ts';
 import { Hold } from '../../../mqtt/message.ts';

@@ -1,6 +1,5 @@
 // Enhanced authentication of one client (MQTT 5.0 section 4.12). An AUTH exchange runs at CONNECT and whenever the
-// client re-authenticates. Made by phase.ts, which acts on the outcome; served.ts keeps it for later exchanges. The
-// methods come from auth/.
+// client re-authenticates. The methods come from auth/.
 import type { Access, Credentials, EnhancedExchange, EnhancedStep, Identity } from '../../../auth/auth.ts';
 import { ProtocolError } from '../../../base/errors.ts';
 import type { Frame } from '../../../mqtt/codec/codec.ts';

@@ -1,6 +1,5 @@
 // Delayed messages ($delayed/<seconds>/<topic>). Each is stored as the will of its own pseudo-session, so it survives a
-// crash, and is authorized with its publisher's permissions at the time it is due. Made by broker/, one per broker.
-// Bounded in count and bytes.
+// crash, and is authorized with its publisher's permissions at the time it is due. Bounded in count and bytes.
 import type { Absentees } from '../../../auth/auth.ts';
 import type { Clock, Timer } from '../../../base/clock.ts';
 import type { Drops } from '../../../base/drops.ts';

@@ -1,6 +1,6 @@
-// Resolves the topic of each PUBLISH on a connection, by bytes or alias, and caches its clearance (admission/). Made by
-// publish.ts, which calls it for every packet. A cached topic costs one byte comparison and one bit; the cache is
-// cleared when permissions or policies change. Topic rules: MQTT 5.0 sections 3.3.2.1, 3.3.2.3.4 and 4.7.
+// Resolves the topic of each PUBLISH on a connection, by bytes or alias, and caches its clearance (admission/). A
+// cached topic costs one byte comparison and one bit; the cache is cleared when permissions or policies change. Topic
+// rules: MQTT 5.0 sections 3.3.2.1, 3.3.2.3.4 and 4.7.
 import type { Access, Identity } from '../../../auth/auth.ts';
 import { ProtocolError } from '../../../base/errors.ts';
 import { BUFFER_BYTES, ENTRY_BYTES, OBJECT_BYTES, textBytes } from '../../../base/ledger.ts';

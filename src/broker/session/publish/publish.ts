@@ -1,7 +1,6 @@
-// Handles a client's PUBLISH: decodes it, submits it to admission/ and acknowledges it. See MQTT 5.0 and 3.1.1
-// section 3.3. One per connection; called by reader.ts for every PUBLISH. This is the hottest path: topics are looked
-// up by their bytes (named.ts) and QoS 0 packets with the same targets are delivered as one run, both without
-// allocating.
+// Handles a client's PUBLISH: decodes it, submits it to admission/ and acknowledges it. See MQTT 5.0 and 3.1.1 section
+// 3.3. One per connection. This is the hottest path: topics are looked up by their bytes (named.ts) and QoS 0 packets
+// with the same targets are delivered as one run, both without allocating.
 
 import type { Access, Identity } from '../../../auth/auth.ts';
 import { ProtocolError } from '../../../base/errors.ts';

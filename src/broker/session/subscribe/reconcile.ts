@@ -1,5 +1,5 @@
 // Brings a session's subscriptions in line with the present users, rights and rewrite rules, whether its client is
-// connected or not. Called by native/engine.ts, after a start as after a reload or a change of accounts.
+// connected or not.
 import type { Identity } from '../../../auth/auth.ts';
 import type { StoredSubscription } from '../../../store/store.ts';
 import type { ClientPolicy } from '../../policy/policy.ts';

@@ -1,6 +1,5 @@
 // Adds and removes a session's subscriptions. Keeps the router, journal, quota counts and exclusive filters
-// ($exclusive/...) in sync. Called by subscribe.ts for packets, and wherever else subscriptions change. Validation is
-// up to the caller.
+// ($exclusive/...) in sync. Validation is up to the caller.
 import { EXCLUSIVE_PREFIX, isShared, parseShare } from '../../../mqtt/topic.ts';
 import type { StoredSubscription } from '../../../store/store.ts';
 import { countSubscriptions } from '../quotas.ts';
