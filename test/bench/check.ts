@@ -123,7 +123,9 @@ async function main(): Promise<void> {
     }
     const both = [shipped(root), shipped(older.folder)];
     for (const load of fleets) {
-      const [now, before] = await compareFleet(both, load, Number(values.rounds), Number(values.seconds));
+      // Both are equally cold, and many rounds tell more than long ones.
+      const brief = { ...load, warmUpMs: 2000 };
+      const [now, before] = await compareFleet(both, brief, Number(values.rounds), Number(values.seconds));
       if (now === null || before === null) throw new Error(`${load.name} was not measured`);
       const [cost, memory] = [before.messageUs / now.messageUs, before.peakMb / now.peakMb];
       const bad = Math.min(cost, memory) < least || now.lost > 0;

@@ -1,5 +1,5 @@
 // One run of a fleet against one broker: devices that each send one small reading a write, and one reader of them all.
-// Used by fleet.ts. Paces by polling the clock, because a timer would send in bursts; that takes a core.
+// Paces by polling the clock, because a timer would send in bursts; that takes a core.
 import { setImmediate as nextRound, setTimeout as pause } from 'node:timers/promises';
 import { Wire } from '../../src/cli/bench/wire.ts';
 import { encodePublish } from '../../src/mqtt/codec/publish.ts';
@@ -8,7 +8,6 @@ import type { DialTarget } from '../../src/transport/transport.ts';
 import { Device, devices, local, storm } from './device.ts';
 import type { Server } from './server.ts';
 
-const WARM_UP_MS = 2000;
 /** How long messages in flight may take to arrive after the last one was sent. */
 const DRAIN_MS = 3000;
 /** The payload ends with the time of sending, in milliseconds, and a brace. */
@@ -28,6 +27,8 @@ export interface FleetLoad {
   /** Of each device; 10 by default. */
   readonly topics?: number;
   readonly tls?: boolean;
+  /** Time for V8 to optimise; by default that of 30,000 messages, between 10 and 60 s. */
+  readonly warmUpMs?: number;
   /** Further configuration of the gateway. */
   readonly conf?: string;
   /** All devices connect at once. */
@@ -46,7 +47,6 @@ export interface FleetFigures {
   readonly peakMb: number;
   /** NaN while the reader is away. */
   readonly p99Us: number;
-  readonly diskBytesPerSecond: number;
   readonly lost: number;
 }
 
@@ -149,13 +149,12 @@ export async function runFleet(
   const connectUs = ((server.threadSeconds() - idleCpu) * 1e6) / load.devices;
   try {
     if (load.rate === 0) traffic.flood(fleet);
-    await traffic.run(fleet, WARM_UP_MS);
+    await traffic.run(fleet, load.warmUpMs ?? Math.min(60_000, Math.max(10_000, 30e6 / (load.rate || 30e6))));
     const latencies: number[] = [];
-    const [sentBefore, cpuBefore, diskBefore] = [traffic.sent, server.threadSeconds(), server.diskBytes()];
+    const [sentBefore, cpuBefore] = [traffic.sent, server.threadSeconds()];
     traffic.latencies = latencies;
     await traffic.run(fleet, seconds * 1000);
     const [messages, cpu] = [traffic.sent - sentBefore, server.threadSeconds() - cpuBefore];
-    const diskBytesPerSecond = (server.diskBytes() - diskBefore) / seconds;
     traffic.latencies = null;
     traffic.sending = false;
     const lost = (): number => (load.reader === 'away' ? 0 : traffic.sent - traffic.received);
@@ -163,7 +162,7 @@ export async function runFleet(
     const p99Us = 1000 * Float64Array.from(latencies).sort()[Math.floor(latencies.length * 0.99)];
     const [rate, messageUs] = [messages / seconds, (cpu * 1e6) / messages];
     const peakMb = server.rssMb('VmHWM');
-    return { rate, messageUs, connectUs, connectSeconds, peakMb, p99Us, diskBytesPerSecond, lost: lost() };
+    return { rate, messageUs, connectUs, connectSeconds, peakMb, p99Us, lost: lost() };
   } finally {
     for (const wire of [reader, ...fleet.map((device) => device.wire)]) wire.close();
   }

@@ -1,6 +1,5 @@
-// The first tables of `make bench`: fleets of devices on the gateway as it is shipped (store, console and log on)
-// beside other brokers, and the sizing that follows from them. check.ts guards the same loads. Each run has a fresh
-// process.
+// The first table of `make bench`: fleets of devices on the gateway as it is shipped (store, console and log on)
+// beside other brokers. check.ts guards the same loads. Each run has a fresh process.
 import { setTimeout as pause } from 'node:timers/promises';
 import { clientTls } from '../harness/certificates.ts';
 import { local } from './device.ts';
@@ -85,7 +84,6 @@ function medians(runs: readonly FleetFigures[]): FleetFigures {
     connectSeconds: of('connectSeconds'),
     peakMb: of('peakMb'),
     p99Us: of('p99Us'),
-    diskBytesPerSecond: of('diskBytesPerSecond'),
     lost: runs.reduce((sum, run) => sum + run.lost, 0),
   };
 }
@@ -134,18 +132,10 @@ function cell(load: FleetLoad, figures: FleetFigures | null): string {
   if (figures === null) return '-';
   const { messageUs, peakMb, p99Us, connectUs, connectSeconds, lost } = figures;
   const storm = load.storm ? `; all connected in ${whole(connectSeconds)} s` : '';
-  return (
-    [messageUs, peakMb, p99Us, connectUs].map(whole).join(' / ') + storm + (lost > 0 ? `, ${whole(lost)} lost` : '')
-  );
+  return [messageUs, peakMb, p99Us, connectUs].map(whole).join('/') + storm + (lost > 0 ? `, ${whole(lost)} lost` : '');
 }
 
-function sizing(load: FleetLoad, { rate, messageUs, peakMb, diskBytesPerSecond }: FleetFigures): string {
-  const share = whole((rate * messageUs) / 1e4);
-  const flash = whole((diskBytesPerSecond * 3600) / 1e6);
-  return `| ${load.text} | ${whole(rate)} | ${share} % | ${whole(peakMb)} MB | ${flash} MB |`;
-}
-
-/** Builds both tables. The first contender is the gateway; its losses fail the run. */
+/** The first contender is the gateway; its losses fail the run. */
 export async function fleetLines(
   contenders: readonly Contender[],
   loads: readonly FleetLoad[],
@@ -153,19 +143,16 @@ export async function fleetLines(
   seconds: number,
 ): Promise<string[]> {
   const names = contenders.map(({ name }) => name);
-  const compared = [`| load | ${names.join(' | ')} |`, `|---|${'---|'.repeat(names.length)}`];
-  const sized = [
-    '| sizing | messages a second | of one core | peak memory | disk writes an hour |',
-    '|---|---|---|---|---|',
-  ];
+  const lines = [`| load | of one core | ${names.join(' | ')} |`, `|---|--:|${'---|'.repeat(names.length)}`];
   for (const load of loads) {
     const figures = await compareFleet(contenders, load, rounds, seconds);
-    compared.push(`| ${load.text} | ${figures.map((one) => cell(load, one)).join(' | ')} |`);
-    console.error(compared.at(-1));
     const [ours] = figures;
     if (ours === null) continue;
-    sized.push(sizing(load, ours));
+    const text = load.rate === 0 ? `${load.text}: ${whole(ours.rate)}/s` : load.text;
+    const share = `${whole((ours.rate * ours.messageUs) / 1e4)} %`;
+    lines.push(`| ${[text, share, ...figures.map((one) => cell(load, one))].join(' | ')} |`);
+    console.error(lines.at(-1));
     if (ours.lost > 0) process.exitCode = 1;
   }
-  return [...compared, '', ...sized];
+  return lines;
 }

@@ -117,6 +117,9 @@ const WEAR = 'wear';
 /** The --only names of all fleet loads, and of everything but them. */
 const FLEET = 'fleet';
 const OTHERS = 'others';
+/** The --only name of the rows that docs/benchmarks.md shows beside the fleet's. */
+const PAGE_ROWS = 'page';
+const ON_PAGE = ['topics', 'qos1', '16k', 'single', 'mqtt2nng', 'nngtopics', 'durable-200', 'latency', REST];
 
 async function main(): Promise<void> {
   const [load] = os.loadavg();
@@ -131,7 +134,7 @@ async function main(): Promise<void> {
       write: { type: 'boolean', default: false },
     },
   });
-  const asked = values.only?.split(',') ?? [FLEET, OTHERS];
+  const asked = (values.only?.split(',') ?? [FLEET, OTHERS]).flatMap((name) => (name === PAGE_ROWS ? ON_PAGE : name));
   const others = [...SCENARIOS.map((s) => s.name), REST, CROWDS, WORK, STANDBY, WEAR];
   const names = [FLEET, ...FLEET_LOADS.map(({ name }) => name), OTHERS, ...others];
   const unknown = asked.filter((name) => !names.includes(name));

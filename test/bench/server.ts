@@ -160,11 +160,6 @@ ${withPorts(more, { tls })}
     return readdirSync(folder).reduce((sum, thread) => sum + nsOf(thread), 0) / 1e9;
   }
 
-  /** Bytes sent to the disk so far, in whole pages. Linux only. */
-  diskBytes(): number {
-    return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${this.child?.pid}/io`, 'utf8'))?.[1]);
-  }
-
   /** Megabytes written to files and sockets so far. Linux only. */
   writtenMb(): number {
     return Number(/wchar: (\d+)/.exec(readFileSync(`/proc/${this.child?.pid}/io`, 'utf8'))?.[1]) / 2 ** 20;

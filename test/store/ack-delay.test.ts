@@ -267,6 +267,14 @@ describe('a publisher that waits', () => {
     });
   });
 
+  test('has its messages of QoS 2 delivered without waiting for shared commits', async () => {
+    const s = await site();
+    await s.receiver(1, 't/#', 2);
+    await s.publisher({ qos: 2, everyMs: (n) => (n < 29 ? 20 : 1e6) });
+    expect((await s.measure(0, 29 * 20 + 3 * COMMIT_MS)).acknowledged).toBe(30);
+    expect(s.room.broker.client('receiver t/#')).toMatchObject({ queued: 0, inflight: 0 });
+  });
+
   test('has its first message committed at once, among devices that do not wait', async () => {
     const s = await site();
     await s.receiver(null);

@@ -354,3 +354,12 @@ describe('compaction', () => {
     expect(left.map((e) => e.kind)).toEqual([DONE]);
   });
 });
+
+test('a barrier without events of its own waits for those of the barrier before it', () => {
+  const log = new OpenLog();
+  waiting(log, new Slot(1, 'away', 0), 1);
+  const [first, second] = [new Hold(), new Hold()];
+  log.barrier(first, 0, null);
+  log.barrier(second, 0, null);
+  expect([second.open, close(log).batch.holds]).toEqual([true, [second]]);
+});

@@ -26,14 +26,14 @@ export const MENDS: readonly Mend[] = [
   {
     fault: 'a retained message is judged without the listener of its publisher',
     folder: 'broker/session',
-    now: 'if (arrival) return { ...arrival, clientId,',
-    before: "if (arrival) return { ...arrival, listener: '', clientId,",
+    now: 'absentees.current({ ...arrival, clientId,',
+    before: "absentees.current({ ...arrival, listener: '', clientId,",
   },
   {
     fault: 'the same name in another password file continues a session',
-    folder: 'broker/session',
-    now: " && realm !== null && realm === (identity.realm ?? '')",
-    before: '',
+    folder: 'auth',
+    now: "(this.absentees.current(owner).realm ?? '') === (client.realm ?? '')",
+    before: 'true',
   },
   {
     fault: 'another user destroys a stored session',
@@ -43,9 +43,9 @@ export const MENDS: readonly Mend[] = [
   },
   {
     fault: 'the will of a removed user is sent',
-    folder: 'broker/session',
-    now: 'access.vouches(identity) && access.authorizer.publish(identity, topic, will',
-    before: 'access.authorizer.publish(identity, topic, will',
+    folder: 'broker/admission',
+    now: '(!submitter.absent || access.vouches(identity))',
+    before: 'true',
   },
   {
     fault: 'an acknowledgement of the wrong kind is accepted',
@@ -74,8 +74,8 @@ export const MENDS: readonly Mend[] = [
   {
     fault: 'a shared message that is too large for one member is lost',
     folder: 'broker/delivery',
-    now: 'share === null || !this.redeliver(share, message)',
-    before: 'true',
+    now: 'if (share === null || hasExpired(message, this.clock)) return false;',
+    before: 'if (share === null || message.bytes > 0) return false;',
   },
   {
     fault: 'QoS 2 that a full store refuses reaches some subscribers',

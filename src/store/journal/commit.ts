@@ -543,7 +543,6 @@ export class Committer {
   private recovered(): void {
     this.state = 'running';
     this.backoff.reset();
-    this.judge();
     this.planSoon();
     for (const then of this.stalled.splice(0)) this.whenDurable(then);
   }

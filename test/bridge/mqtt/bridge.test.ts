@@ -346,6 +346,19 @@ describe('local to remote', () => {
     expect(await again.publish()).toMatchObject({ payload: 'one', qos: 1, dup: true });
   });
 
+  test('acknowledgements are not in doubt if it is the gateway that ends the connection', async () => {
+    const b = bench({ ...FORWARD, cleanStart: false, maxInflight: 19 });
+    const call = await b.connected();
+    b.publish('up/a', 'two', 2);
+    b.publish('up/a', 'one', 1);
+    await call.publish();
+    call.ack(PUBACK, (await call.publish()).packetId);
+    // Only a server gets this packet.
+    call.send(Buffer.from([PINGREQ << 4, 0]));
+    await b.clock.advanceAsync(10);
+    expect([b.bridge.status().state, b.outbox.length]).toEqual(['retrying', 1]);
+  });
+
   test('a message acknowledged amid open exchanges is forgotten once the connection lasts a second', async () => {
     const b = bench({ ...FORWARD, cleanStart: false, maxInflight: 19 }, [], true);
     const call = await b.connected();
