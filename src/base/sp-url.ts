@@ -1,8 +1,10 @@
 // Parses and validates SP URLs.
 // Called by the drivers of sp/, the supervisor, config/ and cli/. Pure: no name resolution or I/O.
 // Sources: nng's URL forms (nng_tcp, nng_ipc, nng_abstract, nng_inproc, nng_tls, nng_ws).
+
 import { isIP } from 'node:net';
 import { GatewayError } from './errors.ts';
+import { urlHost } from './url.ts';
 
 interface Address {
   readonly host: string;
@@ -122,6 +124,6 @@ function withFamily(url: string, host: string, port: number): Address {
 export function withPort(url: string, port: number): string {
   const parsed = parseSpUrl(url);
   if (!('port' in parsed)) return url;
-  const host = parsed.host.includes(':') ? `[${parsed.host}]` : parsed.host;
+  const host = urlHost(parsed.host);
   return `${parsed.scheme}${parsed.family ?? ''}://${host}:${port}${'path' in parsed ? parsed.path : ''}`;
 }

@@ -4,6 +4,11 @@ import { unescape as decode } from 'node:querystring';
 /** The value of `proxy_url` that takes the proxy from https_proxy, http_proxy, all_proxy and no_proxy. */
 export const PROXY_FROM_ENVIRONMENT = 'env';
 
+/** A host as it stands before a port: an IPv6 address in brackets. */
+export function urlHost(host: string): string {
+  return host.includes(':') ? `[${host}]` : host;
+}
+
 /** Masks the password and the values of the query: wss://user:***@host/mqtt?token=***. */
 export function maskUrl(url: string): string {
   // A plain "/" or "?" in a password hides where it ends, so everything that may belong to it is masked.

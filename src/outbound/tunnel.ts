@@ -7,7 +7,14 @@ import { setImmediate } from 'node:timers/promises';
 import { networkTest } from '../base/networks.ts';
 import { systemErrorText } from '../base/system-error.ts';
 import { SYSTEM_TLS } from '../base/system-tls.ts';
-import { basicAuthorization, checkProxyUrl, credentialsOf, hostOf, PROXY_FROM_ENVIRONMENT } from '../base/url.ts';
+import {
+  basicAuthorization,
+  checkProxyUrl,
+  credentialsOf,
+  hostOf,
+  PROXY_FROM_ENVIRONMENT,
+  urlHost,
+} from '../base/url.ts';
 import { type Attempt, dialError } from './attempt.ts';
 import type { Destination } from './outbound.ts';
 import { connectDirect } from './race.ts';
@@ -83,7 +90,7 @@ export function proxyHeaders(proxy: URL): Record<string, string> {
 
 function askHttp(socket: Socket, proxy: URL, { host, port }: Destination): Promise<void> {
   return new Promise((resolve, reject) => {
-    const path = `${isIP(host) === 6 ? `[${host}]` : host}:${port}`;
+    const path = `${urlHost(host)}:${port}`;
     const headers = { host: path, connection: 'keep-alive', ...proxyHeaders(proxy) };
     const asked = request({ createConnection: () => socket, method: 'CONNECT', path, headers });
     asked.on('error', reject);

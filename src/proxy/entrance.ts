@@ -306,6 +306,7 @@ function word(reason: string): string {
 function doorDiffers(before: ProxyOptions, after: ProxyOptions): boolean {
   const door = (o: ProxyOptions): string =>
     JSON.stringify([
+      o.protocol,
       o.host,
       o.port,
       o.otherBinds,

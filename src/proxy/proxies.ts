@@ -69,8 +69,8 @@ export class Proxies {
       }),
     );
     for (const [name, entrance] of this.entrances) {
-      const protocol = entrance instanceof DatagramEntrance ? 'udp' : 'tcp';
-      if (wanted.get(name)?.protocol === protocol) continue;
+      const protocol = wanted.get(name)?.protocol;
+      if (protocol !== undefined && (protocol === 'udp') === entrance instanceof DatagramEntrance) continue;
       this.entrances.delete(name);
       await this.retire(entrance, before.get(name));
     }

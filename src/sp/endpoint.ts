@@ -7,6 +7,7 @@ import type { Clock, Timer } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
 import { type SpUrl, withPort } from '../base/sp-url.ts';
 import { SYSTEM_TLS } from '../base/system-tls.ts';
+import { urlHost } from '../base/url.ts';
 import { lookupHost } from '../outbound/lookup.ts';
 import type { Connection, DialTarget, Listener } from '../transport/transport.ts';
 import type { ProtocolRow } from './pattern.ts';
@@ -238,7 +239,7 @@ function dialTarget(url: SpUrl, address: string | null, context: EndpointContext
     }
     case 'ws':
     case 'wss': {
-      const host = url.host.includes(':') ? `[${url.host}]` : url.host;
+      const host = urlHost(url.host);
       const text = `${url.scheme}://${host}:${url.port}${url.path}`;
       return {
         kind: url.scheme,

@@ -9,6 +9,7 @@ import type { Clock, Timer } from '../base/clock.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
 import { parseSpUrl, type SpUrl } from '../base/sp-url.ts';
 import type { Turn } from '../base/turn.ts';
+import { urlHost } from '../base/url.ts';
 import { copyBytes } from '../base/writer.ts';
 import { lookupHost } from '../outbound/lookup.ts';
 import { SocketHandlers } from './handlers.ts';
@@ -324,5 +325,5 @@ async function addressesOf(endpoint: NanomsgEndpoint): Promise<string[]> {
   const asWritten = mode === 'dial' || host === '*' || isIP(host) !== 0;
   const hosts = asWritten ? [host] : await lookupHost(host, { family });
   const rest = `${parsed.port}${'path' in parsed ? parsed.path : ''}`;
-  return [...new Set(hosts)].map((one) => `${scheme}://${one.includes(':') ? `[${one}]` : one}:${rest}`);
+  return [...new Set(hosts)].map((one) => `${scheme}://${urlHost(one)}:${rest}`);
 }

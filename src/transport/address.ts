@@ -1,7 +1,9 @@
 // Parses and formats "host:port", and normalizes IPv6 and dual-stack addresses. Called by every listener and by
 // dial.ts; gateway/transports.ts parses configured addresses with it. Pure; never resolves a name. Source: RFC 3986
 // section 3.2.2 (brackets), RFC 4291 section 2.5.5.2 (IPv4-mapped addresses), RFC 1035 section 2.3.4 (name length).
+
 import { isIP } from 'node:net';
+import { urlHost } from '../base/url.ts';
 
 export interface HostPort {
   /** A name, an IPv4 or IPv6 address without brackets, or "*" for every address. */
@@ -46,7 +48,7 @@ export function parseHostPort(text: string): HostPort | null {
 
 /** "host:port", with brackets where the host is an IPv6 address. */
 export function formatHostPort(host: string, port: number): string {
-  return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+  return `${urlHost(host)}:${port}`;
 }
 
 /** Unwraps an IPv4-mapped IPv6 address and returns others unchanged; "" for undefined. */

@@ -1,7 +1,7 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is a proxy template here
 // Clients through a proxy, from their first byte to their line in the metrics, with in-memory connections and a fake
 // clock.
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { GatewayError } from '../../src/base/errors.ts';
 import { encodeConnack } from '../../src/mqtt/codec/connect.ts';
 import { encodePublish } from '../../src/mqtt/codec/publish.ts';
@@ -158,6 +158,14 @@ describe('a client', () => {
     expect((await send(connectBytes({ clientId: 'bad', version: 5 }))).all.toString('hex')).toBe('2003008700');
     expect(dialled).toEqual([]);
     expect(value('refused_total', { status: '403' })).toBe(1);
+  });
+
+  it('finds a WebSocket proxy listening all through a reload that does not change it', async () => {
+    const { parts } = memoryParts();
+    const listen = vi.fn(parts.transports.listen);
+    running = new Proxies({ ...parts, transports: { ...parts.transports, listen } });
+    const options = { proxies: [proxyOptions({ protocol: 'ws' })], upstreams: [upstreamOptions('pool', [A])] };
+    expect([await running.apply(options), await running.apply(options), listen.mock.calls.length]).toEqual([[], [], 1]);
   });
 
   it('waits connect_timeout for a server, then asks the next one', async () => {

@@ -4,6 +4,7 @@
 import { readlinkSync } from 'node:fs';
 import { namesOrEmpty, textOrEmpty } from '../../base/optional-files.ts';
 import { listenErrorText } from '../../base/system-error.ts';
+import { urlHost } from '../../base/url.ts';
 import type { Config } from '../../config/config.ts';
 import { needsOf } from '../../gateway/addresses.ts';
 import { bindError } from '../../gateway/probe/nng.ts';
@@ -33,7 +34,7 @@ function wantedPorts(config: Config): WantedPort[] {
 export async function checkPorts(config: Config, pids: readonly number[]): Promise<Finding[]> {
   const found = new Findings('ports');
   for (const { key, host, port } of wantedPorts(config)) {
-    const about = `${key}: ${host.includes(':') ? `[${host}]` : host}:${port}`;
+    const about = `${key}: ${urlHost(host)}:${port}`;
     const error = await bindError(host, port);
     if (error === null) {
       found.ok(`${about} is free`);

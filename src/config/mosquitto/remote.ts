@@ -1,6 +1,8 @@
 // Converts the bridges of a mosquitto.conf to bridges.mqtt. TLS is preserved, and the same session is used on every
 // start. Sources: mosquitto.conf(5), observed behaviour of mosquitto 2.0.11.
+
 import { isIP } from 'node:net';
+import { urlHost } from '../../base/url.ts';
 import type { Report } from '../report.ts';
 import { child, listOf, put } from '../text/grow.ts';
 import { type BlockNode, blockNode, FORBIDDEN_KEY, MAX_KEY } from '../text/node.ts';
@@ -57,7 +59,7 @@ function placeServers({ settings, at, name }: BridgeDraft, block: BlockNode, rep
     const host = found?.[1] ?? address;
     if (tls && !psk && isIP(host) !== 0 && settings.flag('bridge_insecure') !== true)
       tell(line, report, `the certificate must have ${host} in subjectAltName; mosquitto also takes its common name`);
-    urls.push(`${scheme}://${host.includes(':') ? `[${host}]` : host}:${found?.[2] ?? '1883'}`);
+    urls.push(`${scheme}://${urlHost(host)}:${found?.[2] ?? '1883'}`);
   }
   if (line === undefined || urls.length === 0) {
     report.invalid(at, 'connection', `${name} has no address`);

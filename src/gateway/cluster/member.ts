@@ -1,6 +1,7 @@
 // A process that shares a broker with others through PostgreSQL: a standby until it wins the lease, then the owner
 // until it loses or hands it over. Run by cli/start.ts in place of a gateway. Each role gets a new gateway, so a
 // take-over is a start after a crash, and nothing of a lost term stays in memory.
+import { Mutex } from '../../base/mutex.ts';
 import { mkdir } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
@@ -60,7 +61,7 @@ export class ClusterMember implements Service {
   /** The last answer of the database, or why there is none. */
   private status: BrokerStatus | string = 'it has not answered yet';
   /** Changes of role, one after the other. */
-  private line: Promise<unknown> = Promise.resolve();
+  private readonly changing = new Mutex();
   private changes = 0;
   /** After a take-over has failed, others get their turn until then. */
   private claimAtMs = 0;
@@ -109,7 +110,7 @@ export class ClusterMember implements Service {
   async stop(deadlineMs: number): Promise<void> {
     this.stopping = true;
     // A take-over that waits for the database must not hold up the stop.
-    if (this.changes > 0) await within(this.parts.clock, FAREWELL_MS, this.line);
+    if (this.changes > 0) await within(this.parts.clock, FAREWELL_MS, this.changing.idle());
     if (this.changes > 0) this.ownership?.end();
     await this.change(() => this.retire(deadlineMs));
     if (this.joined) await within(this.parts.clock, FAREWELL_MS, this.lease.leave());
@@ -117,7 +118,7 @@ export class ClusterMember implements Service {
   }
 
   async reload(): Promise<unknown> {
-    await this.line;
+    await this.changing.idle();
     const result = await this.gateway?.reload();
     await this.settle();
     return result;
@@ -215,9 +216,7 @@ export class ClusterMember implements Service {
 
   private change(work: () => Promise<void>): Promise<void> {
     this.changes++;
-    const next = this.line.then(work).finally(() => this.changes--);
-    this.line = next.catch(() => {});
-    return next;
+    return this.changing.run(() => work().finally(() => this.changes--));
   }
 
   /** A process that cannot even stand by ends with the rejection, and is left to its supervisor. */

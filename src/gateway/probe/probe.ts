@@ -6,7 +6,7 @@ import { isIP, type Socket } from 'node:net';
 import type { ProbeStep } from '../../admin/admin.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { systemErrorText } from '../../base/system-error.ts';
-import { hostOf, portOf } from '../../base/url.ts';
+import { hostOf, portOf, urlHost } from '../../base/url.ts';
 import type { MqttBridgeOptions } from '../../bridge/bridge.ts';
 import { remoteTarget } from '../../bridge/mqtt/connect.ts';
 import { askBroker, type MqttAnswers } from '../../bridge/mqtt/probe.ts';
@@ -49,7 +49,7 @@ function since(startedMs: number): number {
 /** Returns a connected socket, which the caller must destroy, or null on failure. */
 export async function connectStep(place: Destination, keys: Keys, steps: ProbeStep[]): Promise<Socket | null> {
   const startedMs = performance.now();
-  const about = place.host.includes(':') ? `[${place.host}]:${place.port}` : `${place.host}:${place.port}`;
+  const about = `${urlHost(place.host)}:${place.port}`;
   try {
     const socket = await openSocket(place, new Attempt(about, { timeoutMs: CONNECT_MS }));
     const text = `${socket.remoteAddress ?? ''}:${socket.remotePort ?? ''}`;

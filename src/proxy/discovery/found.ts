@@ -1,5 +1,6 @@
 // Discovered servers and their validation: address, weight, metadata and count. Used by the sources in this folder and
 // by discovery.ts. One malformed entry fails the whole response, so a partial list is never used.
+import { urlHost } from '../../base/url.ts';
 
 export interface DiscoveredServer {
   /** "host:port", host in brackets where it has colons. */
@@ -51,7 +52,7 @@ export function foundServer(
   if (typeof parsed !== 'number' || !Number.isInteger(parsed) || parsed < 1 || parsed > MAX_WEIGHT)
     throw new Error(`not a weight from 1 to ${MAX_WEIGHT}: ${String(weight).slice(0, 20)}`);
   return {
-    addr: host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`,
+    addr: `${urlHost(host)}:${port}`,
     host,
     port,
     weight: parsed,

@@ -1,6 +1,7 @@
 // One resolved address of a pool's server, with its balancing, failure and health state. Made by pool.ts; updated there
 // and in balance.ts and health.ts. Survives reloads and lookups while server and address are unchanged. Source: NGINX,
 // ngx_stream_upstream_round_robin (effective weight, fails, checked, accessed).
+import { urlHost } from '../../base/url.ts';
 import type { PeerView, ServerOptions } from '../proxy.ts';
 
 export class UpstreamPeer {
@@ -45,7 +46,7 @@ export class UpstreamPeer {
   get address(): string {
     const { path, port } = this.server;
     if (path !== null) return `unix:${path}`;
-    return this.host.includes(':') ? `[${this.host}]:${port}` : `${this.host}:${port}`;
+    return `${urlHost(this.host)}:${port}`;
   }
 
   /** Whether it is currently suspended after max_fails failures. */

@@ -1,9 +1,11 @@
 // A pool of servers (`upstreams.<name>`): peers, selection, dialing and failure tracking. Made and kept by proxies.ts;
 // dialing.ts takes selections from it. A reload updates it in place, preserving counts and suspensions. Host names are
 // resolved at start and every dns_refresh; a failed lookup keeps the current addresses.
+
 import { type Timer, within } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Cell } from '../../base/metrics.ts';
+import { urlHost } from '../../base/url.ts';
 import type { Connection, DialTarget } from '../../transport/transport.ts';
 import type { Facts } from '../connect/facts.ts';
 import { compileTemplate, type FactTemplate } from '../connect/template.ts';
@@ -334,7 +336,7 @@ function webTarget(
   tls: UpstreamOptions['tls'],
   path: string,
 ): DialTarget {
-  const place = host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
+  const place = `${urlHost(host)}:${port}`;
   const web = { url: `${tls === null ? 'ws' : 'wss'}://${place}${path}`, subprotocol: 'mqtt', address };
   return tls === null
     ? { kind: 'ws', ...web }

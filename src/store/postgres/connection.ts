@@ -1,6 +1,7 @@
 // One connection to the primary among a URL's hosts, made again whenever it is lost. The only file that uses `pg`.
 // Every statement is one round trip and its own transaction, and relies on no session state behind a pooler.
 // Sources: PostgreSQL manual, "Synchronous Replication" and "PostgreSQL Error Codes".
+import { Mutex } from '../../base/mutex.ts';
 import { isIP, type Socket } from 'node:net';
 import pg from 'pg';
 import { type Clock, type Timer, within } from '../../base/clock.ts';
@@ -79,7 +80,7 @@ export class PostgresConnection {
   private askedMs: number | null = null;
   /** The time that the bytes of the latest statement and its answer would take on a slow line. */
   private transferMs = (): number => 0;
-  private line: Promise<unknown> = Promise.resolve();
+  private readonly statements = new Mutex();
   /** Once aborted, no new connection is made. */
   private readonly dialing = new AbortController();
 
@@ -94,9 +95,7 @@ export class PostgresConnection {
 
   /** Runs one statement after the earlier ones. Throws PostgresError. `name` has it prepared once. */
   query<R = never>(text: string, values: readonly unknown[], limitMs: number, name?: string): Promise<R[]> {
-    const next = this.line.then(() => this.run({ text, values: [...values], name }, limitMs));
-    this.line = next.catch(() => {});
-    return next as Promise<R[]>;
+    return this.statements.run(() => this.run({ text, values: [...values], name }, limitMs)) as Promise<R[]>;
   }
 
   /** From here on all statements read one snapshot. That cannot outlive its connection, so none is made again. */

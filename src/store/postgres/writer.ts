@@ -4,6 +4,7 @@
 //   2. A batch is one statement, conditional on the tenure and on the number of the batch before it.
 //   3. No answer is not a failure: a batch in doubt is sent again, unchanged, until it commits cleanly or the tenure
 //      ends. Its holds wait meanwhile.
+import { Mutex } from '../../base/mutex.ts';
 import { sleep } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
@@ -54,7 +55,7 @@ export class PostgresWriter implements StoreWriter, WriterLink {
   private user: Pick<ThreadUser, 'message'> = { message: () => {} };
   /** failed: batches are refused until the journal has put its events in order again. ended: for good. */
   private state: 'running' | 'failed' | 'ended' = 'running';
-  private line: Promise<unknown> = Promise.resolve();
+  private readonly requests = new Mutex();
   private extents = new Map<number, Extent>();
   private readonly cache = new HeadCache();
   private lastBody = 0;
@@ -110,7 +111,7 @@ export class PostgresWriter implements StoreWriter, WriterLink {
   async stop(): Promise<void> {
     this.link = null;
     this.abandon();
-    await this.line;
+    await this.requests.idle();
   }
 
   frame(): ArrayBuffer | null {
@@ -120,23 +121,17 @@ export class PostgresWriter implements StoreWriter, WriterLink {
   }
 
   post(message: ToWriter): void {
-    void this.inLine(() => this.handle(message));
+    // A promise of its own, so that a failure is not swallowed.
+    void this.requests.run(() => this.handle(message)).then();
   }
 
   /** Stores a file that moves with the owner; null deletes it. Throws PostgresError. */
   putFile(name: string, text: string | null): Promise<void> {
-    return this.inLine(() => {
+    return this.requests.run(() => {
       const changes = this.newChanges();
       changes.record('file', 0, name, text === null ? null : [name, text]);
       return this.write(changes);
     });
-  }
-
-  private inLine(work: () => Promise<void>): Promise<void> {
-    const next = this.line.then(work);
-    this.line = next.catch(() => {});
-    // A separate promise, so that a failure that nobody handles is not swallowed.
-    return next.then();
   }
 
   private async handle(message: ToWriter): Promise<void> {

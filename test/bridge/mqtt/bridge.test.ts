@@ -356,7 +356,7 @@ describe('local to remote', () => {
     // Only a server gets this packet.
     call.send(Buffer.from([PINGREQ << 4, 0]));
     await b.clock.advanceAsync(10);
-    expect([b.bridge.status().state, b.outbox.length]).toEqual(['retrying', 1]);
+    expect([b.bridge.status().state, b.outbox.length]).toEqual(['error', 1]);
   });
 
   test('a message acknowledged amid open exchanges is forgotten once the connection lasts a second', async () => {
