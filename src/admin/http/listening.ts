@@ -1,9 +1,11 @@
 // A bound node:http or node:https server: common limits, binding and shutdown. Shutdown does not wait for idle peers.
+
 import type { Server } from 'node:http';
 import type { Server as TlsServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { GatewayError } from '../../base/errors.ts';
 import { listenErrorText } from '../../base/system-error.ts';
+import { urlHost } from '../../base/url.ts';
 import { CountedResponse, oneAtATime } from './pipelining.ts';
 
 /** Node's limits: bytes of request line and headers (431 beyond), then header, request and keep-alive timeouts. */
@@ -19,7 +21,7 @@ export const SERVER_OPTIONS = {
 
 /** "127.0.0.1:8081", "[::1]:8081". */
 export function addressText(host: string, port: number): string {
-  return `${host.includes(':') ? `[${host}]` : host}:${port}`;
+  return `${urlHost(host)}:${port}`;
 }
 
 /** Identifies the peer; the same for a TLS socket and its underlying socket. */

@@ -18,7 +18,7 @@ import {
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { systemErrorText } from '../../base/system-error.ts';
 import { SYSTEM_TLS } from '../../base/system-tls.ts';
-import { basicAuthorization, hostOf, portOf } from '../../base/url.ts';
+import { basicAuthorization, hostOf, portOf, urlHost } from '../../base/url.ts';
 import { decodeSecret, decodeText } from '../../base/user-text.ts';
 import type { HttpServerConfig, WebUserConfig } from '../../config/config.ts';
 import { loadConfig } from '../../config/load.ts';
@@ -70,7 +70,7 @@ function socketTarget(socket: string): Target {
 function addressOf(server: HttpServerConfig): string {
   // A wildcard bind is reachable through loopback.
   const host = server.ipAddr === '0.0.0.0' ? '127.0.0.1' : server.ipAddr === '::' ? '::1' : server.ipAddr;
-  return `${server.tls === null ? 'http' : 'https'}://${host.includes(':') ? `[${host}]` : host}:${server.port}`;
+  return `${server.tls === null ? 'http' : 'https'}://${urlHost(host)}:${server.port}`;
 }
 
 /** The configuration's http_server; null if no file was specified and none is found. */

@@ -1,7 +1,7 @@
 // A process that shares a broker with others through PostgreSQL: a standby until it wins the lease, then the owner
 // until it loses or hands it over. Run by cli/start.ts in place of a gateway. Each role gets a new gateway, so a
 // take-over is a start after a crash, and nothing of a lost term stays in memory.
-import { Mutex } from '../../base/mutex.ts';
+
 import { mkdir } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
@@ -10,6 +10,7 @@ import { sleep, within } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
+import { Mutex } from '../../base/mutex.ts';
 import type { Service } from '../../base/service.ts';
 import { maskUrl } from '../../base/url.ts';
 import type { Config, Loaded } from '../../config/config.ts';

@@ -1,11 +1,12 @@
 // One connection to the primary among a URL's hosts, made again whenever it is lost. The only file that uses `pg`.
 // Every statement is one round trip and its own transaction, and relies on no session state behind a pooler.
 // Sources: PostgreSQL manual, "Synchronous Replication" and "PostgreSQL Error Codes".
-import { Mutex } from '../../base/mutex.ts';
+
 import { isIP, type Socket } from 'node:net';
 import pg from 'pg';
 import { type Clock, type Timer, within } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
+import { Mutex } from '../../base/mutex.ts';
 import { systemErrorText } from '../../base/system-error.ts';
 import { Attempt } from '../../outbound/attempt.ts';
 import { lookupHost } from '../../outbound/lookup.ts';

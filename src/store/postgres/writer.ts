@@ -4,10 +4,11 @@
 //   2. A batch is one statement, conditional on the tenure and on the number of the batch before it.
 //   3. No answer is not a failure: a batch in doubt is sent again, unchanged, until it commits cleanly or the tenure
 //      ends. Its holds wait meanwhile.
-import { Mutex } from '../../base/mutex.ts';
+
 import { sleep } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
+import { Mutex } from '../../base/mutex.ts';
 import { readBatch } from '../journal/batch.ts';
 import { DurableJournal } from '../journal/journal.ts';
 import type { SqliteOptions } from '../journal/options.ts';
