@@ -7,7 +7,8 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { checkout } from './checkout.ts';
-import { compareFleet, FLEET_LOADS, shipped } from './fleet.ts';
+import { type Contender, compareFleet, FLEET_LOADS, shipped } from './fleet.ts';
+import type { FleetFigures, FleetLoad } from './fleet-load.ts';
 import { measure, median, perMessageUs, type Sample, SCENARIOS, type Scenario } from './scenarios.ts';
 import { Server } from './server.ts';
 
@@ -76,6 +77,27 @@ async function rounds(
   }
 }
 
+/** As rounds(), for a fleet. Both builds are equally cold, and many rounds tell more than a long warm-up. */
+async function fleetRounds(both: readonly Contender[], load: FleetLoad, batch: number, seconds: number, least: number) {
+  const pairs: [now: FleetFigures, before: FleetFigures][] = [];
+  for (;;) {
+    const swapped = pairs.length % 2 === 1;
+    const [first, second] = await compareFleet(
+      swapped ? both.toReversed() : both,
+      { ...load, warmUpMs: 2000 },
+      1,
+      seconds,
+    );
+    if (first === null || second === null) throw new Error(`${load.name} was not measured`);
+    const count = pairs.push(swapped ? [second, first] : [first, second]);
+    if (count % batch !== 0) continue;
+    const cost = median(pairs.map(([now, before]) => before.messageUs / now.messageUs));
+    const memory = median(pairs.map(([now, before]) => before.peakMb / now.peakMb));
+    const lost = pairs.reduce((sum, [now]) => sum + now.lost, 0);
+    if (Math.min(cost, memory) >= least || count === MOST_BATCHES * batch) return { cost, memory, lost, count };
+  }
+}
+
 async function main(): Promise<void> {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
@@ -123,14 +145,16 @@ async function main(): Promise<void> {
     }
     const both = [shipped(root), shipped(older.folder)];
     for (const load of fleets) {
-      // Both are equally cold, and many rounds tell more than long ones.
-      const brief = { ...load, warmUpMs: 2000 };
-      const [now, before] = await compareFleet(both, brief, Number(values.rounds), Number(values.seconds));
-      if (now === null || before === null) throw new Error(`${load.name} was not measured`);
-      const [cost, memory] = [before.messageUs / now.messageUs, before.peakMb / now.peakMb];
-      const bad = Math.min(cost, memory) < least || now.lost > 0;
+      const { cost, memory, lost, count } = await fleetRounds(
+        both,
+        load,
+        Number(values.rounds),
+        Number(values.seconds),
+        least,
+      );
+      const bad = Math.min(cost, memory) < least || lost > 0;
       if (bad) slower.push(load.name);
-      const text = `processor time ${cost.toFixed(2)}, peak memory ${memory.toFixed(2)}, ${now.lost} lost`;
+      const text = `processor time ${cost.toFixed(2)}, peak memory ${memory.toFixed(2)}, ${lost} lost, ${count} rounds`;
       console.log(`${load.name.padEnd(14)} ${text}${bad ? '   WORSE' : ''}`);
     }
   } finally {

@@ -71,9 +71,14 @@ export class Acks {
 
   /** A message of QoS 1 or 2 has arrived. Returns how long its acknowledgement may wait; see Hold.delayMs. */
   published(): number {
-    if (this.parts.journal.ackDelayMs === 0) return 0;
-    this.cadence ??= new Cadence(this.parts.clock, this);
-    return this.cadence.published();
+    return this.cadence === null ? 0 : this.cadence.published();
+  }
+
+  /** That message's acknowledgement has to wait. Until one does, the client's timing is not worth following. */
+  watchPace(): void {
+    if (this.cadence !== null || this.parts.journal.ackDelayMs === 0) return;
+    this.cadence = new Cadence(this.parts.clock, this);
+    this.cadence.published();
   }
 
   /** What published() has returned last. */

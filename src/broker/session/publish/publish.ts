@@ -143,7 +143,7 @@ export class Inbound {
     if (this.delays) publication.delayMs = this.acks.published();
     if (scan.qos === 1) this.atLeastOnce(publication, topic);
     else this.exactlyOnce(publication, topic);
-    if (publication.delayMs > 0 && this.windowFull) this.acks.hurry();
+    if (publication.held !== null) this.held(publication);
     return frame.end;
   }
 
@@ -175,8 +175,10 @@ export class Inbound {
 
   /** Resolves when the acknowledgement backlog has halved, or the store has caught up; null = no need to pause. */
   crowd(): Promise<void> | null {
-    const mostHeld = heldCount(this.version, this.core.limits.maxAwaitingRel);
-    if (this.acks.crowded(mostHeld)) return this.acks.calmed(mostHeld);
+    if (this.acks.unanswered > 0) {
+      const mostHeld = heldCount(this.version, this.core.limits.maxAwaitingRel);
+      if (this.acks.crowded(mostHeld)) return this.acks.calmed(mostHeld);
+    }
     return this.publication.stored ? this.core.journal.lag() : null;
   }
 
@@ -219,6 +221,11 @@ export class Inbound {
     const { held } = publication;
     this.exchanges.await(packetId, held);
     this.acks.answer(PUBREC, packetId, reasonCode, held, publication.payloadEnd - publication.payloadStart);
+  }
+
+  private held({ delayMs }: Publication): void {
+    this.acks.watchPace();
+    if (delayMs > 0 && this.windowFull) this.acks.hurry();
   }
 
   private get windowFull(): boolean {
