@@ -3,7 +3,7 @@ import type { Packet } from 'mqtt-packet';
 import type { Entry } from '../trace.ts';
 import { VIOLATIONS } from '../violations.ts';
 import { checkDelivered, excuseUndeliverable, receivePublish, receivePubrel } from './deliveries.ts';
-import { QUOTA_EXCEEDED, request } from './requests.ts';
+import { isRefusing, QUOTA_EXCEEDED, request } from './requests.ts';
 import { isWelcome } from './rights.ts';
 import { advance, close, connect, restart } from './sessions.ts';
 import { Difference, demand, Link, type Model } from './state.ts';
@@ -39,6 +39,7 @@ export function follow(model: Model, entry: Entry): void {
 
 function followLink(model: Model, link: Link, entry: Entry): void {
   if (entry.is === 'received') receive(model, link, entry.packet);
+  else if (isRefusing(link) && (entry.is === 'sent' || entry.is === 'violated')) return;
   else if (entry.is === 'violated') close(model, link, VIOLATIONS[entry.how].codes, VIOLATIONS[entry.how].clause);
   else if (entry.is === 'sent') {
     link.heardMs = model.nowMs;
@@ -62,8 +63,7 @@ const overdueMs = (link: Link): number => link.heardMs + (link.keepAliveMs * 1.5
 function reasonToClose(model: Model, link: Link): [number[], string] | null {
   if (model.nowMs >= overdueMs(link)) return [[0x8d], '3.1.2-22'];
   const unstored = model.disk === 'failing' && link.answers.length > 0;
-  const refused = link.version < 5 && link.answers.some(({ codes }) => codes[0] === QUOTA_EXCEEDED);
-  return unstored || refused ? [[QUOTA_EXCEEDED], 'store.md'] : null;
+  return unstored || isRefusing(link) ? [[QUOTA_EXCEEDED], 'store.md'] : null;
 }
 
 /** Others may see a client's will before the client sees its connection end. */

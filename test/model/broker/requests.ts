@@ -10,6 +10,11 @@ import type { Link, Message, Model, Session } from './state.ts';
 const NOT_AUTHORIZED = 0x87;
 export const QUOTA_EXCEEDED = 0x97;
 
+/** Whether a client before 5.0 is owed a refusal. Nothing more is read from it, or that would overtake [MQTT-4.6.0-5]. */
+export function isRefusing({ version, answers }: Link): boolean {
+  return version < 5 && answers.some(({ codes }) => codes[0] === QUOTA_EXCEEDED);
+}
+
 export function request(model: Model, link: Link, session: Session, packet: Packet): void {
   const packetId = packet.messageId ?? 0;
   const modern = link.version === 5;
@@ -45,14 +50,14 @@ function publish(model: Model, link: Link, session: Session, packet: IPublishPac
   const outcome = repeated ? 0 : accept(model, link, packet, message);
   if (qos === 0) return;
   const code = link.version < 5 && outcome === NOT_AUTHORIZED ? 0 : outcome;
-  // Before 5.0 a refusal closes the connection when its turn has come; until then the broker may read on.
-  if (link.version < 5 && code !== 0 && !readsOn(model, link)) close(model, link, [], 'store.md');
+  // Before 5.0 a refusal closes the connection when its turn has come.
+  if (link.version < 5 && code !== 0 && !closesLater(model, link)) close(model, link, [], 'store.md');
   if (qos === 2 && code === 0) session.unreleased.add(packetId);
   link.answers.push({ cmd: qos === 1 ? 'puback' : 'pubrec', packetId, codes: [code], clause: '3.3.4-1' });
 }
 
 /** Whether the close for a refusal is deferred. */
-function readsOn(model: Model, link: Link): boolean {
+function closesLater(model: Model, link: Link): boolean {
   const ahead = model.ahead(link);
   if (ahead.some(({ atMs }) => atMs > model.nowMs)) return true;
   const matters = ahead.some(({ is }) => is === 'sent' || is === 'violated') || ahead.at(-1)?.is !== 'closed';
