@@ -54,7 +54,8 @@ describe('the reference', () => {
   });
 
   test('keys read only at startup are marked as requiring a restart; reloadable keys are not', () => {
-    const again = /^(log\.level|broker\.coalesce|http_server\.(username|password|users|jwt|last_values)\b.*|log\.uds_addr)/;
+    const again =
+      /^(log\.level|broker\.coalesce|http_server\.(username|password|users|jwt|last_values)\b.*|log\.uds_addr)/;
     for (const part of ['persistence', 'http_server', 'metrics', 'broker', 'log'] as const) {
       every({ [part]: SECTIONS[part] }, '', (key, path) => {
         if (key.inside?.kind === 'fields' || key.doc.ignored) return;
