@@ -10,7 +10,7 @@ import type { Link, Message, Model, Session } from './state.ts';
 const NOT_AUTHORIZED = 0x87;
 export const QUOTA_EXCEEDED = 0x97;
 
-/** Whether a client before 5.0 is owed a refusal. Nothing more is read from it, or that would overtake [MQTT-4.6.0-5]. */
+/** Whether a client before 5.0 is owed a refusal. Nothing more is read from it, which would overtake. */
 export function isRefusing({ version, answers }: Link): boolean {
   return version < 5 && answers.some(({ codes }) => codes[0] === QUOTA_EXCEEDED);
 }
