@@ -23,4 +23,8 @@ export const LONG: readonly string[] = [
   'test/scripts/reproduce.test.ts',
   'test/upgrade/{backlog,stored}.test.ts',
   'test/store/{ack-delay,libpq,postgres}.test.ts',
+  'test/cli/store/store.test.ts',
+  'test/gateway/stored-state.test.ts',
+  'test/queue/queue.test.ts',
+  'test/store/open.test.ts',
 ];
