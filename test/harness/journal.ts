@@ -14,7 +14,7 @@ import type { Qos } from '../../src/mqtt/packet.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
 import { storedSize } from '../../src/mqtt/queued.ts';
 import { SESSION } from '../../src/store/format/records.ts';
-import type { SqliteOptions } from '../../src/store/journal/options.ts';
+import type { JournalOptions } from '../../src/store/journal/options.ts';
 import { sqliteJournal } from '../../src/store/sqlite/sqlite.ts';
 import type {
   Journal,
@@ -97,7 +97,7 @@ export interface TestJournal {
   readonly logged: MsgId[];
 }
 
-export function testJournal(path: string, options: Partial<SqliteOptions> = {}): TestJournal {
+export function testJournal(path: string, options: Partial<JournalOptions> = {}): TestJournal {
   const metrics = new Metrics();
   const logged: MsgId[] = [];
   const journal = sqliteJournal({

@@ -5,7 +5,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { Hold, type Message } from '../../src/mqtt/message.ts';
 import { laneKey } from '../../src/mqtt/queued.ts';
 import { type Entry, limitsOf, newEnvelope, type Queue, type QueueLimits } from '../../src/queue/queue.ts';
-import type { SqliteOptions } from '../../src/store/journal/options.ts';
+import type { JournalOptions } from '../../src/store/journal/options.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { crashCopy, message, queued, settled, storeClock, storePath, testJournal } from '../harness/journal.ts';
 import { testQueues } from '../harness/queues.ts';
@@ -13,7 +13,7 @@ import { testQueues } from '../harness/queues.ts';
 const MB = 2 ** 20;
 
 /** `stored`: on disk, with so little memory that nearly everything is read back. */
-async function setUp(stored: boolean, options: Partial<SqliteOptions> & { clock?: FakeClock; budget?: number } = {}) {
+async function setUp(stored: boolean, options: Partial<JournalOptions> & { clock?: FakeClock; budget?: number } = {}) {
   const { clock = new FakeClock(), path = storePath(), budget = stored ? 1 : 64 * MB } = options;
   const { journal } = testJournal(path, { ...options, clock: storeClock(clock) });
   const made = testQueues({ clock, store: stored ? journal : undefined, budget });

@@ -3,14 +3,14 @@ import { spawnSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, rmSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import type { SqliteOptions } from '../../src/store/journal/options.ts';
+import type { JournalOptions } from '../../src/store/journal/options.ts';
 import type { Journal, StoreBackup } from '../../src/store/store.ts';
 import { loadWhole, message, queued, session, settled, storePath, testJournal } from '../harness/journal.ts';
 
 /** 60 of them exceed the size at which the log is checkpointed. */
 const PAYLOAD_BYTES = 100_000;
 
-function journalAt(path: string, options: Partial<SqliteOptions> = {}): Journal {
+function journalAt(path: string, options: Partial<JournalOptions> = {}): Journal {
   const { journal } = testJournal(path, options);
   onTestFinished(async () => {
     await journal.close();
@@ -24,7 +24,7 @@ function fill(journal: Journal, from: number, to: number): Promise<number> {
   return settled(journal);
 }
 
-async function running(count: number, options: Partial<SqliteOptions> = {}) {
+async function running(count: number, options: Partial<JournalOptions> = {}) {
   const path = storePath();
   const journal = journalAt(path, options);
   await journal.load();

@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { encodePublish } from '../../src/mqtt/codec/publish.ts';
 import { laneKey, READY_MADE } from '../../src/mqtt/queued.ts';
-import type { SqliteOptions } from '../../src/store/journal/options.ts';
+import type { JournalOptions } from '../../src/store/journal/options.ts';
 import { Applier } from '../../src/store/sqlite/apply.ts';
 import { Converter } from '../../src/store/sqlite/convert.ts';
 import { type Database, openDatabase, SQLITE_FULL } from '../../src/store/sqlite/driver.ts';
@@ -33,7 +33,7 @@ function formatFour(then: (db: Database) => void = () => {}): string {
   return crashCopy(path);
 }
 
-function journalOn(path: string, options: Partial<SqliteOptions> = {}) {
+function journalOn(path: string, options: Partial<JournalOptions> = {}) {
   const { journal } = testJournal(path, options);
   onTestFinished(() => journal.close());
   return journal;

@@ -6,7 +6,7 @@ import { systemClock } from '../../src/base/clock.ts';
 import { Hold } from '../../src/mqtt/message.ts';
 import { compact } from '../../src/store/journal/compact.ts';
 import { DONE, Event, QUEUED, SESSION_DELETE, Slot } from '../../src/store/journal/event.ts';
-import type { SqliteOptions } from '../../src/store/journal/options.ts';
+import type { JournalOptions } from '../../src/store/journal/options.ts';
 import { openDatabase, SQLITE_IOERR } from '../../src/store/sqlite/driver.ts';
 import {
   faultyWriter,
@@ -21,7 +21,7 @@ import {
 
 const MB = 2 ** 20;
 
-async function withSessions(count: number, options: Partial<SqliteOptions> = {}) {
+async function withSessions(count: number, options: Partial<JournalOptions> = {}) {
   const { journal, path } = testJournal(storePath(), options);
   onTestFinished(async () => {
     await journal.close();

@@ -1,11 +1,11 @@
 // `tidegate store` for a broker in PostgreSQL. check and export read one snapshot, so the broker may run meanwhile;
-// import takes the lease, and is refused while a gateway has it. Loaded by store.ts for a postgres:// URL.
+// import takes the lease, and is refused while a gateway has it.
 import type { Writable } from 'node:stream';
 import { systemClock } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { maskUrl } from '../../base/url.ts';
 import { PageDecoder } from '../../store/format/block.ts';
-import type { SqliteOptions } from '../../store/journal/options.ts';
+import type { JournalOptions } from '../../store/journal/options.ts';
 import { PostgresConnection, PostgresError } from '../../store/postgres/connection.ts';
 import { READ_MS, readContents, readFiles, readPage } from '../../store/postgres/contents.ts';
 import { findBroker, Lease } from '../../store/postgres/lease.ts';
@@ -115,7 +115,7 @@ function userFiles(files: ReadonlyMap<string, string>): string {
 /** Runs `work` with a journal that owns the broker. `work` must call `imported` if it succeeds, and close it. */
 export function owning<T>(
   place: PostgresPlace,
-  options: SqliteOptions,
+  options: JournalOptions,
   work: (journal: Journal, imported: (wasEmpty: boolean) => Promise<void>) => Promise<T>,
 ): Promise<T> {
   return connected(place, async (db) => {

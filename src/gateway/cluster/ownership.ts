@@ -5,7 +5,7 @@ import { type Clock, sleep, type Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
 import type { Loaded } from '../../config/config.ts';
-import type { SqliteOptions } from '../../store/journal/options.ts';
+import type { JournalOptions } from '../../store/journal/options.ts';
 import type { PostgresConnection } from '../../store/postgres/connection.ts';
 import { readFiles } from '../../store/postgres/contents.ts';
 import type { Lease, Tenure } from '../../store/postgres/lease.ts';
@@ -102,7 +102,7 @@ export class Ownership {
     return loaded;
   }
 
-  journal(options: SqliteOptions): PostgresJournal {
+  journal(options: JournalOptions): PostgresJournal {
     const { db, leaseMs } = this.parts;
     const limitMs = Math.ceil(STALL * leaseMs);
     const deposed = (): void => this.lose(DEPOSED);

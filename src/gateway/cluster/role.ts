@@ -3,7 +3,7 @@
 import type { ClusterControl } from '../../admin/admin.ts';
 import type { Accounts } from '../../auth/accounts/accounts.ts';
 import type { Loaded } from '../../config/config.ts';
-import type { SqliteOptions } from '../../store/journal/options.ts';
+import type { JournalOptions } from '../../store/journal/options.ts';
 import type { Journal } from '../../store/store.ts';
 
 export interface ClusterRole extends ClusterControl {
@@ -11,7 +11,7 @@ export interface ClusterRole extends ClusterControl {
   inForce(loaded: Loaded): Loaded;
   /** Before a reload. A standby throws for what inForce() leaves out, as a lone gateway would. */
   admit(loaded: Loaded): Promise<void>;
-  journal(options: SqliteOptions): Journal;
+  journal(options: JournalOptions): Journal;
   /** Once true, nothing may leave for clients or bridges. Null for a standby, which has none. */
   readonly fenced: (() => boolean) | null;
   /** What an operator should know; null if all is well. */

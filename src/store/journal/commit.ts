@@ -23,7 +23,7 @@ import type { StoreBackup } from '../store.ts';
 import { compact, isDeletion } from './compact.ts';
 import { type Event, GONE, release, STATE, sizeOf } from './event.ts';
 import { Batch, OpenLog } from './log.ts';
-import type { SqliteOptions } from './options.ts';
+import type { JournalOptions } from './options.ts';
 import type { FromWriter, Space } from './protocol.ts';
 import { Reads } from './reads.ts';
 import { StoreStats } from './stats.ts';
@@ -66,7 +66,7 @@ export class Committer {
   readonly stats: StoreStats;
   /** 0 unless acknowledgements wait for commits. */
   readonly ackDelayMs: number;
-  private readonly options: SqliteOptions;
+  private readonly options: JournalOptions;
   private readonly waits: boolean;
   private readonly complain: Log;
   private state: 'closed' | 'opening' | 'running' | 'failing' | 'closing' = 'closed';
@@ -98,7 +98,7 @@ export class Committer {
   private sealed = false;
   private drained: (() => void) | null = null;
 
-  constructor(options: SqliteOptions, makeWriter: MakeWriter) {
+  constructor(options: JournalOptions, makeWriter: MakeWriter) {
     this.options = options;
     this.waits = options.sync === 'ack';
     this.ackDelayMs = this.waits ? (options.ackDelayMs ?? 0) : 0;

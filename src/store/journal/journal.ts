@@ -44,13 +44,13 @@ import {
   WILL_DELETE,
   WILL_PUT,
 } from './event.ts';
-import type { SqliteOptions } from './options.ts';
+import type { JournalOptions } from './options.ts';
 import type { MakeWriter } from './writer.ts';
 
 export class DurableJournal implements Journal {
   readonly durable = true;
   steadyMs: number | null = null;
-  private readonly options: SqliteOptions;
+  private readonly options: JournalOptions;
   private readonly committer: Committer;
   private readonly slots = new Map<string, Slot>();
   /** Each topic's latest retained event, while it may still be open. */
@@ -60,7 +60,7 @@ export class DurableJournal implements Journal {
   private lastQueued: Event | null = null;
   private nextSlotId = 1;
 
-  constructor(options: SqliteOptions, makeWriter: MakeWriter) {
+  constructor(options: JournalOptions, makeWriter: MakeWriter) {
     this.options = options;
     this.committer = new Committer(options, makeWriter);
   }

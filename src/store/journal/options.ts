@@ -4,7 +4,7 @@ import type { Log } from '../../base/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import type { Database } from '../sqlite/driver.ts';
 
-export interface SqliteOptions {
+export interface JournalOptions {
   /** The database file; its folder is created if missing. */
   readonly path: string;
   /**

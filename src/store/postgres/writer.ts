@@ -11,7 +11,7 @@ import type { Log } from '../../base/log.ts';
 import { Mutex } from '../../base/mutex.ts';
 import { readBatch } from '../journal/batch.ts';
 import { DurableJournal } from '../journal/journal.ts';
-import type { SqliteOptions } from '../journal/options.ts';
+import type { JournalOptions } from '../journal/options.ts';
 import type { Space, ToWriter } from '../journal/protocol.ts';
 import type { StoreWriter, ThreadUser, WriterLink } from '../journal/writer.ts';
 import type { StoreContents } from '../sqlite/opening.ts';
@@ -40,7 +40,7 @@ export class PostgresJournal extends DurableJournal {
   readonly shared = true;
   readonly writer: PostgresWriter;
 
-  constructor(options: SqliteOptions, postgres: PostgresWriterOptions) {
+  constructor(options: JournalOptions, postgres: PostgresWriterOptions) {
     const writer = new PostgresWriter(postgres, options.maxSize);
     super({ ...options, remote: true }, (complain, user) => writer.serve(complain, user));
     this.writer = writer;

@@ -2,7 +2,7 @@
 // Keeps no events, but pools returned frames for reuse.
 import type { Worker } from 'node:worker_threads';
 import { spawnThread } from '../../base/thread.ts';
-import type { SqliteOptions } from '../journal/options.ts';
+import type { JournalOptions } from '../journal/options.ts';
 import type { FromWriter, ToWriter, WriterOptions } from '../journal/protocol.ts';
 
 /** Frames kept for reuse; larger ones go to the garbage collector. */
@@ -76,7 +76,7 @@ export class Link {
  * Starts a store's writer thread.
  */
 export function openLink(
-  options: SqliteOptions,
+  options: JournalOptions,
   task: Pick<WriterOptions, 'load' | 'salvage'>,
   events: LinkEvents,
 ): Link {

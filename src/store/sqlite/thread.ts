@@ -1,7 +1,7 @@
 // The writer thread's lifecycle: start, load, open failure, crash and stop. Independent of events and batches.
 import { errorText, GatewayError } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
-import type { SqliteOptions } from '../journal/options.ts';
+import type { JournalOptions } from '../journal/options.ts';
 import type { FromWriter } from '../journal/protocol.ts';
 import type { StoreWriter, ThreadUser, WriterLink } from '../journal/writer.ts';
 import type { StoreBackup } from '../store.ts';
@@ -15,11 +15,11 @@ export class WriterThread implements StoreWriter {
   /** null while there is no thread. */
   link: Link | null = null;
   private opening: Opening | null = null;
-  private options: SqliteOptions;
+  private options: JournalOptions;
   private readonly complain: Log;
   private readonly user: ThreadUser;
 
-  constructor(options: SqliteOptions, complain: Log, user: ThreadUser) {
+  constructor(options: JournalOptions, complain: Log, user: ThreadUser) {
     this.options = options;
     this.complain = complain;
     this.user = user;

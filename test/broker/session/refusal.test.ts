@@ -17,7 +17,7 @@ import {
   UNSUBACK,
   UNSUBSCRIBE,
 } from '../../../src/mqtt/packet-type.ts';
-import type { SqliteOptions } from '../../../src/store/journal/options.ts';
+import type { JournalOptions } from '../../../src/store/journal/options.ts';
 import { SQLITE_FULL } from '../../../src/store/sqlite/driver.ts';
 import type { Journal } from '../../../src/store/store.ts';
 import { FakeClock } from '../../harness/clock.ts';
@@ -52,7 +52,11 @@ class Place {
     this.room = room;
   }
 
-  static async open(path = storePath(), store: Partial<SqliteOptions> = {}, options: RoomOptions = {}): Promise<Place> {
+  static async open(
+    path = storePath(),
+    store: Partial<JournalOptions> = {},
+    options: RoomOptions = {},
+  ): Promise<Place> {
     const { journal } = testJournal(path, { worker, ...store });
     const room = await openRoom({ clock: new FakeClock(Date.now()), ...options, journal });
     cleanups.push(async () => {
