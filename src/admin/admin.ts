@@ -1,7 +1,6 @@
 // SEAM of admin/: everything the HTTP side needs, handed in by gateway/console.ts; admin/ reaches for nothing
-// itself. Built by gateway/console.ts, used by http/server.ts (http_server) and metrics/server.ts (metrics). Tests
-// build it from stand-ins. What comes back from here is shown to people: no secret may be in it, masked values read
-// "***". The web pages that use the API are in console/web/.
+// itself. Tests build it from stand-ins. What comes back from here is shown to people: no secret may be in it, masked
+// values read "***". The web pages that use the API are in console/web/.
 //
 // Map (made by `make docs`):
 //   bridge-control.ts  Run-time bridge control for REST and console: views, documents, trials, connection tests

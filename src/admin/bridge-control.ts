@@ -32,6 +32,8 @@ export interface BridgeView extends BridgeRef {
 
 /** One rule and one input for a dry run. Binary, like frames. */
 export interface Trial {
+  /** The bridge that the rule is meant for. */
+  readonly type: NngDirection;
   readonly direction: 'pub' | 'sub';
   readonly rule: JsonObject;
   /** direction sub: the frame's body. */

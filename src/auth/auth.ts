@@ -1,9 +1,9 @@
-// SEAM of auth/: who may connect (authenticators) and what they may do (authorizers). Built by chain.ts from the
-// configuration; session/ calls it at CONNECT, PUBLISH, SUBSCRIBE, on delivery and for wills. The two chains are
-// independent: a denial applies however the client authenticated. Everything fails closed: an error in a source refuses
-// the client, and a failed reload keeps the last good state. Results are returned directly or as a promise; session/
-// pauses the client while one is pending. A verdict promise rejects (ProtocolError 0x89) only if no source could
-// decide, which is not a denial. Other promises never reject.
+// SEAM of auth/: who may connect (authenticators) and what they may do (authorizers). Asked at CONNECT, PUBLISH,
+// SUBSCRIBE, on delivery and for wills. The two chains are independent: a denial applies however the client
+// authenticated. Everything fails closed: an error in a source refuses the client, and a failed reload keeps the last
+// good state. Results are returned directly or as a promise; session/ pauses the client while one is pending. A verdict
+// promise rejects (ProtocolError 0x89) only if no source could decide, which is not a denial. Other promises never
+// reject.
 //
 // Map (made by `make docs`):
 //   absent.ts         Permissions of offline clients: restored sessions, stored wills, stored messages

@@ -1,7 +1,7 @@
-// Auth hooks of an embedding program, for CONNECT, PUBLISH and SUBSCRIBE. They run after the configured sources. Made
-// by gateway/plugins/hooks.ts only if hooks are given; otherwise none of this code runs. A hook may refuse what the
-// sources allow and accept users they do not know, but never overrides a denial. Fails closed: a hook that throws,
-// rejects, returns an invalid value or takes longer than 5 s refuses; this is counted and logged.
+// Auth hooks of an embedding program, for CONNECT, PUBLISH and SUBSCRIBE. They run after the configured sources.
+// Without hooks, none of this code runs. A hook may refuse what the sources allow and accept users they do not know,
+// but never overrides a denial. Fails closed: a hook that throws, rejects, returns an invalid value or takes longer
+// than 5 s refuses; this is counted and logged.
 import type { Clock } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
 import { type Log, limitLog } from '../base/log.ts';

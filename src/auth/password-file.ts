@@ -1,7 +1,6 @@
-// The mosquitto password file: `username:hash` lines. Called by realms.ts at start and reload; read completely before
-// it replaces anything. As strict as mosquitto 2.1: an invalid line aborts the load and is reported by file and line,
-// never by content. Comments start with # in the first column. As in mosquitto, lines without a colon, including blank
-// ones, are skipped.
+// The mosquitto password file: `username:hash` lines. Read completely before it replaces anything. As strict as
+// mosquitto 2.1: an invalid line aborts the load and is reported by file and line, never by content. Comments start
+// with # in the first column. As in mosquitto, lines without a colon, including blank ones, are skipped.
 
 import { asItLooks } from '../base/user-text.ts';
 import { missingPackage, type PasswordHash, parseHash } from '../formats/password-hash.ts';

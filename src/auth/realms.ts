@@ -1,6 +1,6 @@
-// Reads every file that the options name and builds the realms of all listeners from them. Called by chain.ts at start
-// and reload. Everything is read before anything is built; the first error, in the order of the keys, is thrown as
-// AUTH-SOURCE. Changes nothing but the remote sources in Tools, which chain.ts puts back unless it commits.
+// Reads every file that the options name and builds the realms of all listeners from them. Everything is read before
+// anything is built; the first error, in the order of the keys, is thrown as AUTH-SOURCE. Changes nothing but the
+// remote sources in Tools, which chain.ts puts back unless it commits.
 
 import type { Clock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';

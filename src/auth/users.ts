@@ -1,6 +1,6 @@
-// A listener's local users: password file, auth.password and SCRAM file in one table. Built by chain.ts at start and
-// reload, queried at CONNECT. No timing leak: unknown names cost as much as known ones, and comparisons are
-// constant-time. Slow hashes run off the event loop, a few at a time; when their queue is full, the client is refused.
+// A listener's local users: password file, auth.password and SCRAM file in one table. No timing leak: unknown names
+// cost as much as known ones, and comparisons are constant-time. Slow hashes run off the event loop, a few at a time;
+// when their queue is full, the client is refused.
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import { type PasswordHash, verifyHash } from '../formats/password-hash.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY } from '../mqtt/reason.ts';

@@ -30,6 +30,7 @@
 //   networks.ts        Matches peer addresses against configured addresses and networks
 //   optional-files.ts  Looks at files and folders that may be missing or unreadable, where that is the same as empty
 //   pem.ts             Keys and certificates in the configuration: a path or inline PEM
+//   phrases.ts         The sentences about a user's input that the console translates, by id
 //   postgres-url.ts    Parses the URL of a PostgreSQL database into libpq's connection parameters
 //   queue.ts           A FIFO queue on a ring buffer: push and shift are O(1) and create no garbage
 //   refusals.ts        Names the key that would admit a client which a security default has refused

@@ -1,6 +1,5 @@
-// Truncates untrusted text that is only stored or displayed. The result never references the long original string. Used
-// by failure tables, client id contests, the log tail and the event stream, so that 64 KB names cost no more than short
-// ones.
+// Truncates untrusted text that is only stored or displayed. The result never references the long original string. In
+// tables and buffers, 64 KB names then cost no more than short ones.
 import { createHash } from 'node:crypto';
 
 /** Longest text used as a key without hashing. */

@@ -1,9 +1,10 @@
-// Parses MQTT broker URLs for configuration, REST and dialling. Called by config/build/bridges.ts,
-// bridge/mqtt/connect.ts.
+// Parses MQTT broker URLs for configuration, REST and dialling.
 //   mqtt-tcp:// mqtt:// tls+mqtt-tcp:// mqtts:// mqtt-quic://  host[:port][/]       ws:// wss://  host[:port][/path]
 // A host is a name, an IPv4 address, or a bracketed IPv6 address (zones are allowed except for ws and wss). Pure.
 // Sources: NanoMQ's scheme names; RFC 3986 section 3.2; RFC 6874 for zones.
+
 import { isIPv6 } from 'node:net';
+import { PHRASES, phrase } from './phrases.ts';
 
 export interface BrokerUrl {
   readonly kind: 'tcp' | 'tls' | 'ws' | 'wss' | 'quic';
@@ -33,14 +34,14 @@ export function parseBrokerUrl(url: string): BrokerUrl | string {
   if (url.length > LONGEST_URL) return `a URL of at most ${LONGEST_URL} characters expected`;
   const cut = url.indexOf('://');
   const scheme = SCHEMES.get(url.slice(0, Math.max(0, cut)));
-  if (scheme === undefined) return 'mqtt-tcp://host:port or tls+mqtt-tcp://host:port expected';
+  if (scheme === undefined) return PHRASES.brokerUrl;
   const [kind, defaultPort] = scheme;
   const found = PLACE.exec(url.slice(cut + 3));
-  if (found === null) return 'host:port expected, as in "127.0.0.1:1883" or "[::1]:1883"';
+  if (found === null) return PHRASES.hostPort;
   const [, six, name, digits, path = ''] = found;
   if (six !== undefined && !isIPv6(six)) return 'an IPv6 address expected between "[" and "]"';
   const port = digits === undefined ? defaultPort : Number(digits);
-  if (port < 1 || port > 65_535) return 'the port must be 1 to 65535';
+  if (port < 1 || port > 65_535) return phrase('portRange', { from: 1, to: 65_535 });
   const isWeb = kind === 'ws' || kind === 'wss';
   if (!isWeb && path !== '' && path !== '/') return `nothing may follow the port of ${url.slice(0, cut)}://`;
   if (isWeb && !URL.canParse(url)) return 'this host is not valid in a ws:// or wss:// URL';

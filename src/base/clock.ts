@@ -1,5 +1,5 @@
-// An injectable clock, so that tests control time. The fake one is in test/harness/clock.ts. Called by every stage that
-// needs timers or timestamps. A timer does not keep the process alive unless you ask it to.
+// An injectable clock, so that tests control time. The fake one is in test/harness/clock.ts. A timer does not keep the
+// process alive unless you ask it to.
 
 import { uptime } from 'node:os';
 import { textOrEmpty } from './optional-files.ts';

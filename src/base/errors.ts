@@ -1,6 +1,6 @@
-// The table of errors: stable code, exit code and message. Called by every stage. Expected outcomes (refused, dropped,
-// queued) are return values, never errors. Wire errors are ProtocolError, which alone determines the MQTT 5.0 reason
-// code (section 2.4).
+// The table of errors: stable code, exit code and message. Expected outcomes (refused, dropped, queued) are return
+// values, never errors. Wire errors are ProtocolError, which alone determines the MQTT 5.0 reason code (section 2.4).
+import { PHRASES } from './phrases.ts';
 
 interface ErrorRow {
   readonly text: string;
@@ -14,7 +14,7 @@ export const ERRORS = {
   'CFG-INVALID': { text: 'invalid configuration', exit: 78 },
   'CFG-READ': { text: 'configuration cannot be read', exit: 78 },
   'TRANSPORT-BIND': { text: 'cannot listen', exit: 1 },
-  'TRANSPORT-DIAL': { text: 'cannot connect', exit: 1 },
+  'TRANSPORT-DIAL': { text: PHRASES.cannotConnect, exit: 1 },
   'TRANSPORT-TLS': { text: 'TLS failure', exit: 1 },
   'AUTH-SOURCE': { text: 'an authentication source cannot be used', exit: 78 },
   'STORE-OPEN': { text: 'the store cannot be opened', exit: 1 },

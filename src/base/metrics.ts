@@ -1,6 +1,6 @@
 // The metrics registry behind /metrics, REST, the console and $SYS. Each metric is declared once (name, text, type,
-// unit). Called by every stage to declare, by admin/ to read. Incrementing is just `counter.value++`. Names follow
-// Prometheus: base units, counters end in _total. Labels never contain client ids.
+// unit). Incrementing is just `counter.value++`. Names follow Prometheus: base units, counters end in _total. Labels
+// never contain client ids.
 import { Drops } from './drops.ts';
 
 export interface MetricSpec {

@@ -1,5 +1,5 @@
-// Matches peer addresses against configured addresses and networks. Used by auth/ and by the listeners of transport/.
-// Pure; resolves no names. Sources: RFC 4632 (prefix notation), RFC 4291 2.5.5.2 (IPv4-mapped IPv6).
+// Matches peer addresses against configured addresses and networks. Pure; resolves no names. Sources: RFC 4632 (prefix
+// notation), RFC 4291 2.5.5.2 (IPv4-mapped IPv6).
 import { BlockList, isIP } from 'node:net';
 
 export type AddressTest = (address: string) => boolean;

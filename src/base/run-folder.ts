@@ -1,6 +1,5 @@
-// Locates the folders that hold the control sockets of local gateways. Called by cli/start.ts, which creates a socket,
-// and cli/ctl/local.ts, which searches for them. The callers must check whether a folder can be trusted.
-// Source: systemd.exec(5) RUNTIME_DIRECTORY, the XDG Base Directory Specification.
+// Locates the folders that hold the control sockets of local gateways. The callers must check whether a folder can be
+// trusted. Source: systemd.exec(5) RUNTIME_DIRECTORY, the XDG Base Directory Specification.
 
 import { tmpdir } from 'node:os';
 import { isAbsolute, join } from 'node:path';

@@ -1,6 +1,6 @@
 // Parses and validates SP URLs.
-// Called by the drivers of sp/, the supervisor, config/ and cli/. Pure: no name resolution or I/O.
-// Sources: nng's URL forms (nng_tcp, nng_ipc, nng_abstract, nng_inproc, nng_tls, nng_ws).
+// Pure: no name resolution or I/O. Sources: nng's URL forms (nng_tcp, nng_ipc, nng_abstract, nng_inproc, nng_tls,
+// nng_ws).
 
 import { isIP } from 'node:net';
 import { GatewayError } from './errors.ts';

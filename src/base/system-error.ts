@@ -1,6 +1,5 @@
-// Readable messages for operating system errors. Called by cli/, which prints a single line to stderr, and by
-// listeners; other logs and REST use errorText(), whose technical form is searchable. Unknown codes keep the system's
-// message. Source: errno(3), getaddrinfo(3).
+// Readable messages for operating system errors. Logs and REST otherwise use errorText(), whose technical form is
+// searchable. Unknown codes keep the system's message. Source: errno(3), getaddrinfo(3).
 import { errorCode, errorText } from './errors.ts';
 
 const WORDS: ReadonlyMap<string, string> = new Map([

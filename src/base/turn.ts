@@ -1,6 +1,5 @@
-// Batches output into one write per peer per turn. Output produced while handling a chunk is flushed at its end. Called
-// by chunk readers (enter/leave) and by every output buffer (touch). Outside a turn, a flush is scheduled. Small reads
-// from many sockets share one flush (leaveRead).
+// Batches output into one write per peer per turn. Output produced while handling a chunk is flushed at its end.
+// Outside a turn, a flush is scheduled. Small reads from many sockets share one flush (leaveRead).
 
 import type { Clock } from './clock.ts';
 import type { Coalescer, Requester } from './coalescer.ts';

@@ -1,6 +1,6 @@
-// The output buffer of one peer, sent in a few large writes at the end of a turn. Called by delivery/ (MQTT) and sp/
-// (pipes). Holds no memory while idle: blocks come from a pool and return once written. It never drops or refuses data;
-// callers check `queuedBytes` before appending and apply their own policy.
+// The output buffer of one peer, sent in a few large writes at the end of a turn. Holds no memory while idle: blocks
+// come from a pool and return once written. It never drops or refuses data; callers check `queuedBytes` before
+// appending and apply their own policy.
 import type { Requester } from './coalescer.ts';
 import type { SharedBytes } from './shared-bytes.ts';
 import type { Flushable, Turn } from './turn.ts';

@@ -1,6 +1,5 @@
-// Owns all NNG and MQTT bridges: starts, stops, adds, changes and removes them at run time. Built by
-// gateway/gateway.ts; serves REST, console and reload. Changes to a bridge are serialized and never affect another
-// bridge. Failures are reported as state, not thrown.
+// Owns all NNG and MQTT bridges: starts, stops, adds, changes and removes them at run time. Changes to a bridge are
+// serialized and never affect another bridge. Failures are reported as state, not thrown.
 import { errorText, GatewayError } from '../base/errors.ts';
 import type { Service } from '../base/service.ts';
 import type { Publication } from '../mqtt/message.ts';

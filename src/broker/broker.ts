@@ -1,5 +1,5 @@
 // SEAM of broker/: the MQTT broker interface, independent of the engine. The engines are broker/native/engine.ts and
-// broker/aedes/engine.ts. Built by gateway/gateway.ts. Both pass the same contract suite (test/contract/broker.ts).
+// broker/aedes/engine.ts. Both pass the same contract suite (test/contract/broker.ts).
 //
 // Map (made by `make docs`):
 //   base.ts            The base class of both engines

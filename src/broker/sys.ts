@@ -1,6 +1,5 @@
 // The $SYS tree: mosquitto's topics, NanoMQ's client status events, and bridges. The gateway publishes it periodically
-// as retained messages (interval 0 = off). Built by broker/base.ts; clients cannot write below $SYS, regardless of
-// their permissions (auth/).
+// as retained messages (interval 0 = off). Clients cannot write below $SYS, regardless of their permissions (auth/).
 
 import { getHeapStatistics } from 'node:v8';
 import type { Timer } from '../base/clock.ts';

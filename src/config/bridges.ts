@@ -1,7 +1,6 @@
-// Types of the effective bridges.nng (SP peers) and bridges.mqtt (remote brokers) settings. Exported by config.ts. Made
-// by config/build/bridges.ts; read by the wiring (gateway/bridges.ts, gateway/options.ts), which gives each bridge its
-// part. Keys, their types and descriptions are in config/schema/nng.ts and config/schema/remote.ts; this file adds only
-// names and derived fields.
+// Types of the effective bridges.nng (SP peers) and bridges.mqtt (remote brokers) settings. Exported by config.ts.
+// Keys, their types and descriptions are in config/schema/nng.ts and config/schema/remote.ts; this file adds only names
+// and derived fields.
 import type { TlsClientConfig, TlsServerConfig } from './listeners.ts';
 import type { Position } from './problem.ts';
 import type { Effective } from './schema/effective.ts';

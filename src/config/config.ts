@@ -1,10 +1,9 @@
-// SEAM of config/: the effective configuration as the rest of the gateway sees it; load.ts reads it. Read by the wiring
-// (gateway/gateway.ts and its neighbours), by cli/ and, as types, by admin/; gateway/options.ts derives the other
-// stages' options from it. Values are checked and normalised: sizes in bytes, durations in milliseconds (names end in
-// Ms), defaults filled in, everything frozen. A limit of 0 means no limit unless stated otherwise. Bridges and proxy
-// have their own files next to this one. Nothing here opens a socket or another section's file; a stage gets its
-// section and never reads the configuration file. Sources: the tables of config/schema/schema.ts, which define every
-// key once; docs/reference/config.md is generated from them.
+// SEAM of config/: the effective configuration as the rest of the gateway sees it; load.ts reads it. Values are checked
+// and normalised: sizes in bytes, durations in milliseconds (names end in Ms), defaults filled in, everything frozen. A
+// limit of 0 means no limit unless stated otherwise. Bridges and proxy have their own files next to this one. Nothing
+// here opens a socket or another section's file; a stage gets its section and never reads the configuration file.
+// Sources: the tables of config/schema/schema.ts, which define every key once; docs/reference/config.md is generated
+// from them.
 //
 // Map (made by `make docs`):
 //   auth.ts         Types of the effective auth configuration, as exported by config.ts

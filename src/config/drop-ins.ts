@@ -1,6 +1,5 @@
-// tidegate.d: drop-in files next to the main file, read after it in name order. Called by load.ts and, for the name of
-// the file that the gateway itself writes, by gateway/kept.ts. Reads names only, not contents. Bounds: MAX_FILES; the
-// files share the main file's size limit.
+// tidegate.d: drop-in files next to the main file, read after it in name order. Reads names only, not contents. Bounds:
+// MAX_FILES; the files share the main file's size limit.
 import { readdirSync } from 'node:fs';
 import { GatewayError } from '../base/errors.ts';
 import { change } from './nanomq/tidy.ts';

@@ -1,5 +1,4 @@
-// Detects formats that only `tidegate convert` reads: mosquitto.conf, NanoMQ's old key=value. Called by load.ts, so
-// that check and start can name the format, and by converting.ts.
+// Detects formats that only `tidegate convert` reads: mosquitto.conf, NanoMQ's old key=value.
 import { looksLikeMosquitto } from './mosquitto/mosquitto.ts';
 import { looksLikeKeyValue } from './nanomq/keyvalue.ts';
 import { syntaxError } from './problem.ts';

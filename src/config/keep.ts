@@ -1,5 +1,5 @@
 // tidegate.d/50-console.conf as a tree: computes what to write to persist a change. Also renders the file's text.
-// Called by gateway/kept.ts and gateway/bridges.ts at run time only. Reads only that file; gateway/kept.ts writes it.
+// Reads only that file; gateway/kept.ts writes it.
 import { existsSync } from 'node:fs';
 import type { Tree, TreeValue } from './config.ts';
 import { treeOf } from './load.ts';

@@ -1,6 +1,6 @@
 // Overrides from the environment and the command line. Applies the environment (TIDEGATE__a__b=value,
-// TIDEGATE__a__b_FILE=path) and `--set a.b=value` to a tree; values are literal strings. Called by load.ts after
-// reading the file. Trees may share nodes, so the path to a changed value is copied.
+// TIDEGATE__a__b_FILE=path) and `--set a.b=value` to a tree; values are literal strings. Trees may share nodes, so the
+// path to a changed value is copied.
 
 import { resolve } from 'node:path';
 import { readBounded } from '../base/regular-file.ts';

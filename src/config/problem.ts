@@ -1,5 +1,5 @@
-// Configuration problems, their positions, and the error that config/ throws. Made by every file of config/, printed by
-// cli/ and by a failed reload. A message never shows a value that may be a secret.
+// Configuration problems, their positions, and the error that config/ throws. A message never shows a value that may be
+// a secret.
 import { errorCode, errorText, GatewayError } from '../base/errors.ts';
 
 /** Where a value was written: 1-based line and column; line 0 for the environment, `--set` and defaults. */

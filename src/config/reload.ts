@@ -1,5 +1,4 @@
-// Diffs two configurations and determines what applying each change requires. Called by gateway/running.ts for every
-// run-time change. Pure. Source positions are ignored.
+// Diffs two configurations and determines what applying each change requires. Pure. Source positions are ignored.
 import { NNG_TYPES, type NngBridgeType } from './bridges.ts';
 import type { Config, Loaded } from './config.ts';
 import type { ListenerConfig } from './listeners.ts';

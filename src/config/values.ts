@@ -1,8 +1,9 @@
-// Parsers for value syntax: sizes, durations, addresses, URLs, topic filters. Called by config/schema/keys.ts,
-// schema*.ts and build*.ts. parse...() returns the value or null, check...() an error message or null. Messages never
-// echo a value, which might be a secret. Pure. Sources: MQTT 5.0 section 4.7 (filters); NanoMQ's units (1024, `m` is
-// minutes).
+// Parsers for value syntax: sizes, durations, addresses, URLs, topic filters. parse...() returns the value or null,
+// check...() an error message or null. Messages never echo a value, which might be a secret. Pure. Sources: MQTT 5.0
+// section 4.7 (filters); NanoMQ's units (1024, `m` is minutes).
+
 import { networkTest } from '../base/networks.ts';
+import { PHRASES, phrase } from '../base/phrases.ts';
 import { parseSpUrl, spScheme } from '../base/sp-url.ts';
 import { intersect } from '../mqtt/topic-sets.ts';
 
@@ -67,9 +68,9 @@ const ADDRESS = /^(?:\[([0-9a-fA-F:.%a-zA-Z0-9]{2,60})\]|([^\s:/[\]@]{0,253})):(
 /** Parses "host:port", "[::1]:port" or "*:port", with an optional "/path"; a string result is an error message. */
 export function parseAddress(text: string): ConfiguredAddress | string {
   const found = ADDRESS.exec(text);
-  if (found === null) return 'host:port expected, as in "127.0.0.1:1883" or "[::1]:1883"';
+  if (found === null) return PHRASES.hostPort;
   const port = Number(found[3]);
-  if (port > 65535) return 'the port must be 0 to 65535';
+  if (port > 65535) return phrase('portRange', { from: 0, to: 65535 });
   const name = found[1] ?? found[2];
   return { host: name === '*' || name === '' ? '0.0.0.0' : name, port, path: found[4] ?? '' };
 }

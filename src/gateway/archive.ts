@@ -1,5 +1,5 @@
-// Wires up the history: recorded messages, metrics and events. Loaded by history.ts if recording or the console is
-// configured. Without a configured file, the last hour and the last thousand events are kept in memory.
+// Wires up the history: recorded messages, metrics and events. Loaded only if recording or the console is configured.
+// Without a configured file, the last hour and the last thousand events are kept in memory.
 
 import type { ReplayRequest, ReplayView } from '../addons/archive/archive.ts';
 import type { Happenings } from '../addons/archive/happenings.ts';

@@ -150,7 +150,7 @@ export class BridgesControl implements BridgeControl {
     const read = readSubscription(trial.rule as Tree, this.compat);
     if (!read.ok) return { ok: false, problems: read.problems };
     if (!read.value.enable) return { ok: true, matched: false, reason: 'the rule is not enabled' };
-    const made = publishOf(read.value, this.compat, trial.frame);
+    const made = publishOf(read.value, this.compat, trial.frame, trial.type === 'sub');
     if (typeof made === 'string') return { ok: true, matched: false, reason: made };
     const payload = made.bytes.subarray(made.start, made.end);
     const isFallback =

@@ -11,6 +11,7 @@ import { errorText } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
 import type { MetricSpec, Metrics } from '../base/metrics.ts';
 import { isPemText } from '../base/pem.ts';
+import { PHRASES } from '../base/phrases.ts';
 import { readRegularFile } from '../base/regular-file.ts';
 import { systemErrorText } from '../base/system-error.ts';
 import { stampOf, tlsFiles } from '../base/tls-source.ts';
@@ -80,7 +81,7 @@ function look({ key, value, own }: Named, cwd: string, nowMs: number): Certifica
     // Hashed certificate folders are managed by the system.
     if (!isText && statSync(path).isDirectory()) return null;
     const texts = (isText ? value : decodeText(readRegularFile(path))).match(PEM) ?? [];
-    if (texts.length === 0) return { ...base, error: 'contains no certificate' };
+    if (texts.length === 0) return { ...base, error: PHRASES.noCertificate };
     const all = texts.slice(0, MAX_CERTIFICATES).map((text) => certificateFacts(new X509Certificate(text)));
     const sorted = [...all].sort((a, b) => a.validTo - b.validTo);
     // A chain expires with its earliest certificate; in a CA bundle, expired ones are ignored.

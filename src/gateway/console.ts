@@ -1,4 +1,4 @@
-// Wires up the HTTP servers: console and REST API (http_server), Prometheus (metrics). Loaded by parts.ts when one is
+// Wires up the HTTP servers: console and REST API (http_server), Prometheus (metrics). Loaded only when one is
 // configured at the start. Adapts the running gateway to the seam of admin/, which makes all authorization decisions.
 import { hostname } from 'node:os';
 import type { SparkplugAccess } from '../addons/sparkplug/sparkplug.ts';

@@ -1,5 +1,5 @@
 // Edits of the running configuration: a bridge or rule that REST, the console or `ctl` has added, replaced or removed.
-// They lie on top of the files until the next reload. Made by bridges.ts and rules.ts, applied by running.ts. Pure.
+// They lie on top of the files until the next reload. Pure.
 
 import type { Caution, ChangeResult } from '../admin/admin.ts';
 import type { Config, Loaded, Tree } from '../config/config.ts';

@@ -1,5 +1,5 @@
-// Explains why a client's action is allowed or denied, for `ctl explain` and the console. Called by console.ts for the
-// REST API. A client with a session, online or not, is evaluated with its real identity and token claims. Read-only.
+// Explains why a client's action is allowed or denied, for `ctl explain` and the console. A client with a session,
+// online or not, is evaluated with its real identity and token claims. Read-only.
 
 import type { Explain, ExplainQuery } from '../admin/admin.ts';
 import type { Identity } from '../auth/auth.ts';

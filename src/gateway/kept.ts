@@ -1,6 +1,6 @@
-// Persists run-time changes atomically to tidegate.d/50-console.conf, next to the main file. Made by running.ts, which
-// serializes the changes. Writes no other file, and only after loading the whole configuration with the new text and
-// verifying the intended effect.
+// Persists run-time changes atomically to tidegate.d/50-console.conf, next to the main file. The caller serializes the
+// changes. Writes no other file, and only after loading the whole configuration with the new text and verifying the
+// intended effect.
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import path from 'node:path';
 import type { ChangeResult } from '../admin/admin.ts';

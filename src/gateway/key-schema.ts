@@ -1,5 +1,5 @@
 // JSON Schemas of bridge and rule documents, for the OpenAPI description. Generated from the same keys that validate
-// files and documents, so they always agree. Called by console.ts on request. Pure.
+// files and documents, so they always agree. Pure.
 
 import type { Json, JsonObject } from '../admin/admin.ts';
 import { BRIDGE_KEYS } from '../config/documents.ts';

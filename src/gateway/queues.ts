@@ -4,6 +4,7 @@
 import type { QueueControl, QueueMove, QueueView } from '../admin/admin.ts';
 import { type Timer, within } from '../base/clock.ts';
 import type { MetricSpec } from '../base/metrics.ts';
+import { PHRASES, phrase } from '../base/phrases.ts';
 import type { Engine } from '../broker/broker.ts';
 import { ENDED } from '../broker/delivery/leftovers.ts';
 import type { Config } from '../config/config.ts';
@@ -128,11 +129,11 @@ export class QueuesPart implements Part, QueueControl {
     const faults = this.named().flatMap((queue): Degradation[] => {
       const { name, fullBy } = queue;
       const part = `queues.${name}`;
-      if (this.isUnclaimed(queue)) return [{ part, problem: 'it holds messages, but its receiver is not configured' }];
+      if (this.isUnclaimed(queue)) return [{ part, problem: PHRASES.queueUnclaimed }];
       const paused = queue.consumer?.problem ?? null;
       return [
         ...(paused === null ? [] : [{ part, problem: `it is paused: ${paused}` }]),
-        ...(fullBy === null ? [] : [{ part, problem: `it is full: see ${keyOf(name, fullBy)}` }]),
+        ...(fullBy === null ? [] : [{ part, problem: phrase('queueFull', { key: keyOf(name, fullBy) }) }]),
       ];
     });
     return [...faults, ...this.sessionFaults];
@@ -198,7 +199,7 @@ export class QueuesPart implements Part, QueueControl {
   }
 
   remove(queue: Queue): number | string {
-    if (!this.isUnclaimed(queue)) return 'its receiver still exists; purge it instead';
+    if (!this.isUnclaimed(queue)) return PHRASES.queueClaimed;
     const [messages, deadLetters] = [queue.purge(), queue.deadLetters?.purge() ?? 0];
     this.common.log('warn', 'QUE-PURGED', { queue: queue.name, messages, deadLetters });
     this.changed(queue);
@@ -219,7 +220,7 @@ export class QueuesPart implements Part, QueueControl {
 
   /** `source` is `queue` or its dead letters. */
   private async transfer(queue: Queue, source: Queue, target: Queue): Promise<QueueMove | string> {
-    if (this.moving.has(queue)) return 'its messages are being moved already';
+    if (this.moving.has(queue)) return PHRASES.queueMoving;
     this.moving.set(queue, target.name);
     const before = source.totals.delivered;
     const result = { moved: 0, running: true };
@@ -276,7 +277,7 @@ export class QueuesPart implements Part, QueueControl {
     const { full } = this.sessionSums();
     for (const [bound, { queue, count }] of full) this.logFull(`${CLIENTS} ${bound}`, queue, bound, count);
     // A session at its own limit harms only itself; one at its share makes publishers fail.
-    const problem = `it is full: see ${keyOf(CLIENTS, 'share')}`;
+    const problem = phrase('queueFull', { key: keyOf(CLIENTS, 'share') });
     this.sessionFaults = full.has('share') ? [{ part: `queues.${CLIENTS}`, problem }] : [];
   }
 

@@ -1,7 +1,7 @@
 // Releases memory after a load peak. V8 collects on allocation, so an idle gateway would keep its peak memory: 147 MB
-// instead of 87, measured after 14,000 connections. Made by cli/start.ts, never for an embedded gateway. To avoid
-// disruption it collects only under light load, and a large heap only when idle. Source:
-// https://nodejs.org/docs/latest-v20.x/api/v8.html (setFlagsFromString, getHeapStatistics).
+// instead of 87, measured after 14,000 connections. Never runs in an embedded gateway. To avoid disruption it collects
+// only under light load, and a large heap only when idle. Source: https://nodejs.org/docs/latest-v20.x/api/v8.html
+// (setFlagsFromString, getHeapStatistics).
 
 import { performance } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';

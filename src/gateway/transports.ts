@@ -1,5 +1,5 @@
-// Adapts the transports for the listeners, sp/, bridge/ and proxy/. TLS and WebSocket are loaded on first use. Called
-// by gateway.ts, listeners.ts and `tidegate nng`; the main entry point into the files of transport/.
+// Adapts the transports for the listeners, sp/, bridge/ and proxy/. TLS and WebSocket are loaded on first use. The main
+// entry point into the files of transport/.
 import { GatewayError } from '../base/errors.ts';
 import type { MqttParts } from '../bridge/mqtt/options.ts';
 import type { ListenerConfig, TlsNameConfig } from '../config/listeners.ts';

@@ -1,5 +1,4 @@
-// Verifies hashed http_server passwords for admin/, which knows no hash formats. Loaded by console.ts with the
-// console or the metrics server. Never reveals a password or hash.
+// Verifies hashed http_server passwords for admin/, which knows no hash formats. Never reveals a password or hash.
 
 import { GatewayError } from '../base/errors.ts';
 import type { HttpServerConfig } from '../config/config.ts';

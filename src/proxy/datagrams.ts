@@ -1,6 +1,6 @@
-// UDP proxy (`protocol = udp`): one session per client address and port, until it goes idle. Made by proxies.ts; shares
-// pools, balancing, limits and access log with the stream entrances. Payloads are not inspected. A dead server is
-// detected by its host's error reply: the session ends, and the client's next datagram goes to another server.
+// UDP proxy (`protocol = udp`): one session per client address and port, until it goes idle. Shares pools, balancing,
+// limits and access log with the stream entrances. Payloads are not inspected. A dead server is detected by its host's
+// error reply: the session ends, and the client's next datagram goes to another server.
 import type { Timer } from '../base/clock.ts';
 import type { Cell } from '../base/metrics.ts';
 import type { Bound, DatagramSocket } from '../transport/transport.ts';

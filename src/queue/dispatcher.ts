@@ -572,7 +572,10 @@ export class Dispatcher implements QueueConsumer {
   /** A run of bad messages may have more kinds than can be tried in turn. */
   private firstOfNewestKind(fits: (delivery: Delivery) => boolean): Delivery | null {
     const firsts = new Map<string, Delivery>();
-    for (const one of this.deliveries.values()) if (!firsts.has(kindOf(one)) && fits(one)) firsts.set(kindOf(one), one);
+    for (const one of this.deliveries.values()) {
+      const kind = kindOf(one);
+      if (!firsts.has(kind) && fits(one)) firsts.set(kind, one);
+    }
     return [...firsts.values()].at(-1) ?? null;
   }
 

@@ -1,5 +1,5 @@
-// The no-op journal of a gateway without persistence. Never delays anything. Built by gateway/gateway.ts when no
-// persistence.path is set. Must not keep anything: the state lives in session/, router/ and delivery/.
+// The no-op journal of a gateway without persistence. Never delays anything. The store when no persistence.path is set.
+// Must not keep anything: the state lives in session/, router/ and delivery/.
 import type { Journal } from './store.ts';
 
 const nothing = (): void => {};

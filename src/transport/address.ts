@@ -1,6 +1,6 @@
-// Parses and formats "host:port", and normalizes IPv6 and dual-stack addresses. Called by every listener and by
-// dial.ts; gateway/transports.ts parses configured addresses with it. Pure; never resolves a name. Source: RFC 3986
-// section 3.2.2 (brackets), RFC 4291 section 2.5.5.2 (IPv4-mapped addresses), RFC 1035 section 2.3.4 (name length).
+// Parses and formats "host:port", and normalizes IPv6 and dual-stack addresses. Pure; never resolves a name. Source:
+// RFC 3986 section 3.2.2 (brackets), RFC 4291 section 2.5.5.2 (IPv4-mapped addresses), RFC 1035 section 2.3.4 (name
+// length).
 
 import { isIP } from 'node:net';
 import { urlHost } from '../base/url.ts';

@@ -1,6 +1,6 @@
-// In-process connections: a pair for tests, and named endpoints for inproc:// and memory. Built by gateway/ (inproc),
-// cli/ and tests. As with a socket, delivery is never synchronous with the write. Bytes are not copied: the reader sees
-// the writer's buffer, and done() is called after the reader returns.
+// In-process connections: a pair for tests, and named endpoints for inproc:// and memory. As with a socket, delivery is
+// never synchronous with the write. Bytes are not copied: the reader sees the writer's buffer, and done() is called
+// after the reader returns.
 
 import type { Timer } from '../base/clock.ts';
 import { systemClock } from '../base/clock.ts';

@@ -1,7 +1,6 @@
-// A Connection over a Node socket; tcp, tls and unix differ only in their kind. Built by the listeners and by dial.ts
-// after their handshakes. Must not interpret the bytes or add work per chunk: the reader is attached directly to the
-// socket. Source: RFC 9293 section 3.6 (half close), RFC 1122 section 4.2.2.13 (why closing with unread bytes loses
-// sent data).
+// A Connection over a Node socket; tcp, tls and unix differ only in their kind. Must not interpret the bytes or add
+// work per chunk: the reader is attached directly to the socket. Source: RFC 9293 section 3.6 (half close), RFC 1122
+// section 4.2.2.13 (why closing with unread bytes loses sent data).
 
 import { readSync, writeSync } from 'node:fs';
 import type { Socket } from 'node:net';

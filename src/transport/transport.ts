@@ -1,6 +1,5 @@
-// SEAM of transport/: byte streams, whatever carries them. Built by gateway/gateway.ts and sp/, used by session/, sp/,
-// proxy/. A Connection delivers chunks to one reader and takes writes of any size; it knows nothing of MQTT or SP.
-// Contract (test/contract/transport.ts holds it for every kind):
+// SEAM of transport/: byte streams, whatever carries them. A Connection delivers chunks to one reader and takes writes
+// of any size; it knows nothing of MQTT or SP. Contract (test/contract/transport.ts holds it for every kind):
 //  - onData gets each chunk once, in order; the chunk belongs to the callee only until it returns. Of tcp, tls and unix
 //    it is a buffer of its own that nobody writes to again: proxy/ hands such chunks on without copying, a transport
 //    that pools them must be another kind.

@@ -1,17 +1,52 @@
-// The gateway's own answers to common mistakes, as the Chinese console shows them. They come from the code that makes
-// them, so that a reworded sentence fails here instead of turning English on the page.
+// The gateway's own answers to common mistakes, as the Chinese console shows them.
+import { readdirSync, readFileSync } from 'node:fs';
+import path from 'node:path';
 import * as v from 'valibot';
 import { expect, test } from 'vitest';
 import { NAME } from '../../src/admin/api/bridges.ts';
 import { check, FILLED, type Schema, TOPIC_FILTER, TOPIC_NAME, whole } from '../../src/admin/http/schema.ts';
+import { GAP, PHRASES, type PhraseId } from '../../src/base/phrases.ts';
 import { listenErrorText, systemErrorText } from '../../src/base/system-error.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { REFUSALS, SYSTEM_ERRORS } from '../../src/console/web/chinese/errors.ts';
+import { CHINESE_PHRASES } from '../../src/console/web/chinese/phrases.ts';
 import { inChinese } from '../../src/console/web/lib/answers.ts';
 import { connackText } from '../../src/gateway/probe/texts.ts';
 import { reasonText } from '../../src/mqtt/reason.ts';
 
 const HAN = /\p{Script=Han}/u;
+const IDS = Object.keys(PHRASES) as PhraseId[];
+
+test.each(IDS)('the phrase %s becomes its own translation, with the same values', (id) => {
+  const fill = (table: Readonly<Record<PhraseId, string>>) =>
+    table[id].replace(GAP, (_, gap) => (gap === 'what' ? table.number : gap === 'kind' ? table.list : `7${gap}`));
+  const gaps = (text: string) => text.match(GAP)?.sort();
+  expect(gaps(CHINESE_PHRASES[id])).toEqual(gaps(PHRASES[id]));
+  expect(inChinese(fill(PHRASES))).toBe(fill(CHINESE_PHRASES).trim());
+});
+
+test('every phrase is in use', () => {
+  const root = path.join(import.meta.dirname, '../../src');
+  const source = readdirSync(root, { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.ts'))
+    .map((name) => readFileSync(path.join(root, name), 'utf8'))
+    .join('');
+  expect(IDS.filter((id) => !new RegExp(`PHRASES\\.${id}\\b|phrase\\('${id}'`).test(source))).toEqual([]);
+});
+
+test.each([
+  ['connection refused (ECONNREFUSED)', '连接被拒绝（ECONNREFUSED）'],
+  ['mqtt.max_qos: 0 to 2 expected', 'mqtt.max_qos：应为 0 到 2 之间的值'],
+  ['mode: listen | dial expected, not "x y"', 'mode：应为 listen | dial，而不是 "x y"'],
+  ['qos: a whole number expected, not a list', 'qos：应为整数，而不是列表'],
+])('%s is translated in its parts', (english, chinese) => {
+  expect(inChinese(english)).toBe(chinese);
+});
+
+test.each(['failed to start', 'a thing of no phrase expected', 'name must be odd', `${'x'.repeat(700)}: is missing`])(
+  'text that is no phrase, or too long, stays whole: %#',
+  (text) => expect(inChinese(text)).toBe(text),
+);
 
 test.each<[string, Schema, unknown]>([
   ['name', NAME, 'a b'],

@@ -5,10 +5,8 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { KeyInfo } from '../../src/admin/api/settings.ts';
 import { buildFrame } from '../../src/bridge/nng/outgoing.ts';
-import { ANSWERS } from '../../src/console/web/chinese/answers.ts';
 import { CHINESE } from '../../src/console/web/chinese/chinese.ts';
 import { KEY_TEXTS } from '../../src/console/web/chinese/keys/keys.ts';
-import { inChinese } from '../../src/console/web/lib/answers.ts';
 import { barsOf } from '../../src/console/web/lib/bars.ts';
 import { asText, fromBase64, fromHex, hexDump, prettyJson, toBase64 } from '../../src/console/web/lib/bytes.ts';
 import { bytes, count, duration, percent, short } from '../../src/console/web/lib/format.ts';
@@ -349,21 +347,6 @@ describe('words', () => {
 
   test('the pages name no address outside the gateway', () => {
     for (const source of sources) expect(source).not.toMatch(/https?:\/\/(?!www\.w3\.org)/);
-  });
-});
-
-describe('answers of the gateway', () => {
-  test('are translated into Chinese with their names and numbers', () => {
-    expect(inChinese('granted with QoS 1')).toBe('已授权，QoS 1');
-    expect(inChinese('connection refused (ECONNREFUSED)')).toBe('连接被拒绝（ECONNREFUSED）');
-    expect(inChinese('mqtt.max_qos: 0 to 2 expected')).toBe('mqtt.max_qos：应在 0 到 2 之间');
-    expect(inChinese('something nobody has translated')).toBe('something nobody has translated');
-    expect(inChinese(`${'x'.repeat(700)}: is missing`)).toContain('is missing');
-  });
-
-  test('have the same placeholders in both languages', () => {
-    const gaps = (word: string): string[] => [...new Set(word.match(/\{\w+\}/g) ?? [])].sort();
-    for (const [english, chinese] of Object.entries(ANSWERS)) expect(gaps(chinese), english).toEqual(gaps(english));
   });
 });
 

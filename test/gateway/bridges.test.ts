@@ -146,3 +146,14 @@ test("NanoMQ's path also adds and removes a bridge, in its PUT format", async ()
   expect((await call('DELETE', '/bridges/cloud')).json).toEqual({ code: 0 });
   expect((await call('DELETE', '/bridges/cloud')).json.code).toBe(115);
 });
+
+test.each([
+  ['sub', {}, false],
+  ['sub', { frame: 'payload' }, true],
+  ['pull', {}, true],
+  ['pair', {}, true],
+])('the rule tester treats an empty frame as a %s bridge does, with %o', async (type, keys, matched) => {
+  const rule = { remote_topic: '', local_topic: 'in', ...keys };
+  const { data } = (await call('POST', '/nng/test', { type, rule, frame: '' })).json;
+  expect(data).toMatchObject(matched ? { matched, topic: 'in', payload: '' } : { matched, reason: 'unmatched' });
+});

@@ -1,7 +1,6 @@
-// Finds recorded messages by topic. Called by recordings.ts, on the archive thread.
-// The topic index is partitioned into blocks of consecutive messages. With many topics, a single index would rewrite a
-// 4 KB page per message; here a batch touches only the newest block. The table `block` holds each block's time range;
-// ranges overlap if the clock was set back.
+// Finds recorded messages by topic. Runs on the archive thread. The topic index is partitioned into blocks of
+// consecutive messages. With many topics, a single index would rewrite a 4 KB page per message; here a batch touches
+// only the newest block. The table `block` holds each block's time range; ranges overlap if the clock was set back.
 import type { Database, Row } from '../../store/sqlite/driver.ts';
 import { bytesOf, textOf } from './columns.ts';
 

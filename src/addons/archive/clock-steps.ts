@@ -1,7 +1,7 @@
 // Keeps a step of the wall clock from ageing the archive. A machine without a battery boots in 1970, or at the time of
-// its last shutdown, and records before the network sets its clock. Used by worker.ts and file.ts, on the archive
-// thread. Times from a clock that was never set are moved by the step; after any other step forward, only the time that
-// has really passed counts towards `keep`.
+// its last shutdown, and records before the network sets its clock. Runs on the archive thread. Times from a clock that
+// was never set are moved by the step; after any other step forward, only the time that has really passed counts
+// towards `keep`.
 import type { Database } from '../../store/sqlite/driver.ts';
 import { BLOCK } from './blocks.ts';
 

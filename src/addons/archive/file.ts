@@ -1,5 +1,5 @@
-// The archive file: opens it, moves a damaged one aside, enforces its limits. Called by worker.ts, on the archive
-// thread. Knows the tables, not the meaning of the rows. Sources: https://www.sqlite.org/pragma.html, /wal.html.
+// The archive file: opens it, moves a damaged one aside, enforces its limits. Runs on the archive thread. Knows the
+// tables, not the meaning of the rows. Sources: https://www.sqlite.org/pragma.html, /wal.html.
 import { closeSync, existsSync, mkdirSync, openSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { roomIn } from '../../base/disk-room.ts';

@@ -1,4 +1,4 @@
-// Metric history and events in the archive file. Called by worker.ts, on the archive thread.
+// Metric history and events in the archive file. Runs on the archive thread.
 import type { Database, Statement } from '../../store/sqlite/driver.ts';
 import type { EventQuery, EventRow, NewEvent } from './archive.ts';
 import { bytesOf, objectTextOf, textOf } from './columns.ts';

@@ -1,5 +1,5 @@
-// The archive thread: owns the file and handles writes and queries in order. Prunes by age and size in between. Run by
-// thread.ts with ThreadOptions; speaks protocol.ts. SQLite errors are returned to the caller; the thread keeps running.
+// The archive thread: owns the file and handles writes and queries in order. Prunes by age and size in between. Speaks
+// protocol.ts. SQLite errors are returned to the caller; the thread keeps running.
 import { uptime } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
 import type { Database } from '../../store/sqlite/driver.ts';

@@ -1,5 +1,5 @@
-// Limits a rule's output per topic: on change only, or throttled to the latest message. Used by rule.ts for rules that
-// enable them. The topic count is bounded: the oldest is evicted, and its pending message is sent.
+// Limits a rule's output per topic: on change only, or throttled to the latest message. The topic count is bounded: the
+// oldest is evicted, and its pending message is sent.
 import { boundedKey } from '../../base/brief.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { remember } from '../../base/lru.ts';

@@ -1,7 +1,6 @@
-// Samples messages for tracing and creates their spans. One receive span, then one per rule, bridge or client. Made by
-// tracing.ts; the router calls it for each message, and client senders for each delivery. A sampled message keeps its
-// traceparent or is given one, so that bridges and MQTT 5.0 clients continue the trace. Source: W3C Trace Context,
-// sections 3 and 4; OpenTelemetry's messaging conventions.
+// Samples messages for tracing and creates their spans. One receive span, then one per rule, bridge or client. Runs for
+// each message and each delivery. A sampled message keeps its traceparent or is given one, so that bridges and MQTT 5.0
+// clients continue the trace. Source: W3C Trace Context, sections 3 and 4; OpenTelemetry's messaging conventions.
 import { randomBytes } from 'node:crypto';
 import type { Clock } from '../../base/clock.ts';
 import type { Cell } from '../../base/metrics.ts';

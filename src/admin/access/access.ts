@@ -1,13 +1,14 @@
 // Authenticates and authorizes HTTP callers. Covers Basic (RFC 7617), Bearer (RFC 6750), session cookies, roles and
-// cross-origin checks. Made by http/server.ts; http/app.ts calls it for every non-public route, before the body is
-// read. Returns a Caller or the refusal. Fails closed: anything not understood is refused. Failures are counted per
-// address; passwords.ts compares passwords.
+// cross-origin checks. Runs for every non-public route, before the body is read. Returns a Caller or the refusal. Fails
+// closed: anything not understood is refused. Failures are counted per address; passwords.ts compares passwords.
+
 import { createHmac, randomBytes } from 'node:crypto';
 import { strictBase64 } from '../../base/base64.ts';
 import type { Clock } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
 import { isLoopback } from '../../base/networks.ts';
+import { PHRASES, phrase } from '../../base/phrases.ts';
 import { type HttpSettings, type MatchesHash, ROLES, type Role, type WebUser } from '../admin.ts';
 import { asText } from '../api/text.ts';
 import { type Answer, fail } from '../http/answer.ts';
@@ -112,7 +113,9 @@ export class WebAccess {
     if (changes && foreign(asking)) return fail('origin');
     const caller = await this.identify(asking, changes);
     if ('status' in caller) return caller;
-    return ROLES.indexOf(caller.role) >= ROLES.indexOf(needed) ? caller : fail('role', `${needed} is needed`);
+    return ROLES.indexOf(caller.role) >= ROLES.indexOf(needed)
+      ? caller
+      : fail('role', phrase('roleNeeded', { role: needed }));
   }
 
   /** For writes that need no credentials (login); refuses cross-origin requests. */
@@ -127,7 +130,7 @@ export class WebAccess {
     if (this.settings().authType === 'jwt') return this.refused(asking, 'credentials', 'scheme');
     const isLocked = (): boolean => this.limiter.waitSeconds(asking.remote) > 0;
     const found = await this.passwords.find(this.settings().users, username, password, isLocked);
-    if (found === 'busy') return fail('unavailable', 'too many logins at once', '', { 'retry-after': '1' });
+    if (found === 'busy') return fail('unavailable', PHRASES.tooManyLogins, '', { 'retry-after': '1' });
     if (found === 'none') return isLocked() ? this.lockedNow(asking) : this.refused(asking, 'credentials', 'password');
     return found;
   }

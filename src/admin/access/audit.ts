@@ -1,6 +1,5 @@
-// Audit trail of the HTTP API: one log line per action, plus recent entries for the console. Made by http/server.ts;
-// http/app.ts reports each write, api/session.ts each login. Bodies are never recorded: they contain passwords and
-// payloads.
+// Audit trail of the HTTP API: one log line per action, plus recent entries for the console. Bodies are never recorded:
+// they contain passwords and payloads.
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 

@@ -1,6 +1,5 @@
-// Console login sessions: a random token in an HttpOnly cookie, stored here only as a hash. Called by access.ts (cookie
-// -> user) and by api/session.ts's routes (login, logout). Bounded in number and lifetime; stored-logins.ts persists
-// them if there is a store.
+// Console login sessions: a random token in an HttpOnly cookie, stored here only as a hash. Bounded in number and
+// lifetime; stored-logins.ts persists them if there is a store.
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { Clock } from '../../base/clock.ts';
 import type { Role } from '../admin.ts';

@@ -3,6 +3,7 @@
 // them, and each is applied atomically. Passwords arrive in plain text and are never returned.
 
 import * as v from 'valibot';
+import { phrase } from '../../base/phrases.ts';
 import { RIGHTS } from '../../formats/accounts.ts';
 import type { AccountsCaller, AccountsControl, AccountsOutcome, Json, JsonObject } from '../admin.ts';
 import { type Answer, done, fail } from '../http/answer.ts';
@@ -170,7 +171,8 @@ function commandsOf(kind: Kind, name: string, document: JsonObject, isNew: boole
   const keys: Record<string, Json> = {};
   for (const [key, value] of Object.entries(rest)) {
     if (key === kind.key || key === 'has_password') continue;
-    if (!Object.hasOwn(kind.shape.entries, key)) return fail('value', `unknown key ${key}`, pointerTo(key));
+    if (!Object.hasOwn(kind.shape.entries, key))
+      return fail('value', phrase('unknownKeyNamed', { name: key }), pointerTo(key));
     const list = LISTED.get(key);
     keys[key] = value === null ? '' : list === undefined ? value : named(value, list);
   }

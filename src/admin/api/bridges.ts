@@ -2,6 +2,7 @@
 // of the bridge's block plus its `name`; validation is left to the schema. A failed call changes nothing.
 
 import * as v from 'valibot';
+import { PHRASES } from '../../base/phrases.ts';
 import type { BridgeRef, BridgeView, NngDirection } from '../admin.ts';
 import { changed, fail } from '../http/answer.ts';
 import { type RawCall, type RouteParts, route } from '../http/route.ts';
@@ -25,10 +26,7 @@ import { wantedBlock } from './bridge-document.ts';
 import { CHANGE, caution } from './keeping.ts';
 
 /** A name that is safe in a configuration file, a metric label and a URL. */
-export const NAME = v.pipe(
-  TEXT,
-  v.regex(/^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$/, 'letters, digits, _ . or -, at most 64'),
-);
+export const NAME = v.pipe(TEXT, v.regex(/^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$/, PHRASES.safeName));
 
 export const NNG_TYPE = v.picklist(['pub', 'sub', 'push', 'pull', 'pair', 'req', 'rep'] satisfies NngDirection[]);
 

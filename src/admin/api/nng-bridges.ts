@@ -64,7 +64,7 @@ function readTrial(document: JsonObject): Trial | Answer {
   if (type === 'sub' || type === 'pull' || (type === 'pair' && document.topic === undefined)) {
     const frame = inputBytes(document, 'frame', fail('missing', 'frame', '/frame'));
     if ('status' in frame) return frame;
-    return { direction: 'sub', rule, frame, topic: '', payload: none, qos: 0, retain: false, properties: null };
+    return { type, direction: 'sub', rule, frame, topic: '', payload: none, qos: 0, retain: false, properties: null };
   }
   const message = check(MESSAGE, document);
   if ('id' in message) return refusal(message);
@@ -72,7 +72,7 @@ function readTrial(document: JsonObject): Trial | Answer {
   const properties: Properties | null =
     traceparent === undefined ? null : { userProperties: [['traceparent', traceparent]] };
   const payload = inputBytes(document, 'payload', none);
-  return 'status' in payload ? payload : { direction: 'pub', rule, frame: none, ...fields, payload, properties };
+  return 'status' in payload ? payload : { type, direction: 'pub', rule, frame: none, ...fields, payload, properties };
 }
 
 export const NNG_ROUTES = [

@@ -2,6 +2,7 @@
 // the document, as it would for a real bridge. Changes nothing.
 
 import * as v from 'valibot';
+import { PHRASES } from '../../base/phrases.ts';
 import type { BridgeRef, ProbeStep } from '../admin.ts';
 import { fail, refuse } from '../http/answer.ts';
 import { route } from '../http/route.ts';
@@ -69,7 +70,7 @@ export const PROBE_ROUTES = [
       const result = await bridges.probe({ ref, document: block, publishTo });
       if (result.ok) return { data: result.steps.map(stepRow) };
       if (result.why === 'invalid') return refuse(result.problems, '/document');
-      return result.why === 'missing' ? fail('bridge') : fail('unavailable', 'too many tests at once');
+      return result.why === 'missing' ? fail('bridge') : fail('unavailable', PHRASES.tooManyTests);
     },
   }),
 ];

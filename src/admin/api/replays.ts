@@ -2,6 +2,7 @@
 
 import * as v from 'valibot';
 import type { ReplayView } from '../../addons/archive/archive.ts';
+import { PHRASES } from '../../base/phrases.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
 import { done, fail } from '../http/answer.ts';
 import { route } from '../http/route.ts';
@@ -92,7 +93,7 @@ export const REPLAY_ROUTES = [
       const { from, to } = timesOf(body, nowMs);
       // Stop at the present: with an empty prefix, the replay would otherwise replay its own output.
       const view = recording.replay({ filter, from, to: Math.min(to, nowMs), prefix, speed, retain }, caller.username);
-      return view === null ? fail('unavailable', 'too many replays are running') : { data: replayRow(view) };
+      return view === null ? fail('unavailable', PHRASES.tooManyReplays) : { data: replayRow(view) };
     },
   }),
   route('DELETE /recording/replays/{id}', {

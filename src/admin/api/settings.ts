@@ -3,6 +3,7 @@
 // never shown.
 
 import * as v from 'valibot';
+import { PHRASES } from '../../base/phrases.ts';
 import { changed, done, isObject } from '../http/answer.ts';
 import { route } from '../http/route.ts';
 import {
@@ -32,7 +33,7 @@ const MASKED = /^\*{3}$|[:/]\*{3}@/;
 const VALUE = v.pipe(
   SCALAR,
   v.check((value) => String(value).length <= MAX_VALUE, `at most ${MAX_VALUE} characters`),
-  v.check((value) => !MASKED.test(String(value)), 'the real secret, not ***'),
+  v.check((value) => !MASKED.test(String(value)), PHRASES.realSecret),
 );
 
 /** As a Map, in which "constructor" is a key like any other. */

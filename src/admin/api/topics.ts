@@ -1,6 +1,7 @@
 // REST: per-topic traffic and rates. The engine does the counting; this file keeps no state and works only on request.
 
 import * as v from 'valibot';
+import { PHRASES } from '../../base/phrases.ts';
 import type { TopicView } from '../../broker/router/router.ts';
 import { isTopicFilter, matches } from '../../mqtt/topic.ts';
 import type { ConsoleOptions } from '../admin.ts';
@@ -68,7 +69,7 @@ const LAST_MESSAGE = component(
 export type LastMessageJson = TypeOf<typeof LAST_MESSAGE>;
 
 const QUERY = {
-  filter: parameter('topic filter', v.pipe(TEXT, v.check(isTopicFilter, 'is not a topic filter')), '#'),
+  filter: parameter('topic filter', v.pipe(TEXT, v.check(isTopicFilter, PHRASES.isNotFilter)), '#'),
   prefix: parameter('topic prefix', TEXT, ''),
   search: searchIn('the topic'),
   // Ties keep first-seen order: most values are 0, and comparing topics is slow.

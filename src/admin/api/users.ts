@@ -2,6 +2,7 @@
 // so the schema validates them. Passwords arrive in plain text, are stored as hashes and are never returned.
 
 import * as v from 'valibot';
+import { phrase } from '../../base/phrases.ts';
 import { type ConsoleOptions, ROLES, type Role } from '../admin.ts';
 import { changed, fail } from '../http/answer.ts';
 import { type RawCall, type RouteParts, route } from '../http/route.ts';
@@ -10,7 +11,7 @@ import { CHANGE, KEEP } from './keeping.ts';
 
 /** A name that can be a key of the configuration. */
 const NAME = /^[A-Za-z0-9_-]{1,64}$/;
-const LENGTH = '8 to 512 characters long';
+const LENGTH = phrase('lengthInRange', { from: 8, to: 512 });
 const PASSWORD = v.pipe(v.string(LENGTH), v.minLength(8, LENGTH), v.maxLength(512, LENGTH));
 
 /** `fixed`: defined by http_server.username; editable only in the configuration. */

@@ -1,6 +1,7 @@
 // The HTTP request pipeline: target, route, caller, query, body, handler, headers. Of hono it uses only a router: its
 // fetch-style requests would cost megabytes. The router and the operations are loaded at the first request. Every
 // failure is sent as a FailureJson; details of internal errors are never shown to the caller.
+
 import type { IncomingHttpHeaders, IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -8,6 +9,7 @@ import type { Router } from 'hono/router';
 import { errorText } from '../../base/errors.ts';
 import { hasMoreValues, MOST_VALUES } from '../../base/json.ts';
 import { ownerOf } from '../../base/networks.ts';
+import { PHRASES } from '../../base/phrases.ts';
 import type { Json } from '../admin.ts';
 import { type Answer, type ErrorId, fail } from './answer.ts';
 import { type BodyFault, bodyLimit, discardBody, parseJson, readBody } from './body.ts';
@@ -59,7 +61,7 @@ function takesGzip(header: string | string[] | undefined): boolean {
 const PUBLIC_BODY_BYTES = 16 * 1024;
 const PUBLIC_BODY_MS = 5000;
 
-const BUSY = fail('unavailable', 'too many requests at once', '', { 'retry-after': '1' });
+const BUSY = fail('unavailable', PHRASES.tooManyRequests, '', { 'retry-after': '1' });
 
 /** A host with an optional port, and no other part of a URL. */
 function isHost(header: string): boolean {

@@ -1,7 +1,7 @@
 // The control socket: the REST API over a Unix socket, for a local `tidegate ctl`. It needs no address or password, and
-// only the gateway's user and root can write to its folder. Made by server.ts if the command named a folder. Connecting
-// requires write permission on the socket file (mode 0600); a process that has it could also read the passwords in the
-// configuration. Source: unix(7), "Pathname socket ownership and permissions".
+// only the gateway's user and root can write to its folder. Connecting requires write permission on the socket file
+// (mode 0600); a process that has it could also read the passwords in the configuration. Source: unix(7), "Pathname
+// socket ownership and permissions".
 import { chmodSync, lstatSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, type Stats } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
 import { connect, type Server, type Socket } from 'node:net';

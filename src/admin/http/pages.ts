@@ -1,6 +1,6 @@
 // The built console (dist/web) and documentation (dist/docs) as a PageSource. The build lists the files in pages.json.
-// Called by gateway/console.ts when http_server is configured. Files are read on demand; the console's are cached in
-// memory. Only listed files are served; no path is derived from a request.
+// Files are read on demand; the console's are cached in memory. Only listed files are served; no path is derived from a
+// request.
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import type { MovedPage, PageFile, PageSource } from '../admin.ts';

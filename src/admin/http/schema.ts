@@ -1,9 +1,10 @@
 // The valibot schemas that operations are declared with, and the check of a request against them. A message in a
-// schema is a requirement that completes "<name> must be", or it begins with "is" and follows the value. Metadata are
+// schema is a requirement that completes "<name> must be", or a sentence that begins with {value}. Metadata are
 // keywords of JSON Schema, for the description.
 
 import * as v from 'valibot';
 import { strictBase64 } from '../../base/base64.ts';
+import { PHRASES, phrase } from '../../base/phrases.ts';
 import { isShared, isTopicFilter, isTopicName } from '../../mqtt/topic.ts';
 import type { Json, JsonObject } from '../admin.ts';
 import { type Answer, fail, isObject } from './answer.ts';
@@ -20,9 +21,9 @@ export function annotated<S extends Schema>(schema: S, keywords: JsonObject) {
 
 export const TEXT = v.string();
 export const NUMBER = v.number();
-export const INT = v.pipe(NUMBER, v.integer('a whole number'));
+export const INT = v.pipe(NUMBER, v.integer(PHRASES.wholeNumber));
 export const FLAG = v.boolean();
-export const SCALAR = v.union([TEXT, NUMBER, FLAG], 'a single value');
+export const SCALAR = v.union([TEXT, NUMBER, FLAG], PHRASES.scalar);
 export const MILLISECONDS = annotated(INT, { description: 'milliseconds since the epoch' });
 export const ANY = v.custom<Json>(() => true);
 /** Passed on as it is: v.record() and v.looseObject() accept lists, and drop members such as "constructor". */
@@ -31,18 +32,18 @@ export const ANY_OBJECT = annotated(v.custom<JsonObject>(isObject, 'an object'),
   additionalProperties: true,
 });
 
-export const FILLED = v.pipe(TEXT, v.nonEmpty('filled in'));
+export const FILLED = v.pipe(TEXT, v.nonEmpty(PHRASES.filledIn));
 export const QOS = v.picklist([0, 1, 2]);
-export const TOPIC_NAME = v.pipe(TEXT, v.check(isTopicName, 'is not a topic name'));
+export const TOPIC_NAME = v.pipe(TEXT, v.check(isTopicName, PHRASES.isNotTopic));
 export const TOPIC_FILTER = v.pipe(
   TEXT,
-  v.check((filter) => isTopicFilter(filter) && !isShared(filter), 'is not a topic filter'),
+  v.check((filter) => isTopicFilter(filter) && !isShared(filter), PHRASES.isNotFilter),
 );
 export const BASE64 = v.pipe(TEXT, v.transform(strictBase64), v.instance(Buffer, 'base64'));
 
 /** An integer within bounds, both inclusive. */
 export function whole(least: number, most: number) {
-  const range = `a number from ${least} to ${most}`;
+  const range = phrase('numberInRange', { from: least, to: most });
   return v.pipe(v.number(range), v.integer(range), v.minValue(least, range), v.maxValue(most, range));
 }
 
@@ -110,16 +111,18 @@ export function configBlock(...names: string[]): Schema<object, JsonObject> {
   );
 }
 
+const VALUE = '{value}';
+
 const TYPE_WORDS: Readonly<Record<string, string>> = {
   string: 'text',
-  number: 'a number',
-  boolean: 'true or false',
-  array: 'a list',
+  number: PHRASES.number,
+  boolean: PHRASES.flag,
+  array: PHRASES.list,
 };
 
 function requirementOf({ type, expected }: v.BaseIssue<unknown>): string {
   if (type !== 'picklist') return TYPE_WORDS[type] ?? 'an object';
-  return `one of ${String(expected).replaceAll(/["()]/g, '').replaceAll(' | ', ', ')}`;
+  return phrase('oneOf', { choices: String(expected).replaceAll(/["()]/g, '').replaceAll(' | ', ', ') });
 }
 
 /** A JSON pointer (RFC 6901). */
@@ -156,11 +159,11 @@ export function check<S extends Schema>(
   const keys = [...at, ...path.map(({ key }) => key)];
   const name = keys.findLast((key) => typeof key === 'string') ?? 'the body';
   const pointer = pointerTo(...keys);
-  if (message.startsWith('is ')) return { id: 'value', detail: `${received} ${message}`, pointer };
+  if (message.startsWith(VALUE)) return { id: 'value', detail: received + message.slice(VALUE.length), pointer };
   if (path.at(-1)?.origin !== 'key' || kind !== 'schema')
-    return { id: 'value', detail: `${name} must be ${message}`, pointer };
+    return { id: 'value', detail: phrase('mustBe', { name, what: message }), pointer };
   return expected === 'never'
-    ? { id: 'value', detail: `unknown key ${name}`, pointer }
+    ? { id: 'value', detail: phrase('unknownKeyNamed', { name }), pointer }
     : { id: 'missing', detail: name, pointer };
 }
 

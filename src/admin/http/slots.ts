@@ -1,5 +1,5 @@
 // Concurrency slots for HTTP requests. Health checks and metrics have their own, and unauthenticated callers get only a
-// share. Used by app.ts, which responds with 503 if no slot is free. Only counts; never queues.
+// share. Without a free slot, the response is 503. Only counts; never queues.
 
 /** Monitoring paths, served regardless of other load. */
 const PROBES: ReadonlySet<string> = new Set(['/healthz', '/readyz', '/metrics']);

@@ -1,5 +1,5 @@
-// The `metrics` server: one Prometheus page on its own address, using plain node:http. Built by gateway/console.ts when
-// the block is present. Serves only /metrics. With auth = basic it requires the credentials of http_server.
+// The `metrics` server: one Prometheus page on its own address, using plain node:http. Serves only /metrics. With auth
+// = basic it requires the credentials of http_server.
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Clock } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';

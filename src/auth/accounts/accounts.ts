@@ -1,7 +1,6 @@
-// SEAM of auth/accounts/: users, groups and roles managed at run time, stored in one file. Built by realms.ts from
-// auth.dynamic_security. Serves users.ts (login) and authorizer.ts (permissions). The control topic and the REST API
-// change it, one request at a time. A change is persisted before it takes effect and is answered; if the write fails,
-// nothing changes.
+// SEAM of auth/accounts/: users, groups and roles managed at run time, stored in one file. Serves users.ts (login) and
+// authorizer.ts (permissions). The control topic and the REST API change it, one request at a time. A change is
+// persisted before it takes effect and is answered; if the write fails, nothing changes.
 
 import { errorText, GatewayError } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';

@@ -1,6 +1,6 @@
-// Evaluates the roles of one book: an account's first matching entry decides. Made by accounts.ts for each book; serves
-// authorizer.ts. Pure except for its cache. Order as in mosquitto 2.0 and 2.1: the account's roles before those of its
-// groups, higher priority first; within a role, literal filters before patterns.
+// Evaluates the roles of one book: an account's first matching entry decides. Pure except for its cache. Order as in
+// mosquitto 2.0 and 2.1: the account's roles before those of its groups, higher priority first; within a role, literal
+// filters before patterns.
 import type { Account, AccountRole, Book, DefaultKind, RightKind, Use } from '../../formats/accounts.ts';
 import { levels, sharedFilter } from '../../mqtt/topic.ts';
 import { covers } from '../../mqtt/topic-sets.ts';

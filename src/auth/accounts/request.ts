@@ -1,5 +1,5 @@
 // Reads the keys of a dynamic security request. A value of the wrong type is refused with mosquitto's error text.
-// Called by commands.ts for each command. Pure.
+// Pure.
 import {
   type Account,
   type AccountRole,

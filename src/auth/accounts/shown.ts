@@ -1,5 +1,4 @@
-// Formats accounts, groups and roles for responses: names and rights, never a hash. Called by commands.ts and for the
-// REST API. Pure.
+// Formats accounts, groups and roles for responses: names and rights, never a hash. Pure.
 import {
   type Account,
   type AccountRole,

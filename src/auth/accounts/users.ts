@@ -1,6 +1,5 @@
-// The users of a listener with dynamic security: accounts first, then users from files. Built by realms.ts, queried at
-// CONNECT. If a name has an account, that account alone decides. No timing leak: an unknown name costs as much as a
-// known one.
+// The users of a listener with dynamic security: accounts first, then users from files. If a name has an account, that
+// account alone decides. No timing leak: an unknown name costs as much as a known one.
 import { PBKDF2 } from '../../formats/hash-formats.ts';
 import { type PasswordHash, verifyHash } from '../../formats/password-hash.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY } from '../../mqtt/reason.ts';

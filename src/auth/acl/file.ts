@@ -1,7 +1,7 @@
-// The mosquitto ACL file: grammar and evaluation as in mosquitto 2.1. Called by realms.ts at start and reload, then
-// queried for each verdict. An invalid line aborts the load and is reported with file and line. User rules take
-// precedence over pattern rules; within each list a deny wins regardless of order; anything not granted is denied. In
-// pattern lines, %c and %u are substituted only as a whole level.
+// The mosquitto ACL file: grammar and evaluation as in mosquitto 2.1. Read at start and reload, then queried for each
+// verdict. An invalid line aborts the load and is reported with file and line. User rules take precedence over pattern
+// rules; within each list a deny wins regardless of order; anything not granted is denied. In pattern lines, %c and %u
+// are substituted only as a whole level.
 import { asItLooks, betweenQuotes, oddCharacter } from '../../base/user-text.ts';
 import { sharedFilter } from '../../mqtt/topic.ts';
 import { covers, intersect } from '../../mqtt/topic-sets.ts';

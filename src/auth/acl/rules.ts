@@ -1,7 +1,6 @@
 // NanoMQ's acl.rules: the first matching rule decides, otherwise no_match. A rule has a permit, an action, topics and
-// the clients it applies to. Built by realms.ts from the configuration; queried for each verdict that session/ has not
-// cached. SUBSCRIBE is checked, and so is each delivery, so a granted `#` never delivers a denied topic. Sources:
-// NanoMQ's acl.md.
+// the clients it applies to. Queried for each verdict that is not cached. SUBSCRIBE is checked, and so is each
+// delivery, so a granted `#` never delivers a denied topic. Sources: NanoMQ's acl.md.
 
 import { GatewayError } from '../../base/errors.ts';
 import type { AclRule, AclWho, Given } from '../../config/config.ts';

@@ -1,6 +1,6 @@
-// Access rules as a tree of topic levels: one walk finds all rules that match a topic. Built by file.ts at load;
-// queried for each verdict that session/ has not cached. A node stores its rules as bits; a level may be a placeholder
-// (placeholder.ts). O(levels) for any number of rules, branching only where rules do.
+// Access rules as a tree of topic levels: one walk finds all rules that match a topic. Queried for each verdict that is
+// not cached. A node stores its rules as bits; a level may be a placeholder (placeholder.ts). O(levels) for any number
+// of rules, branching only where rules do.
 import { exceedsLevels, isTopicFilter } from '../../mqtt/topic.ts';
 import { type Placeholder, placeholderAt, type Subject } from './placeholder.ts';
 

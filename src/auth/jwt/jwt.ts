@@ -1,7 +1,6 @@
 // Authentication and authorization by a JSON Web Token in the password field. It must be signed by a trusted issuer.
-// Built by realms.ts; serves authenticator.ts (validity) and authorizer.ts (acl claim, expiry). `jose` is loaded only
-// if tokens are configured. Accepts only configured algorithms that fit the key, never "none". Sources: RFC 7519, RFC
-// 8725.
+// `jose` is loaded only if tokens are configured. Accepts only configured algorithms that fit the key, never "none".
+// Sources: RFC 7519, RFC 8725.
 import { createHash, createPublicKey, createSecretKey, type KeyObject } from 'node:crypto';
 import type { JWTPayload, JWTVerifyGetKey, JWTVerifyOptions } from 'jose';
 import type { Clock } from '../../base/clock.ts';

@@ -1,5 +1,5 @@
-// An LDAP directory as a source of users and their groups. Loaded by realms.ts when auth.ldap is configured. Users with
-// a session are rechecked periodically, so directory changes reach both connected and offline clients. While the
+// An LDAP directory as a source of users and their groups. Loaded only when auth.ldap is configured. Users with a
+// session are rechecked periodically, so directory changes reach both connected and offline clients. While the
 // directory is down, logins are refused and existing clients are unaffected.
 import type { SecureContext } from 'node:tls';
 import type { Clock, Timer } from '../../base/clock.ts';

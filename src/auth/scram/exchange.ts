@@ -1,6 +1,6 @@
-// The server side of a SCRAM-SHA-256 exchange (RFC 5802), using the keys of scram.ts. Made by realms.ts; session/
-// begins an exchange at CONNECT or re-authentication. Never throws: a malformed message, an unknown user and a wrong
-// proof all get the same refusal, the last two after the same number of steps.
+// The server side of a SCRAM-SHA-256 exchange (RFC 5802), using the keys of scram.ts. An exchange begins at CONNECT or
+// re-authentication. Never throws: a malformed message, an unknown user and a wrong proof all get the same refusal, the
+// last two after the same number of steps.
 //   client-first  n,,n=<user>,r=<nonce>            server-first  r=<nonce><ours>,s=<salt>,i=<iterations>
 //   client-final  c=<header>,r=<nonce>,p=<proof>   server-final  v=<signature>
 import { isUtf8 } from 'node:buffer';

@@ -1,7 +1,6 @@
-// SCRAM-SHA-256 as an MQTT 5.0 Authentication Method: the password never crosses the wire. Made by realms.ts, driven by
-// session/ at CONNECT and re-authentication. Users come from auth.password or a file of stored keys. Unknown users run
-// the same exchange and fail at the end. Sources: RFC 5802, RFC 7677, MQTT 5.0 section 4.12. Channel binding is not
-// offered (`n` and `y` are accepted).
+// SCRAM-SHA-256 as an MQTT 5.0 Authentication Method: the password never crosses the wire. Users come from
+// auth.password or a file of stored keys. Unknown users run the same exchange and fail at the end. Sources: RFC 5802,
+// RFC 7677, MQTT 5.0 section 4.12. Channel binding is not offered (`n` and `y` are accepted).
 import { createHash, createHmac, pbkdf2, randomBytes, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import { strictBase64 } from '../../base/base64.ts';

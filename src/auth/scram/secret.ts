@@ -1,6 +1,6 @@
-// A gateway secret that survives restarts, used for SCRAM's decoy salts. Called by chain.ts at start. Kept in a file
-// next to the store if there is one; otherwise derived from the machine id; otherwise random. Sources: machine-id(5),
-// which must only be used through a keyed hash.
+// A gateway secret that survives restarts, used for SCRAM's decoy salts. Kept in a file next to the store if there is
+// one; otherwise derived from the machine id; otherwise random. Sources: machine-id(5), which must only be used through
+// a keyed hash.
 
 import { createHmac, randomBytes } from 'node:crypto';
 import { closeSync, openSync, writeSync } from 'node:fs';

@@ -1,10 +1,11 @@
 // Tests a bridge's settings against the remote broker over a separate connection. Collects CONNACK, SUBACK for each
-// filter and, optionally, PUBACK for one message. Called by gateway/probe/probe.ts. Uses its own client id, so a
-// running bridge keeps its session, unless a preset binds rights to the id. Must not acknowledge messages, since it
-// discards them.
-// Sources: MQTT 5.0 sections 3.2, 3.9, 3.4; 3.1.1 section 3.2.2.3.
+// filter and, optionally, PUBACK for one message. Uses its own client id, so a running bridge keeps its session, unless
+// a preset binds rights to the id. Must not acknowledge messages, since it discards them. Sources: MQTT 5.0 sections
+// 3.2, 3.9, 3.4; 3.1.1 section 3.2.2.3.
+
 import { randomBytes } from 'node:crypto';
 import { errorText } from '../../base/errors.ts';
+import { PHRASES, phrase } from '../../base/phrases.ts';
 import { encodeConnect } from '../../mqtt/codec/connect.ts';
 import { PacketCutter } from '../../mqtt/codec/cutter.ts';
 import { decodePacket } from '../../mqtt/codec/packet.ts';
@@ -66,7 +67,7 @@ class Answers {
     this.version = version;
     connection.onClose((reason) => {
       this.closed ||= this.error === null;
-      this.fail(new Error(`the connection was closed${reason.error === undefined ? '' : ` (${reason.error})`}`));
+      this.fail(new Error(reason.error === undefined ? PHRASES.closed : phrase('closedWith', { code: reason.error })));
     });
     connection.onData((chunk) => this.take(chunk));
   }
@@ -150,7 +151,7 @@ export async function askBroker(
   for (let bridge = bit; ; bridge = false) {
     const connection = await dial();
     const answers = new Answers(connection, version);
-    const onAbort = (): void => answers.fail(new Error('no answer in time'));
+    const onAbort = (): void => answers.fail(new Error(PHRASES.timedOut));
     signal.addEventListener('abort', onAbort, { once: true });
     try {
       send(connection, encodeConnect({ ...connectPacket(asked, clientId, MAX_PACKET_BYTES, bridge), will: null }));

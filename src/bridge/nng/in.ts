@@ -73,7 +73,7 @@ export class NngIn {
     this.unmatched = parts.metrics.cell(BRIDGE_METRICS.unmatched, { bridge, type });
     this.fallback = compat === '0.25.5' ? new RuleCounters(parts.metrics, bridge, type, 'fallback', DROPS.in) : null;
     this.takers = parts.taps?.of(bridge) ?? [];
-    this.extractor = new Extractor([], compat);
+    this.extractor = new Extractor([], compat, type === 'sub');
   }
 
   start(client: LocalClient): void {
@@ -121,7 +121,7 @@ export class NngIn {
   private takeRules(): void {
     const { options, parts } = this;
     const { type } = options;
-    this.extractor = new Extractor(options.subscription, options.compat, options.type === 'sub');
+    this.extractor = new Extractor(options.subscription, options.compat, type === 'sub');
     this.plain = options.subscription.every((rule) => !rule.enable || isPlain(rule));
     this.rules = options.subscription.map((rule, index) => ({
       counters: this.countersOf(type === 'pair' ? `subscription.${index}` : String(index)),

@@ -1,6 +1,5 @@
-// Computes the topic and payload for a frame that matched a `subscription` rule. Used by in.ts for non-plain frames,
-// and by gateway/ so the tester shows exactly what the bridge publishes. Takes the extractor's result and applies trace
-// header, payload form and JSON topic fields.
+// Computes the topic and payload for a frame that matched a `subscription` rule. Takes the extractor's result and
+// applies trace header, payload form and JSON topic fields.
 import type { Properties } from '../../mqtt/property.ts';
 import { fillFromJson } from '../../mqtt/template.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
@@ -77,8 +76,13 @@ export class Incoming {
 }
 
 /** Applies a single rule to a frame. A string result is the reason nothing is published. */
-export function publishOf(rule: SubscriptionOptions, compat: Compat, frame: Uint8Array): Incoming | string {
-  const extractor = new Extractor([rule], compat);
+export function publishOf(
+  rule: SubscriptionOptions,
+  compat: Compat,
+  frame: Uint8Array,
+  subscriber: boolean,
+): Incoming | string {
+  const extractor = new Extractor([rule], compat, subscriber);
   const found = extractor.extract(frame, 0, frame.length);
   if (found !== 'match' && found !== 'fallback') return found;
   const incoming = new Incoming();

@@ -1,6 +1,5 @@
-// Builds a frame's head and payload from a message under one `forwards` rule. Used by forward.ts for each message, and
-// by gateway/ so the tester shows exactly what the bridge sends. Does not allocate for unchanged payloads. Source:
-// docs/concepts/nng-bridges.md, docs/guides/local-analytics.md.
+// Builds a frame's head and payload from a message under one `forwards` rule. Does not allocate for unchanged payloads.
+// Source: docs/concepts/nng-bridges.md, docs/guides/local-analytics.md.
 //
 //   frame = [topic part + delimiter +] [trace header] + payload
 import { parseJson } from '../../base/json.ts';

@@ -110,7 +110,7 @@ export class Extractor {
   private head: FrameHead<CompiledRule> | null = null;
 
   /** @param subscriber on a sub socket a body starts with its topic, so an empty one needs `frame = payload` */
-  constructor(rules: readonly SubscriptionOptions[], compat: Compat, subscriber = true) {
+  constructor(rules: readonly SubscriptionOptions[], compat: Compat, subscriber: boolean) {
     this.compat = compat;
     const compiled = rules
       .map((options, index) => compile(options, index, compat))

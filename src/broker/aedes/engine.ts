@@ -1,6 +1,6 @@
 // The aedes 1.x engine behind broker/broker.ts (MQTT 3.1 and 3.1.1). With Redis, several gateways share one broker.
-// Built by gateway/gateway.ts when broker.engine = aedes. aedes handles the protocol; this folder handles
-// authentication, permissions, routing and limits.
+// The engine when broker.engine = aedes. aedes handles the protocol; this folder handles authentication, permissions,
+// routing and limits.
 //
 //   connection -> front.ts (CONNECT, sizes) -> aedes -> rights.ts -> publishing.ts -> router.ts -> local receivers
 //                                                                             \-> relay.ts -> queues, other gateways

@@ -1,7 +1,6 @@
 // SEAM of policy/: configured rules for clients' topics and payloads, other than permissions. Covers topic rewriting,
-// mount points, automatic subscriptions, payload validation and delayed messages. Built by gateway/; session/ calls it
-// once per client and topic, never per message on an ordinary topic. Permissions are checked on its results, so it
-// cannot bypass them.
+// mount points, automatic subscriptions, payload validation and delayed messages. Asked once per client and topic,
+// never per message on an ordinary topic. Permissions are checked on its results, so it cannot bypass them.
 //
 // Map (made by `make docs`):
 //   delayed-topic.ts  Parses delayed-publish topics: $delayed/<seconds>/<topic>

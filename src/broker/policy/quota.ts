@@ -1,6 +1,5 @@
-// Quotas shared by the clients of one scope: a client id, user, listener or address. Built by gateway/ if any are
-// configured; session/ checks them at CONNECT, SUBSCRIBE and PUBLISH for the clients they apply to. Scopes are created
-// on demand and removed when idle; their number is bounded.
+// Quotas shared by the clients of one scope: a client id, user, listener or address. Checked at CONNECT, SUBSCRIBE and
+// PUBLISH for the clients they apply to. Scopes are created on demand and removed when idle; their number is bounded.
 import { boundedKey, brief } from '../../base/brief.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
 import { ownerOf } from '../../base/networks.ts';

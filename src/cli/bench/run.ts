@@ -1,6 +1,6 @@
-// One load generator run: connects, sustains the window or rate, detects stalls, reports. Called by bench.ts with plain
-// options. Closed loop: nothing is sent beyond the window, so a slow broker is measured, not flooded. Throughput is
-// measured from the end of the warm-up to the last message received.
+// One load generator run: connects, sustains the window or rate, detects stalls, reports. Closed loop: nothing is sent
+// beyond the window, so a slow broker is measured, not flooded. Throughput is measured from the end of the warm-up to
+// the last message received.
 
 import { randomBytes } from 'node:crypto';
 import { GatewayError } from '../../base/errors.ts';

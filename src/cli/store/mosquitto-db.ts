@@ -1,6 +1,6 @@
 // Reads a mosquitto 2.0 or 2.1 database (format 6) into a StoreDump. Covers retained messages, sessions, subscriptions
-// and queues. Called by store.ts for files with the magic bytes. Pure; all reads are bounds-checked. Layout, derived
-// from files written by mosquitto 2.0.11 (be/le = byte order):
+// and queues. Pure; all reads are bounds-checked. Layout, derived from files written by mosquitto 2.0.11 (be/le = byte
+// order):
 //   15 bytes magic, 4 crc, be32 version; then chunks: be32 type, be32 length, body
 //   2 message       le64 id, le64 expiry, be32 payload, be16 mid, be16 source, be16 user, be16 topic, be16 port,
 //                   8 qos, 8 retain; source, user, topic, payload, properties

@@ -1,8 +1,9 @@
-// Builds NngConfig and MqttBridgeConfig from the checked tree, with cross-key checks. Called by build.ts, and by the
-// REST API through config/documents.ts. Pure: problems go to the sink; loops are found by config/loops.ts. Sources: the
-// documented rules of NNG bridges (matching, frame format); NanoMQ's MQTT bridge keys.
+// Builds NngConfig and MqttBridgeConfig from the checked tree, with cross-key checks. Pure: problems go to the sink;
+// loops are found by config/loops.ts. Sources: the documented rules of NNG bridges (matching, frame format); NanoMQ's
+// MQTT bridge keys.
 
 import { type BrokerUrl, parseBrokerUrl } from '../../base/broker-url.ts';
+import { PHRASES } from '../../base/phrases.ts';
 import { spScheme } from '../../base/sp-url.ts';
 import { SYSTEM_TLS } from '../../base/system-tls.ts';
 import { maskUrl } from '../../base/url.ts';
@@ -339,7 +340,7 @@ function mqttTls(block: MqttKeys, kind: BrokerUrl['kind'] | null, sink: Sink): T
   if (ssl === null || !ssl.enable) return DEFAULT_TLS;
   const { psk, psk_identity: pskIdentity } = ssl;
   if ((psk === null) !== (pskIdentity === null))
-    sink.refuse(ssl, psk === null ? 'psk' : 'psk_identity', 'psk and psk_identity must be set together');
+    sink.refuse(ssl, psk === null ? 'psk' : 'psk_identity', PHRASES.halfPsk);
   for (const key of ['cacertfile', 'certfile', 'keyfile'] as const)
     if (psk !== null && ssl[key] !== null) sink.refuse(ssl, key, 'cannot be combined with psk');
   return {

@@ -1,5 +1,5 @@
 // Assembles the sections into a frozen Config and runs the cross-section checks. These cover duplicate addresses and
-// anonymous access. Called by config/load.ts with a tree that the schema has accepted. Pure: problems go to the sink.
+// anonymous access. Takes a tree that the schema has accepted. Pure: problems go to the sink.
 
 import { isIP } from 'node:net';
 import { isLoopback } from '../../base/networks.ts';

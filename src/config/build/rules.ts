@@ -1,6 +1,5 @@
-// Builds the rules from the checked tree: named rules and NanoMQ's repub rules alike. Called by build.ts, and by
-// config/documents.ts for rules added at run time. Pure: problems go to the sink. Expressions are parsed by the engine,
-// which is loaded only if there are rules; it reports their errors at `places`.
+// Builds the rules from the checked tree: named rules and NanoMQ's repub rules alike. Pure: problems go to the sink.
+// Expressions are parsed by the engine, which is loaded only if there are rules; it reports their errors at `places`.
 import { parseBrokerUrl } from '../../base/broker-url.ts';
 import { MOST_VALUES } from '../../base/json.ts';
 import { isLoopback } from '../../base/networks.ts';

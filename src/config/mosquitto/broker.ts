@@ -1,5 +1,5 @@
-// Converts broker-wide settings: limits, sessions, persistence, the log. Called by mosquitto.ts with a draft; fills the
-// tree. mosquitto's defaults are written explicitly where ours would change behaviour for its clients.
+// Converts broker-wide settings: limits, sessions, persistence, the log. mosquitto's defaults are written explicitly
+// where ours would change behaviour for its clients.
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
 import { append, child, put } from '../text/grow.ts';

@@ -1,5 +1,5 @@
-// A mosquitto.conf with its lines grouped by scope: broker, listener, bridge, plugin. Made by read.ts, built into a
-// tree by place.ts, security.ts, remote.ts and general.ts's rows. Plain data: lines are not interpreted here.
+// A mosquitto.conf with its lines grouped by scope: broker, listener, bridge, plugin. Plain data: lines are not
+// interpreted here.
 import type { Position } from '../problem.ts';
 import { flagOf, type Line, numberOf } from './lines.ts';
 

@@ -1,6 +1,6 @@
-// Converts the JSON file of mosquitto_dynamic_security.so to that of auth.dynamic_security. Called by
-// config/converting.ts when that plugin guards all listeners. Refuses a file that this gateway would not start with.
-// Sources: the plugin's documentation; observed behaviour of mosquitto 2.0.11 with the plugin.
+// Converts the JSON file of mosquitto_dynamic_security.so to that of auth.dynamic_security. Applies when that plugin
+// guards all listeners. Refuses a file that this gateway would not start with. Sources: the plugin's documentation;
+// observed behaviour of mosquitto 2.0.11 with the plugin.
 
 import { plainLines } from '../../base/user-text.ts';
 import { BookError, bookText, parseBook, type ReadBook } from '../../formats/accounts-file.ts';

@@ -1,6 +1,5 @@
-// Converts the listeners of a mosquitto.conf, with their addresses and TLS settings. Called by mosquitto.ts with a
-// draft; fills the tree and the report. Authentication is in security.ts. Sources: mosquitto.conf(5), observed
-// behaviour of mosquitto 2.0.11.
+// Converts the listeners of a mosquitto.conf, with their addresses and TLS settings. Authentication is in security.ts.
+// Sources: mosquitto.conf(5), observed behaviour of mosquitto 2.0.11.
 import { isIP } from 'node:net';
 import { PSK_CIPHERS, SERVER_CIPHERS } from '../../base/ciphers.ts';
 import type { Position } from '../problem.ts';

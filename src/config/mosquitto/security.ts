@@ -1,7 +1,6 @@
 // Converts the authentication and authorization settings of a mosquitto.conf. They apply to all listeners or, with
-// per_listener_settings, to each. Called by mosquitto.ts after the listeners are placed; fills the tree and the report.
-// An unsupported plugin turns off anonymous access to what it guarded. Sources: mosquitto.conf(5), observed behaviour
-// of mosquitto 2.0.11 and 2.1.
+// per_listener_settings, to each. Runs after the listeners are placed. An unsupported plugin turns off anonymous access
+// to what it guarded. Sources: mosquitto.conf(5), observed behaviour of mosquitto 2.0.11 and 2.1.
 import type { Report } from '../report.ts';
 import { put } from '../text/grow.ts';
 import type { BlockNode } from '../text/node.ts';

@@ -1,6 +1,6 @@
-// Applies NanoMQ's environment variables (NANOMQ_*) to a tree. Called by config/load.ts before our own overrides. They
-// count only with --nanomq-defaults, because a machine may still run NanoMQ beside this gateway. Sources: NanoMQ's
-// documentation of its Docker image.
+// Applies NanoMQ's environment variables (NANOMQ_*) to a tree. Applied before our own overrides. They count only with
+// --nanomq-defaults, because a machine may still run NanoMQ beside this gateway. Sources: NanoMQ's documentation of its
+// Docker image.
 import type { Sink } from '../sink.ts';
 import { listOf } from '../text/grow.ts';
 import { type BlockNode, type Node, nodeAt, textNode, withNode } from '../text/node.ts';

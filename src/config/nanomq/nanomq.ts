@@ -1,7 +1,6 @@
-// SEAM of config/nanomq/: rewrites NanoMQ's notation before the schema reads the tree. Called by config/load.ts for
-// every file and by converting.ts, so a nanomq.conf works unchanged. Settings that cannot be carried over get a warning
-// with their line; keys that simply have no effect are `ignored` rows of the schema. Sources: NanoMQ 0.25.6, its
-// documentation and example.
+// SEAM of config/nanomq/: rewrites NanoMQ's notation before the schema reads the tree. Applied to every file, so a
+// nanomq.conf works unchanged. Settings that cannot be carried over get a warning with their line; keys that simply
+// have no effect are `ignored` rows of the schema. Sources: NanoMQ 0.25.6, its documentation and example.
 import { basename } from 'node:path';
 import { DATABASES } from '../schema/rules.ts';
 import type { Sink } from '../sink.ts';

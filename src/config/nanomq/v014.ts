@@ -1,6 +1,6 @@
 // Adapts the first HOCON format of nanomq.conf (0.14). Covers mqtt.session, short certificate key names,
-// bridges.mqtt.nodes and authorization.sources. Called by nanomq.ts for every tree; one without such keys is unchanged.
-// Sources: NanoMQ's documentation of 0.14.
+// bridges.mqtt.nodes and authorization.sources. A tree without such keys is unchanged. Sources: NanoMQ's documentation
+// of 0.14.
 import type { Position } from '../problem.ts';
 import type { Sink } from '../sink.ts';
 import { child, put } from '../text/grow.ts';

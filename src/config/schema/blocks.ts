@@ -1,6 +1,7 @@
-// Schema builders for container keys: lists, blocks, named blocks, string maps. Used by schema*.ts. Checked blocks have
-// a null prototype, so that no name in a file can reach one.
+// Schema builders for container keys: lists, blocks, named blocks, string maps. Checked blocks have a null prototype,
+// so that no name in a file can reach one.
 
+import { PHRASES, phrase } from '../../base/phrases.ts';
 import type { Sink } from '../sink.ts';
 import { type BlockNode, isNull, joinPath, type Member, type Node } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
@@ -35,8 +36,9 @@ export function list<T>(
         const one = item.read(node, path, sink);
         return one === undefined ? undefined : [one];
       }
-      if (node.kind !== 'list') return sink.problem(node.at, path, `a list expected, not ${kindOf(node)}`);
-      if (node.items.length < min) return sink.problem(node.at, path, 'at least one is required');
+      if (node.kind !== 'list')
+        return sink.problem(node.at, path, phrase('expectedNotKind', { what: PHRASES.list, kind: kindOf(node) }));
+      if (node.items.length < min) return sink.problem(node.at, path, PHRASES.emptyList);
       return node.items.map((entry, i) => item.read(entry, `${path}[${i}]`, sink) as T);
     },
     missing: (at, path, sink) => (min > 0 ? required(at, path, sink) : fallback),
@@ -94,7 +96,7 @@ function reportUnknown(
   const close = sink.full && unknown !== 'foreign' ? null : nearest(key, known);
   const stops =
     unknown === 'error' || (unknown === 'foreign' && (close !== null || value.kind !== 'block' || GUARDS.test(key)));
-  const message = `unknown key${close === null ? '' : `; did you mean ${close}?`}`;
+  const message = close === null ? PHRASES.unknownKey : phrase('misspelledKey', { name: close });
   if (stops) sink.problem(at, joinPath(path, key), message);
   else sink.warn(at, joinPath(path, key), `${message}${close === null ? '; it has no effect' : ' It has no effect'}`);
 }

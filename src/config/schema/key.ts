@@ -1,6 +1,7 @@
 // The interface of a schema key: parsing, default, display and reference documentation. The seam between the tables
 // (schema*.ts), their builders (keys.ts, blocks.ts) and their consumers (config/load.ts, docs).
 
+import { PHRASES } from '../../base/phrases.ts';
 import type { Position } from '../problem.ts';
 import type { Sink } from '../sink.ts';
 import type { Node } from '../text/node.ts';
@@ -58,10 +59,10 @@ export type ValueOf<K> = K extends Key<infer T> ? T : never;
 
 /** Names a node's kind for messages. */
 export function kindOf(node: Node): string {
-  return node.kind === 'scalar' ? 'a single value' : node.kind === 'list' ? 'a list' : 'a block';
+  return node.kind === 'scalar' ? PHRASES.scalar : node.kind === 'list' ? PHRASES.list : PHRASES.block;
 }
 
 /** Reports a missing required key. */
 export function required(at: Position, path: string, sink: Sink): undefined {
-  return sink.problem(at, path, 'is missing');
+  return sink.problem(at, path, PHRASES.missing);
 }

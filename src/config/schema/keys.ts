@@ -1,8 +1,9 @@
 // Schema builders for scalar keys: flags, numbers, sizes, durations, strings, keywords. A Key parses a node into a
-// checked value, provides a default and shows a value with secrets masked. Used by schema*.ts. Problems are collected,
-// never thrown, and never echo a value that may be a secret.
+// checked value, provides a default and shows a value with secrets masked. Problems are collected, never thrown, and
+// never echo a value that may be a secret.
 
 import { holdsPrivateKey } from '../../base/pem.ts';
+import { PHRASES, phrase } from '../../base/phrases.ts';
 import { oddCharacterInValue } from '../../base/user-text.ts';
 import { isNull, type ScalarNode } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
@@ -42,9 +43,10 @@ function scalar<T, D>(
     inside: null,
     read(node, path, sink) {
       if (isNull(node)) return this.missing(node.at, path, sink);
-      if (node.kind !== 'scalar') return sink.problem(node.at, path, `${what} expected, not ${kindOf(node)}`);
+      if (node.kind !== 'scalar')
+        return sink.problem(node.at, path, phrase('expectedNotKind', { what, kind: kindOf(node) }));
       const value = parse(node);
-      if (value === undefined) return sink.problem(node.at, path, `${what} expected${given(node, secret)}`);
+      if (value === undefined) return sink.problem(node.at, path, expectedInstead(what, node, secret));
       const odd = oddCharacterInValue(node.text);
       if (odd !== null)
         sink.warn(node.at, path, `the text includes ${odd}, which editors show as a space or not at all`);
@@ -60,9 +62,14 @@ function scalar<T, D>(
 }
 
 /** Echoes the input if it is short and safe to show. */
-function given(node: ScalarNode, secret: boolean | undefined): string {
-  if (secret || node.text.length > 40 || !/^[\x20-\x7e]*$/.test(node.text)) return '';
-  return `, not ${node.quoted ? JSON.stringify(node.text) : node.text}`;
+function expectedInstead(what: string, { text, quoted }: ScalarNode, secret: boolean | undefined): string {
+  if (secret || text.length > 40 || !/^[\x20-\x7e]*$/.test(text)) return phrase('expected', { what });
+  return phrase('expectedNotValue', { what, value: quoted ? JSON.stringify(text) : text });
+}
+
+/** @param to null = no upper bound */
+function rangeExpected(from: string | number, to: string | number | null): string {
+  return phrase('expected', { what: to === null ? phrase('atLeast', { n: from }) : phrase('range', { from, to }) });
 }
 
 export const TRUE: ReadonlySet<string> = new Set(['true', 'yes', 'on', '1']);
@@ -75,7 +82,7 @@ export function flag(options: Common<boolean> & { readonly default: boolean | nu
     const text = node.text.toLowerCase();
     return TRUE.has(text) ? true : FALSE.has(text) ? false : undefined;
   };
-  return scalar<boolean, null>('true or false', parse, { ...options, fallback: options.default });
+  return scalar<boolean, null>(PHRASES.flag, parse, { ...options, fallback: options.default });
 }
 
 interface Range {
@@ -85,7 +92,7 @@ interface Range {
 
 function inRange(value: number, { min = 0, max = Number.MAX_SAFE_INTEGER }: Range): string | null {
   if (value >= min && value <= max) return null;
-  return max === Number.MAX_SAFE_INTEGER ? `at least ${min} expected` : `${min} to ${max} expected`;
+  return rangeExpected(min, max === Number.MAX_SAFE_INTEGER ? null : max);
 }
 
 interface IntOptions extends Common<number>, Range {
@@ -95,7 +102,7 @@ export function int(options: IntOptions & { readonly default: null }): Key<numbe
 export function int(options: IntOptions & { readonly default?: number }): Key<number>;
 export function int(options: IntOptions & { readonly default?: number | null }): Key<number | null> {
   const parse = (node: ScalarNode) => (/^[+-]?\d{1,16}$/.test(node.text) ? Number(node.text) : undefined);
-  return scalar<number, null>('a whole number', parse, {
+  return scalar<number, null>(PHRASES.wholeNumber, parse, {
     ...options,
     fallback: options.default,
     check: (value) => inRange(value, options) ?? options.check?.(value) ?? null,
@@ -118,7 +125,7 @@ export function digit<const N extends number>(
   const parse = (node: ScalarNode) => (/^[+-]?\d{1,16}$/.test(node.text) ? Number(node.text) : undefined);
   const range = { min: numbers[0], max: numbers[numbers.length - 1] };
   const { default: fallback } = options;
-  const key = scalar<number, null>('a whole number', parse, {
+  const key = scalar<number, null>(PHRASES.wholeNumber, parse, {
     ...options,
     fallback,
     check: (value) => inRange(value, range) ?? options.check?.(value) ?? null,
@@ -140,7 +147,7 @@ function counted<U extends 'Ms' | 'Seconds'>(key: Key<number | null>, counts: U)
 export function real(options: Common<number> & Range & { readonly default: number }): Key<number> {
   const parse = (node: ScalarNode) => (/^\d{1,9}(?:\.\d{1,9})?$/.test(node.text) ? Number(node.text) : undefined);
   const check = (value: number) => inRange(value, options);
-  return scalar<number, never>('a number', parse, { ...options, fallback: options.default, check });
+  return scalar<number, never>(PHRASES.number, parse, { ...options, fallback: options.default, check });
 }
 
 /** Bytes. */
@@ -148,14 +155,14 @@ export function size(options: Common<number> & Range & { readonly default: null 
 export function size(options: Common<number> & Range & { readonly default: string }): Key<number>;
 export function size(options: Common<number> & Range & { readonly default: string | null }): Key<number | null> {
   const fallback = options.default === null ? null : (parseSize(options.default) ?? 0);
-  return scalar<number, null>('a size such as 512B, 16KB, 8MB', (node) => parseSize(node.text) ?? undefined, {
+  return scalar<number, null>(PHRASES.size, (node) => parseSize(node.text) ?? undefined, {
     ...options,
     fallback,
     written: options.default,
     unit: 'bytes',
     check: (value) => {
       const { min = 0, max = Number.MAX_SAFE_INTEGER } = options;
-      if (value < min || value > max) return `${formatSize(min)} to ${formatSize(max)} expected`;
+      if (value < min || value > max) return rangeExpected(formatSize(min), formatSize(max));
       return options.check?.(value) ?? null;
     },
   });
@@ -171,18 +178,13 @@ export function duration(options: DurationOptions & { readonly default: null }):
 export function duration(options: DurationOptions & { readonly default: string }): Key<Quantity<'Ms'>>;
 export function duration(options: DurationOptions & { readonly default: string | null }): Key<Quantity<'Ms'> | null> {
   const { unit = 's', min = 0, max = MAX_TIMER_MS } = options;
-  const key = scalar<number, null>(
-    'a duration such as 500ms, 5s, 10m',
-    (node) => parseDuration(node.text, unit) ?? undefined,
-    {
-      ...options,
-      fallback: options.default === null ? null : (parseDuration(options.default, unit) ?? 0),
-      written: options.default,
-      unit,
-      check: (value) =>
-        value >= min && value <= max ? null : `${formatDuration(min)} to ${formatDuration(max)} expected`,
-    },
-  );
+  const key = scalar<number, null>(PHRASES.duration, (node) => parseDuration(node.text, unit) ?? undefined, {
+    ...options,
+    fallback: options.default === null ? null : (parseDuration(options.default, unit) ?? 0),
+    written: options.default,
+    unit,
+    check: (value) => (value >= min && value <= max ? null : rangeExpected(formatDuration(min), formatDuration(max))),
+  });
   return counted(key, 'Ms');
 }
 
@@ -192,8 +194,8 @@ export function decimal(options: Common<number> & { readonly default: number; re
     /^[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d{1,3})?$/.test(node.text) ? Number(node.text) : undefined;
   const { default: fallback, min } = options;
   const check = (value: number) =>
-    Number.isFinite(value) && value >= min ? (options.check?.(value) ?? null) : `at least ${min} expected`;
-  return scalar<number, never>('a number', parse, { ...options, fallback, check });
+    Number.isFinite(value) && value >= min ? (options.check?.(value) ?? null) : rangeExpected(min, null);
+  return scalar<number, never>(PHRASES.number, parse, { ...options, fallback, check });
 }
 
 /** Unless `strict`, a number is accepted as its source text. */
@@ -206,13 +208,10 @@ export function text(options: TextOptions & { readonly default: null }): Key<str
 export function text(options: TextOptions & { readonly default?: string }): Key<string>;
 export function text(options: TextOptions & { readonly default?: string | null }): Key<string | null> {
   const parse = (node: ScalarNode) => (options.strict && typeof node.value !== 'string' ? undefined : node.text);
-  return scalar<string, null>(options.strict ? 'a text in quotes' : 'a text', parse, {
+  return scalar<string, null>(options.strict ? PHRASES.quotedText : PHRASES.text, parse, {
     ...options,
     fallback: options.default,
-    check: (value) =>
-      value.includes('\0') && options.nul !== true
-        ? 'NUL characters are not allowed here'
-        : (options.check?.(value) ?? null),
+    check: (value) => (value.includes('\0') && options.nul !== true ? PHRASES.nul : (options.check?.(value) ?? null)),
   });
 }
 
@@ -230,7 +229,9 @@ export function word<const W extends string>(
   options: Common<NoInfer<W>> & { readonly default?: NoInfer<W> | null },
 ): Key<W | null> {
   const parse = (node: ScalarNode) => words.find((w) => w === node.text.toLowerCase());
-  const what = words.map((w) => (/^\d/.test(w) ? `"${w}"` : w)).join(' | ');
+  const what = words
+    .map((w) => (/^\d/.test(w) ? `"${w}"` : w))
+    .reduce((first, others) => phrase('either', { first, others }));
   return scalar<W, null>(what, parse, { ...options, fallback: options.default });
 }
 

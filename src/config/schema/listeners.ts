@@ -4,6 +4,7 @@
 // its names, units and meanings; those this gateway does not need are `ignored`.
 
 import { isPemText } from '../../base/pem.ts';
+import { PHRASES } from '../../base/phrases.ts';
 import { checkNetwork, checkTopicName, parseAddress } from '../values.ts';
 import { block, group, ignored, list } from './blocks.ts';
 import { digit, duration, flag, int, text, word } from './keys.ts';
@@ -56,7 +57,7 @@ const MAX_PEM = 65_536;
 /** A path, or the PEM text itself; a private key in it is never shown. */
 function pem(options: { readonly default: null; readonly text: string; readonly example: string }) {
   const check = (value: string): string | null => {
-    if (!isPemText(value)) return /[\r\n]/.test(value) ? 'a path, or a PEM text expected' : null;
+    if (!isPemText(value)) return /[\r\n]/.test(value) ? PHRASES.pathOrPem : null;
     return value.length <= MAX_PEM ? null : `a PEM text of at most ${MAX_PEM} characters expected`;
   };
   return text({ ...options, check });

@@ -1,6 +1,7 @@
 // The keys of proxy, with type, default and description. Data for schema.ts; to add a key, add a row here and its code
 // name to proxy/proxy.ts, then run `make docs`. Sources: NGINX's stream modules (mqtt_preread, limit_conn), whose
 // defaults are kept where they suit MQTT.
+import { PHRASES } from '../../base/phrases.ts';
 import { isTopicFilter } from '../../mqtt/topic.ts';
 import { isNull, type ScalarNode } from '../text/node.ts';
 import { block, list, named, optional, pairs } from './blocks.ts';
@@ -103,7 +104,7 @@ const TOPICS = (what: string) =>
   list(text({ text: 'A topic filter.', check: checkFilter }), { single: true, text: what, example: ['dev/#'] });
 
 function checkFilter(value: string): string | null {
-  return isTopicFilter(value) ? null : 'not a topic filter';
+  return isTopicFilter(value) ? null : PHRASES.notFilter;
 }
 
 const FILTER = block(

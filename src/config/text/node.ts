@@ -1,6 +1,5 @@
-// The parse tree shared by all dialects: scalars, lists and blocks with source positions. Made by hocon.ts, toml.ts and
-// config/overrides.ts; read by config/schema/keys.ts. Blocks are Maps, which keep file order and prevent any name from
-// reaching an object's prototype.
+// The parse tree shared by all dialects: scalars, lists and blocks with source positions. Blocks are Maps, which keep
+// file order and prevent any name from reaching an object's prototype.
 import type { Position } from '../problem.ts';
 
 export interface ScalarNode {

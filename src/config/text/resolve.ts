@@ -1,7 +1,6 @@
-// Resolves references (${a.b}, ${?a.b}), concatenates values and merges blocks. See HOCON.md, "Substitutions". Called
-// by config/load.ts with the output of hocon.ts. A reference not found in the file is looked up in the environment and
-// taken literally. Work is bounded: a tree with more than MAX_NODES nodes or MAX_TEXT characters of joined text is
-// refused, not built.
+// Resolves references (${a.b}, ${?a.b}), concatenates values and merges blocks. See HOCON.md, "Substitutions". A
+// reference not found in the file is looked up in the environment and taken literally. Work is bounded: a tree with
+// more than MAX_NODES nodes or MAX_TEXT characters of joined text is refused, not built.
 
 import { ConfigError, type Position, type Problem, syntaxError } from '../problem.ts';
 import { type BlockNode, MAX_NODES, type Member, type Node, textNode } from './node.ts';

@@ -1,8 +1,8 @@
 // Parses TOML with @iarna/toml and adds source positions, which that package lacks. Format: https://toml.io, 0.5.
-// Called by config/load.ts; the package is loaded here, only for .toml files. The finder runs first: the package reads
-// only as far as the finder got, and keys inherited by every object (constructor, toString) are renamed beforehand,
-// because the package would write the table [constructor] into Object itself. Sources: the package's error has 0-based
-// `line` and `col`; `col` can be up to two past the end of the line.
+// The package is loaded here, only for .toml files. The finder runs first: the package reads only as far as the finder
+// got, and keys inherited by every object (constructor, toString) are renamed beforehand, because the package would
+// write the table [constructor] into Object itself. Sources: the package's error has 0-based `line` and `col`; `col`
+// can be up to two past the end of the line.
 import { createRequire } from 'node:module';
 import { NOT_UTF8, oddCharacter, plainLines, undecodableAt } from '../../base/user-text.ts';
 import { ConfigError, type Position, syntaxError } from '../problem.ts';

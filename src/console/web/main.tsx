@@ -3,12 +3,12 @@
 // Map (made by `make docs`):
 // chinese/
 //   admin.ts      The texts of what admins set up, in Chinese: connections of bridges, TLS, certificates
-//   answers.ts    What the gateway answers, in Chinese: details of refusals, problems of fields, steps of a test
 //   bridges.ts    The texts of the pages for bridges and rules in Chinese
 //   chinese.ts    The texts of the pages in Chinese, by the English ones
 //   drops.ts      The texts of the Drops and Follow pages, and the reasons for drops, in Chinese
 //   errors.ts     Errors in Chinese, by their stable id or code
 //   history.ts    The texts of what looks back, in Chinese: recording, events, charts of the past
+//   phrases.ts    The gateway's phrases in Chinese, by their ids
 //   queues.ts     The texts of the Queues page in Chinese
 //   sparkplug.ts  The texts of the Sparkplug page and preview in Chinese
 // chinese/keys/
@@ -20,7 +20,7 @@
 //   queue.ts    The descriptions of the keys of queues in Chinese, by their English text
 // lib/
 //   accounts.ts         MQTT users, groups and roles: conversion to and from name lists in forms
-//   answers.ts          Translates gateway messages that have no id of their own into Chinese
+//   answers.ts          Translates the details of a gateway's messages into Chinese
 //   api.ts              The REST client over fetch, and the login state
 //   bars.ts             A distribution as bars, one per bucket, from the first non-empty bucket to the last
 //   binary.ts           Payloads that are CBOR or MessagePack, as JSON text

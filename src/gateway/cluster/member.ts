@@ -1,6 +1,6 @@
 // A process that shares a broker with others through PostgreSQL: a standby until it wins the lease, then the owner
-// until it loses or hands it over. Run by cli/start.ts in place of a gateway. Each role gets a new gateway, so a
-// take-over is a start after a crash, and nothing of a lost term stays in memory.
+// until it loses or hands it over. Runs in place of a gateway. Each role gets a new gateway, so a take-over is a start
+// after a crash, and nothing of a lost term stays in memory.
 
 import { mkdir } from 'node:fs/promises';
 import { hostname } from 'node:os';

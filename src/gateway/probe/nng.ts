@@ -1,9 +1,11 @@
 // "Test connection" for an NNG bridge: connect, TLS and peer greeting for each URL. For a listening bridge it tests the
 // bind. Sends no greeting itself, so the other side does not treat it as a peer and send it work. Sources:
 // sp-tcp-mapping-01, sp-ipc-mapping-01.
+
 import { connect, createServer, isIP, type Socket } from 'node:net';
 import type { ProbeStep } from '../../admin/admin.ts';
 import { errorText } from '../../base/errors.ts';
+import { PHRASES, phrase } from '../../base/phrases.ts';
 import { parseSpUrl, type SpUrl } from '../../base/sp-url.ts';
 import { listenErrorText, systemErrorText } from '../../base/system-error.ts';
 import { SYSTEM_TLS } from '../../base/system-tls.ts';
@@ -56,7 +58,7 @@ export async function probeNngBridge(options: NngBridgeOptions, running: BridgeS
 async function dialUrl(url: SpUrl, options: NngBridgeOptions, steps: ProbeStep[]): Promise<void> {
   const keys = keysOf(options);
   if (url.scheme === 'inproc' || url.scheme === 'program') {
-    steps.push({ step: 'connect', outcome: 'skipped', about: url.name, text: 'not tested: inside this process' });
+    steps.push({ step: 'connect', outcome: 'skipped', about: url.name, text: PHRASES.untestedInproc });
     return;
   }
   if (!('port' in url)) {
@@ -79,15 +81,14 @@ async function dialUrl(url: SpUrl, options: NngBridgeOptions, steps: ProbeStep[]
   else if (url.scheme === 'tls+tcp') await securedGreeting(place, options, steps);
   else {
     first.destroy();
-    const text = 'not tested: over WebSocket a peer would take the test for a new peer';
-    steps.push({ step: 'sp', outcome: 'skipped', text });
+    steps.push({ step: 'sp', outcome: 'skipped', text: PHRASES.untestedWebSocket });
   }
 }
 
 function unixStep(path: string, keys: Keys, steps: ProbeStep[]): Promise<Socket | null> {
   const about = path.startsWith('\0') ? `@${path.slice(1)}` : path;
   if (path.startsWith('\0')) {
-    steps.push({ step: 'connect', outcome: 'skipped', about, text: 'not tested: an abstract name' });
+    steps.push({ step: 'connect', outcome: 'skipped', about, text: PHRASES.untestedAbstract });
     return Promise.resolve(null);
   }
   return new Promise((resolve) => {
@@ -97,7 +98,7 @@ function unixStep(path: string, keys: Keys, steps: ProbeStep[]): Promise<Socket 
       resolve(null);
     });
     socket.once('connect', () => {
-      steps.push({ step: 'connect', outcome: 'ok', about, text: 'connected' });
+      steps.push({ step: 'connect', outcome: 'ok', about, text: PHRASES.connected });
       resolve(socket);
     });
   });
@@ -124,15 +125,14 @@ async function greetingStep(socket: Socket, options: NngBridgeOptions, steps: Pr
   else socket.destroy();
   const pointer = keysOf(options).place;
   if (bytes.length < GREETING_BYTES) {
-    const text = 'the peer does not say which protocol it speaks: it may not be an SP peer, or may be full';
-    steps.push({ step: 'sp', outcome: 'failed', text, pointer });
+    steps.push({ step: 'sp', outcome: 'failed', text: PHRASES.noGreeting, pointer });
   } else if (bytes[0] !== 0 || bytes[1] !== 0x53 || bytes[2] !== 0x50) {
-    steps.push({ step: 'sp', outcome: 'failed', text: 'no SP peer answers here', pointer });
+    steps.push({ step: 'sp', outcome: 'failed', text: PHRASES.notSp, pointer });
   } else {
     const number = bytes.readUInt16BE(4);
     const about = nameOf(number);
     const fits = number === wanted;
-    const text = fits ? 'the peer is compatible' : `a peer for ${own} must be ${nameOf(wanted)}`;
+    const text = fits ? PHRASES.compatible : phrase('incompatible', { own, wanted: nameOf(wanted) });
     steps.push({ step: 'sp', outcome: fits ? 'ok' : 'failed', about, text, ...(fits ? {} : { pointer }) });
   }
 }
@@ -162,17 +162,17 @@ function greeting(socket: Socket): Promise<Buffer> {
 async function listenUrl(url: string, running: BridgeStatus | null, keys: Keys, steps: ProbeStep[]): Promise<void> {
   const here = running?.endpoints.find((endpoint) => endpoint.url === url);
   if (here?.state === 'listening') {
-    const text = `the bridge listens here, ${running?.peers.length ?? 0} peers are connected`;
+    const text = phrase('listening', { n: running?.peers.length ?? 0 });
     steps.push({ step: 'listen', outcome: 'ok', about: url, text });
     return;
   }
   const parsed = parseSpUrl(url);
   if (!('port' in parsed)) {
-    steps.push({ step: 'listen', outcome: 'skipped', about: url, text: 'not tested' });
+    steps.push({ step: 'listen', outcome: 'skipped', about: url, text: PHRASES.untested });
     return;
   }
   const error = await bindError(parsed.host, parsed.port);
-  if (error === null) steps.push({ step: 'listen', outcome: 'ok', about: url, text: 'the address is free' });
+  if (error === null) steps.push({ step: 'listen', outcome: 'ok', about: url, text: PHRASES.addressFree });
   else steps.push({ step: 'listen', outcome: 'failed', about: url, text: listenErrorText(error), pointer: keys.place });
 }
 

@@ -1,10 +1,11 @@
 // "Test connection" for a bridge: name lookup, connect, TLS and the remote's responses. Each step has a readable result
-// and points to the relevant key of the bridge document. Called by bridges.ts (REST, console, `ctl bridge connect`) and
-// by `tidegate doctor`. Aborts the MQTT exchange after PROBE_MS. Connects only where the bridge would and sends what it
-// would, but publishes only on request.
+// and points to the relevant key of the bridge document. Gives up on the broker after PROBE_MS. Connects only where the
+// bridge would and sends what it would, but publishes only on request.
+
 import { isIP, type Socket } from 'node:net';
 import type { ProbeStep } from '../../admin/admin.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
+import { PHRASES } from '../../base/phrases.ts';
 import { systemErrorText } from '../../base/system-error.ts';
 import { hostOf, portOf, urlHost } from '../../base/url.ts';
 import type { MqttBridgeOptions } from '../../bridge/bridge.ts';
@@ -98,8 +99,8 @@ function tlsFinding(look: TlsLook, tls: TlsClientOptions, host: string, keys: Ke
   const { certificate, version, cipher, distrust } = look;
   const facts = certificate === null ? {} : { certificate };
   const base = { step: 'tls' as const, about: `${version} ${cipher}`, ...facts };
-  if (distrust === null && tls.verify) return { ...base, outcome: 'ok', text: 'trusted' };
-  if (!tls.verify) return { ...base, outcome: 'warning', text: 'not verified: verify_peer is off', pointer: keys.ca };
+  if (distrust === null && tls.verify) return { ...base, outcome: 'ok', text: PHRASES.trusted };
+  if (!tls.verify) return { ...base, outcome: 'warning', text: PHRASES.unverified, pointer: keys.ca };
   const { text, pointer } = tlsTrouble(distrust ?? '', certificate, tls.serverName ?? host, keys);
   return { ...base, outcome: 'failed', text, pointer };
 }
@@ -112,7 +113,7 @@ export async function probeMqttBridge(options: MqttBridgeOptions, publishTo: str
   for (const [index, server] of [options.server, ...options.hybridServers].entries()) {
     const pointer = index === 0 ? MQTT_KEYS.place : `/hybrid_servers/${index - 1}`;
     if (performance.now() > lastStartMs) {
-      tried.push({ step: 'connect', outcome: 'skipped', text: 'not tested: no time left', pointer });
+      tried.push({ step: 'connect', outcome: 'skipped', text: PHRASES.untestedLate, pointer });
       continue;
     }
     const found = await probeServer(server, options, publishTo, signal);
@@ -138,7 +139,7 @@ async function probeServer(
   const steps: ProbeStep[] = [];
   const target = remoteTarget(server, options);
   if (target === null) {
-    steps.push({ step: 'resolve', outcome: 'failed', text: 'not a valid server address', pointer: '/server' });
+    steps.push({ step: 'resolve', outcome: 'failed', text: PHRASES.badServer, pointer: '/server' });
     return steps;
   }
   const place = placeOf(target);
@@ -197,17 +198,14 @@ function tellAnswers(
   }
   steps.push({ step: 'mqtt', outcome: 'ok', about, text, ms });
   if (answers.withoutBit) {
-    const text = 'the broker does not take the bridge bit: the bridge connects without it and filters echoes itself';
-    steps.push({ step: 'mqtt', outcome: 'warning', text, pointer: '/no_local_v4' });
+    steps.push({ step: 'mqtt', outcome: 'warning', text: PHRASES.noBridgeBit, pointer: '/no_local_v4' });
   }
   for (const { index, filter, code } of answers.filters) {
     const pointer = `/subscription/${index}/remote_topic`;
     if (code === 'shared') {
-      const text = 'not tested: a shared subscription would take messages from its other members';
-      steps.push({ step: 'subscribe', outcome: 'skipped', about: filter, text });
+      steps.push({ step: 'subscribe', outcome: 'skipped', about: filter, text: PHRASES.untestedShared });
     } else if (code === 'closes') {
-      const text = 'the broker closes the connection on this subscription';
-      steps.push({ step: 'subscribe', outcome: 'failed', about: filter, text, pointer });
+      steps.push({ step: 'subscribe', outcome: 'failed', about: filter, text: PHRASES.closesOnFilter, pointer });
     } else {
       const outcome = code < 0x80 ? 'ok' : 'failed';
       const more = outcome === 'ok' ? {} : { pointer, code };
@@ -218,7 +216,6 @@ function tellAnswers(
     const { outcome, text } = publishText(answers.publish, protoVer);
     steps.push({ step: 'publish', outcome, about: publishTo, text });
   } else if (forwards.length > 0) {
-    const text = 'not tested: a test message must be sent for it';
-    steps.push({ step: 'publish', outcome: 'skipped', text });
+    steps.push({ step: 'publish', outcome: 'skipped', text: PHRASES.untestedPublish });
   }
 }

@@ -1,7 +1,8 @@
-// Texts for connection test results: certificate errors, CONNACK, SUBACK and PUBACK codes. Tables and pure functions;
-// every sentence is also in the console's dictionary. Sources: MQTT 5.0 sections 3.2.2.2, 3.9.3, 3.4.2.1; 3.1.1
-// sections 3.2.2.3, 3.9.3; X509_verify_cert_error_string(3).
+// Texts for connection test results: certificate errors, CONNACK, SUBACK and PUBACK codes. Tables and pure functions.
+// Sources: MQTT 5.0 sections 3.2.2.2, 3.9.3, 3.4.2.1; 3.1.1 sections 3.2.2.3, 3.9.3; X509_verify_cert_error_string(3).
+
 import type { ProbeStep } from '../../admin/admin.ts';
+import { PHRASES, phrase } from '../../base/phrases.ts';
 import { NO_MATCHING_SUBSCRIBERS, NOT_AUTHORIZED, reasonText } from '../../mqtt/reason.ts';
 import type { CertificateFacts } from '../../transport/transport.ts';
 
@@ -26,23 +27,20 @@ const UNKNOWN_AUTHORITY = new Set([
   'DEPTH_ZERO_SELF_SIGNED_CERT',
 ]);
 
-function day(ms: number): string {
+function day(ms = Number.NaN): string {
   return Number.isNaN(ms) ? '?' : new Date(ms).toISOString().slice(0, 10);
 }
 
 /** Explains why a server certificate was rejected. */
 export function tlsTrouble(code: string, certificate: CertificateFacts | null, wanted: string, keys: Keys): Finding {
-  if (UNKNOWN_AUTHORITY.has(code))
-    return { text: 'signed by an authority that is not trusted: provide its certificate', pointer: keys.ca };
+  if (UNKNOWN_AUTHORITY.has(code)) return { text: PHRASES.unknownAuthority, pointer: keys.ca };
   if (code === 'CERT_HAS_EXPIRED')
-    return { text: `the certificate expired on ${day(certificate?.validTo ?? Number.NaN)}`, pointer: keys.place };
-  if (code === 'CERT_NOT_YET_VALID') {
-    const from = day(certificate?.validFrom ?? Number.NaN);
-    return { text: `the certificate is valid from ${from}: is the clock right?`, pointer: keys.place };
-  }
+    return { text: phrase('expired', { date: day(certificate?.validTo) }), pointer: keys.place };
+  if (code === 'CERT_NOT_YET_VALID')
+    return { text: phrase('notYetValid', { date: day(certificate?.validFrom) }), pointer: keys.place };
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
-    return { text: `the certificate is not for ${wanted}`, pointer: keys.name };
-  return { text: `the certificate is not accepted: ${code}`, pointer: keys.ca };
+    return { text: phrase('otherName', { name: wanted }), pointer: keys.name };
+  return { text: phrase('distrusted', { code }), pointer: keys.ca };
 }
 
 /** 5.0 CONNACK reason codes (section 3.2.2.2): text and relevant key. */
@@ -74,26 +72,21 @@ const RETURN_CODES: ReadonlyMap<number, number> = new Map([
 ]);
 
 export function connackText(code: number, version: 3 | 4 | 5): Finding {
-  if (code === 0) return { text: 'accepted', pointer: '' };
+  if (code === 0) return { text: PHRASES.accepted, pointer: '' };
   const reason = version === 5 ? code : (RETURN_CODES.get(code) ?? 0x80);
   return REASONS.get(reason) ?? { text: reasonText(code), pointer: '/server' };
 }
 
 export function filterText(code: number, version: 3 | 4 | 5): string {
-  if (code < 0x80) return `granted with QoS ${code}`;
-  if (code === NOT_AUTHORIZED || (version < 5 && code === 0x80)) return 'not authorised';
+  if (code < 0x80) return phrase('granted', { n: code });
+  if (code === NOT_AUTHORIZED || (version < 5 && code === 0x80)) return PHRASES.unauthorised;
   return reasonText(code);
 }
 
 /** Interprets a PUBACK; before 5.0 it has no reason code. */
 export function publishText(code: number, version: 3 | 4 | 5): Pick<ProbeStep, 'outcome' | 'text'> {
-  if (code === NOT_AUTHORIZED) return { outcome: 'failed', text: 'not authorised' };
+  if (code === NOT_AUTHORIZED) return { outcome: 'failed', text: PHRASES.unauthorised };
   if (code >= 0x80) return { outcome: 'failed', text: reasonText(code) };
-  if (version < 5) {
-    return {
-      outcome: 'warning',
-      text: 'acknowledged, but before MQTT 5 a broker acknowledges what it refuses as well',
-    };
-  }
-  return { outcome: 'ok', text: code === NO_MATCHING_SUBSCRIBERS ? 'accepted, nobody subscribes' : 'accepted' };
+  if (version < 5) return { outcome: 'warning', text: PHRASES.blindAck };
+  return { outcome: 'ok', text: code === NO_MATCHING_SUBSCRIBERS ? PHRASES.unheard : PHRASES.accepted };
 }

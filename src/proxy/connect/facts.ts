@@ -1,6 +1,5 @@
-// Client attributes for routing: CONNECT fields, address and TLS details. Made by relay.ts, read by routes and
-// templates. Values are untrusted text: they are compared, matched by linear patterns and substituted into templates
-// once, never interpreted.
+// Client attributes for routing: CONNECT fields, address and TLS details. Values are untrusted text: they are compared,
+// matched by linear patterns and substituted into templates once, never interpreted.
 import { isTlsVariable } from '../../formats/tls-variables.ts';
 import type { Connection } from '../../transport/transport.ts';
 import type { FactName } from '../proxy.ts';

@@ -1,6 +1,5 @@
-// Rewrites client id, user name and password in a CONNECT, preserving all other bytes. Called by verdict.ts when `set`
-// is configured. Length and flags are recomputed; field order follows the specification. Source: MQTT 5.0 section
-// 3.1.3, 3.1.1 section 3.1.3.
+// Rewrites client id, user name and password in a CONNECT, preserving all other bytes. Length and flags are recomputed;
+// field order follows the specification. Source: MQTT 5.0 section 3.1.3, 3.1.1 section 3.1.3.
 //
 //   fixed header (Remaining Length in its shortest form) | name, level, flags', keep alive, properties
 //     | id' | will | user name' | password'

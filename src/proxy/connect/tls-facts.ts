@@ -1,8 +1,7 @@
-// A client's TLS details: protocol, cipher, names and certificate fields. Made by facts.ts when TLS is terminated here.
-// The certificate is parsed lazily, on first use. Values are untrusted text. Must never expose an unverified
-// certificate; the transport provides none. A PROXY header carries only a certificate's common name, so the other
-// fields are then null. Sources: NGINX, ngx_stream_ssl_module (value formats), RFC 2253 (names), Node's X509Certificate
-// (subjectAltName).
+// A client's TLS details: protocol, cipher, names and certificate fields. The certificate is parsed lazily, on first
+// use. Values are untrusted text. Must never expose an unverified certificate; the transport provides none. A PROXY
+// header carries only a certificate's common name, so the other fields are then null. Sources: NGINX,
+// ngx_stream_ssl_module (value formats), RFC 2253 (names), Node's X509Certificate (subjectAltName).
 import { X509Certificate } from 'node:crypto';
 import { distinguishedName } from '../../formats/distinguished-name.ts';
 import { type CertificateVariable, isCertificateVariable, type TlsVariable } from '../../formats/tls-variables.ts';

@@ -1,5 +1,5 @@
-// Discovered servers and their validation: address, weight, metadata and count. Used by the sources in this folder and
-// by discovery.ts. One malformed entry fails the whole response, so a partial list is never used.
+// Discovered servers and their validation: address, weight, metadata and count. One malformed entry fails the whole
+// response, so a partial list is never used.
 import { urlHost } from '../../base/url.ts';
 
 export interface DiscoveredServer {

@@ -1,9 +1,9 @@
-// Applies one client's filter to both directions and throttles the client to its rate. Made by relay.ts when `inspect`
-// is on; sits between the client and the server or built-in broker. Client data after CONNECT is held until the server
-// answers, so that none of our responses can precede CONNACK. Source: MQTT 5.0 sections 3.1.4 and 3.2 (nothing before
-// CONNACK), 4.13 (errors).
-// During a pause the client's own PINGREQ is stuck behind its messages. The guard pings in its place, and the server's
-// PINGRESP reaches the client, so neither side times out. Pauses begin between packets, where a PINGREQ can be sent.
+// Applies one client's filter to both directions and throttles the client to its rate. With `inspect`, it sits between
+// the client and the server or built-in broker. Client data after CONNECT is held until the server answers, so that
+// none of our responses can precede CONNACK. Source: MQTT 5.0 sections 3.1.4 and 3.2 (nothing before CONNACK), 4.13
+// (errors). During a pause the client's own PINGREQ is stuck behind its messages. The guard pings in its place, and the
+// server's PINGRESP reaches the client, so neither side times out. Pauses begin between packets, where a PINGREQ can be
+// sent.
 import type { Clock, Timer } from '../../base/clock.ts';
 import { ProtocolError } from '../../base/errors.ts';
 import { TokenBucket } from '../../base/token-bucket.ts';

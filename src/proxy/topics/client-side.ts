@@ -1,6 +1,5 @@
 // The client side of a split session: splits input into packets and keeps output in order. Applies the client's filter,
-// if any. Reading pauses while waiting for a server, the filter or CONNACK. Made by split-session.ts, which handles the
-// packets. Sources: MQTT 5.0 sections 2.1, 3.1.2.10.
+// if any. Reading pauses while waiting for a server, the filter or CONNACK. Sources: MQTT 5.0 sections 2.1, 3.1.2.10.
 import { ProtocolError } from '../../base/errors.ts';
 import { PUBLISH } from '../../mqtt/packet-type.ts';
 import type { Connection } from '../../transport/transport.ts';

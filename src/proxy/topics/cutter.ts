@@ -1,7 +1,6 @@
 // Wraps mqtt/codec/cutter.ts for one side of a split session, adding deferral and memory accounting. A deferred packet
-// blocks everything after it, and buffered bytes count against the client's memory. Used by client-side.ts and by
-// leg.ts for each server. Throws ProtocolError on an invalid length or when out of memory. Source: MQTT 5.0 section
-// 2.1.
+// blocks everything after it, and buffered bytes count against the client's memory. Throws ProtocolError on an invalid
+// length or when out of memory. Source: MQTT 5.0 section 2.1.
 import { ProtocolError } from '../../base/errors.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
 import { PacketCutter } from '../../mqtt/codec/cutter.ts';

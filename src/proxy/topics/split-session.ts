@@ -1,5 +1,5 @@
 // Connects one client to several upstreams, routed by topic. Dispatches packets from the client and the servers until
-// one side ends. Made by relay.ts if the proxy has `topics`.
+// one side ends. Serves a proxy that has `topics`.
 //
 //   PUBLISH:  client --> client-side.ts --> client-packets.ts --> publishes.ts --> leg.ts --> server
 //             server --> leg.ts --> server-packets.ts --> arrivals.ts --> client-side.ts --> client

@@ -1,7 +1,6 @@
 // State shared by the clients of a proxy with `topics`. Holds the memory budget, connected client ids, unfinished
-// deliveries of offline clients and the servers' announced limits. Made by entrance.ts, through which split sessions
-// reach it. A client id is taken over here once the server has accepted the new connection, so that the old one does
-// not compete for it.
+// deliveries of offline clients and the servers' announced limits. A client id is taken over here once the server has
+// accepted the new connection, so that the old one does not compete for it.
 import type { Properties } from '../../mqtt/property.ts';
 import type { OpenDelivery } from './deliveries.ts';
 import type { ProxyBudget } from './held.ts';

@@ -1,6 +1,6 @@
-// One resolved address of a pool's server, with its balancing, failure and health state. Made by pool.ts; updated there
-// and in balance.ts and health.ts. Survives reloads and lookups while server and address are unchanged. Source: NGINX,
-// ngx_stream_upstream_round_robin (effective weight, fails, checked, accessed).
+// One resolved address of a pool's server, with its balancing, failure and health state. Survives reloads and lookups
+// while server and address are unchanged. Source: NGINX, ngx_stream_upstream_round_robin (effective weight, fails,
+// checked, accessed).
 import { urlHost } from '../../base/url.ts';
 import type { PeerView, ServerOptions } from '../proxy.ts';
 

@@ -76,7 +76,7 @@ describe('NNG to MQTT', () => {
     frame: string,
     compat: 'documented' | '0.25.5' | '0.25.6' = 'documented',
   ) => {
-    const made = publishOf(rule, compat, Buffer.from(frame, 'hex'));
+    const made = publishOf(rule, compat, Buffer.from(frame, 'hex'), true);
     if (typeof made === 'string') return made;
     const payload = Buffer.from(made.bytes.subarray(made.start, made.end)).toString('hex');
     return [made.topic, payload, made.properties?.userProperties?.[0]?.[1] ?? ''];

@@ -76,7 +76,7 @@ describe('messages from frames', () => {
   for (const [number, entry] of extractTable.entries()) {
     for (const compat of ['documented', '0.25.6', '0.25.5'] as const) {
       if ('only' in entry && entry.only !== compat) continue;
-      const extractor = new Extractor(entry.rules.map(subscription), compat);
+      const extractor = new Extractor(entry.rules.map(subscription), compat, true);
       for (const row of entry.rows) {
         const own = compat !== 'documented' && compat in row ? (row as Record<string, unknown>)[compat] : row.want;
         const want = Array.isArray(own) ? [own[0], own[1], showBytes(bytesOf(own[2]))] : own;
@@ -84,7 +84,7 @@ describe('messages from frames', () => {
           const body = bytesOf(row.body);
           // A fresh extractor, one that has seen the table, and one that has just seen the same body: caches must not
           // affect the result.
-          expect(run(new Extractor(entry.rules.map(subscription), compat), body)).toEqual(want);
+          expect(run(new Extractor(entry.rules.map(subscription), compat, true), body)).toEqual(want);
           expect(run(extractor, body)).toEqual(want);
           expect(run(extractor, body)).toEqual(want);
         });
@@ -96,7 +96,7 @@ describe('messages from frames', () => {
       subscription({ remote: 'a', delim: ':', local: 'l/1' }),
       subscription({ remote: 'a', delim: ':', local: 'l/2' }),
     ];
-    const extractor = new Extractor([{ ...rules[0], enable: false }, rules[1]], 'documented');
+    const extractor = new Extractor([{ ...rules[0], enable: false }, rules[1]], 'documented', true);
     expect(run(extractor, Buffer.from('a:x'))).toEqual(['l/2', 0, '78']);
     expect(extractor.index).toBe(1);
   });
@@ -117,9 +117,9 @@ describe('messages from frames', () => {
         compats,
         (rows, bodies, compat) => {
           const rules = rows.map(subscription);
-          const warm = new Extractor(rules, compat);
+          const warm = new Extractor(rules, compat, true);
           for (const body of bodies) {
-            const fresh = new Extractor(rules, compat);
+            const fresh = new Extractor(rules, compat, true);
             expect(run(warm, Buffer.from(body))).toEqual(run(fresh, Buffer.from(body)));
             if (fresh.index >= 0) expect(warm.index).toBe(fresh.index);
           }
@@ -132,7 +132,7 @@ describe('messages from frames', () => {
 
 describe('the cache of frame heads', () => {
   test.each([3, 1000, 9000])('%i topics in one chunk keep their meaning when their order changes', (count) => {
-    const extractor = new Extractor([subscription({ remote: 'in/', delim: ':', local: '' })], 'documented');
+    const extractor = new Extractor([subscription({ remote: 'in/', delim: ':', local: '' })], 'documented', true);
     const topics = [1, 1, 1, 7, 7, 0].flatMap((step) =>
       Array.from({ length: count }, (_, i) => `in/${(i * step) % count}/value`),
     );
@@ -158,7 +158,7 @@ describe('the cache of frame heads', () => {
 });
 
 test('a catch-all rule does not take the frames of another rule that follow in a run', () => {
-  const extractor = new Extractor([taking('a', 'own', '/'), taking('', 'rest', '/')], 'documented');
+  const extractor = new Extractor([taking('a', 'own', '/'), taking('', 'rest', '/')], 'documented', true);
   const run = Buffer.from('xxx1a/12');
   expect([extractor.extract(run, 0, 4), extractor.alike(run, 0, 4, 2)]).toEqual(['match', 1]);
 });

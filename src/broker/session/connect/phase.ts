@@ -1,6 +1,6 @@
-// Admits a connecting client: runs the steps of connect.ts and sends any refusal. Made by client.ts on CONNECT and
-// discarded once the client is admitted. Until then only AUTH and DISCONNECT are allowed. Sources: MQTT 5.0 sections
-// 3.1.4 and 4.12, 3.1.1 section 3.1.4.
+// Admits a connecting client: runs the steps of connect.ts and sends any refusal. Lives from CONNECT until the client
+// is admitted. Until then only AUTH and DISCONNECT are allowed. Sources: MQTT 5.0 sections 3.1.4 and 4.12, 3.1.1
+// section 3.1.4.
 import type { Credentials, Identity } from '../../../auth/auth.ts';
 import { ProtocolError } from '../../../base/errors.ts';
 import { withHint } from '../../../base/refusals.ts';

@@ -15,7 +15,7 @@ import {
 } from '../../../admin/client.ts';
 import { ERRORS } from '../chinese/errors.ts';
 import { createStore } from './store.ts';
-import { answerText, language } from './words.ts';
+import { answerText, language, t } from './words.ts';
 
 const ROLES: readonly Role[] = ['viewer', 'operator', 'admin'];
 
@@ -52,7 +52,7 @@ async function send({ method, target, body }: ApiRequest): Promise<[status: numb
     return [response.status, await response.text()];
   } catch {
     reachable.set(false);
-    throw new ApiError(0, { message: 'unreachable' });
+    throw new ApiError(0, { message: t('The gateway cannot be reached.') });
   }
 }
 

@@ -6,9 +6,11 @@ import type { BridgeStatusJson } from '../../../admin/api/bridges.ts';
 import type { RuleStatusJson } from '../../../admin/api/rules.ts';
 import type { TopicValueJson, TotalsJson, TrafficJson } from '../../../admin/api/topics.ts';
 import type { ValueOf } from '../../../config/schema/key.ts';
-import type { SUBSCRIPTION } from '../../../config/schema/nng.ts';
+import type * as nng from '../../../config/schema/nng.ts';
+import type { MQTT_BRIDGE } from '../../../config/schema/remote.ts';
 import type { RULE } from '../../../config/schema/rules.ts';
 import type { CheckedRoot } from '../../../config/schema/schema.ts';
+import type { KeysOf } from './block.ts';
 
 /** A block of the configuration in JSON, where a map is an object. */
 type Shown<Block> = {
@@ -18,7 +20,7 @@ type Shown<Block> = {
 };
 
 /** A rule of a bridge. The pages read only keys that the receiving rule of an NNG bridge has too. */
-export type Rule = Shown<ValueOf<typeof SUBSCRIPTION>>;
+export type Rule = Shown<ValueOf<typeof nng.SUBSCRIPTION>>;
 
 /** The pages do not count on the other fields of a status. */
 type BasicField = 'name' | 'enable' | 'state' | 'last_error';
@@ -32,11 +34,13 @@ export interface BridgeActivity
   readonly type: NngDirection | null;
 }
 
+export type NngBridgeKey = KeysOf<(typeof nng)[`NNG_${Uppercase<NngDirection>}`]>;
+type BridgeKey = Exclude<NngBridgeKey | KeysOf<typeof MQTT_BRIDGE>, keyof BridgeActivity>;
+
 /** A bridge with its document. */
-export interface Bridge extends BridgeActivity {
+export interface Bridge extends BridgeActivity, Readonly<Partial<Record<BridgeKey, unknown>>> {
   readonly forwards?: readonly Rule[];
   readonly subscription?: readonly Rule[];
-  readonly [key: string]: unknown;
 }
 
 /** A rule of the gateway with its document and counters. */

@@ -54,7 +54,7 @@ function sendingRules({ forwards, requests, work, topics }: Bridge): readonly Ru
 
 /** The configured addresses, even if the bridge is disabled. */
 function addressesOf(bridge: Bridge): readonly string[] {
-  const found: unknown = bridge.kind === 'mqtt' ? bridge.server : bridge[`${bridge.type ?? ''}_url`];
+  const found = bridge.type === null ? bridge.server : bridge[`${bridge.type}_url`];
   return (Array.isArray(found) ? found : [found]).filter((one): one is string => typeof one === 'string');
 }
 

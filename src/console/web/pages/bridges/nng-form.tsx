@@ -3,6 +3,7 @@
 import type { NngDirection } from '../../../../admin/admin.ts';
 import type * as schema from '../../../../config/schema/nng.ts';
 import type { KeysOf } from '../../lib/block.ts';
+import type { NngBridgeKey } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import {
   type BridgeLook,
@@ -15,8 +16,6 @@ import {
   traceField,
 } from '../../ui/block.tsx';
 import { type Direction, RuleTester } from './rule-tester.tsx';
-
-type BridgeKey = KeysOf<(typeof schema)[`NNG_${Uppercase<NngDirection>}`]>;
 
 /** The topics go from source to destination. */
 function ruleFields(
@@ -61,7 +60,7 @@ function requestFields(): KeyField<KeysOf<typeof schema.REQUEST>>[] {
   ];
 }
 
-function ruleList(type: Direction): RuleListLook {
+function ruleList(type: Direction, bridge: NngDirection): RuleListLook {
   const out = type === 'pub';
   return {
     key: out ? 'forwards' : 'subscription',
@@ -69,17 +68,17 @@ function ruleList(type: Direction): RuleListLook {
     direction: out ? 'MQTT → NNG' : 'NNG → MQTT',
     starter: { nng_delimiter: ':' },
     fields: (rule) => ruleFields(type, rule),
-    tester: (rule) => <RuleTester type={type} rule={rule} />,
+    tester: (rule) => <RuleTester type={type} bridge={bridge} rule={rule} />,
   };
 }
 
 export function nngLook(type: NngDirection): BridgeLook {
   const lists = [
-    ruleList('pub'),
-    ruleList('sub'),
+    ruleList('pub', type),
+    ruleList('sub', type),
     { key: 'requests', words: t('Add a rule'), starter: {}, fields: requestFields },
   ];
-  const fields = (bridge: FormBlock): KeyField<BridgeKey>[] => [
+  const fields = (bridge: FormBlock): KeyField<NngBridgeKey>[] => [
     {
       key: 'preset',
       label: t('Preset'),

@@ -1,6 +1,7 @@
 // Dry run of a bridge rule on one message or frame, shown byte by byte. The gateway evaluates it (POST /nng/test);
 // nothing is sent.
 
+import type { NngDirection } from '../../../../admin/admin.ts';
 import type { NngOutcomeJson } from '../../../../admin/api/nng-bridges.ts';
 import type { InputOf } from '../../../../admin/client.ts';
 import { textOf } from '../../lib/api.ts';
@@ -29,8 +30,16 @@ function inputBytes(trial: Trial): Uint8Array | null {
   return trial.form === 'hex' ? fromHex(trial.input) : encodeText(trial.input);
 }
 
-function bodyOf(type: Direction, rule: Rule, trial: Trial, bytes: Uint8Array): InputOf<'POST /nng/test'>['body'] {
-  const document = { type, rule };
+interface TesterProps {
+  readonly type: Direction;
+  /** The bridge that the rule belongs to; by default the one named like its direction. */
+  readonly bridge?: NngDirection;
+  readonly rule: Rule;
+}
+
+function bodyOf(props: TesterProps, trial: Trial, bytes: Uint8Array): InputOf<'POST /nng/test'>['body'] {
+  const { type, bridge = type, rule } = props;
+  const document = { type: bridge, rule };
   if (type === 'sub') return { ...document, frame_base64: toBase64(bytes) };
   return { ...document, topic: trial.topic, payload_base64: toBase64(bytes), retain: trial.retain };
 }
@@ -95,7 +104,8 @@ function sampleFrame(rule: Rule): string {
   return rule.frame === 'payload' ? '{"temp":21.5}' : `${rule.remote_topic || 'a/b'}${inForce(rule)}21.5`;
 }
 
-export function RuleTester({ type, rule }: { readonly type: Direction; readonly rule: Rule }) {
+export function RuleTester(props: TesterProps) {
+  const { type, rule } = props;
   const { values: trial, field } = useForm<Trial>({
     topic: sampleTopic(rule.local_topic ?? ''),
     input: type === 'pub' ? '21.5' : sampleFrame(rule),
@@ -103,7 +113,7 @@ export function RuleTester({ type, rule }: { readonly type: Direction; readonly 
     form: 'text',
   });
   const input = inputBytes(trial);
-  const tried = useData('POST /nng/test', { body: useSettled(bodyOf(type, rule, trial, input ?? new Uint8Array(0))) });
+  const tried = useData('POST /nng/test', { body: useSettled(bodyOf(props, trial, input ?? new Uint8Array(0))) });
   return (
     <div class="tester">
       <div class="fields">
