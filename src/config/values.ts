@@ -108,7 +108,7 @@ export function checkNngUrl(url: string): string | null {
 
 function checkNngForm(url: string): string | null {
   const found = /^[a-z0-9+.-]{1,20}:\/\/(.*)$/is.exec(url);
-  if (found === null) return `a URL expected: ${NNG_SCHEMES}`;
+  if (found === null) return `${PHRASES.spUrl}: ${NNG_SCHEMES}`;
   const scheme = spScheme(url);
   const rest = found[1];
   switch (scheme) {
@@ -141,21 +141,21 @@ export function checkTopicFilter(filter: string): string | null {
   for (let i = 0; i < levels.length; i++) {
     const level = levels[i];
     if (level.length < 2) {
-      if (level === '#' && i < levels.length - 1) return '"#" may only be the last level of a topic filter';
+      if (level === '#' && i < levels.length - 1) return PHRASES.hashNotLast;
       continue;
     }
-    if (level.includes('#') || level.includes('+')) return '"#" and "+" must be the only character of their level';
+    if (level.includes('#') || level.includes('+')) return PHRASES.wildcardInLevel;
   }
   return checkTopicText(filter);
 }
 
 /** Validates a Topic Name [MQTT-4.7.1-1] [MQTT-4.7.3-1]. */
 export function checkTopicName(topic: string): string | null {
-  return /[#+]/.test(topic) ? 'a topic to publish to cannot contain "#" or "+"' : checkTopicText(topic);
+  return /[#+]/.test(topic) ? PHRASES.wildcardInTopic : checkTopicText(topic);
 }
 
 function checkTopicText(topic: string): string | null {
-  if (topic === '') return 'a topic cannot be empty';
+  if (topic === '') return PHRASES.emptyTopic;
   if (topic.includes('\0')) return 'a topic cannot contain a NUL'; // [MQTT-4.7.3-2]
   return Buffer.byteLength(topic) > 65535 ? 'a topic cannot be longer than 65,535 bytes' : null; // [MQTT-4.7.3-3]
 }

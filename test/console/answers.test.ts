@@ -69,6 +69,9 @@ test.each([
   'log.level=loud',
   'listeners.tcp.bind=nowhere',
   'auth.jwt.zzzzzz=1',
+  'bridges.nng.pub.p.pub_url=nowhere',
+  'rules.r.from=a/b+',
+  'rules.r.fallback_topic=a/+',
   'auth.jwt.secrett=x',
 ])('the setting %s is explained in Chinese', (setting) => {
   expect(inChinese(problemOf(setting))).toMatch(HAN);
