@@ -55,12 +55,12 @@ describe('before CONNECT', () => {
     expect(await peer.untilClosed()).toEqual([]);
   });
 
-  it('the packet size limit includes the will: a larger CONNECT gets 0x95', async () => {
+  it('the packet size limit includes the will: a larger CONNECT is closed without an answer', async () => {
     const room = await begin({ limits: { maxConnectSize: 1024 } });
     const peer = room.open();
     peer.connect('c', { will: { ...willTo('w'), payload: Buffer.alloc(60_000) } });
-    const packets = await peer.untilClosed();
-    expect(packets.every((p) => p.type === 2 && 'reasonCode' in p && p.reasonCode === 0x95)).toBe(true);
+    expect(await peer.untilClosed()).toEqual([]);
+    expect(room.metric('connections_refused_total')).toBe(1);
     expect(room.broker.client('c')).toBeUndefined();
   });
 

@@ -202,7 +202,7 @@ describe.skipIf(why !== null)(`operator tasks${why === null ? '' : `: ${why}`}`,
     const login = { username: 'pump-7', password: 'water', reconnectPeriod: 0, protocolVersion: 5 as const };
     const device = await mqtt.connectAsync(`mqtt://127.0.0.1:${guarded.port}`, login);
     await device.publishAsync('plant/1', 'x', { qos: 1 });
-    await expect(device.publishAsync('other', 'x', { qos: 1 })).rejects.toThrow();
+    await expect(device.publishAsync('other', 'x', { qos: 1 })).rejects.toMatchObject({ code: 0x87 });
     const gone = new Promise((resolve) => device.once('close', () => resolve(null)));
     await page.getByRole('switch', { name: 'pump-7 may log in' }).click();
     await gone;

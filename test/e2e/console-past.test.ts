@@ -154,8 +154,8 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
     await history.getByRole('img', { name: /^site\.t\. plant\/9: 7/ }).waitFor();
     await history.locator('.recorded > li').getByRole('button').click();
     await history.locator('.recorded-one').getByText('"t": 7').waitFor();
-    const order = await page.locator('h3').allTextContents();
-    expect(order.indexOf('Retained message')).toBeLessThan(order.indexOf('Recorded messages'));
+    const headings = page.locator('h3', { hasText: /^(Retained message|Recorded messages)$/ });
+    await expect.poll(() => headings.allTextContents()).toEqual(['Retained message', 'Recorded messages']);
     expect(await faults(page)).toEqual([]);
   }, 60_000);
 

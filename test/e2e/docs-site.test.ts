@@ -71,7 +71,8 @@ describe('pages of the documentation', () => {
     '/docs/zh',
     '/docs/nothing.html',
   ])('%s is not one of them', async (target) => {
-    expect((await get(target)).status).not.toBe(200);
+    // Refused as a malformed path, or left to the console, which asks for a login.
+    expect([400, 401]).toContain((await get(target)).status);
   });
 
   test('have no inline scripts or styles, and load nothing from other hosts', () => {

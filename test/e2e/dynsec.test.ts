@@ -390,8 +390,7 @@ describe('a change of users over MQTT', () => {
     });
     const client = await user('kept', 'kept');
     await client.subscribeAsync(['t/1', 'u/1']);
-    const packet = await client.unsubscribeAsync(['t/1', 'u/1']).catch((error: unknown) => error);
-    expect(packet).toBeDefined();
+    expect(await client.unsubscribeAsync(['t/1', 'u/1'])).toMatchObject({ granted: [135, 0] });
     expect([...gateway.gateway.broker.subscriptions('c-kept')].map((one) => one.topicFilter)).toEqual(['t/1']);
     await client.endAsync(true);
   });
@@ -426,7 +425,7 @@ describe('a change of users over MQTT', () => {
   it('is accepted only from clients that an entry names', async () => {
     const client = await user('nobody');
     await expect(client.publishAsync(CONTROL, '{}', { qos: 1 })).rejects.toMatchObject({ code: 135 });
-    await expect(client.subscribeAsync(`${CONTROL}/response`)).rejects.toThrow();
+    await expect(client.subscribeAsync(`${CONTROL}/response`)).rejects.toMatchObject({ packet: { granted: [135] } });
     await client.endAsync(true);
   });
 

@@ -141,7 +141,7 @@ describe.skipIf(!runs)('the built command with everything at once', () => {
     await expect.poll(() => seen.get('rule/out')).toBe('{"v":23.9}');
     await client.publishAsync('hook/1', 'called', { qos: 1 });
     await expect.poll(() => hooked.join('')).toContain('called');
-    await expect(client.publishAsync('schema/1', '[]', { qos: 1 })).rejects.toThrow();
+    await expect(client.publishAsync('schema/1', '[]', { qos: 1 })).rejects.toMatchObject({ code: 0x99 });
     await expect
       .poll(async () => {
         await client.publishAsync('far/1', 'there', { qos: 1 });

@@ -76,7 +76,7 @@ describe('a plugin', () => {
     const a = await client(gateway, 'a');
     await a.subscribeAsync('#', { qos: 1 });
     const came = new Promise((resolve) => a.once('message', (topic, payload) => resolve(`${topic} ${payload}`)));
-    await expect(a.publishAsync('no', 'x', { qos: 1 })).rejects.toThrow();
+    await expect(a.publishAsync('no', 'x', { qos: 1 })).rejects.toMatchObject({ code: 0x87 });
     await a.publishAsync('yes', 'quiet', { qos: 1 });
     expect(await came).toBe('yes QUIET');
     expect(lines.filter(({ id }) => id === 'PLUGIN-LOADED')).toHaveLength(2);
@@ -208,8 +208,8 @@ describe('a program', () => {
     expect(done).toBe(false);
     go();
     await sent;
-    await expect(a.publishAsync('bad', 'x', { qos: 1 })).rejects.toThrow();
-    await expect(a.publishAsync('throws', 'x', { qos: 1 })).rejects.toThrow();
+    await expect(a.publishAsync('bad', 'x', { qos: 1 })).rejects.toMatchObject({ code: 0x83 });
+    await expect(a.publishAsync('throws', 'x', { qos: 1 })).rejects.toMatchObject({ code: 0x83 });
     await a.publishAsync('throws', 'x', { qos: 0 });
     await a.publishAsync('fine', 'x', { qos: 1 });
     expect(lines.filter(({ id }) => id === 'HOOK-FAILED')).toHaveLength(3);

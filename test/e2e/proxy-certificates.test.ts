@@ -157,12 +157,17 @@ describe.skipIf(!hasOpenssl())('the certificate of a client', () => {
     expect([...behind.gateway.broker.clients()].map(({ clientId, username }) => [clientId, username])).toEqual([
       ['a', 'pump-7'],
     ]);
+    // A client sees only a close or a reset, so the reason is taken from the server.
+    const rejected = (reason: string) =>
+      behind.gateway.metrics.value('tidegate_listener_rejected_total', { listener: 'tcp', reason });
     await expect(place.join(null, 'b')).rejects.toThrow();
+    await expect.poll(() => rejected('proxy-certificate')).toBeGreaterThan(0);
     const direct = connectAsync(
       `mqtt://127.0.0.1:${behind.port}`,
       { reconnectPeriod: 0, username: 'pump-7', password: 'x' },
       false,
     );
     await expect(direct).rejects.toThrow();
+    await expect.poll(() => rejected('proxy-header')).toBe(1);
   });
 });

@@ -149,6 +149,10 @@ describe('a path', () => {
     });
     expect(new Set(paths.map(({ topic }) => topic)).size).toBe(20);
     await expect.poll(() => got.length).toBe(20);
+    for (const root of ['d', 'alarm'])
+      expect(got.filter((topic) => topic.startsWith(root))).toEqual(
+        Array.from({ length: 10 }, (_, i) => `${root}/${i}`),
+      );
     for (let i = 0; i < 10; i++) expect(got.indexOf(`d/${i}`)).toBeLessThan(got.indexOf(`alarm/${i}`));
   });
 });

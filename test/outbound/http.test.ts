@@ -28,7 +28,7 @@ async function serve(listener: RequestListener): Promise<string> {
 
 const options = (fields: object = {}) => ({
   headers: {},
-  timeoutMs: 2000,
+  timeoutMs: 20_000,
   maxBytes: 1000,
   tls: null,
   signal: new AbortController().signal,
@@ -46,7 +46,7 @@ it('gives status, headers in lower case and body', async () => {
 it('fails when the server switches protocols unasked', async () => {
   const url = await serve((_, response) => response.writeHead(101, { connection: 'upgrade', upgrade: 'x' }).end());
   await expect(httpGet(url, options())).rejects.toThrow('switches protocols');
-}, 5000);
+});
 
 it('does not follow 302', async () => {
   const url = await serve((_, response) => response.writeHead(302, { location: '/other' }).end());

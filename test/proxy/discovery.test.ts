@@ -371,6 +371,9 @@ it('metadata with Object.prototype names, or too much of it, has no effect', asy
 it('addresses are split at the port, with brackets around those with colons', () => {
   expect(splitAddress('[2001:db8::1]:8883', null)).toEqual({ host: '2001:db8::1', port: 8883 });
   expect(splitAddress('h', 1883)).toEqual({ host: 'h', port: 1883 });
-  for (const text of ['2001:db8::1', 'h:', ':1', 'h:1:2', '']) expect(() => splitAddress(text, null)).toThrow();
-  for (const host of ['-x', 'a/b', 'a\nb', '', 'x'.repeat(300)]) expect(() => foundServer(host, 1)).toThrow();
+  for (const text of ['2001:db8::1', 'h:', ':1', 'h:1:2', ''])
+    expect(() => splitAddress(text, null)).toThrow('not an address');
+  expect(() => splitAddress('h', null)).toThrow('an address without a port');
+  for (const host of ['-x', 'a/b', 'a\nb', '', 'x'.repeat(300)])
+    expect(() => foundServer(host, 1)).toThrow('not a host name');
 });

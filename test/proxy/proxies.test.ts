@@ -365,7 +365,7 @@ describe('a session', () => {
     await client.when(() => client.bytes > 0);
     await server.when(() => server.all.subarray(-2).toString('hex') === 'c000');
     expect(client.ended).toBe(false);
-    await expect(dial()).rejects.toThrow();
+    await expect(dial()).rejects.toMatchObject({ code: 'TRANSPORT-DIAL' });
     expect(value('active')).toBe(1);
     client.connection.destroy();
     await server.when(() => server.ended);

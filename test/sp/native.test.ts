@@ -246,12 +246,14 @@ describe('native socket on the wire', () => {
     expect(got.length).toBeLessThan(total);
     const tail = got.slice(-31);
     expect(tail).toEqual(Array.from({ length: 31 }, (_, i) => total - 31 + i));
-    expect(got).toEqual([...got].sort((a, b) => a - b));
+    expect(got).toEqual([...new Set(got)].sort((a, b) => a - b));
   });
   test('drop_newest leaves it the oldest ones without a gap', async () => {
     const { got, total, dropped } = await stopped('drop_newest');
-    expect(got).toEqual(Array.from({ length: got.length }, (_, i) => i));
-    expect(got.length + dropped).toBe(total);
+    // The send buffer alone holds 31 of them.
+    expect(got.length).toBeGreaterThanOrEqual(31);
+    expect(dropped).toBeGreaterThan(0);
+    expect(got).toEqual(Array.from({ length: total - dropped }, (_, i) => i));
   });
   test('block refuses a message as a whole and signals when there is room', async () => {
     const pub = await open('pub0', { sendBuffer: 256 << 10, overflow: 'block' });

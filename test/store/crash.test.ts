@@ -9,6 +9,8 @@ import { loadWhole, programBundle, storePath, testJournal, type Whole, writerBun
 const ROUNDS = Number(process.env.TIDEGATE_CRASH_ROUNDS ?? 8);
 /** Rounds on one database. */
 const FRESH = 10;
+/** As many as the killed program creates. */
+const SESSIONS = 6;
 
 /** The output of the killed processes over all rounds so far. */
 class Said {
@@ -71,6 +73,8 @@ function killed(program: string, args: string[], afterMs: number): Promise<void>
 }
 
 function check(restored: Whole, said: Said): void {
+  // The sessions are written before the first message, all at once.
+  if (said.acknowledged.size > 0) expect(restored.sessions).toHaveLength(SESSIONS);
   for (const { session, queue, inbound } of restored.sessions) {
     const id = session.clientId.slice(1);
     const present = new Set(queue.map((m) => m.sequence));

@@ -1,6 +1,5 @@
 // Opening a database: damaged, foreign, newer, in use, read-only; which files are set aside or left untouched.
 import { spawnSync } from 'node:child_process';
-import { randomBytes } from 'node:crypto';
 import {
   chmodSync,
   existsSync,
@@ -12,7 +11,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { GatewayError } from '../../src/base/errors.ts';
 import { openDatabase } from '../../src/store/sqlite/driver.ts';
 import { headerDamage } from '../../src/store/sqlite/header.ts';
@@ -20,6 +19,12 @@ import { OpenError, openStore } from '../../src/store/sqlite/open.ts';
 import { FORMAT_VERSION } from '../../src/store/sqlite/schema.ts';
 import type { Journal } from '../../src/store/store.ts';
 import { crashCopy, loadWhole, message, queued, session, settled, storePath, testJournal } from '../harness/journal.ts';
+import { Random } from '../harness/random.ts';
+
+let random: Random;
+beforeEach(() => {
+  random = new Random(1);
+});
 
 let open: Journal[] = [];
 afterEach(async () => {
@@ -40,8 +45,8 @@ async function filled(): Promise<string> {
   const { journal } = await start(path);
   journal.sessionPut(session('c'));
   for (let n = 1; n <= 100; n++) {
-    journal.messageQueued('c', queued(n, message('t', randomBytes(2000))));
-    journal.retainedPut(message(`r/${n}`, randomBytes(1500)));
+    journal.messageQueued('c', queued(n, message('t', random.bytes(2000))));
+    journal.retainedPut(message(`r/${n}`, random.bytes(1500)));
   }
   expect(await settled(journal)).toBe(0);
   await journal.close();
@@ -88,12 +93,12 @@ const DAMAGE: Record<string, (path: string, size: number) => void> = {
   'of no length': (path) => truncateSync(path, 0),
   'without its header': (path) => {
     const bytes = readFileSync(path);
-    randomBytes(200).copy(bytes);
+    random.bytes(200).copy(bytes);
     writeFileSync(path, bytes);
   },
   'with every other page overwritten': (path, size) => {
     const bytes = readFileSync(path);
-    for (let at = 4096; at < size - 4096; at += 8192) randomBytes(4096).copy(bytes, at);
+    for (let at = 4096; at < size - 4096; at += 8192) random.bytes(4096).copy(bytes, at);
     writeFileSync(path, bytes);
   },
 };
@@ -253,7 +258,7 @@ test('garbage after the write-ahead log loses no committed data', async () => {
   first.journal.sessionPut(session('c'));
   expect(await settled(first.journal)).toBe(0);
   const copy = crashCopy(path);
-  writeFileSync(`${copy}-wal`, Buffer.concat([readFileSync(`${copy}-wal`), randomBytes(5000)]));
+  writeFileSync(`${copy}-wal`, Buffer.concat([readFileSync(`${copy}-wal`), random.bytes(5000)]));
   const second = testJournal(copy);
   open.push(second.journal);
   expect((await second.journal.load()).sessions).toHaveLength(1);
@@ -263,14 +268,14 @@ test('garbage inside the write-ahead log never prevents startup', async () => {
   const path = storePath();
   const first = await start(path);
   for (let n = 1; n <= 50; n++) {
-    first.journal.retainedPut(message(`r/${n}`, randomBytes(1500)));
+    first.journal.retainedPut(message(`r/${n}`, random.bytes(1500)));
     expect(await settled(first.journal)).toBe(0);
   }
   for (let round = 0; round < 8; round++) {
     const copy = crashCopy(path);
     const bytes = readFileSync(`${copy}-wal`);
     const at = Math.floor((bytes.length * round) / 8);
-    randomBytes(Math.min(9000, bytes.length - at)).copy(bytes, at);
+    random.bytes(Math.min(9000, bytes.length - at)).copy(bytes, at);
     writeFileSync(`${copy}-wal`, bytes);
     const second = await start(copy);
     second.journal.retainedPut(message('new'));
@@ -279,31 +284,28 @@ test('garbage inside the write-ahead log never prevents startup', async () => {
   }
 });
 
+const HEADER_BYTES = 100;
+
 test('bytes overwritten anywhere never stop the start, and what is restored is well-formed', {
   timeout: 90_000,
 }, async () => {
   const path = await filled();
   const whole = readFileSync(path);
-  let seed = 12_345;
-  const random = (below: number): number => {
-    seed = (Math.imul(seed, 1_103_515_245) + 12_345) >>> 0;
-    return Math.floor((seed / 2 ** 32) * below);
-  };
   for (let round = 0; round < 40; round++) {
     const copy = storePath();
     mkdirSync(dirname(copy), { recursive: true });
     const bytes = Buffer.from(whole);
-    for (let n = 1 + random(8); n > 0; n--) {
-      const at = random(bytes.length - 64);
-      for (let i = 0; i < 1 + random(64); i++) bytes[at + i] = random(256);
-    }
+    for (let n = 1 + random.below(8); n > 0; n--)
+      random.bytes(1 + random.below(64)).copy(bytes, random.below(bytes.length - 64));
     writeFileSync(copy, bytes);
     const { journal } = testJournal(copy);
     open.push(journal);
     const restored = await loadWhole(journal, true).catch((error: GatewayError) => error.code);
     // Damage that makes the header name a newer format is indistinguishable from that format.
-    if (typeof restored === 'string') expect(restored).toBe('STORE-OPEN');
-    else {
+    if (typeof restored === 'string') {
+      expect(restored).toBe('STORE-OPEN');
+      expect(bytes.subarray(0, HEADER_BYTES), `round ${round}`).not.toEqual(whole.subarray(0, HEADER_BYTES));
+    } else {
       for (const m of restored.retained)
         expect([typeof m.topic, m.payload instanceof Uint8Array]).toEqual(['string', true]);
       for (const s of restored.sessions) for (const m of s.queue) expect(m.qos).toBeLessThanOrEqual(2);

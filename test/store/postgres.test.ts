@@ -169,7 +169,7 @@ describe.skipIf(why !== null)(`PostgreSQL${why === null ? '' : ` (${why})`}`, ()
       await Promise.all(journals.map((journal) => journal.close()));
       const [next, [found, wanted]] = await open();
       journals = next;
-      expect(wanted.sessions.every(({ queue }) => queue.length > 100)).toBe(true);
+      expect(wanted.sessions.map(({ queue }) => queue.length > 100)).toEqual([true, true, true]);
       expect(plain(found)).toEqual(plain(wanted));
     }
     for (const key of keys) all((j) => j.queueDelete(key));

@@ -36,7 +36,7 @@ test('a downtime of many years is capped', () => {
 
 test('time never goes back', () => {
   expect(passed(WALL_MS - 1, 'b', 0)).toBe(0);
-  expect(passed(WALL_MS + 5, 'a', HOUR_MS)).toBeGreaterThanOrEqual(0);
+  expect(passed(WALL_MS + 5, 'a', HOUR_MS)).toBe(HOUR_MS);
 });
 
 test('without a boot id, the wall clock counts', () => {

@@ -243,7 +243,7 @@ test('figures are limited to the steps of their level, events to the maximum num
   expect(times.length).toBe(361);
   expect(times[0]).toBe(39 * 10_000);
   expect(values.cpu.at(-1)).toBe(399);
-  expect(values.none.every((value) => value === null)).toBe(true);
+  expect(values.none).toEqual(Array(361).fill(null));
   past.writeEvents(
     Array.from({ length: 8050 }, (_, i) => ({
       time: i,

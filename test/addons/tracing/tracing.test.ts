@@ -152,7 +152,9 @@ test('a refused message has an error in its receive span', async () => {
   await start('parents = true', 'mqtt { max_retained_messages = 1 }');
   const publisher = await client('pub');
   await publisher.publishAsync('a', 'x', { qos: 1, retain: true, ...traced('01') });
-  await expect(publisher.publishAsync('b', 'x', { qos: 1, retain: true, ...traced('01') })).rejects.toThrow();
+  await expect(publisher.publishAsync('b', 'x', { qos: 1, retain: true, ...traced('01') })).rejects.toMatchObject({
+    code: 0x97,
+  });
   await collector.until(() => collector.spans.length === 2);
   const statuses = collector.spans.map(({ attributes, status }) => [attributes['messaging.destination.name'], status]);
   expect(statuses).toEqual([

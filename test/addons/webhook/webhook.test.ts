@@ -312,23 +312,19 @@ test('a service that is down or busy is probed with one event, and then gets the
 test.each([
   [422, 'refused'],
   [500, 'failed'],
-])(
-  'an event that the service answers with %i does not affect the rest of its batch',
-  async (status, reason) => {
-    const b = await bench({ poolSize: 1, batch: { size: 8, intervalMs: 20 } });
-    b.service.verdict = (body) => (body.includes('"bad"') ? status : 200);
-    for (const text of ['a', 'b', 'c', 'bad', 'e', 'f', 'g', 'h']) b.broker.publish('a/1', text, 0);
-    const taken = (): string =>
-      b.service.posts
-        .filter((post) => !post.batch?.includes('bad'))
-        .flatMap((post) => post.batch)
-        .join('');
-    await b.service.until(() => taken().length === 7);
-    expect([...taken()].sort().join('')).toBe('abcefgh');
-    await expect.poll(() => b.metrics.value('tidegate_webhook_dropped_total', { reason })).toBe(1);
-  },
-  30_000,
-);
+])('an event that the service answers with %i does not affect the rest of its batch', async (status, reason) => {
+  const b = await bench({ poolSize: 1, batch: { size: 8, intervalMs: 20 } });
+  b.service.verdict = (body) => (body.includes('"bad"') ? status : 200);
+  for (const text of ['a', 'b', 'c', 'bad', 'e', 'f', 'g', 'h']) b.broker.publish('a/1', text, 0);
+  const taken = (): string =>
+    b.service.posts
+      .filter((post) => !post.batch?.includes('bad'))
+      .flatMap((post) => post.batch)
+      .join('');
+  await b.service.until(() => taken().length === 7);
+  expect([...taken()].sort().join('')).toBe('abcefgh');
+  await expect.poll(() => b.metrics.value('tidegate_webhook_dropped_total', { reason })).toBe(1);
+});
 
 const numbers = (count: number): string[] => Array.from({ length: count }, (_, i) => String(i));
 const LIMITS = { maxCount: null, maxSize: null, maxAgeMs: null, overflow: null, deadLetters: null };
@@ -406,7 +402,7 @@ test.each([
     b.service.verdict = (body) => (body.includes('"bad"') ? status : 200);
     for (let i = 0; i < 2; i++) b.publish('c1', 'bad');
     for (const text of numbers(10)) b.publish(other, text);
-    await expect.poll(() => b.queue.length + b.queue.taken, { timeout: 20_000 }).toBe(0);
+    await expect.poll(() => b.queue.length + b.queue.taken).toBe(0);
     expect(b.service.accepted).toEqual(numbers(10));
     expect(await deadLetters(b)).toEqual([expect.stringMatching(reason), expect.stringMatching(reason)]);
     expect(b.metrics.drops.count('dead-letter')).toBe(2);

@@ -907,7 +907,7 @@ describe('remote to local', () => {
     const call = await b.connected();
     await call.grant(0x80);
     await b.clock.advanceAsync(1);
-    expect(b.bridge.status().remote?.fetching[0].refused).not.toBeNull();
+    expect(b.bridge.status().remote?.fetching[0].refused).toMatch(/unspecified error/i);
   });
 });
 

@@ -39,7 +39,7 @@ test('push bridge gives a peer that does not read no more than it can take, othe
   // 20 MB went through; the peer that does not read got only as much as its connection buffers.
   expect(quick.watch.bodies.length).toBeGreaterThan(1900);
   const numbers = quick.watch.bodies.map((body) => Number(body.slice(2, 6)));
-  expect(numbers).toEqual([...numbers].sort((a, b) => a - b));
+  expect(numbers).toEqual([...new Set(numbers)].sort((a, b) => a - b));
 });
 test('push bridge keeps frames while no peer is connected and lets QoS 1 publishers wait', async () => {
   bench = new BridgeBench(push());

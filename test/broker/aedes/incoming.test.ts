@@ -42,7 +42,9 @@ function packet(cmd: 'publish' | 'pubrel', messageId = 1): EnginePacket {
 test('an identifier is not stored if its message could not be queued, so it is resent [MQTT-4.3.3-10]', async () => {
   const { incoming, persistence, client, stored } = new Place();
   await persistence.incomingStorePacket(client, packet('publish'));
-  await expect(incoming.published(client, packet('publish'), Promise.reject(new Error('away')))).rejects.toThrow();
+  await expect(incoming.published(client, packet('publish'), Promise.reject(new Error('away')))).rejects.toThrow(
+    'away',
+  );
   expect(stored.size).toBe(0);
   await expect(persistence.incomingGetPacket(client, packet('publish'))).rejects.toThrow('no such packet');
 });
@@ -62,9 +64,9 @@ test('if the store does not answer, the client is closed and its message is not 
   const place = new Place();
   const { persistence, client } = place;
   place.away = true;
-  await expect(persistence.incomingGetPacket(client, packet('publish'))).rejects.toThrow();
+  await expect(persistence.incomingGetPacket(client, packet('publish'))).rejects.toThrow('Connection is closed.');
   expect(place.refused).toEqual(['c']);
-  await expect(persistence.incomingStorePacket(client, packet('publish'))).rejects.toThrow();
+  await expect(persistence.incomingStorePacket(client, packet('publish'))).rejects.toThrow('unreachable');
 });
 
 test('PUBREL gets no PUBCOMP until the identifier is deleted, or a new message would seem a duplicate', async () => {
@@ -72,6 +74,6 @@ test('PUBREL gets no PUBCOMP until the identifier is deleted, or a new message w
   const { persistence, client, stored } = place;
   stored.add(1);
   place.away = true;
-  await expect(persistence.incomingDelPacket(client, packet('pubrel'))).rejects.toThrow();
+  await expect(persistence.incomingDelPacket(client, packet('pubrel'))).rejects.toThrow('Connection is closed.');
   expect(place.refused).toEqual(['c']);
 });

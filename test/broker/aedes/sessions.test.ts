@@ -92,7 +92,7 @@ describe('a session of the aedes engine', () => {
     room = await openAedesRoom({ authenticator: { authenticate: () => Promise.reject(new Error('broken')) } });
     const client = room.open(4);
     client.connect('s');
-    expect((await client.packet(CONNACK)).reasonCode).not.toBe(0);
+    expect((await client.packet(CONNACK)).reasonCode).toBe(3);
     expect(room.metric('connections_refused_total')).toBe(1);
   });
 });

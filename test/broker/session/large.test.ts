@@ -43,48 +43,44 @@ it.each([
   [4, 1],
   [5, 0],
   [5, 1],
-] as const)(
-  'messages of a %s client at QoS %i reach all kinds of receivers unchanged',
-  async (version, qos: Qos) => {
-    room = await openRoom({ limits: { outbox: { writeBuffer: 64 << 20, queueLength: 10_000 } } });
-    const client = await tcpClients();
-    const readers = [
-      await client('four', 4),
-      await client('five', 5),
-      await client('kept', 5, 600),
-      await client('slow', 4),
-    ];
-    for (const reader of readers) await reader.subscribe('t/#', qos);
-    readers[3].connection.pause();
-    // Reconnects to fetch its queued messages.
-    const away = await client('away', 4, 600);
-    await away.subscribe('t/#', qos);
-    if (qos > 0) await away.drop();
-    const publishers = [await client('p1', version), await client('p2', version)];
-    const rounds = 2;
-    const expected = new Map<string, Buffer[]>(publishers.map((_, n) => [`t/${n}`, []]));
-    for (let round = 0; round < rounds; round++)
-      for (const [i, size] of SIZES.entries())
-        for (const [n, publisher] of publishers.entries()) {
-          const payload = pattern(size, 1 + round * 100 + i * 2 + n);
-          expected.get(`t/${n}`)?.push(payload);
-          publisher.publish(`t/${n}`, payload, qos);
-        }
-    const check = async (reader: RoomClient): Promise<void> => {
-      const next = new Map<string, number>();
-      for (let n = 0; n < rounds * SIZES.length * publishers.length; n++) {
-        const { topic } = await reader.message();
-        const { lastPayload: raw } = reader;
-        const at = next.get(topic) ?? 0;
-        next.set(topic, at + 1);
-        if (!raw.equals(expected.get(topic)?.[at] ?? Buffer.alloc(1)))
-          throw new Error(`${topic} ${at} differs: ${raw.length} bytes`);
+] as const)('messages of a %s client at QoS %i reach all kinds of receivers unchanged', async (version, qos: Qos) => {
+  room = await openRoom({ limits: { outbox: { writeBuffer: 64 << 20, queueLength: 10_000 } } });
+  const client = await tcpClients();
+  const readers = [
+    await client('four', 4),
+    await client('five', 5),
+    await client('kept', 5, 600),
+    await client('slow', 4),
+  ];
+  for (const reader of readers) await reader.subscribe('t/#', qos);
+  readers[3].connection.pause();
+  // Reconnects to fetch its queued messages.
+  const away = await client('away', 4, 600);
+  await away.subscribe('t/#', qos);
+  if (qos > 0) await away.drop();
+  const publishers = [await client('p1', version), await client('p2', version)];
+  const rounds = 2;
+  const expected = new Map<string, Buffer[]>(publishers.map((_, n) => [`t/${n}`, []]));
+  for (let round = 0; round < rounds; round++)
+    for (const [i, size] of SIZES.entries())
+      for (const [n, publisher] of publishers.entries()) {
+        const payload = pattern(size, 1 + round * 100 + i * 2 + n);
+        expected.get(`t/${n}`)?.push(payload);
+        publisher.publish(`t/${n}`, payload, qos);
       }
-    };
-    await Promise.all(readers.slice(0, 3).map(check));
-    readers[3].connection.resume();
-    await check(readers[3]);
-    await check(qos > 0 ? await client('away', 4, 600) : away);
-  },
-  30_000,
-);
+  const check = async (reader: RoomClient): Promise<void> => {
+    const next = new Map<string, number>();
+    for (let n = 0; n < rounds * SIZES.length * publishers.length; n++) {
+      const { topic } = await reader.message();
+      const { lastPayload: raw } = reader;
+      const at = next.get(topic) ?? 0;
+      next.set(topic, at + 1);
+      if (!raw.equals(expected.get(topic)?.[at] ?? Buffer.alloc(1)))
+        throw new Error(`${topic} ${at} differs: ${raw.length} bytes`);
+    }
+  };
+  await Promise.all(readers.slice(0, 3).map(check));
+  readers[3].connection.resume();
+  await check(readers[3]);
+  await check(qos > 0 ? await client('away', 4, 600) : away);
+});

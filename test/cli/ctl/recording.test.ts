@@ -73,5 +73,5 @@ test('a replay publishes the recorded messages below its prefix and is listed', 
   expect(came).toEqual(['again/plant/0 one', 'again/plant/1 two', 'again/plant/0 three']);
   for (let text = ''; !/^ *1 +finished +plant\/# +again\/ +0 +3 +0/m.test(text); )
     text = await ctl('recording', 'replays');
-  await expect(ctl('recording', 'stop', '99')).rejects.toThrow();
+  await expect(ctl('recording', 'stop', '99')).rejects.toThrow('no such replay');
 });

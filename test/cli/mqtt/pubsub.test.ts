@@ -289,26 +289,22 @@ describe('sub', () => {
     ['2', '31'],
     ['1', '311'],
     ['1', '5'],
-  ])(
-    'leaves the messages after -C in a session of QoS %s and version %s for the next run',
-    async (qos, version) => {
-      const session = ['-t', `${topic}/s`, '-q', qos, '-V', version, '-c', '-i', topic, '-W', '10'];
-      await subscribe(...session, '-E');
-      for (let i = 0; i < 10; i++) await publish('s', String(i), { qos: 2 });
-      const printed = (out: string) => ({ code: 0, out, err: '' });
-      expect(await subscribe(...session, '-C', '3', '-N')).toEqual(printed('012'));
-      const { queued = 0, inflight = 0 } = broker.gateway.broker.client(topic) ?? {};
-      expect(queued + inflight).toBe(7);
-      expect(await subscribe(...session, '--retained-only')).toEqual(printed(''));
-      expect(await subscribe(...session, '-C', '1', '-N')).toEqual(printed('3'));
-      // It prints what arrives before SUBACK, and leaves the rest.
-      const early = await subscribe(...session, '-E', '-N');
-      await publish('s', '!', { qos: 2 });
-      const rest = await subscribe(...session, '-C', String(7 - early.out.length), '-N');
-      expect([early.code, rest.code, early.out + rest.out]).toEqual([0, 0, '456789!']);
-    },
-    40_000,
-  );
+  ])('leaves the messages after -C in a session of QoS %s and version %s for the next run', async (qos, version) => {
+    const session = ['-t', `${topic}/s`, '-q', qos, '-V', version, '-c', '-i', topic, '-W', '10'];
+    await subscribe(...session, '-E');
+    for (let i = 0; i < 10; i++) await publish('s', String(i), { qos: 2 });
+    const printed = (out: string) => ({ code: 0, out, err: '' });
+    expect(await subscribe(...session, '-C', '3', '-N')).toEqual(printed('012'));
+    const { queued = 0, inflight = 0 } = broker.gateway.broker.client(topic) ?? {};
+    expect(queued + inflight).toBe(7);
+    expect(await subscribe(...session, '--retained-only')).toEqual(printed(''));
+    expect(await subscribe(...session, '-C', '1', '-N')).toEqual(printed('3'));
+    // It prints what arrives before SUBACK, and leaves the rest.
+    const early = await subscribe(...session, '-E', '-N');
+    await publish('s', '!', { qos: 2 });
+    const rest = await subscribe(...session, '-C', String(7 - early.out.length), '-N');
+    expect([early.code, rest.code, early.out + rest.out]).toEqual([0, 0, '456789!']);
+  });
 
   it('prints a format', async () => {
     await publish('f', 'two 2', { qos: 2, retain: true, properties: { userProperties: { k: 'v' }, contentType: 'c' } });

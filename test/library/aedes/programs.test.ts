@@ -179,9 +179,9 @@ describe.each(BROKERS)('a program over %s', (name, create) => {
     const port = await serve(await branches(create));
     const boss = await clientOf(port, { clientId: 'boss' });
     const meter = await clientOf(port, { clientId: 'meter' });
-    const granted = await boss.subscribeAsync(['meter/#', 'secret/x'], { qos: 1 }).catch((error: unknown) => error);
-    // The client library reports a refused filter as an error, with or without the grants, depending on its version.
-    expect(granted).toBeDefined();
+    await expect(boss.subscribeAsync(['meter/#', 'secret/x'], { qos: 1 })).rejects.toMatchObject({
+      packet: { granted: [1, 0x80] },
+    });
     await meter.subscribeAsync('meter/#', { qos: 1 });
     const seen: string[] = [];
     const all = new Promise<void>((resolve) => {

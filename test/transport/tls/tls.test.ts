@@ -114,7 +114,7 @@ function describeTls(): void {
       const b = new Catch(await far(door));
       expect(b.connection.kind).toBe('tls');
       expect(b.connection.tls).toMatchObject({ version: 'TLSv1.3', serverName: 'localhost', peer: null });
-      expect(b.connection.tls?.cipher).not.toBe('');
+      expect(b.connection.tls?.cipher).toMatch(/^TLS_/);
       const out = pattern(400_000);
       a.write(out, () => {});
       await b.when(() => b.bytes === out.length);
@@ -456,7 +456,7 @@ function describeTls(): void {
       server.close();
       sockets.push(socket);
       const head = Buffer.alloc(5);
-      await expect.poll(() => readSync(descriptorOf(socket), head), { timeout: 20_000 }).toBe(head.length);
+      await expect.poll(() => readSync(descriptorOf(socket), head)).toBe(head.length);
       socket.unshift(head);
       const outcome = new Promise<string>((resolve) => {
         const door = new TlsDoor(serverTls(local), new Map(), 20_000, (handshake) => {
@@ -627,9 +627,9 @@ function describeTls(): void {
     it('accepts a CA file with several authorities', async () => {
       const door = new Door();
       const { port } = await listen(door, { ...must, cacertfile: authority.together(stranger) });
-      for (const pair of [device, stranger.issue({ name: 'other' })]) {
+      for (const [name, pair] of Object.entries({ 'device-7': device, other: stranger.issue({ name: 'other' }) })) {
         await near(port, { cert: pair.cert, key: pair.key });
-        expect((await far(door)).tls?.peer).not.toBeNull();
+        expect((await far(door)).tls?.peer?.commonName).toBe(name);
       }
     });
   });
