@@ -65,8 +65,14 @@ describe('the reference', () => {
   });
 
   test('every key appears in the Markdown tables', () => {
-    const text = referenceMarkdown(FOREIGN);
-    every(SECTIONS, '', (_key, path) => expect(text).toContain(`${path.split('.').at(-1)}`));
+    const rows = referenceMarkdown(FOREIGN).matchAll(/^\| `([^`]+)` \|/gm);
+    const listed = new Set(Array.from(rows, ([, key]) => key.replaceAll(/\.<name>|\[\]/g, '')));
+    const unlisted: string[] = [];
+    every(SECTIONS, '', (_key, path) => {
+      // A section is a heading.
+      if (path.includes('.') && !listed.has(path)) unlisted.push(path);
+    });
+    expect(unlisted).toEqual([]);
   });
 });
 

@@ -17,6 +17,7 @@ import type { Random } from '../harness/random.ts';
 import { ACKS, publish, someOf } from './mqtt.ts';
 
 const MOST_STEPS = 50;
+const TOO_LARGE = 200;
 const LIMITS: Properties = { receiveMaximum: 2, maximumPacketSize: 150, retainAvailable: false };
 
 /** The remote's records across all its connections. */
@@ -24,6 +25,7 @@ interface Memory {
   readonly payloadsById: Map<number, string>;
   /** Payloads that it has acknowledged, or that were written to it at QoS 0. */
   readonly taken: Set<string>;
+  readonly refused: Set<string>;
 }
 
 /** The remote's side of one connection. */
@@ -70,7 +72,7 @@ class Liar {
     const payload = this.memory.payloadsById.get(packetId);
     if (payload !== undefined && (type === PUBACK || type === PUBREC)) {
       this.open = this.open.filter((message) => message.packetId !== packetId);
-      if (reasonCode < 0x80) this.memory.taken.add(payload);
+      this.memory[reasonCode < 0x80 ? 'taken' : 'refused'].add(payload);
     }
     this.call.ack(type, packetId, reasonCode);
   }
@@ -121,7 +123,7 @@ export const target: FuzzTarget = {
       true,
     );
     const taken = new Set<string>();
-    const memory = { taken, payloadsById: new Map<number, string>() };
+    const memory = { taken, refused: new Set<string>(), payloadsById: new Map<number, string>() };
     bench.onDial = (connection) => noteQos0(connection, protoVer, taken);
     const answer = async (honest: boolean): Promise<Liar> => {
       await bench.clock.advanceAsync(1000);
@@ -134,12 +136,14 @@ export const target: FuzzTarget = {
     bench.bridge.take();
     void bench.bridge.start();
     let liar = await answer(false);
-    let sent = 0;
+    const sent: string[] = [];
     for (let step = 0, kind = 1; kind !== 0 && step < MOST_STEPS; step++, kind = random.below(40)) {
       if (liar.call.closed) liar = await answer(false);
-      else if (kind < 16)
-        bench.publish('up/a', `${sent++}`.padEnd(random.pick([1, 1, 200])), random.pick([1, 2] as const), kind === 2);
-      else if (kind < 32) liar.lie(random);
+      else if (kind < 16) {
+        const payload = `${sent.length}`.padEnd(random.pick([1, 1, TOO_LARGE]));
+        sent.push(payload);
+        bench.publish('up/a', payload, random.pick([1, 2] as const), kind === 2);
+      } else if (kind < 32) liar.lie(random);
       else if (kind < 37) liar.behave();
       else await bench.clock.advanceAsync(random.pick([1100, 6000]));
       await liar.listen();
@@ -152,7 +156,10 @@ export const target: FuzzTarget = {
     }
     assert.equal(bench.spool.entries.length, 0, 'messages are stuck');
     const dropped = bench.dropped('refused-by-remote') + bench.dropped('too-large');
-    assert(taken.size + dropped >= sent, `${sent} sent, ${taken.size} acknowledged, ${dropped} counted as dropped`);
+    const missing = sent.filter((payload) => !taken.has(payload));
+    assert(missing.length <= dropped, `${missing.length} are missing, ${dropped} counted as dropped`);
+    const lost = missing.filter((payload) => !memory.refused.has(payload) && payload.length < TOO_LARGE);
+    assert.deepEqual(lost, [], 'dropped, though neither refused nor too large');
     await Promise.all([bench.bridge.stop(0, false), bench.clock.advanceAsync(10)]);
   },
 };

@@ -1,8 +1,9 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is HOCON here
-import { existsSync, readFileSync, symlinkSync } from 'node:fs';
+import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { loadConfig } from '../../../src/config/load.ts';
 import { ConfigError, type Problem } from '../../../src/config/problem.ts';
 import { type IncludeSource, parseHocon, parsePath } from '../../../src/config/text/hocon.ts';
 import type { Node } from '../../../src/config/text/node.ts';
@@ -174,11 +175,17 @@ describe('HOCON includes', () => {
     }
   });
 
-  test('a symbolic link that leads outside is refused', () => {
-    const dir = folder();
-    symlinkSync('/etc/passwd', join(dir, 'link.conf'));
-    expect(() => parse('include "link.conf"', dir)).toThrow();
-    expect(problems(`include "${join(dir, 'link.conf')}"`)[0]).toContain('only files below');
+  test('a symbolic link is followed inside the folder, and refused if it leads outside', () => {
+    const including = (elsewhere: boolean) => {
+      const dir = folder();
+      const target = join(elsewhere ? folder() : dir, 'target.conf');
+      writeFileSync(target, 'mqtt.max_qos = 1');
+      symlinkSync(target, join(dir, 'link.conf'));
+      writeFileSync(join(dir, 'main.conf'), 'include "link.conf"');
+      return loadConfig({ file: join(dir, 'main.conf'), set: [], env: {} });
+    };
+    expect(including(false).config.mqtt.maxQos).toBe(1);
+    expect(() => including(true)).toThrow('only files below');
   });
 
   test('a file that includes itself is refused', () => {
