@@ -9,6 +9,8 @@ import { GatewayError } from '../base/errors.ts';
 import { readBounded } from '../base/regular-file.ts';
 import { decodeText, hasByteOrderMark, plainLines } from '../base/user-text.ts';
 import { buildConfig } from './build/build.ts';
+import { leadsTo } from './build/proxy.ts';
+import { address } from './build/values.ts';
 import type { Config, Loaded, LoadOptions, Tree } from './config.ts';
 import { dropInNames, FOLDER, KEPT_NAME, layOver, rawOf, withoutOrphans } from './drop-ins.ts';
 import { refuseForeign } from './foreign.ts';
@@ -16,16 +18,20 @@ import { applyNanomqEnvironment, nanomqFile } from './nanomq/environment.ts';
 import { adaptNanomq } from './nanomq/nanomq.ts';
 import { applyOverrides } from './overrides.ts';
 import { ConfigError, fileError, type Position, type Problem, syntaxError } from './problem.ts';
+import { PROXY } from './schema/proxy.ts';
 import { type CheckedRoot, ROOT } from './schema/schema.ts';
 import { DEFAULTS, Sink } from './sink.ts';
 import { DiskSnapshot } from './snapshot.ts';
 import { type IncludeSource, parseHocon } from './text/hocon.ts';
-import { type BlockNode, blockAt, blockNode, MAX_FILE_BYTES, nodeAt, textAt, withNode } from './text/node.ts';
+import { type BlockNode, blockNode, MAX_FILE_BYTES, type Node, nodeAt, withNode } from './text/node.ts';
 import { type EnvLookup, resolveTree } from './text/resolve.ts';
 import { parseToml } from './text/toml.ts';
 
 /** Tried in this order when no file is named. */
 const PLACES = ['./tidegate.conf', './tidegate.toml', '/etc/tidegate/tidegate.conf', '/etc/tidegate/tidegate.toml'];
+
+/** The hosts whose socket occupies its port on 127.0.0.1. */
+const OVER_LOOPBACK = ['127.0.0.1', 'localhost', '0.0.0.0', '::', '*'];
 
 type Env = Readonly<Record<string, string | undefined>>;
 
@@ -168,18 +174,20 @@ function findFile(cwd: string): string | null {
   return null;
 }
 
-/** Without a listeners block, MQTT is on 127.0.0.1:1883, except for a proxy that never routes to the local broker. */
+/** Without a listeners block, MQTT is on 127.0.0.1:1883. */
 function withListeners(tree: BlockNode): BlockNode {
-  if (tree.fields.has('listeners') || (tree.fields.has('proxy') && !mentionsLocal(tree))) return tree;
+  const proxies = nodeAt(tree, ['proxy']);
+  if (tree.fields.has('listeners') || (proxies !== undefined && !wantListener(proxies))) return tree;
   return withNode(tree, ['listeners', 'tcp'], blockNode(DEFAULTS));
 }
 
-function mentionsLocal(tree: BlockNode): boolean {
-  return [...(blockAt(tree, 'proxy')?.fields.values() ?? [])].some(({ value: proxy }) => {
-    const routes = nodeAt(proxy, ['routes']);
-    const targets = routes?.kind === 'list' ? routes.items.map((route) => textAt(route, 'upstream')) : [];
-    return [textAt(proxy, 'default'), ...targets].includes('local');
-  });
+/** Proxies get that listener only if one of them leads to the built-in broker and none takes its address. */
+function wantListener(section: Node): boolean {
+  // Its problems are reported when the whole tree is read.
+  const proxies = [...(PROXY.read(section, 'proxy', new Sink())?.values() ?? [])];
+  const binds = proxies.flatMap(({ enable, bind }) => (enable ? bind.map(address) : []));
+  const isTaken = binds.some(({ host, port }) => port === 1883 && OVER_LOOPBACK.includes(host));
+  return !isTaken && proxies.some((proxy) => leadsTo(proxy).includes('local'));
 }
 
 function sorted(problems: readonly Problem[]): Problem[] {
