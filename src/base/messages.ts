@@ -103,6 +103,7 @@ export const MESSAGES = {
   'OTLP-REFUSED': 'the OpenTelemetry collector rejected an export',
   'CLU-OWNER': 'this gateway owns the broker',
   'CLU-STANDBY': 'this gateway stands by',
+  'CLU-STANDBY-FAILED': 'this gateway stands by without console, metrics and proxies, which cannot start; retrying',
   'CLU-HAND-OVER': 'the owner makes way for a standby',
   'CLU-FENCED': 'the owner has lost its lease; it closes its connections and stands by',
   'CLU-UNFIT': 'this standby could not take over: its rehearsal has failed',

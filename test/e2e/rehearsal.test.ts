@@ -8,7 +8,7 @@ import { hasOpenssl } from '../harness/certificates.ts';
 import { gatewayProgram, type Program } from '../harness/kill-gateway.ts';
 import { freePort } from '../harness/port.ts';
 import { noPostgres, PG_PASSWORD, TestPostgres } from '../harness/postgres.ts';
-import { type PairOptions, startPair, TestNode } from '../harness/standby.ts';
+import { eventually, type PairOptions, startPair, TestNode } from '../harness/standby.ts';
 import { standbyChaos } from '../harness/standby-chaos.ts';
 import { SPOILABLE, SPOILS, spoilableFiles } from '../harness/standby-spoils.ts';
 import { checkOut, hasCommit } from '../upgrade/checkout.ts';
@@ -141,6 +141,24 @@ describe.skipIf(noPostgres() !== null || !hasOpenssl())('a standby (postgresql, 
     await expect(b.process.start()).rejects.toThrow(/ended with 1.*server\.(pem|key)/s);
     expect(await a.is('owner')).toBe(true);
     await mend();
+  });
+
+  test('that was fenced with a spoiled certificate of its console stays, and returns once that is mended', async () => {
+    const files = spoilableFiles();
+    const tls = 'http_server.tls { certfile = "{dir}/server.pem", keyfile = "{dir}/server.key" }';
+    const a = await node('a', options({ conf: () => tls, files, lease: '3s' }));
+    const logs = (id: string, times = 1) =>
+      eventually(`it logs ${id}`, () => !a.process.running || a.process.log.split(`"${id}"`).length > times);
+    await a.process.start();
+    a.write('server.pem', 'spoiled');
+    a.wires[0].dead = true;
+    await logs('CLU-STANDBY-FAILED', 2);
+    expect(a.process.running, a.process.log).toBe(true);
+    a.write('server.pem', files['server.pem']);
+    await logs('CLU-STANDBY');
+    a.wires[0].mend();
+    await logs('CLU-OWNER', 2);
+    await connect(a);
   });
 
   test('reports a kept change that names a file it lacks, and takes over once it has the file', async () => {

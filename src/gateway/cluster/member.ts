@@ -6,7 +6,7 @@ import { mkdir } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import type { ClusterView } from '../../admin/admin.ts';
-import { sleep, within } from '../../base/clock.ts';
+import { sleep, type Timer, within } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
@@ -66,6 +66,8 @@ export class ClusterMember implements Service {
   private changes = 0;
   /** After a take-over has failed, others get their turn until then. */
   private claimAtMs = 0;
+  /** The next attempt to start a standby's gateway. */
+  private retry: Timer | null = null;
 
   constructor(loaded: Loaded, parts: GatewayParts) {
     const { clock, log } = parts;
@@ -187,7 +189,7 @@ export class ClusterMember implements Service {
     else if (next === undefined || next.report?.problem) await this.lease.nominate(null);
     else {
       this.parts.log('warn', 'CLU-HAND-OVER', { successor });
-      this.changeOrDie(() => this.retire(DRAIN_MS).then(() => this.standBy()));
+      this.changeOrDie(() => this.stepDown(DRAIN_MS));
     }
   }
 
@@ -204,7 +206,7 @@ export class ClusterMember implements Service {
       log('error', 'CLU-FENCED', { reason });
       if (reason === STALLED) this.claimAtMs = clock.mono() + this.settings.leaseMs;
       this.changeOrDie(async () => {
-        if (this.ownership === ownership) await this.retire(0).then(() => this.standBy());
+        if (this.ownership === ownership) await this.stepDown(0);
       });
     };
     const { leaseMs } = this.settings;
@@ -220,7 +222,7 @@ export class ClusterMember implements Service {
     return this.changing.run(() => work().finally(() => this.changes--));
   }
 
-  /** A process that cannot even stand by ends with the rejection, and is left to its supervisor. */
+  /** After an unexpected failure the role is unknown: the process ends, and is left to its supervisor. */
   private changeOrDie(work: () => Promise<void>): void {
     void this.change(work).then();
   }
@@ -237,8 +239,23 @@ export class ClusterMember implements Service {
     } catch (error) {
       this.parts.log('error', 'CLU-FAILED', { error: errorText(error) });
       this.claimAtMs = this.parts.clock.mono() + this.settings.leaseMs;
-      await this.retire(0);
+      await this.stepDown(0);
+    }
+  }
+
+  /** A standby's gateway may fail to start, as with a spoiled certificate. The node then stands by without one. */
+  private async stepDown(deadlineMs: number): Promise<void> {
+    const { clock, log } = this.parts;
+    await this.retire(deadlineMs);
+    try {
       await this.standBy();
+    } catch (error) {
+      log('error', 'CLU-STANDBY-FAILED', { error: errorText(error) });
+      await this.retire(0);
+      this.retry = clock.after(this.settings.leaseMs, () =>
+        this.changeOrDie(async () => (this.gateway === null ? this.stepDown(0) : undefined)),
+      );
+      this.retry.keepAlive?.();
     }
   }
 
@@ -266,6 +283,7 @@ export class ClusterMember implements Service {
   /** Stops the gateway, and only then gives up the lease. */
   private async retire(deadlineMs: number): Promise<void> {
     const { gateway, ownership } = this;
+    this.retry?.cancel();
     await within(this.parts.clock, FAREWELL_MS, this.answering);
     if (deadlineMs > 0) await within(this.parts.clock, FAREWELL_MS, this.settle());
     this.loaded = gateway?.movingState()?.confirmed ?? this.loaded;
