@@ -2,18 +2,15 @@
 // owner of a port in use. Source: proc(5), /proc/net/tcp.
 
 import { readlinkSync } from 'node:fs';
+import { errorCode } from '../../base/errors.ts';
 import { namesOrEmpty, textOrEmpty } from '../../base/optional-files.ts';
-import { listenErrorText } from '../../base/system-error.ts';
-import { urlHost } from '../../base/url.ts';
 import type { Config } from '../../config/config.ts';
 import { needsOf } from '../../gateway/addresses.ts';
-import { bindError } from '../../gateway/probe/nng.ts';
+import { type HostAddress, Port, portText } from '../../transport/ports.ts';
 import { type Finding, Findings } from './finding.ts';
 
-export interface WantedPort {
+export interface WantedPort extends HostAddress {
   readonly key: string;
-  readonly host: string;
-  readonly port: number;
 }
 
 /** TCP addresses that this configuration listens on, except those with port 0. */
@@ -33,22 +30,26 @@ function wantedPorts(config: Config): WantedPort[] {
 /** @param pids running gateways, whose ports do not count as conflicts */
 export async function checkPorts(config: Config, pids: readonly number[]): Promise<Finding[]> {
   const found = new Findings('ports');
-  for (const { key, host, port } of wantedPorts(config)) {
-    const about = `${key}: ${urlHost(host)}:${port}`;
-    const error = await bindError(host, port);
-    if (error === null) {
+  for (const { key, ...address } of wantedPorts(config)) {
+    const about = `${key}: ${portText(address)}`;
+    // Bound as the gateway does it: in the same families, and on every address of a name.
+    const trial = new Port(address);
+    try {
+      await trial.open();
+      trial.close();
       found.ok(`${about} is free`);
-      continue;
+    } catch (error) {
+      const code = errorCode((error as Error).cause);
+      const owner = code === 'EADDRINUSE' ? listenerOf(address.port) : null;
+      if (owner !== null && (pids.includes(owner.pid) || isGateway(owner.pid)))
+        found.ok(`${about} is open, by the running gateway (${owner.pid})`);
+      else found.fail(`${key}: ${(error as Error).message}`, adviceFor(code, address.port, owner));
     }
-    const owner = error.code === 'EADDRINUSE' ? listenerOf(port) : null;
-    if (owner !== null && (pids.includes(owner.pid) || isGateway(owner.pid)))
-      found.ok(`${about} is open, by the running gateway (${owner.pid})`);
-    else found.fail(`${about}: ${listenErrorText(error)}`, adviceFor(error.code, port, owner));
   }
   return found.list;
 }
 
-function adviceFor(code: string | undefined, port: number, owner: { pid: number; name: string } | null): string {
+function adviceFor(code: string, port: number, owner: { pid: number; name: string } | null): string {
   if (code === 'EADDRINUSE') {
     const who =
       owner === null

@@ -30,6 +30,7 @@ async function examine(conf: string, more: { peers?: boolean } = { peers: false 
 }
 
 const config = (conf: string) => loadConfig({ text: { text: conf, dialect: 'hocon' } }).config;
+const hasIpv6 = Object.values(os.networkInterfaces()).some((list) => list?.some(({ address }) => address === '::1'));
 const PLAIN = 'listeners.tcp { bind = "127.0.0.1:0" }\npersistence { path = "data/x.db" }\n';
 
 describe('tidegate doctor', () => {
@@ -55,6 +56,17 @@ describe('tidegate doctor', () => {
       expect.objectContaining({ state: 'fail', text: expect.stringContaining('already in use') }),
     ]);
     expect(of('ports')[0].advice).toContain(`(${process.pid})`);
+  });
+
+  it.skipIf(!hasIpv6)('lets a listener with ipv6_only share its port with a program on IPv4 (needs ::1)', async () => {
+    const server = createServer();
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    const bind = `bind = "[::]:${(server.address() as AddressInfo).port}"`;
+    const states: string[] = [];
+    for (const only of [true, false])
+      states.push((await examine(`listeners.tcp { ${bind}, ipv6_only = ${only} }`)).of('ports')[0].state);
+    server.close();
+    expect(states).toEqual(['ok', 'fail']);
   });
 
   it('warns about a world-readable password file, and fails for a missing one', async () => {
