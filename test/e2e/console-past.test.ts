@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import mqtt, { type MqttClient } from 'mqtt';
-import type { Browser, Page } from 'playwright-core';
+import type { Browser, Page, Route } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { buildPages, faults, launch, missing, type Opened, open, picture } from '../harness/browser.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
@@ -37,6 +37,13 @@ async function console(title: string, more: Parameters<typeof open>[2] = {}): Pr
   await pages.getByRole('link', { name: title, exact: true }).click();
   await page.getByRole('heading', { level: 1, name: title, exact: true }).waitFor();
   return page;
+}
+
+/** Holds the requests for `url` back, for the test to answer. */
+async function holdBack(page: Page, url: RegExp): Promise<Route[]> {
+  const held: Route[] = [];
+  await page.route(url, (route) => void held.push(route));
+  return held;
 }
 
 describe.skipIf(missing !== null)(`history in the console${missing === null ? '' : `: ${missing}`}`, () => {
@@ -107,6 +114,71 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
     expect(await faults(page)).toEqual([]);
     await picture(page, 'events');
   }, 60_000);
+
+  test('older events of one search are not appended to the next', async () => {
+    const page = await console('Events');
+    await page.locator('.log-line').first().waitFor();
+    const held = await holdBack(page, /\/happenings\?/);
+    const answer = async (n: number, text: string, next: number | null): Promise<void> => {
+      await expect.poll(() => held.length).toBeGreaterThan(n);
+      const data = [{ id: n, time: 0, kind: 'gateway', level: 'info', text, fields: {} }];
+      await held[n].fulfill({ json: { code: 0, data, meta: { next } } });
+    };
+    await page.getByLabel('Text or field').fill('a');
+    await answer(0, 'first of a', 1);
+    await page.getByRole('button', { name: 'Older events' }).click();
+    await page.getByLabel('Text or field').fill('b');
+    await answer(2, 'first of b', 1);
+    await page.getByText('first of b').waitFor();
+    await answer(1, 'second of a', null);
+    await page.getByRole('button', { name: 'Older events' }).click();
+    await answer(3, 'second of b', null);
+    await page.getByText('second of b').waitFor();
+    expect(await page.locator('.log-line [lang=en]').allTextContents()).toEqual(['first of b', 'second of b']);
+  }, 60_000);
+
+  test('a paused log counts new lines, also when it keeps no more', async () => {
+    const page = await console('Overview');
+    const line = { time: 0, level: 'info', msgid: 'GW-READY', text: 'a line', fields: {} };
+    await page.route(/\/log\?/, (route) => route.fulfill({ json: { code: 0, data: new Array(2000).fill(line) } }));
+    const streams = await holdBack(page, /\/events\?kinds=log$/);
+    await page.getByRole('link', { name: 'Log', exact: true }).click();
+    await page.locator('.log-line').first().waitFor();
+    await page.getByRole('button', { name: 'Pause' }).click();
+    await page.getByText('Paused: 0 new lines').waitFor();
+    await expect.poll(() => streams.length).toBe(1);
+    const body = `event: log\ndata: ${JSON.stringify(line)}\n\n`.repeat(3);
+    await streams[0].fulfill({ contentType: 'text/event-stream', body });
+    await expect.poll(() => page.getByText('Paused:').textContent()).toBe('Paused: 3 new lines');
+  }, 60_000);
+
+  test('a dialog is sent once, however often Save or Enter is pressed', async () => {
+    const page = await console('Rules');
+    const held = await holdBack(page, /\/rules\/once/);
+    await page.getByRole('button', { name: 'Add a rule' }).click();
+    const form = page.getByRole('dialog');
+    await form.getByLabel('Name').fill('once');
+    await form.getByRole('button', { name: 'Save' }).dblclick();
+    await form.getByLabel('Name').press('Enter');
+    await expect.poll(() => held.length).toBeGreaterThan(0);
+    await held[0].fulfill({ json: { code: 0 } });
+    await page.getByText('Rule once added.').waitFor();
+    expect(held).toHaveLength(1);
+  }, 60_000);
+
+  test.each([
+    { uptime_ms: 60_000, wears_flash: false, note: /1 KB written so far/ },
+    { uptime_ms: 60_000, wears_flash: true, note: /writes .* a day/ },
+    { uptime_ms: 700_000, wears_flash: false, note: /writes .* a day/ },
+  ])('the disk after $uptime_ms ms shows $note', async ({ uptime_ms, wears_flash, note }) => {
+    const page = await console('Overview');
+    const store = { enable: true, state: 'ok', written_bytes: 1024, written_bytes_per_day: 5e6, wears_flash };
+    const latency = { bounds: [], counts: [] };
+    const body = `event: stats\ndata: ${JSON.stringify({ time: Date.now(), uptime_ms, latency, store })}\n\n`;
+    await page.route(/\/events\?/, (route) => route.fulfill({ contentType: 'text/event-stream', body }));
+    await page.reload();
+    await expect.poll(() => page.locator('.tile', { hasText: 'Disk' }).textContent()).toMatch(note);
+  });
 
   test('recorded messages are listed, drawn, and published again', async () => {
     const page = await console('Recording');

@@ -64,6 +64,7 @@ const STORE = open({
   bytes: v.optional(INT),
   /** On its disk. */
   free: v.optional(v.nullable(INT)),
+  written_bytes: v.optional(v.nullable(INT)),
   written_bytes_per_day: v.optional(v.nullable(NUMBER)),
   wears_flash: v.optional(FLAG),
 });
