@@ -21,7 +21,7 @@ export async function* lines(input: Readable): AsyncGenerator<Buffer> {
     }
     if (start === chunk.length) continue;
     held += chunk.length - start;
-    if (held > MAX_LINE) throw new GatewayError('CLI-FAILED', 'a line is longer than an MQTT packet can be');
+    if (held > MAX_LINE) throw new GatewayError('CLI-FAILED', 'a line is longer than 256 MB');
     pieces.push(chunk.subarray(start));
   }
   if (pieces.length > 0) yield Buffer.concat(pieces);

@@ -197,3 +197,9 @@ describe('check warns of a listener that other machines reach', () => {
     ]);
   });
 });
+
+test('a server list over its limit is refused with that limit', async () => {
+  const file = fileOf('[]'.padEnd(1000));
+  expect(await watchedFiles.read(file, 1000)).toHaveLength(1000);
+  await expect(watchedFiles.read(file, 999)).rejects.toThrow('larger than 999 bytes');
+});

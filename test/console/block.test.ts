@@ -66,3 +66,12 @@ test('problems are found at their keys', () => {
   expect(problemsAt(problemsAt(problems, 'forwards'), '10')).toMatchObject([{ pointer: '/qos' }]);
   expect(problemsBeside(problems, ['pub_url', 'sas.key', 'forwards'])).toEqual(problems.slice(3));
 });
+
+test('a pasted path, host name or device key loses the spaces around it, and a password does not', () => {
+  const pasted = { 'ssl.cacertfile': '/etc/ca.pem\n', 'ssl.servername': ' h', 'sas.key': 'a2V5 ', password: ' p ' };
+  expect(MQTT.documentOf(pasted)).toEqual({
+    ssl: { cacertfile: '/etc/ca.pem', servername: 'h' },
+    sas: { key: 'a2V5' },
+    password: ' p ',
+  });
+});

@@ -3,6 +3,7 @@
 import { readFile } from 'node:fs/promises';
 import { errorText } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
+import { Mutex } from '../../base/mutex.ts';
 import { replaceFile } from '../../base/replace-file.ts';
 import type { KeptLogins } from './login.ts';
 
@@ -15,7 +16,7 @@ export class LoginFile {
   private readonly file: string;
   private readonly log: Log;
   private written = '';
-  private writing: Promise<void> = Promise.resolve();
+  private readonly writing = new Mutex();
 
   constructor(file: string, log: Log) {
     this.file = file;
@@ -36,7 +37,7 @@ export class LoginFile {
   /** Writes are serialized and skipped if nothing changed. Never rejects. */
   write(logins: KeptLogins): Promise<void> {
     const text = JSON.stringify({ version: VERSION, ...logins });
-    this.writing = this.writing.then(async () => {
+    return this.writing.run(async () => {
       if (text === this.written) return;
       try {
         await replaceFile(this.file, text);
@@ -45,7 +46,6 @@ export class LoginFile {
         this.failed(error);
       }
     });
-    return this.writing;
   }
 
   private failed(error: unknown): void {

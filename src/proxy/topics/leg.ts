@@ -1,7 +1,10 @@
 // One client's session with one of its servers. Dialed on demand, opened with the client's CONNECT, and reconnected
-// after a loss if the options allow.    idle --open()--> dialing --reached--> greeting --CONNACK 0--> open --lost-->
-// down --after a delay--> dialing '----not reached----> down      '--CONNACK > 0--> refused          finish(): drained,
-// then over  Sources: MQTT 5.0 sections 3.1.2.10 (keep alive), 4.4 (retransmission), 4.9 (Receive Maximum).
+// after a loss if the options allow.
+//
+//   idle --open()--> dialing --reached--> greeting --CONNACK 0--> open --lost--> down --after a delay--> dialing
+//                       '----not reached----> down      '--CONNACK > 0--> refused          finish(): drained, then over
+//
+// Sources: MQTT 5.0 sections 3.1.2.10 (keep alive), 4.4 (retransmission), 4.9 (Receive Maximum).
 import type { Timer } from '../../base/clock.ts';
 import { ProtocolError } from '../../base/errors.ts';
 import type { Cell } from '../../base/metrics.ts';

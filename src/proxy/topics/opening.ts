@@ -1,5 +1,8 @@
-// Opens a split session: connects the initial sessions and merges their CONNACKs.    begin() --> reached() for each -->
-// up() or away() for each --> onOpen(CONNACK), once  Sources: MQTT 5.0 sections 3.1.2.4 (sessions), 3.2.
+// Opens a split session: connects the initial sessions and merges their CONNACKs.
+//
+//   begin() --> reached() for each --> up() or away() for each --> onOpen(CONNACK), once
+//
+// Sources: MQTT 5.0 sections 3.1.2.4 (sessions), 3.2.
 import type { ConnackPacket, ConnectPacket } from '../../mqtt/packet.ts';
 import type { ProxyOptions } from '../proxy.ts';
 import type { Deliveries } from './deliveries.ts';

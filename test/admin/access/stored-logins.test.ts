@@ -94,3 +94,9 @@ test('the file has a version; one without is read, and one of a later version re
     expect(await new LoginFile(file, nullLog).read()).toEqual(wanted);
   }
 });
+
+test('of writes that overlap, the last one stays', async () => {
+  const file = new LoginFile(path.join(folder, 'overlap.json'), nullLog);
+  await Promise.all(['a'.repeat(500_000), 'b', 'c'].map((pepper) => file.write({ pepper, sessions: [] })));
+  expect((await file.read())?.pepper).toBe('c');
+});

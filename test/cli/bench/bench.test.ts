@@ -307,6 +307,11 @@ describe('tidegate bench', () => {
     expect(out).toContain('500 sent, 500 received, 0 lost, 0 out of order');
   });
 
+  it('takes -V 5.0, as pub and sub do', async () => {
+    const { code, err } = await run('-n', '10', '-V', '5.0', '--user-property', 'site=a');
+    expect(code, err).toBe(0);
+  });
+
   it('prints JSON', async () => {
     const { out } = await run('-n', '500', '--json');
     expect(JSON.parse(out)).toMatchObject({ sent: 500, received: 500, lost: 0 });

@@ -1,5 +1,6 @@
 // `tidegate nng pub` and `nng sub`: src/cli/nng/nng.ts through the command line, against each other and against native
 // sockets.
+import { Readable } from 'node:stream';
 import { afterEach, describe, expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/cli.ts';
 import type { Protocol, SpSocket } from '../../../src/sp/sp.ts';
@@ -66,6 +67,13 @@ describe('nng pub', () => {
     expect(await run(['pub', '--dial', sub.url], 'one\n\ntwo').code).toBe(0);
     await sub.watch.until(() => sub.watch.bodies.length === 3);
     expect(sub.watch.bodies).toEqual(['one', '', 'two']);
+  });
+  test('fails for a line of standard input that never ends', async () => {
+    const sub = await listening('sub0');
+    const io = fakeIo();
+    const stdin = Readable.from(new Array(300).fill(Buffer.alloc(1 << 20, 'x')));
+    expect(await runCli(['nng', 'pub', '--dial', sub.url], { ...io, stdin })).toBe(1);
+    expect(io.stderr.text()).toContain('a line is longer than 256 MB');
   });
   test('reports once why a peer is incompatible', async () => {
     const { url, watch } = await listening('pub0');

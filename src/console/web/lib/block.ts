@@ -15,6 +15,8 @@ type PathsIn<T> = T extends unknown
 export type KeysOf<Block> = PathsIn<ValueOf<Block>>;
 
 const NO_PRESET = 'none';
+/** Paths, host names and Base64: spaces and line ends around them come from pasting. */
+const TRIMMED = /(?:file|servername|^sas\.key)$/;
 
 export class BlockSchema {
   /** By their names within the block. */
@@ -93,7 +95,9 @@ export class BlockSchema {
       for (const part of path.slice(0, -1)) block = block[part] = { ...Object(block[part]) };
       const type = this.keys.get(key)?.type;
       block[path[path.length - 1]] =
-        type === undefined ? (value as Draft[]).map((item) => this.list(key).documentOf(item)) : typed(value, type);
+        type === undefined
+          ? (value as Draft[]).map((item) => this.list(key).documentOf(item))
+          : typed(key, value, type);
     }
     return document;
   }
@@ -121,11 +125,12 @@ export function fieldText(value: unknown): string {
   return typeof value === 'object' && value !== null ? Object.entries(value).join('\n') : String(value ?? '');
 }
 
-function typed(value: unknown, type: string): unknown {
+function typed(key: string, value: unknown, type: string): unknown {
   if (type === 'map of texts' && Array.isArray(value))
     return Object.fromEntries(value.filter((row: string[]) => row.join('') !== ''));
-  if (typeof value !== 'string' || type === 'text') return value;
+  if (typeof value !== 'string') return value;
   const text = value.trim();
+  if (type === 'text') return TRIMMED.test(key) ? text : value;
   if (type === 'list of text')
     return text
       .split('\n')
