@@ -11,6 +11,7 @@ import { importMosquitto } from './mosquitto/mosquitto.ts';
 import type { Files } from './mosquitto/read.ts';
 import type { PluginImport } from './mosquitto/security.ts';
 import { NANOMQ_CHOICES } from './nanomq/choices.ts';
+import type { Variables } from './nanomq/environment.ts';
 import { readKeyValue } from './nanomq/keyvalue.ts';
 import { adaptNanomq } from './nanomq/nanomq.ts';
 import { ConfigError, fileError, type Position, type Problem } from './problem.ts';
@@ -42,13 +43,11 @@ export interface ConvertedTree {
 export interface ConvertFrom {
   readonly file: string;
   readonly cwd: string;
-  readonly env: Env;
+  readonly env: Variables;
   /** Where the text will be written; null = standard output. */
   readonly output: string | null;
   readonly nanomqDefaults: boolean;
 }
-
-type Env = Readonly<Record<string, string | undefined>>;
 
 const NO_EXTRAS = { refused: [], impossible: [], choices: [], files: new Map<string, string>() };
 

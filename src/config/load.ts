@@ -14,7 +14,7 @@ import { address } from './build/values.ts';
 import type { Config, Loaded, LoadOptions, Tree } from './config.ts';
 import { dropInNames, FOLDER, KEPT_NAME, layOver, rawOf, withoutOrphans } from './drop-ins.ts';
 import { refuseForeign } from './foreign.ts';
-import { applyNanomqEnvironment, nanomqFile } from './nanomq/environment.ts';
+import { applyNanomqEnvironment, nanomqFile, type Variables } from './nanomq/environment.ts';
 import { adaptNanomq } from './nanomq/nanomq.ts';
 import { applyOverrides } from './overrides.ts';
 import { ConfigError, fileError, type Position, type Problem, syntaxError } from './problem.ts';
@@ -29,11 +29,6 @@ import { parseToml } from './text/toml.ts';
 
 /** Tried in this order when no file is named. */
 const PLACES = ['./tidegate.conf', './tidegate.toml', '/etc/tidegate/tidegate.conf', '/etc/tidegate/tidegate.toml'];
-
-/** The hosts whose socket occupies its port on 127.0.0.1. */
-const OVER_LOOPBACK = ['127.0.0.1', 'localhost', '0.0.0.0', '::', '*'];
-
-type Env = Readonly<Record<string, string | undefined>>;
 
 /**
  * Reads defaults, file, environment and `--set`, in this order. Throws ConfigError (problem.ts; a GatewayError
@@ -69,7 +64,7 @@ export function loadConfig(options: LoadOptions): Loaded {
  * Builds a Config from a tree in this gateway's format, running all checks; warnings go to the sink. Throws ConfigError
  * with every problem found.
  */
-export function checkTree(tree: BlockNode, env: Env, sink: Sink): { root: CheckedRoot; config: Config } {
+export function checkTree(tree: BlockNode, env: Variables, sink: Sink): { root: CheckedRoot; config: Config } {
   const root = ROOT.read(withListeners(tree), '', sink);
   if (sink.problems.length > 0 || root === undefined) throw new ConfigError([...sorted(sink.problems), ...sink.rest()]);
   const config = buildConfig(root, (name) => own(env, name) !== undefined, sink);
@@ -81,7 +76,7 @@ export function checkTree(tree: BlockNode, env: Env, sink: Sink): { root: Checke
 function readMain(
   main: Parameters<typeof treeOf>[0],
   cwd: string,
-  env: Env,
+  env: Variables,
   files: string[],
   warnings: Problem[],
   kept: string | undefined,
@@ -154,7 +149,7 @@ export function readText(file: string, cwd: string): string {
   return (hasByteOrderMark(bytes) ? '\ufeff' : '') + decodeText(bytes);
 }
 
-function own(env: Env, name: string): string | undefined {
+function own(env: Variables, name: string): string | undefined {
   return Object.hasOwn(env, name) ? env[name] : undefined;
 }
 
@@ -183,10 +178,13 @@ function withListeners(tree: BlockNode): BlockNode {
 
 /** Proxies get that listener only if one of them leads to the built-in broker and none takes its address. */
 function wantListener(section: Node): boolean {
-  // Its problems are reported when the whole tree is read.
-  const proxies = [...(PROXY.read(section, 'proxy', new Sink())?.values() ?? [])];
+  const sink = new Sink();
+  const proxies = [...(PROXY.read(section, 'proxy', sink)?.values() ?? [])];
+  // They are reported when the whole tree is read.
+  if (sink.problems.length > 0) return false;
   const binds = proxies.flatMap(({ enable, bind }) => (enable ? bind.map(address) : []));
-  const isTaken = binds.some(({ host, port }) => port === 1883 && OVER_LOOPBACK.includes(host));
+  const rivals = ['127.0.0.1', 'localhost', '0.0.0.0', '::', '*'];
+  const isTaken = binds.some(({ host, port }) => port === 1883 && rivals.includes(host));
   return !isTaken && proxies.some((proxy) => leadsTo(proxy).includes('local'));
 }
 

@@ -9,9 +9,7 @@ import { needsOf } from '../../gateway/addresses.ts';
 import { type HostAddress, Port, portText } from '../../transport/ports.ts';
 import { type Finding, Findings } from './finding.ts';
 
-export interface WantedPort extends HostAddress {
-  readonly key: string;
-}
+type WantedPort = HostAddress & { readonly key: string };
 
 /** TCP addresses that this configuration listens on, except those with port 0. */
 function wantedPorts(config: Config): WantedPort[] {
@@ -23,7 +21,6 @@ function wantedPorts(config: Config): WantedPort[] {
   const others = needs.slice(wanted.length);
   if (httpServer !== null) wanted.push({ key: 'http_server', host: httpServer.ipAddr, port: httpServer.port });
   if (metrics !== null) wanted.push({ key: 'metrics', host: metrics.host, port: metrics.port });
-
   return [...wanted, ...others].filter(({ port }) => port !== 0);
 }
 

@@ -3,7 +3,7 @@
 import type { Sink } from '../sink.ts';
 import { nodeOf } from '../text/grow.ts';
 import { type BlockNode, blockAt, blockNode, type Node, textAt, textNode, withNode } from '../text/node.ts';
-import { change, isOn, textOf } from './tidy.ts';
+import { change, isOn } from './tidy.ts';
 
 /** NanoMQ's default for disk_cache_size, in messages. */
 const CACHE_SIZE = 102_400;
@@ -23,7 +23,7 @@ export function withAws(tree: BlockNode): BlockNode {
     let name = given;
     while (mqtt.fields.has(name)) name = `aws-${name}`;
     const bridge = change(value, ['server'], (member) => {
-      const server = textOf(member.value);
+      const server = textAt(member.value);
       if (server === '' || server.includes('://')) return member;
       return { at: member.at, value: textNode(`tls+mqtt-tcp://${server}`, member.value.at) };
     });
@@ -46,7 +46,7 @@ export function withCache(given: BlockNode, sink: Sink): BlockNode {
     if (mqtt === null || cache === null || cache.fields.has('server')) continue;
     tree = change(tree, ['bridges', 'mqtt', name], () => null);
     const size = cache.fields.get('disk_cache_size')?.value ?? nodeOf(CACHE_SIZE, cache.at);
-    if (!isOn(mqtt, name) || textOf(size) === '0' || mqtt.fields.size === 1) {
+    if (!isOn(mqtt, name) || textAt(size) === '0' || mqtt.fields.size === 1) {
       sink.needless(cache.at, `bridges.mqtt.${name}`);
       continue;
     }

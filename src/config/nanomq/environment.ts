@@ -4,9 +4,8 @@
 import type { Sink } from '../sink.ts';
 import { listOf } from '../text/grow.ts';
 import { type BlockNode, type Node, nodeAt, textNode, withNode } from '../text/node.ts';
-import { textOf } from './tidy.ts';
 
-type Env = Readonly<Record<string, string | undefined>>;
+export type Variables = Readonly<Record<string, string | undefined>>;
 
 const PREFIX = 'NANOMQ_';
 const LISTENER_URL = /^([a-z+-]+):\/\/(.+)$/;
@@ -68,12 +67,12 @@ const OFF_BY_DEFAULT: readonly (readonly [variables: string, block: string])[] =
 ];
 
 /** The configuration file that NANOMQ_CONF_PATH names, if any. */
-export function nanomqFile(env: Env): string | undefined {
+export function nanomqFile(env: Variables): string | undefined {
   return env[`${PREFIX}CONF_PATH`] || undefined;
 }
 
 /** The tree with the variables applied, or unchanged and with a warning if `take` is false. */
-export function applyNanomqEnvironment(given: BlockNode, env: Env, take: boolean, sink: Sink): BlockNode {
+export function applyNanomqEnvironment(given: BlockNode, env: Variables, take: boolean, sink: Sink): BlockNode {
   const names = Object.keys(env)
     .filter((name) => name.startsWith(PREFIX) && env[name])
     .map((name) => name.slice(PREFIX.length))
@@ -90,7 +89,7 @@ export function applyNanomqEnvironment(given: BlockNode, env: Env, take: boolean
     if (path.startsWith('listeners.') && !tree.fields.has('listeners'))
       tree = withNode(tree, ['listeners', 'tcp', 'bind'], textNode('0.0.0.0:1883', value.at));
     const written = nodeAt(given, path.split('.'));
-    if (written?.kind === 'scalar' && value.kind === 'scalar' && textOf(written) !== value.text)
+    if (written?.kind === 'scalar' && value.kind === 'scalar' && written.text !== value.text)
       sink.warn(value.at, path, `replaces the value in ${written.at.file}, which NanoMQ would keep`);
     tree = withNode(tree, path.split('.'), value);
   };

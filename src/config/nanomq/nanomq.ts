@@ -5,10 +5,10 @@ import { basename } from 'node:path';
 import { DATABASES } from '../schema/rules.ts';
 import type { Sink } from '../sink.ts';
 import { put } from '../text/grow.ts';
-import { type BlockNode, blockNode, joinPath, type Member, nodeAt } from '../text/node.ts';
+import { type BlockNode, blockNode, joinPath, type Member, nodeAt, textAt } from '../text/node.ts';
 import { parseSize } from '../values.ts';
 import { withAws, withCache } from './bridges.ts';
-import { change, isOn, textOf, withoutEmpty } from './tidy.ts';
+import { change, isOn, withoutEmpty } from './tidy.ts';
 import { adaptFirstForm } from './v014.ts';
 
 /** The maximum MQTT packet size. */
@@ -19,7 +19,7 @@ export function adaptNanomq(given: BlockNode, sink: Sink, defaults = false): Blo
   const isNanomq = looksLikeNanomq(given);
   let tree = withoutEmpty(adaptFirstForm(withAws(dropValues(given, ['bridges', 'aws'], sink)), sink));
   tree = change(tree, ['mqtt', 'max_awaiting_rel'], (member) => {
-    if (!/^\s*\d+\s*(ms|s|m|h|d)\s*$/.test(textOf(member.value))) return member;
+    if (!/^\s*\d+\s*(ms|s|m|h|d)\s*$/.test(textAt(member.value))) return member;
     sink.needless(member.at, 'mqtt.max_awaiting_rel');
     return null;
   });
@@ -74,21 +74,17 @@ const OWN_KEYS: readonly (readonly string[])[] = [
 
 /** By the name of the file, or by a key. */
 function looksLikeNanomq(tree: BlockNode): boolean {
-  return /nanomq/i.test(basename(tree.at.file)) || OWN_KEYS.some((path) => has(tree, path));
-}
-
-function has(tree: BlockNode, path: readonly string[]): boolean {
-  return nodeAt(tree, path) !== undefined;
+  return /nanomq/i.test(basename(tree.at.file)) || OWN_KEYS.some((path) => nodeAt(tree, path));
 }
 
 /** NanoMQ's more permissive defaults: applied on request, otherwise reported in one warning. */
 function withDefaults(tree: BlockNode, sink: Sink, take: boolean): BlockNode {
   const open: (readonly [what: string, path: string, value: string | boolean])[] = [];
-  if (!has(tree, ['listeners']) && !has(tree, ['proxy']))
+  if (!nodeAt(tree, ['listeners']) && !nodeAt(tree, ['proxy']))
     open.push(['MQTT on 0.0.0.0:1883, here on 127.0.0.1:1883', 'listeners.tcp.bind', '0.0.0.0:1883']);
-  if (isOn(tree, 'http_server') && !has(tree, ['http_server', 'ip_addr']))
+  if (isOn(tree, 'http_server') && !nodeAt(tree, ['http_server', 'ip_addr']))
     open.push(['http_server on 0.0.0.0, here on 127.0.0.1', 'http_server.ip_addr', '0.0.0.0']);
-  if (!has(tree, ['auth', 'allow_anonymous']))
+  if (!nodeAt(tree, ['auth', 'allow_anonymous']))
     open.push(['anonymous clients, here only on loopback', 'auth.allow_anonymous', true]);
   if (open.length === 0) return tree;
   if (!take) {

@@ -1,6 +1,6 @@
 // Normalises NanoMQ's notations for "not set" and its alternative names. Tree transformations for nanomq.ts. Pure: the
 // input tree is not modified.
-import type { BlockNode, Member, Node } from '../text/node.ts';
+import { type BlockNode, blockAt, type Member, type Node, textAt } from '../text/node.ts';
 
 /**
  * The tree with one member changed, or removed if `edit` returns null; `*` matches every block at that level. Shared
@@ -31,14 +31,9 @@ function within(node: Node, path: readonly string[], edit: (member: Member) => M
   return items.every((item, i) => item === node.items[i]) ? node : { ...node, items };
 }
 
-export function textOf(node: Node | undefined): string {
-  return node?.kind === 'scalar' ? node.text : '';
-}
-
 /** Whether the block is present and not disabled. */
 export function isOn(tree: BlockNode, key: string): boolean {
-  const value = tree.fields.get(key)?.value;
-  return value?.kind === 'block' && !/^(?:false|off|no|0)$/i.test(textOf(value.fields.get('enable')?.value));
+  return blockAt(tree, key) !== null && !/^(?:false|off|no|0)$/i.test(textAt(tree, key, 'enable'));
 }
 
 /** Optional keys that files often set to "". */
@@ -73,6 +68,6 @@ export function withoutEmpty(tree: BlockNode): BlockNode {
   const unlessEmpty = (member: Member): Member | null =>
     member.value.kind === 'scalar' && member.value.text === '' ? null : member;
   for (const path of OPTIONAL) tidy = change(tidy, path, unlessEmpty);
-  for (const path of KEEPS) tidy = change(tidy, path, (member) => (textOf(member.value) === '2' ? null : member));
+  for (const path of KEEPS) tidy = change(tidy, path, (member) => (textAt(member.value) === '2' ? null : member));
   return tidy;
 }

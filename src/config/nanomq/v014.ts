@@ -5,7 +5,7 @@ import type { Position } from '../problem.ts';
 import type { Sink } from '../sink.ts';
 import { child, put } from '../text/grow.ts';
 import { type BlockNode, blockAt, blockNode, type Member, type Node, nodeAt, textAt } from '../text/node.ts';
-import { change, textOf } from './tidy.ts';
+import { change } from './tidy.ts';
 
 export function adaptFirstForm(given: BlockNode, sink: Sink): BlockNode {
   let tree = withSession(given, sink);
@@ -44,8 +44,8 @@ function withSession(tree: BlockNode, sink: Sink): BlockNode {
   for (const [key, { at, value }] of session.fields) {
     const to = SESSION.get(key);
     // In 0.14 a bare number meant kilobytes.
-    if (key === 'max_packet_size' && /^\d+$/.test(textOf(value)))
-      put(root, 'mqtt.max_packet_size', `${textOf(value)}KB`, at);
+    if (key === 'max_packet_size' && /^\d+$/.test(textAt(value)))
+      put(root, 'mqtt.max_packet_size', `${textAt(value)}KB`, at);
     else if (to !== undefined) put(root, to, value, at);
     else if (SESSION_NEEDLESS.includes(key)) sink.needless(at, `mqtt.session.${key}`);
     else sink.warn(at, `mqtt.session.${key}`, 'unknown key; it has no effect');

@@ -66,8 +66,7 @@ export class ClusterMember implements Service {
   private changes = 0;
   /** After a take-over has failed, others get their turn until then. */
   private claimAtMs = 0;
-  /** The next attempt to start a standby's gateway. */
-  private retry: Timer | null = null;
+  private standbyRetry: Timer | null = null;
 
   constructor(loaded: Loaded, parts: GatewayParts) {
     const { clock, log } = parts;
@@ -245,17 +244,15 @@ export class ClusterMember implements Service {
 
   /** A standby's gateway may fail to start, as with a spoiled certificate. The node then stands by without one. */
   private async stepDown(deadlineMs: number): Promise<void> {
-    const { clock, log } = this.parts;
     await this.retire(deadlineMs);
     try {
       await this.standBy();
     } catch (error) {
-      log('error', 'CLU-STANDBY-FAILED', { error: errorText(error) });
+      this.parts.log('error', 'CLU-STANDBY-FAILED', { error: errorText(error) });
       await this.retire(0);
-      this.retry = clock.after(this.settings.leaseMs, () =>
-        this.changeOrDie(async () => (this.gateway === null ? this.stepDown(0) : undefined)),
-      );
-      this.retry.keepAlive?.();
+      const again = async (): Promise<void> => (this.gateway === null ? this.stepDown(0) : undefined);
+      this.standbyRetry = this.parts.clock.after(this.settings.leaseMs, () => this.changeOrDie(again));
+      this.standbyRetry.keepAlive?.();
     }
   }
 
@@ -283,7 +280,7 @@ export class ClusterMember implements Service {
   /** Stops the gateway, and only then gives up the lease. */
   private async retire(deadlineMs: number): Promise<void> {
     const { gateway, ownership } = this;
-    this.retry?.cancel();
+    this.standbyRetry?.cancel();
     await within(this.parts.clock, FAREWELL_MS, this.answering);
     if (deadlineMs > 0) await within(this.parts.clock, FAREWELL_MS, this.settle());
     this.loaded = gateway?.movingState()?.confirmed ?? this.loaded;

@@ -45,15 +45,6 @@ function perSecond(value: number | null): string {
   return value === null ? '–' : `${count(value)}/s`;
 }
 
-/** The store's daily rate is that of its last ten minutes, so for this long it extrapolates what the start wrote. */
-const STARTING_MS = 660_000;
-
-function writesNote(store: Partial<StoreJson>, uptimeMs: number): string {
-  return uptimeMs < STARTING_MS && store.wears_flash !== true
-    ? t('{n} written so far', { n: bytes(store.written_bytes ?? 0) })
-    : t('writes {n} a day', { n: bytes(store.written_bytes_per_day ?? 0) });
-}
-
 /** The store's status, if persistence is on. */
 function storeNote(store: Partial<StoreJson> | null, uptimeMs: number): { value: string; note: string; tone: string } {
   if (store === null || store.enable !== true) {
@@ -61,7 +52,10 @@ function storeNote(store: Partial<StoreJson> | null, uptimeMs: number): { value:
   }
   const used = store.bytes === undefined ? t('on') : bytes(store.bytes);
   if (store.state !== 'ok') return { value: used, note: t('accepts no messages'), tone: 'warn' };
-  const notes = [writesNote(store, uptimeMs)];
+  // The daily rate is that of the last ten minutes, so until they have passed it extrapolates what the start wrote.
+  const isEarly = uptimeMs < 660_000 && store.wears_flash !== true;
+  const n = bytes((isEarly ? store.written_bytes : store.written_bytes_per_day) ?? 0);
+  const notes = [isEarly ? t('{n} written so far', { n }) : t('writes {n} a day', { n })];
   if (typeof store.free === 'number') notes.unshift(t('{n} free', { n: bytes(store.free) }));
   return { value: used, note: notes.join('\n'), tone: store.wears_flash === true ? 'warn' : '' };
 }
