@@ -9,8 +9,6 @@ import { GatewayError } from '../base/errors.ts';
 import { readBounded } from '../base/regular-file.ts';
 import { decodeText, hasByteOrderMark, plainLines } from '../base/user-text.ts';
 import { buildConfig } from './build/build.ts';
-import { leadsTo } from './build/proxy.ts';
-import { address } from './build/values.ts';
 import type { Config, Loaded, LoadOptions, Tree } from './config.ts';
 import { dropInNames, FOLDER, KEPT_NAME, layOver, rawOf, withoutOrphans } from './drop-ins.ts';
 import { refuseForeign } from './foreign.ts';
@@ -18,12 +16,11 @@ import { applyNanomqEnvironment, nanomqFile, type Variables } from './nanomq/env
 import { adaptNanomq } from './nanomq/nanomq.ts';
 import { applyOverrides } from './overrides.ts';
 import { ConfigError, fileError, type Position, type Problem, syntaxError } from './problem.ts';
-import { PROXY } from './schema/proxy.ts';
 import { type CheckedRoot, ROOT } from './schema/schema.ts';
 import { DEFAULTS, Sink } from './sink.ts';
 import { DiskSnapshot } from './snapshot.ts';
 import { type IncludeSource, parseHocon } from './text/hocon.ts';
-import { type BlockNode, blockNode, MAX_FILE_BYTES, type Node, nodeAt, withNode } from './text/node.ts';
+import { type BlockNode, blockAt, blockNode, MAX_FILE_BYTES, nodeAt, textAt, withNode } from './text/node.ts';
 import { type EnvLookup, resolveTree } from './text/resolve.ts';
 import { parseToml } from './text/toml.ts';
 
@@ -169,23 +166,21 @@ function findFile(cwd: string): string | null {
   return null;
 }
 
-/** Without a listeners block, MQTT is on 127.0.0.1:1883. */
+/**
+ * Without a listeners block, MQTT is on 127.0.0.1:1883; beside proxies, only if a `default` or a route's `upstream` is
+ * the local broker. Counting `map` and `split` too would open a port that released configurations do not have.
+ */
 function withListeners(tree: BlockNode): BlockNode {
-  const proxies = nodeAt(tree, ['proxy']);
-  if (tree.fields.has('listeners') || (proxies !== undefined && !wantListener(proxies))) return tree;
+  if (tree.fields.has('listeners') || (tree.fields.has('proxy') && !mentionsLocal(tree))) return tree;
   return withNode(tree, ['listeners', 'tcp'], blockNode(DEFAULTS));
 }
 
-/** Proxies get that listener only if one of them leads to the built-in broker and none takes its address. */
-function wantListener(section: Node): boolean {
-  const sink = new Sink();
-  const proxies = [...(PROXY.read(section, 'proxy', sink)?.values() ?? [])];
-  // They are reported when the whole tree is read.
-  if (sink.problems.length > 0) return false;
-  const binds = proxies.flatMap(({ enable, bind }) => (enable ? bind.map(address) : []));
-  const rivals = ['127.0.0.1', 'localhost', '0.0.0.0', '::', '*'];
-  const isTaken = binds.some(({ host, port }) => port === 1883 && rivals.includes(host));
-  return !isTaken && proxies.some((proxy) => leadsTo(proxy).includes('local'));
+function mentionsLocal(tree: BlockNode): boolean {
+  return [...(blockAt(tree, 'proxy')?.fields.values() ?? [])].some(({ value: proxy }) => {
+    const routes = nodeAt(proxy, ['routes']);
+    const targets = routes?.kind === 'list' ? routes.items.map((route) => textAt(route, 'upstream')) : [];
+    return [textAt(proxy, 'default'), ...targets].includes('local');
+  });
 }
 
 function sorted(problems: readonly Problem[]): Problem[] {

@@ -173,22 +173,6 @@ describe('listeners', () => {
       ).listeners,
     ).toHaveLength(1);
   });
-
-  test.each([
-    'map { values { x = TARGET } }, default = a',
-    'map { values { x = a }, default = TARGET }',
-    'split = [ { percent = 5, upstream = TARGET }, { percent = "*", upstream = a } ]',
-    'routes = [ { match { clientid = x }, split = [ { percent = "*", upstream = TARGET } ] } ], default = a',
-    'default = TARGET',
-  ])('a proxy with %s opens the default listener for local, unless it has that address itself', (way) => {
-    const count = (bind: string, target: string): number =>
-      config(`upstreams.a { servers = [ { addr = "h:1" } ] }
-        proxy.p { bind = "${bind}", ${way.replace('TARGET', target)} }`).listeners.length;
-    expect(count('127.0.0.1:1', 'a')).toBe(0);
-    for (const bind of ['127.0.0.1:1', '192.0.2.1:1883']) expect(count(bind, 'local'), bind).toBe(1);
-    for (const bind of ['127.0.0.1:1883', 'localhost:1883', '0.0.0.0:1883', '[::]:1883', ':1883'])
-      expect(count(bind, 'local'), bind).toBe(0);
-  });
 });
 
 describe('auth.allow_anonymous', () => {

@@ -177,7 +177,7 @@ async function listenUrl(url: string, running: BridgeStatus | null, keys: Keys, 
 }
 
 /** Binds the address briefly; returns the error, or null on success. */
-export function bindError(host: string, port: number): Promise<NodeJS.ErrnoException | null> {
+function bindError(host: string, port: number): Promise<NodeJS.ErrnoException | null> {
   return new Promise((resolve) => {
     const server = createServer();
     server.once('error', resolve);
