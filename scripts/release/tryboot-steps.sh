@@ -12,6 +12,13 @@ logged() { journalctl -b "_PID=$(shown MainPID)" -o cat | grep -q "$1"; }
 spawned() { [ "$(shown MainPID)" != 0 ]; }
 replaced() { [ "$(shown MainPID)" != "$1" ] && logged GW-READY; }
 pinged() { [ "$(shown ActiveState)" = active ] && [ "$(shown WatchdogTimestampMonotonic)" -gt $(($1 + 5000000)) ]; }
+looking_up() {
+  local helper
+  for helper in $(cat /sys/fs/cgroup/system.slice/tidegate.service/cgroup.procs); do
+    grep -qs dns/promises "/proc/$helper/cmdline" && sleep 10 && [ -d "/proc/$helper" ] && return
+  done
+  return 1
+}
 receive() { mosquitto_sub -h 127.0.0.1 -c -i away -q 1 -t 'queue/#' -W 120 "$@"; }
 conf=/etc/tidegate/tidegate.conf
 
@@ -25,6 +32,14 @@ if [ ! -e $conf ]; then
   systemctl reload tidegate
   await logged GW-RELOAD
   expect "a reload keeps the process" "$(shown MainPID)" "$pid"
+  # A bridge that is refused looks its host up again and again, which keeps the helper for lookups alive.
+  echo '127.0.0.1 uplink.test' >>/etc/hosts
+  echo 'bridges.mqtt.up { server = "mqtt-tcp://uplink.test:1", backoff_max = 1s, forwards = [{ local_topic = x }] }' >>$conf
+  systemctl reload tidegate
+  await logged ECONNREFUSED
+  await looking_up
+  say "ok: names are resolved by a helper within the sandbox"
+  sed -i '$d' $conf
   echo 'broker.profile = small' >>$conf
   kill -9 "$pid"
   await replaced "$pid"
