@@ -1,10 +1,12 @@
 // Loss and order through a whole gateway: bursts both ways, peers that never read, peers that come and go.
 // CYCLES=10000 makes the last test the long one.
+
 import { readdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { Firehose } from '../harness/firehose.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
+import { liveBytes } from '../harness/live-bytes.ts';
 import { boundOf, HEAD, type Peer, peerOf, sendAll } from '../harness/nng-gateway.ts';
 
 const CYCLES = Number(process.env.CYCLES ?? 200);
@@ -187,14 +189,12 @@ describe('peers that come and go', () => {
         await expect.poll(() => running.gateway.bridges.get('pub', 'p')?.peers.length).toBe(0);
       };
       await round(CYCLES);
-      globalThis.gc?.();
       const before = descriptors();
-      const rss = process.memoryUsage().rss;
+      const held = liveBytes();
       await round(CYCLES);
       await expect.poll(descriptors).toBeLessThanOrEqual(before + 2);
-      globalThis.gc?.();
-      // Memory growth over a second, equal batch of connections: the long run would detect a leak of 1 KB each.
-      expect(process.memoryUsage().rss - rss).toBeLessThan(30 << 20);
+      // Growth over a second, equal batch of connections: 21 KB left behind by each of 200 would fail.
+      expect(liveBytes() - held).toBeLessThan(4 << 20);
       const reader = await peer(running, 'pub', 'p', 'sub0');
       await client.publish('b', 0, 1, () => Buffer.from('last'));
       await reader.watch.until(() => reader.watch.bodies.includes('b:last'));

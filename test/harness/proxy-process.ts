@@ -1,10 +1,11 @@
 // A proxy gateway in a child process with a given file descriptor limit, since behaviour near the limit can only be
-// observed from outside. Bundled from the current sources. Used by test/proxy/crowd.test.ts.
+// observed from outside. Bundled from the current sources.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { PROBE, takeSample } from '../churn/sample.ts';
 import { gatewayProgram, type Program } from './kill-gateway.ts';
 
 export class ProxyProcess {
@@ -19,7 +20,8 @@ export class ProxyProcess {
     const file = path.join(this.folder, 'proxy.conf');
     writeFileSync(file, conf);
     const command = ['-c', 'ulimit -n "$1" && shift && exec "$@"', 'sh', String(descriptors), process.execPath];
-    this.child = spawn('sh', [...command, program.main, 'start', '-c', file], { stdio: ['ignore', 'pipe', 'pipe'] });
+    const args = ['--expose-gc', '--require', PROBE, program.main, 'start', '-c', file];
+    this.child = spawn('sh', [...command, ...args], { cwd: this.folder, stdio: ['ignore', 'pipe', 'pipe'] });
     const take = (chunk: string): void => {
       this.text += chunk;
     };
@@ -46,10 +48,10 @@ export class ProxyProcess {
     return this.child.exitCode === null && this.child.signalCode === null;
   }
 
-  /** Resident memory. */
-  get residentBytes(): number {
-    const found = /VmRSS:\s+(\d+) kB/.exec(readFileSync(`/proc/${this.child.pid}/status`, 'latin1'));
-    return found === null ? 0 : Number(found[1]) * 1024;
+  /** Heap and buffers after a full collection. Resident memory would depend on when the collector last ran. */
+  async liveBytes(): Promise<number> {
+    const { heapBytes, externalBytes } = await takeSample(this.folder);
+    return heapBytes + externalBytes;
   }
 
   get descriptorCount(): number {

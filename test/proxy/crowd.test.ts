@@ -54,17 +54,12 @@ describe.skipIf(!able)('a crowd', () => {
       expect(await crowd.come(CROWD)).toBe(0);
       expect(gateway.descriptorCount - idle).toBeGreaterThan(CROWD * 1.55);
       expect(await crowd.round()).toBe(CROWD);
-      peaks.push(gateway.residentBytes);
+      peaks.push(await gateway.liveBytes());
       crowd.leave();
       await vi.waitFor(() => expect(gateway.descriptorCount).toBeLessThanOrEqual(idle + 2), { timeout: 30_000 });
     }
-    if (process.env.CROWD_FIGURES !== undefined)
-      process.stderr.write(
-        `resident MB with ${CROWD} clients, cycle by cycle: ${peaks.map((p) => Math.round(p / MB)).join(', ')}; ${Math.round(gateway.residentBytes / MB)} after\n`,
-      );
-    // Measured over eight cycles, it varies by 20% from the second on: garbage is collected when it equals the live
-    // heap.
-    expect(peaks[2]).toBeLessThan(peaks[1] * 1.3 + 8 * MB);
+    // The first cycle fills pools and compiles code. 400 bytes left behind by each client would fail.
+    expect(peaks[2] - peaks[1]).toBeLessThan(4 * MB);
   }, 480_000);
 
   it('beyond the descriptor limit is refused and counted, without blaming servers, until some leave', async () => {
