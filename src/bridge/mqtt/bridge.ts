@@ -28,6 +28,7 @@ import {
   type MqttBridgeOptions,
 } from '../bridge.ts';
 import { BRIDGE_METRICS } from '../counters.ts';
+import { SideChannel } from './channel.ts';
 import {
   connectPacket,
   maxIncomingBytes,
@@ -152,6 +153,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.requests = new Requests(options.ackTimeoutMs, () => clock.mono());
     const forwards = new Forwards(options, parts, warn, queue, trail, this);
     const subscriptions = new Subscriptions(options, parts, warn, this.requests, trail, session);
+    if (options.channel) subscriptions.channel = new SideChannel(options.channel, options, parts, this.requests);
     this.forwards = forwards;
     this.subscriptions = subscriptions;
     this.sender = new RemoteSender(options, queue, parts, this.requests, {
@@ -359,6 +361,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     }
     this.enter('connected', null, { remote: connection.name, resumed, queued: this.sender.length });
     requests.attach(connection);
+    this.subscriptions.channel?.subscribe();
     // First, or a subscription could fetch the retained 0 of the will.
     this.notifyRemote();
     this.subscriptions.attach(resumed, options.protoVer < 5 && options.noLocalV4 && !bridgeBit);
@@ -526,6 +529,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
       },
       wanted: () => true,
       done: (outcome) => {
+        if (outcome !== 'closes') this.subscriptions.channel?.open(this.link);
         if (typeof outcome === 'number' && outcome < 0x80) return;
         this.parts.log('warn', 'MQB-REFUSED', { ...this.labels, topic: up.topic, reason: outcomeText(outcome) });
       },

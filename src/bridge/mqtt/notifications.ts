@@ -10,14 +10,17 @@ import { serviceTopic } from './presets.ts';
 const UP = Buffer.from('1');
 const DOWN = Buffer.from('0');
 
-type NotifyOptions = Pick<MqttBridgeOptions, 'notifications' | 'preset'>;
+type NotifyOptions = Pick<MqttBridgeOptions, 'notifications' | 'preset' | 'channel'>;
+
+function stateMessage(topic: string, up: boolean): RemoteMessage {
+  const payload = up ? UP : DOWN;
+  return { topic, payload, payloadStart: 0, payloadEnd: 1, qos: 1, retain: true, properties: null, expiresAt: 0 };
+}
 
 /** The message for local subscribers; null without notifications. */
 function localNotification({ notifications }: NotifyOptions, clientId: string, up: boolean): RemoteMessage | null {
   if (notifications === null || notifications === undefined) return null;
-  const topic = notifications.topic ?? `$SYS/broker/connection/${clientId}/state`;
-  const payload = up ? UP : DOWN;
-  return { topic, payload, payloadStart: 0, payloadEnd: 1, qos: 1, retain: true, properties: null, expiresAt: 0 };
+  return stateMessage(notifications.topic ?? `$SYS/broker/connection/${clientId}/state`, up);
 }
 
 /** The state is the gateway's own message, not one from the remote: it needs no permission. */
@@ -40,6 +43,7 @@ export function notifyLocally(
 
 /** The message for the remote broker; null if it gets none. */
 export function remoteNotification(options: NotifyOptions, clientId: string, up: boolean): RemoteMessage | null {
+  if (options.channel !== undefined) return stateMessage(options.channel.online, up);
   const local = localNotification(options, clientId, up);
   if (local === null || options.notifications?.localOnly === true) return null;
   const topic = serviceTopic(options, local.topic, clientId);

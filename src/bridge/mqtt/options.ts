@@ -18,6 +18,29 @@ export type MqttForward = Given<MqttForwardRule, 'maxQos' | 'stored' | 'fallback
 /** One entry of `subscription`: remote to local. */
 export type MqttSubscription = Given<MqttSubscriptionRule, 'stored' | 'fallbackTopic' | 'trace'>;
 
+/** The remote topics of a side channel (channel.ts). */
+export interface ChannelTopics {
+  /** Takes the place of the topic of the remote notifications. */
+  readonly online: string;
+  readonly request: string;
+  readonly reply: string;
+}
+
+/** The sending end of a side channel. */
+export interface ChannelLink {
+  readonly isOpen: boolean;
+  readonly maxPacketBytes: number;
+  /** The message is lost unless the channel is open. */
+  send(topic: string, payload: Uint8Array, retain: boolean): void;
+}
+
+export interface ChannelUser {
+  /** Called for each new connection. */
+  opened(link: ChannelLink): void;
+  /** The payload is valid only during the call. */
+  receive(payload: Uint8Array): void;
+}
+
 export interface MqttBridgeOptions
   extends Given<
     Omit<MqttBridgeConfig, 'forwards' | 'subscription' | 'tls'>,
@@ -26,6 +49,8 @@ export interface MqttBridgeOptions
   readonly type: 'mqtt';
   /** mqtt.max_packet_size, which CONNECT announces; absent or 0 = the MQTT maximum. */
   readonly gatewayPacketSize?: number;
+  /** Set for the one bridge that carries the gateway's side channel. */
+  readonly channel?: ChannelTopics;
   /** null with a TLS server: verify against the system CAs. */
   readonly tls: TlsClientOptions | null;
   readonly forwards: readonly MqttForward[];
@@ -39,6 +64,7 @@ export interface MqttParts {
   readonly dial: (target: DialTarget, timeoutMs: number, signal: AbortSignal) => Promise<Connection>;
   /** In [0, 1), for the jitter of reconnects. */
   readonly random: () => number;
+  readonly channelUser?: ChannelUser;
   readonly journal: SessionJournal;
   readonly clock: Clock;
   readonly turn: Turn;

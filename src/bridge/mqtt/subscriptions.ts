@@ -11,6 +11,7 @@ import { SUCCESS, TOPIC_NAME_INVALID } from '../../mqtt/reason.ts';
 import { isShared, parseShare } from '../../mqtt/topic.ts';
 import { BRIDGE_METRICS, DROPS, type DropReason, RuleCounters } from '../counters.ts';
 import { Traced } from '../trace.ts';
+import type { SideChannel } from './channel.ts';
 import { subscribePacket } from './connect.ts';
 import type { RemoteMessage } from './connection.ts';
 import { type BridgeTrail, EchoFilter } from './loops.ts';
@@ -41,6 +42,7 @@ export class Subscriptions implements LocalSide {
   rules: readonly SubscriptionRule[] = [];
   readonly unmatched: Cell;
   hold: Hold | null = null;
+  channel: SideChannel | null = null;
   private options: MqttBridgeOptions;
   private readonly parts: MqttParts;
   private readonly warn: Log;
@@ -154,6 +156,7 @@ export class Subscriptions implements LocalSide {
   receive(publication: Publication, identifiers: readonly number[] | null, takers: Takers | null): number | Deferred {
     const { topic, buffer, payloadStart, payloadEnd, properties, retain } = publication;
     this.hold = null;
+    if (this.channel?.take(publication) === true) return SUCCESS;
     if (this.echoes?.isEcho(topic, buffer, payloadStart, payloadEnd) === true) {
       this.count(topic, 'loop');
       return SUCCESS;
