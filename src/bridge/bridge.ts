@@ -15,6 +15,7 @@
 //   connection.ts     One connection to a remote broker: the client side of MQTT over an open Connection
 //   forwards.ts       Local to remote: subscribes locally by the `forwards` rules
 //   keep-alive.ts     Decides when to send PINGREQ and when a connection is dead
+//   lockout.ts        Recognizes the refusals that last until a person acts
 //   loops.ts          Keeps messages from circling between brokers
 //   notifications.ts  The state of a bridge (1 or 0) as a retained message at QoS 1, locally and at the remote broker
 //   options.ts        Options and dependencies of an MQTT bridge

@@ -6,7 +6,7 @@ import { isLoopback } from '../base/networks.ts';
 import { withHint } from '../base/refusals.ts';
 import type { Broker, ListenerContext } from '../broker/broker.ts';
 import type { ListenerConfig } from '../config/listeners.ts';
-import type { Accept, Bound, Listener, Occupancy } from '../transport/transport.ts';
+import type { Accept, Bound, Listener, Occupancy, Reject } from '../transport/transport.ts';
 import type { Addresses } from './addresses.ts';
 import type { Common, Part, Prepared, Transition } from './lifecycle.ts';
 import { mqttListener } from './transports.ts';
@@ -99,10 +99,16 @@ export class Listeners implements Part {
       access: () => access.access(name),
     };
     for (const reason of REJECT_REASONS) metrics.cell(REJECTED, { listener: name, reason });
-    const reject = (reason: string, remote: string): void => {
+    const reject: Reject = (reason, remote, certificate) => {
       metrics.cell(REJECTED, { listener: name, reason }).value++;
       if (reason === 'descriptors' && this.descriptorsRanOut()) log('error', 'LSN-DESCRIPTORS', { listener: name });
-      log('info', reason === 'full' ? 'LSN-FULL' : 'CON-REFUSED', withHint({ listener: name, reason, remote }));
+      const fields = withHint({ listener: name, reason, remote });
+      if (certificate === undefined) log('info', reason === 'full' ? 'LSN-FULL' : 'CON-REFUSED', fields);
+      else {
+        // Unlike a scanner's failed handshake, this is most likely a device that is locked out.
+        const { subject, issuer, validTo } = certificate;
+        log('warn', 'CON-REFUSED', { ...fields, certificate: subject, issuer, expires: new Date(validTo).toJSON() });
+      }
     };
     const accept: Accept = (connection) => broker.accept(connection, context);
     const handlers = { accept, reject, ports: addresses.ports, occupancy };

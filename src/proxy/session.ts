@@ -1,6 +1,7 @@
 // An open session between a client and a server. Splices the two connections, inspects CONNACK (every packet if there
 // is a filter) and enforces the idle timeout. Made by relay.ts once a server is connected. Sources: MQTT 5.0 sections
 // 3.1.2.10, 3.2.2.3.14, 4.13.
+import { followKeepAlive } from '../mqtt/tcp-keep-alive.ts';
 import type { Connection } from '../transport/transport.ts';
 import type { Status } from './access-log.ts';
 import { ConnackWatch } from './connect/connack.ts';
@@ -61,6 +62,7 @@ export class ProxySession implements Counts {
     this.parts = parts;
     this.seenMs = home.parts.clock.mono();
     this.idleMs = idleTimeoutMs ?? idleOf(facts.keepAlive);
+    for (const side of [client, server]) followKeepAlive(side, facts.keepAlive);
     this.splice = new Splice(client, server, halfClose, (end) => parts.onOver(200, END_REASONS[end]));
   }
 

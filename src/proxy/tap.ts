@@ -42,6 +42,10 @@ export class Tap implements Connection {
     return this.below.queuedBytes;
   }
 
+  probeAfter(idleMs: number): void {
+    this.below.probeAfter?.(idleMs);
+  }
+
   /** Installs the filter that `make` returns, if any. `make` receives the outputs to the broker and the client. */
   filter(make: (toBroker: Out, toClient: Out) => FilterGuard | null): void {
     this.guard = make(

@@ -7,7 +7,7 @@ import { systemClock } from '../base/clock.ts';
 import { formatHostPort } from './address.ts';
 import { PROXY_HEADER_LONGEST, parseProxyHeader } from './proxy-line.ts';
 import type { PeerAddress } from './stream.ts';
-import type { ProxyTls, Reject } from './transport.ts';
+import type { CertificateFacts, ProxyTls, Reject } from './transport.ts';
 
 type Stage = 'proxy' | 'tls' | 'ws';
 
@@ -100,11 +100,11 @@ export class Handshake {
   }
 
   /** Closes the connection and reports the reason, once. */
-  fail(reason: string): void {
+  fail(reason: string, certificate?: CertificateFacts): void {
     if (this.state !== 'waiting') return;
     this.settle('failed');
     this.socket.destroy();
-    this.reject(reason, this.peer.remote);
+    this.reject(reason, this.peer.remote, certificate);
   }
 
   /** Reports the reason, once, and leaves closing to the caller, which still has a response to send. */

@@ -29,6 +29,10 @@ export class ConnectionLayer<Below extends Connection> {
     return this.below.receivedBytes;
   }
 
+  probeAfter(idleMs: number): void {
+    this.below.probeAfter?.(idleMs);
+  }
+
   cork(): void {
     this.below.cork();
   }

@@ -177,9 +177,9 @@ export type Accept = (connection: Connection) => void;
 /**
  * Called for each peer that fails before becoming a connection, with a stable reason for metrics: tls-unknown-ca,
  * tls-no-shared-cipher, plain-on-tls, ws-path, ws-subprotocol, proxy-header, handshake-timeout, full, descriptors (the
- * process is nearly out of them), etc.
+ * process is nearly out of them), etc. `certificate` is the peer's, if that is what was refused.
  */
-export type Reject = (reason: string, remote: string) => void;
+export type Reject = (reason: string, remote: string, certificate?: CertificateFacts) => void;
 
 /** Accepted connections that are still open. */
 export interface Occupancy {

@@ -8,6 +8,7 @@
 //   local clients <- subscriptions.ts <- receiver.ts <-------------------'     '------- requests.ts
 //
 // A connected bridge shows as `error` while it is stalled or a rule is paused for a loop.
+
 import { randomBytes } from 'node:crypto';
 import { sleep, type Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
@@ -32,6 +33,7 @@ import { SideChannel } from './channel.ts';
 import {
   connectPacket,
   maxIncomingBytes,
+  remoteTarget,
   sameConnection,
   unansweredText,
   wantsBridgeBit,
@@ -46,6 +48,7 @@ import {
   RemoteConnection,
 } from './connection.ts';
 import { Forwards, type ForwardsHost } from './forwards.ts';
+import { certificateDoubt, isLockout } from './lockout.ts';
 import { BridgeTrail } from './loops.ts';
 import { notifyLocally, remoteNotification } from './notifications.ts';
 import type { MqttForward, MqttParts, MqttSubscription } from './options.ts';
@@ -143,7 +146,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.clientId = options.clientId || `tidegate-${randomBytes(4).toString('hex')}`;
     this.connects = metrics.cell(BRIDGE_METRICS.connects, labels);
     this.line = {
-      timeoutScale: { factor: 1 },
+      timeoutScale: { timeouts: 0 },
       sentBytes: metrics.cell(BRIDGE_METRICS.wireSent, labels),
       receivedBytes: metrics.cell(BRIDGE_METRICS.wireReceived, labels),
     };
@@ -410,16 +413,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.release();
     this.subscriptions.detach(link !== null);
     if (link === null) {
-      const { bridgeBit } = this.reconnector;
-      const refused = kind !== 'closed' && kind !== 'abandoned' && !(kind === 'version' && bridgeBit);
-      const { options } = this;
-      const advice = kind === 'closed' ? willAdvice(connectPacket(options, this.clientId, 0, bridgeBit)) : '';
-      this.failed(
-        refused ? 'error' : 'retrying',
-        unansweredText(end, options.protoVer, bridgeBit) + advice,
-        kind,
-        false,
-      );
+      this.unopened(end);
       return;
     }
     const blameless = requests.pending;
@@ -434,6 +428,20 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     if (request !== null) reason += ` on ${request}`;
     else if (blocked !== null && !blameless) reason = blocked;
     this.failed(kind === 'protocol' ? 'error' : 'retrying', reason, kind, mended);
+  }
+
+  /** An attempt has ended without a session. */
+  private unopened(end: ConnectionEnd): void {
+    const { options, reconnector, parts } = this;
+    const { bridgeBit, url } = reconnector;
+    const { kind, reason, reasonCode } = end;
+    const doubt = kind === 'closed' ? certificateDoubt(remoteTarget(url, options), reason, parts.clock.now()) : null;
+    const unexplained = kind === 'closed' && doubt?.certain !== true;
+    const passing = unexplained || kind === 'abandoned' || (kind === 'version' && bridgeBit);
+    const advice = unexplained ? willAdvice(connectPacket(options, this.clientId, 0, bridgeBit)) : '';
+    if (doubt !== null || isLockout(reasonCode) || (kind === 'version' && !bridgeBit)) reconnector.lockedOut();
+    const text = unansweredText(end, options.protoVer, bridgeBit, doubt) + advice;
+    this.failed(passing ? 'retrying' : 'error', text, kind, false);
   }
 
   private failed(

@@ -1,5 +1,6 @@
 // Builds an MQTT bridge's dial target and its CONNECT and SUBSCRIBE packets. Pure: options in, packets out. Sources:
 // MQTT 5.0 and 3.1.1 sections 3.1, 3.8; the bridge bit 0x80 of the Protocol Level.
+
 import { parseBrokerUrl } from '../../base/broker-url.ts';
 import { SYSTEM_TLS } from '../../base/system-tls.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
@@ -16,6 +17,7 @@ import { CONNACK, CONNECT, SUBSCRIBE } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { UNSUPPORTED_PROTOCOL_VERSION } from '../../mqtt/reason.ts';
 import type { DialTarget } from '../../transport/transport.ts';
+import type { CertificateDoubt } from './lockout.ts';
 import { notificationWill } from './notifications.ts';
 import type { MqttBridgeOptions, UserProperties } from './options.ts';
 import { dialectOf, serviceTopic } from './presets.ts';
@@ -176,12 +178,14 @@ export function unansweredText(
   { kind, reason }: { kind: string; reason: string },
   version: Version,
   bridgeBit: boolean,
+  doubt: CertificateDoubt | null = null,
 ): string {
   const advice = `MQTT ${VERSIONS[version]}: set proto_ver = ${version === 4 ? 5 : 4}`;
   if (kind === 'version') return `${reason}; it does not ${bridgeBit ? 'take the bridge bit' : `speak ${advice}`}`;
   if (kind !== 'closed') return reason;
+  const text = `${reason} before CONNACK${doubt === null ? '' : `; ${doubt.text}`}`;
   // Nearly every broker speaks 3.1.1, but some close on any other version.
-  return `${reason} before CONNACK${version === 4 ? '' : `; perhaps it does not speak ${advice}`}`;
+  return version === 4 || doubt?.certain === true ? text : `${text}; perhaps it does not speak ${advice}`;
 }
 
 /** What to try if the remote closes before CONNACK; "" if the will asks nothing that a broker may lack. */

@@ -6,6 +6,7 @@
 //
 // Output is numbered by byte: an answer to a packet proves that the remote has read everything before it. That tells
 // a slow line, on which a message is still travelling, from a remote that has read the message and ignores it.
+
 import type { Timer } from '../../base/clock.ts';
 import { errorText, ProtocolError } from '../../base/errors.ts';
 import type { Cell } from '../../base/metrics.ts';
@@ -41,6 +42,7 @@ import {
 } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { PACKET_TOO_LARGE, PROTOCOL_ERROR, reasonText } from '../../mqtt/reason.ts';
+import { followKeepAlive } from '../../mqtt/tcp-keep-alive.ts';
 import { varintBytes } from '../../mqtt/varint.ts';
 import type { CloseReason, Connection } from '../../transport/transport.ts';
 import { connackText, maxIncomingBytes, refusesVersion } from './connect.ts';
@@ -76,7 +78,7 @@ export interface ConnectionEnd {
    */
   readonly kind: 'refused' | 'version' | 'protocol' | 'closed' | 'abandoned';
   readonly reason: string;
-  /** Of the remote's DISCONNECT; 0 if it sent none. */
+  /** Of the remote's DISCONNECT, or of its refusing CONNACK; 0 if it sent none. */
   readonly reasonCode: number;
 }
 
@@ -401,7 +403,7 @@ export class RemoteConnection {
     if (packet?.type !== CONNACK) throw new ProtocolError(PROTOCOL_ERROR, `packet type ${frame.type} before CONNACK`);
     if (packet.reasonCode !== 0) {
       const reason = `refused by the remote broker, ${connackText(version, packet)}`;
-      this.fail({ kind: 'refused', reason, reasonCode: 0 });
+      this.fail({ kind: 'refused', reason, reasonCode: packet.reasonCode });
       return;
     }
     this.limit(packet);
@@ -424,6 +426,7 @@ export class RemoteConnection {
     this.retainAvailable = retainAvailable && announced.retainAvailable !== false;
     // [MQTT-3.2.2-21]
     if (announced.serverKeepAlive !== undefined) this.keepAlive.intervalMs = announced.serverKeepAlive * 1000;
+    followKeepAlive(this.connection, this.keepAlive.intervalMs / 1000);
   }
 
   private control(packet: ControlPacket): void {

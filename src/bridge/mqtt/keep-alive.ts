@@ -1,5 +1,6 @@
 // Decides when to send PINGREQ and when a connection is dead. connection.ts polls it once a tick and only sets fields
 // in between, to keep the cost per message low. Sources: MQTT 5.0 and 3.1.1 sections 3.1.2.10, 3.12.
+import { backoffMs } from '../../base/backoff.ts';
 
 export interface KeepAliveOptions {
   /** 0 = no keep alive. */
@@ -11,9 +12,10 @@ export interface KeepAliveOptions {
   readonly timeoutScale: TimeoutScale;
 }
 
-/** Multiplies the timeout, across connections, so that a large message passes even the slowest line in the end. */
+/** Doubles the timeout, across connections, so that a large message passes even the slowest line in the end. */
 export interface TimeoutScale {
-  factor: number;
+  /** How often in a row the time has run out. */
+  timeouts: number;
 }
 
 /** Fraction of the keep alive after which to ping, so that the packet arrives in time. */
@@ -50,7 +52,7 @@ export class KeepAlive {
   }
 
   scale(timeouts: number): void {
-    this.options.timeoutScale.factor = Math.min(MAX_FACTOR, 2 ** timeouts);
+    this.options.timeoutScale.timeouts = timeouts;
   }
 
   /**
@@ -59,7 +61,7 @@ export class KeepAlive {
    */
   poll(nowMs: number, waits: boolean, aheadBytes: number): 'alive' | 'ping' | 'dead' {
     const { answerMs, progressMs, timeoutScale } = this.options;
-    if (!waits) timeoutScale.factor = 1;
+    if (!waits) timeoutScale.timeouts = 0;
     if (this.spoke) this.spokeMs = nowMs;
     if (this.heard) {
       this.heardMs = nowMs;
@@ -72,7 +74,7 @@ export class KeepAlive {
     const dueMs = this.intervalMs > 0 ? this.intervalMs * PART : Number.POSITIVE_INFINITY;
     if (this.askedMs >= 0) {
       if (nowMs - this.askedMs < this.timeoutMs) return nowMs - this.spokeMs >= dueMs ? 'ping' : 'alive';
-      if (waits) timeoutScale.factor = Math.min(MAX_FACTOR, timeoutScale.factor * 2);
+      if (waits) timeoutScale.timeouts++;
       return 'dead';
     }
     // Either side's silence counts [MQTT-3.1.2-20].
@@ -81,7 +83,8 @@ export class KeepAlive {
     if (!idle && !waits) return 'alive';
     this.askedMs = nowMs;
     this.acknowledgedMs = nowMs;
-    this.timeoutMs = (answerMs + Math.floor(aheadBytes / SLOW_BYTES_PER_SECOND) * 1000) * timeoutScale.factor;
+    const firstMs = answerMs + Math.floor(aheadBytes / SLOW_BYTES_PER_SECOND) * 1000;
+    this.timeoutMs = backoffMs(timeoutScale.timeouts, { firstMs, maxMs: MAX_FACTOR * firstMs });
     return 'ping';
   }
 }

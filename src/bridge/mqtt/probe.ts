@@ -17,7 +17,8 @@ import { CONNACK, DISCONNECT, PUBACK, PUBLISH, SUBACK, SUBSCRIBE } from '../../m
 import { UNSUPPORTED_PROTOCOL_VERSION } from '../../mqtt/reason.ts';
 import { isShared } from '../../mqtt/topic.ts';
 import type { Connection } from '../../transport/transport.ts';
-import { connectPacket, refusesVersion, unansweredText, wantsBridgeBit } from './connect.ts';
+import { connectPacket, refusesVersion, remoteTarget, unansweredText, wantsBridgeBit } from './connect.ts';
+import { certificateDoubt } from './lockout.ts';
 import type { MqttBridgeOptions } from './options.ts';
 import { credentialsOf, dialectOf } from './presets.ts';
 
@@ -157,7 +158,9 @@ export async function askBroker(
       send(connection, encodeConnect({ ...connectPacket(asked, clientId, MAX_PACKET_BYTES, bridge), will: null }));
       const connack = await answers.next(CONNACK).catch((error: unknown) => {
         if (bridge && !signal.aborted) return null;
-        throw new Error(unansweredText({ kind: 'closed', reason: errorText(error) }, version, false));
+        const reason = errorText(error);
+        const doubt = certificateDoubt(remoteTarget(server, options), reason, Date.now());
+        throw new Error(unansweredText({ kind: 'closed', reason }, version, false, doubt));
       });
       if (connack?.type !== CONNACK || (bridge && connack.reasonCode === 1)) continue;
       const found = { clientId, maximumQos: connack.properties?.maximumQos ?? 2, withoutBit: bit && !bridge };

@@ -1,18 +1,27 @@
 // The retry policy for connections: which server to dial, when, and whether to identify as a bridge.
 // Source: docs/concepts/mqtt-bridges.md.
+//
+// After an outage the delay grows to backoff_max. A server that locks the bridge out (lockout.ts) has a longer delay of
+// its own, since each attempt costs a handshake. That delay holds up no other server, and new TLS files end it.
+
 import { Backoff } from '../../base/backoff.ts';
 import type { Timer } from '../../base/clock.ts';
-import { errorText, GatewayError } from '../../base/errors.ts';
+import { errorCode, errorText, GatewayError } from '../../base/errors.ts';
 import { isUntrusted } from '../../base/system-tls.ts';
+import { stampOf, tlsFiles } from '../../base/tls-source.ts';
 import { maskUrl } from '../../base/url.ts';
-import type { Connection } from '../../transport/transport.ts';
+import type { Connection, DialTarget } from '../../transport/transport.ts';
 import type { BridgeState, EndpointStatus } from '../bridge.ts';
 import { remoteTarget, wantsBridgeBit } from './connect.ts';
 import type { ConnectionEnd } from './connection.ts';
+import { certificateDoubt } from './lockout.ts';
 import type { MqttBridgeOptions, MqttParts } from './options.ts';
 
 /** A connection that ends sooner than this does not reset the backoff. */
 const STABLE_MS = 10_000;
+const LOCKOUT = { firstMs: 100, maxMs: 60_000, jitter: 0.2 } as const;
+/** How often the TLS files are compared during a lockout. */
+const FILES_MS = 1000;
 
 export interface DialEvents {
   dialled(connection: Connection): void;
@@ -52,13 +61,25 @@ class BridgeBit {
   }
 }
 
+interface RemoteServer {
+  readonly url: string;
+  readonly bit: BridgeBit;
+  readonly lockouts: Backoff;
+  /** Monotonic time before which it is not dialled. */
+  lockedUntilMs: number;
+}
+
 export class Reconnector {
   private readonly options: MqttBridgeOptions;
   private readonly parts: Pick<MqttParts, 'dial' | 'clock'>;
   private readonly events: DialEvents;
-  private readonly servers: readonly { readonly url: string; readonly bit: BridgeBit }[];
+  private readonly servers: readonly RemoteServer[];
   private readonly backoff: Backoff;
   private timer: Timer | null = null;
+  private readonly files: readonly string[];
+  /** The state of the TLS files at the last attempt, and the timer that compares it. */
+  private filesStamp = '';
+  private filesTimer: Timer | null = null;
   /** Index of the current server. */
   private index = 0;
   /** When the current connection was accepted; null = it was not. */
@@ -71,7 +92,13 @@ export class Reconnector {
     this.parts = parts;
     this.events = events;
     const urls = [options.server, ...options.hybridServers];
-    this.servers = urls.map((url) => ({ url, bit: new BridgeBit(wantsBridgeBit(options)) }));
+    this.servers = urls.map((url) => ({
+      url,
+      bit: new BridgeBit(wantsBridgeBit(options)),
+      lockouts: new Backoff({ ...LOCKOUT, random: parts.random }),
+      lockedUntilMs: 0,
+    }));
+    this.files = tlsFiles(options.tls ?? {});
     this.backoff = new Backoff({ firstMs: 100, maxMs: options.backoffMaxMs, jitter: 0.5, random: parts.random });
   }
 
@@ -87,6 +114,8 @@ export class Reconnector {
 
   dial(): void {
     if (this.stopped) return;
+    this.cancelTimers();
+    this.filesStamp = stampOf(this.files);
     const { url, options, events } = this;
     const target = remoteTarget(url, options);
     if (target === null) {
@@ -103,16 +132,32 @@ export class Reconnector {
       },
       (error: unknown) => {
         this.attempt = null;
-        if (this.stopped) return;
-        const state = error instanceof GatewayError && error.code === 'TRANSPORT-TLS' ? 'error' : 'retrying';
-        events.undialled(state, `${isUntrusted(error) ? 'tls_verify_failed: ' : ''}${errorText(error)}`);
+        if (!this.stopped) this.undialled(target, error);
       },
     );
+  }
+
+  private undialled(target: DialTarget, error: unknown): void {
+    if (!(error instanceof GatewayError) || error.code !== 'TRANSPORT-TLS') {
+      this.events.undialled('retrying', errorText(error));
+      return;
+    }
+    const doubt = certificateDoubt(target, errorCode(error.cause), this.parts.clock.now());
+    const text = `${isUntrusted(error) ? 'tls_verify_failed: ' : ''}${errorText(error)}`;
+    this.lockedOut();
+    this.events.undialled('error', doubt?.certain === true ? `${text}; ${doubt.text}` : text);
+  }
+
+  /** The current server has refused the bridge in a way that needs a person. Call before again(). */
+  lockedOut(): void {
+    const server = this.servers[this.index];
+    server.lockedUntilMs = this.parts.clock.mono() + server.lockouts.next();
   }
 
   opened(): void {
     this.openedMs = this.parts.clock.mono();
     this.servers[this.index].bit.opened();
+    this.servers[this.index].lockouts.reset();
   }
 
   /**
@@ -130,15 +175,43 @@ export class Reconnector {
     // A server that accepts and soon disconnects is treated like one that does not answer.
     if (stable) this.index = 0;
     else if (!bridgeBit || this.bridgeBit) this.index = (this.index + 1) % this.servers.length;
-    const delayMs = this.backoff.next();
+    return Math.round(this.schedule(this.backoff.next()));
+  }
+
+  /** Chooses the server that may be dialled first, counting from the current one. Returns the delay. */
+  private schedule(leastMs: number): number {
+    const { servers, index } = this;
+    const { clock } = this.parts;
+    const nowMs = clock.mono();
+    const inTurn = [...servers.slice(index), ...servers.slice(0, index)];
+    const delays = inTurn.map(({ lockedUntilMs }) => Math.max(leastMs, lockedUntilMs - nowMs));
+    const delayMs = Math.min(...delays);
+    this.index = (index + delays.indexOf(delayMs)) % servers.length;
+    this.cancelTimers();
+    this.timer = clock.after(delayMs, () => this.dial());
+    if (servers.some(({ lockouts }) => lockouts.failures > 0))
+      this.filesTimer = clock.every(FILES_MS, () => this.compareFiles());
+    return delayMs;
+  }
+
+  private compareFiles(): void {
+    if (stampOf(this.files) === this.filesStamp) return;
+    for (const server of this.servers) {
+      server.lockouts.reset();
+      server.lockedUntilMs = 0;
+    }
+    this.backoff.reset();
+    this.dial();
+  }
+
+  private cancelTimers(): void {
     this.timer?.cancel();
-    this.timer = this.parts.clock.after(delayMs, () => this.dial());
-    return Math.round(delayMs);
+    this.filesTimer?.cancel();
   }
 
   stop(): void {
     this.stopped = true;
-    this.timer?.cancel();
+    this.cancelTimers();
     this.attempt?.abort();
   }
 

@@ -1,6 +1,7 @@
 // The packets of a bridge that expect an answer and are not queued messages: SUBSCRIBE, UNSUBSCRIBE and its state
 // notification. Gives each a packet id and a deadline, and finds the one that makes a remote close the connection:
 // after two such closes they go one at a time, before any message.
+import { type BackoffOptions, backoffMs } from '../../base/backoff.ts';
 import { Fifo } from '../../base/queue.ts';
 import { reasonText } from '../../mqtt/reason.ts';
 import { PUBLISH_IDS, type RemoteConnection } from './connection.ts';
@@ -12,8 +13,9 @@ const MOST_UNDERWAY = 256;
 /** Closes with unanswered requests before they are sent singly, and closes on one alone before it is suspended. */
 const CLOSES = 2;
 /** A suspended request is tried again after this long, doubling: each try costs the connection. */
-const SUSPENDED_MS = 600_000;
-const MOST_DOUBLINGS = 5;
+const SUSPENSION = { firstMs: 600_000, maxMs: 32 * 600_000 } as const;
+/** A deadline doubles each time it is missed, up to this multiple of ack_timeout. */
+const MOST_TIMEOUTS = 32;
 
 /** The reason code of the answer. silent: none came in time. closes: the remote closes the connection on it. */
 export type RequestOutcome = number | 'silent' | 'closes';
@@ -45,7 +47,7 @@ interface Attempt {
 export class Requests {
   /** Unanswered PUBLISH packets. */
   publishing = 0;
-  private readonly timeoutMs: number;
+  private readonly timeout: BackoffOptions;
   private readonly mono: () => number;
   private connection: RemoteConnection | null = null;
   private readonly underway = new Map<number, Attempt>();
@@ -58,7 +60,7 @@ export class Requests {
   private readonly offenders = new Map<string, { closes: number; untilMs: number }>();
 
   constructor(timeoutMs: number, mono: () => number) {
-    this.timeoutMs = timeoutMs;
+    this.timeout = { firstMs: timeoutMs, maxMs: MOST_TIMEOUTS * timeoutMs };
     this.mono = mono;
   }
 
@@ -88,7 +90,7 @@ export class Requests {
     this.suspended = [];
     if (alone === null) return null;
     const closes = (this.offenders.get(alone.what)?.closes ?? 0) + 1;
-    const pauseMs = closes < CLOSES ? 0 : SUSPENDED_MS << Math.min(closes - CLOSES, MOST_DOUBLINGS);
+    const pauseMs = closes < CLOSES ? 0 : backoffMs(closes - CLOSES, SUSPENSION);
     this.offenders.set(alone.what, { closes, untilMs: this.mono() + pauseMs });
     return alone.what;
   }
@@ -151,7 +153,7 @@ export class Requests {
 
   private send(connection: RemoteConnection, attempt: Attempt): void {
     const packetId = this.freeId();
-    attempt.dueMs = this.mono() + this.timeoutMs * 2 ** Math.min(attempt.missed, MOST_DOUBLINGS);
+    attempt.dueMs = this.mono() + backoffMs(attempt.missed, this.timeout);
     this.underway.set(packetId, attempt);
     if (attempt.request.publishes) this.publishing++;
     attempt.request.send(connection, packetId);

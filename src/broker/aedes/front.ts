@@ -1,11 +1,13 @@
 // The Duplex between a connection and aedes. Reads CONNECT itself, with size and time limits, refuses versions that
 // aedes does not support, and then enforces the packet size limit. Built by engine.ts for each connection. Sources:
 // MQTT 3.1.1 section 3.1 and 3.2, MQTT 5.0 section 3.1.2.2 (refusing version 5).
+
 import { Duplex } from 'node:stream';
 import type { Identity } from '../../auth/auth.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import type { ConnectPacket } from '../../mqtt/packet.ts';
+import { followKeepAlive } from '../../mqtt/tcp-keep-alive.ts';
 import type { Connection } from '../../transport/transport.ts';
 import type { ListenerContext } from '../broker.ts';
 import { encodeRefused } from '../session/connect/connack.ts';
@@ -230,6 +232,7 @@ export class Front extends Duplex {
       return;
     }
     this.silenceMs = packet.keepAlive * 1000 * this.options.limits().keepaliveMultiplier;
+    followKeepAlive(this.connection, packet.keepAlive);
     withoutKeepAlive(head);
     this.push(head);
   }

@@ -1,6 +1,7 @@
 // One MQTT connection: dispatches each packet to its current phase. This is the only place that turns a ProtocolError
 // into a response. reader.ts frames the packets; ConnectPhase (connect/phase.ts) handles them until CONNACK, Served
 // (served.ts) afterwards.
+
 import { errorText, ProtocolError } from '../../base/errors.ts';
 import { Writer } from '../../base/writer.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
@@ -18,6 +19,7 @@ import {
   SESSION_TAKEN_OVER,
   UNSPECIFIED_ERROR,
 } from '../../mqtt/reason.ts';
+import { followKeepAlive } from '../../mqtt/tcp-keep-alive.ts';
 import type { CloseReason, Connection } from '../../transport/transport.ts';
 import type { ListenerContext } from '../broker.ts';
 import type { Opened } from './connect/opening.ts';
@@ -151,6 +153,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     this.phase = null;
     this.state = 'open';
     this.send(connack);
+    followKeepAlive(this.connection, session.keepAlive);
     core.stats.connects++;
     core.stats.connected++;
     this.reader.inbound = this.served.taker();

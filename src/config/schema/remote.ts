@@ -129,7 +129,11 @@ const BRIDGE = block(
       { unknown: 'error', text: 'With preset azure-iot-hub: makes SAS tokens for the password and renews them.' },
     ),
     keepalive: duration({ default: '60s', text: 'Keep alive. 0 = none.' }),
-    backoff_max: duration({ default: '5s', min: 100, text: 'Longest delay between two attempts to connect.' }),
+    backoff_max: duration({
+      default: '5s',
+      min: 100,
+      text: 'Longest delay between two attempts to connect. After a refused password or certificate: up to a minute.',
+    }),
     clean_start: flag({ default: true, text: 'Start a clean session at the remote broker.' }),
     transparent: flag({ default: false, text: 'Also make the subscriptions of local clients at the remote broker.' }),
     queue_offline: flag({ default: true, text: 'Queue messages while the remote broker is unreachable.' }),

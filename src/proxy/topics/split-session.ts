@@ -7,6 +7,7 @@
 //   connecting --CONNACK from all initial servers (opening.ts)--> open --> over
 //
 // Sources: MQTT 5.0 sections 3.1, 3.2, 3.14, 4.8, 4.13; docs/guides/proxy.md states the guarantees.
+
 import { boundedKey } from '../../base/brief.ts';
 import { ProtocolError } from '../../base/errors.ts';
 import { type Frame, newFrame } from '../../mqtt/codec/codec.ts';
@@ -27,6 +28,7 @@ import {
   SESSION_TAKEN_OVER,
   UNSPECIFIED_ERROR,
 } from '../../mqtt/reason.ts';
+import { followKeepAlive } from '../../mqtt/tcp-keep-alive.ts';
 import type { Connection } from '../../transport/transport.ts';
 import type { Status } from '../access-log.ts';
 import type { Facts } from '../connect/facts.ts';
@@ -145,6 +147,7 @@ export class SplitSession implements Counts, Ends, LegOwner {
 
   private makeClientSide(): ClientSide {
     const { client, guarding, home } = this.parts;
+    followKeepAlive(client, this.connect.keepAlive);
     return new ClientSide({
       client,
       guarding,

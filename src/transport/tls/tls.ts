@@ -1,6 +1,7 @@
 // The TLS listener. The TLS server has no port of its own: acceptor.ts counts each socket, reads its PROXY header and
 // passes it in. Renewed files therefore just mean another server for new sockets; existing connections keep theirs.
 // Loaded only when TLS is configured. Source: RFC 8446, RFC 5246, RFC 6066 section 3 (SNI), RFC 7301 (ALPN).
+import type { X509Certificate } from 'node:crypto';
 import { readSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import type { SecureContext, Server, TLSSocket, TlsOptions } from 'node:tls';
@@ -10,8 +11,9 @@ import { Acceptor } from '../acceptor.ts';
 import type { Handshake } from '../handshake.ts';
 import { descriptorOf, errorName, StreamConnection } from '../stream.ts';
 import { bareHost, boundAs, type TcpListenerOptions } from '../tcp.ts';
-import type { Bound, Listener, TlsInfo, TlsServerOptions } from '../transport.ts';
+import type { Bound, CertificateFacts, Listener, TlsInfo, TlsServerOptions } from '../transport.ts';
 import { revocationsOf, serverMaterial, sessionContextOf, tlsInfo, verifiesPeers } from './certificate.ts';
+import { certificateFacts } from './examine.ts';
 import { HandshakeTurns } from './handshake-turns.ts';
 import { readPskFile } from './psk.ts';
 import { failureReason, verifyReason } from './reason.ts';
@@ -39,6 +41,8 @@ export class TlsDoor {
   private readonly next: (handshake: Handshake, socket: TLSSocket, info: TlsInfo) => void;
   /** Pending handshakes, by underlying socket. */
   private readonly under = new WeakMap<object, Handshake>();
+  /** The certificates of peers whose sockets Node.js closes itself; see noteCertificate(). */
+  private readonly shown = new WeakMap<TLSSocket, X509Certificate | undefined>();
   private readonly turns = new HandshakeTurns();
 
   /** Throws TRANSPORT-TLS when the files cannot be used. */
@@ -106,9 +110,20 @@ export class TlsDoor {
     });
     const staple = staplerOf(tls);
     if (staple !== null) server.on('OCSPRequest', staple);
+    if (tls.failIfNoPeerCert) server.on('keylog', (_line, socket) => this.noteCertificate(socket));
     server.on('secureConnection', (socket) => this.secured(socket, tls, revocations, identities));
     server.on('tlsClientError', (error, socket) => this.failed(error, socket));
     return server;
+  }
+
+  /**
+   * Node.js reports a certificate that it refuses only after closing the socket, when it can no longer be read. The
+   * event `keylog` is the only one that shows the socket earlier.
+   */
+  private noteCertificate(socket: TLSSocket): void {
+    if (this.shown.has(socket)) return;
+    this.shown.set(socket, undefined);
+    socket.prependOnceListener('secure', () => this.shown.set(socket, socket.getPeerX509Certificate()));
   }
 
   private secured(
@@ -131,13 +146,15 @@ export class TlsDoor {
       else this.next(handshake, socket, { ...tlsInfo(socket, null, false), pskIdentity });
       return;
     }
-    const peer = verifiesPeers(tls) ? socket.getPeerX509Certificate() : undefined;
+    const peer = verifiesPeers(tls) ? (this.shown.get(socket) ?? socket.getPeerX509Certificate()) : undefined;
+    this.shown.delete(socket);
     const shown = peer !== undefined;
     const good = peer !== undefined && socket.authorized;
     const refusal = good ? revocations?.refusal(peer, socket.isSessionReused(), Date.now()) : null;
     if (tls.failIfNoPeerCert && !shown) handshake.fail('tls-no-certificate');
-    else if (shown && !socket.authorized) handshake.fail(verifyReason(String(socket.authorizationError)));
-    else if (typeof refusal === 'string') handshake.fail(refusal);
+    else if (shown && !socket.authorized)
+      handshake.fail(verifyReason(String(socket.authorizationError)), factsOf(peer));
+    else if (typeof refusal === 'string') handshake.fail(refusal, factsOf(peer));
     else {
       const name: unknown = Reflect.get(socket, 'servername');
       this.next(handshake, socket, tlsInfo(socket, typeof name === 'string' && name !== '' ? name : null, shown));
@@ -150,7 +167,8 @@ export class TlsDoor {
     const handshake = this.handshakeOf(socket);
     const verdict: unknown = socket.authorizationError;
     if (handshake === undefined) socket.destroy();
-    else if (verdict !== undefined && verdict !== null) handshake.fail(verifyReason(String(verdict)));
+    else if (verdict !== undefined && verdict !== null)
+      handshake.fail(verifyReason(String(verdict)), factsOf(this.shown.get(socket)));
     else if (errorName(error) === 'ECONNRESET' && 'syscall' in error) handshake.fail('reset');
     else if (errorName(error) === 'ECONNRESET') handshake.fail(handshake.reasonOfClose());
     else handshake.fail(failureReason(errorName(error)));
@@ -177,6 +195,10 @@ function pskServer(psk: NonNullable<TlsServerOptions['psk']>, identities: WeakMa
       return key;
     },
   };
+}
+
+function factsOf(certificate: X509Certificate | undefined): CertificateFacts | undefined {
+  return certificate && certificateFacts(certificate);
 }
 
 function ignore(): void {}

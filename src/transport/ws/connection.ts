@@ -89,10 +89,6 @@ export class WebSocketConnection extends ConnectionLayer<StreamConnection> imple
     return (this.closeCode !== NORMAL && this.closeCode !== GOING_AWAY) || this.below.discarded();
   }
 
-  probeAfter(idleMs: number): void {
-    this.below.probeAfter(idleMs);
-  }
-
   onData(handler: (chunk: Buffer) => void): void {
     this.reader = handler;
     this.below.onData((chunk) => {

@@ -655,7 +655,7 @@ describe('store and forward', () => {
     for (let i = 0; i < 6; i++) {
       (await b.call()).accept(null, false, 5);
       await b.clock.advanceAsync(1);
-      await b.clock.advanceAsync(1100);
+      await b.clock.advanceAsync(1700);
     }
     expect(hold?.open).toBe(false);
   });

@@ -5,7 +5,7 @@ import type { Connection } from '../../../src/transport/transport.ts';
 import { MqttBench, mqttForward } from '../../harness/mqtt-remote.ts';
 
 test('a remote that answers pings but acknowledges nothing is pinged once an interval', () => {
-  const keepAlive = new KeepAlive({ intervalMs: 0, progressMs: 1000, answerMs: 500, timeoutScale: { factor: 1 } }, 0);
+  const keepAlive = new KeepAlive({ intervalMs: 0, progressMs: 1000, answerMs: 500, timeoutScale: { timeouts: 0 } }, 0);
   const pings: number[] = [];
   for (let nowMs = 100; nowMs <= 3500; nowMs += 100) {
     if (keepAlive.poll(nowMs, true, 0) !== 'ping') continue;

@@ -112,7 +112,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Username at the remote broker.': '在远端代理的用户名。',
   'Password at the remote broker.': '在远端代理的密码。',
   'Keep alive. 0 = none.': '保活时间。0 = 不使用。',
-  'Longest delay between two attempts to connect.': '两次连接尝试之间的最长延迟。',
+  'Longest delay between two attempts to connect. After a refused password or certificate: up to a minute.':
+    '两次连接尝试之间的最长延迟。密码或证书被拒绝后：最长一分钟。',
   'Start a clean session at the remote broker.': '在远端代理以新会话开始。',
   'Also make the subscriptions of local clients at the remote broker.': '也在远端代理进行本地客户端的订阅。',
   'Queue messages while the remote broker is unreachable.': '远端 Broker 不可达时将消息排队。',

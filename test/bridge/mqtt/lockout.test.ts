@@ -1,0 +1,104 @@
+// A bridge that is idle or locked out stays quiet, and both ends say which certificate is refused.
+import { copyFileSync } from 'node:fs';
+import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
+import { StreamConnection } from '../../../src/transport/stream.ts';
+import { Authority, clientTls, hasOpenssl } from '../../harness/certificates.ts';
+import { type TestGateway, testGateway } from '../../harness/gateway.ts';
+import { MqttBench, type RemoteCall } from '../../harness/mqtt-remote.ts';
+
+/** A bridge whose remote has answered every attempt in this way for five minutes. */
+async function refused(options: Partial<MqttBridgeOptions>, answer: (call: RemoteCall) => void): Promise<MqttBench> {
+  const bench = new MqttBench(options);
+  bench.onCall = answer;
+  bench.bridge.take();
+  await bench.bridge.start();
+  await bench.run(300_000, 500);
+  bench.targets.length = 0;
+  return bench;
+}
+
+async function gateway(conf: string): Promise<TestGateway> {
+  const started = await testGateway(`listeners.tcp.bind = "127.0.0.1:0"\npersistence.enable = false\n${conf}`);
+  onTestFinished(() => started.stop());
+  return started;
+}
+
+describe('a refused bridge', () => {
+  it.each([
+    [4, 4, 2],
+    [4, 5, 2],
+    [5, 0x86, 2],
+    [5, 0x87, 2],
+    [4, 3, 24],
+    [5, 0x88, 24],
+    [5, 0x97, 24],
+  ] as const)('of version %i with code %i dials %i times in two minutes', async (protoVer, code, attempts) => {
+    const bench = await refused({ protoVer }, (call) => call.accept(null, false, code));
+    await bench.run(120_000, 500);
+    expect(bench.targets).toHaveLength(attempts);
+  });
+
+  it('stays quick when an outage ends with one refusal', async () => {
+    const bench = await refused({}, (call) => call.drop());
+    bench.onCall = (call) => call.accept(null, false, bench.targets.length === 1 ? 5 : 0);
+    await bench.run(10_500, 500);
+    expect(bench.bridge.status().state).toBe('connected');
+  });
+
+  it('keeps dialling a server that is down while another locks it out', async () => {
+    const bench = await refused({ hybridServers: ['mqtt-tcp://spare.test:1'] }, (call) => call.drop());
+    const isSpare = (target: object | undefined): boolean => JSON.stringify(target).includes('spare');
+    bench.onCall = (call) => call.accept(null, false, isSpare(bench.targets.at(-1)) ? 5 : 3);
+    await bench.run(300_000, 500);
+    bench.targets.length = 0;
+    await bench.run(120_000, 500);
+    expect([bench.targets.length, bench.targets.filter(isSpare).length]).toEqual([24, 2]);
+  });
+});
+
+it('TCP keep-alive follows a long MQTT keep-alive at both ends', async () => {
+  const probeAfter = vi.spyOn(StreamConnection.prototype, 'probeAfter');
+  const hub = await gateway('');
+  await gateway(`bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${hub.port}", keepalive = 1200s }`);
+  await expect.poll(() => probeAfter.mock.calls, { timeout: 20_000 }).toEqual([[1_800_000], [1_800_000]]);
+});
+
+describe.skipIf(!hasOpenssl())('a client certificate (needs openssl)', () => {
+  const authorities: Authority[] = [];
+  const authority = (name: string): Authority => authorities[authorities.push(new Authority(name)) - 1];
+  afterAll(() => {
+    for (const one of authorities) one.remove();
+  });
+
+  it('is tried at once when its file changes', async () => {
+    const ca = authority('Fleet');
+    const old = ca.issue({ name: 'box', expired: true });
+    const options = { server: 'tls+mqtt-tcp://remote.test:8883', tls: clientTls(ca.ca, old) };
+    const bench = await refused(options, (call) => call.drop());
+    while (bench.targets.length === 0) await bench.run(500, 500);
+    await bench.run(30_000, 500);
+    expect(bench.targets).toHaveLength(1);
+    bench.onCall = (call) => call.accept();
+    copyFileSync(ca.issue({ name: 'box' }).cert, old.cert);
+    await bench.run(1500, 500);
+    expect(bench.bridge.status().state).toBe('connected');
+  });
+
+  it.each(['tls-expired', 'tls-unknown-ca'])('is named at both ends: %s', async (reason) => {
+    const expired = reason === 'tls-expired';
+    const ca = authority('Fleet');
+    const server = ca.issue({ name: 'hub', alt: ['IP:127.0.0.1'] });
+    const own = (expired ? ca : authority('Other')).issue({ name: 'box-7', expired });
+    const hub = await gateway(`listeners.ssl { bind = "127.0.0.1:0", verify_peer = true, fail_if_no_peer_cert = true
+      cacertfile = "${ca.ca}", certfile = "${server.cert}", keyfile = "${server.key}" }`);
+    const box = await gateway(`bridges.mqtt.up { server = "tls+mqtt-tcp://127.0.0.1:${hub.gateway.bound[1].port}"
+      proto_ver = 5, ssl { cacertfile = "${ca.ca}", certfile = "${own.cert}", keyfile = "${own.key}" } }`);
+    await expect
+      .poll(() => hub.messages.find(({ id }) => id === 'CON-REFUSED'), { timeout: 20_000 })
+      .toMatchObject({ level: 'warn', fields: { reason, certificate: expect.stringContaining('CN=box-7') } });
+    await expect
+      .poll(() => box.messages.find(({ id }) => id === 'MQB-STATE')?.fields?.error, { timeout: 20_000 })
+      .toMatch(expired ? /certificate \S+ expired on 2020-01-02\S+$/ : `not accept the client certificate ${own.cert}`);
+  });
+});
