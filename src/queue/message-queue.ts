@@ -226,7 +226,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     return outcome;
   }
 
-  append(message: Message, envelope: Envelope, hold: Hold | null = null, promised = false): Appended {
+  append(message: Message, envelope: Envelope, hold: Hold | null = null, promised = false, queuedAt = 0): Appended {
     const { store } = this;
     const lane = this.lane(envelope.priority);
     const size = this.sizeOf(message);
@@ -234,6 +234,8 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     const waitsForStore = promised && hold !== null && !this.accepting;
     const durable = store !== null && (envelope.qos > 0 || waitsForStore);
     this.totals.offered++;
+    if (queuedAt > 0 && this.staleness(queuedAt, 0, this.parts.clock.steady()) !== null)
+      return this.turnAway('max-age', message, envelope, 'dropped');
     if (this.deadLetters !== null && !promised) this.displaceDeadLetters(this.deadLetters, size);
     const way = this.isFull(size) ? this.overflowFor(lane, size, hold) : null;
     if (way === 'drop_newest') return this.turnAway('queue-full', message, envelope, 'dropped');
@@ -241,7 +243,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     if (!promised && (durable || lane.spills) && !this.accepting)
       return this.turnAway('store-full', message, envelope, durable ? 'refused' : 'dropped');
     if (way === 'drop_oldest') this.planEviction(lane, size);
-    lane.push(newEntry(lane.nextSequence++, message, envelope, size, this.parts.clock.steady()), durable);
+    lane.push(newEntry(lane.nextSequence++, message, envelope, size, queuedAt || this.parts.clock.steady()), durable);
     this.entered(1, size);
     if (way === 'block' && hold !== null) {
       hold.add();
@@ -439,11 +441,13 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     let count = 0;
     const move = (entry: Entry): void => {
       if (!chosen(entry)) {
-        this.done(entry, this.append(entry.message, entry, null, true) === 'queued');
+        this.done(entry, this.append(entry.message, entry, null, true, entry.queuedAt) === 'queued');
         return;
       }
       this.user?.moving?.(entry);
-      const moved = target.append(entry.message, { ...entry, reason: null }, null, true) === 'queued';
+      // A dead letter is retried on purpose, so its wait begins again.
+      const queuedAt = this.setup.dead === true ? 0 : entry.queuedAt;
+      const moved = target.append(entry.message, { ...entry, reason: null }, null, true, queuedAt) === 'queued';
       if (target instanceof MessageQueue) target.carryFrom(this);
       this.totals.moved++;
       count++;

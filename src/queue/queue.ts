@@ -217,8 +217,9 @@ export interface Queue {
    * Appends a message. To wait for its commit, call whenStored().
    * @param hold kept open while the queue blocks; null = its source cannot wait
    * @param promised it was accepted earlier, so even a full store takes it
+   * @param queuedAt since when it has waited elsewhere; 0 = it is new
    */
-  append(message: Message, envelope: Envelope, hold?: Hold | null, promised?: boolean): Appended;
+  append(message: Message, envelope: Envelope, hold?: Hold | null, promised?: boolean, queuedAt?: number): Appended;
   /** append(), take() and mark() as sent in one step, without limits. Only while no entry is waiting. */
   pass(message: Message, envelope: Envelope, packetId: number): Entry;
 
@@ -265,7 +266,7 @@ export interface Queue {
   purgeUnsent(): Promise<number>;
   /**
    * Moves the entries that are waiting now, or in flight with a dispatcher, to the end of another queue, as new ones,
-   * in portions. Stops when that queue is full. Resolves to the number moved.
+   * in portions. They keep their age, except dead letters. Stops when that queue is full. Resolves to the number moved.
    * @param chosen for dead letters: which to move. The others keep their order
    */
   moveTo(target: Queue, chosen?: (entry: Entry) => boolean): Promise<number>;

@@ -173,6 +173,36 @@ describe.each([
     expect([moved.reduce((sum, count) => sum + count), from.length]).toEqual([200, 0]);
   });
 
+  test('moved messages keep their age, also behind younger ones, and expire by the limit of the target', async () => {
+    const { open, clock, drops, journal } = await setUp(stored);
+    const [old, renamed] = [open({}, 'mqtt:old'), open({ maxAgeMs: 60_000 }, 'mqtt:new')];
+    for (const [age, waitMs] of [
+      ['too old', 30_000],
+      ['nearly', 30_000],
+      ['young', 10_000],
+    ] as const) {
+      for (const _ of numbers(1, 500)) add(old, age);
+      if (stored) await settled(journal);
+      clock.advance(waitMs);
+    }
+    for (const n of numbers(1, 500)) add(renamed, n);
+    await old.moveTo(renamed);
+    expect([old.length, renamed.length, drops.count('max-age')]).toEqual([0, 1500, 500]);
+    clock.advance(30_000);
+    expect(await drained(renamed)).toEqual([...numbers(1, 500), ...Array(500).fill('young')]);
+    expect(drops.count('max-age')).toBe(1000);
+  });
+
+  test('a dead letter that is retried begins its wait again', async () => {
+    const { open, clock } = await setUp(stored);
+    const queue = open({ maxAgeMs: 1000, deadLetters: 1 });
+    add(queue, 'refused');
+    queue.deadLetter((await next(queue))!, 'refused');
+    clock.advance(5000);
+    await queue.deadLetters!.moveTo(queue);
+    expect(await drained(queue)).toEqual(['refused']);
+  });
+
   test('moving to another queue keeps order and priority, and stops when that is full', async () => {
     const { open } = await setUp(stored);
     const [old, renamed] = [open({}, 'mqtt:old'), open({ maxCount: 2500 }, 'mqtt:new')];

@@ -9,6 +9,8 @@ const BLOCK_BYTES = 32 * 1024;
 const BLOCK_ENTRIES = 512;
 /** How many of the latest phrases are searched for a repetition. */
 const RECENT_PHRASES = 8;
+/** How much younger an entry may become by being stored, rather than begin a block of its own. */
+const AGE_TOLERANCE_MS = 1000;
 const FIRST_BYTES = 256;
 
 /** A part of the frame. */
@@ -143,7 +145,9 @@ export class BlockBuilder {
     this.latestAt = this.queuedAt;
   }
 
-  fits({ size }: FramedEntry): boolean {
+  fits({ size, queuedAt }: FramedEntry): boolean {
+    // Times only rise within a block, so an older entry, moved from another queue, would lose its age in this one.
+    if (queuedAt < this.latestAt - AGE_TOLERANCE_MS) return false;
     return this.count < BLOCK_ENTRIES && this.bytes + size <= BLOCK_BYTES;
   }
 
