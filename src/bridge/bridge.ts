@@ -24,6 +24,7 @@
 //   receiver.ts       Takes a remote broker's messages from decoded PUBLISH to acknowledgement
 //   reconnect.ts      The retry policy for connections: which server to dial, when, and whether to identify as a bridge
 //   requests.ts       The packets of a bridge that expect an answer and are not queued messages: SUBSCRIBE
+//   responses.ts      Translates the Response Topic of a request that crosses a bridge
 //   sender.ts         Publishes what the dispatcher hands it to the remote broker
 //   session.ts        Client-side state of a bridge's remote session
 //   subscriptions.ts  Remote to local

@@ -23,11 +23,11 @@ interface Reply {
   readonly correlation: string;
   readonly status: string;
 }
-async function requester(): Promise<{
+async function requester(at: TestGateway = gateway): Promise<{
   ask: (topic: string, text: string, properties?: IClientPublishOptions['properties']) => Promise<Reply>;
   client: MqttClient;
 }> {
-  const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${gateway.port}`, { protocolVersion: 5 });
+  const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${at.port}`, { protocolVersion: 5 });
   clients.push(client);
   await client.subscribeAsync('answers/#', { qos: 1 });
   const ask = async (
@@ -67,6 +67,41 @@ function request(socket: SpSocket, body: string): Promise<unknown> {
     });
   });
 }
+
+describe('across an MQTT bridge that renames topics', () => {
+  const WORKER =
+    'bridges.nng.req.r { enable = true, req_url = "tcp://127.0.0.1:0", requests = [{ local_topic = "ask/#" }] }';
+  const bridge = ({ port }: TestGateway, up: readonly string[], down: readonly string[]): string => `
+    bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${port}", proto_ver = 5
+      forwards = [{ local_topic = "${up[0]}", remote_topic = "${up[1]}" }]
+      subscription = [{ remote_topic = "${down[0]}", local_topic = "${down[1]}", qos = 1 }] }`;
+
+  async function expectAnswerAt(caller: TestGateway): Promise<void> {
+    await peer('req', 'r', (_bytes, _start, _end, answer) => answer(Buffer.from('42')));
+    const { ask } = await requester(caller);
+    const properties = { responseTopic: 'answers/1', correlationData: Buffer.from('c') };
+    expect(await ask('site7/ask/x', '?', properties)).toMatchObject({
+      topic: 'answers/1',
+      text: '42',
+      correlation: 'c',
+    });
+  }
+
+  test('a remote caller gets the answer of a local worker', async () => {
+    const cloud = await testGateway();
+    onTestFinished(cloud.stop);
+    gateway = await testGateway(HEAD + WORKER + bridge(cloud, ['reply/#', 'answers/#'], ['site7/ask/#', 'ask/#']));
+    await expect.poll(() => [...cloud.gateway.broker.subscriptions()].length).toBe(1);
+    await expectAnswerAt(cloud);
+  });
+
+  test('a local caller gets the answer of a remote worker', async () => {
+    gateway = await testGateway(HEAD + WORKER);
+    const box = await testGateway(HEAD + bridge(gateway, ['site7/ask/#', 'ask/#'], ['reply/#', 'answers/#']));
+    onTestFinished(box.stop);
+    await expectAnswerAt(box);
+  });
+});
 
 describe('type req', () => {
   const CONF = `${HEAD}bridges.nng.req.r { enable = true, req_url = "tcp://127.0.0.1:0", requests = [

@@ -100,6 +100,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   options: MqttBridgeOptions;
   readonly clientId: string;
   readonly sender: RemoteSender;
+  readonly subscriptions: Subscriptions;
   /** The connection, once the remote has accepted it. */
   link: RemoteConnection | null = null;
   private state: BridgeState = 'starting';
@@ -117,7 +118,6 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   private readonly reconnector: Reconnector;
   private readonly requests: Requests;
   private readonly forwards: Forwards;
-  private readonly subscriptions: Subscriptions;
   private readonly queueUser: QueueUser;
   private client: LocalClient | null = null;
   private connection: RemoteConnection | null = null;
@@ -155,7 +155,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.reconnector = new Reconnector(options, parts, this);
     this.requests = new Requests(options.ackTimeoutMs, () => clock.mono());
     const forwards = new Forwards(options, parts, warn, queue, trail, this);
-    const subscriptions = new Subscriptions(options, parts, warn, this.requests, trail, session);
+    const subscriptions = new Subscriptions(options, parts, warn, this.requests, trail, session, forwards);
     if (options.channel) subscriptions.channel = new SideChannel(options.channel, options, parts, this.requests);
     this.forwards = forwards;
     this.subscriptions = subscriptions;
@@ -310,7 +310,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   private hangUp(): void {
     const { link, connection } = this;
     const down = remoteNotification(this.options, this.clientId, false);
-    if (link !== null && down !== null && !this.requests.isolating) link.publish(down, this.requests.freeId(), false);
+    if (link !== null && down !== null && !this.requests.singly) link.publish(down, this.requests.freeId(), false);
     connection?.close(GOODBYE_MS);
     this.release();
     if (link !== null) this.announce(false, link);
@@ -404,7 +404,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     const silent = this.link !== null && this.link.silentMs(nowMs) >= SILENT_MS;
     this.watchProgress(cause ?? (silent ? 'the line is silent, or very slow' : null), cause !== null);
     if (nowMs >= this.renewMs && this.link !== null && !this.stopped) this.renew(nowMs);
-    return sender.inflight > 0 || this.requests.isolating;
+    return sender.inflight > 0 || this.requests.singly;
   }
 
   ended(end: ConnectionEnd): void {

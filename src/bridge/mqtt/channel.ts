@@ -22,7 +22,7 @@ export class SideChannel implements ChannelLink {
   }
 
   get isOpen(): boolean {
-    return this.connection?.open === true && !this.requests.isolating;
+    return this.connection?.open === true && !this.requests.singly;
   }
 
   get maxPacketBytes(): number {

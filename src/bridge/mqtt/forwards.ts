@@ -25,6 +25,7 @@ import type { RemoteMessage } from './connection.ts';
 import { type BridgeTrail, type GuardUser, type HeldForward, LOOP_PAUSE_MS, LoopGuard } from './loops.ts';
 import type { MqttBridgeOptions, MqttForward, MqttParts } from './options.ts';
 import { dialectOf, type RemoteDialect } from './presets.ts';
+import { forResponder, type ReturnPath } from './responses.ts';
 import type { Obstacle, RemoteSender } from './sender.ts';
 import { TopicMapper } from './topic.ts';
 
@@ -66,6 +67,7 @@ const QUEUE_DROPS: Readonly<Record<QueueDrop, DropReason | null>> = {
 export interface ForwardsHost {
   readonly clientId: string;
   readonly sender: Pick<RemoteSender, 'passable' | 'pass' | 'ready' | 'sendNow' | 'pump' | 'length' | 'bytes'>;
+  readonly subscriptions: ReturnPath;
   /** null while there is no open connection. */
   readonly link: { readonly room: boolean } | null;
 }
@@ -143,7 +145,7 @@ function parseLabel(label: string): { count: number; place: number; rule: MqttFo
   }
 }
 
-export class Forwards implements GuardUser {
+export class Forwards implements GuardUser, ReturnPath {
   rules: readonly ForwardRule[] = [];
   /** Set while a rule is paused because of a loop. */
   loopError: string | null = null;
@@ -196,6 +198,10 @@ export class Forwards implements GuardUser {
     this.guard = new LoopGuard(parts.clock, this, () => this.options.loopGuard && this.options.protoVer !== 5);
   }
 
+  get firstMatch(): boolean {
+    return this.options.firstMatch === true;
+  }
+
   /** Subscribes by the rules of `options`. */
   take(options: MqttBridgeOptions, client: LocalClient | null): void {
     this.options = options;
@@ -232,7 +238,7 @@ export class Forwards implements GuardUser {
   forward(rule: ForwardRule, publication: Publication): void {
     const { queue, guard, host } = this;
     const { topic, origin } = publication;
-    if (this.options.firstMatch === true && this.shadowed(rule, topic)) return;
+    if (this.firstMatch && this.shadowed(rule, topic)) return;
     const returns = origin.bridge === queue.name && !this.restoring;
     if (returns || (this.options.loopGuard && this.trail.crossed(publication.properties))) {
       this.drop(rule, 'loop', topic, origin);
@@ -397,6 +403,7 @@ export class Forwards implements GuardUser {
       out.payloadEnd = traced.end;
       out.properties = traced.properties;
     }
+    out.properties = forResponder(out.properties, this.host.subscriptions);
     if (this.options.loopGuard && this.options.protoVer === 5) out.properties = this.trail.marked(out.properties);
     return null;
   }

@@ -1,6 +1,9 @@
 // The packets of a bridge that expect an answer and are not queued messages: SUBSCRIBE, UNSUBSCRIBE and its state
 // notification. Gives each a packet id and a deadline, and finds the one that makes a remote close the connection:
 // after two such closes they go one at a time, before any message.
+//
+// On a new connection, messages wait for the SUBACKs. A cloud broker sets up subscriptions in the background, and the
+// answer to a queued request would otherwise be published before the bridge has subscribed to it.
 import { type BackoffOptions, backoffMs } from '../../base/backoff.ts';
 import { Fifo } from '../../base/queue.ts';
 import { reasonText } from '../../mqtt/reason.ts';
@@ -16,6 +19,8 @@ const CLOSES = 2;
 const SUSPENSION = { firstMs: 600_000, maxMs: 32 * 600_000 } as const;
 /** A deadline doubles each time it is missed, up to this multiple of ack_timeout. */
 const MOST_TIMEOUTS = 32;
+/** How long messages wait for SUBACK beyond a round trip. A remote that never answers delays each connect by this. */
+const SUBACK_WAIT_MS = 2000;
 
 /** The reason code of the answer. silent: none came in time. closes: the remote closes the connection on it. */
 export type RequestOutcome = number | 'silent' | 'closes';
@@ -54,6 +59,8 @@ export class Requests {
   private readonly waiting = new Fifo<Attempt>();
   private suspended: Attempt[] = [];
   private lastId = PUBLISH_IDS;
+  /** Until when messages wait for the subscriptions of a new connection; 0 = they do not wait. */
+  private subscribingUntilMs = 0;
   /** Consecutive connections that were closed on unanswered requests. */
   private closes = 0;
   /** By `what`: closes on that request alone, and until when it is suspended. */
@@ -64,8 +71,13 @@ export class Requests {
     this.mono = mono;
   }
 
-  /** Whether nothing else may be sent, so that a close can be attributed. */
+  /** Whether requests have the connection to themselves, so that no message may be sent. */
   get isolating(): boolean {
+    return this.singly || this.subscribingUntilMs > 0;
+  }
+
+  /** Whether requests go one at a time, so that a close can be attributed. */
+  get singly(): boolean {
     return this.closes >= CLOSES;
   }
 
@@ -76,12 +88,13 @@ export class Requests {
 
   attach(connection: RemoteConnection): void {
     this.connection = connection;
+    this.subscribingUntilMs = this.mono() + connection.roundTripMs + SUBACK_WAIT_MS;
   }
 
   /** Forgets all requests. Returns the one to blame if the remote has `closed` the connection on it alone. */
   detach(closed: boolean): string | null {
     const unanswered = [...this.underway.values()].filter(({ missed }) => missed === 0);
-    const alone = closed && this.isolating && unanswered.length === 1 ? unanswered[0].request : null;
+    const alone = closed && this.singly && unanswered.length === 1 ? unanswered[0].request : null;
     if (closed && unanswered.length > 0) this.closes++;
     this.connection = null;
     this.publishing = 0;
@@ -114,12 +127,13 @@ export class Requests {
   flush(): void {
     const { connection, waiting, underway } = this;
     if (connection === null) return;
-    while (waiting.length > 0 && underway.size < (this.isolating ? 1 : MOST_UNDERWAY)) {
-      if (this.isolating && !connection.fence()) return;
+    while (waiting.length > 0 && underway.size < (this.singly ? 1 : MOST_UNDERWAY)) {
+      if (this.singly && !connection.fence()) return;
       const attempt = waiting.shift();
       if (attempt?.request.wanted() === true) this.send(connection, attempt);
     }
     if (waiting.length === 0 && underway.size === 0) this.closes = 0;
+    if (waiting.length === 0 && underway.size === this.publishing) this.subscribingUntilMs = 0;
   }
 
   answered(packetId: number, reasonCode: number): void {
@@ -131,6 +145,7 @@ export class Requests {
 
   /** Repeats the requests that are overdue, and those whose suspension has ended. */
   tick(nowMs: number): void {
+    if (nowMs >= this.subscribingUntilMs) this.subscribingUntilMs = 0;
     for (const [packetId, attempt] of this.underway) {
       if (nowMs < attempt.dueMs) continue;
       this.remove(packetId);

@@ -18,6 +18,7 @@ import { type BridgeTrail, EchoFilter } from './loops.ts';
 import type { MqttBridgeOptions, MqttParts, MqttSubscription } from './options.ts';
 import type { LocalSide } from './receiver.ts';
 import { outcomeText, type RequestOutcome, type Requests } from './requests.ts';
+import { forResponder, type ReturnPath } from './responses.ts';
 import type { RemoteSession, Takers } from './session.ts';
 import { TopicMapper } from './topic.ts';
 import { Transparent } from './transparent.ts';
@@ -38,7 +39,7 @@ class SubscriptionRule {
   }
 }
 
-export class Subscriptions implements LocalSide {
+export class Subscriptions implements LocalSide, ReturnPath {
   rules: readonly SubscriptionRule[] = [];
   readonly unmatched: Cell;
   hold: Hold | null = null;
@@ -49,6 +50,7 @@ export class Subscriptions implements LocalSide {
   private readonly requests: Requests;
   private readonly trail: BridgeTrail;
   private readonly session: RemoteSession;
+  private readonly forwards: ReturnPath;
   private readonly labels: { readonly bridge: string; readonly type: 'mqtt' };
   private readonly source: string;
   private readonly transparent: Transparent | null;
@@ -70,6 +72,7 @@ export class Subscriptions implements LocalSide {
     requests: Requests,
     trail: BridgeTrail,
     session: RemoteSession,
+    forwards: ReturnPath,
   ) {
     this.options = options;
     this.parts = parts;
@@ -77,10 +80,16 @@ export class Subscriptions implements LocalSide {
     this.requests = requests;
     this.trail = trail;
     this.session = session;
+    this.forwards = forwards;
     this.labels = { bridge: options.name, type: 'mqtt' };
     this.source = `mqtt:${options.name}`;
     this.unmatched = parts.metrics.cell(BRIDGE_METRICS.unmatched, this.labels);
     this.transparent = options.transparent ? new Transparent(parts.broker, parts.clock) : null;
+  }
+
+  /** One Subscription Identifier for all rules cannot tell them apart either. */
+  get firstMatch(): boolean {
+    return this.options.firstMatch === true || this.options.subProperties.identifier !== null;
   }
 
   start(client: LocalClient): void {
@@ -201,7 +210,7 @@ export class Subscriptions implements LocalSide {
     identifiers: readonly number[],
     takers: Takers | null,
   ): number | Deferred | null {
-    if (this.options.subProperties.identifier !== null || this.options.firstMatch === true) return null;
+    if (this.firstMatch) return null;
     let code: number | null = null;
     for (const identifier of identifiers) {
       const rule: SubscriptionRule | undefined = this.rules[identifier - 1];
@@ -265,7 +274,8 @@ export class Subscriptions implements LocalSide {
   private publish(topic: string, { qos, delayMs }: Publication, retain: boolean): PublishOutcome {
     const { client, options } = this;
     if (client === null) return { kind: 'later', reason: 'stopped', reasonCode: 0x80, ready: null };
-    const { bytes, start, end, properties } = this.traced;
+    const { bytes, start, end } = this.traced;
+    const properties = forResponder(this.traced.properties, this.forwards);
     const marked = options.loopGuard && options.protoVer === 5 ? this.trail.marked(properties) : properties;
     const outcome = client.publish(topic, bytes, start, end, qos, retain, marked, delayMs);
     if (outcome.kind === 'accepted') this.also(outcome.hold);

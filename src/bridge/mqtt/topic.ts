@@ -1,5 +1,5 @@
-// Topic mapping for MQTT bridges, from a rule's filter, target, prefix and suffix. Pure. Called by forwards.ts and
-// subscriptions.ts; results are cached. The result is a valid Topic Name or null, never a wildcard.
+// Topic mapping for MQTT bridges, from a rule's filter, target, prefix and suffix. Pure; results are cached.
+// The result is a valid Topic Name or null, never a wildcard.
 // Source: docs/concepts/mqtt-bridges.md; NanoMQ's remote_topic, local_topic, prefix and suffix.
 import { fillFromJson, parseTemplate, type Template } from '../../mqtt/template.ts';
 import { captures, isTopicName, levels, matches } from '../../mqtt/topic.ts';
@@ -78,6 +78,16 @@ export class TopicMapper {
     }
     return mapped;
   }
+
+  /** The reverse of map(): a matching topic that is mapped to `mapped`, or null if `mapped` does not tell of one. */
+  sourceOf(mapped: string): string | null {
+    const { filter, target, prefix, suffix } = this.mapping;
+    if (this.json || !mapped.startsWith(prefix) || !mapped.endsWith(suffix)) return null;
+    const bare = mapped.slice(prefix.length, mapped.length - suffix.length);
+    // Mapping the filter itself shows where each of its wildcards ends up.
+    const source = named(target === '' ? bare : fillTarget(fillTarget(filter, target, filter), filter, bare));
+    return source !== null && matches(filter, source) && mapTopic(this.mapping, source) === mapped ? source : null;
+  }
 }
 
 function named(topic: string): string | null {
@@ -91,7 +101,10 @@ function named(topic: string): string | null {
  */
 export function mapTopic(mapping: TopicMapping, topic: string): string | null {
   const { filter, target, prefix, suffix } = mapping;
-  if (target === '') return named(prefix + topic + suffix);
+  return named(prefix + (target === '' ? topic : fillTarget(filter, target, topic)) + suffix);
+}
+
+function fillTarget(filter: string, target: string, topic: string): string {
   const all = captures(filter, topic);
   const hasTail = filter.endsWith('#');
   const tail = hasTail ? all.pop() : null;
@@ -106,5 +119,5 @@ export function mapTopic(mapping: TopicMapping, topic: string): string | null {
       else if (tail != null) made.push(tail);
     } else made.push(level);
   }
-  return named(prefix + made.join('/') + suffix);
+  return made.join('/');
 }

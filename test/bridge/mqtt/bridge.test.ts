@@ -815,6 +815,7 @@ describe('remote to local', () => {
     const b = bench({ ...FETCH, ...FORWARD, protoVer: 5, maxRecvQueueLen: 2 });
     b.broker.holds = [];
     const call = await b.connected();
+    for (const _ of FETCH.subscription!) await call.grant();
     b.publish('up/a', 'out', 1);
     for (const packetId of [1, 2]) call.message('down/a', 'in', 1, packetId);
     await b.broker.until(() => b.broker.holds?.length === 2);
@@ -1080,6 +1081,7 @@ describe('changes', () => {
     const b = bench({ ...FORWARD, subscription: [mqttSubscription('a/#')] });
     const call = await b.connected();
     await call.grant();
+    await b.run(10);
     const options = mqttOptions({ forwards: [mqttForward('other/#')], subscription: [mqttSubscription('b/#')] });
     expect(b.bridge.change(options)).toBe(true);
     expect((await call.packet(UNSUBSCRIBE)).topicFilters).toEqual(['a/#']);
