@@ -90,6 +90,9 @@ chaos-standby: setup peers ## fail an owner, spoil its standby, cut commits, pro
 chaos-dispatch: setup ## 2,000 seeded scripts for the four kinds of receiver, on the fake clock: CHAOS="--seed N"
 	npx tsx test/chaos/dispatch.ts $(CHAOS)
 
+chaos-chains: setup ## kills along 2,000 drawn chains of work, rules, delays and bridges: CHAINS="--rounds N --seed N"
+	npx tsx test/chaos/chains.ts $(CHAINS)
+
 chaos-work: setup ## 100,000 messages for libnng workers that are killed 50 times, the gateway 10 times
 	npx tsx test/chaos/work.ts $(CHAOS)
 

@@ -19,6 +19,7 @@ export const LONG: readonly string[] = [
   'test/install/*.test.ts',
   'test/limits/{documents,floods,memory,time}.test.ts',
   'test/model/{model,mosquitto}.test.ts',
+  'test/model/chains/chains.test.ts',
   'test/proxy/crowd.test.ts',
   'test/scripts/reproduce.test.ts',
   'test/upgrade/{backlog,stored}.test.ts',

@@ -243,6 +243,8 @@ export class Publication {
   commitLater = false;
   /** That of its hold. */
   delayMs = 0;
+  /** Receivers that make further messages of this one. Admission has them publish those before it returns. */
+  derivers: { flush(): void }[] | null = null;
   /** Set while an operator follows this message; never for a run. */
   trail: Trail | null = null;
   origin: Origin;
@@ -265,6 +267,7 @@ export class Publication {
     this.promised = false;
     this.commitLater = false;
     this.delayMs = 0;
+    this.derivers = null;
     this.topicUtf8 = null;
     this.packetStart = -1;
     this.properties = null;

@@ -328,10 +328,11 @@ export class RunningRule implements Flushable {
     // Copy: the input and the `set` buffer are reused before the turn ends.
     const payload = Uint8Array.from(bytes.subarray(start, end));
     this.pending.push({ from, chain, topic, payload, qos, properties, hold });
+    if (publication !== null && hold !== null) (publication.derivers ??= []).push(this);
     this.parts.turn.touch(this);
   }
 
-  /** Publishes what is pending; called by the turn. */
+  /** Publishes what is pending. Admission calls it after an input of QoS 1 or 2, and the turn for all others. */
   flush(): void {
     const { pending } = this;
     this.pending = [];

@@ -156,7 +156,9 @@ export class Webhook implements LocalReceiver {
     const { topic, qos, expiresAt, origin } = publication;
     const body = publishBody(publication, this.settings.body.encoding, this.parts.clock.now());
     const hold = qos > 0 && queue.limits.overflow === 'block' ? publication.hold() : null;
-    const outcome = this.append(new Message(topic, body, qos, false, null, expiresAt, origin), origin.clientId, hold);
+    // A bridge may get a new client id at each start, and its events must stay in order across a restart.
+    const source = origin.bridge ?? origin.clientId;
+    const outcome = this.append(new Message(topic, body, qos, false, null, expiresAt, origin), source, hold);
     if (outcome === 'refused') {
       hold?.add();
       hold?.done(QUOTA_EXCEEDED);

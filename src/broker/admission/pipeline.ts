@@ -151,8 +151,14 @@ export class Pipeline implements Admitter {
   }
 
   admit(publication: Publication, clearance: Clearance, recourse: Recourse, slot: RouteSlot | null): PublishOutcome {
-    if (this.follower === null) return this.run(publication, clearance, recourse, slot);
-    return this.follower.observe(publication, clearance, this.run.bind(this, publication, clearance, recourse, slot));
+    const outcome =
+      this.follower === null
+        ? this.run(publication, clearance, recourse, slot)
+        : this.follower.observe(publication, clearance, this.run.bind(this, publication, clearance, recourse, slot));
+    // Next, the source may journal that it is done with the message: a job's removal, or a packet id. The outputs of
+    // rules must be in the journal before that, or a crash could keep the one and lose the others.
+    if (publication.derivers !== null) for (const deriver of publication.derivers) deriver.flush();
+    return outcome;
   }
 
   follow(watch: PathWatch): () => void {

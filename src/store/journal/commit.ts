@@ -21,7 +21,7 @@ import { FrameWriter } from '../format/frame.ts';
 import type { StoreContents } from '../sqlite/opening.ts';
 import type { StoreBackup } from '../store.ts';
 import { compact, isDeletion } from './compact.ts';
-import { type Event, GONE, release, STATE, sizeOf } from './event.ts';
+import { type Event, GONE, POSTED, release, STATE, sizeOf } from './event.ts';
 import { Batch, OpenLog } from './log.ts';
 import type { JournalOptions } from './options.ts';
 import type { FromWriter, Space } from './protocol.ts';
@@ -271,11 +271,34 @@ export class Committer {
   }
 
   /** Makes the hold of a message that was queued elsewhere wait for that copy, no longer than for the message. */
-  handOver({ hold, bornMs, waitMs }: Event): void {
+  handOver(message: Event): void {
+    const { hold } = message;
     if (hold === null) return;
+    const leftMs = this.leftMs(message, hold);
+    if (!this.log.follow(hold, leftMs)) this.barrierAll(hold, leftMs);
+  }
+
+  /**
+   * Makes the hold of a message that will never be written wait for the removal of the older ones in its queue.
+   * Otherwise a crash would repeat those and not this one, and leave the receiver with an old value.
+   */
+  awaitRemoval(message: Event, removal: Event | null): void {
+    const { hold } = message;
+    if (hold === null || removal === null || removal.place === GONE || this.state !== 'running') return;
+    const { last } = this;
+    if (removal.place === POSTED && last !== null) {
+      hold.add();
+      last.holds.push(hold);
+    } else {
+      this.log.wait(hold, this.leftMs(message, hold));
+      this.planSoon();
+    }
+  }
+
+  /** How much longer the hold of a message may wait. */
+  private leftMs({ bornMs, waitMs }: Event, hold: Hold): number {
     const leftMs = bornMs < 0 ? waitMs : bornMs + waitMs - this.options.clock.mono();
-    const mostMs = Math.max(0, Math.min(leftMs, this.waitOf(hold.delayMs)));
-    if (!this.log.follow(hold, mostMs)) this.barrierAll(hold, mostMs);
+    return Math.max(0, Math.min(leftMs, this.waitOf(hold.delayMs)));
   }
 
   /** Journal.hurry(). */

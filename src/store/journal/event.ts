@@ -85,6 +85,8 @@ export class Slot {
   mark = 0;
   /** Set once any event was sent to the writer; before that there is nothing to delete. */
   written = false;
+  /** The latest removal of a written message. Until it is committed, a crash repeats that message. */
+  removal: Event | null = null;
   /** QUEUED events, ascending by sequence; those before `head` are GONE. */
   private readonly pending: Event[] = [];
   private head = 0;

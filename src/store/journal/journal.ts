@@ -177,6 +177,7 @@ export class DurableJournal implements Journal {
     const event = slot.find(sequence);
     if (event !== null) {
       if (handedOver) this.committer.handOver(event);
+      this.committer.awaitRemoval(event, slot.removal);
       if (event.inDoubt && event.place === OPEN) this.remove(DONE, slot, sequence, handedOver);
       this.elide(event, handedOver);
       return;
@@ -347,6 +348,7 @@ export class DurableJournal implements Journal {
     const event = new Event(kind, slot, sequence, null);
     event.unawaited = kind === DONE;
     event.handsOver = handsOver;
+    slot.removal = event;
     this.committer.add(event);
   }
 

@@ -238,7 +238,8 @@ export class OpenLog {
     return this.passed < events.length;
   }
 
-  private wait(hold: Hold, waitMs: number): void {
+  /** Makes `hold` wait for the next batch, which may still leave messages out. */
+  wait(hold: Hold, waitMs: number): void {
     hold.add();
     this.holds.push(hold);
     this.holdsWaitMs = Math.min(this.holdsWaitMs, waitMs);

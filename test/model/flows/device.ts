@@ -39,6 +39,7 @@ export class Device {
   private readonly unreleased = new Set<number>();
   private nextPacketId = 1;
   private subscribed = false;
+  private hasSession = false;
 
   /** @param peer the role of the other end */
   constructor(version: Version, peer: 'client' | 'server') {
@@ -107,7 +108,8 @@ export class Device {
   private handle(packet: AnyPacket): void {
     switch (packet.type) {
       case type.CONNECT:
-        this.send({ type: type.CONNACK, sessionPresent: this.subscribed, reasonCode: 0, properties: null });
+        this.send({ type: type.CONNACK, sessionPresent: this.hasSession, reasonCode: 0, properties: null });
+        this.hasSession = true;
         if (this.subscribed) this.resume();
         break;
       case type.SUBSCRIBE:

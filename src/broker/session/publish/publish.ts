@@ -211,12 +211,14 @@ export class Inbound {
     const { journal, admission } = this.core;
     // The id is journaled after the message, in the same group, so that neither is stored alone.
     publication.commitLater = true;
+    journal.gather(true);
     const unable = !journal.writing && this.session.outbox.durable && this.names.clearance.rejection === null;
     const outcome = unable
       ? admission.fail(publication, deferred('store-full'), 'none')
       : this.submit(publication, topic);
     const reasonCode = this.reasonCodeOf(outcome);
     if (reasonCode < 0x80 && publication.held?.refused !== true) this.exchanges.begin(packetId, publication);
+    journal.gather(false);
     if (publication.stored) journal.barrier(publication.hold());
     const { held } = publication;
     this.exchanges.await(packetId, held);
@@ -272,8 +274,10 @@ export class Inbound {
   }
 
   private afterDenial(): void {
-    if (this.access().denyAction === 'disconnect')
-      throw new ProtocolError(NOT_AUTHORIZED, `publishing to ${this.publication.topic} is not allowed`);
+    if (this.access().denyAction !== 'disconnect') return;
+    // The error skips the end of exactlyOnce().
+    this.core.journal.gather(false);
+    throw new ProtocolError(NOT_AUTHORIZED, `publishing to ${this.publication.topic} is not allowed`);
   }
 
   // ---- runs
