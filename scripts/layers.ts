@@ -52,7 +52,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   sp: { values: ['base', 'outbound', 'mqtt'], seams: ['transport', 'store'] },
   router: { within: 'broker', values: ['base', 'mqtt'], seams: ['delivery', 'store'] },
   session: { within: 'broker', values: ['base', 'mqtt', 'codec'], seams: STAGES },
-  admission: { within: 'broker', values: ['base', 'mqtt'], seams: [...STAGES, 'session'] },
+  admission: { within: 'broker', values: ['base', 'mqtt', 'codec'], seams: [...STAGES, 'session'] },
   bridge: { values: ['base', 'mqtt', 'codec', 'queue'], seams: [...STAGES, 'config'] },
   proxy: { values: ['base', 'formats', 'mqtt', 'codec'], seams: [...STAGES, 'config'] },
   rules: { within: 'addons', values: ['base', 'mqtt', 'config'], seams: STAGES },

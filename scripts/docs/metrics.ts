@@ -9,6 +9,7 @@ import { WEBHOOK_METRICS } from '../../src/addons/webhook/webhook.ts';
 import { HOOK_FAILURES } from '../../src/auth/hooks.ts';
 import type { MetricSpec } from '../../src/base/metrics.ts';
 import { BRIDGE_METRICS } from '../../src/bridge/counters.ts';
+import { UNPACK_METRICS } from '../../src/broker/admission/unpacker.ts';
 import { REDIS_METRICS } from '../../src/broker/aedes/metrics.ts';
 import { PAYLOAD_CHECKS } from '../../src/broker/policy/payload.ts';
 import { QUOTA_COUNTER } from '../../src/broker/policy/quota.ts';
@@ -76,6 +77,7 @@ function collect(gateway: Gateway): Row[] {
     PROXY_METRICS,
     UPSTREAM_METRICS,
     REDIS_METRICS,
+    UNPACK_METRICS,
     { HOOK_FAILURES, PAYLOAD_CHECKS, QUOTA_COUNTER, PLUGIN_CALLS, PLUGIN_TIME },
   ];
   for (const spec of tables.flatMap((table): MetricSpec[] => Object.values(table)))

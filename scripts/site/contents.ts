@@ -35,7 +35,10 @@ export const CHAPTERS: readonly Chapter[] = [
   },
   {
     title: 'Reference',
-    pages: [...within('reference', 'config cli rest errors sys metrics conformance interop'), 'benchmarks'],
+    pages: [
+      ...within('reference', 'config cli rest errors sys metrics batch-format conformance interop'),
+      'benchmarks',
+    ],
   },
   { title: 'Contributing', pages: within('contributing', 'contributing architecture reliability') },
   { title: '中文', pages: ['zh/index', 'zh/*'] },

@@ -19,6 +19,7 @@
 //   stored-logins.ts  Persists console sessions across restarts: token hashes in a 0600 file next to the store
 // api/
 //   accounts.ts         REST: managing MQTT users, groups and roles at run time (auth.dynamic_security)
+//   batches.ts          REST: the boxes whose batches this gateway unpacks, and how many of their messages are missing
 //   books.ts            The books of the whole gateway: for each receiver, offered = delivered + queued + dropped
 //   bridge-document.ts  Cleans up an incoming bridge document, so that GET output can be edited and sent back
 //   bridges.ts          REST: bridges of one kind at run time: list, create, read, change, remove, enable, disable

@@ -36,6 +36,9 @@ export interface Clock {
   every(periodMs: number, fn: () => void): Timer;
 }
 
+/** A wall clock earlier than this (1 January 2023) has not been set. */
+export const PLAUSIBLE_MS = Date.UTC(2023, 0, 1);
+
 /** setTimeout's delay is a signed 32-bit integer. */
 const LONGEST_MS = 0x7fffffff;
 

@@ -18,6 +18,7 @@ export const DROP_REASONS = {
   'invalid-topic': { text: 'The topic is not valid, or was not valid after rewriting', key: '' },
   'payload-too-large': { text: 'The payload is larger than the limit', key: 'mqtt.max_payload_size' },
   'payload-check': { text: 'The payload failed a validation rule', key: 'validation' },
+  'bad-batch': { text: 'The batch, or a message in it, is damaged or too large', key: 'topics.unpack_max_size' },
   quota: { text: 'The publisher exceeded its quota', key: 'quotas' },
   'retain-unavailable': { text: 'Retained messages are turned off', key: 'mqtt.retain_available' },
   'retained-full': { text: 'There is no room for another retained message', key: 'mqtt.max_retained_messages' },

@@ -52,6 +52,7 @@ import { type Core, newSessionStats, type SessionLimits } from './session/sessio
 import { Exclusives } from './session/subscribe/exclusive.ts';
 import { connectionBytes, totalLimit } from './session/weight.ts';
 import { type SysOptions, SysTree } from './sys.ts';
+import { JournalTables } from './tables.ts';
 
 /** Interval of the check for idle and stalled connections. */
 const CHECK_MS = 500;
@@ -127,6 +128,7 @@ function heldLimit({ memoryBudget }: SessionLimits): number {
 
 /** `router` creates the engine's router once its dependencies exist. */
 export abstract class EngineBase<S extends EngineSession, C extends EngineConnection, R extends Routes> {
+  readonly tables: JournalTables;
   protected readonly options: EngineOptions;
   protected readonly core: EngineCore<R>;
   protected readonly connections = new Set<C>();
@@ -141,6 +143,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
 
   constructor(options: EngineOptions, router: (ledger: Ledger) => R) {
     this.options = options;
+    this.tables = new JournalTables(options.journal);
     this.core = this.newCore(options, router);
     const { clock, log } = options;
     this.newcomers = new Newcomers(clock, this.core.ledger);

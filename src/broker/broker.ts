@@ -11,6 +11,7 @@
 //   newcomers.ts       Limits on new connections: rate, number awaiting admission, and total memory
 //   response-topic.ts  Whether a requester may choose a Response Topic
 //   sys.ts             The $SYS tree: mosquitto's topics, NanoMQ's client status events, and bridges
+//   tables.ts          Small tables of text that survive a restart
 // admission/
 //   admission.ts  The one way into the router, for every source of messages
 // aedes/
@@ -281,6 +282,8 @@ export interface Broker extends Service {
   lastMessage?(topic: string, mostBytes: number): LastMessage | null;
   /** Quotas and their usage; absent if the engine has none. */
   quotas?(): QuotaView[];
+  /** The senders of the batches that were unpacked; absent if the engine unpacks none. */
+  boxes?(): BoxView[];
   /** Pending delayed messages; absent if the engine does not support them. */
   delayedMessages?(): Iterable<DelayedView>;
   /** Removes a delayed message; false if not found. */
@@ -307,6 +310,20 @@ export interface Preset {
   readonly subscriptions: readonly SubscriptionRequest[];
 }
 
+export interface BoxView {
+  /** The topic of its batches. */
+  readonly topic: string;
+  /** Messages that it has numbered, and that have not come although later ones have. */
+  readonly missing: number;
+}
+
+/** Tables of text, by name and key, that are kept in the store if there is one. A table exists while it has rows. */
+export interface StateTables {
+  readonly all: ReadonlyMap<string, ReadonlyMap<string, string>>;
+  put(table: string, key: string, value: string): void;
+  delete(table: string, key: string): void;
+}
+
 /** A Broker plus the operations that the gateway needs to run and reload it. */
 export interface Engine extends Broker {
   /** The queues of bridges and the webhook; valid after start(). */
@@ -317,6 +334,10 @@ export interface Engine extends Broker {
   readonly journal: Journal;
   /** The local state of the sessions that bridges have with remote brokers. */
   readonly bridgeSessions: Restored['sessions'];
+  /** Valid after start(). */
+  readonly tables: StateTables;
+  /** Loads the code that policies with `unpack` need. Call after start(); native engine only. */
+  loadUnpacker?(): Promise<void>;
   /** Publishes a bridge's connection to a remote broker in $SYS, as that of a client is. */
   bridgeStatus(client: ClientStatus, online: boolean, retain: boolean): void;
   /** The retained messages that may leave the gateway now; those whose check is pending are left out. */

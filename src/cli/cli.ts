@@ -72,6 +72,7 @@
 //   property.ts  `-D command identifier value`: MQTT 5.0 properties in mosquitto_pub/mosquitto_sub syntax
 //   pub.ts       `tidegate pub`: publishes messages, with the options of mosquitto_pub(1)
 //   sub.ts       `tidegate sub`: subscribes and prints messages, with the options of mosquitto_sub(1)
+//   unpack.ts    Turns a batch into the packets that its messages would have been, for `tidegate sub --unpack`
 // nng/
 //   body.ts     Parses and prints message bodies as text, hex or raw bytes
 //   nng.ts      `tidegate nng pub`, `sub`, `push`, `pull`, `pair` and `bus`: command-line SP peers

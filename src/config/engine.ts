@@ -37,6 +37,7 @@ function checkTopics(
   if (topics.rewrite.length > 0) cannot(topics, 'rewrite', 'passes topics on as they are');
   if (topics.auto_subscribe.length > 0) cannot(topics, 'auto_subscribe', 'has no automatic subscriptions');
   if (topics.exclusive_subscriptions) cannot(topics, 'exclusive_subscriptions', 'has no exclusive subscriptions');
+  if (topics.unpack.length > 0) cannot(topics, 'unpack', 'unpacks no batches');
   if (topics.delayed.enable) cannot(topics.delayed, 'enable', 'delays no messages');
   for (const quota of quotas.values()) if (quota.enable) cannot(quota, 'per', 'has no quotas');
   for (const rule of validation.values()) if (rule.enable) cannot(rule, 'topics', 'does not inspect payloads');

@@ -63,6 +63,7 @@ export class EnginePart implements Part {
     const isNew = this.made === null;
     this.made ??= await startEngine(config, this.parts, policies, quotas ?? null);
     const { broker } = this;
+    if (config.topics.unpack.length > 0) await broker.loadUnpacker?.();
     if (!isNew) this.noteRemounted(policies, transition.effects);
     return {
       commit: () => {

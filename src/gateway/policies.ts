@@ -28,7 +28,8 @@ export async function buildPolicies(
   const { topics, validation } = config;
   const mounts = new Map(config.listeners.map((one) => [one.name, one.mountPoint] as const));
   const mounted = config.listeners.some((one) => one.mountPoint !== '');
-  const named = topics.rewrite.length + topics.autoSubscribe.length > 0 || topics.exclusiveSubscriptions;
+  const named =
+    topics.rewrite.length + topics.autoSubscribe.length + topics.unpack.length > 0 || topics.exclusiveSubscriptions;
   if (!mounted && !named && !topics.delayed.enable && validation.length === 0) return null;
   const { TopicPolicies } = await import('../broker/policy/topics.ts');
   const { enable, maxDelaySeconds, maxMessages, maxBytes, maxShare } = topics.delayed;
@@ -40,6 +41,7 @@ export async function buildPolicies(
       delayed: enable
         ? { maxSeconds: maxDelaySeconds, messages: maxMessages, bytes: maxBytes, share: maxShare / 100 }
         : null,
+      unpack: topics.unpack.length === 0 ? undefined : { filters: topics.unpack, maxBytes: topics.unpackMaxSize },
       mounts,
       current,
     },

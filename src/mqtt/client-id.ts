@@ -8,5 +8,7 @@
 export const BRIDGE_SESSION = '\u0001';
 /** Prefix for pseudo-sessions that each hold one delayed message (broker/session/publish/delayed.ts). */
 export const DELAYED_SESSION = '\u0002delayed:';
+/** Prefix for pseudo-sessions that each hold a table (broker/tables.ts). */
+export const TABLE_SESSION = '\u0002table:';
 /** Prefix for the keys of stored queues that belong to no session (queued.ts). */
 export const NAMED_QUEUE = '\u0003';

@@ -16,6 +16,7 @@
 //   reason.ts            MQTT 5.0 reason codes (section 2.4) and their equivalents for older clients
 //   tcp-keep-alive.ts    Makes the TCP keep-alive of a connection follow its MQTT Keep Alive
 //   template.ts          Fills parts of a message into a topic template
+//   time-property.ts     The User Property that says when a gateway took a message, for one that may arrive days later
 //   topic-sets.ts        Topic Filters as sets of topics: containment and intersection
 //   topic.ts             Topic Names and Topic Filters: validation, levels, shared subscriptions and matching
 //   traceparent.ts       A message's W3C Trace Context, carried in the MQTT 5.0 User Property traceparent

@@ -3,6 +3,7 @@ import type { Target } from './engine/input.ts';
 
 export const TARGETS: Readonly<Record<string, () => Promise<Target>>> = {
   aclfile: async () => (await import('./acl-file.ts')).target,
+  batch: async () => (await import('./batch.ts')).batch,
   broker: async () => (await import('./broker.ts')).target,
   config: async () => (await import('./config.ts')).target,
   filter: async () => (await import('./filter.ts')).target,
@@ -42,6 +43,7 @@ export const TARGETS: Readonly<Record<string, () => Promise<Target>>> = {
 /** Inputs for the targets that are slow: each is about four seconds of a server core. */
 const RUNS: Readonly<Record<string, number>> = {
   aclfile: 4000,
+  batch: 6000,
   broker: 2000,
   conversation: 1000,
   documents: 6000,

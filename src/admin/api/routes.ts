@@ -1,10 +1,12 @@
 // The single list of all operations.
+
 import type { ClusterControl } from '../admin.ts';
 import { json } from '../http/answer.ts';
 import { type ApiRoute, route } from '../http/route.ts';
 import { ANY_OBJECT } from '../http/schema.ts';
 import { describe } from '../openapi/openapi.ts';
 import { ACCOUNT_ROUTES } from './accounts.ts';
+import { BATCH_ROUTES } from './batches.ts';
 import { CLIENT_ROUTES } from './clients.ts';
 import { CLUSTER_ROUTES, guarded } from './cluster.ts';
 import { CONFIGURATION_ROUTES } from './configuration.ts';
@@ -53,6 +55,7 @@ const OPERATIONS = [
   ...RETAINED_ROUTES,
   ...DELAYED_ROUTES,
   ...QUOTA_ROUTES,
+  ...BATCH_ROUTES,
   ...TOPIC_ROUTES,
   ...SPARKPLUG_ROUTES,
   ...HISTORY_ROUTES,

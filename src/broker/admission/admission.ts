@@ -3,14 +3,18 @@
 // with it. Contract: admit() never throws, reports its own drops, and delivers nothing unless it returns `accepted`.
 //
 // Map (made by `make docs`):
-//   follow.ts    Follows live messages through admission and to each receiver
-//   pipeline.ts  The admission pipeline: every check between a source and the router, in order
+//   batch-reader.ts  Decodes a batch and clears the topics of its messages: the steps of unpacking that may take time
+//   follow.ts        Follows live messages through admission and to each receiver
+//   pipeline.ts      The admission pipeline: every check between a source and the router, in order
+//   serials.ts       Remembers which messages of each box have been unpacked, to tell repeats and gaps
+//   unpacker.ts      Publishes the messages of a batch in its place, each with the rights of the batch's publisher
 
 import type { Access, Identity } from '../../auth/auth.ts';
 import type { DropCause } from '../../base/drops.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Deferred, PublishOutcome, Rejected } from '../../mqtt/outcome.ts';
 import type { Qos } from '../../mqtt/packet.ts';
+import type { BoxView } from '../broker.ts';
 import type { TopicPlan } from '../policy/policy.ts';
 import type { Route } from '../router/router.ts';
 
@@ -32,6 +36,8 @@ export interface Clearance {
   readonly plan: TopicPlan | null;
   /** With a plan: the topic as published. */
   readonly asked?: string;
+  /** If the plan says to unpack: the publisher, whose rights apply to the messages of the batch. */
+  readonly batchOf?: Submitter;
 }
 
 /**
@@ -91,7 +97,20 @@ export interface PathWatch {
   take(path: MessagePath): void;
 }
 
+export interface BatchUnpacker {
+  /**
+   * For a source that cannot submit a message again after `later`. Returns a promise for when to call once more, or
+   * null if admit() need not wait.
+   */
+  prepare(batch: Publication, submitter: Submitter): Promise<void> | null;
+  /** Called by admit(). Unlike a message, a batch that is not accepted may have been published in part. */
+  unpack(batch: Publication, submitter: Submitter, recourse: Recourse): PublishOutcome;
+  boxes(): BoxView[];
+}
+
 export interface Admitter {
+  /** null until topics.unpack is set. */
+  unpacker: BatchUnpacker | null;
   /** The clearances of a topic without a plan. Sources compare with them to cache a verdict as one bit. */
   readonly allowed: Clearance;
   readonly denied: Clearance;
@@ -109,6 +128,8 @@ export interface Admitter {
    * @param publication its topic is the plan's, if there is a plan
    */
   admit(publication: Publication, clearance: Clearance, recourse: Recourse, slot: RouteSlot | null): PublishOutcome;
+  /** Why admit() would fail now, or null. Delivers and reports nothing, but runs the checks of the payload. */
+  check(publication: Publication, clearance: Clearance, recourse: Recourse): Rejected | Deferred | null;
   /** Reports paths to `watch` until the returned function is called. */
   follow(watch: PathWatch): () => void;
   /** Counts and reports a failure of `count` messages (default 1) that do not reach admit(). */

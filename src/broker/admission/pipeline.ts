@@ -24,7 +24,7 @@ import {
 import { exceedsLevels, isTopicName } from '../../mqtt/topic.ts';
 import type { TopicPlan } from '../policy/policy.ts';
 import type { Core } from '../session/session.ts';
-import type { Admitter, Clearance, PathWatch, Recourse, RouteSlot, Submitter } from './admission.ts';
+import type { Admitter, BatchUnpacker, Clearance, PathWatch, Recourse, RouteSlot, Submitter } from './admission.ts';
 import { Follower } from './follow.ts';
 
 const DENIED: Rejected = { kind: 'rejected', reason: 'denied', reasonCode: NOT_AUTHORIZED };
@@ -120,6 +120,7 @@ export class Pipeline implements Admitter {
   readonly undecided: Clearance = { rejection: UNDECIDED, plan: null };
   /** Set by the engine before the first message: the pipeline is itself a part of it. */
   declare core: Core;
+  unpacker: BatchUnpacker | null = null;
   private readonly warn: Log;
   private follower: Follower | null = null;
 
@@ -147,7 +148,8 @@ export class Pipeline implements Admitter {
     const verdict =
       access === null ||
       ((!submitter.absent || access.vouches(identity)) && access.authorizer.publish(identity, topic, qos, retain));
-    return typeof verdict === 'boolean' ? this.clearance(verdict, plan, asked) : this.awaited(verdict, plan, asked);
+    if (typeof verdict === 'boolean') return this.clearance(verdict, plan, asked, submitter);
+    return this.awaited(verdict, plan, asked, submitter);
   }
 
   admit(publication: Publication, clearance: Clearance, recourse: Recourse, slot: RouteSlot | null): PublishOutcome {
@@ -159,6 +161,20 @@ export class Pipeline implements Admitter {
     // rules must be in the journal before that, or a crash could keep the one and lose the others.
     if (publication.derivers !== null) for (const deriver of publication.derivers) deriver.flush();
     return outcome;
+  }
+
+  check(publication: Publication, { rejection, plan }: Clearance, recourse: Recourse): Rejected | Deferred | null {
+    const { core } = this;
+    if (rejection !== null) return rejection;
+    for (const step of MESSAGE_STEPS) {
+      // This step would take the message.
+      if (step === delay && plan !== null && plan.delaySeconds > 0) return null;
+      const outcome = step(core, publication, plan, recourse);
+      if (outcome !== null && outcome.kind !== 'accepted') return outcome;
+    }
+    const { router } = core;
+    const refusal = publication.qos === 0 ? null : router.refusal(publication, router.route(publication.topic));
+    return refusal === null ? null : deferred(refusal);
   }
 
   follow(watch: PathWatch): () => void {
@@ -185,6 +201,7 @@ export class Pipeline implements Admitter {
     if (clearance.rejection !== null) return this.fail(publication, clearance.rejection, recourse);
     if (!isPlain(core, publication, plan)) {
       if (plan?.rewritten === true) core.stats.rewrittenPublish++;
+      if (clearance.batchOf && this.unpacker) return this.unpacker.unpack(publication, clearance.batchOf, recourse);
       for (const step of MESSAGE_STEPS) {
         const outcome = step(core, publication, plan, recourse);
         if (outcome !== null)
@@ -227,13 +244,18 @@ export class Pipeline implements Admitter {
     return failure;
   }
 
-  private clearance(may: boolean, plan: TopicPlan | null, asked: string): Clearance {
+  private clearance(may: boolean, plan: TopicPlan | null, asked: string, submitter: Submitter): Clearance {
     if (plan === null) return may ? this.allowed : this.denied;
-    return { rejection: may ? null : DENIED, plan, asked };
+    return { rejection: may ? null : DENIED, plan, asked, batchOf: may && plan.unpack ? submitter : undefined };
   }
 
   /** Apart from clear(), which would otherwise allocate this closure's context on every call. */
-  private awaited(verdict: Promise<boolean>, plan: TopicPlan | null, asked: string): Promise<Clearance> {
-    return verdict.then((may) => this.clearance(may, plan, asked));
+  private awaited(
+    verdict: Promise<boolean>,
+    plan: TopicPlan | null,
+    asked: string,
+    submitter: Submitter,
+  ): Promise<Clearance> {
+    return verdict.then((may) => this.clearance(may, plan, asked, submitter));
   }
 }

@@ -4,7 +4,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Identity } from '../../auth/auth.ts';
 import { within } from '../../base/clock.ts';
-import { BRIDGE_SESSION, DELAYED_SESSION } from '../../mqtt/client-id.ts';
+import { BRIDGE_SESSION, DELAYED_SESSION, TABLE_SESSION } from '../../mqtt/client-id.ts';
 import { Hold, type Origin, Publication } from '../../mqtt/message.ts';
 import { ADMINISTRATIVE_ACTION, QUOTA_EXCEEDED, SERVER_SHUTTING_DOWN, UNSPECIFIED_ERROR } from '../../mqtt/reason.ts';
 import { EXCLUSIVE_PREFIX, isShared, matches } from '../../mqtt/topic.ts';
@@ -12,7 +12,7 @@ import type { Queue } from '../../queue/queue.ts';
 import type { RestoredSession } from '../../store/store.ts';
 import type { Connection } from '../../transport/transport.ts';
 import { EngineBase, type EngineOptions } from '../base.ts';
-import type { ClientView, DelayedView, Engine, ListenerContext, Preset } from '../broker.ts';
+import type { BoxView, ClientView, DelayedView, Engine, ListenerContext, Preset } from '../broker.ts';
 import { nativeView } from '../client-views.ts';
 import { bequeathAll, ENDED, endedClientId, type Heir } from '../delivery/leftovers.ts';
 import { declareSessionBooks } from '../metrics.ts';
@@ -75,6 +75,7 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     for (const one of restored.sessions) {
       const { clientId } = one.session;
       if (clientId.startsWith(DELAYED_SESSION)) delayed.push(one);
+      else if (clientId.startsWith(TABLE_SESSION)) this.tables.restore(one);
       else (clientId.startsWith(BRIDGE_SESSION) ? this.bridgeSessions : clients).push(one);
     }
     this.sessions.restore(clients);
@@ -155,6 +156,15 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
         );
     }
     core.turn.leave();
+  }
+
+  async loadUnpacker(): Promise<void> {
+    const { Unpacker } = await import('../admission/unpacker.ts');
+    this.core.admission.unpacker ??= new Unpacker(this.core, this.tables, this.options.metrics);
+  }
+
+  boxes(): BoxView[] {
+    return this.core.admission.unpacker?.boxes() ?? [];
   }
 
   /** Replaces the quotas; clients keep what they already have. */

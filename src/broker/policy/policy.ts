@@ -35,6 +35,8 @@ export interface TopicPlan {
   readonly checks: PayloadChecks | null;
   /** A rewrite rule has changed the topic. */
   readonly rewritten: boolean;
+  /** Its messages are batches, whose contents are published in their place. */
+  readonly unpack?: boolean;
 }
 
 /** The policy for one client. */
@@ -60,6 +62,8 @@ export interface Policies {
   readonly exclusive: boolean;
   /** Limits on delayed messages; null = disabled. */
   readonly delayed: DelayedLimits | null;
+  /** The largest size of a batch after inflating. */
+  readonly unpackMaxBytes: number;
 }
 
 export interface DelayedLimits {

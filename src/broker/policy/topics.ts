@@ -4,7 +4,7 @@ import type { Absentees, Identity } from '../../auth/auth.ts';
 import type { TopicsConfig } from '../../config/config.ts';
 import type { SubscriptionRequest } from '../../mqtt/packet.ts';
 import { NOT_AUTHORIZED, TOPIC_FILTER_INVALID, TOPIC_NAME_INVALID } from '../../mqtt/reason.ts';
-import { EXCLUSIVE_PREFIX, isShared, isTopicFilter, isTopicName, parseShare } from '../../mqtt/topic.ts';
+import { EXCLUSIVE_PREFIX, isShared, isTopicFilter, isTopicName, matches, parseShare } from '../../mqtt/topic.ts';
 import { isDelayed, parseDelayed } from './delayed-topic.ts';
 import { type Names, withNames } from './naming.ts';
 import type { PayloadRules } from './payload.ts';
@@ -18,6 +18,7 @@ export interface TopicOptions {
   readonly autoSubscribe: readonly AutoSubscription[];
   readonly exclusive: boolean;
   readonly delayed: DelayedLimits | null;
+  readonly unpack?: { readonly filters: readonly string[]; readonly maxBytes: number };
   /** Mount points by the name of the listener, with %c and %u. */
   readonly mounts: ReadonlyMap<string, string>;
   /** Follows a listener that has been renamed since the client connected. */
@@ -27,6 +28,7 @@ export interface TopicOptions {
 export class TopicPolicies implements Policies {
   readonly exclusive: boolean;
   readonly delayed: DelayedLimits | null;
+  readonly unpackMaxBytes: number;
   private readonly options: TopicOptions;
   private readonly payloads: PayloadRules | null;
 
@@ -35,6 +37,7 @@ export class TopicPolicies implements Policies {
     this.payloads = payloads;
     this.exclusive = options.exclusive;
     this.delayed = options.delayed;
+    this.unpackMaxBytes = options.unpack?.maxBytes ?? 0;
   }
 
   of(identity: Identity): ClientPolicy | null {
@@ -45,7 +48,7 @@ export class TopicPolicies implements Policies {
     const subscribes = new Rewriter(rewrite, 'subscribe', listener, identity);
     const own = autoSubscribe.filter((one) => one.listener === '' || one.listener === listener);
     const plain = mount === '' && publishes.empty && subscribes.empty && own.length === 0;
-    if (plain && this.payloads === null && this.delayed === null) return null;
+    if (plain && this.payloads === null && this.delayed === null && this.options.unpack === undefined) return null;
     return new OneClient(this, mount, publishes, subscribes, subscriptionsOf(own, identity));
   }
 
@@ -67,8 +70,9 @@ export class TopicPolicies implements Policies {
     if (topic !== raw && (named === '' || !isTopicName(topic))) return refused(raw, TOPIC_NAME_INVALID);
     const checks = this.payloads?.of(topic) ?? null;
     const delaySeconds = parsed?.seconds ?? 0;
-    if (topic === raw && checks === null) return null;
-    return { topic, refusal: 0, delaySeconds, checks, rewritten: named !== asked };
+    const unpack = !delayed && this.options.unpack?.filters.some((filter) => matches(filter, topic));
+    if (topic === raw && checks === null && !unpack) return null;
+    return { topic, refusal: 0, delaySeconds, checks, rewritten: named !== asked, unpack };
   }
 }
 

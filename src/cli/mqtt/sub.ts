@@ -1,5 +1,6 @@
 // `tidegate sub`: subscribes and prints messages, with the options of mosquitto_sub(1). Exits with 0 after -C messages
 // or on SIGTERM or SIGINT; with 1 if refused, or if -W seconds pass first. Once connected, it reconnects indefinitely.
+
 import type { EventEmitter } from 'node:events';
 import { type Command, InvalidArgumentError } from 'commander';
 import type { IPublishPacket, MqttClient } from 'mqtt';
@@ -12,6 +13,7 @@ import { openClient, Unacknowledged } from './client.ts';
 import { formatter } from './format.ts';
 import { type ClientSettings, clientSettings, type MqttFlags, mqttOptions, whole } from './options.ts';
 import { quietly } from './pub.ts';
+import { unpacked } from './unpack.ts';
 
 export interface SubFlags extends MqttFlags {
   readonly topic: readonly string[];
@@ -20,6 +22,7 @@ export interface SubFlags extends MqttFlags {
   readonly count?: number;
   readonly format?: string;
   readonly verbose?: boolean;
+  readonly unpack?: boolean;
   readonly pretty?: boolean;
   /** commander's form of -N, --no-end: false when it is given. */
   readonly end: boolean;
@@ -88,20 +91,28 @@ class Printer {
   take(packet: IPublishPacket): boolean {
     if (this.flags.retainedOnly === true && !packet.retain) this.end();
     if (this.over) return false;
-    this.print(packet);
+    if (packet.retain && !this.flags.stale) return true;
+    // A batch is acknowledged as a whole, so all its messages are printed, even beyond -C.
+    const packets = this.flags.unpack === true ? unpacked(packet, (text) => this.warn(text)) : [packet];
+    for (const one of packets) this.print(one, one === packet);
     return true;
   }
 
-  private print(packet: IPublishPacket): void {
+  private warn(text: string): void {
+    if (this.flags.quiet !== true) this.io.stderr.write(`tidegate: ${text}\n`);
+  }
+
+  /** @param own the broker has sent it as a message of its own, not in a batch */
+  private print(packet: IPublishPacket, own: boolean): void {
     const { flags } = this;
-    if (packet.retain && !flags.stale) return;
     if (flags.filterOut.some((filter) => matches(filter, packet.topic))) return;
-    if (flags.removeRetained === true && packet.retain) this.client.publish(packet.topic, '', { retain: true, qos: 1 });
+    if (flags.removeRetained === true && own && packet.retain)
+      this.client.publish(packet.topic, '', { retain: true, qos: 1 });
     if (flags.randomFilter < 100 && Math.random() * 100 >= flags.randomFilter) return;
     try {
       this.io.stdout.write(this.show(packet, this.now()));
     } catch (error) {
-      if (flags.quiet !== true) this.io.stderr.write(`tidegate: ${errorText(error)}\n`);
+      this.warn(errorText(error));
       return;
     }
     this.seen++;
@@ -241,6 +252,7 @@ export function registerSub(program: Command, context: Context): void {
       '-F, --format <format>',
       'output format: %t topic, %p payload, %x hex, %q %r %m %l, %j JSON, %I time, %P user properties ...',
     )
+    .option('--unpack', "print the messages of a bridge's batch in its place")
     .option('--pretty', 'JSON on several lines')
     .option('-N, --no-end', 'do not print a newline after each message')
     .option('-E, --exit-after-sub', 'exit when the subscriptions are acknowledged')

@@ -83,6 +83,17 @@ export const TOPICS = block(
       default: false,
       text: '$exclusive/<filter> is granted to one client at a time; others get 0x97.',
     }),
+    unpack: list(text({ text: 'Topic filter.', check: checkTopicFilter }), {
+      single: true,
+      text: 'Topics on which bridges send batches. The messages of a batch are published in its place.',
+      example: ['batches/+'],
+    }),
+    unpack_max_size: size({
+      default: '16MB',
+      min: 1024,
+      max: 268_435_460,
+      text: 'Largest size of a batch after decompression.',
+    }),
     delayed: block(
       {
         enable: flag({

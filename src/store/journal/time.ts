@@ -2,7 +2,7 @@
 // process. Pure. The wall clock is only partly trusted: boards without a battery start in 1970, and clocks get
 // adjusted. Within one boot, uptime gives the exact answer; across boots it is a lower bound, which the wall clock may
 // raise up to a limit.
-import type { Boot } from '../../base/clock.ts';
+import { type Boot, PLAUSIBLE_MS } from '../../base/clock.ts';
 
 /** A moment on all clocks. */
 export interface Moment {
@@ -15,8 +15,6 @@ export interface Noted extends Moment {
   readonly steadyMs: number;
 }
 
-/** A wall clock earlier than this (1 January 2023) has not been set. */
-const PLAUSIBLE_MS = Date.UTC(2023, 0, 1);
 /** Longer downtimes are implausible: the clock was wrong then or is wrong now. */
 export const LONGEST_REST_MS = 366 * 24 * 3600 * 1000;
 

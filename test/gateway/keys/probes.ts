@@ -25,7 +25,7 @@ export const UNPROBED: readonly (readonly [RegExp, string])[] = [
   [/^auth\.(jwt|ldap|http_auth|dynamic_security|scram_file|acl.*group)/, 'needs a service: test/auth reloads it'],
   [/^auth\.acl\.rules\.\[\]\.(and|or)\./, 'the list of rules is replaced as a whole'],
   [
-    /^bridges\.mqtt\.\*\.(preset|proxy_url|sas|tcp|will|conn_properties|hybrid)/,
+    /^bridges\.mqtt\.\*\.(preset|proxy_url|sas|tcp|will|conn_properties|batch|timestamps|hybrid)/,
     'replaces the bridge, as keepalive does',
   ],
   [/^bridges\.mqtt\.\*\.(\w+_timeout|backoff_max|max_inflight|max_recv_|resend_)/, 'likewise'],
@@ -33,6 +33,7 @@ export const UNPROBED: readonly (readonly [RegExp, string])[] = [
   [/^bridges\.nng\.\w+\.\*\.(send_buffer|overflow|recv_max_size|resend_after)/, 'likewise'],
   [/^bridges\.nng\.\w+\.\*\.(preset|mode|(?!pub|sub)\w+_url)$/, 'moves the endpoints, as pub_url and sub_url do'],
   [/\.(dead_letters|response_filter|subscription\.\[\]\.stored)$/, 'needs a peer that does more than these'],
+  [/^topics\.unpack_max_size/, 'needs a batch: see test/broker/admission/unpacker.test.ts'],
   [/^proxy\.\*\.(?!limit_|max_connections|enable)/, 'the rules are built again for the next client; only counts stay'],
   [/^upstreams\.\*\.(?!servers\.\[\]\.(addr|down|max_conns))/, 'needs several servers: see test/proxy/upstream'],
   [/^webhook\.(pool_size|cancel_timeout|queue|proxy_url|batch\.interval)/, 'replaces the webhook, as url does'],
@@ -354,6 +355,7 @@ const topics: Probe = {
       listener: ['', 'tcp.x'],
     }),
     exclusive_subscriptions: [],
+    unpack: [[], ['dd/x']],
     ...below('delayed', {
       enable: [],
       max_delay: [20, 40],

@@ -128,6 +128,7 @@ export class Inbound {
     const minimal = frame.bodyStart === frame.packetStart + 2 || buffer[frame.bodyStart - 1] !== 0;
     publication.packetStart = minimal && scan.topicEnd > scan.topicStart ? frame.packetStart : -1;
     if (this.decoded !== null) this.useProperties(this.decoded);
+    if (names.clearance.plan !== null && this.awaitsBatch(publication)) return WAIT;
     if (scan.qos === 0) {
       const plain = !scan.retain && !scan.hasProperties && publication.packetStart >= 0;
       const { admission } = this.core;
@@ -192,6 +193,30 @@ export class Inbound {
     this.names.close();
   }
 
+  // ---- batches
+
+  private get isBatch(): boolean {
+    return this.names.clearance.plan?.unpack === true;
+  }
+
+  /** Whether the message is a batch that is still being read. */
+  private awaitsBatch(publication: Publication): boolean {
+    const { names } = this;
+    const isDuplicate = publication.qos === 2 && this.exchanges.has(publication.packetId);
+    if (names.clearance.batchOf === undefined || isDuplicate) return false;
+    names.waiting = this.core.admission.unpacker?.prepare(publication, names) ?? null;
+    return names.waiting !== null;
+  }
+
+  /** The messages of a batch count towards the client's quota like its others. */
+  private submitBatch(publication: Publication): PublishOutcome {
+    const { admission, stats } = this.core;
+    const { received } = stats;
+    const outcome = admission.admit(publication, this.names.clearance, publication.qos > 0 ? 'tells' : 'none', null);
+    this.session.messagesIn += stats.received - received;
+    return outcome;
+  }
+
   // ---- QoS
 
   private atLeastOnce(publication: Publication, topic: KnownTopic): void {
@@ -248,7 +273,9 @@ export class Inbound {
     // No acknowledgement can say that RETAIN has been turned off since CONNACK: the message goes without it.
     const mayTell = publication.qos > 0 && (!publication.retain || this.core.limits.retainAvailable);
     const recourse = mayTell && (this.five || this.mayClose()) ? 'tells' : 'none';
-    const outcome = this.core.admission.admit(publication, this.names.clearance, recourse, topic);
+    const outcome = this.isBatch
+      ? this.submitBatch(publication)
+      : this.core.admission.admit(publication, this.names.clearance, recourse, topic);
     if (outcome.kind === 'rejected' && outcome.reason === 'denied') this.afterDenial();
     return outcome;
   }
@@ -256,10 +283,11 @@ export class Inbound {
   /**
    * Before 5.0 a failure can only be reported by closing the connection, which acks.ts does for any reason code. That
    * suits a message to try later. A rejected one is acknowledged instead [MQTT-3.3.5-2 of 3.1.1], but see mayClose().
+   * A rejected batch is not, since its good messages would be lost with the bad one.
    */
   private reasonCodeOf(outcome: PublishOutcome): number {
     if (outcome.kind === 'accepted') return outcome.heard || !this.five ? SUCCESS : NO_MATCHING_SUBSCRIBERS;
-    if (outcome.kind === 'later' || this.five) return outcome.reasonCode;
+    if (outcome.kind === 'later' || this.five || this.isBatch) return outcome.reasonCode;
     if (outcome.reasonCode !== QUOTA_EXCEEDED || !this.mayClose()) return SUCCESS;
     this.core.caps.closing(this.session.clientId);
     return QUOTA_EXCEEDED;

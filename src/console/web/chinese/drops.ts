@@ -47,6 +47,7 @@ export const DROP_WORDS: Readonly<Record<string, string>> = {
   'The source of permissions did not answer': '权限来源没有应答',
   'The topic is not valid, or was not valid after rewriting': '主题无效，或重写后无效',
   'The payload is larger than the limit': '载荷超过大小上限',
+  'The batch, or a message in it, is damaged or too large': '批次或其中的消息已损坏或过大',
   'The payload failed a validation rule': '载荷未通过校验规则',
   'The publisher exceeded its quota': '发布者超出配额',
   'Retained messages are turned off': '保留消息已关闭',

@@ -224,6 +224,9 @@ export const BROKER_KEYS: Readonly<Record<string, string>> = {
     '$exclusive/<filter> 同一时间只授予一个客户端；其他客户端得到 0x97。',
   'Publish messages on $delayed/<seconds>/<topic> that many seconds later on <topic>.':
     '将 $delayed/<seconds>/<topic> 上的消息在相应秒数后发布到 <topic>。',
+  'Topics on which bridges send batches. The messages of a batch are published in its place.':
+    '桥接发送批次所用的主题。批次中的消息将代替批次本身发布。',
+  'Largest size of a batch after decompression.': '批次解压后的最大大小。',
   'Longest delay.': '最长延迟。',
   'Maximum number of pending delayed messages.': '同时存在的延迟消息数。',
   'Bytes of all delayed messages.': '所有延迟消息的字节数。',
