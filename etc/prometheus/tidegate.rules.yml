@@ -233,3 +233,23 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} and its standby have different configurations"
           description: "A take-over would change what the broker does. Make the files equal and reload both."
+      - alert: TidegateSiteDown
+        expr: tidegate_site_up == 0
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: "Site {{ $labels.site }} is offline or has stopped reporting"
+          description: "tidegate sites shows its last report. If the site is gone for good, run tidegate sites forget."
+      - alert: TidegateSiteDegraded
+        expr: tidegate_site_degraded > 0 and tidegate_site_up == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "A part of site {{ $labels.site }} does not work"
+          description: "tidegate ctl --site {{ $labels.site }} status says which."
+      - alert: TidegateSiteCertificateExpires
+        expr: tidegate_site_certificate_expires_timestamp_seconds - time() < 30 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "A certificate of site {{ $labels.site }} expires within 30 days"
+          description: "Send a new one with tidegate sites rollout --certificates while the site can still connect."

@@ -6,6 +6,7 @@ import { RULE_METRICS } from '../../src/addons/rules/metrics.ts';
 import { SPARKPLUG_METRICS } from '../../src/addons/sparkplug/metrics.ts';
 import { TRACING_METRICS } from '../../src/addons/tracing/metrics.ts';
 import { WEBHOOK_METRICS } from '../../src/addons/webhook/webhook.ts';
+import { SITE_METRICS } from '../../src/admin/sites/collector.ts';
 import { HOOK_FAILURES } from '../../src/auth/hooks.ts';
 import type { MetricSpec } from '../../src/base/metrics.ts';
 import { BRIDGE_METRICS } from '../../src/bridge/counters.ts';
@@ -29,6 +30,7 @@ const LABELS: Readonly<Record<string, readonly string[]>> = {
   [PROXY_METRICS.connack.name]: ['proxy', 'code'],
   [SPARKPLUG_METRICS.online.name]: ['group', 'node', 'device'],
   [SPARKPLUG_METRICS.value.name]: ['group', 'node', 'device', 'metric'],
+  ...Object.fromEntries(Object.values(SITE_METRICS).map(({ name }) => [name, ['site']])),
   [CERTIFICATE_METRICS.expires.name]: ['key'],
   [HOOK_FAILURES.name]: ['hook', 'why'],
   [PAYLOAD_CHECKS.name]: ['check', 'outcome'],
@@ -74,6 +76,7 @@ function collect(gateway: Gateway): Row[] {
     WEBHOOK_METRICS,
     TRACING_METRICS,
     SPARKPLUG_METRICS,
+    SITE_METRICS,
     PROXY_METRICS,
     UPSTREAM_METRICS,
     REDIS_METRICS,

@@ -24,7 +24,10 @@ export const CHAPTERS: readonly Chapter[] = [
   { title: 'Guides: secure', pages: within('guides', 'tls users accounts quotas hardening') },
   {
     title: 'Guides: operate',
-    pages: within('guides', 'console monitoring tracing changes backup standby upgrade troubleshooting message-path'),
+    pages: within(
+      'guides',
+      'console monitoring tracing changes sites backup standby upgrade troubleshooting message-path',
+    ),
   },
   {
     title: 'Concepts',

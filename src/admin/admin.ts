@@ -98,6 +98,7 @@ import type { BridgeControl } from './bridge-control.ts';
 import type { ApiProblem, Caution, ChangeResult, Json, JsonObject } from './document.ts';
 import type { PastControl } from './past-control.ts';
 import type { QueueControl } from './queue-control.ts';
+import type { SiteReport, SiteRow } from './sites/report.ts';
 
 export type {
   BridgeControl,
@@ -227,6 +228,8 @@ export interface ConfigControl {
    * Sets single keys ("mqtt.max_packet_size") until the next restart, or with `keep` in tidegate.d too; all or nothing.
    */
   set(values: ReadonlyMap<string, string | number | boolean>, keep?: boolean, caution?: Caution): Promise<ChangeResult>;
+  /** Lays a part of a configuration over the kept changes, and applies it; absent if unsupported. */
+  patch?(patch: JsonObject, caution: Caution): Promise<ChangeResult>;
   /** Keeps, or takes back, the changes that wait for a confirmation; absent if unsupported. */
   confirm?(): Promise<ChangeResult>;
   revert?(): Promise<ChangeResult>;
@@ -373,6 +376,13 @@ export interface ClusterControl {
   handOver(to: string | null): Promise<{ readonly successor: string } | { readonly refused: string }>;
 }
 
+export interface SitesControl {
+  /** This gateway's own report; null without a `site` block. */
+  report(): SiteReport | null;
+  /** Worst first; null unless `sites.enable` is set. */
+  list(): readonly SiteRow[] | null;
+}
+
 export interface ConsoleOptions {
   readonly version: string;
   readonly nodeName: string;
@@ -396,6 +406,7 @@ export interface ConsoleOptions {
   readonly loginsFile?: string | null;
   /** Stored history; absent or null = none. */
   readonly past?: () => PastControl | null;
+  readonly sites?: SitesControl;
   readonly sparkplug?: SparkplugAccess;
   /** Reads the files of http_server.tls. Rejects with TRANSPORT-TLS. */
   httpsContext(tls: TlsServerOptions): Promise<HttpsContext>;

@@ -138,6 +138,7 @@ export class EventFeed {
   }
 
   start(): void {
+    if (this.timers.length > 0) return;
     const { broker, clock, logTail } = this.options;
     this.endings.push(broker.onEvent((event) => this.tell(event.kind, eventFields(event))));
     if (logTail !== null) {

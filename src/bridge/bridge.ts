@@ -57,7 +57,7 @@ import type { PipeView } from '../sp/sp.ts';
 import type { TlsClientOptions, TlsServerOptions } from '../transport/transport.ts';
 import type { MqttBridgeOptions } from './mqtt/options.ts';
 
-export type { MqttBridgeOptions } from './mqtt/options.ts';
+export type { ChannelLink, ChannelUser, MqttBridgeOptions } from './mqtt/options.ts';
 
 // The options are the keys of config/schema/nng.ts and are documented there.
 /** Which behaviour applies where sources disagree: the documented one, or that of the given NanoMQ version. */

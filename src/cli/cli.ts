@@ -153,6 +153,11 @@ const COMMANDS: readonly CommandRow[] = [
     load: async () => (await import('./ctl/ctl.ts')).registerCtl,
   },
   {
+    name: 'sites',
+    summary: 'list and change many gateways through their broker',
+    load: async () => (await import('./sites/sites.ts')).registerSites,
+  },
+  {
     name: 'convert',
     summary: 'convert a configuration, import others',
     load: async () => (await import('./convert.ts')).registerConvert,

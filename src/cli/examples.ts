@@ -28,7 +28,7 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'nng respond': ['tidegate nng respond --dial tcp://127.0.0.1:9907 --data here'],
   bench: ['tidegate bench -p 1883 --pubs 4 --subs 4 --seconds 10', 'tidegate bench --topic plant/load --qos 1 --json'],
   ctl: ['tidegate ctl status', 'tidegate ctl --url https://gateway:8081 --user admin --password-file pw clients'],
-  'ctl status': ['tidegate ctl status', 'tidegate ctl status --json'],
+  'ctl status': ['tidegate ctl status', 'tidegate ctl --site plant-7 status --json'],
   'ctl clients': ['tidegate ctl clients --search pump --state connected'],
   'ctl kick': ['tidegate ctl kick pump-7 --session'],
   'ctl bridges': ['tidegate ctl bridges'],
@@ -123,6 +123,15 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'ctl store': ['tidegate ctl store'],
   'ctl store backup': ['tidegate ctl store backup /var/backups/tidegate.db'],
   'ctl top': ['tidegate ctl top', 'tidegate ctl top --json --count 1'],
+  sites: [
+    'tidegate sites --broker mqtts://hub.example.org:8884 --user desk --password-file pw',
+    "tidegate sites --only 'plant-*' --json",
+  ],
+  'sites rollout': [
+    'tidegate sites rollout change.conf --dry-run',
+    'tidegate sites rollout --certificates renewed --signing-key anna.key',
+  ],
+  'sites forget': ['tidegate sites forget plant-7'],
   convert: [
     'tidegate convert /etc/mosquitto/mosquitto.conf -o tidegate.conf',
     'tidegate convert tidegate.conf --to toml',

@@ -129,6 +129,7 @@ import type { METRICS } from './schema/metrics.ts';
 import type { MQTT } from './schema/mqtt.ts';
 import type { PERSISTENCE } from './schema/persistence.ts';
 import type { RECORD } from './schema/record.ts';
+import type { SITE, SITES } from './schema/sites.ts';
 import type { SPARKPLUG } from './schema/sparkplug.ts';
 import type { TRACING } from './schema/tracing.ts';
 import type { WEBHOOK } from './schema/webhook.ts';
@@ -238,6 +239,8 @@ export interface Config {
   readonly bridges: BridgesConfig;
   readonly proxy: readonly ProxyConfig[];
   readonly upstreams: readonly UpstreamConfig[];
+  readonly site: SiteConfig | null;
+  readonly sites: Effective<ValueOf<typeof SITES>>;
   readonly httpServer: HttpServerConfig | null;
   readonly metrics: MetricsConfig | null;
   readonly webhook: WebhookConfig | null;
@@ -287,3 +290,5 @@ export interface Loaded {
   readonly insteadOf?: Loaded;
   readonly snapshot?: DiskSnapshot;
 }
+
+export type SiteConfig = Effective<NonNullable<ValueOf<typeof SITE>>>;

@@ -163,7 +163,8 @@ function read<B, T>(key: Key<B>, document: Tree, current: Tree | null, build: (b
   return { ok: true, value, tree: shown(false), masked: shown(true), warnings, node };
 }
 
-function toNode(value: TreeValue, path: string, depth: number, sink: Sink): Node {
+/** A JSON value as a node of the parse tree. */
+export function toNode(value: TreeValue, path: string, depth: number, sink: Sink): Node {
   if (depth > MAX_DEPTH) {
     sink.problem(PLACE, path, `more than ${MAX_DEPTH} levels`);
     return textNode('', PLACE);

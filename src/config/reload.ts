@@ -33,6 +33,8 @@ const WHOLE = [
   ['record', 'record'],
   ['sparkplug', 'sparkplug'],
   ['http_server', 'httpServer'],
+  ['site', 'site'],
+  ['sites', 'sites'],
   ['metrics', 'metrics'],
   ['webhook', 'webhook'],
   ['tracing', 'tracing'],
@@ -142,6 +144,7 @@ function same(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
   if (a instanceof RegExp || b instanceof RegExp) return String(a) === String(b);
+  if (a instanceof Map && b instanceof Map) return same([...a], [...b]);
   const x = Object.entries(a).filter(isSetting);
   const y = new Map(Object.entries(b).filter(isSetting));
   return x.length === y.size && x.every(([key, value]) => y.has(key) && same(value, y.get(key)));

@@ -1,7 +1,7 @@
 // The part that runs the bridges: wires up their supervisor, and reports them to $SYS and the log. The addresses they
 // listen on are made sure of by addresses.ts, their certificates by certificates.ts. Nothing is dialled, and no stored
 // queue is touched, before the first commit.
-import type { BridgeType } from '../bridge/bridge.ts';
+import type { BridgeType, ChannelUser } from '../bridge/bridge.ts';
 import { MqttBridges } from '../bridge/mqtt/bridges.ts';
 import type { Taps } from '../bridge/nng/taps.ts';
 import { Supervisor } from '../bridge/supervisor.ts';
@@ -17,13 +17,14 @@ import { remoteDialing } from './transports.ts';
 export interface BridgingParts extends Common {
   readonly broker: () => Engine;
   readonly taps: Taps;
+  readonly channelUser: ChannelUser;
   /** The built-in SP driver. */
   readonly native: SpDriver;
 }
 
 export class BridgesPart implements Part {
   readonly name = 'bridges';
-  readonly reads = ['bridges', 'mqtt'] as const;
+  readonly reads = ['bridges', 'mqtt', 'site'] as const;
   supervisor: Supervisor | null = null;
   private readonly parts: BridgingParts;
 
@@ -36,7 +37,8 @@ export class BridgesPart implements Part {
     for (const { type, name, enable } of before === null ? [] : bridgeOptions(before.config)) {
       const path = bridgePath(type, name);
       const differs = restarts(valueAt(before?.tree ?? {}, path), valueAt(next.tree, path));
-      if (differs || (enable && type === 'mqtt' && isResized)) effects.restarts.push(path.join('.'));
+      const reconnects = isResized || siteOn(name, before?.config) !== siteOn(name, next.config);
+      if (differs || (enable && type === 'mqtt' && reconnects)) effects.restarts.push(path.join('.'));
     }
     return {
       commit: () => {
@@ -65,6 +67,11 @@ export function bridgePath(type: BridgeType, name: string): string[] {
   return type === 'mqtt' ? ['bridges', 'mqtt', name] : ['bridges', 'nng', type, name];
 }
 
+/** The site that an MQTT bridge carries, which is part of its will. */
+function siteOn(bridge: string, config: Config | undefined): string | null {
+  return config?.site?.bridge === bridge ? `${config.site.topicPrefix}/${config.site.name}` : null;
+}
+
 /** Whether a running bridge may lose its connections: more than its rules differs. */
 function restarts(before: TreeValue | undefined, after: TreeValue | undefined): boolean {
   if (!isTree(before) || before.enable === false) return false;
@@ -80,7 +87,7 @@ function makeBridges(config: Config, parts: BridgingParts): Supervisor {
   const names = config.bridges.mqtt.map((bridge) => bridge.name);
   const shared = { broker, clock, turn, log, metrics };
   const mqtt = new MqttBridges(
-    { ...remoteDialing(), ...shared, journal, queues: broker.queues, sessions, pool },
+    { ...remoteDialing(), ...shared, journal, queues: broker.queues, sessions, pool, channelUser: parts.channelUser },
     names,
   );
   const retained = broker.releasedRetained.bind(broker);

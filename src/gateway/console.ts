@@ -1,14 +1,17 @@
 // Wires up the HTTP servers: console and REST API (http_server), Prometheus (metrics). Loaded only when one is
-// configured at the start. Adapts the running gateway to the seam of admin/, which makes all authorization decisions.
+// configured at the start, or for a site. Adapts the running gateway to the seam of admin/, which makes all
+// authorization decisions.
 import { hostname } from 'node:os';
 import type { SparkplugAccess } from '../addons/sparkplug/sparkplug.ts';
 import type {
   BridgeControl,
   CertificateView,
+  HttpSettings,
   JsonObject,
   LogTailView,
   QueueControl,
   RuleControl,
+  SitesControl,
 } from '../admin/admin.ts';
 import type { HttpServer } from '../admin/http/server.ts';
 import type { ProcessMetrics } from '../admin/metrics/process.ts';
@@ -53,7 +56,20 @@ export interface WebParts extends Common {
   /** null: no history is kept. */
   readonly past: () => ArchiveWiring | null;
   readonly sparkplug: SparkplugAccess;
+  readonly sites: SitesControl;
 }
+
+/** The settings of a site without http_server. Its API has no address and no users, and admin/sites limits it. */
+const UNBOUND: HttpSettings = {
+  host: '',
+  port: 0,
+  tls: null,
+  maxBodyBytes: 0,
+  maxRequests: 0,
+  authType: 'basic',
+  users: [],
+  jwt: null,
+};
 
 /** The sampled metrics that are monotonic counters. */
 const COUNTERS = [
@@ -124,19 +140,22 @@ export class Web {
 
   async stop(deadlineMs: number): Promise<void> {
     await this.metricsServer?.stop(deadlineMs);
-    await this.server?.stop(deadlineMs);
+    await this.consoleServer?.stop(deadlineMs);
     await this.process?.stop();
+  }
+
+  /** The REST API for the requests of a site, whether or not it listens anywhere. */
+  async api(): Promise<HttpServer> {
+    this.process ??= await this.measure();
+    this.consoleServer ??= await this.console(this.first.httpServer, this.process);
+    return this.consoleServer;
   }
 
   /** Starts the servers that are not running yet. */
   private async open(): Promise<void> {
     const { httpServer, metrics } = this.first;
     this.process ??= await this.measure();
-    const { process } = this;
-    if (httpServer !== null && this.server === null) {
-      this.consoleServer ??= await this.console(httpServer, process);
-      this.server = await this.listen('http_server', this.consoleServer);
-    }
+    if (httpServer !== null) this.server ??= await this.listen('http_server', await this.api());
     if (metrics !== null) this.metricsServer ??= await this.listen('metrics', await this.prometheus(metrics));
   }
 
@@ -174,7 +193,7 @@ export class Web {
     return new MetricsServer({ clock, log, metrics, settings, matchesHash });
   }
 
-  private async console(first: HttpServerConfig, processMetrics: ProcessMetrics): Promise<HttpServer> {
+  private async console(first: HttpServerConfig | null, processMetrics: ProcessMetrics): Promise<HttpServer> {
     const { clock, log, metrics, current, ready, broker, bridges, rules, access, accounts, listening } = this.parts;
     const { HttpServer } = await import('../admin/http/server.ts');
     const { loadPages } = await import('../admin/http/pages.ts');
@@ -211,19 +230,20 @@ export class Web {
         logTail: this.logLines(),
         store: () => storeView(metrics, current.config.persistence),
         backup: broker.journal.backup?.bind(broker.journal),
-        pages: await loadPages(),
+        pages: first === null ? null : await loadPages(),
         ready,
         controlFolder: this.parts.controlFolder,
         certificates: this.parts.certificates,
-        loginsFile: loginsPath(current.config),
+        loginsFile: first === null ? null : loginsPath(current.config),
         sparkplug: this.parts.sparkplug,
+        sites: this.parts.sites,
         httpsContext: async (tls) => (await import('../transport/tls/https.ts')).httpsContext(tls),
         past: () => this.parts.past()?.control() ?? null,
         documents: documentSchemas,
         listening,
         degraded: this.parts.faults,
         cluster: this.parts.cluster,
-        settings: () => httpSettings(first, this.last ?? first),
+        settings: () => (first === null ? UNBOUND : httpSettings(first, this.last ?? first)),
         matchesHash,
         makeHash,
       },

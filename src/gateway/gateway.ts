@@ -139,7 +139,8 @@ export class Gateway implements Service {
 
   constructor(loaded: Loaded, parts: GatewayParts) {
     const clock = new ResumedClock(parts.clock);
-    const tail = loaded.config.httpServer === null ? null : new LogTail(loaded.config.log.level, () => clock.now());
+    const hasApi = loaded.config.httpServer !== null || loaded.config.site !== null;
+    const tail = hasApi ? new LogTail(loaded.config.log.level, () => clock.now()) : null;
     const budgeted = budgetLog(parts.log, () => clock.mono(), STRANGERS);
     const happenings = new Happenings(clock);
     const log = tail === null ? budgeted : happenings.wrap(tail.wrap(budgeted));

@@ -36,7 +36,7 @@ export type LoadKept = (set?: readonly string[], kept?: string, from?: Loaded) =
 export type Planner = (kept: BlockNode, load: LoadKept) => Plan | ChangeResult;
 
 const OVERRULED = 'the environment, --set or a later file of tidegate.d overrides it: it would not survive a restart';
-const NO_FILE = 'changes can be kept only by a gateway that was started with a configuration file';
+export const NO_FILE = 'changes can be kept only by a gateway that was started with a configuration file';
 
 /** Null for a configuration that comes from no file. */
 export function keptPath({ file, files }: Loaded): string | null {

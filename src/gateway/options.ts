@@ -14,6 +14,7 @@ import type { Config, HttpServerConfig, MetricsConfig } from '../config/config.t
 import type { ListenerConfig } from '../config/listeners.ts';
 import { nngBridges } from '../config/nng-bridges.ts';
 import { looksHashed } from '../formats/password-hash.ts';
+import { siteTopics } from '../mqtt/site-topics.ts';
 
 /**
  * CONNECT size limit: it is buffered before authentication. Allows one field at MQTT's maximum (65,535 bytes) plus the
@@ -141,7 +142,13 @@ function listenerAuth(listener: ListenerConfig): ListenerAuthOptions {
 export function bridgeOptions(config: Config): BridgeOptions[] {
   const { nng, mqtt } = config.bridges;
   const gatewayPacketSize = config.mqtt.maxPacketSize;
-  return [...nngBridges(nng), ...mqtt.map((bridge) => ({ ...mqttBridgeOptions(bridge), gatewayPacketSize }))];
+  const { site } = config;
+  const remotes = mqtt.map((bridge) => ({
+    ...mqttBridgeOptions(bridge),
+    gatewayPacketSize,
+    channel: site?.bridge === bridge.name ? siteTopics(site.topicPrefix, site.name) : undefined,
+  }));
+  return [...nngBridges(nng), ...remotes];
 }
 
 export function mqttBridgeOptions(bridge: MqttBridgeConfig): MqttBridgeOptions {

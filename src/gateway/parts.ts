@@ -16,7 +16,7 @@ import { CertificatesPart } from './certificates.ts';
 import type { Web } from './console.ts';
 import { EnginePart } from './engine.ts';
 import { HistoryPart } from './history.ts';
-import { type Common, type Degradation, faultOf, type Part } from './lifecycle.ts';
+import { type Common, type Degradation, faultOf, type Part, started } from './lifecycle.ts';
 import { Listeners } from './listeners.ts';
 import type { LogTail } from './log-tail.ts';
 import type { Extensions } from './plugins/extensions.ts';
@@ -25,6 +25,7 @@ import { ProxiesPart } from './proxies.ts';
 import { QueuesPart } from './queues.ts';
 import { RulesControl } from './rules.ts';
 import type { RunningConfig } from './running.ts';
+import { SitesPart } from './sites/part.ts';
 import { SparkplugPart } from './sparkplug.ts';
 import { TracingPart } from './tracing.ts';
 import { checkDescriptors } from './transports.ts';
@@ -64,6 +65,7 @@ export class PartList {
   readonly webhook: WebhookPart;
   readonly rules: RulesControl;
   readonly bridges: BridgesPart;
+  readonly sites: SitesPart;
   readonly queues: QueuesPart;
   readonly certificates: CertificatesPart;
   readonly listeners: Listeners;
@@ -101,8 +103,18 @@ export class PartList {
       decoder: () => this.sparkplug.service,
       editor: current,
     });
-    this.bridges = new BridgesPart({ ...common, broker, taps, native });
     this.queues = new QueuesPart(common, broker);
+    this.sites = new SitesPart({
+      ...common,
+      broker,
+      current,
+      queues: this.queues,
+      ready: around.ready,
+      faults: around.faults,
+      certificates: () => this.certificates.watch.list(),
+      api: () => started(this.web).api(),
+    });
+    this.bridges = new BridgesPart({ ...common, broker, taps, native, channelUser: this.sites });
     this.certificates = new CertificatesPart({ ...common, tree: () => current.loaded.tree, cwd: process.cwd() });
     this.listeners = new Listeners({ ...common, addresses, broker, access });
     this.proxies = new ProxiesPart({ ...common, addresses, broker, access });
@@ -147,6 +159,8 @@ export class PartList {
       this.sparkplug,
       this.webhook,
       this.rules,
+      // It is there before its bridge connects.
+      this.sites,
       this.bridges,
       this.queues,
       // Restored wills and delayed messages come due, and throttled messages leave, while the bridges take them.
@@ -179,13 +193,15 @@ export class PartList {
     ];
   }
 
-  /** Stands for console.ts, which is loaded only if a server is configured at the start. */
+  /** Stands for console.ts, which is loaded only for a server that is configured at the start, or for a site. */
   private webPart(): Part {
     return {
       name: 'http_server',
-      reads: ['httpServer'],
+      reads: ['httpServer', 'site'],
       prepare: async (transition) => {
-        if (transition.before === null) this.web = await this.makeWeb(transition.next.config);
+        const { config } = transition.next;
+        if (transition.before === null) this.web = await this.makeWeb(config);
+        else this.web ??= await this.makeWeb({ ...config, httpServer: null, metrics: null });
         return this.web?.prepare(transition) ?? {};
       },
       pending: () => this.web?.pending() ?? [],
@@ -194,7 +210,7 @@ export class PartList {
   }
 
   private async makeWeb(config: Config): Promise<Web | null> {
-    if (config.httpServer === null && config.metrics === null) return null;
+    if (config.httpServer === null && config.metrics === null && config.site === null) return null;
     const { Web } = await import('./console.ts');
     const { common, current, addresses, tail, ready, faults, controlFolder } = this.around;
     return new Web(config, {
@@ -214,6 +230,10 @@ export class PartList {
       proxies: () => this.proxies.proxies,
       certificates: () => this.certificates.watch.list(),
       past: () => this.history.past,
+      sites: {
+        report: () => this.sites.agent?.facts.report() ?? null,
+        list: () => this.sites.collector?.roster.rows() ?? null,
+      },
       sparkplug: this.sparkplug.access(() => current.config),
     });
   }

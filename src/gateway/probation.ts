@@ -17,6 +17,8 @@ const NAME = '.previous.json';
 interface Saved {
   readonly unconfirmed: string;
   readonly configuration: unknown;
+  /** While the probation lasts: 50-console.conf from before it, or null if there was none. */
+  readonly kept?: string | null;
 }
 
 /** Identifies what the files say, whatever their comments and layout. */
@@ -43,9 +45,9 @@ export class PreviousFile {
   }
 
   /** Throws if the folder cannot be written, or `previous` would not read back as it is. */
-  async save(previous: Loaded, unconfirmed: string): Promise<void> {
+  async save(previous: Loaded, unconfirmed: string, kept?: Saved['kept']): Promise<void> {
     if (this.file === null) throw new Error('the configuration is not from a file');
-    const saved: Saved = { unconfirmed, configuration: withUnits(ROOT, treeToSave(previous), true) };
+    const saved: Saved = { unconfirmed, kept, configuration: withUnits(ROOT, treeToSave(previous), true) };
     const [difference] = diffConfig(previous, loadedOf(saved, previous));
     if (difference !== undefined) throw new Error(`${difference.part} cannot be saved`);
     await replace(this.file, `${JSON.stringify(saved, null, 2)}\n`);
@@ -53,10 +55,17 @@ export class PreviousFile {
 
   /** The configuration to start with instead of `files`; null if they are not the unconfirmed ones. May throw. */
   async insteadOf(files: Loaded): Promise<Loaded | null> {
+    const saved = await this.read();
+    return saved !== null && saved.unconfirmed === digestOf(files) ? loadedOf(saved, files) : null;
+  }
+
+  async keptText(): Promise<Saved['kept']> {
+    return (await this.read())?.kept;
+  }
+
+  private async read(): Promise<Saved | null> {
     const text = this.file === null ? null : await readIfThere(this.file).catch(() => null);
-    if (text === null) return null;
-    const saved = JSON.parse(text) as Saved;
-    return saved.unconfirmed === digestOf(files) ? loadedOf(saved, files) : null;
+    return text === null ? null : (JSON.parse(text) as Saved);
   }
 
   async remove(): Promise<void> {

@@ -9,14 +9,14 @@ import type { Timer } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
 import type { Cell } from '../base/metrics.ts';
 import { Mutex } from '../base/mutex.ts';
-import type { Config, Loaded } from '../config/config.ts';
-import { same, valueAt } from '../config/keep.ts';
+import type { Config, Loaded, Tree } from '../config/config.ts';
+import { keptText, readKept, same, valueAt } from '../config/keep.ts';
 import { formatProblem } from '../config/problem.ts';
 import { type Change, diffConfig } from '../config/reload.ts';
 import { type BlockNode, textNode, withNode } from '../config/text/node.ts';
 import { parseDuration } from '../config/values.ts';
 import { type Edit, type Editor, type EditRequester, edited } from './edits.ts';
-import { invalid, KeptFile, keptPath, type LoadKept, type Plan, reasonOf } from './kept.ts';
+import { invalid, KeptFile, keptPath, type LoadKept, NO_FILE, type Plan, reasonOf } from './kept.ts';
 import {
   type ChangeOptions,
   CommitError,
@@ -224,6 +224,7 @@ export class RunningConfig implements Editor {
       reload: (caution) => this.reload(caution),
       set: (values, keep = false, caution = {}) => this.cautiously(caution, (manner) => this.set(values, keep, manner)),
       check: (values) => this.mutex.run(() => this.set(values, false, { dryRun: true })),
+      patch: (patch, caution) => this.cautiously(caution, (manner) => this.patch(patch, manner)),
       keptFile: () => this.kept.file,
       confirm: () => this.confirm(),
       revert: () => this.revert(),
@@ -261,6 +262,29 @@ export class RunningConfig implements Editor {
     return this.apply(() => this.read(set, this.revision.edits), manner);
   }
 
+  private async patch(patch: Tree, manner: Manner): Promise<ChangeResult> {
+    if (this.isUnconfirmed()) return invalid(UNCONFIRMED);
+    if (this.kept.file === null) return invalid(NO_FILE);
+    const { load } = this.parts;
+    const { set, edits } = this.revision;
+    try {
+      const { patched } = await import('./patch.ts');
+      const { tree, keys } = await patched(readKept(this.kept.file), patch, load);
+      const left = new Map([...set].filter(([name]) => !keys.some((key) => `${name}.`.startsWith(`${key}.`))));
+      if (!manner.dryRun) {
+        const apply = (): Promise<ChangeResult> => this.apply(() => this.read(left, edits), manner);
+        return await this.kept.change(keys.join(' '), () => ({ tree, holds: () => true, apply }));
+      }
+      const text = keptText(tree);
+      const next = this.read(left, edits, text);
+      const upToDate = diffConfig(this.loaded, next.loaded).length + diffConfig(load([]), load([], text)).length === 0;
+      const result = await this.apply(() => next, manner);
+      return result.ok ? { ok: true, report: { ...result.report, upToDate } } : result;
+    } catch (error) {
+      return invalid(reasonOf(error));
+    }
+  }
+
   /** Keys written to the file no longer need their run-time overrides. */
   private planKeys(values: Values, kept: BlockNode, load: LoadKept, manner: Manner): Plan {
     let tree = kept;
@@ -280,8 +304,11 @@ export class RunningConfig implements Editor {
   }
 
   /** Throws like loadConfig. An edit ends when the files change its block. */
-  private read(set: ReadonlyMap<string, string>, wanted: readonly Edit[]): Revision {
-    const files = this.parts.load([...set].map(([name, value]) => `${name}=${value}`));
+  private read(set: ReadonlyMap<string, string>, wanted: readonly Edit[], kept?: string): Revision {
+    const files = this.parts.load(
+      [...set].map(([name, value]) => `${name}=${value}`),
+      kept,
+    );
     const edits = wanted.filter(({ path }) => same(valueAt(this.revision.files.tree, path), valueAt(files.tree, path)));
     return { files, set, edits, loaded: edits.reduce(edited, files) };
   }
@@ -386,7 +413,7 @@ export class RunningConfig implements Editor {
 
   // ---- probation
 
-  private confirmInMs(): number | null {
+  confirmInMs(): number | null {
     const { probation } = this;
     return probation === null ? null : Math.max(0, Math.round(probation.endMs - this.parts.clock.mono()));
   }
@@ -445,9 +472,9 @@ export class RunningConfig implements Editor {
   private async savePrevious(): Promise<string[]> {
     if (this.probation === null) return [];
     try {
-      const { previous } = this.probation;
+      const { previous, keptText: kept } = this.probation;
       const files = this.changedSince(previous);
-      await (files === null ? this.previous.remove() : this.previous.save(previous.loaded, files));
+      await (files === null ? this.previous.remove() : this.previous.save(previous.loaded, files, kept));
       return [];
     } catch (error) {
       return [`a restart would not return to the previous configuration: ${reasonOf(error)}`];
@@ -471,9 +498,27 @@ export class RunningConfig implements Editor {
       this.started = loaded;
       this.ok.value = 0;
       log('error', 'GW-REVERTED');
+      await this.takeBackKept();
     } catch (error) {
       log('error', 'GW-INTERNAL', { part: 'previous configuration', error: reasonOf(error) });
     }
+  }
+
+  /**
+   * After a restart on probation, removes what was kept in that time, as a revert does. An operator who is far away
+   * could not correct that file.
+   */
+  private async takeBackKept(): Promise<void> {
+    const kept = await this.previous.keptText();
+    if (kept === undefined || kept === (await this.kept.text())) return;
+    await this.kept.restore(kept);
+    const revision = this.read(new Map(), []);
+    if (diffConfig(this.loaded, revision.files).length > 0) {
+      this.unconfirmed = digestOf(revision.files);
+      return this.previous.save(this.loaded, this.unconfirmed);
+    }
+    this.revision = revision;
+    await this.filesApply();
   }
 
   private isUnconfirmed(): boolean {

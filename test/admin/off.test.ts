@@ -31,7 +31,9 @@ test('the gateway and its command load nothing of the console', () => {
   for (const start of ['gateway/gateway.ts', 'cli/start.ts']) {
     const loaded = [...closure(start)];
     expect(loaded).toContain('base/errors.ts');
-    expect(loaded.filter((file) => /^admin\/|^hono|^jose|^gateway\/(?:keys|web-hash)/.test(file))).toEqual([]);
+    expect(
+      loaded.filter((file) => /^admin\/|^hono|^jose|^gateway\/(?:keys|web-hash|patch|sites\/(?!part))/.test(file)),
+    ).toEqual([]);
   }
 });
 

@@ -137,7 +137,8 @@ export class WebAccess {
 
   /** Returns a check of whether the caller is still authorized, for long-lived responses. */
   ticket(asking: RequestHead, { username, via, lifeMs, trust = '' }: Caller): () => boolean {
-    if (via === 'socket') return () => true;
+    // An operator's key is checked again for each part of a response.
+    if (via === 'socket' || via === 'key') return () => true;
     if (via === 'open') return () => isOpen(this.settings());
     if (via === 'jwt') {
       const endMs = this.clock.mono() + (lifeMs ?? 0);
@@ -181,6 +182,7 @@ export class WebAccess {
   private async identify(asking: RequestHead, changes: boolean): Promise<Caller | Refusal> {
     const settings = this.settings();
     const { authorization, cookie } = asking.headers;
+    if (asking.signer !== undefined) return asking.signer;
     if (asking.local === true) return { username: 'local', role: 'admin', via: 'socket' };
     if (authorization === undefined) {
       const token = cookieToken(cookie);

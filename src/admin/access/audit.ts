@@ -17,13 +17,19 @@ export interface AuditEntry {
   readonly status: number;
 }
 
-/** setup: what admins change; use: messages, clients, switches, logins. */
-export type AuditKind = 'setup' | 'use';
+/** Stands for the address of a request that came through the broker of a site. */
+export const UPLINK = 'uplink';
+
+/**
+ * setup: what admins change. use: messages, clients, switches, logins. signed: all other requests of a site's
+ * operators. refused: what a site did not let through to its API.
+ */
+export type AuditKind = 'setup' | 'use' | 'signed' | 'refused';
 
 export class Audit {
   private readonly clock: Clock;
   private readonly log: Log;
-  private readonly entries: Record<AuditKind, AuditEntry[]> = { setup: [], use: [] };
+  private readonly entries: Record<AuditKind, AuditEntry[]> = { setup: [], use: [], signed: [], refused: [] };
 
   constructor(clock: Clock, log: Log) {
     this.clock = clock;
@@ -34,7 +40,13 @@ export class Audit {
     const entry = this.keep(kind, user, remote, method, path, status);
     // Successful changes appear at the default log level; failed attempts and routine use only at info.
     const level = kind === 'setup' && status < 400 ? 'warn' : 'info';
-    this.log(level, 'WEB-CHANGE', { user, remote, method, path: entry.path, status });
+    this.log(level, kind === 'signed' ? 'SITE-REQUEST' : 'WEB-CHANGE', {
+      user,
+      remote,
+      method,
+      path: entry.path,
+      status,
+    });
   }
 
   /** Records a login, which has its own log message. */
@@ -45,8 +57,9 @@ export class Audit {
 
   /** Newest first. */
   recent(): AuditEntry[] {
-    const { setup, use } = this.entries;
-    return [...setup, ...use].sort((a, b) => b.time - a.time);
+    return Object.values(this.entries)
+      .flat()
+      .sort((a, b) => b.time - a.time);
   }
 
   /** Stores an entry without logging it. */

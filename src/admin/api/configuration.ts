@@ -224,6 +224,8 @@ export const RELOAD_REPORT = component(
     restarts: v.optional(arrayOf(TEXT)),
     disconnects: v.optional(arrayOf(v.object({ client_id: TEXT, reason: TEXT }))),
     dry_run: v.optional(FLAG),
+    /** For the dry run of a patch: it is in force and kept already. */
+    up_to_date: v.optional(FLAG),
     confirm_in_ms: v.optional(INT),
     usersAdded: v.optional(formerly('users_added', INT)),
     usersRemoved: v.optional(formerly('users_removed', INT)),
@@ -250,7 +252,11 @@ function names(list: Json | undefined): string {
   return Array.isArray(list) ? list.join(', ') : '';
 }
 
-const UNSUPPORTED: ChangeResult = { ok: false, why: 'invalid', problems: [{ pointer: '', message: 'not supported' }] };
+export const UNSUPPORTED: ChangeResult = {
+  ok: false,
+  why: 'invalid',
+  problems: [{ pointer: '', message: 'not supported' }],
+};
 
 export const CONFIGURATION_ROUTES = [
   route('GET /configuration', {

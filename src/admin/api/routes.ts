@@ -32,6 +32,7 @@ import { RULE_ROUTES } from './rules.ts';
 import { SECURITY_ROUTES } from './security.ts';
 import { SESSION_ROUTES } from './session.ts';
 import { SETTING_ROUTES } from './settings.ts';
+import { SITE_ROUTES } from './sites.ts';
 import { SPARKPLUG_ROUTES } from './sparkplug.ts';
 import { PROMETHEUS_ROUTE, STATUS_ROUTES } from './status.ts';
 import { TOPIC_ROUTES } from './topics.ts';
@@ -41,6 +42,7 @@ const OPERATIONS = [
   ...INSPECT_ROUTES,
   ...STATUS_ROUTES,
   ...CLUSTER_ROUTES,
+  ...SITE_ROUTES,
   ...CLIENT_ROUTES,
   ...PUBLISH_ROUTES,
   ...MESSAGE_ROUTES,

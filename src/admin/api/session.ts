@@ -15,7 +15,7 @@ const ME = component(
     username: TEXT,
     role: v.picklist(ROLES),
     csrf: v.nullable(TEXT),
-    via: v.optional(v.picklist(['open', 'basic', 'jwt', 'session', 'socket'])),
+    via: v.optional(v.picklist(['open', 'basic', 'jwt', 'session', 'socket', 'key'])),
   }),
 );
 export type MeJson = TypeOf<typeof ME>;

@@ -8,6 +8,7 @@ import { changed, done, isObject } from '../http/answer.ts';
 import { route } from '../http/route.ts';
 import {
   ANY,
+  ANY_OBJECT,
   annotated,
   arrayOf,
   component,
@@ -19,7 +20,7 @@ import {
   TEXT,
   type TypeOf,
 } from '../http/schema.ts';
-import { RELOAD_REPORT } from './configuration.ts';
+import { RELOAD_REPORT, UNSUPPORTED } from './configuration.ts';
 import { CHANGE_QUERY, caution } from './keeping.ts';
 
 /** Maximum keys per call, and characters per value. */
@@ -85,6 +86,17 @@ export const SETTING_ROUTES = [
     handle: async ({ query, body }, { config }) => {
       if (!body.check) return changed(await config.set(body.values, ...caution(query)), 'unavailable');
       return config.check === undefined ? done() : changed(await config.check(body.values), 'unavailable');
+    },
+  }),
+  route('POST /config/patch', {
+    text: 'lays a part of a configuration, which may hold lists, over the present one and keeps it',
+    role: 'admin',
+    query: { dry_run: CHANGE_QUERY.dry_run, confirm_within: CHANGE_QUERY.confirm_within },
+    body: annotated(v.object({ patch: ANY_OBJECT }), { example: { patch: { log: { level: 'info' } } } }),
+    reply: { data: v.optional(RELOAD_REPORT) },
+    handle: async ({ query, body }, { config }) => {
+      const care = { dryRun: query.dry_run, confirmWithin: query.confirm_within };
+      return changed((await config.patch?.(body.patch, care)) ?? UNSUPPORTED, 'unavailable');
     },
   }),
 ];

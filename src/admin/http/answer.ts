@@ -3,7 +3,7 @@
 
 import type { ServerResponse } from 'node:http';
 import { snakeKeys } from '../../base/snake-keys.ts';
-import type { ApiProblem, ChangeResult, JsonObject } from '../admin.ts';
+import type { ApiProblem, ChangeResult, JsonObject } from '../document.ts';
 
 interface CodeRow {
   readonly code: number;

@@ -4,12 +4,14 @@
 
 import type { IncomingHttpHeaders, IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import type { Router } from 'hono/router';
 import { errorText } from '../../base/errors.ts';
 import { hasMoreValues, MOST_VALUES } from '../../base/json.ts';
 import { ownerOf } from '../../base/networks.ts';
 import { PHRASES } from '../../base/phrases.ts';
+import { UPLINK } from '../access/audit.ts';
 import type { Json } from '../admin.ts';
 import { type Answer, type ErrorId, fail } from './answer.ts';
 import { type BodyFault, bodyLimit, discardBody, parseJson, readBody } from './body.ts';
@@ -68,8 +70,10 @@ function isHost(header: string): boolean {
   return !/[\s/\\?#@%]/.test(header) && URL.canParse(`http://${header}`);
 }
 
-function askingOf({ socket, headers }: IncomingMessage, locals: WeakSet<Socket>): RequestHead {
+function askingOf({ socket, headers }: IncomingMessage, { locals, signers }: App): RequestHead {
   const secure = socket instanceof TLSSocket;
+  const signer = signers.get(socket);
+  if (signer !== undefined) return { headers, remote: UPLINK, secure, signer };
   if (locals.has(socket)) return { headers, remote: 'local', secure, local: true };
   const address = socket.remoteAddress ?? '';
   return { headers, remote: address.startsWith('::ffff:') ? address.slice(7) : address, secure };
@@ -106,6 +110,8 @@ export class App {
   private readonly streams: OpenStreams;
   /** Connections accepted on the control socket. */
   readonly locals = new WeakSet<Socket>();
+  /** Connections that carry one signed request to a site, with its operator. */
+  readonly signers = new WeakMap<Duplex, Caller>();
 
   constructor(parts: Omit<RouteParts, 'routes'>) {
     this.parts = { ...parts, routes: () => this.routes };
@@ -178,7 +184,7 @@ export class App {
     incoming: IncomingMessage,
     outgoing: ServerResponse,
   ): Promise<void> {
-    const asking = askingOf(incoming, this.locals);
+    const asking = askingOf(incoming, this);
     let caller: Caller = { username: '', role: 'viewer', via: 'open' };
     let answer: Answer<ErrorId>;
     const body = new HeldBody(this.parts.ledger);
@@ -195,12 +201,13 @@ export class App {
     } finally {
       body.letGo();
     }
-    if (route.method !== 'GET' && route.quiet !== true) {
+    const isChange = route.method !== 'GET' && route.quiet !== true;
+    if (isChange) {
       const kind = route.role === 'admin' ? 'setup' : 'use';
       this.parts.audit.note(kind, caller.username, asking.remote, route.method, target.path, answer.status);
     }
     if (answer.stream !== undefined) this.streams.watch(outgoing, this.parts.access.ticket(asking, caller));
-    this.finish(answer, incoming, outgoing);
+    this.finish(answer, incoming, outgoing, isChange);
   }
 
   private async admit(asking: RequestHead, route: ApiRoute): Promise<Caller | Answer<ErrorId>> {
@@ -259,7 +266,7 @@ export class App {
 
   /** Sends a wrong-method or unknown-path error, but only to callers who may see the API. */
   private async turnAway(answer: Answer<ErrorId>, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
-    const admitted = await this.parts.access.admit(askingOf(incoming, this.locals), 'viewer', false);
+    const admitted = await this.parts.access.admit(askingOf(incoming, this), 'viewer', false);
     this.finish('status' in admitted ? admitted : answer, incoming, outgoing);
   }
 
@@ -296,9 +303,17 @@ export class App {
     return { status: same ? 304 : 200, contentType: page.contentType, body: packed ?? page.body, headers };
   }
 
-  private finish(answer: Answer<ErrorId>, incoming: IncomingMessage, outgoing: ServerResponse): void {
+  private finish(
+    answer: Answer<ErrorId>,
+    incoming: IncomingMessage,
+    outgoing: ServerResponse,
+    isAudited = false,
+  ): void {
     if (answer.stream !== undefined) this.release(outgoing);
-    const { method, headers } = incoming;
+    const { method = '', url = '', headers, socket } = incoming;
+    // Every signed request is audited, even one that only reads or is refused.
+    const signer = isAudited ? undefined : this.signers.get(socket);
+    if (signer) this.parts.audit.note('signed', signer.username, UPLINK, method, url.split('?', 1)[0], answer.status);
     const lastEventId = headers['last-event-id'];
     // HEAD on a stream returns only the headers.
     const sent = method === 'HEAD' ? { ...answer, stream: undefined } : answer;

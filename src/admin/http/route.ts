@@ -15,7 +15,7 @@ import { ANY, check, refusal, type Schema, type TypeOf, type ValuesOf } from './
 export interface Caller {
   readonly username: string;
   readonly role: Role;
-  readonly via: 'open' | 'basic' | 'jwt' | 'session' | 'socket';
+  readonly via: 'open' | 'basic' | 'jwt' | 'session' | 'socket' | 'key';
   /** Remaining lifetime of the caller's token, in milliseconds. */
   readonly lifeMs?: number;
   /** For a token: see TokenOwner. */
@@ -31,6 +31,8 @@ export interface RequestHead {
   readonly secure: boolean;
   /** It came over the control socket: from the gateway's user or root. */
   readonly local?: boolean;
+  /** It came through the uplink of a site, and this operator's signature has been verified. */
+  readonly signer?: Caller;
 }
 
 /** What handlers work with; one for each server. */

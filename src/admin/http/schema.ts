@@ -6,7 +6,7 @@ import * as v from 'valibot';
 import { strictBase64 } from '../../base/base64.ts';
 import { PHRASES, phrase } from '../../base/phrases.ts';
 import { isShared, isTopicFilter, isTopicName } from '../../mqtt/topic.ts';
-import type { Json, JsonObject } from '../admin.ts';
+import type { Json, JsonObject } from '../document.ts';
 import { type Answer, fail, isObject } from './answer.ts';
 
 export type Schema<Input = unknown, Output = Input> = v.GenericSchema<Input, Output>;

@@ -2,8 +2,9 @@
 // the block is present. Limits: header and body size, connections, concurrent
 // requests, time for each phase of a request. Without credentials it binds only to loopback, regardless of the
 // configuration.
-import { createServer, type RequestListener } from 'node:http';
+import { createServer, type RequestListener, type Server } from 'node:http';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:https';
+import type { Duplex } from 'node:stream';
 import type { Timer } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { isLoopback } from '../../base/networks.ts';
@@ -21,6 +22,7 @@ import { announcesMore, bodyLimit } from './body.ts';
 import { ControlSocket } from './control-socket.ts';
 import { addressText, Listening, SERVER_OPTIONS } from './listening.ts';
 import { oneAtATime } from './pipelining.ts';
+import type { Caller } from './route.ts';
 
 /** Maximum connections, about 20 KB each; at the limit the oldest idle one is closed. */
 const MAX_CONNECTIONS = 512;
@@ -30,6 +32,7 @@ const SILENT_MS = 60_000;
 const KEEP_LOGINS_MS = 5000;
 
 export class HttpServer implements Service {
+  readonly audit: Audit;
   private readonly options: ConsoleOptions;
   private readonly access: WebAccess;
   private readonly feed: EventFeed;
@@ -37,6 +40,8 @@ export class HttpServer implements Service {
   private https: HttpsContext | null = null;
   private listening: Listening | null = null;
   private control: ControlSocket | null = null;
+  /** Parses the requests of serve(); it listens nowhere. */
+  private unbound: Server | null = null;
   private readonly logins: LoginFile | null;
   private keeping: Timer | null = null;
 
@@ -47,8 +52,8 @@ export class HttpServer implements Service {
     this.feed = new EventFeed(options, process);
     const { loginsFile = null } = options;
     this.logins = loginsFile === null ? null : new LoginFile(loginsFile, log);
-    const audit = new Audit(clock, log);
-    const { access, feed } = this;
+    this.audit = new Audit(clock, log);
+    const { access, audit, feed } = this;
     this.app = new App({ ...options, access, audit, feed, process, streams: new Map(), highest: new Map() });
     options.followAccounts?.((by, done) => audit.keep('setup', by.user, by.remote, 'MQTT', done, 200));
   }
@@ -88,6 +93,17 @@ export class HttpServer implements Service {
     });
   }
 
+  /** Answers the request on a connection whose caller is known already. It needs no start(). */
+  serve(connection: Duplex, caller: Caller): void {
+    this.unbound ??= createServer(
+      SERVER_OPTIONS,
+      this.whenAsked(() => this.app.listener()),
+    );
+    this.feed.start();
+    this.app.signers.set(connection, caller);
+    this.unbound.emit('connection', connection);
+  }
+
   /** Has the key of tokens read again. Certificates follow their files by themselves. */
   reload(): void {
     this.access.tokens.reload();
@@ -123,9 +139,8 @@ export class HttpServer implements Service {
     this.keeping?.cancel();
     await this.logins?.write(this.access.keptLogins());
     await this.control?.stop();
-    if (listening === null) return;
     this.feed.stop();
-    await listening.close(deadlineMs);
+    await listening?.close(deadlineMs);
   }
 
   /** Restores the logins from before a restart. */

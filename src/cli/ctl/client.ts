@@ -5,6 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import { type IncomingMessage, request } from 'node:http';
 import type { Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
 import {
   type ApiCall,
   ApiError,
@@ -27,6 +28,7 @@ import { Attempt } from '../../outbound/attempt.ts';
 import { openSocket, openUnixSocket } from '../../outbound/socket.ts';
 import { secure } from '../../outbound/tls.ts';
 import { type Env, localGateways } from './local.ts';
+import { printableLines } from './table.ts';
 
 /** Response timeout and size limit. */
 const ANSWER_MS = 15_000;
@@ -52,6 +54,8 @@ interface Target {
   readonly socket: string | null;
   readonly authorization: string | null;
   readonly ca: string | null;
+  /** Carries a request by other means than a socket, and yields the HTTP response. */
+  readonly tunnel?: { readonly address: string; readonly open: (request: ApiRequest) => Duplex };
 }
 
 /** Throws CLI-FAILED if the file cannot be read. @param what how the message calls it */
@@ -63,7 +67,7 @@ async function textIn(path: string, decode: (bytes: Buffer) => string, what = pa
   }
 }
 
-function socketTarget(socket: string): Target {
+function socketTarget(socket: string | null): Target {
   return { base: new URL('http://localhost'), socket, authorization: null, ca: null };
 }
 
@@ -156,8 +160,19 @@ export class CtlClient {
     return new CtlClient(socketTarget(socket));
   }
 
+  /** A client of a site. The errors of its connections are passed on as they are. */
+  static through(address: string, open: (request: ApiRequest) => Duplex): CtlClient {
+    return new CtlClient({ ...socketTarget(null), tunnel: { address, open } });
+  }
+
+  /** False if somebody on the way could have written the responses. */
+  get isTrusted(): boolean {
+    return this.target.tunnel === undefined;
+  }
+
   get address(): string {
-    const { base, socket } = this.target;
+    const { base, socket, tunnel } = this.target;
+    if (tunnel !== undefined) return tunnel.address;
     return socket === null ? base.origin : `unix:${socket}`;
   }
 
@@ -181,7 +196,7 @@ export class CtlClient {
 
   /** Sends a request; resolves when the response headers arrive. */
   private async send({ method, target: path, body }: ApiRequest, streamed: boolean): Promise<IncomingMessage> {
-    const { base, authorization } = this.target;
+    const { base, authorization, tunnel } = this.target;
     const headers: Record<string, string> = { accept: streamed ? '*/*' : 'application/json', host: base.host };
     if (authorization !== null) headers.authorization = authorization;
     if (body !== undefined) {
@@ -189,7 +204,7 @@ export class CtlClient {
       headers['content-length'] = String(Buffer.byteLength(body));
     }
     try {
-      const socket = await this.connect();
+      const socket = tunnel?.open({ method, target: path, body }) ?? (await this.connect());
       return await new Promise((resolve, reject) => {
         const options = { method, path, headers, createConnection: () => socket };
         const sent = request(options, resolve).on('error', reject);
@@ -197,6 +212,7 @@ export class CtlClient {
         sent.end(body);
       });
     } catch (error) {
+      if (tunnel !== undefined && error instanceof GatewayError) throw error;
       const cause = error instanceof GatewayError ? (error.cause ?? error) : error;
       const refused = (cause as NodeJS.ErrnoException).code === 'ECONNREFUSED';
       const hint = refused ? '; ctl needs a running gateway with an http_server block' : '';
@@ -237,7 +253,7 @@ function failure(reply: ApiError): GatewayError {
     reply.status === 401
       ? ' (--user with --password-file, TIDEGATE_USER and TIDEGATE_PASSWORD, or run as root or the user of the gateway)'
       : '';
-  return new GatewayError('CLI-FAILED', `${reply.message}${hint}`, reply);
+  return new GatewayError('CLI-FAILED', `${printableLines(reply.message)}${hint}`, reply);
 }
 
 /** The error response behind a failed call; rethrows anything else. */

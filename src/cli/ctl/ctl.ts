@@ -10,6 +10,8 @@ import type { RetainedJson } from '../../admin/api/retained.ts';
 import type { DataOf, InputOf } from '../../admin/client.ts';
 import { GatewayError } from '../../base/errors.ts';
 import type { Context } from '../command.ts';
+import { type DeskOptions, deskOptions } from '../sites/options.ts';
+import { usage } from '../usage.ts';
 import { addAccountCommands } from './account.ts';
 import { addBridgeCommands } from './bridge.ts';
 import { CtlClient, type CtlOptions } from './client.ts';
@@ -235,6 +237,25 @@ async function explain(
   if (allowed !== true) context.exit(1);
 }
 
+type TargetOptions = CtlOptions & DeskOptions & { readonly site?: string };
+
+/** Options of the other transport are refused, or a command could reach another gateway than the one that was meant. */
+async function withClient(
+  options: TargetOptions,
+  env: Env,
+  { io }: Context,
+  work: (client: CtlClient) => Promise<void>,
+): Promise<void> {
+  const { site, broker, cert, key, signingKey, topicPrefix, url, config, token, set } = options;
+  if (site === undefined) {
+    if ((broker ?? cert ?? key ?? signingKey ?? topicPrefix) !== undefined)
+      throw usage('--broker, --cert, --key, --signing-key and --topic-prefix need --site');
+    return work(await CtlClient.open(options, env));
+  }
+  if ((url ?? config ?? token ?? set?.[0]) !== undefined) throw usage('--site excludes --url, -c, --set and --token');
+  return (await import('../sites/desk.ts')).useSite(site, options, env, io, work);
+}
+
 function adder(ctl: Command, context: Context, env: Env): Adder {
   return (parent, words, text, run, isDefault = false) => {
     const command = parent.command(words, { isDefault }).description(text);
@@ -242,9 +263,10 @@ function adder(ctl: Command, context: Context, env: Env): Adder {
       const args = all
         .slice(0, command.registeredArguments.length)
         .flatMap((word) => (Array.isArray(word) ? word.map(String) : [word === undefined ? '' : String(word)]));
-      const options = ctl.opts<CtlOptions>();
-      const client = await CtlClient.open(options, env);
-      await run({ client, call: client.call, io: context.io, json: options.json === true }, command.opts(), args);
+      const options = ctl.opts<TargetOptions>();
+      await withClient(options, env, context, (client) =>
+        run({ client, call: client.call, io: context.io, json: options.json === true }, command.opts(), args),
+      );
     });
   };
 }
@@ -298,8 +320,10 @@ export function registerCtl(
     .option('--token <token>', 'bearer token instead of user and password (TIDEGATE_TOKEN)')
     .option('--cafile <file>', 'certificate authority of the gateway, for https')
     .option('--json', 'print JSON')
+    .option('--site <name>', 'reach this site through its broker; user, password and --cafile are then for the broker')
     // The options of ctl may also follow the subcommand.
     .enablePositionalOptions(false);
+  deskOptions(ctl);
   const add = adder(ctl, context, env);
   addLists(ctl, add);
   addBridgeCommands(ctl, add, context);

@@ -64,7 +64,7 @@ async function follow(work: Work, options: FollowOptions, [topic]: readonly stri
     const value = JSON.parse(data);
     if (name === 'path') say(work, value, pathText(value));
     else if (name === 'open') work.io.stderr.write(`following for ${seconds} s\n`);
-    else if (name === 'skipped') work.io.stderr.write(`${value.count} messages skipped: too many to show\n`);
+    else if (name === 'skipped') work.io.stderr.write(`${Number(value.count)} messages skipped: too many to show\n`);
   }
 }
 

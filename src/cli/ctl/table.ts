@@ -23,6 +23,11 @@ export function printable(text: string): string {
   });
 }
 
+/** Like printable(), but keeps the line breaks. */
+export function printableLines(text: string): string {
+  return text.split('\n').map(printable).join('\n');
+}
+
 export function shown(value: unknown): string {
   if (value === null || value === undefined || value === '') return '-';
   if (typeof value === 'string') return printable(value);

@@ -5,7 +5,7 @@ import type { StatsJson } from '../../admin/event-feed.ts';
 import type { Io } from '../command.ts';
 import type { CtlClient } from './client.ts';
 import { sentEvents } from './event-stream.ts';
-import { durationText, facts, sizeText } from './table.ts';
+import { durationText, facts, printableLines, sizeText } from './table.ts';
 import { busiest } from './topics.ts';
 
 export interface TopOptions {
@@ -59,12 +59,12 @@ export async function top(client: CtlClient, options: TopOptions, io: Io): Promi
   let seen = 0;
   for await (const { data: text } of sentEvents(await client.stream('GET /events', { kinds: 'stats' }))) {
     const now: StatsJson = JSON.parse(text);
-    if (options.json) io.stdout.write(`${text}\n`);
+    if (options.json) io.stdout.write(`${JSON.stringify(now)}\n`);
     // Cursor home, draw, then clear the rest: avoids flicker.
     else if (options.tty) {
       const drawn = screen(client.address, before, now) + (await busiest(client, options.topics));
-      io.stdout.write(`\x1b[H${drawn.replaceAll('\n', '\x1b[K\n')}\x1b[J`);
-    } else io.stdout.write(lineOf(before, now));
+      io.stdout.write(`\x1b[H${printableLines(drawn).replaceAll('\n', '\x1b[K\n')}\x1b[J`);
+    } else io.stdout.write(printableLines(lineOf(before, now)));
     before = now;
     if (++seen === options.count) return;
   }

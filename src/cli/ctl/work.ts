@@ -8,12 +8,13 @@ import type { KeptJson } from '../../admin/api/keeping.ts';
 import type { PageJson } from '../../admin/api/paging.ts';
 import type { ApiCall, InputOf } from '../../admin/client.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
+import { escapeControls } from '../../base/json.ts';
 import { systemErrorText } from '../../base/system-error.ts';
 import { decodeText, parseJsonText } from '../../base/user-text.ts';
 import { formatDuration } from '../../config/values.ts';
 import type { Io } from '../command.ts';
 import type { CtlClient } from './client.ts';
-import { type Column, type TableRow, table } from './table.ts';
+import { type Column, printableLines, type TableRow, table } from './table.ts';
 
 /** Rows per request; longer lists are paged. */
 const PAGE_ROWS = 1000;
@@ -26,8 +27,9 @@ export interface Work {
   readonly json: boolean;
 }
 
-export function say({ io, json }: Work, data: unknown, text: string): void {
-  io.stdout.write(json ? `${JSON.stringify(data)}\n` : text);
+export function say({ io, json, client }: Work, data: unknown, text: string): void {
+  if (!client.isTrusted) io.stdout.write(json ? `${escapeControls(JSON.stringify(data))}\n` : printableLines(text));
+  else io.stdout.write(json ? `${JSON.stringify(data)}\n` : text);
 }
 
 export function show<Row>(work: Work, rows: readonly NoInfer<Row>[], columns: readonly Column<Row>[]): void {
@@ -76,10 +78,11 @@ export async function showCursor<Row, Cursor>(
   show(work, rows, columns);
 }
 
-/** Streams an export to standard output unchanged, with no size limit. */
-export async function printExport({ io }: Work, response: IncomingMessage): Promise<void> {
+/** Streams an export to standard output, with no size limit. Only a site's export to a terminal is escaped. */
+export async function printExport({ io, client }: Work, response: IncomingMessage): Promise<void> {
+  const isEscaped = !client.isTrusted && Reflect.get(io.stdout, 'isTTY') === true;
   try {
-    await pipeline(response, io.stdout, { end: false });
+    await pipeline(isEscaped ? response.setEncoding('utf8').map(printableLines) : response, io.stdout, { end: false });
   } catch (error) {
     throw new GatewayError('CLI-FAILED', `the export ended early: ${errorText(error)}`, error);
   }

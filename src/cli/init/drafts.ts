@@ -1,7 +1,15 @@
 // The commented configuration templates of `tidegate init`, with next steps. A test checks each with `tidegate check`
 // and starts it. FILE is a placeholder for the output file name.
 
-export type DraftKind = 'local' | 'worker' | 'ekuiper' | 'central' | 'mosquitto' | 'standby' | keyof typeof UPLINKS;
+export type DraftKind =
+  | 'local'
+  | 'worker'
+  | 'ekuiper'
+  | 'central'
+  | 'hub'
+  | 'mosquitto'
+  | 'standby'
+  | keyof typeof UPLINKS;
 
 export interface StarterConfig {
   readonly about: string;
@@ -143,6 +151,54 @@ bridges.mqtt.central {
   subscription = [ { remote_topic = "plants/edge-1/set/#", local_topic = "set/#", qos = 1 } ]
 }
 
+log { level = info }
+`;
+
+const HUB = `# A central broker for many gateways: it loses none of their backlogs, and confines each to its own topics.
+# See docs/guides/central-broker.md.
+${HEAD}
+# The gateways. Each has a certificate from your CA, whose common name becomes its user name and its client id.
+listeners.ssl.gateways {
+  bind       = "0.0.0.0:8883"
+  certfile   = "hub.pem"
+  keyfile    = "hub.key"
+  cacertfile = "ca.pem"
+  verify_peer              = true
+  fail_if_no_peer_cert     = true
+  use_identity_as_username = true
+  use_username_as_clientid = true
+}
+
+# Your own programs and you, with passwords.
+listeners.ssl.office {
+  bind          = "0.0.0.0:8884"
+  certfile      = "hub.pem"
+  keyfile       = "hub.key"
+  password_file = "passwd"
+}
+
+auth {
+  allow_anonymous = false
+  no_match        = deny
+  # Rights go by the user name, so give no gateway a certificate with the name backend or desk.
+  acl.rules = [
+    # The program that takes the data of all gateways and sends them commands.
+    { permit = allow, username = "backend", topics = ["plants/#"] }
+    # \`tidegate sites\` and \`tidegate ctl --site\`: docs/guides/sites.md.
+    { permit = allow, username = "desk", topics = ["tidegate/sites/#"] }
+    # Each gateway has only the topics under its own name.
+    { permit = allow, topics = ["plants/\${username}/#", "tidegate/sites/\${username}/#"] }
+  ]
+}
+
+# After an outage, the gateways send faster than a subscriber reads. So the queue of a subscriber with a stored session
+# is bounded only by the store. When that is full, messages are refused, and the gateways keep them and try again.
+mqtt { max_mqueue_len = 0, max_mqueue_bytes = 0, max_session_expiry = 0 }
+persistence { path = "data/hub.db", max_size = 20GB }
+
+# The Sites page of the console, and the metrics of each site.
+sites { enable = true }
+${CONSOLE}
 log { level = info }
 `;
 
@@ -305,6 +361,16 @@ export const DRAFTS: Readonly<Record<DraftKind, StarterConfig>> = {
     text: CENTRAL,
     server: 'tls+mqtt-tcp://broker.example.org:8883',
     next: ['in FILE: server, clientid, topics; CENTRAL_USER and CENTRAL_PASSWORD in the environment', ...CHECKED],
+  },
+  hub: {
+    about: 'the central broker for many gateways',
+    text: HUB,
+    next: [
+      'make ca.pem, hub.pem and hub.key: docs/guides/central-broker.md',
+      'tidegate passwd -c passwd backend',
+      'tidegate passwd passwd desk',
+      ...CHECKED,
+    ],
   },
   mosquitto: {
     about: "mosquitto's replacement: the network, with users and rights",

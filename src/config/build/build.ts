@@ -13,6 +13,7 @@ import type { ProxyConfig } from '../proxy.ts';
 import { effective } from '../schema/effective.ts';
 import { MQTT } from '../schema/mqtt.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
+import { SITE, SITES } from '../schema/sites.ts';
 import { SPARKPLUG } from '../schema/sparkplug.ts';
 import type { Sink } from '../sink.ts';
 import { buildAuth } from './auth.ts';
@@ -31,6 +32,7 @@ import {
 import { buildListeners, type OpenListener } from './listeners.ts';
 import { buildProxies, buildUpstreams, type HasEnv, leadsTo } from './proxy.ts';
 import { buildRules } from './rules.ts';
+import { uplinkProblem } from './site.ts';
 import { buildQuotas, buildTopics, buildValidation } from './topics.ts';
 import { address } from './values.ts';
 
@@ -55,6 +57,8 @@ export function buildConfig(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): Conf
     proxy,
     upstreams: buildUpstreams(root, hasEnv, sink),
     httpServer: buildHttpServer(root, sink),
+    site: effective(SITE, root.site),
+    sites: effective(SITES, root.sites),
     metrics: buildMetrics(root, sink),
     webhook: buildWebhook(root, sink),
     tracing: buildTracing(root, sink),
@@ -63,6 +67,8 @@ export function buildConfig(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): Conf
     presets: buildPresets(root, sink),
   };
   checkAddresses(config, sink);
+  const uplink = uplinkProblem(config);
+  if (root.site !== null && uplink !== null) sink.refuse(root.site, 'bridge', uplink);
   checkEngine(root, config.persistence.enable, sink);
   warnLoops(config.bridges.nng, sink);
   return freeze(config);

@@ -19,6 +19,7 @@ import { PROXY } from './proxy.ts';
 import { QUOTAS } from './quotas.ts';
 import { RECORD } from './record.ts';
 import { RULES } from './rules.ts';
+import { SITE, SITES } from './sites.ts';
 import { SPARKPLUG } from './sparkplug.ts';
 import { TOPICS, VALIDATION } from './topics.ts';
 import { TRACING } from './tracing.ts';
@@ -51,6 +52,8 @@ export const SECTIONS = {
   proxy: PROXY,
   upstreams: UPSTREAMS,
   http_server: HTTP_SERVER,
+  site: SITE,
+  sites: SITES,
   metrics: METRICS,
   webhook: WEBHOOK,
   tracing: TRACING,

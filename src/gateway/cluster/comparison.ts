@@ -33,6 +33,7 @@ export function sectionsOf({ masked, files }: Loaded): Record<string, string> {
     JSON.stringify(value ?? null, (key, inner) => (skipped.includes(key) ? undefined : inner)).replaceAll(folder, '');
   const texts = [
     ...SECTIONS.map((key) => [key, text(masked[key])]),
+    ...(masked.site ? [['site', text(masked.site)]] : []),
     ...PERSISTENCE.map((key) => [`persistence.${key}`, text(persistence?.[key])]),
     ...Object.entries(listeners ?? {}).map(([kind, value]) => [`listeners.${kind}`, text(value, OWN)]),
   ];

@@ -445,6 +445,7 @@ function withoutService(config: Config): Config {
     webhook: null,
     plugins: [],
     presets: [],
+    site: null,
     sparkplug: { ...config.sparkplug, enable: false },
   };
 }

@@ -5,6 +5,7 @@ import { BRIDGE_WORDS } from './bridges.ts';
 import { DROP_WORDS } from './drops.ts';
 import { PAST_WORDS } from './history.ts';
 import { QUEUE_WORDS } from './queues.ts';
+import { SITE_WORDS } from './sites.ts';
 import { SPARKPLUG_WORDS } from './sparkplug.ts';
 
 export const CHINESE: Readonly<Record<string, string>> = {
@@ -337,6 +338,7 @@ export const CHINESE: Readonly<Record<string, string>> = {
   'MQTT users': 'MQTT 用户',
   ...BRIDGE_WORDS,
   ...PAST_WORDS,
+  ...SITE_WORDS,
   ...SPARKPLUG_WORDS,
   ...DROP_WORDS,
   ...QUEUE_WORDS,

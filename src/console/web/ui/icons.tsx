@@ -12,6 +12,7 @@ const PATHS: Readonly<Record<string, string>> = {
   follow: 'M5 5h0M5 5c9 0 0 14 14 14m-3-3 3 3-3 3',
   recording: 'M12 4a8 8 0 1 0 0 16 8 8 0 0 0 0-16zm0 5a3 3 0 1 0 0 6 3 3 0 0 0 0-6z',
   events: 'M5 5h14v15H5zM5 9h14M9 3v4m6-4v4M9 13h6',
+  sites: 'M9 3h6v5H9zM3 16h6v5H3zM15 16h6v5h-6zM12 8v4M6 16v-4h12v4',
   sparkplug: 'M13 3 5 14h6l-1 7 8-11h-6z',
   proxy: 'M4 12h6m0 0 5-6h5m-10 6 5 6h5m-10-6h10',
   users:

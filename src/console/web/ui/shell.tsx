@@ -3,9 +3,9 @@
 import type { ComponentType } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { MeJson } from '../../../admin/api/session.ts';
-import { left, logout, me, reachable, textOf } from '../lib/api.ts';
+import { call, left, logout, me, reachable, textOf } from '../lib/api.ts';
 import { duration } from '../lib/format.ts';
-import { heardAt, Live, link, useData } from '../lib/live.ts';
+import { heardAt, Live, link, useData, useLoaded } from '../lib/live.ts';
 import { hrefOf, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { language, t } from '../lib/words.ts';
@@ -25,6 +25,7 @@ import { RecordingPage } from '../pages/recording.tsx';
 import { RulesPage } from '../pages/rules/rules.tsx';
 import { MqttUsersPage } from '../pages/security/mqtt-users.tsx';
 import { SecurityPage } from '../pages/security/security.tsx';
+import { SitesPage } from '../pages/sites.tsx';
 import { SparkplugPage } from '../pages/sparkplug.tsx';
 import { TopicsPage } from '../pages/topics/topics.tsx';
 import { Icon, Mark } from './icons.tsx';
@@ -38,10 +39,11 @@ interface PageRow {
   readonly page: ComponentType;
 }
 
-function pagesOf(user: MeJson, proxy: boolean, sparkplug: boolean): readonly PageRow[] {
+function pagesOf(user: MeJson, proxy: boolean, sparkplug: boolean, sites: boolean): readonly PageRow[] {
   const admin = user.role === 'admin';
   return [
     { id: 'overview', title: t('Overview'), page: OverviewPage },
+    ...(sites ? [{ id: 'sites', title: t('Sites'), page: SitesPage }] : []),
     { id: 'bridges', title: t('Bridges'), page: BridgesPage },
     { id: 'rules', title: t('Rules'), page: RulesPage },
     { id: 'clients', title: t('Clients'), page: ClientsPage },
@@ -124,7 +126,13 @@ function Console({ user, active }: { readonly user: MeJson; readonly active: boo
   const main = useRef<HTMLElement>(null);
   const proxy = useData('GET /proxy/upstreams', {});
   const sparkplug = useData('GET /sparkplug', {});
-  const pages = pagesOf(user, (proxy.value ?? []).length > 0, sparkplug.value?.enabled === true);
+  const sites = useLoaded(() => call('GET /sites', { limit: 1 }), '');
+  const pages = pagesOf(
+    user,
+    (proxy.value ?? []).length > 0,
+    sparkplug.value?.enabled === true,
+    sites.value?.enabled === true,
+  );
   const current = pages.find(({ id }) => id === at.page) ?? pages[0];
   useEffect(() => {
     if (!active) return;

@@ -1,4 +1,4 @@
-// The descriptions of the keys of LDAP and Sparkplug in Chinese, by their English text. Part of keys.ts.
+// The descriptions of the keys of LDAP, Sparkplug and sites in Chinese, by their English text. Part of keys.ts.
 
 export const ADDON_KEYS: Readonly<Record<string, string>> = {
   'URL of a proxy to connect through (http, https or socks5), with user:password@ if it needs them. env = as https_proxy, http_proxy, all_proxy and no_proxy say. Absent = none.':
@@ -41,4 +41,12 @@ export const ADDON_KEYS: Readonly<Record<string, string>> = {
     '导出的状态和数值各自的数量上限。0 表示不导出。',
   'Memory for edge nodes, devices and their metrics.': '边缘节点、设备及其指标可用的内存。',
   'Larger Sparkplug messages are delivered but not decoded.': '超过此大小的 Sparkplug 消息照常投递，但不解码。',
+  'Reports, requests and replies use the topics below this prefix and the name of the site.':
+    '报告、请求和响应使用“此前缀/站点名称”之下的主题。',
+  'Public key that verifies the requests, as a PEM file or PEM text: Ed25519, P-256 or RSA.':
+    '用于验证请求的公钥，PEM 文件或 PEM 文本：Ed25519、P-256 或 RSA。',
+  'Name of this gateway among all sites.': '本网关在所有站点中的名称。',
+  'Name of the MQTT bridge that carries reports and requests.': '用于传输报告和请求的 MQTT 桥接的名称。',
+  'Show the reports of sites in the console and as metrics.': '在控制台和指标中显示各站点的报告。',
+  'Maximum number of sites; reports of further ones are ignored.': '站点数量上限；超出部分的报告将被忽略。',
 };

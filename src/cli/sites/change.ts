@@ -1,0 +1,105 @@
+// The change of a roll-out, as the patch for each site: files, single keys and certificates. References are resolved
+// here at the desk, so a patch cannot make a site read its environment or include its files.
+import { X509Certificate } from 'node:crypto';
+import { readdirSync } from 'node:fs';
+import path from 'node:path';
+import type { Json, JsonObject } from '../../admin/admin.ts';
+import { GatewayError } from '../../base/errors.ts';
+import { holdsPrivateKey } from '../../base/pem.ts';
+import { decodeText } from '../../base/user-text.ts';
+import { treeOf } from '../../config/load.ts';
+import { applyOverrides } from '../../config/overrides.ts';
+import { ConfigError, type Problem } from '../../config/problem.ts';
+import { DEFAULTS } from '../../config/sink.ts';
+import { type BlockNode, blockNode, formatPath, type Node } from '../../config/text/node.ts';
+import { cannotRead, usage } from '../usage.ts';
+import { bytesIn } from './options.ts';
+
+const CERTIFICATE_FILE = /^(.+)\.(?:pem|crt)$/;
+
+export interface ChangeSources {
+  /** A part of a configuration, in HOCON or TOML. */
+  readonly file?: string;
+  readonly set: readonly string[];
+  /** A folder with NAME.pem for each site, and the key to put it in if not the uplink's. */
+  readonly certificates?: string;
+  readonly certificateFor?: string;
+}
+
+export class SiteChange {
+  private readonly sources: ChangeSources;
+  /** The file of each site; null unless certificates are sent. */
+  private readonly certificates: ReadonlyMap<string, string> | null;
+
+  private constructor(sources: ChangeSources, certificates: SiteChange['certificates']) {
+    this.sources = sources;
+    this.certificates = certificates;
+  }
+
+  /** Throws ConfigError or GatewayError for what is wrong whatever the site. */
+  static read(sources: ChangeSources, warnings: Problem[]): SiteChange {
+    const { certificates: folder, certificateFor } = sources;
+    if (folder === undefined && certificateFor !== undefined) throw usage('--certificate-for needs --certificates');
+    const change = new SiteChange(sources, folder === undefined ? null : certificateFiles(folder));
+    if (change.treeFor('name', [], warnings).fields.size === 0 && folder === undefined)
+      throw usage('there is nothing to change: give a file with keys, --set or --certificates');
+    return change;
+  }
+
+  /** A roll-out of certificates passes by the sites for which there is none. */
+  concerns(site: string): boolean {
+    return this.certificates?.has(site) ?? true;
+  }
+
+  /** @param bridge the name of the site's uplink */
+  patchFor(site: string, bridge: string): JsonObject {
+    const file = this.certificates?.get(site);
+    const key = this.sources.certificateFor ?? formatPath(['bridges', 'mqtt', bridge, 'ssl', 'certfile']);
+    return jsonOf(this.treeFor(site, file === undefined ? [] : [`${key}=${certificateIn(file)}`], [])) as JsonObject;
+  }
+
+  private treeFor(site: string, more: readonly string[], warnings: Problem[]): BlockNode {
+    const { file, set } = this.sources;
+    const lookup = (name: string): string => {
+      if (name === 'site.name') return site;
+      const advice = `only \${site.name} is; write values and lists in full, without +=`;
+      throw new GatewayError('CFG-INVALID', `${file}: \${${name}} is not known in a roll-out, ${advice}`);
+    };
+    const written = file === undefined ? blockNode(DEFAULTS) : treeOf(file, process.cwd(), lookup, [], warnings);
+    const problems: Problem[] = [];
+    const tree = applyOverrides(written, {}, [...set, ...more], process.cwd(), problems);
+    if (problems.length > 0) throw new ConfigError(problems);
+    return tree;
+  }
+}
+
+function certificateFiles(folder: string): Map<string, string> {
+  const files = new Map<string, string>();
+  try {
+    for (const name of readdirSync(folder).sort()) {
+      const site = CERTIFICATE_FILE.exec(name)?.[1];
+      if (site !== undefined) files.set(site, path.join(folder, name));
+    }
+  } catch (error) {
+    throw cannotRead(folder, error);
+  }
+  return files;
+}
+
+/** The certificate with its chain. The site checks that it fits its key. */
+function certificateIn(file: string): string {
+  const text = decodeText(bytesIn(file));
+  if (holdsPrivateKey(text)) throw new Error(`${file} holds a private key, which the broker must not see`);
+  const chain = text.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g);
+  if (chain === null) throw new Error(`${file} holds no certificate in PEM form`);
+  if (Date.parse(new X509Certificate(chain[0]).validTo) < Date.now()) throw new Error(`${file} has expired`);
+  return `${chain.join('\n')}\n`;
+}
+
+function jsonOf(node: Node): Json {
+  if (node.kind === 'list') return node.items.map(jsonOf);
+  if (node.kind === 'block')
+    return Object.fromEntries([...node.fields].map(([key, { value }]) => [key, jsonOf(value)]));
+  // As a number, a password such as 0123 would lose its spelling.
+  return typeof node.value === 'number' && String(node.value) !== node.text ? node.text : node.value;
+}

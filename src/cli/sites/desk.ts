@@ -1,0 +1,160 @@
+// The operator's connection to the central broker: reads the reports of the sites, signs requests, and passes each
+// reply to its call. It does not reconnect; a site takes back by itself what has not been confirmed.
+import type { KeyObject } from 'node:crypto';
+import { setTimeout as pause } from 'node:timers/promises';
+import { CompactSign } from 'jose/jws/compact/sign';
+import {
+  decodeReply,
+  MAX_REQUEST_BYTES,
+  REFUSALS,
+  REQUEST_TYPE,
+  type SigningKey,
+  type SiteRequest,
+  signingKey,
+} from '../../admin/sites/protocol.ts';
+import type { SiteRow } from '../../admin/sites/report.ts';
+import { SiteRoster } from '../../admin/sites/roster.ts';
+import { systemClock } from '../../base/clock.ts';
+import { errorText, GatewayError } from '../../base/errors.ts';
+import { Mutex } from '../../base/mutex.ts';
+import { siteNameProblem, siteTopics } from '../../mqtt/site-topics.ts';
+import type { Io } from '../command.ts';
+import { CtlClient } from '../ctl/client.ts';
+import type { Env } from '../ctl/local.ts';
+import { type OpenClient, openClient } from '../mqtt/client.ts';
+import { usage } from '../usage.ts';
+import { randomId, SiteCall, type SiteLine } from './call.ts';
+import { brokerSettings, type DeskOptions, privateKeyOf, topicPrefixOf } from './options.ts';
+
+/** MQTT does not mark the end of the retained messages, so a pause this long is taken for it. */
+const QUIET_MS = 200;
+
+export class Desk {
+  private readonly broker: OpenClient;
+  private readonly prefix: string;
+  private readonly roster: SiteRoster;
+  /** By reply topic and exchange id, so that no site can answer for another. */
+  private readonly calls = new Map<string, SiteCall>();
+  /** Signing is asynchronous, and requests must keep their order. */
+  private readonly inOrder = new Mutex();
+  private retainedCount = 0;
+
+  private constructor(broker: OpenClient, prefix: string) {
+    this.broker = broker;
+    this.prefix = prefix;
+    this.roster = new SiteRoster(prefix, systemClock);
+  }
+
+  /** Connects, runs `work` and disconnects. Throws CLI-FAILED as soon as the connection is lost. */
+  static async use(options: DeskOptions, env: Env, io: Io, work: (desk: Desk) => Promise<void>): Promise<void> {
+    const prefix = topicPrefixOf(options, env);
+    const broker = await openClient(brokerSettings(options, env), false, io);
+    const desk = new Desk(broker, prefix);
+    broker.client.on('message', (topic, payload, { retain }) => desk.receive(topic, payload, retain));
+    try {
+      await Promise.race([work(desk), broker.lost]);
+    } finally {
+      for (const call of desk.calls.values()) call.destroy();
+      await desk.inOrder.idle();
+      if (desk.isOpen) await broker.close();
+      else broker.client.end(true);
+    }
+  }
+
+  get isOpen(): boolean {
+    return this.broker.client.connected;
+  }
+
+  /** All sites, worst first. */
+  async list(): Promise<SiteRow[]> {
+    // One filter at a time, because a broker limits the messages that may wait for a client.
+    for (const filter of this.roster.filters) await this.subscribe([filter]);
+    for (let before = -1; before !== this.retainedCount; ) {
+      before = this.retainedCount;
+      await pause(QUIET_MS);
+      // A round trip: on a slow line, the answer comes after what the broker has sent already.
+      await this.broker.client.unsubscribeAsync(siteTopics(this.prefix, '+').request);
+    }
+    return this.roster.rows();
+  }
+
+  /** Clears the retained messages of a site. */
+  async forget(name: string): Promise<void> {
+    const { online, report } = siteTopics(this.prefix, name);
+    for (const topic of [online, report]) await this.broker.client.publishAsync(topic, '', { qos: 1, retain: true });
+  }
+
+  /** Subscribes to the replies of one site, or with "+" of all. Returns a function that makes a site's client. */
+  async clients(sites: string, privateKey: KeyObject): Promise<(name: string) => CtlClient> {
+    const key = await signingKey(privateKey);
+    const { online, reply } = siteTopics(this.prefix, sites);
+    await this.subscribe([online, reply]);
+    return (name) => {
+      const line = this.lineTo(name, key);
+      return CtlClient.through(`site ${name}`, (request) => {
+        const call = new SiteCall(line, request);
+        const address = `${siteTopics(this.prefix, name).reply} ${call.id}`;
+        this.calls.set(address, call);
+        call.once('close', () => this.calls.delete(address));
+        call.start();
+        return call;
+      });
+    };
+  }
+
+  private lineTo(name: string, key: SigningKey): SiteLine {
+    const { roster, broker } = this;
+    const topics = siteTopics(this.prefix, name);
+    return {
+      name,
+      ticket: null,
+      absence: () => {
+        if (!roster.has(name)) return `is not known at the broker, or you may not read ${topics.root}/#`;
+        return roster.row(name).state === 'offline' ? 'is offline' : null;
+      },
+      greet: (exchange) => void broker.client.publish(topics.request, exchange),
+      send: (request) =>
+        this.inOrder.run(async () => {
+          const jws = await signRequest({ ...request, aud: topics.root, jti: randomId() }, key);
+          if (jws.length > MAX_REQUEST_BYTES) throw new GatewayError('CLI-FAILED', REFUSALS['too-large'].text);
+          broker.client.publish(topics.request, jws);
+        }),
+    };
+  }
+
+  private async subscribe(filters: string[]): Promise<void> {
+    try {
+      await this.broker.client.subscribeAsync(filters);
+    } catch (error) {
+      const text = `the broker refuses the subscription to ${filters.join(' or ')} (${errorText(error)})`;
+      throw new GatewayError('CLI-FAILED', text, error);
+    }
+  }
+
+  private receive(topic: string, payload: Buffer, isRetained: boolean): void {
+    if (isRetained) this.retainedCount++;
+    this.roster.take(topic, payload, !isRetained);
+    const reply = topic.endsWith('/reply') ? decodeReply(payload) : null;
+    if (reply !== null) this.calls.get(`${topic} ${reply.exchange}`)?.receive(reply);
+  }
+}
+
+export function signRequest(request: SiteRequest, { key, alg, kid }: SigningKey): Promise<string> {
+  return new CompactSign(Buffer.from(JSON.stringify(request)))
+    .setProtectedHeader({ typ: REQUEST_TYPE, alg, kid })
+    .sign(key);
+}
+
+/** Runs `work` with the client of one site, for `ctl --site`. */
+export function useSite(
+  name: string,
+  options: DeskOptions,
+  env: Env,
+  io: Io,
+  work: (client: CtlClient) => Promise<void>,
+): Promise<void> {
+  const problem = siteNameProblem(name);
+  if (problem !== null) throw usage(`--site: ${problem}`);
+  const key = privateKeyOf(options, env);
+  return Desk.use(options, env, io, async (desk) => work((await desk.clients(name, key))(name)));
+}

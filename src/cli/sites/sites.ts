@@ -1,0 +1,176 @@
+// `tidegate sites`: lists the gateways that report to a broker, rolls a change out to them, and forgets one. Exit
+// codes: 0 success, 1 failed, 64 usage error, 75 a roll-out has left offline sites, 78 an invalid change.
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { SITE_STATES, type SiteRow } from '../../admin/sites/report.ts';
+import { GatewayError } from '../../base/errors.ts';
+import { escapeControls } from '../../base/json.ts';
+import { formatProblem, type Problem } from '../../config/problem.ts';
+import { parseDuration } from '../../config/values.ts';
+import type { Context, Io } from '../command.ts';
+import type { Env } from '../ctl/local.ts';
+import { type Column, column, durationText, sizeText, table } from '../ctl/table.ts';
+import { whole } from '../mqtt/options.ts';
+import { collect, usage } from '../usage.ts';
+import { type ChangeSources, SiteChange } from './change.ts';
+import { Desk } from './desk.ts';
+import { type DeskOptions, deskOptions, privateKeyOf, topicPrefixOf } from './options.ts';
+import { inRolloutOrder, rollOut, sitesText } from './rollout.ts';
+import { SiteTrial } from './trial.ts';
+
+interface SitesOptions extends DeskOptions {
+  readonly only: readonly string[];
+  readonly except: readonly string[];
+  readonly json?: boolean;
+}
+
+interface RolloutOptions extends SitesOptions, ChangeSources {
+  readonly dryRun?: boolean;
+  readonly wave: number;
+  readonly settle: number;
+  readonly confirmWithin: number;
+}
+
+/** One site must not be able to stretch the whole table. */
+function cut(text: string | undefined, most: number): string | undefined {
+  return text !== undefined && text.length > most ? `${text.slice(0, most - 3)}...` : text;
+}
+
+function problemsOf({ report, warnings }: SiteRow): string | undefined {
+  const faults = (report?.degraded ?? []).map(({ part, problem }) => `${part}: ${problem}`);
+  return cut([...warnings, ...faults].join('; '), 120);
+}
+
+const COLUMNS: readonly Column<SiteRow>[] = [
+  column('SITE', 'name'),
+  column('STATE', 'state'),
+  { title: 'VERSION', value: ({ report }) => cut(report?.version, 20) },
+  { title: 'CONFIG', value: ({ report }) => report?.config_digest.slice(0, 8) },
+  { title: 'QUEUED', right: true, value: ({ report }) => report?.queued },
+  {
+    title: 'OLDEST',
+    right: true,
+    value: ({ report }) => (report?.queued ? durationText(report.oldest_age_ms / 1000) : null),
+  },
+  { title: 'DROPPED', right: true, value: ({ report }) => report?.dropped },
+  { title: 'DEAD', right: true, value: ({ report }) => report?.dead_letters },
+  { title: 'DISK FREE', right: true, value: ({ report }) => sizeText(report?.disk?.free_bytes) },
+  { title: 'CERT DAYS', right: true, value: (row) => row.certificate_days },
+  { title: 'REPORTED', value: ({ report_age_ms: ms }) => (ms === null ? null : `${durationText(ms / 1000)} ago`) },
+  { title: 'PROBLEMS', value: problemsOf },
+];
+
+/** The sites that --only and --except leave. A mistyped name must not go unnoticed. */
+function chosen(rows: readonly SiteRow[], { only, except }: SitesOptions): SiteRow[] {
+  const matching = (pattern: string): SiteRow[] => {
+    const expression = new RegExp(`^${pattern.replaceAll(/[^\w*]/g, '\\$&').replaceAll(/\*+/g, '.*')}$`);
+    const found = rows.filter(({ name }) => expression.test(name));
+    if (found.length === 0) throw new GatewayError('CLI-FAILED', `no site matches "${pattern}"`);
+    return found;
+  };
+  const [wanted, unwanted] = [only, except].map(
+    (lists) => new Set(lists.flatMap((one) => one.split(',')).flatMap(matching)),
+  );
+  return rows.filter((row) => (only.length === 0 || wanted.has(row)) && !unwanted.has(row));
+}
+
+function printJson(io: Io, value: unknown): void {
+  io.stdout.write(`${escapeControls(JSON.stringify(value))}\n`);
+}
+
+function list(options: SitesOptions, env: Env, io: Io): Promise<void> {
+  return Desk.use(options, env, io, async (desk) => {
+    const all = await desk.list();
+    const rows = chosen(all, options);
+    const counts = SITE_STATES.flatMap((state) => {
+      const { length } = rows.filter((row) => row.state === state);
+      return length === 0 ? [] : `${length} ${state}`;
+    });
+    if (options.json === true) printJson(io, rows);
+    else if (all.length > 0)
+      io.stdout.write(`${table(COLUMNS, rows)}${[sitesText(rows.length), ...counts].join(', ')}\n`);
+    else
+      io.stdout.write(`no site has reported below ${topicPrefixOf(options, env)}, or you may not read those topics\n`);
+  });
+}
+
+function forget(name: string, options: SitesOptions, env: Env, io: Io): Promise<void> {
+  return Desk.use(options, env, io, async (desk) => {
+    const isListed = async (): Promise<boolean> => (await desk.list()).some((row) => row.name === name);
+    if (!(await isListed())) throw new GatewayError('CLI-FAILED', `there is no site named ${name}`);
+    await desk.forget(name);
+    if (await isListed())
+      throw new GatewayError('CLI-FAILED', `the broker does not let you clear the topics of ${name}`);
+    if (options.json === true) printJson(io, { name, forgotten: true });
+    else io.stdout.write('forgotten\n');
+  });
+}
+
+function rollout(options: RolloutOptions, env: Env, context: Context): Promise<void> {
+  const { io } = context;
+  const { confirmWithin: confirmMs, settle: settleMs, wave: waveSize, dryRun = false, json = false } = options;
+  if (confirmMs <= 2 * settleMs) throw usage('--confirm-within must be more than twice as long as --settle');
+  const warnings: Problem[] = [];
+  const change = SiteChange.read(options, warnings);
+  for (const warning of warnings) io.stderr.write(`${formatProblem(warning)} (warning)\n`);
+  const key = privateKeyOf(options, env);
+  return Desk.use(options, env, io, async (desk) => {
+    const goesOn = (): boolean => desk.isOpen;
+    const print = (line: string): unknown => goesOn() && (json ? io.stderr : io.stdout).write(`${line}\n`);
+    const names = inRolloutOrder(chosen(await desk.list(), options)).map(({ name }) => name);
+    const clientOf = await desk.clients('+', key);
+    const trials = names
+      .filter((name) => change.concerns(name))
+      .map((name) => new SiteTrial(name, clientOf(name).call));
+    if (trials.length < names.length)
+      print(`${options.certificates} has no certificate for ${sitesText(names.length - trials.length)}`);
+    if (trials.length === 0) throw new GatewayError('CLI-FAILED', 'there is no site to change');
+    context.exit(await rollOut(trials, { change, confirmMs, settleMs, waveSize, dryRun, goesOn, print }));
+    if (json)
+      printJson(
+        io,
+        trials.map(({ site, outcome }) => ({ name: site, ...outcome })),
+      );
+  });
+}
+
+function durationOption(flags: string, text: string, fallback: string): Option {
+  const parse = (value: string): number => {
+    const ms = parseDuration(value, 's');
+    if (ms === null || ms > 86_400_000)
+      throw new InvalidArgumentError('It must be a duration such as 30s, at most 24h.');
+    return ms;
+  };
+  return new Option(flags, text).argParser(parse).default(parse(fallback), fallback);
+}
+
+export function registerSites(program: Command, context: Context, env: Env = process.env): void {
+  const sites = deskOptions(program.command('sites'))
+    .description('list the gateways that report to a broker, worst first, and roll changes out to them')
+    .option('--cafile <file>', 'certificate authority of the broker (TIDEGATE_BROKER_CAFILE)')
+    .option('--user <name>', 'user name at the broker (TIDEGATE_BROKER_USER)')
+    .option('--password-file <file>', 'its password (TIDEGATE_BROKER_PASSWORD_FILE, TIDEGATE_BROKER_PASSWORD)')
+    .option('--only <names>', 'only these sites, separated by commas; * stands for any text', collect, [])
+    .option('--except <names>', 'not these sites', collect, [])
+    .option('--json', 'print JSON')
+    .enablePositionalOptions(false)
+    .action((options: SitesOptions) => list(options, env, context.io));
+  sites
+    .command('rollout')
+    .description('change the configuration of the sites: a dry run, one site, then waves')
+    .argument('[file]', 'the keys to change, in HOCON or TOML')
+    .configureHelp({ ...program.configureHelp(), showGlobalOptions: true })
+    .option('--set <key=value>', 'change one key, literally; may be repeated', collect, [])
+    .option('--certificates <folder>', 'send each site NAME.pem, a renewed certificate for the key that it has')
+    .option('--certificate-for <key>', "the key that takes the certificate (default: the uplink's ssl.certfile)")
+    .option('--dry-run', 'only say what would change')
+    .option('--wave <sites>', 'sites that are changed at a time, after the first', whole(1, 1000), 10)
+    .addOption(durationOption('--settle <duration>', 'how long a site must be healthy before it is confirmed', '20s'))
+    .addOption(durationOption('--confirm-within <duration>', 'after this, an unconfirmed site goes back', '2m'))
+    .action((file: string | undefined, _, command: Command) =>
+      rollout({ ...command.optsWithGlobals<RolloutOptions>(), file }, env, context),
+    );
+  sites
+    .command('forget <name>')
+    .description('remove a site from the list, until it reports again')
+    .action((name: string) => forget(name, sites.opts(), env, context.io));
+}

@@ -1,0 +1,47 @@
+// The keys of site (this gateway is managed from afar) and of sites (it collects the reports of others), with type,
+// default and description. Data for schema.ts; to add a key, add a row here, then run `make docs`.
+import { SITE_PREFIX, siteNameProblem, sitePrefixProblem } from '../../mqtt/site-topics.ts';
+import { block, named, optional } from './blocks.ts';
+import { flag, int, text, word } from './keys.ts';
+
+const TOPIC_PREFIX = text({
+  default: SITE_PREFIX,
+  text: 'Reports, requests and replies use the topics below this prefix and the name of the site.',
+  check: sitePrefixProblem,
+});
+
+const OPERATOR = block(
+  {
+    public_key: text({
+      text: 'Public key that verifies the requests, as a PEM file or PEM text: Ed25519, P-256 or RSA.',
+      example: '/etc/tidegate/anna.pub',
+    }),
+    role: word(['viewer', 'operator', 'admin'], {
+      default: 'viewer',
+      text: 'viewer: read only. operator: also manage clients, messages and switches. admin: everything.',
+    }),
+  },
+  { unknown: 'error', text: 'A person or program that may send requests.' },
+);
+
+export const SITE = optional(
+  {
+    name: text({ text: 'Name of this gateway among all sites.', example: 'plant-7', check: siteNameProblem }),
+    bridge: text({ text: 'Name of the MQTT bridge that carries reports and requests.', example: 'name' }),
+    topic_prefix: TOPIC_PREFIX,
+    operators: named(OPERATOR, { example: 'name', text: 'Who may send requests. Without any, the site only reports.' }),
+  },
+  {
+    unknown: 'error',
+    text: 'Report to a central broker and take signed requests from it: docs/guides/sites.md. Off without this block.',
+  },
+);
+
+export const SITES = block(
+  {
+    enable: flag({ default: false, text: 'Show the reports of sites in the console and as metrics.' }),
+    topic_prefix: TOPIC_PREFIX,
+    max_sites: int({ default: 10_000, min: 1, text: 'Maximum number of sites; reports of further ones are ignored.' }),
+  },
+  { unknown: 'error', text: 'The reports that other gateways send to this one: docs/guides/sites.md.' },
+);

@@ -1,0 +1,27 @@
+// The texts of the Sites page in Chinese. Part of chinese.ts.
+
+export const SITE_WORDS: Readonly<Record<string, string>> = {
+  Sites: '站点',
+  'Sites, worst first': '站点（问题最严重的在前）',
+  silent: '无报告',
+  'A change is not confirmed yet': '有变更尚未确认',
+  'A certificate needs renewal': '有证书需要续期',
+  'There are dead letters': '存在死信',
+  'Messages are backing up': '消息正在积压',
+  'The store wears out flash memory': '存储写入量过大，会磨损闪存',
+  Problems: '问题',
+  'Free disk': '磁盘剩余',
+  'Certificate days': '证书剩余天数',
+  Version: '版本',
+  'Report age': '距上次报告',
+  "Time of the report, by the site's clock": '报告时间（按站点时钟）',
+  Uptime: '运行时间',
+  Store: '存储',
+  'Written per day': '每日写入量',
+  Queue: '队列',
+  Certificate: '证书',
+  'Days left': '剩余天数',
+  '{n} more entries did not fit the report.': '另有 {n} 项因报告大小限制未列出。',
+  'No site has reported yet.': '尚未收到任何站点的报告。',
+  'There is no readable report.': '没有可读取的报告。',
+};
