@@ -16,6 +16,7 @@ import { cannotRead, usage } from '../usage.ts';
 import { bytesIn } from './options.ts';
 
 const CERTIFICATE_FILE = /^(.+)\.(?:pem|crt)$/;
+const TEXTS_AND_COMMENTS = /"""[\s\S]*?"""|"(?:[^"\\\n]|\\.)*"|(?:#|\/\/).*/g;
 
 export interface ChangeSources {
   /** A part of a configuration, in HOCON or TOML. */
@@ -60,17 +61,26 @@ export class SiteChange {
 
   private treeFor(site: string, more: readonly string[], warnings: Problem[]): BlockNode {
     const { file, set } = this.sources;
-    const lookup = (name: string): string => {
-      if (name === 'site.name') return site;
-      const advice = `only \${site.name} is; write values and lists in full, without +=`;
-      throw new GatewayError('CFG-INVALID', `${file}: \${${name}} is not known in a roll-out, ${advice}`);
-    };
-    const written = file === undefined ? blockNode(DEFAULTS) : treeOf(file, process.cwd(), lookup, [], warnings);
+    const written = file === undefined ? blockNode(DEFAULTS) : readPatch(file, site, warnings);
     const problems: Problem[] = [];
     const tree = applyOverrides(written, {}, [...set, ...more], process.cwd(), problems);
     if (problems.length > 0) throw new ConfigError(problems);
     return tree;
   }
+}
+
+/** The desk knows no value of a site but its name. A list with += would silently replace the site's list. */
+function readPatch(file: string, site: string, warnings: Problem[]): BlockNode {
+  const lookup = (name: string): string => {
+    if (name === 'site.name') return site;
+    throw new GatewayError('CFG-INVALID', `${file}: \${${name}} is not known in a roll-out; only \${site.name} is`);
+  };
+  const files: string[] = [];
+  const tree = treeOf(file, process.cwd(), lookup, files, warnings);
+  const appends = (one: string): boolean => decodeText(bytesIn(one)).replaceAll(TEXTS_AND_COMMENTS, '').includes('+=');
+  if (path.extname(file) !== '.toml' && files.some(appends))
+    throw new GatewayError('CFG-INVALID', `${file}: a roll-out replaces a list, so write it in full, without +=`);
+  return tree;
 }
 
 function certificateFiles(folder: string): Map<string, string> {

@@ -24,4 +24,5 @@ export const SITE_WORDS: Readonly<Record<string, string>> = {
   '{n} more entries did not fit the report.': '另有 {n} 项因报告大小限制未列出。',
   'No site has reported yet.': '尚未收到任何站点的报告。',
   'There is no readable report.': '没有可读取的报告。',
+  Certificates: '证书',
 };
