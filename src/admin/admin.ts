@@ -52,6 +52,7 @@
 //   security.ts         REST: the authentication and authorization sources of each listener
 //   session.ts          REST: console login and logout
 //   settings.ts         REST: lists configuration keys with description and default; validates and sets keys
+//   sites.ts            REST: this gateway's own report as a site, and the sites that report to it
 //   sparkplug.ts        REST: Sparkplug B edge nodes, devices, metrics, host applications and message decoding
 //   status.ts           REST: NanoMQ's status calls: /, /brokers, /nodes, /topic-tree, /metrics, /prometheus
 //   text.ts             Formats bytes and times for responses
@@ -82,6 +83,16 @@
 // openapi/
 //   json-schema.ts  Converts valibot schemas to JSON Schema 2020-12, as OpenAPI 3.1 uses it
 //   openapi.ts      The OpenAPI 3.1 description, generated from the declarations of the operations
+// sites/
+//   collector.ts  Collects the reports of sites that arrive at this gateway, for REST, the Sites page and the metrics
+//   exchange.ts   One call at a site, as a connection to its HTTP server
+//   operators.ts  The operators of a site: reads their public keys, and finds out which of them has signed a request
+//   protocol.ts   The REST API through an MQTT broker that nobody trusts: the messages between a desk
+//   report.ts     The report of a site, and a site as lists show it
+//   reporter.ts   Decides when a site sends its report: on each connection
+//   responder.ts  Answers the requests that reach a site through its broker (protocol.ts)
+//   roster.ts     The list of sites, built from their retained messages and sorted worst first
+//   tickets.ts    Proves that a request is new, without a wall clock and without a disk
 
 import type { RuleSample, RuleStatus, RuleTrial } from '../addons/rules/rules.ts';
 import type { SparkplugAccess } from '../addons/sparkplug/sparkplug.ts';

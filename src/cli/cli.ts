@@ -79,6 +79,14 @@
 //   options.ts  The options of the `tidegate nng` commands
 //   request.ts  `tidegate nng req`, `rep`, `survey` and `respond`: sends and answers SP requests
 //   station.ts  A station: one SP socket for the command line, with peer count, wake-ups and a timeout
+// sites/
+//   call.ts     One call to a site, as a connection from which node:http reads the response
+//   change.ts   The change of a roll-out, as the patch for each site: files, single keys and certificates
+//   desk.ts     The operator's connection to the central broker: reads the reports of the sites
+//   options.ts  How `tidegate sites` and `ctl --site` reach the central broker and sign
+//   rollout.ts  `tidegate sites rollout`: a dry run on all sites, a trial on one, then waves
+//   sites.ts    `tidegate sites`: lists the gateways that report to a broker
+//   trial.ts    A change on one site: its dry run, and its trial
 // store/
 //   lines.ts         The JSON lines format of `tidegate store export` and `import`
 //   mosquitto-db.ts  Reads a mosquitto 2.0 or 2.1 database (format 6) into a StoreDump

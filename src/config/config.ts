@@ -40,6 +40,7 @@
 //   listeners.ts  Builds the listeners from the checked tree, with cross-key checks
 //   proxy.ts      Builds ProxyConfig and UpstreamConfig from the checked tree, with cross-key checks
 //   rules.ts      Builds the rules from the checked tree: named rules and NanoMQ's repub rules alike
+//   site.ts       Checks that the bridge named by site.bridge can carry a site
 //   topics.ts     Builds topics, payload checks and quotas from the checked tree, with cross-key checks
 //   values.ts     Helpers shared by the builders: addresses, QoS, server-side TLS, PROXY protocol, URLs
 // mosquitto/
@@ -96,6 +97,7 @@
 //   remote.ts       The keys of bridges.mqtt (remote MQTT brokers), with type, default and description
 //   rules.ts        The keys of rules.<name> and NanoMQ's `rules` blocks, with type, default and description
 //   schema.ts       The whole schema: every key with its type, default, unit, description and restart flag
+//   sites.ts        The keys of site (this gateway is managed from afar) and of sites
 //   sparkplug.ts    The keys of sparkplug, with type, default and description
 //   template.ts     The variables allowed in proxy templates
 //   topics.ts       The keys of topics and validation.<name>, with type, default and description

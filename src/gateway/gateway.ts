@@ -25,6 +25,7 @@
 //   options.ts            Maps the configuration to each stage's options; the only place that knows both
 //   packages.ts           Finds the optional npm packages that a configuration needs and this installation lacks
 //   parts.ts              The parts of a gateway, wired to each other
+//   patch.ts              A patch: a part of a configuration that is laid over the kept changes
 //   policies.ts           Builds the topic, payload and quota policies (policy/) from the configuration
 //   probation.ts          What a change that must be confirmed leaves on disk
 //   program-transport.ts  Custom SP transports: program://name runs over streams from the embedding program
@@ -59,6 +60,10 @@
 //   nng.ts    "Test connection" for an NNG bridge: connect, TLS and peer greeting for each URL
 //   probe.ts  "Test connection" for a bridge: name lookup, connect, TLS and the remote's responses
 //   texts.ts  Texts for connection test results: certificate errors, CONNACK, SUBACK and PUBACK codes
+// sites/
+//   agent.ts  A gateway as a site: joins its reporter and its responder to the side channel of its uplink
+//   facts.ts  Gathers the report of a site from the running gateway
+//   part.ts   The part that runs `site` and `sites`
 import { Happenings } from '../addons/archive/happenings.ts';
 import type { Caution, ChangeResult } from '../admin/admin.ts';
 import type { AccessControl } from '../auth/chain.ts';

@@ -47,7 +47,7 @@ describe('examples', async () => {
       const quiet = (command: Command): void => {
         command.exitOverride();
         // Some commands with subcommands also run alone.
-        if (command.commands.length === 0 || /^(store|cluster)$/.test(command.name()))
+        if (command.commands.length === 0 || /^(store|cluster|sites)$/.test(command.name()))
           command.action(() => void ran.push(command.name()));
         for (const child of command.commands) quiet(child);
       };

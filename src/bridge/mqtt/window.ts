@@ -3,7 +3,8 @@
 //
 // A 5.0 remote announces its Receive Maximum. Before 5.0 the limit is unknown: the window starts small and doubles
 // with each round trip, as TCP's does, until it fills the line. With or without a limit it shrinks when messages queue
-// up on the line, where one of a higher priority cannot pass them.
+// up on the line, where one of a higher priority cannot pass them. Nor can the replies of a side channel, so a bridge
+// that has one always starts small, grows only a window that is used, and lets less queue up.
 //
 // Exceeding an unknown limit can be silent: while mosquitto holds its maximum of QoS 2 messages, it acknowledges and
 // discards all that follows. So the window around QoS 2 starts at one, and grows only if that is too slow. If such a
@@ -24,6 +25,8 @@ const SIZE_PER_MS = 5;
 const MOST_SIZE = 4096;
 /** How long messages may queue up on the line, beyond the two round trips that TCP may hold them back. */
 const QUEUEING_MS = 1000;
+/** With a side channel: that time, and the first and smallest window. */
+const PROMPT = { queueingMs: 400, size: 2 } as const;
 /** Under a message rate: how much of it a hiccup of the line may bunch up. */
 const BUNCH_MS = 100;
 /**
@@ -59,6 +62,7 @@ export interface WindowLimits {
   readonly maxInflight: number;
   readonly maxMessageRate: number;
   readonly maxByteRate: number;
+  readonly channel?: object;
 }
 
 export class SendWindow {
@@ -80,6 +84,8 @@ export class SendWindow {
   private timedMs = 0;
   private timedCount = 0;
   private timedLeft = 0;
+  /** The most messages in flight since the last timing ended. */
+  private peak = 0;
   /** Time from PUBLISH to completion: the least on this connection, and the latest. */
   private leastMs = Number.POSITIVE_INFINITY;
   private latestMs = 0;
@@ -136,10 +142,11 @@ export class SendWindow {
     if (this.announced || known !== this.known) this.ceiling = known || MOST_SIZE;
     this.known = known;
     const initial = Math.min(MOST_INITIAL_SIZE, INITIAL_SIZE + Math.floor(roundTripMs / INITIAL_STEP_MS));
-    this.size = Math.min(this.ceiling, known || initial, this.sizeForRate(roundTripMs));
+    this.size = Math.min(this.ceiling, this.isPrompt ? PROMPT.size : known || initial, this.sizeForRate(roundTripMs));
     this.congested = false;
     this.target = this.size;
     this.timedLeft = 0;
+    this.peak = 0;
     this.leastMs = Number.POSITIVE_INFINITY;
     this.roundTripMs = Number.POSITIVE_INFINITY;
     this.singleMs = -1;
@@ -171,6 +178,7 @@ export class SendWindow {
   /** A PUBLISH of QoS 1 or 2 was sent. @param inflight with this one */
   sent(qos: Qos, inflight: number): void {
     this.lastQos = qos;
+    if (inflight > this.peak) this.peak = inflight;
     if (qos === 2 && !this.announced) {
       this.exchangeMs = this.clock.mono();
       if (inflight === 1) this.singleMs = this.exchangeMs;
@@ -279,14 +287,23 @@ export class SendWindow {
     const tookMs = this.clock.mono() - this.timedMs;
     this.latestMs = tookMs;
     if (tookMs < this.leastMs) this.leastMs = tookMs;
-    const { leastMs } = this;
-    const queueingMs = QUEUEING_MS + 2 * leastMs;
+    const { leastMs, isPrompt } = this;
+    const queueingMs = isPrompt ? PROMPT.queueingMs + leastMs : QUEUEING_MS + 2 * leastMs;
     this.congested = tookMs - leastMs > queueingMs / 2 && this.limits.maxInflight === 0;
-    const carried = Math.max(INITIAL_SIZE, (this.timedCount * (leastMs + queueingMs)) / tookMs);
+    const carried = Math.max(
+      isPrompt ? PROMPT.size : INITIAL_SIZE,
+      (this.timedCount * (leastMs + queueingMs)) / tookMs,
+    );
     const useful = this.known || SHORT_LINE_SIZE + SIZE_PER_MS * leastMs;
     const fitting = Math.floor(this.congested ? Math.min(useful, carried) : useful);
     this.target = Math.min(this.ceiling, fitting, this.sizeForRate(leastMs));
+    if (isPrompt) this.target = Math.min(this.target, Math.max(this.size, 2 * this.peak));
+    this.peak = 0;
     if (this.size > this.target) this.size = this.target;
+  }
+
+  private get isPrompt(): boolean {
+    return this.limits.channel !== undefined && this.limits.maxInflight === 0;
   }
 
   /** The window that max_message_rate needs. With a larger one, a line that halts delivers too many in one second. */

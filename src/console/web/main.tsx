@@ -10,9 +10,10 @@
 //   history.ts    The texts of what looks back, in Chinese: recording, events, charts of the past
 //   phrases.ts    The gateway's phrases in Chinese, by their ids
 //   queues.ts     The texts of the Queues page in Chinese
+//   sites.ts      The texts of the Sites page in Chinese
 //   sparkplug.ts  The texts of the Sparkplug page and preview in Chinese
 // chinese/keys/
-//   addons.ts   The descriptions of the keys of LDAP and Sparkplug in Chinese, by their English text
+//   addons.ts   The descriptions of the keys of LDAP, Sparkplug and sites in Chinese, by their English text
 //   bridges.ts  The descriptions of configuration keys in Chinese, by the English ones: bridges and rules
 //   broker.ts   The descriptions of configuration keys in Chinese, by the English ones: listeners, limits, users
 //   keys.ts     The descriptions of all configuration keys in Chinese
@@ -61,6 +62,7 @@
 //   queues.tsx         Queues page: depth, age and forecast of each queue
 //   recording.tsx      Recording: what is recorded, messages of the past by topic filter and time
 //   replays.tsx        Starts a replay of the recording page's selection and lists running and finished replays
+//   sites.tsx          Sites page: the gateways that report to this one
 //   sparkplug.tsx      Sparkplug: edge nodes and devices with their state, the metrics of the chosen one by name
 // pages/bridges/
 //   bridges.tsx          Bridges page: flow diagrams with live rates; add, edit, switch, remove; a rule test bench
