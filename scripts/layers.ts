@@ -1,10 +1,11 @@
 // Checks how the folders of src/ depend on each other, in `make check`: values only from lower layers, types of other
 // stages only from their seam file, no cycles, no barrels, no state and no effects at import time, no two exported
 // types of one name. Prints file:line for each violation and exits 1. The table is the architecture in one place; a new
-// folder needs a row here. Also runs the checks of wording.ts, on src/, test/ and scripts/.
+// folder needs a row here. Also runs the checks of wording.ts, on src/, test/ and scripts/, and of drawings.ts.
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { checkDrawing } from './check/drawings.ts';
 import { checkEffects } from './check/effects.ts';
 import { checkHeads } from './check/heads.ts';
 import { importOf, isNode, type Module, read, text } from './check/modules.ts';
@@ -271,9 +272,14 @@ if (process.argv[1] !== undefined && import.meta.url === pathToFileURL(process.a
       ),
     ),
   );
-  const found = checkLayers(sourceFiles(path.join(root, 'src')), others).map((v) => ({ ...v, file: `src/${v.file}` }));
+  const sources = sourceFiles(path.join(root, 'src'));
+  const found = checkLayers(sources, others).map((v) => ({ ...v, file: `src/${v.file}` }));
   for (const file of others)
     if (COMMENTED.test(file)) found.push(...checkProse(file, readFileSync(path.join(root, file), 'utf8')));
+  for (const name of readdirSync(path.join(root, 'docs/drawings')).filter((name) => name.endsWith('.dot'))) {
+    const file = `docs/drawings/${name}`;
+    found.push(...checkDrawing(file, readFileSync(path.join(root, file), 'utf8'), [...sources.keys()]));
+  }
   for (const { file, line, text: message } of found) console.error(`${file}:${line}: ${message}`);
   if (found.length > 0) process.exitCode = 1;
 }
