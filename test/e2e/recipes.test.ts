@@ -6,7 +6,8 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import mqtt, { type MqttClient } from 'mqtt';
-import { afterAll, afterEach, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, describe, expect, onTestFinished, test } from 'vitest';
+import { createGateway } from '../../src/library/library.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { NngPeers } from '../harness/nng-peer.ts';
 
@@ -35,14 +36,21 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
+interface Watcher {
+  readonly client: MqttClient;
+  /** Resolves with the messages so far, once there are `count` of them. */
+  next(count: number): Promise<string[]>;
+}
+
 /** Starts an example with a local socket and a free port; records the messages on `filter`. */
-async function start(
-  conf: string,
-  filter: string,
-): Promise<{ client: MqttClient; next: (count: number) => Promise<string[]> }> {
+async function start(conf: string, filter: string): Promise<Watcher> {
   const here = conf.replace(/pair_url = ".*?"/, `pair_url = "${url}"`).replace('127.0.0.1:1883', '127.0.0.1:0');
   gateway = await testGateway(`${here}\npersistence { enable = false }\n`);
-  const connected = await mqtt.connectAsync(`mqtt://127.0.0.1:${gateway.port}`);
+  return watch(`127.0.0.1:${gateway.port}`, filter);
+}
+
+async function watch(address: string, filter: string): Promise<Watcher> {
+  const connected = await mqtt.connectAsync(`mqtt://${address}`);
   client = connected;
   const seen: string[] = [];
   let look = (): void => {};
@@ -84,6 +92,31 @@ describe.skipIf(peers.missing !== null)(`recipes${peers.missing === null ? '' : 
     const command = '{"node_name":"plc1","group_name":"g","tag_name":"setpoint","value":21}';
     await mqttClient.publishAsync('write/neuron', command, { qos: 1 });
     await neuron.line(`ok ${command}`);
+  });
+
+  test('the example in TOML carries messages from MQTT to NNG and back', async () => {
+    const [outUrl, inUrl] = [`ipc://${folder}/out.ipc`, `ipc://${folder}/in.ipc`];
+    const file = path.join(folder, 'mqtt-nng.toml');
+    const toml = readFileSync(new URL('../../etc/examples/mqtt-nng.toml', import.meta.url), 'utf8')
+      .replace('127.0.0.1:1883', '127.0.0.1:0')
+      .replaceAll('tcp://127.0.0.1:9900', outUrl)
+      .replaceAll('tcp://127.0.0.1:9901', inUrl);
+    writeFileSync(file, toml);
+    const embedded = createGateway({ file });
+    onTestFinished(() => embedded.stop());
+    await embedded.start();
+    const { client: mqttClient, next } = await watch(embedded.addresses[0].address, 'analytics/#');
+    const subscriber = peers.start('sub0', 'dial', outUrl);
+    const publisher = peers.start('pub0', 'dial', inUrl);
+    await Promise.all([subscriber.line('up'), publisher.line('up')]);
+    await expect.poll(() => embedded.bridges().map(({ state }) => state)).toEqual(['connected', 'connected']);
+
+    await mqttClient.publishAsync('sensor/kitchen/temperature', '21.5');
+    await subscriber.line('ok temp/kitchen:21.5');
+    await mqttClient.publishAsync('alarm/door', 'open', { qos: 1 });
+    await subscriber.line('ok alarm/door:open');
+    publisher.send('other:1', 'result/average:21.4');
+    expect(await next(1)).toEqual(['analytics/result/average 21.4']);
   });
 
   async function throughWorker(device: string, expected: string): Promise<void> {
