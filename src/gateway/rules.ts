@@ -15,7 +15,7 @@ import type {
 } from '../admin/admin.ts';
 import type { Taps } from '../bridge/nng/taps.ts';
 import type { Supervisor } from '../bridge/supervisor.ts';
-import type { Broker } from '../broker/broker.ts';
+import type { Engine } from '../broker/broker.ts';
 import type { Config } from '../config/config.ts';
 import { type DocumentProblem, readRule, ruleDocument } from '../config/documents.ts';
 import { same, valueAt, withoutNode } from '../config/keep.ts';
@@ -27,7 +27,7 @@ import { type Edit, type EditedBlock, type Editor, withNamed } from './edits.ts'
 import type { Common, Part, Prepared, Transition } from './lifecycle.ts';
 
 export interface RuleWiringParts extends Common {
-  readonly broker: () => Broker;
+  readonly broker: () => Engine;
   readonly bridges: () => Supervisor | null;
   readonly taps: Taps;
   readonly decoder: () => PayloadDecoder | null;
@@ -148,19 +148,20 @@ export class RulesControl implements RuleControl, Part {
 
   private async load(): Promise<Rules> {
     if (this.engine !== null) return this.engine;
-    const { Rules: Engine } = await import('../addons/rules/engine.ts');
+    const { Rules: RuleEngine } = await import('../addons/rules/engine.ts');
     const { clock, turn, log, metrics, ledger, bridges, taps, webhook } = this.parts;
     const [broker, decoder] = [this.parts.broker(), this.parts.decoder()];
-    const targets: ConstructorParameters<typeof Engine>[0]['targets'] = {
+    const targets: ConstructorParameters<typeof RuleEngine>[0]['targets'] = {
       nng: (name, output) => bridges()?.inject(name, output, output.qos) ?? false,
       webhook: (output) => {
         const hook = webhook();
         hook?.receive(output);
         return hook !== null;
       },
+      barrier: (hold) => broker.journal.barrier(hold),
       tap: (name, taker) => taps.add(name, taker),
     };
-    this.engine ??= new Engine({ broker, clock, turn, log, metrics, ledger, targets, decoder });
+    this.engine ??= new RuleEngine({ broker, clock, turn, log, metrics, ledger, targets, decoder });
     return this.engine;
   }
 }

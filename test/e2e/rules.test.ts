@@ -11,6 +11,7 @@ import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { registerCtl } from '../../src/cli/ctl/ctl.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { fakeIo } from '../harness/io.ts';
+import { onLoopback } from '../harness/loopback.ts';
 import { HEAD, peerOf } from '../harness/nng-gateway.ts';
 import { sendText } from '../harness/sp-sockets.ts';
 
@@ -216,6 +217,25 @@ describe('rules', () => {
       look();
     });
     expect(JSON.parse(bodies[0])).toMatchObject({ topic: 'alarm', payload: '{"v":1}' });
+  });
+  test.each([
+    'validation.v { topics = [alarm], content = json, action = refuse }',
+    'validation.v { topics = [alarm], content = json, action = drop }',
+  ])('a result that fails a check does not reach the webhook either: %s', async (check) => {
+    const posted: string[] = [];
+    const server = createServer(async (request, response) => {
+      posted.push(JSON.parse((await request.toArray()).join('')).payload);
+      response.end();
+    });
+    await start(`webhook { url = "http://127.0.0.1:${await onLoopback(server)}/", pool_size = 1 }
+      rules.r { from = "s/#", to = "alarm", to_webhook = true }
+      ${check}`);
+    const out = await listener('alarm');
+    for (const qos of [0, 1, 2] as const)
+      for (const payload of ['not JSON', String(qos)]) await out.client.publishAsync('s/1', payload, { qos });
+    expect(await out.until(3)).toEqual(['alarm 0', 'alarm 1', 'alarm 2']);
+    await expect.poll(() => posted).toContain('2');
+    expect(posted).toEqual(['0', '1', '2']);
   });
   test('at a stop, what throttles hold still reaches later rules, the webhook and bridges', async () => {
     const posted: string[] = [];

@@ -30,6 +30,8 @@ export interface RuleTargets {
   nng(name: string, output: Publication): boolean;
   /** Sends to the webhook; false if there is none. */
   webhook(output: Publication): boolean;
+  /** Makes `hold` wait until what has just been queued is stored. */
+  barrier(hold: Hold): void;
   /** Calls `taker` for each message that an NNG bridge receives; returns a function that removes it. */
   tap(name: string, taker: Taker): () => void;
 }
@@ -58,6 +60,9 @@ interface Kept {
 /** Output to publish at the end of the turn, with the publisher's hold. */
 interface Pending extends Kept {
   readonly hold: Hold | null;
+  /** Those of the message that it was made from. */
+  readonly origin: Origin;
+  readonly expiresAt: number;
 }
 
 interface Throttled extends Kept {
@@ -299,24 +304,13 @@ export class RunningRule implements Flushable {
     publication: Publication | null,
   ): void {
     const { toNng, toWebhook, retain, to } = this.options;
-    if (toNng !== '' || toWebhook) {
-      const { output } = this;
-      output.reset();
-      output.topic = topic;
-      output.qos = qos;
-      output.retain = retain;
-      output.properties = properties;
-      output.expiresAt = publication?.expiresAt ?? 0;
-      output.buffer = bytes;
-      output.payloadStart = start;
-      output.payloadEnd = end;
-      if (!this.sendElsewhere(from, publication)) return;
-      if (toNng !== '' || to === '') {
-        this.passed.value++;
-        return;
-      }
+    const expiresAt = publication?.expiresAt ?? 0;
+    if (toNng !== '' || (toWebhook && to === '')) {
+      this.fillOutput(topic, bytes, start, end, qos, properties, expiresAt);
+      if (this.sendElsewhere(from, publication)) this.passed.value++;
+      return;
     }
-    const plain = qos === 0 && !retain && properties === null && this.pending.length === 0;
+    const plain = qos === 0 && !toWebhook && !retain && properties === null && this.pending.length === 0;
     if (plain && chain.client.batches?.(topic, end - start) !== false) {
       const outcome = chain.client.publishSoon(topic, bytes, start, end);
       if (outcome.kind === 'accepted') this.passed.value++;
@@ -327,7 +321,8 @@ export class RunningRule implements Flushable {
     hold?.add();
     // Copy: the input and the `set` buffer are reused before the turn ends.
     const payload = Uint8Array.from(bytes.subarray(start, end));
-    this.pending.push({ from, chain, topic, payload, qos, properties, hold });
+    const origin = publication?.origin ?? NOBODY;
+    this.pending.push({ from, chain, topic, payload, qos, properties, hold, expiresAt, origin });
     if (publication !== null && hold !== null) (publication.derivers ??= []).push(this);
     this.parts.turn.touch(this);
   }
@@ -339,10 +334,13 @@ export class RunningRule implements Flushable {
     for (const one of pending) this.publish(one);
   }
 
-  private publish({ from, chain, topic, payload, qos, properties, hold }: Pending): void {
+  private publish(result: Pending): void {
+    const { from, chain, topic, payload, qos, properties, hold } = result;
     const { client } = chain;
     const delayMs = hold?.delayMs ?? UNHURRIED;
     const outcome = client.publish(topic, payload, 0, payload.length, qos, this.options.retain, properties, delayMs);
+    // A result that fails a check reaches nobody. One that only finds no room may still be of use to the webhook.
+    if (this.options.toWebhook && outcome.kind !== 'rejected') this.copyToWebhook(result, delayMs);
     if (outcome.kind !== 'accepted') {
       this.lose(from, failureLabel(outcome));
       hold?.done();
@@ -354,6 +352,42 @@ export class RunningRule implements Flushable {
     if (hold === null) return;
     if (waits === null) hold.done();
     else waits.whenDone((reasonCode) => release(hold, waits, reasonCode));
+  }
+
+  private copyToWebhook(result: Pending, delayMs: number): void {
+    const { from, origin, topic, payload, qos, properties, hold, expiresAt } = result;
+    const { output } = this;
+    const { targets } = this.parts;
+    this.fillOutput(topic, payload, 0, payload.length, qos, properties, expiresAt);
+    output.delayMs = delayMs;
+    if (!targets.webhook(output)) this.drop('no-webhook', from, origin);
+    if (output.stored && hold !== null) targets.barrier(output.hold());
+    const waits = output.held;
+    this.forgetIfRefused(from, waits);
+    if (hold === null || waits === null) return;
+    hold.add();
+    waits.whenDone((reasonCode) => release(hold, waits, reasonCode));
+  }
+
+  private fillOutput(
+    topic: string,
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+    qos: Qos,
+    properties: Properties | null,
+    expiresAt: number,
+  ): void {
+    const { output } = this;
+    output.reset();
+    output.topic = topic;
+    output.qos = qos;
+    output.retain = this.options.retain;
+    output.properties = properties;
+    output.expiresAt = expiresAt;
+    output.buffer = bytes;
+    output.payloadStart = start;
+    output.payloadEnd = end;
   }
 
   /** Sends `output` to the bridge and the webhook; false if the bridge is missing. */

@@ -9,7 +9,7 @@ const COUNT = 600;
 const PATIENT = { timeout: 60_000 };
 
 it('every acknowledged event arrives, in order, also through a rule', async () => {
-  const arrived: Record<string, string[]> = { direct: [], ruled: [] };
+  const arrived: Record<string, string[]> = { direct: [], ruled: [], copied: [] };
   const asked = new Set<string | undefined>();
   let status = 503;
   const service = createServer(async (request, response) => {
@@ -22,6 +22,7 @@ it('every acknowledged event arrives, in order, also through a rule', async () =
   const conf = (path: string): string => `listeners.tcp.bind = "127.0.0.1:0"
     persistence.path = "{dir}/t.db"
     rules.out { from = ["ruled"], to_webhook = true }
+    rules.both { from = ["twice"], to = copied, to_webhook = true }
     webhook { url = "http://127.0.0.1:${port}${path}", batch.size = 50, events = [{ event = on_message_publish, topic = direct }] }`;
   const program = await gatewayProgram();
   const gateway = new KillGateway(program, conf('/first'));
@@ -42,9 +43,10 @@ it('every acknowledged event arrives, in order, also through a rule', async () =
   await expect.poll(() => asked.has('/second'), PATIENT).toBe(true);
   await publish('direct', payloads.slice(COUNT / 2));
   await publish('ruled', payloads);
+  await publish('twice', payloads);
   await gateway.kill();
   client.end(true);
   await gateway.start();
   status = 200;
-  await expect.poll(() => arrived, PATIENT).toEqual({ direct: payloads, ruled: payloads });
+  await expect.poll(() => arrived, PATIENT).toEqual({ direct: payloads, ruled: payloads, copied: payloads });
 }, 180_000);
