@@ -36,7 +36,7 @@ export const ACL_RULE = block(
   {
     permit: word(['allow', 'deny'], { text: 'Verdict for matching clients.', example: 'allow' }),
     action: word(['publish', 'subscribe', 'pubsub'], { default: 'pubsub', text: 'Actions the rule covers.' }),
-    topics: list(text({ text: 'A topic filter.' }), {
+    topics: list(text({ text: 'A topic filter.', variables: ['clientid', 'username'] }), {
       single: true,
       text:
         `Topic filters; \${clientid} and \${username} are replaced by those of the client; ` +

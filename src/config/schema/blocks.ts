@@ -7,6 +7,7 @@ import { type BlockNode, isNull, joinPath, type Member, type Node } from '../tex
 import type { TreeValue } from '../tree.ts';
 import { nearest } from '../values.ts';
 import { type BlockKeys, type Checked, type Ignored, type Key, kindOf, required } from './key.ts';
+import { literalSubstitution } from './substitution.ts';
 
 /** A list; with `single`, a lone value is accepted as a list of one. */
 export function list<T>(
@@ -227,8 +228,11 @@ export function pairs(options: {
       const values: (readonly [string, string])[] = [];
       for (const [key, { value }] of node.fields) {
         if (isNull(value)) continue;
-        if (value.kind === 'scalar') values.push([key, value.text]);
-        else
+        if (value.kind === 'scalar') {
+          const literal = literalSubstitution(value, { secret: true });
+          if (literal !== null) sink.warn(value.at, joinPath(path, key), literal);
+          values.push([key, value.text]);
+        } else
           sink.problem(
             value.at,
             joinPath(path, key),

@@ -29,6 +29,8 @@ export interface KeyDoc {
   /** A change requires a restart. */
   readonly restart?: boolean;
   readonly secret?: boolean;
+  /** A path, a host name or Base64: spaces around it come from pasting, so forms remove them. */
+  readonly trim?: boolean;
   /** Accepted from NanoMQ's files, without effect. */
   readonly ignored?: boolean;
   /** Harmless to ignore. */

@@ -9,11 +9,12 @@ import { isNull, type ScalarNode } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
 import { formatDuration, formatSize, parseDuration, parseSize } from '../values.ts';
 import { type Key, type KeyDoc, kindOf, type Quantity, required } from './key.ts';
+import { literalSubstitution, type TextUse } from './substitution.ts';
 
-interface Common<T> {
+interface Common<T> extends TextUse {
   readonly text: string;
   readonly restart?: boolean;
-  readonly secret?: boolean;
+  readonly trim?: boolean;
   readonly example?: TreeValue;
   /** Validates a parsed value: an error message, or null. */
   readonly check?: (value: T) => string | null;
@@ -25,7 +26,7 @@ function scalar<T, D>(
   parse: (node: ScalarNode) => T | undefined,
   options: Common<T> & { readonly fallback?: T | D; readonly written?: KeyDoc['default'] } & Pick<KeyDoc, 'unit'>,
 ): Key<T | D> {
-  const { fallback, check, text, restart, secret, example, unit, written } = options;
+  const { fallback, check, text, restart, secret, trim, example, unit, written } = options;
   const shown = written !== undefined ? written : (fallback as KeyDoc['default']);
   return {
     doc: {
@@ -37,6 +38,7 @@ function scalar<T, D>(
       text,
       restart,
       secret,
+      trim,
       example,
       unit,
     },
@@ -46,12 +48,17 @@ function scalar<T, D>(
       if (node.kind !== 'scalar')
         return sink.problem(node.at, path, phrase('expectedNotKind', { what, kind: kindOf(node) }));
       const value = parse(node);
-      if (value === undefined) return sink.problem(node.at, path, expectedInstead(what, node, secret));
+      const literal = literalSubstitution(node, options);
+      const refuse = (why: string): undefined =>
+        sink.problem(node.at, path, literal === null ? why : `${why}: ${literal}`);
+      if (value === undefined) return refuse(expectedInstead(what, node, secret));
       const odd = oddCharacterInValue(node.text);
       if (odd !== null)
         sink.warn(node.at, path, `the text includes ${odd}, which editors show as a space or not at all`);
       const wrong = check?.(value) ?? null;
-      return wrong === null ? value : sink.problem(node.at, path, wrong);
+      if (wrong !== null) return refuse(wrong);
+      if (literal !== null) sink.warn(node.at, path, literal);
+      return value;
     },
     missing: (at, path, sink) => (fallback === undefined ? required(at, path, sink) : fallback),
     show: (value, mask) => {

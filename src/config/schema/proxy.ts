@@ -10,11 +10,11 @@ import { duration, flag, int, size, special, text, word } from './keys.ts';
 import { CERTIFICATES, checkBind, ORIGINS, PROXY_FROM, TLS_SERVER, TLS_SESSIONS, WS_PATH } from './listeners.ts';
 import { LOG_FORMAT } from './log-format.ts';
 import { MATCH } from './match.ts';
-import { checkTemplate } from './template.ts';
+import { TEMPLATE } from './template.ts';
 
 /** undefined = leave the field as it is; null (or false, for TOML) = remove it. */
 function replacement(what: string, secret: boolean, example: string): Key<string | null | undefined> {
-  const inner = text({ text: what, secret, example, check: checkTemplate });
+  const inner = text({ text: what, secret, example, ...TEMPLATE });
   return {
     doc: { ...inner.doc, type: 'template | null | false', default: null },
     inside: null,
@@ -81,7 +81,7 @@ const SPLIT = list(
 
 const MAP = optional(
   {
-    source: text({ default: `\${clientid}`, text: 'Template of the value to look up.', check: checkTemplate }),
+    source: text({ default: `\${clientid}`, text: 'Template of the value to look up.', ...TEMPLATE }),
     ignore_case: flag({ default: false, text: 'Ignore case when comparing texts, as NGINX does.' }),
     hostnames: flag({ default: false, text: 'Treat "*.suffix", ".suffix" and "prefix.*" as masks.' }),
     values: pairs({
@@ -115,7 +115,7 @@ const FILTER = block(
         'Template added in front of every topic to the server and removed on the way back, ' +
         'which isolates clients with different prefixes from each other.',
       example: `\${username}/`,
-      check: checkTemplate,
+      ...TEMPLATE,
     }),
     publish: block(
       {
@@ -165,7 +165,7 @@ const TOPIC_RULE = block(
       default: null,
       text: 'Template of the client id at that upstream. Default: the id sent to the upstream of the route.',
       example: `\${clientid}-alarms`,
-      check: checkTemplate,
+      ...TEMPLATE,
     }),
   },
   { unknown: 'error', text: 'Topics of one upstream.' },
@@ -292,7 +292,7 @@ export const PROXY = named(
       split_key: text({
         default: `\${clientid}`,
         text: 'Template of the value hashed by split.',
-        check: checkTemplate,
+        ...TEMPLATE,
       }),
       default: text({
         default: null,

@@ -23,6 +23,9 @@ const OTHER_VARIABLE = /^(?:env\.[A-Za-z_][A-Za-z0-9_]*|match\.[A-Za-z0-9_]{1,64
 
 const COMMON_NAMES = ['cert_cn', 'ssl_client_cn'];
 
+/** The options of a text key that is a template. */
+export const TEMPLATE = { check: checkTemplate, variables: true } as const;
+
 export function checkTemplate(template: string): string | null {
   for (const [, name] of template.matchAll(VARIABLE)) {
     if (CLIENT_VARIABLES.includes(name) || OTHER_VARIABLE.test(name)) continue;

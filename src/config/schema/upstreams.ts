@@ -6,7 +6,7 @@ import { block, list, named, optional } from './blocks.ts';
 import { duration, flag, int, masked, text, word } from './keys.ts';
 import { checkBind, TLS_CLIENT } from './listeners.ts';
 import { PROXY_URL } from './outbound.ts';
-import { checkTemplate } from './template.ts';
+import { TEMPLATE } from './template.ts';
 
 const SERVER = block(
   {
@@ -44,14 +44,14 @@ export const UPSTREAMS = named(
       hash_key: text({
         default: `\${clientid}`,
         text: 'Template of the value hashed by hash and consistent_hash.',
-        check: checkTemplate,
+        ...TEMPLATE,
       }),
       sticky: optional(
         {
           key: text({
             default: `\${clientid}`,
             text: 'Template of the key, such as the client id.',
-            check: checkTemplate,
+            ...TEMPLATE,
           }),
           expire: duration({
             default: '30m',

@@ -21,6 +21,8 @@ export interface IncludeSource {
 const MAX_INCLUDES = 16;
 const NUMBER = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
 const WHOLE_NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
+/** The colon of an unquoted URL or address is another mistake. */
+const ASSIGNMENT = /\+?=|:(?![/\d])/y;
 const INCLUDE = /include(?=[\s"])[^\S\n]*(?="|required\s*\(|file\s*\(|url\s*\(|classpath\s*\()/y;
 
 /**
@@ -138,12 +140,33 @@ class Parser extends Scanner {
       append = true;
       this.pos += 2;
     } else if (c === '=' || c === ':') this.pos++;
+    else if (c !== '{' && this.line > at.line) this.failWithoutValue(at);
     else if (c !== '{') this.fail(`"=", ":" or "{" expected after ${formatPath(path)}, found ${this.found()}`);
-    this.skipBlank();
-    const value = this.parseValue();
+    const value = this.parseAssigned(at);
     put(block, path, append ? this.appendTo(value, at) : value, at);
     this.keys.length -= path.length;
     this.depth -= path.length - 1;
+  }
+
+  /** The value of the key at `at`. It may begin on a later line, so a forgotten one makes the next key look like it. */
+  private parseAssigned(at: Position): Raw {
+    const { line } = this;
+    this.skipBlank();
+    if (['', '}', ','].includes(this.peek())) this.failWithoutValue(at);
+    if (this.line === line) return this.parseValue();
+    if (this.sees(INCLUDE)) {
+      const message = 'has no value on its line, so the include below is taken as its text';
+      this.reading.warnings.push({ at, key: formatPath(this.keys), message });
+    }
+    const value = this.parseValue();
+    const isNamedBlock =
+      value.kind === 'concat' && value.parts[0].kind === 'scalar' && value.parts.at(-1)?.kind === 'block';
+    if (isNamedBlock || (value.kind === 'scalar' && this.sees(ASSIGNMENT))) this.failWithoutValue(at);
+    return value;
+  }
+
+  private failWithoutValue(at: Position): never {
+    throw new ConfigError([{ at, key: formatPath(this.keys), message: 'has no value; write "" for an empty text' }]);
   }
 
   /** a += v stands for a = ${?a} [v]. */

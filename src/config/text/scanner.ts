@@ -50,6 +50,12 @@ export class Scanner {
     return found;
   }
 
+  /** Whether match() would find something here. */
+  sees(pattern: RegExp): boolean {
+    pattern.lastIndex = this.pos;
+    return pattern.test(this.text);
+  }
+
   /** Like match(), for a part of a key or value: only comments may hold bytes that are not UTF-8. */
   private matchText(pattern: RegExp): string {
     const found = this.match(pattern);

@@ -8,7 +8,7 @@ import { ConfigError, type Problem } from '../../../src/config/problem.ts';
 import { type IncludeSource, parseHocon, parsePath } from '../../../src/config/text/hocon.ts';
 import type { Node } from '../../../src/config/text/node.ts';
 import { resolveTree } from '../../../src/config/text/resolve.ts';
-import { folder, problems, warnings } from '../../harness/config-files.ts';
+import { config, folder, problems, warnings } from '../../harness/config-files.ts';
 import { caught } from '../../harness/thrown.ts';
 
 interface Vectors {
@@ -102,7 +102,7 @@ describe('HOCON errors', () => {
     ['a brace too many', 'a { b = 1 }\n}', '2:1 syntax: a closing brace without an opening one'],
     ['a brace too few', 'x = 1\n  a {\n b = 1', '2:6 syntax: this brace is never closed'],
     ['a bracket too few', 'a = [1,', '1:5 syntax: this bracket is never closed'],
-    ['no value', 'a {\n  b =\n}', '3:1 syntax: a value expected, found "}"'],
+    ['no value', 'a {\n  b =\n}', '2:3 a.b: has no value; write "" for an empty text'],
     [
       'an unquoted address',
       'bind = 0.0.0.0:1883',
@@ -362,5 +362,68 @@ describe('key paths', () => {
 
   test('an invalid path is refused', () => {
     for (const text of ['', 'a..b', '.a', 'a.', 'a=', '__proto__.x', 'a#b']) expect(parsePath(text)).toBeNull();
+  });
+});
+
+describe('a forgotten value', () => {
+  const FOLLOWERS = ['port = 1', 'port: 1', '"port" : 1', 'tls.alpn += h2', 'tls { alpn = h2 }', 'tls = {}', ''];
+
+  test.each(['password =', 'password:', 'password = # later\n', 'password =\r', 'password +=', 'password'])(
+    'after %j is blamed on its key, whatever follows',
+    (line) => {
+      for (const next of FOLLOWERS)
+        expect(problems(`http_server {\n  ${line}\n  ${next}\n}`)).toEqual([
+          '2:3 http_server.password: has no value; write "" for an empty text',
+        ]);
+    },
+  );
+
+  test.each(['log.level =', 'log.level = , log.to = []'])('in %j is blamed on its key', (text) => {
+    expect(problems(text)[0]).toMatch(/^1:1 log.level: has no value/);
+  });
+
+  test('does not swallow an include silently', () => {
+    expect(warnings('listeners.tcp.auto_clientid_prefix =\ninclude "more.conf"')[0]).toMatch(/^1:1 .*has no value/);
+  });
+
+  test('is not assumed if the value stands on the next line', () => {
+    expect(warnings('listeners.tcp =\n{ auto_clientid_prefix =\n"a = b" }')).toEqual([]);
+    expect(problems('listeners.tcp.bind =\n127.0.0.1:1883')[0]).toMatch(/^2:10 .*needs quotes/);
+  });
+});
+
+describe('a substitution inside quotes', () => {
+  const bridge = (more: string): string => `bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:1", ${more} }`;
+  const forward = (topic: string): string => bridge(`forwards = [{ local_topic = "#", remote_topic = ${topic} }]`);
+  const literal = (text: string, ext = 'conf'): string[] =>
+    warnings(text, { ext, env: { BOX: '7' } }).filter((line) => line.includes('not substituted'));
+
+  test.each([
+    ['"sites/${BOX}/#"', 'sites/7/#'],
+    ['"${?BOX}/${BOX}${BOX}"', '7/77'],
+  ])('such as %s gets a warning with the form that works', (written, meant) => {
+    const working = forward(literal(forward(written))[0].split('; write ')[1]);
+    expect(literal(working)).toEqual([]);
+    expect(config(working, { env: { BOX: '7' } }).bridges.mqtt[0].forwards[0].remoteTopic).toBe(meant);
+  });
+
+  test.each([
+    bridge('username = u, password = "hush${hush}"'),
+    'webhook { url = "http://127.0.0.1:1/", headers { authorization = "hush${hush}" } }',
+    'webhook.url = "http://127.0.0.1:1/hush${hush}"',
+  ])('is reported without what may be a secret: %s', (text) => {
+    expect(literal(text)).toEqual([expect.not.stringContaining('hush')]);
+  });
+
+  test('is told apart from the variables that the gateway fills in', () => {
+    const rule = (topic: string): string => `auth.acl.rules = [{ permit = allow, topics = ["${topic}"] }]`;
+    expect(literal(rule('${username}/${clientid}'))).toEqual([]);
+    expect(literal(rule('${BOX}/${clientid}'))[0]).toContain('write ${BOX}"/${clientid}"');
+    expect(literal('upstreams.u { servers = [{ addr = "127.0.0.1:1" }], hash_key = "${sni}" }')).toEqual([]);
+  });
+
+  test('explains a value that is refused, and is reported in TOML too', () => {
+    expect(problems('http_server.port = "${PORT}"')[0]).toContain('write ${PORT}');
+    expect(literal('listeners.tcp.auto_clientid_prefix = "${BOX}"', 'toml')[0]).toContain('--set');
   });
 });
