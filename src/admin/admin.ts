@@ -267,6 +267,8 @@ export interface ConfigKey {
   /** A change requires a restart. */
   readonly restart: boolean;
   readonly secret: boolean;
+  /** Forms remove the spaces around its value. */
+  readonly trim?: boolean;
   /** For a bridge's `preset`: those that it may name, with their defaults by key. */
   readonly presets?: Readonly<Record<string, Readonly<Record<string, string>>>>;
 }

@@ -26,7 +26,7 @@ function add(key: Key<unknown>, path: string, found: ConfigKey[]): void {
   else if (inside?.kind === 'named') add(inside.item, `${path}.*`, found);
   else if (inside?.kind === 'list' && inside.item.inside?.kind === 'fields') add(inside.item, `${path}.[]`, found);
   else {
-    const { type, text, unit = null, restart = false, secret = false } = key.doc;
+    const { type, text, unit = null, restart = false, secret = false, trim } = key.doc;
     const fallback = shownDefault(key);
     const bridgeType = /^bridges\..*?(\w+)\.\*\.preset$/.exec(path)?.[1];
     found.push({
@@ -36,6 +36,7 @@ function add(key: Key<unknown>, path: string, found: ConfigKey[]): void {
       unit,
       restart,
       secret,
+      ...(trim === true ? { trim } : {}),
       ...(fallback === undefined ? {} : { default: fallback }),
       ...(bridgeType === undefined ? {} : { presets: presetDefaults(bridgeType) }),
     });

@@ -232,6 +232,8 @@ export interface TlsServerOptions {
   /** Absent: TLS 1.2. */
   readonly minVersion?: TlsVersion;
   readonly ciphers?: string | null;
+  /** Plain bytes in one record after the handshake, 512 to 16,384. Absent or null: the most that TLS allows. */
+  readonly maxRecordSize?: number | null;
   /** Groups for the key exchange in OpenSSL notation; absent or null: those of Node.js. */
   readonly curves?: string | null;
   /** false disables session resumption. */

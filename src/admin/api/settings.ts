@@ -56,6 +56,7 @@ const KEY_INFO = component(
     unit: v.nullable(TEXT),
     restart: FLAG,
     secret: FLAG,
+    trim: v.optional(FLAG),
     default: v.optional(ANY),
     presets: v.optional(mapOf(mapOf(TEXT))),
   }),

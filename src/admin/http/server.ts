@@ -127,7 +127,10 @@ export class HttpServer implements Service {
       if (this.https !== before) server.setSecureContext(this.https.options);
     });
     context.paceHandshakes(server);
-    server.on('secureConnection', (socket) => this.https?.admits(socket) || socket.destroy());
+    server.on('secureConnection', (socket) => {
+      if (!this.https?.admits(socket)) socket.destroy();
+      else if (tls.maxRecordSize) socket.setMaxSendFragment(tls.maxRecordSize);
+    });
     return server.on('OCSPRequest', (certificate, issuer, done) =>
       this.https?.staple(certificate, issuer, done as Parameters<HttpsContext['staple']>[2]),
     );

@@ -7,7 +7,7 @@ import { isPemText } from '../../base/pem.ts';
 import { PHRASES } from '../../base/phrases.ts';
 import { checkNetwork, checkTopicName, parseAddress } from '../values.ts';
 import { block, group, ignored, list } from './blocks.ts';
-import { digit, duration, flag, int, text, word } from './keys.ts';
+import { digit, duration, flag, int, size, text, word } from './keys.ts';
 
 /** An address without a path. */
 export function checkBind(value: string): string | null {
@@ -60,7 +60,7 @@ function pem(options: { readonly default: null; readonly text: string; readonly 
     if (!isPemText(value)) return /[\r\n]/.test(value) ? PHRASES.pathOrPem : null;
     return value.length <= MAX_PEM ? null : `a PEM text of at most ${MAX_PEM} characters expected`;
   };
-  return text({ ...options, check });
+  return text({ ...options, check, trim: true });
 }
 
 /** Minimum TLS strength, for both client and server. */
@@ -78,14 +78,16 @@ const TLS_STRENGTH = {
 
 /** Server side of TLS, under the names NanoMQ's listeners.ssl uses. */
 export const TLS_SERVER = {
-  keyfile: text({ default: null, text: 'Private key, PEM.', example: '/etc/tidegate/certs/server.key' }),
+  keyfile: text({ default: null, trim: true, text: 'Private key, PEM.', example: '/etc/tidegate/certs/server.key' }),
   certfile: text({
     default: null,
+    trim: true,
     text: 'Certificate with its chain, PEM.',
     example: '/etc/tidegate/certs/server.pem',
   }),
   cacertfile: text({
     default: null,
+    trim: true,
     text:
       'Certificate authorities trusted for client certificates, ' +
       'PEM: a file, or a folder prepared with `openssl rehash`.',
@@ -93,11 +95,13 @@ export const TLS_SERVER = {
   }),
   ocsp_file: text({
     default: null,
+    trim: true,
     text: 'OCSP response for certfile, DER; stapled until it expires, read again at a reload.',
     example: '/etc/tidegate/certs/server.ocsp',
   }),
   crlfile: text({
     default: null,
+    trim: true,
     text: 'Certificate revocation lists, PEM; the issuer of each client certificate needs a current one.',
     example: '/etc/tidegate/certs/ca.crl',
   }),
@@ -108,6 +112,13 @@ export const TLS_SERVER = {
     single: true,
     text: 'ALPN protocol names to offer; empty = no ALPN.',
     example: ['mqtt'],
+  }),
+  max_record_size: size({
+    default: null,
+    example: '1KB',
+    min: 512,
+    max: 16_384,
+    text: 'Most data in one TLS record sent after the handshake. For devices with small TLS buffers. Absent = 16KB.',
   }),
   ...TLS_STRENGTH,
 };
@@ -176,6 +187,7 @@ export const TLS_CLIENT = {
   verify: flag({ default: true, text: 'Verify the certificate and name of the server.' }),
   servername: text({
     default: null,
+    trim: true,
     text: 'Server name to request (SNI) and to verify. Absent = the host of the address.',
     example: 'broker.example.org',
   }),

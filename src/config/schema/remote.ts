@@ -114,6 +114,7 @@ const BRIDGE = block(
     sas: optional(
       {
         key: text({
+          trim: true,
           secret: true,
           text: 'Shared access key of the device, in base64.',
           example: 'Y2hhbmdlLW1lLWNoYW5nZS1tZQ==',

@@ -140,6 +140,8 @@ export class TlsDoor {
     this.under.delete(handshake.socket);
     this.turns.leave(handshake.socket);
     socket.allowHalfOpen = true;
+    // Not earlier: many small TLS libraries cannot join a handshake message that is split over records.
+    if (tls.maxRecordSize) socket.setMaxSendFragment(tls.maxRecordSize);
     if (identities !== null) {
       const pskIdentity = identities.get(socket);
       if (pskIdentity === undefined) handshake.fail('tls-psk');

@@ -15,8 +15,6 @@ type PathsIn<T> = T extends unknown
 export type KeysOf<Block> = PathsIn<ValueOf<Block>>;
 
 const NO_PRESET = 'none';
-/** Paths, host names and Base64: spaces and line ends around them come from pasting. */
-const TRIMMED = /(?:file|servername|^sas\.key)$/;
 
 export class BlockSchema {
   /** By their names within the block. */
@@ -93,11 +91,9 @@ export class BlockSchema {
       if (value === undefined || !this.names().includes(path[0])) continue;
       let block = document;
       for (const part of path.slice(0, -1)) block = block[part] = { ...Object(block[part]) };
-      const type = this.keys.get(key)?.type;
+      const info = this.keys.get(key);
       block[path[path.length - 1]] =
-        type === undefined
-          ? (value as Draft[]).map((item) => this.list(key).documentOf(item))
-          : typed(key, value, type);
+        info === undefined ? (value as Draft[]).map((item) => this.list(key).documentOf(item)) : typed(value, info);
     }
     return document;
   }
@@ -125,12 +121,12 @@ export function fieldText(value: unknown): string {
   return typeof value === 'object' && value !== null ? Object.entries(value).join('\n') : String(value ?? '');
 }
 
-function typed(key: string, value: unknown, type: string): unknown {
+function typed(value: unknown, { type, trim }: KeyInfo): unknown {
   if (type === 'map of texts' && Array.isArray(value))
     return Object.fromEntries(value.filter((row: string[]) => row.join('') !== ''));
   if (typeof value !== 'string') return value;
   const text = value.trim();
-  if (type === 'text') return TRIMMED.test(key) ? text : value;
+  if (type === 'text') return trim === true ? text : value;
   if (type === 'list of text')
     return text
       .split('\n')

@@ -37,6 +37,8 @@ export const BROKER_KEYS: Readonly<Record<string, string>> = {
   'Request a client certificate and verify it against cacertfile.': '要求客户端证书，并用 cacertfile 验证。',
   'With verify_peer: refuse clients that send no certificate.': '与 verify_peer 一起使用：拒绝没有发送证书的客户端。',
   'ALPN protocol names to offer; empty = no ALPN.': '提供的 ALPN 协议名；空 = 不使用 ALPN。',
+  'Most data in one TLS record sent after the handshake. For devices with small TLS buffers. Absent = 16KB.':
+    '握手之后发送的单个 TLS 记录最多包含的数据量。用于 TLS 缓冲区较小的设备。未设置 = 16KB。',
   'Lowest TLS version accepted.': '接受的最低 TLS 版本。',
   'Cipher suites in OpenSSL notation, including those of TLS 1.3. Absent = for servers, suites with forward secrecy and authenticated encryption (no RSA key exchange, no CBC); for clients, the defaults of Node.js.':
     'OpenSSL 写法的加密套件，包括 TLS 1.3 的套件。未设置 = 服务器使用具有前向保密和认证加密的套件（无 RSA 密钥交换，无 CBC）；客户端使用 Node.js 的默认值。',
