@@ -58,28 +58,28 @@ groups:
           summary: "Bridge {{ $labels.bridge }} on {{ $labels.instance }} drops frames"
           description: "{{ $value | humanize }} a second: a peer cannot keep up. A larger send_buffer or overflow = block helps, or a faster peer."
       - alert: TidegateQueueFull
-        expr: tidegate_queue_full{key!="persistence.max_size"} > 0
+        expr: tidegate_queue_full{key!="persistence.max_size"} > 0 unless on (instance, queue) tidegate_queue_disabled == 1
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "Queue {{ $labels.queue }} on {{ $labels.instance }} is full"
           description: "It drops messages or makes publishers wait. Bring its receiver back, or raise {{ $labels.key }}. See `tidegate ctl queue`."
       - alert: TidegateQueueAtStoreShare
-        expr: tidegate_queue_full{key="persistence.max_size"} > 0
+        expr: tidegate_queue_full{key="persistence.max_size"} > 0 unless on (instance, queue) tidegate_queue_disabled == 1
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "Queue {{ $labels.queue }} on {{ $labels.instance }} has used its share of the store"
           description: "It drops or refuses messages, although the store still works. Raise persistence.max_size, free disk space, or purge it with `tidegate ctl queue`."
       - alert: TidegateQueueFillsUp
-        expr: 0 < tidegate_queue_until_full_seconds < 4 * 3600
+        expr: 0 < tidegate_queue_until_full_seconds < 4 * 3600 unless on (instance, queue) tidegate_queue_disabled == 1
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: "Queue {{ $labels.queue }} on {{ $labels.instance }} will be full in {{ $value | humanizeDuration }}"
           description: "Its receiver is away or too slow. Bring it back, or raise the limits of the queue."
       - alert: TidegateQueueBehind
-        expr: tidegate_queue_oldest_age_seconds{queue!="clients"} > 3600
+        expr: tidegate_queue_oldest_age_seconds{queue!="clients"} > 3600 unless on (instance, queue) tidegate_queue_disabled == 1
         for: 5m
         labels: { severity: info }
         annotations:

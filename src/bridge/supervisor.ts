@@ -5,6 +5,7 @@ import type { Service } from '../base/service.ts';
 import type { Publication } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { BridgeInstance, BridgeOptions, BridgeStatus, BridgeType } from './bridge.ts';
+import { BRIDGE_METRICS } from './counters.ts';
 import { NngBridge } from './nng/bridge.ts';
 import { type BridgeParts, queueName } from './nng/link.ts';
 
@@ -12,6 +13,8 @@ import { type BridgeParts, queueName } from './nng/link.ts';
 const CHANGE_DEADLINE_MS = 1000;
 /** Drain time for a bridge that is removed or disabled: its last chance to deliver. */
 const REMOVE_DEADLINE_MS = 3000;
+/** A disabled bridge does not have these series, as after a start: their zeros would keep its alerts firing. */
+const LINK_GAUGES = [BRIDGE_METRICS.connected, BRIDGE_METRICS.stalled, BRIDGE_METRICS.peers];
 
 interface Entry {
   options: BridgeOptions;
@@ -183,6 +186,8 @@ export class Supervisor implements Service {
     await instance?.stop(next === null ? REMOVE_DEADLINE_MS : CHANGE_DEADLINE_MS, next !== null);
     entry.instance = next;
     entry.successor = null;
+    if (next === null)
+      for (const spec of LINK_GAUGES) this.parts.metrics.remove(spec, { bridge: options.name, type: options.type });
     await freed;
     await next?.start();
   }

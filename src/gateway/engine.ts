@@ -58,8 +58,11 @@ export class EnginePart implements Part {
     const policies = await buildPolicies(config, metrics, (identity) =>
       this.parts.access().absentees.current(identity),
     );
-    // Quotas that stay as they are keep their counts.
-    const quotas = touches(transition, 'quotas') ? await buildQuotas(config, metrics) : undefined;
+    // Quotas that stay as they are keep their counts, unless they count by a listener's name that may have changed.
+    const renames = transition.changes.some(({ part, kind }) => part === 'listeners' && kind !== 'changed');
+    const byListener = config.quotas.some(({ per, listener }) => per === 'listener' || listener !== '');
+    const quotas =
+      touches(transition, 'quotas') || (renames && byListener) ? await buildQuotas(config, metrics) : undefined;
     const isNew = this.made === null;
     this.made ??= await startEngine(config, this.parts, policies, quotas ?? null);
     const { broker } = this;

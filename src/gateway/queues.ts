@@ -42,6 +42,7 @@ const METRICS = {
   emptyIn: gauge('until_empty_seconds', 'seconds', 'Time until a queue is empty at its present rate; -1 = never.'),
   dead: gauge('dead_letters', 'messages', 'Dead letters kept for a queue.'),
   full: gauge('full', 'items', 'Queues that are full, by the key that gives them more room.'),
+  disabled: gauge('disabled', 'none', '1 if the receiver of a queue is disabled; the queue keeps its messages.'),
   unclaimed: gauge('unclaimed', 'none', '1 if the receiver of a queue is missing from the configuration.'),
 } as const;
 
@@ -130,6 +131,7 @@ export class QueuesPart implements Part, QueueControl {
       const { name, fullBy } = queue;
       const part = `queues.${name}`;
       if (this.isUnclaimed(queue)) return [{ part, problem: PHRASES.queueUnclaimed }];
+      if (this.isDisabled(queue)) return [];
       const paused = queue.consumer?.problem ?? null;
       return [
         ...(paused === null ? [] : [{ part, problem: `it is paused: ${paused}` }]),
@@ -214,6 +216,11 @@ export class QueuesPart implements Part, QueueControl {
     return all.filter((queue) => !queue.name.startsWith(ENDED) && (!this.isUnclaimed(queue) || heldBy(queue) > 0));
   }
 
+  /** Nothing enters or leaves such a queue, so it is no fault that it is full or behind. */
+  private isDisabled({ name, user }: Queue): boolean {
+    return user === null && this.receivers.has(name);
+  }
+
   private isUnclaimed({ name, user }: Queue): boolean {
     return user === null && !this.receivers.has(name);
   }
@@ -265,7 +272,7 @@ export class QueuesPart implements Part, QueueControl {
       }
       if (!this.isUnclaimed(queue)) {
         this.reported.delete(queue);
-        if (fullBy !== null) this.logFull(name, queue, fullBy);
+        if (fullBy !== null && !this.isDisabled(queue)) this.logFull(name, queue, fullBy);
       } else if (!this.reported.has(queue)) {
         this.reported.add(queue);
         log('warn', 'QUE-UNCLAIMED', { queue: name, messages, bytes, deadLetters: queue.deadLetters?.length ?? 0 });
@@ -302,6 +309,7 @@ export class QueuesPart implements Part, QueueControl {
     metrics.read(METRICS.fullIn, () => seconds(this.forecaster.of(queue).fullInMs), labels);
     metrics.read(METRICS.emptyIn, () => seconds(this.forecaster.of(queue).emptyInMs), labels);
     metrics.read(METRICS.dead, () => queue.deadLetters?.length ?? 0, labels);
+    metrics.read(METRICS.disabled, () => Number(this.isDisabled(queue)), labels);
     metrics.read(METRICS.unclaimed, () => Number(this.isUnclaimed(queue)), labels);
     for (const bound of BOUNDS)
       metrics.read(METRICS.full, () => Number(queue.fullBy === bound), { ...labels, key: keyOf(queue.name, bound) });

@@ -2,10 +2,12 @@
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import mqtt, { type IClientOptions } from 'mqtt';
-import { expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { renderMetrics } from '../../src/admin/metrics/prometheus.ts';
 import { createGateway } from '../../src/library/library.ts';
 import { folder } from '../harness/config-files.ts';
 import { testGateway } from '../harness/gateway.ts';
+import { freePort } from '../harness/port.ts';
 
 const BASE = 'persistence.enable = false\nlisteners.tcp { bind = "127.0.0.1:0" }\n';
 
@@ -79,4 +81,56 @@ test('the library reloads by the same route, and rejects what cannot be applied'
   writeFileSync(file, second(0));
   await gateway.reload();
   expect(gateway.addresses).toHaveLength(2);
+});
+
+describe.each([
+  ['names it', (name: string) => `listener = "tcp.${name}", per = user`],
+  ['counts by listener', () => 'per = listener'],
+])('a renamed listener, under a quota that %s', (_, scope) => {
+  async function renamed(limit: string) {
+    const bind = `127.0.0.1:${await freePort()}`;
+    const conf = (name: string): string =>
+      `listeners.tcp.${name}.bind = "${bind}"\nquotas.q { ${scope(name)}, ${limit} }`;
+    const { reload, connect } = await start(conf('a'));
+    const another = () => connect('mqtt', { protocolVersion: 5 });
+    const client = await another();
+    await client.subscribeAsync('first');
+    await client.publishAsync('first', 'x', { qos: 1, retain: true });
+    for (const name of ['b', 'c']) expect(await reload(conf(name))).toMatchObject({ report: { clientsDropped: 0 } });
+    return { client, another };
+  }
+
+  test('keeps counting its sessions', async () => {
+    await expect((await renamed('sessions = 1')).another()).rejects.toMatchObject({ code: 0x97 });
+  });
+
+  test('keeps counting its subscriptions', async () => {
+    const { client, another } = await renamed('subscriptions = 1');
+    for (const one of [client, await another()]) await expect(one.subscribeAsync('second')).rejects.toThrow(/Quota/);
+  });
+
+  test('keeps counting its retained messages, and frees their room', async () => {
+    const { client, another } = await renamed('retained = 1');
+    const retained = { qos: 1, retain: true } as const;
+    for (const one of [client, await another()])
+      await expect(one.publishAsync('second', 'x', retained)).rejects.toMatchObject({ code: 0x97 });
+    await client.publishAsync('first', '', retained);
+    await client.publishAsync('second', 'x', retained);
+  });
+});
+
+test('a disabled bridge loses the series that alerts watch, until it is enabled again', async () => {
+  const conf = (enable: boolean): string => `
+    bridges.nng.pub.out { enable = ${enable}, pub_url = "tcp://127.0.0.1:0" }
+    bridges.mqtt.up { enable = ${enable}, server = "mqtt-tcp://127.0.0.1:1", queue.max_count = 1
+      forwards = [{ local_topic = t }] }
+    listeners.tcp.side.bind = "127.0.0.1:0"`;
+  const { gateway, reload, connect } = await start(conf(true));
+  const watched = () => renderMetrics(gateway.metrics).match(/^tidegate_bridge_(connected|stalled|peers)\b/gm) ?? [];
+  const queue = (name: string) => gateway.metrics.value(`tidegate_queue_${name}`, { queue: 'mqtt:up' });
+  await (await connect('mqtt')).publishAsync('t', 'x', { qos: 1 });
+  await reload(conf(false));
+  expect([watched(), queue('disabled'), queue('messages')]).toEqual([[], 1, 1]);
+  await reload(conf(true));
+  expect([watched().length, queue('disabled')]).toEqual([3, 0]);
 });

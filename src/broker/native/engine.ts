@@ -20,6 +20,7 @@ import type { Policies, Quotas, QuotaView, Usage } from '../policy/policy.ts';
 import type { Subscription } from '../router/router.ts';
 import { Routes } from '../router/routes.ts';
 import { Client, type ClientEvents } from '../session/client.ts';
+import { publisherOf } from '../session/origin.ts';
 import { enterScopes } from '../session/quotas.ts';
 import { Registry } from '../session/registry.ts';
 import type { SessionLimits } from '../session/session.ts';
@@ -205,11 +206,8 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
 
   /** Charges retained messages to their publishers' quotas. */
   private countRetained(): void {
-    const { quotas, clock, router } = this.core;
-    const scopesOf = ({ clientId, username, arrival }: Origin): Usage[] => {
-      const { listener = '', remoteAddress = '' } = arrival ?? {};
-      return quotas?.of({ clientId, username, listener, remoteAddress }, clock.mono()) ?? [];
-    };
+    const { quotas, clock, router, absentees } = this.core;
+    const scopesOf = (origin: Origin): Usage[] => quotas?.of(publisherOf(origin, absentees), clock.mono()) ?? [];
     router.mayRetain = quotas === null ? null : (origin) => mayRetain(origin.kind === 'client' ? scopesOf(origin) : []);
     router.countRetained(
       quotas === null

@@ -44,7 +44,7 @@ export function checkSessions(core: Core, known: Session | undefined, whose: Who
 
 /** Assigns a new or reconnected session to the scopes of its current identity. */
 export function enterScopes(core: Core, session: Session): void {
-  const scopes = core.quotas?.of(session.identity, core.clock.mono()) ?? NONE;
+  const scopes = core.quotas?.of(core.absentees.current(session.identity), core.clock.mono()) ?? NONE;
   if (scopes.length === 0 && session.scopes.length === 0) return;
   leaveScopes(session);
   session.scopes = scopes;
