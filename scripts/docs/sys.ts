@@ -33,7 +33,7 @@ const BROKER: Readonly<Record<string, string>> = {
   'clients/expired': 'Sessions that have expired.',
   'messages/received': 'Messages received from clients.',
   'messages/sent': 'Messages sent to clients.',
-  'messages/stored': 'Retained and queued messages.',
+  'messages/stored': 'Retained messages, and those queued for sessions, bridges and the webhook.',
   'store/messages/count': 'The same.',
   'store/messages/bytes': 'Bytes of retained and queued messages.',
   'retained messages/count': 'Retained messages.',
@@ -41,7 +41,7 @@ const BROKER: Readonly<Record<string, string>> = {
   'shared_subscriptions/count': 'Shared subscriptions.',
   'publish/messages/received': 'PUBLISH packets received.',
   'publish/messages/sent': 'PUBLISH packets sent.',
-  'publish/messages/dropped': 'Messages that were not delivered.',
+  'publish/messages/dropped': 'Messages that were not delivered to a client, a bridge or the webhook.',
   'publish/bytes/received': 'Payload bytes received.',
   'publish/bytes/sent': 'Payload bytes sent.',
   'bytes/received': 'Bytes received.',
@@ -63,7 +63,7 @@ const BRIDGES: Readonly<Record<string, string>> = {
   'bridges/<type>/<name>/rules/<n>/matched': 'Messages or frames that rule <n> took.',
   'bridges/<type>/<name>/rules/<n>/forwarded': 'Those of them that it passed on.',
   'bridges/<type>/<name>/unmatched': 'Frames that no rule took.',
-  'bridges/<type>/<name>/dropped': 'Messages that queues of peers dropped.',
+  'bridges/<type>/<name>/dropped': 'Messages that its rules, its queue or the queues of its peers dropped.',
 };
 
 /** A topic with placeholders for its variable parts. */

@@ -134,6 +134,11 @@ export function partyOf(source: DropSource): string {
   return joined(kindOf(source), nameOf(source));
 }
 
+/** Whether a party is a bridge or the webhook. */
+export function isForwarder(party: string): boolean {
+  return party.startsWith('mqtt:') || party.startsWith('nng:') || party === 'webhook';
+}
+
 export function isIntended(reason: DropCause): boolean {
   return 'intended' in DROP_REASONS[reason];
 }
@@ -143,6 +148,8 @@ export class Drops {
   now: () => number = () => 0;
   /** Sees every report while a message is followed. */
   watcher: ((reason: DropCause, topic: string, source: DropSource, receiver: string) => void) | null = null;
+  /** Messages that a bridge or the webhook should have passed on, and has lost. */
+  unforwarded = 0;
   private readonly histories = new Map<DropCause, History>();
   private serial = 0;
 
@@ -159,6 +166,7 @@ export class Drops {
       this.histories.set(reason, history);
     }
     history.count += count;
+    if (isForwarder(receiver) && !isIntended(reason)) this.unforwarded += count;
     this.watcher?.(reason, topic, source, receiver);
     const one = caseFor(
       history,

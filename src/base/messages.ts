@@ -118,6 +118,9 @@ export const MESSAGES = {
   'STO-OPEN': 'store opened',
   'STO-MIGRATED': 'the store was migrated from an older format; older versions cannot open it any more',
   'STO-DAMAGED': 'the store was damaged: it is set aside, and what could be read of it is used',
+  'STO-UNUSED':
+    'persistence.url is set, so this SQLite file is not used. To move its contents, stop the gateways and run ' +
+    '`command`; if you have imported it already, only rename the file',
   'STO-ROWS': 'rows of the store cannot be read and are skipped',
   'STO-FULL': 'the store accepts no new messages: max_size reached, disk nearly full, or the writer is behind',
   'STO-FAILED': 'the store cannot write; retrying',
@@ -143,6 +146,8 @@ export const MESSAGES = {
   'PXY-FAILED': 'a proxy could not be changed',
   'PXY-REFUSED': 'proxy client refused',
   'PXY-TOPICS-LOST': 'a client lost its session with one of its topic upstreams',
+  'PXY-UNREACHABLE': 'a connection to a server has failed; the server is still tried for new clients',
+  'PXY-REACHABLE': 'a server that had failed accepts connections again',
   'PXY-RESTS': 'a server failed too often and is not used for a while',
   'PXY-HEALTHY': 'a server passed its health checks; it receives clients again',
   'PXY-UNHEALTHY': 'a server fails its health checks; it receives no clients',
@@ -174,6 +179,10 @@ export const STRANGERS: ReadonlySet<MsgId> = new Set<MsgId>([
   'NNG-PEER',
   'NNG-REFUSED',
   'PXY-REFUSED',
+  'PXY-UNREACHABLE',
+  'PXY-REACHABLE',
+  'SES-QUEUE-FULL',
+  'CLI-SLOW',
 ]);
 
 /** Logged regardless of level, because scripts and supervisors wait for them. */

@@ -40,8 +40,8 @@ function newWorker(name: string, url: URL, options: { readonly small?: boolean; 
     workerData: options,
     ...(options.small ? { resourceLimits: SMALL_LIMITS } : {}),
     name,
-    // node:sqlite announces itself as experimental; that line is of no use to an operator.
-    execArgv: ['--disable-warning=ExperimentalWarning'],
+    // The options of an embedding program, such as --input-type, must not apply to the thread.
+    execArgv: [],
   };
   if (!url.pathname.endsWith('.ts')) return new Worker(url, common);
   // A thread does not inherit the loader for TypeScript: it registers its own first.

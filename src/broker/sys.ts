@@ -5,6 +5,7 @@ import { getHeapStatistics } from 'node:v8';
 import type { Timer } from '../base/clock.ts';
 import { Publication } from '../mqtt/message.ts';
 import { isTopicName } from '../mqtt/topic.ts';
+import type { QueueSet } from '../queue/queue.ts';
 import type { BrokerEvent, ClientStatus } from './broker.ts';
 import type { Core } from './session/session.ts';
 import { subscriptionTotal } from './session/subscribe/subscriptions.ts';
@@ -16,6 +17,8 @@ export interface SysOptions {
   /** More values: below $SYS/, name -> text. */
   readonly more: () => Iterable<[string, string]>;
 }
+
+type SysCore = Core & { readonly queues: QueueSet };
 
 const LOAD_MINUTES = [1, 5, 15] as const;
 
@@ -36,7 +39,7 @@ class Load {
 }
 
 export class SysTree {
-  private readonly core: Core;
+  private readonly core: SysCore;
   private readonly options: SysOptions;
   private readonly sessions: () => { total: number; connected: number };
   private readonly startedMs: number;
@@ -48,7 +51,7 @@ export class SysTree {
   private timer: Timer | null = null;
   private maximum = 0;
 
-  constructor(core: Core, options: SysOptions, sessions: () => { total: number; connected: number }) {
+  constructor(core: SysCore, options: SysOptions, sessions: () => { total: number; connected: number }) {
     this.core = core;
     this.options = options;
     this.sessions = sessions;
@@ -121,9 +124,10 @@ export class SysTree {
     set('clients/expired', stats.expiredSessions);
     set('messages/received', stats.received);
     set('messages/sent', delivery.sent);
-    set('messages/stored', router.retainedCount + delivery.queuedMessages);
-    set('store/messages/count', router.retainedCount + delivery.queuedMessages);
-    set('store/messages/bytes', router.retainedBytes + delivery.queuedBytes);
+    const { count, bytes } = stored(core);
+    set('messages/stored', count);
+    set('store/messages/count', count);
+    set('store/messages/bytes', bytes);
     set('retained messages/count', router.retainedCount);
     set('subscriptions/count', subscriptionTotal(core));
     set('shared_subscriptions/count', router.sharedCount + core.suspendedShares);
@@ -201,8 +205,19 @@ export class SysTree {
   }
 }
 
+/** The retained messages, and those that are queued for sessions, bridges and the webhook. */
+function stored({ router, delivery, queues }: SysCore): { count: number; bytes: number } {
+  let count = router.retainedCount + delivery.queuedMessages;
+  let bytes = router.retainedBytes + delivery.queuedBytes;
+  for (const { depth, depthBytes } of queues.all()) {
+    count += depth;
+    bytes += depthBytes;
+  }
+  return { count, bytes };
+}
+
 /** Total of dropped outgoing messages, for any reason. */
-export function dropped(core: Core): number {
+function dropped(core: Core): number {
   const d = core.delivery;
   return (
     d.droppedQueueFull +
@@ -212,6 +227,7 @@ export function dropped(core: Core): number {
     d.droppedExpired +
     d.droppedForbidden +
     d.droppedByHook +
-    d.refusedStore
+    d.refusedStore +
+    core.drops.unforwarded
   );
 }

@@ -222,6 +222,11 @@ async function run(loaded: Loaded, options: StartOptions, parts: StartParts, run
   const fullSpeed = (): void => parts.fullSpeed?.(small, () => made?.ledger?.of('connections') ?? 0);
   if (hasMuch) fullSpeed();
   for (const warning of loaded.warnings) logger.log('warn', 'CFG-WARNING', { at: formatProblem(warning) });
+  if (shared && storedBytes(loaded, parts.cwd) > 0) {
+    const { persistence } = loaded.config;
+    const { warnOfUnusedStore } = await import('./store/left-behind.ts');
+    warnOfUnusedStore(path.resolve(parts.cwd, persistence.path), persistence, logger.log);
+  }
   const make = await parts.make(shared);
   const gateway = make(loaded, {
     log: logger.log,

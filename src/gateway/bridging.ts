@@ -1,7 +1,8 @@
 // The part that runs the bridges: wires up their supervisor, and reports them to $SYS and the log. The addresses they
 // listen on are made sure of by addresses.ts, their certificates by certificates.ts. Nothing is dialled, and no stored
 // queue is touched, before the first commit.
-import type { BridgeType, ChannelUser } from '../bridge/bridge.ts';
+import { type DropCause, isIntended } from '../base/drops.ts';
+import type { BridgeStatus, BridgeType, ChannelUser } from '../bridge/bridge.ts';
 import { MqttBridges } from '../bridge/mqtt/bridges.ts';
 import type { Taps } from '../bridge/nng/taps.ts';
 import { Supervisor } from '../bridge/supervisor.ts';
@@ -117,8 +118,14 @@ export function* bridgeValues(bridges: Supervisor): Generator<[string, string]> 
       yield [`${base}/rules/${rule.index}/forwarded`, String(rule.forwarded)];
     }
     yield [`${base}/unmatched`, String(bridge.unmatched)];
-    yield [`${base}/dropped`, String(bridge.dropped)];
+    yield [`${base}/dropped`, String(lostBy(bridge))];
   }
+}
+
+/** The drops of a bridge's rules and of its peers' queues, except those that the configuration asks for. */
+function lostBy({ dropped, rules }: BridgeStatus): number {
+  const counts = rules.flatMap((rule) => Object.entries(rule.dropped) as [DropCause, number][]);
+  return counts.reduce((sum, [reason, count]) => (isIntended(reason) ? sum : sum + count), dropped);
 }
 
 /** Names of the enabled bridges by type; undefined if there are none. */

@@ -210,8 +210,8 @@ export interface PeerView {
   readonly address: string;
   readonly weight: number;
   readonly backup: boolean;
-  /** up; down by configuration; draining by hand; resting after failures; unhealthy by checks. */
-  readonly state: 'up' | 'down' | 'draining' | 'resting' | 'unhealthy';
+  /** up; down by configuration; draining by hand; resting after failures; unhealthy by checks; failing but tried. */
+  readonly state: 'up' | 'down' | 'draining' | 'resting' | 'unhealthy' | 'failing';
   readonly connections: number;
   readonly served: number;
   readonly fails: number;

@@ -1,5 +1,5 @@
 // An owner and a standby as processes over a real PostgreSQL: what moves with the owner, the fence, the commands.
-import { execFile } from 'node:child_process';
+import { execFile, execSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
@@ -129,6 +129,36 @@ describe.skipIf(why !== null)(`a standby${why === null ? '' : ` (${why})`}`, { t
     expect((await run(a, 'store', 'import', 'file.db', 'out')).code).toBe(0);
     expect((await run(a, 'store', 'export', 'file.db', '-o', 'again')).code).toBe(0);
     expect(lines('again').map((line) => line.slice(0, 40))).toEqual(lines('out').map((line) => line.slice(0, 40)));
+  });
+
+  test('a SQLite file that is left behind is reported, with a command that moves it', async () => {
+    const url = server.url.replace(/:[^:/]*@/, '@');
+    const head = `listeners.tcp.bind = "127.0.0.1:0"
+      persistence.path = "{dir}/it's here.db"
+      bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:1", forwards = [{ local_topic = t }] }\n`;
+    const gateway = new KillGateway(program, head);
+    cleanups.push(() => gateway.remove());
+    const publishOne = async (): Promise<void> => {
+      await gateway.start();
+      const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${gateway.port}`);
+      await client.publishAsync('t', 'x', { qos: 1 });
+      await client.endAsync();
+      await gateway.stop();
+    };
+    const shell = (command: string): string =>
+      execSync(`tidegate() { "${process.execPath}" "${program.main}" "$@"; }; ${command}`, { encoding: 'utf8' });
+    const warnings = (): string[] => gateway.log.split('\n').filter((line) => line.includes('STO-UNUSED'));
+    await publishOne();
+    writeFileSync(path.join(gateway.folder, 'password'), PG_PASSWORD, { mode: 0o600 });
+    gateway.conf = `${head}persistence { url = "${url}", broker = moved, password_file = "{dir}/password" }`;
+    await publishOne();
+    const [first] = warnings();
+    const { queued, command } = JSON.parse(first);
+    expect(queued).toBe(1);
+    shell(command);
+    await publishOne();
+    expect(warnings().filter((line) => line !== first)).toEqual([]);
+    expect(shell(`tidegate store check '${server.url}' --broker moved`)).toMatch(/spool +3\n/);
   });
 
   test('a wrong password and a second gateway of one name end the start', async () => {

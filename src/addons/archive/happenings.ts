@@ -69,6 +69,8 @@ const KINDS: ReadonlyMap<MsgId, EventKind> = new Map<MsgId, EventKind>([
   ['RULE-ERROR', 'alarm'],
   ['RULE-LOOP', 'alarm'],
   ['PXY-FAILED', 'alarm'],
+  ['PXY-UNREACHABLE', 'alarm'],
+  ['PXY-REACHABLE', 'alarm'],
   ['PXY-RESTS', 'alarm'],
   ['PXY-HEALTHY', 'alarm'],
   ['PXY-UNHEALTHY', 'alarm'],

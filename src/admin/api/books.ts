@@ -1,5 +1,7 @@
 // The books of the whole gateway: for each receiver, offered = delivered + queued + dropped. Read from the metrics and
 // the queues, so that Prometheus, REST and the console agree.
+
+import { isForwarder } from '../../base/drops.ts';
 import type { Labels } from '../../base/metrics.ts';
 import type { ConsoleOptions } from '../admin.ts';
 
@@ -86,7 +88,7 @@ export function booksOf({ metrics, broker }: Pick<ConsoleOptions, 'metrics' | 'b
     }
   }
   for (const { party, length, taken, carry, user } of broker.queues?.all() ?? []) {
-    if (!/^(mqtt:|nng:|webhook$)/.test(party)) continue;
+    if (!isForwarder(party)) continue;
     const row = rowOf(party);
     const queued = length + taken - (user?.countedEarly ?? 0);
     // The webhook counts only outcomes.

@@ -3,6 +3,7 @@
 
 import type { Access, Identity } from '../../auth/auth.ts';
 import type { Timer } from '../../base/clock.ts';
+import { type Log, limitLog } from '../../base/log.ts';
 import type { Message, Origin } from '../../mqtt/message.ts';
 import type { Version, Will } from '../../mqtt/packet.ts';
 import type { StoredSubscription } from '../../store/store.ts';
@@ -13,6 +14,9 @@ import type { ClientLink } from './peer.ts';
 import { Unreleased } from './publish/unreleased.ts';
 import type { Core } from './session.ts';
 import { Verdicts } from './verdicts.ts';
+
+/** A subscriber at its limit fills and empties its queue many times a second, which is logged only this often. */
+const TROUBLE_LOG_MS = 60_000;
 
 export class Session implements OutboxOwner {
   readonly clientId: string;
@@ -60,6 +64,8 @@ export class Session implements OutboxOwner {
   private lasting: Identity;
   private access: (() => Access) | null = null;
   private readonly core: Core;
+  /** Made on first use, since most sessions never drop a message. */
+  private troubleLogs: Partial<Record<'queue-full' | 'slow', Log>> | null = null;
   private readVersion = -1;
   private readonly readVerdicts: Verdicts;
 
@@ -154,7 +160,9 @@ export class Session implements OutboxOwner {
 
   trouble(reason: 'queue-full' | 'slow'): void {
     const { core } = this;
-    core.log('warn', reason === 'slow' ? 'CLI-SLOW' : 'SES-QUEUE-FULL', { clientId: this.clientId });
+    this.troubleLogs ??= {};
+    this.troubleLogs[reason] ??= limitLog(core.log, () => core.clock.mono(), TROUBLE_LOG_MS);
+    this.troubleLogs[reason]('warn', reason === 'slow' ? 'CLI-SLOW' : 'SES-QUEUE-FULL', { clientId: this.clientId });
     core.emit({ kind: 'dropped', clientId: this.clientId, reason, count: 1 });
   }
 }

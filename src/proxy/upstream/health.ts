@@ -28,6 +28,7 @@ const JITTER = 0.1;
 export interface CheckedPool {
   readonly options: UpstreamOptions;
   dial(peer: UpstreamPeer, timeoutMs: number, client: null): Promise<Connection>;
+  reached(peer: UpstreamPeer): void;
   healthChanged(peer: UpstreamPeer, healthy: boolean, error: string | null): void;
 }
 
@@ -118,6 +119,7 @@ export class HealthCheck {
     if (!healthy && watch.passes >= options.passes) this.pool.healthChanged(peer, true, null);
     else if (healthy && watch.fails >= options.fails) this.pool.healthChanged(peer, false, error);
     if (error === null) {
+      this.pool.reached(peer);
       watch.proven = true;
       peer.onProbation = false;
     }

@@ -31,6 +31,8 @@ export class UpstreamPeer {
   /** No longer in the configuration or the DNS result: no new connections, no checks. */
   removed = false;
   lastError: string | null = null;
+  /** The last attempt to connect has failed. This is only shown; `fails` decides whether it is selected. */
+  failing = false;
   /** Where this server was defined. */
   readonly from: PeerView['from'];
   metadata: PeerView['metadata'] = {};
@@ -80,16 +82,25 @@ export class UpstreamPeer {
     if (nowMs - this.checkedMs > this.server.failTimeoutMs) this.checkedMs = nowMs;
   }
 
+  /** Counts a failure toward max_fails. */
+  countFailure(nowMs: number): void {
+    const { maxFails, weight } = this.server;
+    this.fails++;
+    this.accessedMs = nowMs;
+    this.checkedMs = nowMs;
+    if (maxFails > 0) this.effectiveWeight = Math.max(0, this.effectiveWeight - Math.floor(weight / maxFails));
+  }
+
+  private state(nowMs: number, single: boolean): PeerView['state'] {
+    if (this.server.down) return 'down';
+    if (this.draining) return 'draining';
+    if (!this.healthy) return 'unhealthy';
+    if (!single && this.resting(nowMs)) return 'resting';
+    return this.failing ? 'failing' : 'up';
+  }
+
   view(nowMs: number, single: boolean): PeerView {
-    const state = this.server.down
-      ? 'down'
-      : this.draining
-        ? 'draining'
-        : !this.healthy
-          ? 'unhealthy'
-          : !single && this.resting(nowMs)
-            ? 'resting'
-            : 'up';
+    const state = this.state(nowMs, single);
     const { addr, weight, backup } = this.server;
     const { address, conns, served, fails, lastError, from, metadata } = this;
     return {

@@ -136,10 +136,18 @@ export class Pool {
     this.connects.value++;
     peer.served++;
     peer.lastError = null;
+    this.reached(peer);
     if (peer.accessedMs < peer.checkedMs) {
       if (peer.fails >= peer.server.maxFails && peer.fails > 0) this.recovered(peer);
       peer.fails = 0;
     }
+  }
+
+  /** Records that a client or a health check has got through. */
+  reached(peer: UpstreamPeer): void {
+    if (!peer.failing) return;
+    peer.failing = false;
+    this.parts.log('warn', 'PXY-REACHABLE', { upstream: this.options.name, server: peer.address });
   }
 
   /** Records a failed dial and releases the peer. Local failures do not count against it. */
@@ -148,18 +156,14 @@ export class Pool {
     peer.conns--;
     if (ownFault(error) !== null) return;
     this.failures.value++;
-    peer.lastError = errorText(error);
-    if (this.balanced.single) return;
-    const { maxFails, weight } = peer.server;
+    const fields = { upstream: this.options.name, server: peer.address, error: errorText(error) };
+    const isNews = !peer.failing || peer.lastError !== fields.error;
     const wasResting = peer.resting(nowMs);
-    peer.fails++;
-    peer.accessedMs = nowMs;
-    peer.checkedMs = nowMs;
-    if (maxFails > 0) peer.effectiveWeight = Math.max(0, peer.effectiveWeight - Math.floor(weight / maxFails));
-    if (!wasResting && peer.resting(nowMs)) {
-      const { name } = this.options;
-      this.parts.log('warn', 'PXY-RESTS', { upstream: name, server: peer.address, error: peer.lastError });
-    }
+    peer.failing = true;
+    peer.lastError = fields.error;
+    if (!this.balanced.single) peer.countFailure(nowMs);
+    if (!wasResting && peer.resting(nowMs)) this.parts.log('warn', 'PXY-RESTS', fields);
+    else if (isNews && !wasResting) this.parts.log('warn', 'PXY-UNREACHABLE', fields);
   }
 
   /** Records the end of a connection reported to connected(). */
@@ -221,7 +225,7 @@ export class Pool {
 
   private usableCount(): number {
     const nowMs = this.parts.clock.mono();
-    return this.sum((peer) => (peer.usable(nowMs, this.balanced.single) ? 1 : 0));
+    return this.sum((peer) => (peer.usable(nowMs, this.balanced.single) && !peer.failing ? 1 : 0));
   }
 
   /** Reuses the existing table with the new limits. */
@@ -261,6 +265,7 @@ export class Pool {
   private discover(): Promise<void> {
     this.discovery?.stop();
     const { discover, name } = this.options;
+    for (const spec of [M.discovered, M.discoveryFailing]) this.parts.metrics.remove(spec, { upstream: name });
     this.discovery =
       discover === null
         ? null

@@ -239,8 +239,14 @@ const BUSY_MS = 3000;
 /** node:sqlite, or undefined if unavailable (before 22.13 it needed a flag). */
 function builtin(): RawConstructor | undefined {
   const ask = (process as { getBuiltinModule?: (id: string) => unknown }).getBuiltinModule;
-  const found = ask?.call(process, 'node:sqlite') as { DatabaseSync?: RawConstructor } | undefined;
-  return found?.DatabaseSync;
+  // The module announces itself as experimental while it loads, which is of no use to an operator.
+  const { emitWarning } = process;
+  process.emitWarning = (): void => {};
+  try {
+    return (ask?.call(process, 'node:sqlite') as { DatabaseSync?: RawConstructor } | undefined)?.DatabaseSync;
+  } finally {
+    process.emitWarning = emitWarning;
+  }
 }
 
 /**

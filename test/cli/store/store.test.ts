@@ -260,3 +260,9 @@ test('import refuses a folder', async () => {
 test('check refuses a path that does not exist', () => {
   expect(() => checkStore(storePath(), new Sink())).toThrow(/does not exist/);
 });
+
+test('check prints no warning of Node.js about its SQLite', async () => {
+  const main = resolve(import.meta.dirname, '../../../src/main.ts');
+  const argv = ['--no-deprecation', '--import', 'tsx', main, 'store', 'check', await filled()];
+  expect(spawnSync(process.execPath, argv, { encoding: 'utf8' })).toMatchObject({ status: 0, stderr: '' });
+});

@@ -54,6 +54,19 @@ describe('failures', () => {
     expect(choose(made)).not.toBeNull();
   });
 
+  it.each([
+    ['the only server', [A]],
+    ['a server with max_fails = 0', [{ ...A, maxFails: 0 }, B]],
+    ['a server below its max_fails', [{ ...A, maxFails: 3 }, B]],
+  ])('of %s are shown until it is reached again', (_, servers) => {
+    const made = make(upstreamOptions('u', servers));
+    const peer = made.pool.select(client).next(made.clock.mono())!;
+    made.pool.failed(peer, new Error('refused'));
+    expect(made.states()[peer.address]).toBe('failing');
+    made.pool.connected(peer);
+    expect(made.states()[peer.address]).toBe('up');
+  });
+
   it('of the only server do not count', () => {
     const made = make(upstreamOptions('u', [A]));
     fail(made);

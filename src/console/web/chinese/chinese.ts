@@ -299,6 +299,7 @@ export const CHINESE: Readonly<Record<string, string>> = {
   draining: '排空中',
   resting: '暂停中',
   unhealthy: '不健康',
+  failing: '故障中',
   denied: '拒绝',
   trace: '跟踪',
   debug: '调试',

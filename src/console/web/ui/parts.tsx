@@ -43,6 +43,7 @@ const TONES: Readonly<Record<string, string>> = {
   draining: 'warn',
   resting: 'warn',
   unhealthy: 'bad',
+  failing: 'bad',
   allowed: 'good',
   denied: 'bad',
   debug: 'off',
