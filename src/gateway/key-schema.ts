@@ -2,6 +2,7 @@
 // files and documents, so they always agree. Pure.
 
 import type { Json, JsonObject } from '../admin/admin.ts';
+import { requiredUnless } from '../admin/http/schema.ts';
 import { BRIDGE_KEYS } from '../config/documents.ts';
 import type { BlockKeys, Key } from '../config/schema/key.ts';
 import { RULE } from '../config/schema/rules.ts';
@@ -52,7 +53,7 @@ function fieldsSchema(fields: BlockKeys): JsonObject {
   for (const [name, key] of Object.entries(fields)) {
     if (key.doc.ignored === true) continue;
     properties[name] = keySchema(key);
-    if (key.inside === null && key.doc.default === undefined) required.push(name);
+    if ((key.inside === null || key.inside.kind === 'list') && key.doc.default === undefined) required.push(name);
   }
   return { type: ['object', 'null'], properties, ...(required.length === 0 ? {} : { required }) };
 }
@@ -69,11 +70,18 @@ export function documentSchemas(): Readonly<Record<string, JsonObject>> {
   const { mqtt, ...nngKeys } = BRIDGE_KEYS;
   const nng = Object.entries(nngKeys).map(([type, key]): [string, JsonObject] => {
     const schema = documentSchema(key, { name, type: { type: 'string', const: type } });
-    return [`NngBridge_${type}`, { ...schema, required: [...(schema.required as string[]), 'type'] }];
+    const url = `${type}_url`;
+    const required = [...(schema.required as string[]), 'type'];
+    // The presets of a pair bring their own URL.
+    const needs =
+      type === 'pair'
+        ? { required: required.filter((one) => one !== url), ...requiredUnless([url], 'preset') }
+        : { required };
+    return [`NngBridge_${type}`, { ...schema, ...needs }];
   });
   return {
     ...Object.fromEntries(nng),
     MqttBridge: documentSchema(mqtt, { name }),
-    Rule: documentSchema(RULE, { name }),
+    Rule: { ...documentSchema(RULE, { name }), ...requiredUnless(['to'], 'to_nng', 'to_webhook') },
   };
 }

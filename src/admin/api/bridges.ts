@@ -7,6 +7,7 @@ import type { BridgeRef, BridgeView, NngDirection } from '../admin.ts';
 import { changed, fail } from '../http/answer.ts';
 import { type RawCall, type RouteParts, route } from '../http/route.ts';
 import {
+  annotated,
   arrayOf,
   check,
   component,
@@ -157,10 +158,10 @@ export function bridgeRoutes(kind: BridgeRef['kind']) {
       handle: (_, { bridges }) => ({ data: [...bridges.list()].filter((view) => view.kind === kind).map(shown) }),
     }),
     route(`POST /${kind}/bridges`, {
-      text: 'creates and starts a bridge',
+      text: 'creates and starts a bridge; the body must have a name',
       role: 'admin',
       ...CHANGE,
-      body: document,
+      body: annotated(document, { required: ['name'] }),
       creates: 'always',
       handle: async ({ query, body }, { bridges }) => {
         const named = check<Schema<unknown, { name: string; type?: NngDirection }>>(identity, body);

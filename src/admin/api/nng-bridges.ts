@@ -17,6 +17,7 @@ import {
   open,
   QOS,
   refusal,
+  requiredUnless,
   type Schema,
   TEXT,
   type TypeOf,
@@ -34,6 +35,7 @@ const SAMPLE = {
 };
 const TRIED = v.object({ type: NNG_TYPE, rule: configBlock() });
 const TRIAL = annotated(v.object({ ...TRIED.entries, ...SAMPLE }), {
+  ...requiredUnless(['topic'], 'frame', 'frame_base64'),
   example: { type: 'pub', rule: { local_topic: 'a/#' }, topic: 'a/1', payload: '21' },
 });
 const MESSAGE = v.object({

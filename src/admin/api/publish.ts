@@ -30,6 +30,7 @@ import {
   pointerTo,
   QOS,
   refusal,
+  requiredUnless,
   TEXT,
   TOPIC_NAME,
   type TypeOf,
@@ -61,6 +62,7 @@ const TO_ONE_TOPIC = v.required(FIELDS, ['topic']);
 const PUBLISH = component(
   'Publish',
   annotated(given(v.lazy((body) => (isObject(body) && body.topics === undefined ? TO_ONE_TOPIC : FIELDS))), {
+    ...requiredUnless(['topic'], 'topics'),
     example: { topic: 'plant/1', payload: '21.5', qos: 1 },
   }),
 );

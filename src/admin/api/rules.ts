@@ -8,6 +8,7 @@ import { changed, fail, isObject, refuse } from '../http/answer.ts';
 import { type RouteParts, route } from '../http/route.ts';
 import {
   ANY,
+  annotated,
   arrayOf,
   BASE64,
   check,
@@ -20,6 +21,7 @@ import {
   open,
   QOS,
   refusal,
+  requiredUnless,
   TEXT,
   type TypeOf,
   whole,
@@ -134,7 +136,7 @@ export const RULE_ROUTES = [
     role: 'operator',
     ...OF_RULES,
     errors: ['rules'],
-    body: TRIAL,
+    body: annotated(TRIAL, requiredUnless(['topic'], 'live')),
     reply: { data: v.union([RULE_OUTCOME, arrayOf(LIVE_OUTCOME)]) },
     quiet: true,
     handle: async ({ body, found: rules }) => {

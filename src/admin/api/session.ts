@@ -7,7 +7,7 @@ import type { LoginSession } from '../access/login.ts';
 import { ROLES } from '../admin.ts';
 import { type Answer, done, fail, json } from '../http/answer.ts';
 import { route } from '../http/route.ts';
-import { component, given, TEXT, type TypeOf } from '../http/schema.ts';
+import { annotated, component, given, requiredUnless, TEXT, type TypeOf } from '../http/schema.ts';
 
 const ME = component(
   'Me',
@@ -36,7 +36,10 @@ export const SESSION_ROUTES = [
   route('POST /login', {
     text: 'opens a session: a cookie and the CSRF token required for changes',
     role: 'public',
-    body: given(v.object({ username: CREDENTIAL, password: CREDENTIAL, token: CREDENTIAL })),
+    body: annotated(
+      given(v.object({ username: CREDENTIAL, password: CREDENTIAL, token: CREDENTIAL })),
+      requiredUnless(['username', 'password'], 'token'),
+    ),
     reply: { data: ME },
     errors: ['anonymous', 'credentials', 'token', 'origin', 'tooMany'],
     quiet: true,

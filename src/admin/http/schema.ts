@@ -1,5 +1,5 @@
 // The valibot schemas that operations are declared with, and the check of a request against them. A message in a
-// schema is a requirement that completes "<name> must be", or a sentence that begins with {value}. Metadata are
+// schema is a requirement that completes "<name> must be", or one of the SENTENCES about the value. Metadata are
 // keywords of JSON Schema, for the description.
 
 import * as v from 'valibot';
@@ -17,6 +17,11 @@ export type ValuesOf<Entries extends v.ObjectEntries> = TypeOf<v.ObjectSchema<En
 /** Adds keywords such as `description` or `example`. */
 export function annotated<S extends Schema>(schema: S, keywords: JsonObject) {
   return v.pipe(schema, v.metadata(keywords));
+}
+
+/** The keywords for members that an object must have unless it has one of `others`. They describe, and do not check. */
+export function requiredUnless(required: string[], ...others: string[]): JsonObject {
+  return { if: { anyOf: others.map((name) => ({ required: [name] })) }, else: { required } };
 }
 
 export const TEXT = v.string();
@@ -111,7 +116,7 @@ export function configBlock(...names: string[]): Schema<object, JsonObject> {
   );
 }
 
-const VALUE = '{value}';
+const SENTENCES = ['isNotTopic', 'isNotFilter'] as const;
 
 const TYPE_WORDS: Readonly<Record<string, string>> = {
   string: 'text',
@@ -159,7 +164,8 @@ export function check<S extends Schema>(
   const keys = [...at, ...path.map(({ key }) => key)];
   const name = keys.findLast((key) => typeof key === 'string') ?? 'the body';
   const pointer = pointerTo(...keys);
-  if (message.startsWith(VALUE)) return { id: 'value', detail: received + message.slice(VALUE.length), pointer };
+  const sentence = SENTENCES.find((id) => PHRASES[id] === message);
+  if (sentence !== undefined) return { id: 'value', detail: phrase(sentence, { value: received }), pointer };
   if (path.at(-1)?.origin !== 'key' || kind !== 'schema')
     return { id: 'value', detail: phrase('mustBe', { name, what: message }), pointer };
   return expected === 'never'

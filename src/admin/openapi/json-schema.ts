@@ -15,7 +15,7 @@ interface Part {
   readonly entries?: Readonly<Record<string, Part>>;
   readonly options?: readonly Json[] | readonly Part[];
   readonly getter?: () => Part;
-  readonly requirement?: Json;
+  readonly requirement?: Json | RegExp;
   readonly title?: string;
   readonly metadata?: JsonObject & { readonly schema?: Part };
 }
@@ -48,6 +48,8 @@ export class JsonSchemas {
     const { kind, type, metadata, requirement = null } = step;
     if (kind === 'schema') return this.of(step);
     if (metadata !== undefined) return metadata.schema === undefined ? metadata : this.of(metadata.schema);
+    if (type === 'non_empty') return { minLength: 1 };
+    if (requirement instanceof RegExp) return { pattern: requirement.source };
     if (type === 'min_value') return { minimum: requirement };
     if (type === 'max_value') return { maximum: requirement };
     return type === 'integer' ? { type } : {};
