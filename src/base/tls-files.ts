@@ -7,6 +7,7 @@ import { createSecureContext, type SecureContext, type SecureVersion } from 'nod
 import { PSK_CIPHERS } from './ciphers.ts';
 import { errorText, GatewayError } from './errors.ts';
 import { isPemText } from './pem.ts';
+import { PHRASES, phrase } from './phrases.ts';
 import { readRegularFile } from './regular-file.ts';
 import { HASHED_NAME, systemAuthorities } from './system-cas.ts';
 import { decodeText } from './user-text.ts';
@@ -45,13 +46,13 @@ export function readText(file: string, wanted: string, what: string): string {
   } catch (error) {
     throw failure(file, errorText(error), error);
   }
-  if (!text.includes(wanted)) throw failure(file, `holds no ${what}`);
+  if (!text.includes(wanted)) throw failure(file, phrase('holdsNo', { what }));
   return text;
 }
 
 /** Reads a PEM file and checks that each certificate parses. */
 export function readCertificates(file: string): string {
-  const text = readText(file, CERTIFICATE, 'certificate');
+  const text = readText(file, CERTIFICATE, PHRASES.certificate);
   for (let at = text.indexOf(CERTIFICATE); at >= 0; at = text.indexOf(CERTIFICATE, at + 1)) {
     const end = text.indexOf(CERTIFICATE_END, at);
     if (end < 0) throw failure(file, 'a certificate is cut off');
@@ -81,7 +82,7 @@ export function readAuthorities(path: string): string {
 }
 
 export function readKey(file: string, passphrase: string | null): string {
-  const text = readText(file, 'PRIVATE KEY-----', 'private key');
+  const text = readText(file, 'PRIVATE KEY-----', PHRASES.privateKey);
   try {
     createPrivateKey(passphrase === null ? { key: text } : { key: text, passphrase });
   } catch (error) {

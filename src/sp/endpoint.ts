@@ -211,7 +211,7 @@ function listenTarget(url: SpUrl, context: EndpointContext): ListenTarget {
   }
 }
 
-function listenAddress({ host, port, family }: NetworkUrl): { host: string; port: number; ipv6Only: boolean } {
+export function listenAddress({ host, port, family }: NetworkUrl): { host: string; port: number; ipv6Only: boolean } {
   return { host, port, ipv6Only: family === 6 };
 }
 

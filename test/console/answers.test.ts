@@ -7,12 +7,14 @@ import { NAME } from '../../src/admin/api/bridges.ts';
 import { check, FILLED, type Schema, TOPIC_FILTER, TOPIC_NAME, whole } from '../../src/admin/http/schema.ts';
 import { GAP, PHRASES, type PhraseId } from '../../src/base/phrases.ts';
 import { listenErrorText, systemErrorText } from '../../src/base/system-error.ts';
+import { readText } from '../../src/base/tls-files.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { REFUSALS, SYSTEM_ERRORS } from '../../src/console/web/chinese/errors.ts';
 import { CHINESE_PHRASES } from '../../src/console/web/chinese/phrases.ts';
 import { inChinese } from '../../src/console/web/lib/answers.ts';
 import { connackText } from '../../src/gateway/probe/texts.ts';
 import { reasonText } from '../../src/mqtt/reason.ts';
+import { caught } from '../harness/thrown.ts';
 
 const HAN = /\p{Script=Han}/u;
 const IDS = Object.keys(PHRASES) as PhraseId[];
@@ -96,4 +98,11 @@ test('every refusal that a connection test explains is translated by its code', 
   const codes = Array.from({ length: 0x80 }, (_, i) => 0x80 + i);
   const explained = codes.filter((code) => connackText(code, 5).text !== reasonText(code));
   expect([1, 2, 3, 4, 5, ...explained].filter((code) => !(code in REFUSALS))).toEqual([]);
+});
+
+test('a PEM text of the wrong kind is reported in Chinese', () => {
+  const { message } = caught(() =>
+    readText('-----BEGIN CERTIFICATE-----\n', 'PRIVATE KEY-----', PHRASES.privateKey),
+  ) as Error;
+  expect(inChinese(message)).toContain('其中没有私钥');
 });

@@ -2,7 +2,7 @@
 // bind. Sends no greeting itself, so the other side does not treat it as a peer and send it work. Sources:
 // sp-tcp-mapping-01, sp-ipc-mapping-01.
 
-import { connect, createServer, isIP, type Socket } from 'node:net';
+import { connect, type Socket } from 'node:net';
 import type { ProbeStep } from '../../admin/admin.ts';
 import { errorText } from '../../base/errors.ts';
 import { PHRASES, phrase } from '../../base/phrases.ts';
@@ -13,8 +13,10 @@ import type { BridgeStatus, NngBridgeOptions } from '../../bridge/bridge.ts';
 import { Attempt } from '../../outbound/attempt.ts';
 import type { Destination } from '../../outbound/outbound.ts';
 import { openSocket } from '../../outbound/socket.ts';
+import { listenAddress } from '../../sp/endpoint.ts';
 import { PROTOCOLS } from '../../sp/protocol.ts';
 import { GREETING_BYTES } from '../../sp/wire.ts';
+import { Port } from '../../transport/ports.ts';
 import { closeAfterGreeting } from '../../transport/socket-file.ts';
 import { connectStep, resolveStep, tlsStep } from './probe.ts';
 import type { Keys } from './texts.ts';
@@ -171,19 +173,13 @@ async function listenUrl(url: string, running: BridgeStatus | null, keys: Keys, 
     steps.push({ step: 'listen', outcome: 'skipped', about: url, text: PHRASES.untested });
     return;
   }
-  const error = await bindError(parsed.host, parsed.port);
-  if (error === null) steps.push({ step: 'listen', outcome: 'ok', about: url, text: PHRASES.addressFree });
-  else steps.push({ step: 'listen', outcome: 'failed', about: url, text: listenErrorText(error), pointer: keys.place });
-}
-
-/** Binds the address briefly; returns the error, or null on success. */
-function bindError(host: string, port: number): Promise<NodeJS.ErrnoException | null> {
-  return new Promise((resolve) => {
-    const server = createServer();
-    server.once('error', resolve);
-    const any = host === '*' || host === '' || host === '::';
-    server.listen({ port, exclusive: true, ...(any ? {} : { host, ipv6Only: isIP(host) === 6 }) }, () => {
-      server.close(() => resolve(null));
-    });
-  });
+  const trial = new Port(listenAddress(parsed));
+  try {
+    await trial.open();
+    trial.close();
+    steps.push({ step: 'listen', outcome: 'ok', about: url, text: PHRASES.addressFree });
+  } catch (error) {
+    const text = listenErrorText((error as Error).cause ?? error);
+    steps.push({ step: 'listen', outcome: 'failed', about: url, text, pointer: keys.place });
+  }
 }

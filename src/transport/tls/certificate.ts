@@ -6,6 +6,7 @@ import { constants, createHash, randomBytes, type X509Certificate } from 'node:c
 import { createSecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls';
 import { PSK_CIPHERS, SERVER_CIPHERS } from '../../base/ciphers.ts';
 import { errorText } from '../../base/errors.ts';
+import { PHRASES } from '../../base/phrases.ts';
 import { readRegularFile } from '../../base/regular-file.ts';
 import { failure, nameOf, readAuthorities, readCertificates, readKey, readText } from '../../base/tls-files.ts';
 import { distinguishedName } from '../../formats/distinguished-name.ts';
@@ -69,7 +70,7 @@ export function sessionContextOf(options: TlsServerOptions, revocations: Revocat
   if (!ticketKeys || revocations?.needsChains() === true) return randomBytes(16).toString('hex');
   const hash = createHash('sha256').update(readTicketKeys(ticketKeys));
   hash.update(JSON.stringify([verifyPeer, failIfNoPeerCert, cacertfile === null ? null : readAuthorities(cacertfile)]));
-  if (crlfile !== null) hash.update(readText(crlfile, LIST, 'certificate revocation list'));
+  if (crlfile !== null) hash.update(readText(crlfile, LIST, PHRASES.revocationList));
   return hash.digest('hex').slice(0, 32);
 }
 
@@ -86,7 +87,7 @@ function checked(file: string, material: SecureContextOptions, more = ''): Secur
 export function revocationsOf(options: TlsServerOptions): Revocations | null {
   const { cacertfile, crlfile } = options;
   if (crlfile === null) return null;
-  const lists = readText(crlfile, LIST, 'certificate revocation list');
+  const lists = readText(crlfile, LIST, PHRASES.revocationList);
   const authorities = cacertfile === null ? '' : readAuthorities(cacertfile);
   try {
     return new Revocations(lists, authorities);

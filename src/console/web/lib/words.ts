@@ -1,6 +1,7 @@
 // The language of the pages. Texts are written inline in English; chinese/chinese.ts has their translations. Used by
 // every page as t('Clients').
 
+import { GAP } from '../../../base/phrases.ts';
 import { CHINESE } from '../chinese/chinese.ts';
 import { inChinese } from './answers.ts';
 import { createStore, remember, remembered } from './store.ts';
@@ -24,7 +25,7 @@ export function setLanguage(next: Language): void {
 /** The text in the current language, with {names} filled in. */
 export function t(text: string, values: Readonly<Record<string, string | number>> = {}): string {
   const found = language.get() === 'zh' ? (CHINESE[text] ?? text) : text;
-  return found.replace(/\{(\w+)\}/g, (whole, name: string) => String(values[name] ?? whole));
+  return found.replace(GAP, (whole, name: string) => String(values[name] ?? whole));
 }
 
 /** A gateway message in the current language. */
