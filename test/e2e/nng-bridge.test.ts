@@ -66,6 +66,7 @@ test('a QoS 1 publish is acknowledged when the frame is in the queue of a blocke
   );
   const sub = await peer('sub0', boundOf('pub', 'p'));
   const publisher = await client();
+  await expect.poll(() => gateway?.gateway.bridges.get('pub', 'p')?.peers).toHaveLength(1);
   sub.socket.pause();
   const total = 300;
   const body = Buffer.alloc(50_000, 46);
@@ -75,9 +76,14 @@ test('a QoS 1 publish is acknowledged when the frame is in the queue of a blocke
     await publisher.publishAsync('b/1', Buffer.from(body), { qos: 1 });
     acknowledged++;
   });
-  // The peer does not read, so most of 15 MB cannot be acknowledged yet.
-  await Promise.race(all);
-  expect(acknowledged).toBeLessThan(total);
+  // The peer does not read, so frames begin to wait in the bridge once the buffers of the kernel are full.
+  const status = () => gateway!.gateway.bridges.get('pub', 'p')!;
+  await expect.poll(() => status().waiting?.frames).toBeGreaterThan(10);
+  // Exactly the frames that the peer's queue has taken are acknowledged, and none of those that wait.
+  await expect.poll(() => status().rules[0].forwarded - acknowledged).toBeLessThanOrEqual(0);
+  await (await client()).publishAsync('elsewhere', '', { qos: 1 });
+  expect(acknowledged).toBeLessThanOrEqual(status().rules[0].forwarded);
+  expect(acknowledged).toBeLessThan(total - 10);
   sub.socket.resume();
   await Promise.all(all);
   await sub.watch.until(() => sub.watch.bodies.length >= total);

@@ -146,6 +146,10 @@ describe.skipIf(missing)('a bridge with a key (needs mosquitto)', () => {
     const gateway = await testGateway(bridgeTo(far.port));
     undo.push(() => gateway.stop());
     await expect.poll(() => gateway.gateway.bridges.list()[0].state).toBe('connected');
+    const device = await dial(gateway.port, { clientId: 'device' });
+    undo.push(() => device.endAsync(true));
+    await device.publishAsync('out/1', 'x', { qos: 1 });
+    await expect.poll(() => gateway.gateway.bridges.list()[0].rules[0].forwarded).toBe(1);
     expect(far.log).not.toContain('rror');
     const wrong = await testGateway(bridgeTo(far.port, 'ffff'));
     undo.push(() => wrong.stop());
@@ -157,10 +161,17 @@ describe.skipIf(missing)('a bridge with a key (needs mosquitto)', () => {
     const authority = new Authority();
     undo.push(() => authority.remove());
     const pair = authority.issue({ name: '127.0.0.1' });
-    let secured = 0;
+    let receivedBytes = 0;
     const impostor: Server = createTlsServer(
       { cert: readFileSync(pair.cert), key: readFileSync(pair.key) },
-      () => secured++,
+      // It would accept the bridge, so only the bridge's own check can keep them apart.
+      (socket) =>
+        socket
+          .on('error', () => {})
+          .on('data', (chunk: Buffer) => {
+            receivedBytes += chunk.length;
+            socket.write(Buffer.of(0x20, 2, 0, 0));
+          }),
     );
     impostor.on('tlsClientError', () => {});
     await new Promise<void>((resolve) => impostor.listen(0, '127.0.0.1', resolve));
@@ -168,8 +179,12 @@ describe.skipIf(missing)('a bridge with a key (needs mosquitto)', () => {
     const address = impostor.address();
     const gateway = await testGateway(bridgeTo(typeof address === 'object' ? (address?.port ?? 0) : 0));
     undo.push(() => gateway.stop());
-    await expect.poll(() => gateway.gateway.bridges.list()[0].lastError ?? '').not.toBe('');
-    expect(gateway.gateway.bridges.list()[0].state).not.toBe('connected');
+    await expect.poll(() => gateway.gateway.bridges.list()[0].state).not.toBe('starting');
+    expect(gateway.gateway.bridges.list()[0]).toMatchObject({
+      lastError: expect.stringMatching(/certificate/),
+      remote: { connects: 0 },
+    });
+    expect(receivedBytes).toBe(0);
   });
 
   it('of mosquitto reaches a listener here', async () => {

@@ -1,9 +1,8 @@
 // Many reloads under QoS 1 load lose no message and leak neither descriptors nor memory.
 // More of them: RELOADS=1000 npx vitest run test/gateway/reloads.test.ts
 import { readdirSync } from 'node:fs';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import { expect, onTestFinished, test } from 'vitest';
+import { collect } from '../harness/live-bytes.ts';
 import { freePort } from '../harness/port.ts';
 import { Site } from './site.ts';
 
@@ -15,9 +14,7 @@ const SLACK_BYTES = 1_500_000;
 const BYTES_A_RELOAD = 2000;
 
 function heapBytes(): number {
-  setFlagsFromString('--expose-gc');
-  (runInNewContext('gc') as () => void)();
-  return process.memoryUsage().heapUsed;
+  return collect().heapUsed;
 }
 
 test.skipIf(process.platform !== 'linux')(

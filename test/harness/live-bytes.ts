@@ -2,12 +2,18 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
-export function liveBytes(): number {
-  setFlagsFromString('--expose-gc');
-  const gc = runInNewContext('gc') as () => void;
+setFlagsFromString('--expose-gc');
+const gc = runInNewContext('gc') as () => void;
+
+/** Runs a full collection, and returns the memory that is in use after it. */
+export function collect(): NodeJS.MemoryUsage {
   // Twice: the memory of buffers is freed in the background, until the next collection begins.
   gc();
   gc();
-  const { heapUsed, external } = process.memoryUsage();
+  return process.memoryUsage();
+}
+
+export function liveBytes(): number {
+  const { heapUsed, external } = collect();
   return heapUsed + external;
 }

@@ -1,8 +1,6 @@
 // Checks the ledger against V8: for each kind of client state, in its worst case, the counted size is within 25% of the
 // growth of heap and buffers, and returns to zero on release.
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
-import { expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { Ledger } from '../../src/base/ledger.ts';
 import type { Target } from '../../src/broker/delivery/delivery.ts';
 import { newDeliveryStats } from '../../src/broker/delivery/delivery.ts';
@@ -12,20 +10,20 @@ import { type Origin, Publication } from '../../src/mqtt/message.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
 import { memoryJournal } from '../../src/store/memory.ts';
 import { FakeClock } from '../harness/clock.ts';
+import { collect } from '../harness/live-bytes.ts';
 import { testQueues } from '../harness/queues.ts';
 
-setFlagsFromString('--expose-gc');
-const gc = runInNewContext('gc') as () => void;
 const clock = new FakeClock();
 const ORIGIN: Origin = { kind: 'client', clientId: 'c', username: null, bridge: null };
-const stats = newDeliveryStats();
 const parts = testQueues({ clock });
+let stats = newDeliveryStats();
+beforeEach(() => {
+  stats = newDeliveryStats();
+});
 
 /** Heap and buffers in use. */
 function usedBytes(): number {
-  gc();
-  gc();
-  const { heapUsed, arrayBuffers } = process.memoryUsage();
+  const { heapUsed, arrayBuffers } = collect();
   return heapUsed + arrayBuffers;
 }
 

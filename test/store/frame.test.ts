@@ -7,6 +7,16 @@ import { message } from '../harness/journal.ts';
 
 const TEXT = fc.string({ unit: 'grapheme', maxLength: 200 });
 
+/** The packed origin of the one message that has been written. */
+function originBytes(writer: FrameWriter): Uint8Array {
+  const reader = new FrameReader(writer.buffer, writer.at);
+  reader.text();
+  reader.u8();
+  reader.f64();
+  reader.blob();
+  return reader.blob()!;
+}
+
 test('strings, numbers and bytes survive a round trip, however the frame grows', () => {
   const value = fc.oneof(TEXT, fc.double({ noNaN: true }), fc.uint8Array({ maxLength: 100_000 }));
   fc.assert(
@@ -50,20 +60,24 @@ test('an origin survives a round trip', () => {
     fc.property(origin, (o) => {
       const writer = new FrameWriter();
       writer.message(message('t', '', { origin: o }));
-      const reader = new FrameReader(writer.buffer, writer.at);
-      reader.text();
-      reader.u8();
-      reader.f64();
-      reader.blob();
-      expect(unpackOrigin(reader.blob())).toEqual(o);
+      expect(unpackOrigin(originBytes(writer))).toEqual(o);
     }),
   );
 });
 
-test('invalid bytes give no origin', () => {
+test('an origin that is cut off anywhere names nobody', () => {
+  const writer = new FrameWriter();
+  writer.message(message('t', '', { origin: { kind: 'bridge', clientId: 'id', username: 'user', bridge: 'mqtt:up' } }));
+  const whole = originBytes(writer);
+  const nobody = { kind: 'client', clientId: '', username: null, bridge: null };
+  expect(unpackOrigin(whole).bridge).toBe('mqtt:up');
+  for (let length = 0; length < whole.length; length++) expect(unpackOrigin(whole.subarray(0, length))).toEqual(nobody);
+});
+
+test('random bytes are read as an origin without an exception', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
-      expect(typeof unpackOrigin(bytes).clientId).toBe('string');
+      expect(['client', 'bridge', 'api', 'server']).toContain(unpackOrigin(bytes).kind);
     }),
   );
 });

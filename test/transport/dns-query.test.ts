@@ -1,11 +1,10 @@
 // Queries to a local name server: records with TTLs, TCP fallback for truncated responses, forged responses, timeouts.
 import { createSocket, type Socket } from 'node:dgram';
 import { createServer, type Server } from 'node:net';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import dnsPacket, { type Answer, type DecodedPacket } from 'dns-packet';
 import { afterEach, expect, it } from 'vitest';
 import { queryDns } from '../../src/transport/dns-query.ts';
+import { collect } from '../harness/live-bytes.ts';
 
 const open: { close(): void }[] = [];
 afterEach(() => {
@@ -121,9 +120,8 @@ it('a name server that cannot be connected to fails the query with the reason', 
 });
 
 it('an unanswered query times out even after a garbage collection', async () => {
-  setFlagsFromString('--expose-gc');
   const server = await nameServer(() => {
-    runInNewContext('gc')();
+    collect();
     return [];
   });
   await expect(queryDns('n', 'A', { server, timeoutMs: 500, signal: new AbortController().signal })).rejects.toThrow(

@@ -5,8 +5,8 @@ import type { Message } from '../../mqtt/message.ts';
 import type { QueueAccount, QueueDrop } from '../../queue/queue.ts';
 import type { DeliveryBooks, DeliveryStats, OutboxOptions, OutboxOwner } from './delivery.ts';
 
-/** An entry of a queue and its slot. */
-const ENTRY_BYTES = 160;
+/** An entry of a queue and its slot, in a list that doubles as it grows. */
+const ENTRY_BYTES = 192;
 
 export type Trouble = 'queue-full' | 'slow';
 type DeliveryDrop = QueueDrop | 'slow' | 'away' | 'too-large' | 'forbidden' | 'hook';

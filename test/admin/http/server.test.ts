@@ -401,7 +401,9 @@ describe('TLS', () => {
     const secure = await startSecure(files, good.certfile);
     expect(await login(secure.server.port, files, null)).toMatch(/Secure/);
     expect(await login(secure.server.port, files, good)).toMatch(/Secure/);
-    await expect(login(secure.server.port, files, makeCertificate())).rejects.toThrow();
+    await expect(login(secure.server.port, files, makeCertificate())).rejects.toMatchObject({
+      code: expect.stringMatching(/^(ECONNRESET|EPIPE)$/),
+    });
     await secure.stop();
   });
 
