@@ -1,5 +1,6 @@
 // The parts of URLs that outgoing connections need, and URLs without their secrets. Pure. Source: RFC 3986, RFC 7617.
 import { unescape as decode } from 'node:querystring';
+import { PHRASES } from './phrases.ts';
 
 /** The value of `proxy_url` that takes the proxy from https_proxy, http_proxy, all_proxy and no_proxy. */
 export const PROXY_FROM_ENVIRONMENT = 'env';
@@ -61,5 +62,5 @@ export function basicAuthorization(url: URL): string | null {
 /** What is wrong with the URL of a proxy; null if nothing. Never quotes it. */
 export function checkProxyUrl(url: string): string | null {
   const valid = /^(https?|socks5h?):\/\/[^\s/?#]+\/?$/i.test(url) && URL.canParse(url);
-  return valid ? null : 'http://, https:// or socks5:// expected, then [user:password@]host[:port]';
+  return valid ? null : PHRASES.proxyUrl;
 }

@@ -69,42 +69,43 @@
 //   tidy.ts         Normalises NanoMQ's notations for "not set" and its alternative names
 //   v014.ts         Adapts the first HOCON format of nanomq.conf (0.14)
 // schema/
-//   auth.ts         The keys of auth, with type, default and description
-//   blocks.ts       Schema builders for container keys: lists, blocks, named blocks, string maps
-//   bridge-rule.ts  Keys shared by the rules of NNG and MQTT bridges: filters, QoS, frames, trace headers
-//   bridges.ts      The bridges section and its kinds
-//   broker.ts       The keys of broker (engine and memory profile), with type, default and description
-//   effective.ts    Converts a checked block to its effective form: the same values under their code names
-//   foreign.ts      NanoMQ sections that this gateway lacks
-//   http-server.ts  The keys of http_server (console and REST API), with type, default and description
-//   key.ts          The interface of a schema key: parsing, default, display and reference documentation
-//   keys.ts         Schema builders for scalar keys: flags, numbers, sizes, durations, strings, keywords
-//   ldap.ts         The keys of auth.ldap, with type, default and description
-//   listeners.ts    The keys of listeners and of all TLS blocks, with type, default and description
-//   log-format.ts   The line format of a proxy's access log: text, json, a template, or a list of JSON keys
-//   log.ts          The keys of log, with type, default and description
-//   match.ts        Conditions of a proxy's routes, allow and deny, in block or text form
-//   metrics.ts      The keys of metrics (Prometheus on a separate port), with type, default and description
-//   mqtt.ts         The keys of mqtt (limits and features), with type, default and description
-//   nng.ts          The keys of bridges.nng (Scalability Protocols peers), with type, default and description
-//   outbound.ts     The key `proxy_url`, which every block with outgoing connections has
-//   persistence.ts  The keys of persistence, with type, default and description
-//   preset.ts       Presets of bridges: alternative defaults for known peers
-//   proxy.ts        The keys of proxy, with type, default and description
-//   queue.ts        The keys of a `queue` block, which sessions, bridges and the webhook have alike
-//   quotas.ts       The keys of quotas.<name>, with type, default and description
-//   record.ts       The keys of record (message recording), with type, default and description
-//   remote.ts       The keys of bridges.mqtt (remote MQTT brokers), with type, default and description
-//   rules.ts        The keys of rules.<name> and NanoMQ's `rules` blocks, with type, default and description
-//   schema.ts       The whole schema: every key with its type, default, unit, description and restart flag
-//   sites.ts        The keys of site (this gateway is managed from afar) and of sites
-//   sparkplug.ts    The keys of sparkplug, with type, default and description
-//   template.ts     The variables allowed in proxy templates
-//   topics.ts       The keys of topics and validation.<name>, with type, default and description
-//   tracing.ts      The keys of tracing: each once, with type, default and text
-//   units.ts        Adds explicit units to the durations in a tree
-//   upstreams.ts    The keys of upstreams (server pools for proxies), with type, default and description
-//   webhook.ts      The keys of webhook, with type, default and description
+//   auth.ts          The keys of auth, with type, default and description
+//   blocks.ts        Schema builders for container keys: lists, blocks, named blocks, string maps
+//   bridge-rule.ts   Keys shared by the rules of NNG and MQTT bridges: filters, QoS, frames, trace headers
+//   bridges.ts       The bridges section and its kinds
+//   broker.ts        The keys of broker (engine and memory profile), with type, default and description
+//   effective.ts     Converts a checked block to its effective form: the same values under their code names
+//   foreign.ts       NanoMQ sections that this gateway lacks
+//   http-server.ts   The keys of http_server (console and REST API), with type, default and description
+//   key.ts           The interface of a schema key: parsing, default, display and reference documentation
+//   keys.ts          Schema builders for scalar keys: flags, numbers, sizes, durations, strings, keywords
+//   ldap.ts          The keys of auth.ldap, with type, default and description
+//   listeners.ts     The keys of listeners and of all TLS blocks, with type, default and description
+//   log-format.ts    The line format of a proxy's access log: text, json, a template, or a list of JSON keys
+//   log.ts           The keys of log, with type, default and description
+//   match.ts         Conditions of a proxy's routes, allow and deny, in block or text form
+//   metrics.ts       The keys of metrics (Prometheus on a separate port), with type, default and description
+//   mqtt.ts          The keys of mqtt (limits and features), with type, default and description
+//   nng.ts           The keys of bridges.nng (Scalability Protocols peers), with type, default and description
+//   outbound.ts      The key `proxy_url`, which every block with outgoing connections has
+//   persistence.ts   The keys of persistence, with type, default and description
+//   preset.ts        Presets of bridges: alternative defaults for known peers
+//   proxy.ts         The keys of proxy, with type, default and description
+//   queue.ts         The keys of a `queue` block, which sessions, bridges and the webhook have alike
+//   quotas.ts        The keys of quotas.<name>, with type, default and description
+//   record.ts        The keys of record (message recording), with type, default and description
+//   remote.ts        The keys of bridges.mqtt (remote MQTT brokers), with type, default and description
+//   rules.ts         The keys of rules.<name> and NanoMQ's `rules` blocks, with type, default and description
+//   schema.ts        The whole schema: every key with its type, default, unit, description and restart flag
+//   sites.ts         The keys of site (this gateway is managed from afar) and of sites
+//   sparkplug.ts     The keys of sparkplug, with type, default and description
+//   substitution.ts  Finds a substitution that stays literal text
+//   template.ts      The variables allowed in proxy templates
+//   topics.ts        The keys of topics and validation.<name>, with type, default and description
+//   tracing.ts       The keys of tracing: each once, with type, default and text
+//   units.ts         Adds explicit units to the durations in a tree
+//   upstreams.ts     The keys of upstreams (server pools for proxies), with type, default and description
+//   webhook.ts       The keys of webhook, with type, default and description
 // text/
 //   grow.ts      Helpers for building a tree: intermediate blocks, values as nodes
 //   hocon.ts     Parses HOCON text into an unresolved tree; resolve.ts does the rest

@@ -77,7 +77,7 @@ export function parseAddress(text: string): ConfiguredAddress | string {
 
 /** Validates an address or network such as 10.0.0.0/8. */
 export function checkNetwork(text: string): string | null {
-  return networkTest([text]) !== null ? null : 'an address or network expected, such as 10.0.0.0/8';
+  return networkTest([text]) !== null ? null : PHRASES.network;
 }
 
 /** sockaddr_un.sun_path holds 108 bytes including the terminator (unix(7)). */

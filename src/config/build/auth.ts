@@ -2,6 +2,7 @@
 // sink. Warns about settings that would admit everyone or no one.
 
 import { isLoopback } from '../../base/networks.ts';
+import { PHRASES } from '../../base/phrases.ts';
 import { hostOf } from '../../base/url.ts';
 import type { AclRule, AclWho, AuthConfig, HttpAuthConfig, JwtConfig, RemoteKeysConfig } from '../auth.ts';
 import { type ACL_RULE, AUTH, HTTP_AUTH, JWT, REMOTE_KEYS } from '../schema/auth.ts';
@@ -93,7 +94,7 @@ function buildRemoteKeys(jwt: JwtKeys, sink: Sink): RemoteKeysConfig | null {
   const key = url === null ? 'issuer' : 'jwks_url';
   const address = url ?? issuer ?? '';
   if (!/^https?:\/\/[^\s/]+/.test(address) || !URL.canParse(address)) {
-    sink.refuse(jwt, key, 'an http:// or https:// URL expected');
+    sink.refuse(jwt, key, PHRASES.httpUrl);
   } else if (address.startsWith('http:') && !isLoopback(hostOf(new URL(address)))) {
     sink.doubt(jwt, key, 'keys come over http: an attacker on the network can replace them and sign any token');
   }

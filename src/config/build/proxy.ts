@@ -2,6 +2,7 @@
 // servers, environment variables must be set. Pure: problems go to the sink.
 
 import { networkTest } from '../../base/networks.ts';
+import { PHRASES } from '../../base/phrases.ts';
 import type { TlsServerConfig } from '../listeners.ts';
 import { compilePattern } from '../pattern.ts';
 import type { Position } from '../problem.ts';
@@ -295,8 +296,7 @@ function buildUpstream(name: string, block: UpstreamKeys, hasEnv: HasEnv, sink: 
   if (block.sticky !== null) checkEnv(block.sticky, 'key', block.sticky.key, hasEnv, sink);
   if (block.health !== null && block.health.password !== null && block.health.username === null)
     sink.refuse(block.health, 'password', 'requires a username');
-  if (block.servers.length === 0 && block.discover === null)
-    sink.refuse(block, 'servers', 'at least one is required, or discover');
+  if (block.servers.length === 0 && block.discover === null) sink.refuse(block, 'servers', PHRASES.noServers);
   else if (block.servers.length > 0 && block.servers.every((server) => server.down) && block.discover === null)
     sink.doubt(block, 'servers', 'every server is down');
   const own = effective(UPSTREAMS.item, block);

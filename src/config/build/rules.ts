@@ -3,6 +3,7 @@
 import { parseBrokerUrl } from '../../base/broker-url.ts';
 import { MOST_VALUES } from '../../base/json.ts';
 import { isLoopback } from '../../base/networks.ts';
+import { PHRASES } from '../../base/phrases.ts';
 import type { RuleConfig } from '../rules.ts';
 import { effective } from '../schema/effective.ts';
 import type { ValueOf } from '../schema/key.ts';
@@ -29,8 +30,7 @@ export function buildRules(root: CheckedRoot, sink: Sink): RuleConfig[] {
 /** Builds one rules.<name>; also used for REST input. */
 export function buildRule(name: string, block: ValueOf<typeof RULE>, sink: Sink): RuleConfig {
   const rule = effective(RULE, block);
-  if (rule.to === '' && rule.toNng === '' && !rule.toWebhook)
-    sink.refuse(block, 'to', 'is required: a rule cannot publish to its own input topic');
+  if (rule.to === '' && rule.toNng === '' && !rule.toWebhook) sink.refuse(block, 'to', PHRASES.needsTarget);
   if (rule.by > 0 && rule.changed === '') sink.doubt(block, 'by', 'no effect without changed');
   if (rule.fallbackTopic !== '' && !rule.to.includes('{json:'))
     sink.doubt(block, 'fallback_topic', 'no effect without {json:} in to');

@@ -1,6 +1,7 @@
 // Helpers shared by the builders: addresses, QoS, server-side TLS, PROXY protocol, URLs. Pure: problems go to the sink.
 // The schema has already checked each individual value.
 import { isLoopback } from '../../base/networks.ts';
+import { PHRASES } from '../../base/phrases.ts';
 import type { QosLevel } from '../config.ts';
 import type { MinTlsVersion, TlsClientConfig, TlsNameConfig, TlsServerConfig } from '../listeners.ts';
 import { effectiveFields } from '../schema/effective.ts';
@@ -28,8 +29,8 @@ type TlsKeys = Checked<typeof TLS_SERVER>;
 /** Server-side TLS settings from the keys of `block`; null after a problem. */
 export function tlsServer(block: TlsKeys, sink: Sink): TlsServerConfig | null {
   const { keyfile, certfile } = block;
-  if (keyfile === null) sink.refuse(block, 'keyfile', 'TLS needs a private key');
-  if (certfile === null) sink.refuse(block, 'certfile', 'TLS needs a certificate');
+  if (keyfile === null) sink.refuse(block, 'keyfile', PHRASES.tlsNeedsKey);
+  if (certfile === null) sink.refuse(block, 'certfile', PHRASES.tlsNeedsCertificate);
   if (block.verify_peer && block.cacertfile === null)
     sink.refuse(block, 'cacertfile', 'verify_peer requires trusted certificate authorities');
   if (block.fail_if_no_peer_cert && !block.verify_peer) {
@@ -77,6 +78,5 @@ export function proxyProtocolFrom(
 
 /** Refuses anything but an http:// or https:// URL. */
 export function checkHttpUrl(block: object, url: string, sink: Sink): void {
-  if (!/^https?:\/\/[^\s/]+/.test(url) || !URL.canParse(url))
-    sink.refuse(block, 'url', 'an http:// or https:// URL expected');
+  if (!/^https?:\/\/[^\s/]+/.test(url) || !URL.canParse(url)) sink.refuse(block, 'url', PHRASES.httpUrl);
 }

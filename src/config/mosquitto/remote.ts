@@ -2,6 +2,7 @@
 // start. Sources: mosquitto.conf(5), observed behaviour of mosquitto 2.0.11.
 
 import { isIP } from 'node:net';
+import { PHRASES } from '../../base/phrases.ts';
 import { urlHost } from '../../base/url.ts';
 import type { Report } from '../report.ts';
 import { child, listOf, put } from '../text/grow.ts';
@@ -84,8 +85,7 @@ function placePsk(settings: Settings, block: BlockNode, report: Report): boolean
   if (psk === undefined || identity === undefined)
     report.invalid(line.at, line.key, 'bridge_psk and bridge_identity must be set together');
   else if (other !== undefined) report.invalid(line.at, line.key, `cannot be combined with ${other}`);
-  else if (!/^(?:[0-9a-f]{2}){1,256}$/i.test(psk.value))
-    report.invalid(psk.at, psk.key, 'an even number of hexadecimal digits expected');
+  else if (!/^(?:[0-9a-f]{2}){1,256}$/i.test(psk.value)) report.invalid(psk.at, psk.key, PHRASES.hexKey);
   else {
     put(block, 'ssl.psk', psk.value, psk.at);
     put(block, 'ssl.psk_identity', identity.value, identity.at);

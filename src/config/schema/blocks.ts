@@ -224,7 +224,8 @@ export function pairs(options: {
     inside: null,
     read(node, path, sink) {
       if (isNull(node)) return [];
-      if (node.kind !== 'block') return sink.problem(node.at, path, `name = text expected, not ${kindOf(node)}`);
+      if (node.kind !== 'block')
+        return sink.problem(node.at, path, phrase('expectedNotKind', { what: PHRASES.pairs, kind: kindOf(node) }));
       const values: (readonly [string, string])[] = [];
       for (const [key, { value }] of node.fields) {
         if (isNull(value)) continue;

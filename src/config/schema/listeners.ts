@@ -48,7 +48,7 @@ function checkMountPoint(value: string): string | null {
 }
 
 export function checkMode(value: string): string | null {
-  return /^0?[0-7]{3}$/.test(value) ? null : 'permissions in octal expected, as in "0660"';
+  return /^0?[0-7]{3}$/.test(value) ? null : PHRASES.fileMode;
 }
 
 /** Maximum bytes of inline PEM text: enough for a short certificate chain. */

@@ -2,6 +2,7 @@
 // Messages must not echo a value: it may be a person's name. Sources: NGINX's map (~ and ~* before patterns),
 // docs/guides/proxy.md (the text form).
 import { type AddressTest, networkTest } from '../../base/networks.ts';
+import { PHRASES } from '../../base/phrases.ts';
 import { TLS_VARIABLES, type TlsVariable } from '../../formats/tls-variables.ts';
 import { compilePattern } from '../pattern.ts';
 import { isNull, joinPath, type Node } from '../text/node.ts';
@@ -36,7 +37,7 @@ const OWN_FIELDS = [
 const FIELDS: readonly MatchField[] = [...OWN_FIELDS, ...TLS_VARIABLES];
 const TEXT_FORM = /^\s*([a-z][a-z0-9_]{0,39})\s*(==|!=|=~\*|!~\*|=~|!~)\s*(.*?)\s*$/s;
 
-const NO_NETWORK = 'an address or network expected, such as 10.0.0.0/8';
+const NO_NETWORK = PHRASES.network;
 
 export interface Match {
   readonly conditions: readonly RouteCondition[];

@@ -40,7 +40,7 @@ function rateKey(what: string): Key<Quantity<'PerSecond'>> {
     read(node, path, sink) {
       if (isNull(node)) return 0;
       const value = node.kind === 'scalar' ? rate(node) : undefined;
-      return value ?? sink.problem(node.at, path, 'a rate such as 100/s expected');
+      return value ?? sink.problem(node.at, path, PHRASES.rate);
     },
     missing: () => 0,
     show: (value) => value,

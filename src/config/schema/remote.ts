@@ -1,6 +1,8 @@
 // The keys of bridges.mqtt (remote MQTT brokers), with type, default and description. Data for bridges.ts; to add a
 // key, add a row here and its code name to bridge/mqtt/options.ts, then run `make docs`. Sources: NanoMQ's bridge
 // documentation, whose names, units and defaults are kept.
+
+import { PHRASES } from '../../base/phrases.ts';
 import { maskUrl } from '../../base/url.ts';
 import { checkTopicFilter, checkTopicName } from '../values.ts';
 import { block, list, needless, optional, pairs } from './blocks.ts';
@@ -118,7 +120,7 @@ const BRIDGE = block(
           secret: true,
           text: 'Shared access key of the device, in base64.',
           example: 'Y2hhbmdlLW1lLWNoYW5nZS1tZQ==',
-          check: (value) => (BASE64.test(value) ? null : 'a key in base64 expected, not a whole connection string'),
+          check: (value) => (BASE64.test(value) ? null : PHRASES.deviceKey),
         }),
         policy: text({
           default: null,
@@ -207,7 +209,7 @@ const BRIDGE = block(
           secret: true,
           text: 'Pre-shared key in hexadecimal, instead of certificates. Requires psk_identity.',
           example: '6c6f6e672d72616e646f6d2d6b6579',
-          check: (value) => (HEX.test(value) ? null : 'an even number of hexadecimal digits expected'),
+          check: (value) => (HEX.test(value) ? null : PHRASES.hexKey),
         }),
         psk_identity: text({ default: null, text: 'Identity that psk belongs to.', example: 'gateway-1' }),
         alpn: list(text({ text: 'Protocol name.' }), {
@@ -329,7 +331,7 @@ export const MQTT_BRIDGE: typeof BRIDGE = withRemotePreset({
     const isHub = bridge.preset === 'azure-iot-hub';
     if (isHub && bridge.clientid === null)
       sink.refuse(bridge, 'clientid', 'is required with this preset: the device id');
-    if (bridge.sas !== null && !isHub) sink.refuse(bridge, 'sas', 'requires preset = azure-iot-hub');
+    if (bridge.sas !== null && !isHub) sink.refuse(bridge, 'sas', PHRASES.needsAzure);
     if (bridge.sas !== null && bridge.password !== null) sink.doubt(bridge, 'password', 'no effect with sas');
     return bridge;
   },
