@@ -88,6 +88,7 @@
 //   sites.ts    `tidegate sites`: lists the gateways that report to a broker
 //   trial.ts    A change on one site: its dry run, and its trial
 // store/
+//   left-behind.ts   Warns of a SQLite store that still has contents although the gateway now uses PostgreSQL
 //   lines.ts         The JSON lines format of `tidegate store export` and `import`
 //   mosquitto-db.ts  Reads a mosquitto 2.0 or 2.1 database (format 6) into a StoreDump
 //   postgres.ts      `tidegate store` for a broker in PostgreSQL
