@@ -6,7 +6,8 @@ import { maskUrl } from '../../base/url.ts';
 import type { PersistenceConfig } from '../../config/config.ts';
 import { inspectStore } from '../../store/sqlite/inspect.ts';
 
-const COUNTS = `SELECT (SELECT total(count) FROM queue), (SELECT count(*) FROM retained), (SELECT count(*) FROM session)`;
+const COUNTS =
+  'SELECT (SELECT total(count) FROM queue), (SELECT count(*) FROM retained), (SELECT count(*) FROM session)';
 /** Other URLs are shown whole, with their user and parameters, so that the command runs as it is. */
 const MAY_HOLD_PASSWORD = /\/\/.*:.*@|password|\?.*%/is;
 
