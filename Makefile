@@ -93,6 +93,9 @@ chaos-dispatch: setup ## 2,000 seeded scripts for the four kinds of receiver, on
 chaos-chains: setup ## kills along 2,000 drawn chains of work, rules, delays and bridges: CHAINS="--rounds N --seed N"
 	npx tsx test/chaos/chains.ts $(CHAINS)
 
+simulate: setup ## 2,000 runs of queues at real size against busy and refusing receivers: SIMULATE="--seed N --figures"
+	npx tsx test/chaos/simulate.ts $(SIMULATE)
+
 chaos-work: setup ## 100,000 messages for libnng workers that are killed 50 times, the gateway 10 times
 	npx tsx test/chaos/work.ts $(CHAOS)
 

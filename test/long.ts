@@ -28,5 +28,6 @@ export const LONG: readonly string[] = [
   'test/cli/store/store.test.ts',
   'test/gateway/stored-state.test.ts',
   'test/queue/queue.test.ts',
+  'test/queue/simulation/simulation.test.ts',
   'test/store/open.test.ts',
 ];

@@ -53,5 +53,6 @@
 //   url.ts             The parts of URLs that outgoing connections need, and URLs without their secrets
 //   user-text.ts       Decodes the text files that users write: configurations, users, rights, keys, secrets, JSON
 //   version.ts         The version of this build, inlined from package.json by the bundler
+//   wake-up.ts         One timer for a caller that may wait for several moments
 //   words.ts           Fast copies of short pieces between reused buffers, eight bytes at a time
 //   writer.ts          The output buffer of one peer, sent in a few large writes at the end of a turn

@@ -1,12 +1,13 @@
 // The entries of one priority of a queue: a head in memory, the rest in the store. In the order of their sequence
 // numbers, entries are:
 //
-//   done, taken, parked or returned | head | spilled (from `unread` on, only in the store)
+//   done, taken, parked, shelved or returned | head | spilled (from `unread` on, only in the store)
 import { Fifo } from '../base/queue.ts';
 import type { Message } from '../mqtt/message.ts';
 import type { Envelope, QueueCursor, QueuePage, QueueStore, StoredMessage } from '../store/store.ts';
 import type { Pager } from './pager.ts';
-import type { Entry, QueueAccount } from './queue.ts';
+import type { Entry, QueueAccount, ShelvedRun } from './queue.ts';
+import { Shelf } from './shelf.ts';
 
 /** The memory of an entry without its message. */
 const ENTRY_BYTES = 160;
@@ -57,6 +58,13 @@ function bySequence(a: Entry, b: Entry): number {
   return a.sequence - b.sequence;
 }
 
+function extractFrom(entries: Fifo<Entry>, sequence: number): Entry | null {
+  const all = [...entries];
+  entries.clear();
+  for (const entry of all) if (entry.sequence !== sequence) entries.push(entry);
+  return all.find((entry) => entry.sequence === sequence) ?? null;
+}
+
 export class Lane {
   readonly priority: number;
   /** Its name in the store. */
@@ -64,9 +72,11 @@ export class Lane {
   nextSequence = 1;
   /** Entries that were taken before, in ascending order. */
   readonly returned = new Fifo<Entry>();
+  /** null until the first entry is shelved. */
+  shelf: Shelf | null = null;
   /** The number of parked entries; the queue's consumer has them. */
   parked = 0;
-  head = new Fifo<Entry>();
+  readonly head = new Fifo<Entry>();
   spilled = 0;
   /** Spilled entries that were sent before the restart. */
   spilledSent = 0;
@@ -110,8 +120,13 @@ export class Lane {
     return this.head.length + this.spilled;
   }
 
+  /** No fresh entry has a lower sequence. */
+  get freshSequence(): number {
+    return this.head.peek()?.sequence ?? (this.spilled > 0 ? this.unread : this.nextSequence);
+  }
+
   get evictable(): boolean {
-    return this.fresh + this.parked > 0 || this.returned.peek()?.state === 'queued';
+    return this.fresh + this.parked > 0 || this.returned.peek()?.state === 'queued' || this.shelf?.oldest !== undefined;
   }
 
   /** When the first fresh entry was queued. */
@@ -204,6 +219,50 @@ export class Lane {
     });
   }
 
+  shelve(entry: Entry, onto: ShelvedRun | null): ShelvedRun {
+    this.hold(entry, -1);
+    return (this.shelf ??= new Shelf()).put(entry, onto);
+  }
+
+  /** Reads the first page of a shelved run, unless one is being read. By default its entries go back in line. */
+  unshelve(run: ShelvedRun, then = (entries: Entry[]): void => this.putBack(entries)): void {
+    const { shelf, owner } = this;
+    const { store, pager } = owner;
+    if (shelf === null || shelf.reading || store === null) return;
+    const accept = (page: QueuePage): void => {
+      const { found, lost, lostBytes } = shelf.take(run, page);
+      // The store may not have the last change of their state yet.
+      const entries = found.map((stored) => entryOf({ ...stored, state: 'queued', packetId: 0 }));
+      for (const entry of entries) {
+        entry.message.settle();
+        this.hold(entry, 1);
+      }
+      shelf.reading = false;
+      then(entries);
+      owner.loaded(lost, lostBytes);
+    };
+    shelf.reading = true;
+    pager.schedule(() =>
+      store.read(this.key, run.sequence, Math.min(run.bytes, pager.pageBytes(true)), (page) => {
+        if (shelf === this.shelf) accept(page);
+        pager.finished();
+      }),
+    );
+  }
+
+  /** Forgets the shelved entries and returns their number and size. */
+  clearShelf(): { count: number; bytes: number } {
+    const cleared = { count: 0, bytes: 0 };
+    for (const run of this.shelf?.runs ?? []) {
+      this.owner.store?.messagesDone(this.key, run.sequence, run.sequence + run.count - 1);
+      cleared.count += run.count;
+      cleared.bytes += run.bytes;
+      run.count = 0;
+    }
+    this.shelf = null;
+    return cleared;
+  }
+
   /** The receiver has gone: leaves a large head to the store. */
   rest(): void {
     const first = this.head.peek();
@@ -239,15 +298,12 @@ export class Lane {
     return bytes;
   }
 
-  /** Takes a fresh entry that browse() has shown out of the lane. Returns null if it has left meanwhile. */
+  /** Takes an entry that browse() has shown out of the line. Returns null if it is not there, or no longer. */
   extract(shown: Entry): Entry | null {
     const { sequence } = shown;
-    if (this.spilled === 0 || sequence < this.unread) {
-      const { head } = this;
-      this.head = new Fifo();
-      for (const entry of head) if (entry.sequence !== sequence) this.head.push(entry);
-      return this.reserve([...head].find((entry) => entry.sequence === sequence) ?? null);
-    }
+    if (this.spilled === 0 || sequence < this.unread)
+      return extractFrom(this.returned, sequence) ?? this.reserve(extractFrom(this.head, sequence));
+    if (shown.state !== 'queued') return null;
     if (this.extracted?.has(sequence) === true) return null;
     (this.extracted ??= new Map()).set(sequence, shown);
     this.cancelRead();
@@ -258,25 +314,32 @@ export class Lane {
   }
 
   /**
-   * @param held its entries that are taken or parked
-   * @param least entries in the store are read from this sequence on
+   * @param held its entries that are taken or parked; null = leave out those, and the shelved ones
+   * @param least spilled entries are read from this sequence on
    */
-  async *browse(held: readonly Entry[], least = 0): AsyncIterable<Entry> {
-    const { store, pager } = this.owner;
+  async *browse(held: readonly Entry[] | null, least = 0): AsyncIterable<Entry> {
     const end = this.nextSequence;
-    let from = this.spilled > 0 ? Math.max(least, this.unread) : end;
-    yield* [...held, ...this.returned, ...this.head].sort(bySequence);
-    while (store !== null && from < end) {
-      const page = await new Promise<QueuePage>((resolve) =>
-        store.read(this.key, from, pager.pageBytes(true), resolve),
-      );
-      for (const stored of page.entries)
-        if (stored.sequence < end && this.extracted?.has(stored.sequence) !== true) yield entryOf(stored);
-      from = page.last ? end : page.next;
+    const from = this.spilled > 0 ? Math.max(least, this.unread) : end;
+    const runs = held === null ? [] : (this.shelf?.runs ?? []).map(({ sequence, count }) => ({ sequence, count }));
+    const items = [...(held ?? []), ...this.returned, ...this.head, ...runs];
+    for (const item of items.sort((a, b) => a.sequence - b.sequence)) {
+      if ('message' in item) yield item;
+      else yield* this.readRange(item.sequence, item.sequence + item.count);
     }
+    for await (const entry of this.readRange(from, end)) if (this.extracted?.has(entry.sequence) !== true) yield entry;
   }
 
   // ---- inside
+
+  private async *readRange(first: number, end: number): AsyncIterable<Entry> {
+    const { store, pager } = this.owner;
+    for (let from = first; store !== null && from < end; ) {
+      const maxBytes = end - from === 1 ? 1 : pager.pageBytes(true);
+      const page = await new Promise<QueuePage>((resolve) => store.read(this.key, from, maxBytes, resolve));
+      for (const stored of page.entries) if (stored.sequence < end) yield entryOf(stored);
+      from = page.last ? end : page.next;
+    }
+  }
 
   private spillFrom(entry: Entry): void {
     this.unread = entry.sequence;

@@ -23,6 +23,7 @@ import type {
   QueueTotals,
   QueueUser,
   SessionQueue,
+  ShelvedRun,
 } from './queue.ts';
 
 /** A queue may be this many times as large as the free part of the store, so it always leaves room for the others. */
@@ -31,6 +32,8 @@ const SHARE = 7;
 const RESERVE_BYTES = 256 * 1024;
 /** A blocking queue refuses messages this far above its limit, since publishers may have many in flight. */
 const BLOCKED_BYTES = 256 * 1024 * 1024;
+/** With more parked entries than this, an eviction takes the first for the oldest. */
+const MOST_COMPARED = 4096;
 /** Entries moved to another queue between two commits. */
 const MOVE_COUNT = 1000;
 const MOVE_BYTES = 4 * 1024 * 1024;
@@ -137,6 +140,12 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     return this.length + this.taken;
   }
 
+  get inLine(): number {
+    let count = this.length;
+    for (let i = 0; i < this.lanes.length; i++) count -= this.lanes[i].parked + (this.lanes[i].shelf?.asideCount ?? 0);
+    return count;
+  }
+
   get depthBytes(): number {
     return this.bytes + this.takenBytes;
   }
@@ -180,6 +189,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     let oldest = Number.POSITIVE_INFINITY;
     for (const lane of this.lanes) {
       oldest = Math.min(oldest, lane.returned.peek()?.queuedAt ?? oldest, lane.fresh > 0 ? lane.frontAt : oldest);
+      oldest = Math.min(oldest, lane.shelf?.oldest?.queuedAt ?? oldest);
     }
     for (const { queuedAt } of this.consumer?.held() ?? []) oldest = Math.min(oldest, queuedAt || oldest);
     return Number.isFinite(oldest) ? oldest : 0;
@@ -208,6 +218,12 @@ export class MessageQueue implements SessionQueue, LaneOwner {
 
   lastSequence(priority: number): number {
     return this.lane(priority).nextSequence - 1;
+  }
+
+  lastSequences(): number[] {
+    const sequences: number[] = [];
+    for (const { priority, nextSequence } of this.lanes) sequences[priority] = nextSequence - 1;
+    return sequences;
   }
 
   // ---- in
@@ -285,10 +301,15 @@ export class MessageQueue implements SessionQueue, LaneOwner {
       const lane = lanes[i];
       if (lane.spilledSent > 0) this.demand(lane);
       const entry = this.front(lane, lane.returned);
+      if (entry !== null && entry.sequence > (lane.shelf?.nextInLine?.sequence ?? entry.sequence)) continue;
       if (entry !== null || lane.spilledSent > 0) return entry;
     }
     for (let i = 0; i < lanes.length; i++) {
       const lane = lanes[i];
+      if (lane.shelf?.nextInLine !== undefined) {
+        lane.unshelve(lane.shelf.nextInLine);
+        return null;
+      }
       const entry = this.front(lane, lane.head);
       if (entry !== null) return entry;
       if (lane.spilled === 0) continue;
@@ -316,11 +337,11 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     then: (entry: Entry) => void,
   ): Promise<void> {
     for (const lane of [...this.lanes])
-      for await (const shown of lane.browse([], searched[lane.priority])) {
+      for await (const shown of lane.browse(null, searched[lane.priority])) {
         searched[lane.priority] = Math.max(searched[lane.priority] ?? 0, shown.sequence + 1);
         const verdict = wanted(shown);
         if (verdict === null) return;
-        const entry = verdict && shown.state === 'queued' ? lane.extract(shown) : null;
+        const entry = verdict ? lane.extract(shown) : null;
         if (entry === null) continue;
         this.peeked = null;
         return then(this.took(lane, entry));
@@ -368,6 +389,35 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     this.lineUp(entries);
   }
 
+  takeParked(entry: Entry): void {
+    this.setParked(entry, false);
+    this.took(this.lane(entry.priority), entry);
+  }
+
+  dropIfStale(entry: Entry): boolean {
+    const reason = this.staleness(entry.queuedAt, entry.message.expiresAt, this.parts.clock.steady());
+    if (reason === null || entry.state !== 'queued') return false;
+    this.drop(this.lane(entry.priority), entry, reason);
+    return true;
+  }
+
+  shelve(entry: Entry, onto: ShelvedRun | null): ShelvedRun {
+    this.setParked(entry, false);
+    return this.lane(entry.priority).shelve(entry, onto);
+  }
+
+  unshelve(run: ShelvedRun, then: (entries: Entry[]) => void): void {
+    this.lane(run.priority).unshelve(run, (entries) => {
+      for (const entry of entries) this.setParked(entry, true);
+      then(entries);
+    });
+  }
+
+  lineUpShelved(): void {
+    this.peeked = null;
+    for (const lane of this.lanes) lane.shelf?.lineUp();
+  }
+
   releasePublishers(): void {
     const { blocked } = this;
     this.blocked = null;
@@ -411,10 +461,10 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   purge(reason: QueueDrop = 'purged', keeps: (entry: Entry) => boolean = () => false): number {
     const count = this.length;
     for (const lane of [...this.lanes]) {
-      const { spilled } = lane;
-      const bytes = lane.clearSpilled();
-      this.left(spilled, bytes);
-      if (spilled > 0) this.dropped(reason, spilled, null, null);
+      const shelved = lane.clearShelf();
+      const unread = lane.spilled + shelved.count;
+      this.left(unread, lane.clearSpilled() + shelved.bytes);
+      if (unread > 0) this.dropped(reason, unread, null, null);
       const kept: Entry[] = [];
       for (let entry = lane.returned.peek(); entry !== undefined; entry = lane.returned.peek()) {
         if (keeps(entry)) kept.push(lane.returned.shift() ?? entry);
@@ -536,10 +586,8 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   sweep(): boolean {
     const nowMs = this.parts.clock.steady();
     for (const lane of this.lanes) {
-      for (const entry of lane.parked > 0 ? this.parkedIn(lane) : []) {
-        const reason = this.staleness(entry.queuedAt, entry.message.expiresAt, nowMs);
-        if (reason !== null) this.drop(lane, entry, reason);
-      }
+      for (const entry of lane.parked > 0 ? this.parkedIn(lane) : []) this.dropIfStale(entry);
+      this.expireShelved(lane);
       this.front(lane, lane.returned);
       this.front(lane, lane.head);
       if (lane.head.length === 0 && this.staleness(lane.frontAt, lane.frontExpiresAt, nowMs) !== null) lane.load();
@@ -549,6 +597,16 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   }
 
   // ---- inside
+
+  /** Reads shelved entries back and drops them, for as long as the oldest is too old. */
+  private expireShelved(lane: Lane): void {
+    const run = lane.shelf?.oldest;
+    if (run === undefined || this.staleness(run.queuedAt, run.expiresAt, this.parts.clock.steady()) === null) return;
+    lane.unshelve(run, (entries) => {
+      lane.putBack(entries.filter((entry) => !this.dropIfStale(entry)));
+      this.expireShelved(lane);
+    });
+  }
 
   private get maxBytes(): number {
     const { maxBytes } = this.current;
@@ -651,11 +709,18 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     for (let i = this.lanes.length - 1; i >= 0 && this.exceeds(0, 0, this.evictTo); ) {
       const lane = this.lanes[i];
       if (lane.priority > this.evictUpTo) break;
-      const [parked] = lane.parked > 0 ? this.parkedIn(lane) : [];
+      const parked = lane.parked > 0 ? this.oldestParked(lane) : undefined;
       const returned = lane.returned.peek();
+      const shelved = lane.shelf?.oldest;
+      const isOlder = (entry?: Entry): boolean =>
+        entry?.state === 'queued' && entry.sequence < (shelved?.sequence ?? 0);
+      if (shelved !== undefined && ![parked, returned, lane.head.peek()].some(isOlder)) {
+        lane.unshelve(shelved);
+        return;
+      }
       if (returned?.state === 'queued' && (parked === undefined || returned.sequence < parked.sequence))
         this.dropFront(lane, lane.returned, 'evicted');
-      else if (parked !== undefined) this.drop(lane, parked, 'evicted');
+      else if (parked !== undefined && parked.sequence < lane.freshSequence) this.drop(lane, parked, 'evicted');
       else if (lane.head.length > 0) this.dropFront(lane, lane.head, 'evicted');
       else if (lane.spilled > 0) {
         lane.load(this.usedBytes - this.evictTo);
@@ -708,10 +773,20 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     this.dropped(reason, 1, entry.message, entry);
   }
 
-  /** The parked entries of a lane that limits and expiry may remove, oldest first. */
+  /** The parked entries of a lane that limits and expiry may remove. */
   private *parkedIn(lane: Lane): Iterable<Entry> {
     for (const entry of this.consumer?.held() ?? [])
       if (entry.parked && entry.state === 'queued' && entry.priority === lane.priority) yield entry;
+  }
+
+  /** Entries are parked in order, except for probes and for those that were shelved in between. */
+  private oldestParked(lane: Lane): Entry | undefined {
+    let oldest: Entry | undefined;
+    for (const entry of this.parkedIn(lane)) {
+      if (oldest === undefined || entry.sequence < oldest.sequence) oldest = entry;
+      if (lane.parked > MOST_COMPARED) break;
+    }
+    return oldest;
   }
 
   private setParked(entry: Entry, parked: boolean): void {

@@ -2,7 +2,7 @@
 // it through dispatcher.ts.
 //
 // An entry is *waiting* from append() until take(), then *taken* until done(), deadLetter(), putBack() or park(). A
-// parked entry is a waiting one that peek() passes over. Invariants:
+// parked entry is a waiting one that peek() passes over; once *shelved*, it is only in the store. Invariants:
 //   1. offered = delivered + dropped + waiting + taken. Every drop is counted, reported and passed to the user.
 //   2. Entries leave in order within a priority. Those put back, or sent before a restart, come before all others.
 //   3. With a store, an entry is there until it is done, and only a bounded head is in memory. peek() returns null
@@ -12,12 +12,22 @@
 // Calls never block or throw. readable() is never called from within a call by the queue's user.
 //
 // Map (made by `make docs`):
+//   delivery.ts       What the dispatcher and a sender say to each other
 //   dispatcher.ts     The one way out of a queue, for MQTT bridges, the webhook, NNG spools and work
 //   forecast.ts       How fast queues grow, and when they will be full or empty at that rate
 //   lane.ts           The entries of one priority of a queue: a head in memory, the rest in the store
 //   message-queue.ts  One queue: priorities, limits, expiry and dead letters over its lanes
 //   pager.ts          Shares memory and the store's reads among the heads of all queues
 //   queues.ts         The queues of one gateway: creates and restores them, and sweeps out what has waited too long
+//   shelf.ts          The entries of a lane that were taken and have left memory again
+//   sorted.ts         Arrays that are kept in order, and the order in which a queue sends its entries
+// retry/
+//   breaker.ts    An open circuit breaker: it lasts from a failure until the next delivery, and chooses the probes
+//   deferred.ts   The deferred queue, as in Postfix: the messages that have failed and wait for another attempt
+//   evidence.ts   Whose fault a failure is: the message's or the receiver's
+//   key-order.ts  Keeps the messages that share a key, such as a client or a topic, in order
+//   pacer.ts      Paces the requests to a receiver that says it is busy
+//   tracker.ts    Where each message is that the dispatcher has taken from its queue: in flight, behind its key
 import type { Hold, Message, Publication } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import { READY_MADE as OLD_SPOOL } from '../mqtt/queued.ts';
@@ -33,6 +43,17 @@ export interface Entry extends StoredMessage {
   /** The store has it, or will with the next commit. */
   stored: boolean;
   parked: boolean;
+}
+
+/** Shelved entries with consecutive sequences. The queue shortens it from the front; only the queue may change it. */
+export interface ShelvedRun {
+  readonly priority: number;
+  sequence: number;
+  count: number;
+  bytes: number;
+  /** When the first entry was queued and when it expires, as far as known. */
+  queuedAt: number;
+  expiresAt: number;
 }
 
 /** A reusable envelope: the queue copies its fields. */
@@ -186,6 +207,8 @@ export interface Queue {
   readonly length: number;
   readonly bytes: number;
   readonly taken: number;
+  /** The waiting entries that peek() will come to: all but the parked and shelved ones. */
+  readonly inLine: number;
   /** All that the receiver is owed: waiting and taken entries, and their size. */
   readonly depth: number;
   readonly depthBytes: number;
@@ -210,6 +233,8 @@ export interface Queue {
   readonly deadLetters: Queue | null;
   /** The sequence of the last entry that was appended with this priority. */
   lastSequence(priority: number): number;
+  /** The same for all priorities in use, by priority. */
+  lastSequences(): number[];
 
   /** Appends a publication, and makes its acknowledgement wait for the commit or for room, or be a refusal. */
   offer(publication: Publication, envelope: Envelope): Appended;
@@ -228,7 +253,7 @@ export interface Queue {
   /** Takes the entry that peek() has just returned, or would return. */
   take(): Entry | null;
   /**
-   * Searches the entries that were never taken, in the store too, and takes the first that is wanted out of its turn.
+   * Searches the entries that are in line, in the store too, and takes the first that is wanted out of its turn.
    * @param wanted null ends the search
    * @param searched by priority, the sequence that earlier calls have reached; this one continues there
    * @param then gets the entry, at once when it is taken. Not called if there is none
@@ -248,6 +273,19 @@ export interface Queue {
   park(entry: Entry): void;
   /** Returns parked entries, in any order, to the front of the queue. */
   unpark(entries: readonly Entry[]): void;
+  /** Takes a parked entry again. */
+  takeParked(entry: Entry): void;
+  /** Drops a parked entry if it is too old, and returns whether it was. */
+  dropIfStale(entry: Entry): boolean;
+  /** Releases the memory of a parked entry that is stored and not marked as sent. It joins `onto` if it follows it. */
+  shelve(entry: Entry, onto: ShelvedRun | null): ShelvedRun;
+  /**
+   * Reads the first page of a run and passes its entries, parked, to `then`. Does nothing while another run of its
+   * priority is being read. readable() follows in both cases.
+   */
+  unshelve(run: ShelvedRun, then: (entries: Entry[]) => void): void;
+  /** Returns all shelved entries to their places in line. */
+  lineUpShelved(): void;
   /** Acknowledges the publishers that wait for room; their messages are queued. For a receiver that goes away. */
   releasePublishers(): void;
   /** Moves a taken entry to the dead letters, and logs it. */

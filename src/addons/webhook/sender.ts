@@ -1,12 +1,12 @@
 // Posts what the dispatcher hands it to the webhook's service, singly or in batches, and reports the answers. The key
-// of an event is its client, whose events are thus in one request at a time. A batch that fails is halved until its
-// events go alone.
+// of an event is its client, whose events are thus in one request at a time.
 import { type Clock, type Timer, within } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { Cell } from '../../base/metrics.ts';
 import type { HttpClient, HttpResult } from '../../outbound/http.ts';
 import { retryAfterMs, verdictOf } from '../../outbound/retry.ts';
-import { type Delivery, type DeliveryFailure, Dispatcher, type DispatchTarget } from '../../queue/dispatcher.ts';
+import type { Delivery, DeliveryFailure, DispatchTarget } from '../../queue/delivery.ts';
+import { Dispatcher } from '../../queue/dispatcher.ts';
 import type { Entry, Queue } from '../../queue/queue.ts';
 import { batchBody } from './body.ts';
 
@@ -109,12 +109,13 @@ export class WebhookSender implements DispatchTarget {
   }
 
   accepts(entry: Entry, together: number): boolean {
-    if (this.fits(entry, together)) return true;
-    this.post();
-    return this.state !== 'finishing' && this.requests.size < this.settings.poolSize && (together === 1 || this.isDue);
+    if (this.joins(entry, together)) return true;
+    const room = this.requests.size + (this.batch === null ? 0 : 1) < this.settings.poolSize;
+    return this.state !== 'finishing' && room && (together === 1 || this.isDue);
   }
 
   send(delivery: Delivery, together: number): boolean {
+    if (!this.joins(delivery.entry, together)) this.post();
     const batch = this.batch ?? { deliveries: new Set(), bytes: 0, size: this.settings.batch.size };
     this.batch = batch;
     batch.deliveries.add(delivery);
@@ -124,8 +125,9 @@ export class WebhookSender implements DispatchTarget {
     return true;
   }
 
-  joins(before: Delivery, entry: Entry, together: number): boolean {
-    return this.batch?.deliveries.has(before) === true && this.fits(entry, together);
+  joins({ message }: Entry, together: number): boolean {
+    const { batch } = this;
+    return batch !== null && batch.deliveries.size < together && batch.bytes + message.payloadBytes <= BATCH_BYTES;
   }
 
   cancel(): void {
@@ -142,10 +144,10 @@ export class WebhookSender implements DispatchTarget {
         this.overdue = true;
         this.pump();
       });
-    if (this.requests.size === 0 && (queue.length === 0 || !this.dispatcher.flowing)) this.onIdle?.();
+    if (this.requests.size === 0 && (queue.length === 0 || !this.dispatcher.ready)) this.onIdle?.();
   }
 
-  givenUp({ failure }: Delivery): void {
+  givenUp({ history: { failure } }: Delivery): void {
     this.parts.lost(failure === 'rejected' ? 'refused' : 'failed');
   }
 
@@ -160,11 +162,6 @@ export class WebhookSender implements DispatchTarget {
   private get isDue(): boolean {
     const { length, bytes } = this.parts.queue;
     return this.overdue || this.state === 'draining' || length >= this.settings.batch.size || bytes >= BATCH_BYTES;
-  }
-
-  private fits({ message }: Entry, together: number): boolean {
-    const { batch } = this;
-    return batch !== null && batch.deliveries.size < together && batch.bytes + message.payloadBytes <= BATCH_BYTES;
   }
 
   private post(): void {
@@ -200,14 +197,7 @@ export class WebhookSender implements DispatchTarget {
     const failure = failureOf(result, clock.mono() - beganMs >= 0.9 * this.settings.cancelTimeoutMs);
     const reason = reasonOf(result);
     if (failure === null || askedMs > 0) dispatcher.unavailable(deliveries, reason, askedMs);
-    else if (deliveries.length === 1) {
-      if (failure !== 'busy') deliveries[0].together = 1;
-      dispatcher.failed(deliveries[0], failure, reason);
-    } else {
-      for (const delivery of deliveries) delivery.together = Math.ceil(deliveries.length / 2);
-      if (failure === 'rejected') dispatcher.lost(deliveries);
-      else dispatcher.unavailable(deliveries, reason);
-    }
+    else dispatcher.batchFailed(deliveries, failure, reason);
   }
 }
 

@@ -15,16 +15,18 @@ import type { Qos } from '../../mqtt/packet.ts';
 import { PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import * as codes from '../../mqtt/reason.ts';
-import { type Delivery, type DeliveryFailure, Dispatcher, type DispatchTarget } from '../../queue/dispatcher.ts';
+import { Delivery, type DeliveryFailure, type DispatchTarget } from '../../queue/delivery.ts';
+import { Dispatcher } from '../../queue/dispatcher.ts';
 import type { Entry, Envelope, Queue } from '../../queue/queue.ts';
 import type { DropReason } from '../counters.ts';
 import { type ConnectionEnd, PUBLISH_IDS, type RemoteConnection, type RemoteMessage } from './connection.ts';
+import { ProvenFeatures } from './features.ts';
 import type { MqttBridgeOptions } from './options.ts';
 import type { Requests } from './requests.ts';
 import { SendWindow } from './window.ts';
 
 /** What the reason code of an acknowledgement or a DISCONNECT says of a message, where it says anything. */
-const FAILURES: ReadonlyMap<number, DeliveryFailure> = new Map([
+export const FAILURES: ReadonlyMap<number, DeliveryFailure> = new Map([
   [codes.NOT_AUTHORIZED, 'rejected'],
   [codes.TOPIC_NAME_INVALID, 'rejected'],
   [codes.PACKET_TOO_LARGE, 'rejected'],
@@ -39,8 +41,6 @@ const INFLIGHT_BYTES = 8 * 1024 * 1024;
 const UNSENT_BYTES = 256 * 1024;
 /** Messages accepted ahead of their turn, to share a commit. */
 const MOST_PENDING = 256;
-/** Messages sent singly after a lost connection, a round trip each: more than the default window before 5.0. */
-const MOST_ISOLATED = 32;
 /** How long, and how many, acknowledgements stay provisional (window.ts). */
 const PROVISIONAL_MS = 1000;
 const MOST_PROVISIONAL = 256;
@@ -131,8 +131,9 @@ export class RemoteSender implements DispatchTarget {
   private readonly interrupted = new Map<number, Entry>();
   /** Whether the remote still has the session in which an earlier instance left entries. */
   private inherited = true;
-  /** Retained messages that a newer one on their topic has overtaken. */
-  private readonly superseded = new WeakSet<Entry>();
+  /** By priority and remote topic: the sequence of the newest retained message that has overtaken others. */
+  private readonly newestRetained = new Map<string, number>();
+  private readonly features = new ProvenFeatures();
   /** How often a message was the oldest in flight when time ran out. */
   private readonly timeouts = new WeakMap<Entry, number>();
   private lastId: number;
@@ -206,20 +207,22 @@ export class RemoteSender implements DispatchTarget {
     if (kind === 'closed' && alone === null) window.closed(this.inflight, doubtful);
     if (kind !== 'closed' || !doubtful) this.trust(0);
     const unanswered = [...this.exchanges.values()].filter(({ state }) => state === 'sent' || state === 'received');
-    const deliveries = this.disconnect();
     const failure = FAILURES.get(reasonCode) ?? (kind === 'abandoned' ? 'silent' : 'closed');
     const blamed = blameless || alone === null || alone !== unanswered[0] ? null : alone;
+    const advice = blamed !== null && (failure === 'closed' || failure === 'rejected') ? this.adviceOn(blamed) : null;
+    const involved = new Set(blameless ? [] : unanswered.map(({ delivery }) => delivery));
+    dispatcher.lost(this.disconnect().filter((delivery) => !involved.has(delivery)));
     if (failure === 'silent' && unanswered.length > 0) this.countTimeout(unanswered[0]);
-    // Connections also break by themselves, so one loss is no reason to go slowly. A reset can discard the
-    // acknowledgements of the messages before the culprit, so it need not be the first.
-    if (!blameless && (failure !== 'closed' || (unanswered.at(0)?.delivery.losses ?? 0) > 0))
-      for (const { delivery } of unanswered.slice(0, MOST_ISOLATED)) delivery.together = 1;
-    dispatcher.lost(deliveries.filter((delivery) => delivery !== blamed?.delivery));
-    if (blamed === null) return false;
-    blamed.delivery.together = 1;
+    if (blamed === null) {
+      dispatcher.interrupted([...involved], failure === 'closed');
+      return false;
+    }
     // A message at QoS 1 starts again, and is subject to limits and expiry meanwhile.
     if (blamed.qos < 2) this.forget(blamed.delivery.entry);
-    dispatcher.failed(blamed.delivery, failure, `whenever it is sent${renamed(blamed)}, ${reason}`);
+    const text = `whenever it is sent${renamed(blamed)}, ${reason}${advice === null ? '' : `; ${advice}`}`;
+    dispatcher.failed(blamed.delivery, failure === 'rejected' ? 'closed' : failure, text, {
+      explained: advice !== null,
+    });
     dispatcher.pump();
     return true;
   }
@@ -324,7 +327,7 @@ export class RemoteSender implements DispatchTarget {
     const obstacle = this.events.shape(entry, exchange) ?? (expired && !open ? EXPIRED : null);
     exchange.dup = resumed;
     if (together === 1) {
-      const stale = delivery.failures > 0 && !delivery.witnessed && this.queue.length === 0;
+      const stale = delivery.history.failures > 0 && delivery.history.strikes === 0 && this.queue.length === 0;
       this.alone = exchange;
       this.connection?.scaleTimeout(this.timeouts.get(entry) ?? 0);
       this.yieldMs = stale ? this.clock.mono() + this.options.ackTimeoutMs : Number.POSITIVE_INFINITY;
@@ -358,12 +361,17 @@ export class RemoteSender implements DispatchTarget {
     this.pending.clear();
   }
 
+  isUnproven(entry: Entry): boolean {
+    const shaped = new Exchange(new Delivery(entry, null), 0);
+    return this.events.shape(entry, shaped) === null && this.adviceOn(shaped) !== null;
+  }
+
   givenUp({ entry }: Delivery): void {
     this.events.dropped(entry, 'refused-by-remote', true);
     this.forget(entry);
   }
 
-  deferred({ entry, reason }: Delivery): void {
+  deferred({ entry, history: { reason } }: Delivery): void {
     this.events.deferred(entry.message.topic, reason);
   }
 
@@ -377,6 +385,10 @@ export class RemoteSender implements DispatchTarget {
     const { connection, queue } = this;
     if (connection === null || connection.unsentBytes >= UNSENT_BYTES) return false;
     return queue.depthBytes - queue.bytes < INFLIGHT_BYTES && this.exchanges.size + this.interrupted.size < PUBLISH_IDS;
+  }
+
+  private adviceOn(message: RemoteMessage): string | null {
+    return this.features.adviceOn(message, this.options);
   }
 
   private admits(qos: Qos): boolean {
@@ -414,7 +426,7 @@ export class RemoteSender implements DispatchTarget {
   private transmit(exchange: Exchange): void {
     const { connection, window } = this;
     if (connection === null) return;
-    if (exchange.retain && this.superseded.has(exchange.delivery.entry)) exchange.retain = false;
+    if (exchange.retain && this.isSuperseded(exchange)) exchange.retain = false;
     const size = connection.publish(exchange, exchange.packetId, exchange.dup);
     if (size === 0) {
       this.giveUp(exchange, TOO_LARGE);
@@ -472,8 +484,10 @@ export class RemoteSender implements DispatchTarget {
       return;
     }
     this.supersede(exchange);
+    this.features.accepted(exchange);
     if (type === PUBACK) {
-      this.complete(exchange, exchange.qos === 1 && this.window.doubtful(this.unreleased));
+      const holdsQos2 = this.features.qos2 || this.unreleased > 0;
+      this.complete(exchange, exchange.qos === 1 && holdsQos2 && this.window.doubtful(this.unreleased));
       return;
     }
     this.window.received();
@@ -484,10 +498,18 @@ export class RemoteSender implements DispatchTarget {
   }
 
   /** Older messages that are still unanswered or refused must not replace this one as the retained message. */
-  private supersede({ retain, delivery }: Exchange): void {
-    if (!retain) return;
-    const { topic } = delivery.entry.message;
-    for (const older of this.dispatcher.ahead(delivery)) if (older.message.topic === topic) this.superseded.add(older);
+  private supersede(exchange: Exchange): void {
+    if (!exchange.retain) return;
+    const { queue, newestRetained } = this;
+    const { priority, sequence } = exchange.delivery;
+    const [oldest] = this.exchanges.values();
+    if (queue.depth === 1) newestRetained.clear();
+    else if ((oldest !== exchange || queue.inLine < queue.length) && !this.isSuperseded(exchange))
+      newestRetained.set(`${priority} ${exchange.topic}`, sequence);
+  }
+
+  private isSuperseded({ topic, delivery: { priority, sequence } }: Exchange): boolean {
+    return this.newestRetained.size > 0 && sequence < (this.newestRetained.get(`${priority} ${topic}`) ?? 0);
   }
 
   private complete(exchange: Exchange, provisionally: boolean): void {

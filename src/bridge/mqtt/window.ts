@@ -19,6 +19,8 @@ const INITIAL_SIZE = 19;
 /** On a long line the first window is larger by one for each of these, up to AWS's limit. */
 const INITIAL_STEP_MS = 8;
 const MOST_INITIAL_SIZE = 100;
+/** A larger Receive Maximum is reached by doubling, so that a remote with a quota does not refuse a whole backlog. */
+const SLOW_START_SIZE = 200;
 /** Without a known limit: the largest window on a short line, its growth with the round trip, and its upper bound. */
 const SHORT_LINE_SIZE = 128;
 const SIZE_PER_MS = 5;
@@ -145,6 +147,7 @@ export class SendWindow {
     this.size = Math.min(this.ceiling, this.isPrompt ? PROMPT.size : known || initial, this.sizeForRate(roundTripMs));
     this.congested = false;
     this.target = this.size;
+    if (maxInflight === 0) this.size = Math.min(this.size, SLOW_START_SIZE);
     this.timedLeft = 0;
     this.peak = 0;
     this.leastMs = Number.POSITIVE_INFINITY;

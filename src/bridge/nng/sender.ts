@@ -1,13 +1,15 @@
 // Sends what the dispatcher hands it over a socket without acknowledgements (pub0, push0, pair), and reports what the
 // receipts say. A peer can only refuse a frame by closing the connection. Invariants:
 //   1. A new peer gets nothing until it has stayed for a moment, so one that greets and hangs up takes nothing.
-//   2. A loss counts against a frame only if it was sent alone. After any other loss, the largest frame goes alone.
+//   2. A loss counts against a frame only if it was sent alone.
 //   3. A backlog reaches subscribers at a limited rate, since sub0 drops what its short queue cannot hold.
 import { type Timer, within } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import { Fifo } from '../../base/queue.ts';
 import { TokenBucket } from '../../base/token-bucket.ts';
-import { type Delivery, Dispatcher, type DispatchTarget } from '../../queue/dispatcher.ts';
+import { WakeUp } from '../../base/wake-up.ts';
+import type { Delivery, DispatchTarget } from '../../queue/delivery.ts';
+import { Dispatcher } from '../../queue/dispatcher.ts';
 import type { Entry, Queue } from '../../queue/queue.ts';
 import type { PipeView, Receipt, SpSocket } from '../../sp/sp.ts';
 import { type BridgeParts, PROBATION_MS, type SpLink, STOCK_LIMIT_BYTES } from './link.ts';
@@ -68,8 +70,10 @@ export class FrameSender implements DispatchTarget {
   private clearByMs = 0;
   /** Whether a peer has closed and it is not known yet what it had read. */
   private undecided = false;
+  /** The largest payload that was taken since a peer last closed the connection on a frame. */
+  private provenBytes = 0;
   private replay: Replay | null = null;
-  private wakeUp: { readonly timer: Timer; readonly dueMs: number } | null = null;
+  private readonly wakeUp: WakeUp;
   private poll: Timer | null = null;
   private soon: NodeJS.Immediate | null = null;
   private finished: (() => void) | null = null;
@@ -81,6 +85,7 @@ export class FrameSender implements DispatchTarget {
     this.user = user;
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
     this.dispatcher = new Dispatcher(queue, this, parts.clock);
+    this.wakeUp = new WakeUp(parts.clock, () => this.dispatcher.pump());
   }
 
   /** Whether a message sent now, past the queue, could be lost with a refusing peer or pass one that was. */
@@ -137,7 +142,7 @@ export class FrameSender implements DispatchTarget {
     this.look();
     this.dispatcher.stop();
     this.queue.online = false;
-    this.wakeUp?.timer.cancel();
+    this.wakeUp.cancel();
     this.poll?.cancel();
   }
 
@@ -174,6 +179,10 @@ export class FrameSender implements DispatchTarget {
     return true;
   }
 
+  isUnproven({ message }: Entry): boolean {
+    return message.payloadBytes > this.provenBytes;
+  }
+
   cancel(): void {
     this.unconfirmed.clear();
   }
@@ -186,14 +195,14 @@ export class FrameSender implements DispatchTarget {
     const most = this.allowance();
     const sent = this.user.idle(socket, most);
     this.replay?.bucket.take(sent);
-    if (sent > 0 && this.replay !== null) this.waitsUntil(this.parts.clock.mono() + PACE_MS);
+    if (sent > 0 && this.replay !== null) this.wakeUp.waitsUntil(this.parts.clock.mono() + PACE_MS);
     else if (most >= 1 && !quiet) this.replay = null;
   }
 
   // ---- when to send
 
   private isQuiet(): boolean {
-    if (this.quietUntilMs > 0 && !this.waitsUntil(this.quietUntilMs)) this.quietUntilMs = 0;
+    if (this.quietUntilMs > 0 && !this.wakeUp.waitsUntil(this.quietUntilMs)) this.quietUntilMs = 0;
     return this.quietUntilMs > 0;
   }
 
@@ -201,7 +210,7 @@ export class FrameSender implements DispatchTarget {
   private isClear(): boolean {
     if (this.unconfirmed.length === 0) return true;
     this.clearByMs ||= this.parts.clock.mono() + ALONE_MS;
-    return !this.waitsUntil(this.clearByMs);
+    return !this.wakeUp.waitsUntil(this.clearByMs);
   }
 
   /** How many messages the rate limit allows now. If none, the dispatcher is woken later. */
@@ -210,30 +219,15 @@ export class FrameSender implements DispatchTarget {
     if (replay === null) return Number.POSITIVE_INFINITY;
     const nowMs = this.parts.clock.mono();
     const count = Math.max(0, replay.bucket.available(nowMs)) + replay.newCount;
-    if (count < 1) this.waitsUntil(nowMs + Math.max(PACE_MS, replay.bucket.waitMs(nowMs)));
+    if (count < 1) this.wakeUp.waitsUntil(nowMs + Math.max(PACE_MS, replay.bucket.waitMs(nowMs)));
     return count;
-  }
-
-  /** Returns whether `dueMs` is yet to come; the dispatcher is then woken. */
-  private waitsUntil(dueMs: number): boolean {
-    const { clock } = this.parts;
-    const leftMs = dueMs - clock.mono();
-    if (leftMs <= 0) return false;
-    if (this.wakeUp !== null && this.wakeUp.dueMs <= dueMs) return true;
-    this.wakeUp?.timer.cancel();
-    const timer = clock.after(leftMs, () => {
-      this.wakeUp = null;
-      this.dispatcher.pump();
-    });
-    this.wakeUp = { timer, dueMs };
-    return true;
   }
 
   /** To the oldest peer that takes it and is past its probation; all peers of a publisher get it. */
   private sendAlone(socket: SpSocket, frame: FrameBytes): Receipt | null {
     if (socket.protocol === 'pub0' || socket.sendTo === undefined) return sendToAny(socket, frame);
     for (const [pipe, upMs] of this.link.peers) {
-      if (this.waitsUntil(upMs + PROBATION_MS)) break;
+      if (this.wakeUp.waitsUntil(upMs + PROBATION_MS)) break;
       const receipt = socket.sendTo(pipe, frame.head, frame.bytes, frame.start, frame.end);
       if (receipt !== null) return receipt;
     }
@@ -280,21 +274,25 @@ export class FrameSender implements DispatchTarget {
 
   private delivered({ delivery, aloneMs }: SentFrame): void {
     if (this.quietUntilMs === aloneMs + ALONE_MS) this.quietUntilMs = 0;
+    this.provenBytes = Math.max(this.provenBytes, delivery.entry.message.payloadBytes);
     this.dispatcher.delivered(delivery);
     this.user.delivered(delivery.entry);
   }
 
   private lost(frames: readonly SentFrame[]): void {
-    const { delivery, bytes, aloneMs } = frames.reduce((largest, one) => (one.bytes > largest.bytes ? one : largest));
+    const [{ delivery, bytes, aloneMs }] = frames;
     if (this.socket === null) return;
-    for (const one of frames) if (one.delivery === delivery || one.bytes > STOCK_LIMIT_BYTES) one.delivery.together = 1;
+    this.provenBytes = 0;
     if (frames.length === 1 && aloneMs >= 0) {
       const reason = `peers close the connection on this frame of ${bytes} bytes: check their size limit`;
       this.dispatcher.failed(delivery, 'closed', reason, { certain: bytes > STOCK_LIMIT_BYTES });
       return;
     }
     this.warn('warn', 'NNG-RESEND', { queue: this.queue.name, messages: frames.length });
-    this.dispatcher.lost(frames.map((one) => one.delivery));
+    this.dispatcher.interrupted(
+      frames.map((one) => one.delivery),
+      true,
+    );
   }
 }
 

@@ -11,7 +11,8 @@ import type { LocalClient } from '../../broker/broker.ts';
 import { type Publication, UNHURRIED } from '../../mqtt/message.ts';
 import { failureText, type PublishOutcome, UNHEARD } from '../../mqtt/outcome.ts';
 import type { Qos } from '../../mqtt/packet.ts';
-import { type Delivery, Dispatcher, type DispatchTarget } from '../../queue/dispatcher.ts';
+import type { Delivery, DispatchTarget } from '../../queue/delivery.ts';
+import { Dispatcher } from '../../queue/dispatcher.ts';
 import {
   type Entry,
   type Envelope,
@@ -281,7 +282,8 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
           topic: entry.message.topic,
           reason: outcome.reason,
         });
-      const certain = outcome.kind === 'rejected' && this.strictOrder && delivery.failures >= ORDERED_REJECTIONS;
+      const certain =
+        outcome.kind === 'rejected' && this.strictOrder && delivery.history.failures >= ORDERED_REJECTIONS;
       const failure = outcome.kind === 'rejected' ? 'rejected' : 'busy';
       this.dispatcher.failed(delivery, failure, `its result was rejected: ${failureText(outcome)}`, { certain });
     }

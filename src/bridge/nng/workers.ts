@@ -1,11 +1,12 @@
 // The rep0 workers of a req bridge: chooses one for each job, and reports its reply, crash or timeout. Invariants:
 //   1. A worker has at most `window` open jobs, and only one if that must go alone.
-//   2. A crash counts against a job only if its worker had no other. Otherwise all its jobs go alone from then on.
+//   2. A crash counts against a job only if its worker had no other.
 //   3. A job's time runs from when it is its worker's oldest. The first reply counts, even a late one.
 //   4. A worker that has stopped replying rests, and then gets a few jobs as a trial.
 import type { Timer } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log.ts';
-import type { Delivery, Dispatcher } from '../../queue/dispatcher.ts';
+import type { Delivery } from '../../queue/delivery.ts';
+import type { Dispatcher } from '../../queue/dispatcher.ts';
 import type { Entry } from '../../queue/queue.ts';
 import type { PipeView, ReplyHandler, RequestEnd, SpSocket } from '../../sp/sp.ts';
 import { type BridgeParts, PROBATION_MS, STOCK_LIMIT_BYTES } from './link.ts';
@@ -160,8 +161,8 @@ export class WorkerPool {
     worker.closeAll();
     if (first === undefined) return;
     this.logResend(worker, deliveries.length, 'the worker disconnected');
-    for (const delivery of deliveries) delivery.together = 1;
-    if (deliveries.length > 1 || !first.alone || !this.hasStayed(worker)) this.dispatcher.lost(deliveries);
+    if (deliveries.length > 1 || !first.alone || !this.hasStayed(worker))
+      this.dispatcher.interrupted(deliveries, false);
     else
       this.dispatcher.failed(first.delivery, 'closed', 'workers disconnect while they work on it', { certain: true });
   }

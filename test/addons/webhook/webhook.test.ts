@@ -105,16 +105,22 @@ async function bench(settings: Partial<WebhookSettings> = {}): Promise<Bench> {
   const metrics = new Metrics();
   let handler: (event: BrokerEvent) => void = () => {};
   const pauses: number[] = [];
+  // Monotonic time moves only with timers, and the dispatcher's pauses take no real time.
+  let monoMs = 0;
   const clock: Clock = {
     ...systemClock,
     now: () => systemClock.now(),
-    mono: () => systemClock.mono(),
+    mono: () => monoMs,
     steady: () => systemClock.steady(),
     every: (ms, fn) => systemClock.every(ms, fn),
     after: (ms, fn) => {
       const isPause = [5000, 7000, 30_000].includes(ms) || Number.isInteger(Math.log2(ms / 100));
       if (isPause) pauses.push(ms);
-      return systemClock.after(isPause ? 0 : ms, fn);
+      const dueMs = monoMs + ms;
+      return systemClock.after(isPause ? 0 : ms, () => {
+        monoMs = Math.max(monoMs, dueMs);
+        fn();
+      });
     },
   };
   const { queues } = testQueues({ drops: metrics.drops });
@@ -336,7 +342,17 @@ async function deadLetters({ queue }: Bench): Promise<string[]> {
   return found;
 }
 
-test.each([503, 429, 400, 401, 403, 404, 302, 500, null])(
+test.each([503, 429])('a service that stays busy with %i makes no dead letter and keeps the order', async (status) => {
+  const b = await bench();
+  // It comes back at the first request of a round, long after later events were tried.
+  b.service.verdict = (body) =>
+    b.service.accepted.length > 0 || (b.service.posts.length > 24 && body.includes('"0"')) ? 200 : status;
+  for (const text of numbers(20)) b.publish('c1', text);
+  await b.service.until(() => b.service.accepted.length === 20);
+  expect([b.service.accepted, await deadLetters(b)]).toEqual([numbers(20), []]);
+});
+
+test.each([400, 401, 403, 404, 302, 500, null])(
   'an outage with %s makes no dead letter and keeps the order',
   async (status) => {
     const b = await bench();

@@ -269,6 +269,10 @@ describe('local to remote', () => {
   test('before 5.0, fewer than 20 QoS 1 and 2 messages are in flight, halved after the remote closes', async () => {
     const b = bench({ ...FORWARD, cleanStart: false, maxInflight: 19 });
     const call = await b.connected();
+    // A remote that has never taken QoS 2 would get the first message alone after its close.
+    b.publish('up/a', 'proof', 2);
+    call.ack(PUBREC, (await call.publish()).packetId);
+    call.ack(PUBCOMP, (await call.packet(PUBREL)).packetId);
     for (let i = 0; i < 30; i++) b.publish('up/a', String(i), i % 2 === 0 ? 2 : 1);
     for (let i = 0; i < 19; i++) await call.publish();
     await b.clock.advanceAsync(10);

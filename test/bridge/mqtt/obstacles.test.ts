@@ -123,7 +123,7 @@ describe('a message refused with Quota exceeded', () => {
     call.ack(type, packetId, 0x97);
     await arrived(b, call);
     b.publish('up/a', 'second', qos);
-    expect([await arrived(b, call, 90), b.spool.entries.length]).toEqual([[], 2]);
+    expect([await arrived(b, call, 3), b.spool.entries.length]).toEqual([[], 2]);
     const again = await arrived(b, call, 200);
     expect(again).toMatchObject([{ payload: 'first', dup: false }]);
     call.ack(type, again[0].packetId);

@@ -256,6 +256,24 @@ describe('a message on which the remote closes the connection', () => {
     expect([b.dropped('refused-by-remote'), b.outbox.length]).toEqual([1, 0]);
   });
 
+  test.each([
+    ['retain_available = false', ['x', 1, true], (one: Received) => one.retain],
+    ['max_qos = 1', ['x', 2, false], (one: Received) => one.qos === 2],
+    ['max_packet_size', [large, 1, false], (one: Received) => one.payload === large],
+  ] as const)('costs two connections, and the error advises %s', async (advice, [payload, qos, retain], objects) => {
+    const { b, texts, calls, logged } = uplink({}, { publish: (one) => (objects(one) ? 'close' : 0) });
+    b.publish('up/a', payload, qos, retain);
+    await b.run(10_000);
+    expect(logged('MQB-STATE').at(-2)?.error).toContain(advice);
+    b.publish('up/a', 'good', 1);
+    await b.run(1000);
+    expect([texts(), await b.deadLetters(), calls.length]).toEqual([
+      ['good'],
+      [['up/a', expect.stringContaining(advice)]],
+      3,
+    ]);
+  });
+
   test('is followed by many of its kind, which hold up the rest for seconds', async () => {
     const { b, texts, calls } = uplink({}, { publish: ({ retain }) => (retain ? 'close' : 0) });
     for (const text of numbers(30)) b.publish('up/a', text, 1, true);

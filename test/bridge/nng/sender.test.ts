@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { type BridgeParts, PROBATION_MS, type SpLink } from '../../../src/bridge/nng/link.ts';
 import { FrameSender } from '../../../src/bridge/nng/sender.ts';
-import { Delivery } from '../../../src/queue/dispatcher.ts';
+import { Delivery } from '../../../src/queue/delivery.ts';
 import type { Entry, Queue } from '../../../src/queue/queue.ts';
 import type { SpSocket } from '../../../src/sp/sp.ts';
 import { FakeClock } from '../../harness/clock.ts';
@@ -21,13 +21,13 @@ test('a frame that goes alone is not given to a peer that has only just come', (
   };
   const frame = { head: new Uint8Array(0), bytes: new Uint8Array(1), start: 0, end: 1 };
   const sender = new FrameSender(
-    { peek: () => null, length: 1 } as Queue,
+    { peek: () => null, length: 1, inLine: 1 } as Queue,
     { peers, away: false } as unknown as SpLink,
     { clock, log: () => {} } as unknown as BridgeParts,
     { frameOf: () => frame, sent: () => {}, delivered: () => {}, idle: () => 0 },
   );
   sender.attach(socket as unknown as SpSocket);
-  const delivery = new Delivery({} as Entry, 1);
+  const delivery = new Delivery({} as Entry, null);
   const offer = (): boolean => sender.accepts(delivery.entry, 1) && sender.send(delivery, 1);
   expect([offer(), offered.splice(0)]).toEqual([false, ['stalled']]);
   clock.advance(PROBATION_MS);

@@ -39,6 +39,11 @@ export class FarEnd {
   /** Its behaviour at each attempt of each message. */
   readonly attempts = new Map<number, Behaviour[]>();
   connectionCount = 0;
+  /** If set, it judges each request by the numbers of its messages, in place of `behaviour`. */
+  decide: ((numbers: number[]) => Omit<Behaviour, 'on'>) | null = null;
+  /** The delay of the remote broker's and the service's answers. */
+  roundTripMs = 0;
+  private delayed = { sinceMs: -1, steps: [] as (() => void)[] };
   private readonly clock: Clock;
   private readonly connections = new Set<Connection>();
   /** The QoS 2 messages of the remote broker's session that are not released; null = it has no session. */
@@ -53,10 +58,26 @@ export class FarEnd {
     this.connections.clear();
   }
 
-  faultOn(payload: string): Fault {
-    const number = Number.parseInt(payload, 10);
-    this.attempts.set(number, [...(this.attempts.get(number) ?? []), this.behaviour]);
-    return this.behaviour.on === 'all' || payload.includes(MARK) ? this.behaviour.fault : 'none';
+  private answerTo(...payloads: string[]): Omit<Behaviour, 'on'> {
+    const { behaviour, attempts } = this;
+    const numbers = payloads.map((payload) => Number.parseInt(payload, 10));
+    if (this.decide !== null) return this.decide(numbers);
+    for (const number of numbers) attempts.set(number, [...(attempts.get(number) ?? []), behaviour]);
+    return behaviour.on === 'all' || payloads.some((payload) => payload.includes(MARK)) ? behaviour : WELL;
+  }
+
+  /** Runs `then` after a round trip. All of one moment share a timer, since the fake clock searches its timers. */
+  private later(then: () => void): void {
+    const nowMs = this.clock.mono();
+    if (this.roundTripMs === 0) then();
+    else if (this.delayed.sinceMs === nowMs) this.delayed.steps.push(then);
+    else {
+      const steps = [then];
+      this.delayed = { sinceMs: nowMs, steps };
+      this.clock.after(this.roundTripMs, () => {
+        for (const step of steps) step();
+      });
+    }
   }
 
   take(payload: string): void {
@@ -81,10 +102,10 @@ export class FarEnd {
     };
     if (this.behaviour.fault === 'away') return Promise.resolve(result(null, 'unreachable'));
     const payloads: string[] = [JSON.parse(Buffer.from(body ?? []).toString())].flat().map((event) => event.payload);
-    const fault = payloads.map((payload) => this.faultOn(payload)).find((one) => one !== 'none') ?? 'none';
+    const { fault, code = 403 } = this.answerTo(...payloads);
     const after = (ms: number, answer: HttpResult): Promise<HttpResult> =>
-      new Promise((resolve) => this.clock.after(ms, () => resolve(answer)));
-    if (fault === 'refuses') return after(1, result(this.behaviour.code ?? 403));
+      new Promise((resolve) => this.clock.after(Math.max(ms, this.roundTripMs), () => resolve(answer)));
+    if (fault === 'refuses') return after(1, result(code));
     if (fault === 'closes') return after(1, result(null, 'cut'));
     if (fault === 'ignores' || fault === 'mute') return after(timeoutMs, result(null, 'cut'));
     for (const payload of payloads) this.take(payload);
@@ -104,14 +125,15 @@ export class FarEnd {
   private serveMqtt(connection: Connection): void {
     const [frame, scan, publication] = [newFrame(), newScan(), new Publication(CLIENT)];
     let version: Version = 4;
-    const write = (bytes: Buffer): void => connection.write(bytes, () => {});
+    const write = (bytes: Buffer): void => this.later(() => connection.write(bytes, () => {}));
     const published = (): boolean => {
       const { qos, packetId, topic } = publication;
       const payload = Buffer.from(publication.payload()).toString();
       const type = qos === 1 ? types.PUBACK : types.PUBREC;
-      const fault = topic.startsWith(FORBIDDEN) ? 'refuses' : this.faultOn(payload);
-      if (fault === 'closes' || (fault === 'refuses' && version < 5)) connection.destroy();
-      else if (fault === 'refuses' && qos > 0) write(encodeAck(5, type, packetId, this.behaviour.code ?? 0x87));
+      const forbidden = { ...this.behaviour, fault: 'refuses' };
+      const { fault, code = 0x87 } = topic.startsWith(FORBIDDEN) ? forbidden : this.answerTo(payload);
+      if (fault === 'closes' || (fault === 'refuses' && version < 5)) this.later(() => connection.destroy());
+      else if (fault === 'refuses' && qos > 0) write(encodeAck(5, type, packetId, code));
       if (fault !== 'none' && fault !== 'slow') return fault === 'ignores' || (fault === 'refuses' && version === 5);
       if (qos < 2) this.take(payload);
       else if (this.session?.has(packetId) === false) this.session.set(packetId, payload);
@@ -156,7 +178,7 @@ export class FarEnd {
       const end = 8 + input.readUInt32BE(4);
       if (input.length < end) return 0;
       const payload = input.toString('utf8', protocol === 'pull0' ? 8 : 12, end);
-      const fault = this.faultOn(payload);
+      const { fault } = this.answerTo(payload);
       // A worker has no way to refuse: it is the result that is denied.
       const answers = fault === 'none' || fault === 'slow' || (fault === 'refuses' && protocol === 'rep0');
       if (!answers && protocol === 'rep0' && fault !== 'closes') return end;

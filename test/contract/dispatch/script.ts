@@ -32,13 +32,15 @@ class Script {
   readonly steps: string[] = [];
   private readonly world: World;
   private readonly random: Random;
+  private readonly bytes: number;
   private readonly exactlyOnce = new Set<number>();
   /** Whether a job has failed with no other that could be tried, so that max_attempts alone decides. */
   private hadNoWitness = false;
   private wasMistyped = false;
   private wasFull = false;
 
-  constructor(world: World, random: Random) {
+  constructor(world: World, random: Random, bytes: number) {
+    this.bytes = bytes;
     this.world = world;
     this.random = random;
   }
@@ -108,7 +110,12 @@ class Script {
       const rule = world.settings.secondRule || world.kind !== 'work' ? random.pick(['a', 'b']) : 'a';
       const marked = bad === 'run' ? i < 10 : bad !== 'none' && random.below(6) === 0;
       const qos = random.pick([1, 1, 2] as const);
-      const number = world.publish(`job/${rule}/${marked && bad === 'topic' ? 'bad' : i % topics}`, marked, qos);
+      const number = world.publish(
+        `job/${rule}/${marked && bad === 'topic' ? 'bad' : i % topics}`,
+        marked,
+        qos,
+        this.bytes,
+      );
       if (world.kind === 'work' || (world.kind === 'mqtt' && world.settings.session && qos === 2))
         this.exactlyOnce.add(number);
     }
@@ -197,7 +204,8 @@ export function playScript(seed: number): Promise<string | null> {
   };
   const settings = { ...own[kind], queue: random.pick(LIMITS) };
   return World.with(kind, settings, async (world) => {
-    const script = new Script(world, random);
+    // Large messages leave memory when they have failed.
+    const script = new Script(world, random, seed % 7 === 0 ? 100_000 : 8);
     try {
       await script.play();
       return null;

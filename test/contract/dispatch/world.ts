@@ -1,5 +1,5 @@
 // One receiver of any kind with its queue, bridge or webhook, in one process and on the fake clock: it can be reloaded,
-// killed and operated. The broker and the store are stubs.
+// killed and operated. The broker is a stub, and so is the store unless a journal is given.
 import { Webhook, type WebhookSettings } from '../../../src/addons/webhook/webhook.ts';
 import type { Clock } from '../../../src/base/clock.ts';
 import type { Log } from '../../../src/base/log.ts';
@@ -15,8 +15,9 @@ import { deferred, HEARD } from '../../../src/mqtt/outcome.ts';
 import type { Qos } from '../../../src/mqtt/packet.ts';
 import { HttpClient } from '../../../src/outbound/http.ts';
 import { limitsOf, type Queue, type QueueSettings } from '../../../src/queue/queue.ts';
-import type { QueueRegistry } from '../../../src/queue/queues.ts';
+import { QueueRegistry } from '../../../src/queue/queues.ts';
 import { nativeDriver } from '../../../src/sp/native.ts';
+import type { Journal } from '../../../src/store/store.ts';
 import { COMMON, forward, NO_LIMITS, pubBridge } from '../../harness/bridges.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { mqttForward, mqttOptions, queuesOver, StoreStub } from '../../harness/mqtt-remote.ts';
@@ -78,8 +79,8 @@ interface Process {
 
 export class World {
   readonly kind: ReceiverKind;
-  readonly clock = new FakeClock();
-  readonly far = new FarEnd(this.clock);
+  readonly clock: FakeClock;
+  readonly far: FarEnd;
   settings: WorldSettings;
   /** The topic of each message that was published, by its number. */
   readonly topics: string[] = [];
@@ -94,8 +95,14 @@ export class World {
   private readonly immediates: (() => void)[] = [];
 
   /** Runs `use` in a new world. It has setImmediate() and the HTTP client to itself meanwhile. */
-  static async with<T>(kind: ReceiverKind, settings: Partial<WorldSettings>, use: (world: World) => Promise<T>) {
-    const world = new World(kind, settings);
+  static async with<T>(
+    kind: ReceiverKind,
+    settings: Partial<WorldSettings>,
+    use: (world: World) => Promise<T>,
+    journalOf?: (clock: Clock) => Promise<Journal>,
+  ) {
+    const clock = new FakeClock();
+    const world = new World(kind, settings, clock, await journalOf?.(clock));
     const [immediate, send] = [setImmediate, HttpClient.prototype.send];
     Object.assign(globalThis, { setImmediate: (then: () => void) => void world.immediates.push(then) });
     HttpClient.prototype.send = (call) => world.far.post(call);
@@ -108,10 +115,12 @@ export class World {
     }
   }
 
-  private constructor(kind: ReceiverKind, settings: Partial<WorldSettings>) {
+  private constructor(kind: ReceiverKind, settings: Partial<WorldSettings>, clock: FakeClock, journal?: Journal) {
     this.kind = kind;
+    this.clock = clock;
+    this.far = new FarEnd(clock);
     this.settings = { ...DEFAULTS, ...settings };
-    this.process = this.spawn(new StoreStub());
+    this.process = this.spawn(new StoreStub(), journal);
   }
 
   get queue(): Queue {
@@ -121,6 +130,10 @@ export class World {
 
   get store(): StoreStub {
     return this.process.store;
+  }
+
+  get memoryBytes(): number {
+    return this.process.queues.memoryBytes;
   }
 
   /** Drops for this reason, in all runs. */
@@ -139,14 +152,14 @@ export class World {
   }
 
   /** Returns the number of the message. The client is named like the topic. */
-  publish(topic: string, marked = false, qos: Qos = 1, bytes = 8): number {
+  publish(topic: string, marked = false, qos: Qos = 1, bytes = 8, retain = false): number {
     const { process } = this;
     const number = this.topics.push(topic) - 1;
     const payload = marked ? `${number}${MARK}`.padEnd(this.kind === 'spool' ? MARKED_BYTES : 0) : `${number}`;
     if (marked) this.marked.add(number);
     // The router refuses a message before any receiver gets it.
     if (!this.store.accepting || !this.settings.enable) return number;
-    const hold: Hold | null = process.broker.publish(topic, payload.padEnd(bytes), qos, false, {
+    const hold: Hold | null = process.broker.publish(topic, payload.padEnd(bytes), qos, retain, {
       ...CLIENT,
       clientId: topic,
     });
@@ -221,7 +234,7 @@ export class World {
     queue.limits = limits;
   }
 
-  private spawn(store: StoreStub): Process {
+  private spawn(store: StoreStub, journal?: Journal): Process {
     const { far, clock: base } = this;
     const whileAlive = (fn: () => void) => (): void => void (made.alive && fn());
     const clock: Clock = {
@@ -237,7 +250,10 @@ export class World {
     };
     const metrics = new Metrics();
     const stub = new StubBroker();
-    const queues = queuesOver(store, clock, log, metrics);
+    const queues =
+      journal === undefined
+        ? queuesOver(store, clock, log, metrics)
+        : new QueueRegistry({ clock, log, store: journal, budget: () => 64 << 20, drops: metrics.drops });
     const attach = (options: LocalOptions): LocalClient => ({ ...stub.attach(options), publish: this.resultOf(made) });
     const broker = { attach, queues, onEvent: () => () => {}, subscriptions: () => [], bridgeStatus: () => {} };
     const parts = { broker, clock, log, metrics, queues, turn: new Turn(), pool: new BlockPool() };

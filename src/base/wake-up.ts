@@ -1,0 +1,32 @@
+// One timer for a caller that may wait for several moments: it fires at the earliest, and the caller then looks again.
+import type { Clock, Timer } from './clock.ts';
+
+export class WakeUp {
+  private readonly clock: Clock;
+  private readonly wake: () => void;
+  private pending: { readonly timer: Timer; readonly dueMs: number } | null = null;
+
+  constructor(clock: Clock, wake: () => void) {
+    this.clock = clock;
+    this.wake = wake;
+  }
+
+  /** Returns whether the monotonic time `dueMs` is yet to come. If so, the caller is woken then at the latest. */
+  waitsUntil(dueMs: number): boolean {
+    const leftMs = dueMs - this.clock.mono();
+    if (leftMs <= 0) return false;
+    if (this.pending !== null && this.pending.dueMs <= dueMs) return true;
+    this.cancel();
+    const timer = this.clock.after(Math.ceil(leftMs), () => {
+      this.pending = null;
+      this.wake();
+    });
+    this.pending = { timer, dueMs };
+    return true;
+  }
+
+  cancel(): void {
+    this.pending?.timer.cancel();
+    this.pending = null;
+  }
+}

@@ -1,0 +1,30 @@
+// What a remote broker has shown that it takes. Before 5.0 it cannot announce its limits, and closes the connection on
+// a message that exceeds one. A feature that it has never acknowledged is then the likely cause.
+import type { RemoteMessage } from './connection.ts';
+import type { MqttBridgeOptions } from './options.ts';
+
+/** No broker is suspected of a limit below this. */
+const SMALL_BYTES = 1024;
+
+export class ProvenFeatures {
+  qos2 = false;
+  private retain = false;
+  private largestBytes = 0;
+
+  accepted({ retain, qos, payloadStart, payloadEnd }: RemoteMessage): void {
+    this.retain ||= retain;
+    this.qos2 ||= qos === 2;
+    this.largestBytes = Math.max(this.largestBytes, payloadEnd - payloadStart);
+  }
+
+  /** Names the keys that would avoid the unproven features of a message; null if it has none. */
+  adviceOn({ retain, qos, payloadStart, payloadEnd }: RemoteMessage, options: MqttBridgeOptions): string | null {
+    const advice: string[] = [];
+    if (retain && options.retainAvailable && !this.retain)
+      advice.push('if it does not support RETAIN, set retain_available = false');
+    if (qos === 2 && options.maxQos === 2 && !this.qos2) advice.push('if it does not support QoS 2, set max_qos = 1');
+    if (payloadEnd - payloadStart > Math.max(SMALL_BYTES, 2 * this.largestBytes))
+      advice.push('if it limits the size of messages, set max_packet_size');
+    return advice.length === 0 ? null : advice.join('; ');
+  }
+}

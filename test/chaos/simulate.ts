@@ -1,0 +1,24 @@
+// `make simulate`: more runs of the dispatcher's simulation (test/queue/simulation) than the suite has.
+//   npx tsx test/chaos/simulate.ts [--runs N] [--seed N] [--family NAME] [--size small|large] [--figures]
+import { parseArgs } from 'node:util';
+import { drawTrial, judge } from '../queue/simulation/scenarios.ts';
+
+const text = { type: 'string' } as const;
+const { values } = parseArgs({
+  options: { runs: text, seed: text, family: text, size: text, figures: { type: 'boolean' } },
+});
+const [first, runs] = [Number(values.seed ?? 1), Number(values.runs ?? 2000)];
+let [played, failed] = [0, 0];
+for (let seed = first; seed < first + runs; seed++) {
+  const trial = drawTrial(seed);
+  if (trial.family !== (values.family ?? trial.family) || values.size === (trial.large ? 'small' : 'large')) continue;
+  const { figures, breaches } = await judge(trial, seed);
+  played++;
+  if (values.figures === true) console.log(`${seed} ${trial.family} ${JSON.stringify(figures)}`);
+  if (breaches.length > 0) console.log(`${++failed}. seed ${seed}: ${breaches.join(', ')}\n  ${JSON.stringify(trial)}`);
+  // SQLite's memory is freed only between turns of the real event loop.
+  await new Promise((resolve) => setTimeout(resolve));
+}
+console.log(`${played} runs, ${failed} with breaches`);
+// Connections that were ended in good order still have their timers.
+process.exit(failed === 0 && played > 0 ? 0 : 1);

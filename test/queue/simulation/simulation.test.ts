@@ -1,0 +1,75 @@
+// The way out of a queue at real size: chosen situations, and the first of the runs that `make simulate` draws.
+import { expect, test } from 'vitest';
+import type { Stream } from './run.ts';
+import { drawTrial, judge, type Trial } from './scenarios.ts';
+
+const RUNS = 45;
+const steady = (topic: string, everyMs: number, count: number): Stream => ({ topic, everyMs, count, fromMs: 500 });
+const holds = async (trial: Trial): Promise<void> => expect((await judge(trial)).breaches).toEqual([]);
+
+test.each([
+  ['webhook', 429],
+  ['mqtt', 0x97],
+] as const)('%s: a backlog of 30 MB drains at 0.8 of a quota, with at most two sends a message', (kind, code) =>
+  holds({
+    ...{ kind, graceMs: 120_000, streams: [{ topic: 't', topics: 50, count: 7500, bytes: 4000 }] },
+    troubles: [{ by: 'quota', perSecond: 100, limiter: 'bucket', fault: 'refuses', code }],
+    most: { worstDelayMs: 75_000 / 0.8, sendsPerGood: 2 },
+  }),
+);
+
+test.each([1, 50])('one broken server of two makes no dead letter of the events of %i clients', (topics) =>
+  holds({
+    ...{ kind: 'webhook', graceMs: 600_000, streams: [{ topic: 't', topics, count: 1000 }] },
+    troubles: [{ by: 'chance', percent: 50, fault: 'refuses', code: 502 }],
+    most: { worstDelayMs: 30_000 },
+  }),
+);
+
+test.each([5000, 300_000])('an alarm that meets a busy remote after %i ms of refused traffic is retried', (fromMs) =>
+  holds({
+    kind: 'mqtt',
+    streams: [
+      { ...steady('bad', 1000, 400), badEvery: 1 },
+      { topic: 'alarm', count: 1, fromMs },
+    ],
+    troubles: [
+      { by: 'message', fault: 'refuses', code: 0x87 },
+      { by: 'once', topic: 'alarm', fault: 'refuses', code: 0x97 },
+    ],
+    ...{ graceMs: 0, most: { worstDelayMs: 5000 } },
+  }),
+);
+
+test.each([
+  ['webhook', 400, 5],
+  ['mqtt', 0x99, 100],
+] as const)('%s: good payloads pass 20,000 bad ones of their topic, which stay on disk', (kind, code, roundTripMs) =>
+  holds({
+    ...{ kind, roundTripMs, graceMs: 600_000, troubles: [{ by: 'message', fault: 'refuses', code }] },
+    streams: [
+      { topic: 't', count: 20_000, bytes: 1000, badEvery: 1 },
+      { topic: 't', count: 100, bytes: 1000 },
+    ],
+    most: { worstDelayMs: 120_000, sendsPerBad: 2.1, undecided: 0, memoryMb: 16 },
+  }),
+);
+
+test.each([
+  ['60 oversize messages', { bytes: 140_000 }],
+  ['60 retained messages', { retain: true }],
+  ['one retained message', { retain: true, count: 1 }],
+  ['60 messages of QoS 2', { qos: 2 }],
+] as const)('a 3.1.1 remote that closes on %s gets the others in time, on two connections for each', (_name, cause) =>
+  holds({
+    ...{ kind: 'mqtt', settings: { version: 4 }, graceMs: 120_000, troubles: [{ by: 'message', fault: 'closes' }] },
+    streams: [steady('t', 50, 1200), { ...steady('t', 1000, 60), badEvery: 1, ...cause }],
+    most: { worstDelayMs: 10_000, connectionsPerBad: 2, undecided: 0 },
+  }),
+);
+
+const first = Number(process.env.SEED ?? 1);
+const seeds = Array.from({ length: RUNS }, (_, i) => first + i).filter((seed) => !drawTrial(seed).large);
+test.each(seeds)('the scenario of seed %i keeps its bounds', async (seed) => {
+  expect((await judge(drawTrial(seed), seed)).breaches).toEqual([]);
+});
