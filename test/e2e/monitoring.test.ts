@@ -94,3 +94,29 @@ test.skipIf(!promtool)('promtool reads the expressions of the dashboard (needs p
   writeFileSync(file, JSON.stringify({ groups: [{ name: 'dashboard', rules }] }));
   expect(execFileSync('promtool', ['check', 'rules', file], { encoding: 'utf8' })).toContain(`${rules.length} rules`);
 });
+
+test.skipIf(!promtool)('a full and old queue raises alerts only until its bridge is disabled (needs promtool)', () => {
+  const series = (name: string, values: string, more = '') => ({
+    series: `tidegate_queue_${name}{instance="box",queue="mqtt:up"${more}}`,
+    values,
+  });
+  const firing = (time: string, value: number) => ({
+    expr: 'count(ALERTS{alertstate="firing",alertname=~"TidegateQueue.*"}) or vector(0)',
+    eval_time: time,
+    exp_samples: [{ labels: '{}', value }],
+  });
+  const scene = {
+    interval: '1m',
+    input_series: [
+      series('full', '1x70', ',key="bridges.mqtt.up.queue.max_count"'),
+      series('full', '1x70', ',key="persistence.max_size"'),
+      series('oldest_age_seconds', '7200x70'),
+      series('until_full_seconds', '60x70'),
+      series('disabled', '0x60 1x10'),
+    ],
+    promql_expr_test: [firing('59m', 4), firing('65m', 0)],
+  };
+  const file = path.join(folder, 'disabled.yml');
+  writeFileSync(file, JSON.stringify({ rule_files: [rules], tests: [scene] }));
+  expect(execFileSync('promtool', ['test', 'rules', file], { encoding: 'utf8' })).toContain('SUCCESS');
+});

@@ -146,18 +146,20 @@ describe.skipIf(why !== null)(`a standby${why === null ? '' : ` (${why})`}`, { t
       await gateway.stop();
     };
     const shell = (command: string): string =>
-      execSync(`tidegate() { "${process.execPath}" "${program.main}" "$@"; }; ${command}`, { encoding: 'utf8' });
+      execSync(`tidegate() { "${process.execPath}" "${program.main}" "$@"; }; ${command}`, {
+        encoding: 'utf8',
+        stdio: 'pipe',
+      });
     const warnings = (): string[] => gateway.log.split('\n').filter((line) => line.includes('STO-UNUSED'));
     await publishOne();
     writeFileSync(path.join(gateway.folder, 'password'), PG_PASSWORD, { mode: 0o600 });
     gateway.conf = `${head}persistence { url = "${url}", broker = moved, password_file = "{dir}/password" }`;
     await publishOne();
-    const [first] = warnings();
-    const { queued, command } = JSON.parse(first);
+    const { queued, command } = JSON.parse(warnings()[0]);
     expect(queued).toBe(1);
     shell(command);
     await publishOne();
-    expect(warnings().filter((line) => line !== first)).toEqual([]);
+    expect(warnings()).toEqual([]);
     expect(shell(`tidegate store check '${server.url}' --broker moved`)).toMatch(/spool +3\n/);
   });
 

@@ -5,9 +5,10 @@ import type { Log } from '../../base/log.ts';
 import { maskUrl } from '../../base/url.ts';
 import type { PersistenceConfig } from '../../config/config.ts';
 import { inspectStore } from '../../store/sqlite/inspect.ts';
+import { CURSORS } from '../../store/sqlite/queue-tables.ts';
 
-const COUNTS =
-  'SELECT (SELECT total(count) FROM queue), (SELECT count(*) FROM retained), (SELECT count(*) FROM session)';
+const COUNTS = `WITH cursor (id, slot, name, top, count, bytes, sent, queued_at) AS (${CURSORS})
+  SELECT (SELECT total(count) FROM cursor), (SELECT count(*) FROM retained), (SELECT count(*) FROM session)`;
 /** Other URLs are shown whole, with their user and parameters, so that the command runs as it is. */
 const MAY_HOLD_PASSWORD = /\/\/.*:.*@|password|\?.*%/is;
 
