@@ -1,7 +1,8 @@
 // Persists run-time changes atomically to tidegate.d/50-console.conf, next to the main file. The caller serializes the
 // changes. Writes no other file, and only after loading the whole configuration with the new text and verifying the
 // intended effect.
-import { mkdir, readFile, rm } from 'node:fs/promises';
+import { constants, existsSync } from 'node:fs';
+import { access, mkdir, readFile, rm } from 'node:fs/promises';
 import path from 'node:path';
 import type { ChangeResult } from '../admin/admin.ts';
 import { errorText } from '../base/errors.ts';
@@ -81,7 +82,7 @@ export class KeptFile {
       before = await readIfThere(file);
       await replace(file, text);
     } catch (error) {
-      return { ok: false, why: 'unavailable', message: `it cannot be kept: ${errorText(error)}` };
+      return notKept(error);
     }
     const result = await this.applied(plan, next);
     if (!result.ok) {
@@ -135,6 +136,17 @@ export async function readIfThere(file: string): Promise<string | null> {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
     throw error;
   }
+}
+
+/** Throws if replace() would lack the permission, or the file system is read-only. */
+export async function checkWritable(file: string): Promise<void> {
+  let folder = path.dirname(file);
+  while (!existsSync(folder)) folder = path.dirname(folder);
+  await access(folder, constants.W_OK);
+}
+
+export function notKept(error: unknown): ChangeResult {
+  return { ok: false, why: 'unavailable', message: `it cannot be kept: ${errorText(error)}` };
 }
 
 /** Replaces the file atomically, and creates its folder if needed. */

@@ -16,7 +16,17 @@ import { type Change, diffConfig } from '../config/reload.ts';
 import { type BlockNode, textNode, withNode } from '../config/text/node.ts';
 import { parseDuration } from '../config/values.ts';
 import { type Edit, type Editor, type EditRequester, edited } from './edits.ts';
-import { invalid, KeptFile, keptPath, type LoadKept, NO_FILE, type Plan, reasonOf } from './kept.ts';
+import {
+  checkWritable,
+  invalid,
+  KeptFile,
+  keptPath,
+  type LoadKept,
+  NO_FILE,
+  notKept,
+  type Plan,
+  reasonOf,
+} from './kept.ts';
 import {
   type ChangeOptions,
   CommitError,
@@ -278,7 +288,8 @@ export class RunningConfig implements Editor {
       const text = keptText(tree);
       const next = this.read(left, edits, text);
       const upToDate = diffConfig(this.loaded, next.loaded).length + diffConfig(load([]), load([], text)).length === 0;
-      const result = await this.apply(() => next, manner);
+      const unwritable = upToDate ? undefined : await checkWritable(this.kept.file).catch(notKept);
+      const result = unwritable ?? (await this.apply(() => next, manner));
       return result.ok ? { ok: true, report: { ...result.report, upToDate } } : result;
     } catch (error) {
       return invalid(reasonOf(error));

@@ -1,6 +1,6 @@
 // Three sites, each in a network namespace behind a masquerading router, and a desk beside their broker. Throws if they
 // do not behave; prints as JSON how long `ctl --site status` took behind a backlog, and how much was still queued.
-// Usage: unshare -rnm node --import tsx nat.ts mosquitto|gateway [payload bytes] [rate of the slow line]
+// Usage: unshare -rnm node --import tsx nat.ts mosquitto|gateway [payload bytes] [rate of the slow line] [bridge keys]
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
@@ -12,7 +12,7 @@ import type { SiteRow } from '../../src/admin/sites/report.ts';
 import { runCli } from '../../src/cli/cli.ts';
 import { fakeIo } from '../harness/io.ts';
 
-const [broker, payloadBytes = '200', rate = '64kbit'] = process.argv.slice(2);
+const [broker, payloadBytes = '200', rate = '64kbit', more = ''] = process.argv.slice(2);
 const TIDEGATE = [process.execPath, path.join(import.meta.dirname, '../../dist/main.js')];
 const NAMES = ['a', 'b', 'c'];
 const BACKLOG = 100_000;
@@ -22,6 +22,7 @@ bridges.mqtt.up {
   server = "mqtt-tcp://10.9.0.1:1883", clientid = \${SITE}, proto_ver = ${broker === 'gateway' ? 5 : 4}
   forwards = [{ local_topic = "s/#", remote_topic = "plants/"\${SITE}"/#", qos = 1 }]
   subscription = [{ remote_topic = "set/"\${SITE}, local_topic = "s/set", qos = 1 }]
+  ${more}
 }`;
 
 interface Started {
@@ -100,7 +101,7 @@ async function startAll(): Promise<Started[]> {
     writeFileSync(`/run/${name}/tidegate.conf`, SITE);
   }
   sh('mount --bind /run/b /run/b; mount -t tmpfs -o size=64m none /run/b/data');
-  return NAMES.map((name) => start(['ip', 'netns', 'exec', name, ...TIDEGATE, 'start'], name));
+  return NAMES.map((name) => start(['nsenter', `--net=/run/netns/${name}`, ...TIDEGATE, 'start'], name));
 }
 
 async function breakUplink(sites: readonly Started[]): Promise<void> {
@@ -131,13 +132,13 @@ async function fillDisk(): Promise<void> {
   await desk('pub -h 10.9.0.1 -t set/b -q 1 -l', `${'x'.repeat(2000)}\n`.repeat(1500));
   await untilStates('b degraded');
   assert.match(await desk('ctl --site b status'), /^0 .*degraded +store/s);
-  assert.match(await desk('sites rollout --only b --set log.level=info'), /^1 .*cannot be kept/s);
+  assert.match(await desk('sites rollout --set log.level=info'), /^1 .*b: failed.*cannot be kept.*2 pending/s);
 }
 
 /** The bridge reconnects with the whole backlog waiting, as it does after an outage. */
 async function answerBehindBacklog(): Promise<object> {
   sh(`ip netns exec router tc qdisc replace dev wan root tbf rate ${rate} burst 4k latency 300ms`);
-  const device = start(['ip', 'netns', 'exec', 'c', ...TIDEGATE, ...'pub -h 127.0.0.1 -t s/x -q 1 -l'.split(' ')]);
+  const device = start(['nsenter', '--net=/run/netns/c', ...TIDEGATE, ...'pub -h 127.0.0.1 -t s/x -q 1 -l'.split(' ')]);
   device.child.stdin?.end(`${'x'.repeat(Number(payloadBytes))}\n`.repeat(BACKLOG));
   assert.deepEqual(await once(device.child, 'exit'), [0, null]);
   const tookMs: number[] = [];

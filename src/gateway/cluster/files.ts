@@ -1,12 +1,11 @@
 // The files that move with the owner: kept changes, run-time accounts, SCRAM's secret and the history of realms. The
 // owner copies them to the database when they change; its successor writes them to its own disk before it starts.
-import { constants, existsSync } from 'node:fs';
-import { access } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { usableBook } from '../../auth/accounts/accounts.ts';
 import type { Log } from '../../base/log.ts';
 import type { Loaded } from '../../config/config.ts';
-import { keptPath, type LoadKept, readIfThere, replace } from '../kept.ts';
+import { checkWritable, keptPath, type LoadKept, readIfThere, replace } from '../kept.ts';
 import { authOptions, secretPath } from '../options.ts';
 import type { MovingState } from './role.ts';
 
@@ -80,9 +79,7 @@ export async function checkFiles(stored: StoredFiles, loaded: Loaded): Promise<s
       warnings.push(`${file} is not in force until this gateway takes over`);
     if (file === null || text === undefined) continue;
     if (name === 'accounts') await usableBook(text);
-    let folder = path.dirname(file);
-    while (!existsSync(folder)) folder = path.dirname(folder);
-    if (own !== text) await access(folder, constants.W_OK);
+    if (own !== text) await checkWritable(file);
   }
   return warnings;
 }
