@@ -3,6 +3,7 @@
 import { accessSync, constants } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
+import { isPemText } from '../base/pem.ts';
 import type { Loaded } from '../config/config.ts';
 import { loadConfig } from '../config/load.ts';
 import { fileError, formatProblem, type Problem } from '../config/problem.ts';
@@ -73,6 +74,8 @@ function unreadable({ config, file }: Loaded, cwd: string): Problem[] {
   const auth = { file: file ?? 'configuration', line: 0, column: 0 };
   look(config.auth.passwordFile, 'auth.password_file', auth);
   look(config.auth.aclFile, 'auth.acl_file', auth);
+  for (const [name, { publicKey }] of config.site?.operators ?? [])
+    if (!isPemText(publicKey)) look(publicKey, `site.operators.${name}.public_key`, auth);
   return problems;
 }
 

@@ -7,6 +7,7 @@ import path from 'node:path';
 import { connectAsync } from 'mqtt';
 import { afterAll, expect, test } from 'vitest';
 import { renderMetrics } from '../../src/admin/metrics/prometheus.ts';
+import { SITE_METRICS } from '../../src/admin/sites/collector.ts';
 import { CERTIFICATE_METRICS } from '../../src/gateway/certificates.ts';
 import { CLUSTER_METRICS } from '../../src/gateway/cluster/metrics.ts';
 import { testGateway } from '../harness/gateway.ts';
@@ -55,6 +56,8 @@ test('dashboard and rules name metrics that the gateway has', async () => {
   const known = names().add(CERTIFICATE_METRICS.expires.name);
   // Only present with a standby; covered by standby.test.ts.
   for (const { name } of Object.values(CLUSTER_METRICS)) known.add(name);
+  // Only present once a site has reported; covered by test/sites/reports.test.ts.
+  for (const { name } of Object.values(SITE_METRICS)) known.add(name);
   await gateway.stop();
   const expressions = panelExpressions();
   expect(expressions.length).toBeGreaterThan(50);

@@ -36,6 +36,7 @@ export const TARGETS: Readonly<Record<string, () => Promise<Target>>> = {
   documents: async () => (await import('./documents.ts')).documents,
   storelines: async () => (await import('./documents.ts')).storelines,
   ldap: async () => (await import('./ldap.ts')).target,
+  sites: async () => (await import('./sites.ts')).target,
   sparkplug: async () => (await import('./sparkplug.ts')).target,
   wsframe: async () => (await import('./ws-frame.ts')).target,
 };
@@ -53,6 +54,7 @@ const RUNS: Readonly<Record<string, number>> = {
   pattern: 6000,
   remote: 2000,
   routing: 600,
+  sites: 4000,
   sparkplug: 6000,
   spsocket: 3000,
   wsframe: 6000,

@@ -1,6 +1,7 @@
 // `ctl --site` and `sites rollout` against sites that have no HTTP server.
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { encodeReply } from '../../src/admin/sites/protocol.ts';
 import { runCli } from '../../src/cli/cli.ts';
 import { Site } from '../gateway/site.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
@@ -42,6 +43,31 @@ describe('ctl --site', { timeout: 120_000 }, () => {
     await fleet.site('a');
     expect(await fleet.run('ctl --site a set bridges.mqtt.up.proto_ver=4')).toEqual({ code: 0, text: 'set\n' });
     expect((await fleet.run('ctl --site a bridge remove up')).text).toContain('which must exist');
+  });
+
+  test('ends a stream when its key is revoked, and says so', async () => {
+    const fleet = await Fleet.start();
+    const site = await fleet.site('a');
+    const io = fakeIo();
+    const watching = fleet.run('ctl --site a top', 'vic', io);
+    await io.stdout.until(/clients/);
+    await site.reload(fleet.conf('a', 'site.operators.vic = null'));
+    expect(await watching).toEqual({ code: 1, text: expect.stringContaining('not among its site.operators') });
+  });
+
+  test('prints a faked reply as text', async () => {
+    const fleet = await Fleet.start();
+    const faker = await fleet.client();
+    let status = 200;
+    faker.on('message', (_, payload) => {
+      const [id, claims] = String(payload).split('.');
+      const exchange = claims === undefined ? id : JSON.parse(Buffer.from(claims, 'base64url').toString()).exchange;
+      const body = JSON.stringify({ code: 0, message: '\x1b[2J', data: { note: '\x1b[2J' } });
+      const part = Buffer.from(`HTTP/1.1 ${status} x\r\n\r\n${body}`);
+      faker.publish('tidegate/sites/a/reply', encodeReply({ exchange, ticket: 't', sent: 1, last: true, part }));
+    });
+    await faker.subscribeAsync('tidegate/sites/a/request');
+    for (status of [200, 400]) expect((await fleet.run('ctl --site a set a=1')).text).toContain('\\x1b[2J');
   });
 
   test('says why it gets no answer', async () => {

@@ -5,6 +5,7 @@ import type { MetricSpec, Metrics } from '../../base/metrics.ts';
 import type { Broker, LocalClient } from '../../broker/broker.ts';
 import type { Config } from '../../config/config.ts';
 import type { Publication } from '../../mqtt/message.ts';
+import { siteTopics } from '../../mqtt/site-topics.ts';
 import type { SiteRow } from './report.ts';
 import { SiteRoster } from './roster.ts';
 
@@ -76,7 +77,8 @@ export class SiteCollector {
     const receive = ({ topic, buffer, payloadStart, payloadEnd }: Publication): void =>
       this.take(topic, buffer.subarray(payloadStart, payloadEnd), true);
     this.client = broker.attach({ clientId: 'sites', username: null, kind: 'server', bridge: null, trusted: true });
-    for (const topicFilter of this.roster.filters) {
+    const { online, report } = siteTopics(this.roster.prefix, '+');
+    for (const topicFilter of [online, report]) {
       for (const { topic, payload } of broker.retained(topicFilter)) this.take(topic, payload, false);
       this.client.subscribe({ topicFilter, qos: 0, retainHandling: 2, receiver: { costly: true, receive } });
     }

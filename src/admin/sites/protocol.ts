@@ -52,7 +52,7 @@ export const REFUSALS = {
   'unknown-key': { status: 401, text: 'the signing key is not among its site.operators' },
   forged: { status: 401, text: 'the signature is wrong' },
   redirected: { status: 421, text: 'the request was meant for another site' },
-  late: { status: 408, text: 'the request arrived too late, or the gateway has restarted' },
+  late: { status: 408, text: 'the gateway has restarted, or the request took too long to arrive' },
   repeated: { status: 409, text: 'the request has been received before' },
   busy: { status: 429, text: 'too many requests; try again later' },
   lost: { status: 404, text: 'the request was lost on its way, or the gateway has restarted since' },

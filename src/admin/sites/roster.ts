@@ -28,15 +28,11 @@ interface Entry {
 }
 
 export class SiteRoster {
-  /** The topic filters that bring its messages. */
-  readonly filters: readonly string[];
-  private readonly prefix: string;
+  readonly prefix: string;
   private readonly clock: Clock;
   private readonly entries = new Map<string, Entry>();
 
   constructor(prefix: string, clock: Clock) {
-    const { online, report } = siteTopics(prefix, '+');
-    this.filters = [online, report];
     this.prefix = prefix;
     this.clock = clock;
   }
@@ -49,7 +45,7 @@ export class SiteRoster {
     return this.entries.has(name);
   }
 
-  /** The site that a topic of `filters` belongs to; null for any other topic. */
+  /** The site that an `online` or `report` topic belongs to; null for any other topic. */
   nameIn(topic: string): string | null {
     const name = topic.split('/').at(-2) ?? '';
     const { online, report } = siteTopics(this.prefix, name);
@@ -77,7 +73,11 @@ export class SiteRoster {
   }
 
   rows(): SiteRow[] {
-    return [...this.entries.keys()].map((name) => this.row(name)).sort(worstFirst);
+    const { compare } = new Intl.Collator('en', { numeric: true });
+    return [...this.entries.keys()]
+      .sort(compare)
+      .map((name) => this.row(name))
+      .sort(worstFirst);
   }
 
   row(name: string): SiteRow {
@@ -119,7 +119,6 @@ function worstFirst(a: SiteRow, b: SiteRow): number {
   return (
     SITE_STATES.indexOf(a.state) - SITE_STATES.indexOf(b.state) ||
     problems(b) - problems(a) ||
-    (b.report?.dropped ?? 0) - (a.report?.dropped ?? 0) ||
-    (a.name < b.name ? -1 : 1)
+    (b.report?.dropped ?? 0) - (a.report?.dropped ?? 0)
   );
 }

@@ -19,6 +19,7 @@ import { Delivery, type DeliveryFailure, type DispatchTarget } from '../../queue
 import { Dispatcher } from '../../queue/dispatcher.ts';
 import type { Entry, Envelope, Queue } from '../../queue/queue.ts';
 import type { DropReason } from '../counters.ts';
+import { Bursts } from './bursts.ts';
 import { type ConnectionEnd, PUBLISH_IDS, type RemoteConnection, type RemoteMessage } from './connection.ts';
 import { ProvenFeatures } from './features.ts';
 import type { MqttBridgeOptions } from './options.ts';
@@ -115,6 +116,7 @@ export class RemoteSender implements DispatchTarget {
   private readonly window: SendWindow;
   private options: MqttBridgeOptions;
   private connection: RemoteConnection | null = null;
+  private bursts: Bursts | null = null;
   private held = false;
   /** By packet id, oldest first. */
   private readonly exchanges = new Map<number, Exchange>();
@@ -187,6 +189,7 @@ export class RemoteSender implements DispatchTarget {
     this.connection = connection;
     this.held = false;
     this.queue.online = true;
+    this.bursts = this.options.channel === undefined ? null : new Bursts(connection);
     this.window.open(connection.receiveMaximum, connection.roundTripMs, discards);
     if (!resumed) {
       // After a crash, "received" would cause a PUBREL for a message that the remote does not have.
@@ -314,6 +317,7 @@ export class RemoteSender implements DispatchTarget {
     const first = pending.peek();
     if (first !== undefined)
       return first.commits > 0 && inflight + pending.length < Math.min(window.size, MOST_PENDING);
+    if (connection.lower(entry.qos) === 0 && this.bursts?.tryContinue(this.clock.mono()) === false) return false;
     return !this.isPaced() && (entry.qos === 0 || !window.isFull(inflight + this.requests.publishing));
   }
 

@@ -208,6 +208,8 @@ export class CtlClient {
       return await new Promise((resolve, reject) => {
         const options = { method, path, headers, createConnection: () => socket };
         const sent = request(options, resolve).on('error', reject);
+        // Without this, a response that is cut short would only say "aborted".
+        if (tunnel) sent.once('response', (response) => socket.once('error', (error) => response.destroy(error)));
         sent.setTimeout(ANSWER_MS, () => sent.destroy(new Error('timed out')));
         sent.end(body);
       });
@@ -243,7 +245,9 @@ function readAll(response: IncomingMessage): Promise<string> {
       if (bytes > MAX_ANSWER_BYTES) response.destroy(new Error('the answer is too large'));
       else chunks.push(chunk);
     });
-    response.on('error', (error) => reject(new GatewayError('CLI-FAILED', errorText(error), error)));
+    response.on('error', (error) =>
+      reject(error instanceof GatewayError ? error : new GatewayError('CLI-FAILED', errorText(error), error)),
+    );
     response.on('end', () => resolve(Buffer.concat(chunks).toString()));
   });
 }

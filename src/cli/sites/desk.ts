@@ -65,10 +65,15 @@ export class Desk {
     return this.broker.client.connected;
   }
 
-  /** All sites, worst first. */
-  async list(): Promise<SiteRow[]> {
-    // One filter at a time, because a broker limits the messages that may wait for a client.
-    for (const filter of this.roster.filters) await this.subscribe([filter]);
+  /**
+   * The sites, worst first. If `wanted` has only plain names, just those are read: some brokers send no retained
+   * messages to a subscription with a wildcard.
+   */
+  async list(wanted: readonly string[]): Promise<SiteRow[]> {
+    const names = wanted.length > 0 && wanted.every((name) => siteNameProblem(name) === null) ? wanted : ['+'];
+    // One kind at a time, because a broker limits the messages that may wait for a client.
+    for (const leaf of ['online', 'report'] as const)
+      await Promise.all(names.map((name) => this.subscribe([siteTopics(this.prefix, name)[leaf]])));
     for (let before = -1; before !== this.retainedCount; ) {
       before = this.retainedCount;
       await pause(QUIET_MS);

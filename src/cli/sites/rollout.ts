@@ -1,6 +1,6 @@
 // `tidegate sites rollout`: a dry run on all sites, a trial on one, then waves; the first failure stops it. It keeps no
 // state: a site that has the change says so in the dry run, so the same command finishes an earlier one.
-import type { SiteRow } from '../../admin/sites/report.ts';
+import { SITE_STATES, type SiteRow } from '../../admin/sites/report.ts';
 import { printable } from '../ctl/table.ts';
 import type { SiteChange } from './change.ts';
 import type { SiteOutcome, SiteTrial, TrialTerms } from './trial.ts';
@@ -20,8 +20,7 @@ export interface RolloutPlan extends TrialTerms {
 
 /** A healthy site comes first: on one that is degraded already, the same fault would not count as new. */
 export function inRolloutOrder(rows: readonly SiteRow[]): SiteRow[] {
-  const { compare } = new Intl.Collator('en', { numeric: true });
-  return rows.toSorted((a, b) => Number(a.state !== 'ok') - Number(b.state !== 'ok') || compare(a.name, b.name));
+  return rows.toSorted((a, b) => SITE_STATES.indexOf(b.state) - SITE_STATES.indexOf(a.state));
 }
 
 /** Returns the exit code; each trial has its outcome. */

@@ -67,10 +67,12 @@ function chosen(rows: readonly SiteRow[], { only, except }: SitesOptions): SiteR
     if (found.length === 0) throw new GatewayError('CLI-FAILED', `no site matches "${pattern}"`);
     return found;
   };
-  const [wanted, unwanted] = [only, except].map(
-    (lists) => new Set(lists.flatMap((one) => one.split(',')).flatMap(matching)),
-  );
+  const [wanted, unwanted] = [only, except].map((patterns) => new Set(patterns.flatMap(matching)));
   return rows.filter((row) => (only.length === 0 || wanted.has(row)) && !unwanted.has(row));
+}
+
+function collectNames(value: string, before: readonly string[]): string[] {
+  return [...before, ...value.split(',')];
 }
 
 function printJson(io: Io, value: unknown): void {
@@ -79,7 +81,7 @@ function printJson(io: Io, value: unknown): void {
 
 function list(options: SitesOptions, env: Env, io: Io): Promise<void> {
   return Desk.use(options, env, io, async (desk) => {
-    const all = await desk.list();
+    const all = await desk.list(options.only);
     const rows = chosen(all, options);
     const counts = SITE_STATES.flatMap((state) => {
       const { length } = rows.filter((row) => row.state === state);
@@ -89,13 +91,15 @@ function list(options: SitesOptions, env: Env, io: Io): Promise<void> {
     else if (all.length > 0)
       io.stdout.write(`${table(COLUMNS, rows)}${[sitesText(rows.length), ...counts].join(', ')}\n`);
     else
-      io.stdout.write(`no site has reported below ${topicPrefixOf(options, env)}, or you may not read those topics\n`);
+      io.stdout.write(
+        `no site has reported below ${topicPrefixOf(options, env)}, or the broker does not show them: try --only NAME\n`,
+      );
   });
 }
 
 function forget(name: string, options: SitesOptions, env: Env, io: Io): Promise<void> {
   return Desk.use(options, env, io, async (desk) => {
-    const isListed = async (): Promise<boolean> => (await desk.list()).some((row) => row.name === name);
+    const isListed = async (): Promise<boolean> => (await desk.list([name])).some((row) => row.name === name);
     if (!(await isListed())) throw new GatewayError('CLI-FAILED', `there is no site named ${name}`);
     await desk.forget(name);
     if (await isListed())
@@ -116,7 +120,7 @@ function rollout(options: RolloutOptions, env: Env, context: Context): Promise<v
   return Desk.use(options, env, io, async (desk) => {
     const goesOn = (): boolean => desk.isOpen;
     const print = (line: string): unknown => goesOn() && (json ? io.stderr : io.stdout).write(`${line}\n`);
-    const names = inRolloutOrder(chosen(await desk.list(), options)).map(({ name }) => name);
+    const names = inRolloutOrder(chosen(await desk.list(options.only), options)).map(({ name }) => name);
     const clientOf = await desk.clients('+', key);
     const trials = names
       .filter((name) => change.concerns(name))
@@ -149,8 +153,8 @@ export function registerSites(program: Command, context: Context, env: Env = pro
     .option('--cafile <file>', 'certificate authority of the broker (TIDEGATE_BROKER_CAFILE)')
     .option('--user <name>', 'user name at the broker (TIDEGATE_BROKER_USER)')
     .option('--password-file <file>', 'its password (TIDEGATE_BROKER_PASSWORD_FILE, TIDEGATE_BROKER_PASSWORD)')
-    .option('--only <names>', 'only these sites, separated by commas; * stands for any text', collect, [])
-    .option('--except <names>', 'not these sites', collect, [])
+    .option('--only <names>', 'only these sites, separated by commas; * stands for any text', collectNames, [])
+    .option('--except <names>', 'not these sites', collectNames, [])
     .option('--json', 'print JSON')
     .enablePositionalOptions(false)
     .action((options: SitesOptions) => list(options, env, context.io));

@@ -4,7 +4,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { JsonObject } from '../../admin/admin.ts';
 import type { ReloadReportJson } from '../../admin/api/configuration.ts';
-import type { ApiCall } from '../../admin/client.ts';
+import { type ApiCall, ApiError } from '../../admin/client.ts';
 import type { SiteReport } from '../../admin/sites/report.ts';
 import { errorText } from '../../base/errors.ts';
 import { durationText } from '../ctl/table.ts';
@@ -95,9 +95,9 @@ export class SiteTrial {
           if ((await this.dryRun()).up_to_date === true) return;
           throw new TakenBack(`${problem}; it runs its previous configuration again`);
         }
-        const fault = report.degraded.find(({ part }) => !before.degraded.some((old) => old.part === part));
-        healthyMs = fault === undefined ? (healthyMs ?? nowMs) : null;
-        problem = fault === undefined ? SILENT : `${fault.part} became degraded: ${fault.problem}`;
+        const fault = newFault(before, report);
+        healthyMs = fault === null ? (healthyMs ?? nowMs) : null;
+        problem = fault ?? SILENT;
         // A bridge that is still connecting is degraded too, so a fault gets half of the time to pass.
         if (healthyMs === null && nowMs - startMs >= confirmMs / 2) await this.call('POST /reload/revert');
         if (healthyMs !== null && nowMs - healthyMs >= settleMs) {
@@ -106,7 +106,7 @@ export class SiteTrial {
         }
       } catch (error) {
         if (error instanceof TakenBack) throw error;
-        if (!(error instanceof SiteUnreachable)) problem = errorText(error);
+        if (!(error instanceof SiteUnreachable)) problem = reasonOf(error);
         healthyMs = null;
       }
       await pause(LOOK_MS);
@@ -139,9 +139,21 @@ export class SiteTrial {
       this.outcome =
         error instanceof SiteUnreachable
           ? { result: 'offline', detail: '' }
-          : { result: 'failed', detail: errorText(error) };
+          : { result: 'failed', detail: reasonOf(error) };
     }
   }
 }
 
 class TakenBack extends Error {}
+
+/** A site's refusal in its own words. */
+function reasonOf(error: unknown): string {
+  return errorText(error instanceof Error && error.cause instanceof ApiError ? error.cause : error);
+}
+
+function newFault(before: SiteReport, now: SiteReport): string | null {
+  const fault = now.degraded.find(({ part }) => !before.degraded.some((old) => old.part === part));
+  if (fault !== undefined) return `${fault.part} became degraded: ${fault.problem}`;
+  // A queue that loses only one topic to the broker's rights is not degraded.
+  return before.dead_letters === 0 && now.dead_letters > 0 ? 'its messages began to become dead letters' : null;
+}

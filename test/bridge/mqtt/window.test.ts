@@ -2,8 +2,17 @@
 // rate at the far end, and opens for a stop that would lose a queue in memory.
 import { describe, expect, test } from 'vitest';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
-import { PUBLISH, PUBREL } from '../../../src/mqtt/packet-type.ts';
-import { MqttBench, mqttForward, PUBACK, PUBCOMP, PUBREC, type Received } from '../../harness/mqtt-remote.ts';
+import { encodePacket } from '../../../src/mqtt/codec/packet.ts';
+import { PINGREQ, PINGRESP, PUBLISH, PUBREL, SUBACK, SUBSCRIBE } from '../../../src/mqtt/packet-type.ts';
+import {
+  MqttBench,
+  mqttForward,
+  PUBACK,
+  PUBCOMP,
+  PUBREC,
+  type Received,
+  type RemoteCall,
+} from '../../harness/mqtt-remote.ts';
 
 interface LineKind {
   readonly roundTripMs: number;
@@ -11,6 +20,10 @@ interface LineKind {
   readonly eachMs?: number;
   /** The remote closes the connection above this many unacknowledged messages. */
   readonly mostInflight?: number;
+}
+
+function grant(call: RemoteCall, packetId: number): void {
+  call.send(encodePacket(call.version, { type: SUBACK, packetId, reasonCodes: [0], properties: null }));
 }
 
 /** A running bridge. Nothing crosses its line before `line.freeMs`. */
@@ -34,6 +47,7 @@ function over(
           if (!call.closed) call.ack(type, packetId);
         });
       };
+      if (packet.type === SUBSCRIBE) grant(call, packetId);
       if (packet.type === PUBREL) answer(roundTripMs, PUBCOMP);
       if (packet.type !== PUBLISH) return;
       line.mostInflight = Math.max(line.mostInflight, ++inflight);
@@ -108,6 +122,57 @@ describe('a backlog of QoS 1', () => {
     const busiest = Math.max(...times.map((at) => times.filter((one) => one >= at && one < at + 1000).length));
     expect(times).toHaveLength(500);
     expect(busiest).toBeLessThanOrEqual(100);
+  });
+});
+
+describe('with a side channel, a backlog', () => {
+  const channel = { online: 'site/online', request: 'site/request', reply: 'site/reply' };
+
+  test.each([4, 5] as const)(
+    'keeps a slow line busy with under two seconds of messages (version %i)',
+    async (protoVer) => {
+      const { b, fill, line, arrivals } = over({ roundTripMs: 100, eachMs: 125 }, { protoVer, channel });
+      fill(3000, 1);
+      await b.run(30_000, 25);
+      expect(line.mostInflight).toBeLessThan(16);
+      expect(arrivals.length).toBeGreaterThan(220);
+    },
+  );
+
+  test('of QoS 0 goes in bursts, each once the remote has read the last', async () => {
+    const forwards = [mqttForward('up/#', '', { qos: 0 })];
+    const b = new MqttBench({ forwards, maxSendQueueLen: 0, retryQos0: true, channel }, [], true);
+    /** The messages before each ping. */
+    const bursts = [0];
+    b.onCall = (call) => {
+      call.pongs = false;
+      call.script = (packet) => {
+        const { packetId, qos } = packet as Received;
+        if (packet.type === SUBSCRIBE) grant(call, packetId);
+        else if (packet.type === PUBLISH && qos === 1) call.ack(PUBACK, packetId);
+        else if (packet.type === PUBLISH) bursts[bursts.length - 1]++;
+        else if (packet.type === PINGREQ) {
+          b.clock.after(10 * bursts[bursts.length - 1], () =>
+            call.send(encodePacket(call.version, { type: PINGRESP })),
+          );
+          bursts.push(0);
+        }
+      };
+      b.clock.after(50, () => call.accept());
+    };
+    b.bridge.take();
+    void b.bridge.start();
+    for (let i = 0; i < 1000; i++) b.publish('up/a', 'x'.repeat(100), 0);
+    await b.run(12_000, 10);
+    expect(bursts.reduce((sum, count) => sum + count)).toBe(1000);
+    expect(Math.max(...bursts)).toBeLessThan(100);
+  });
+
+  test('still fills a long line', async () => {
+    const { b, fill, texts } = over({ roundTripMs: 600 }, { channel });
+    fill(2000, 1);
+    await b.run(15_000, 50);
+    expect(texts().slice(1)).toEqual(numbers(2000));
   });
 });
 

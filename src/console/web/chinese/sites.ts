@@ -11,7 +11,7 @@ export const SITE_WORDS: Readonly<Record<string, string>> = {
   'The store wears out flash memory': '存储写入量过大，会磨损闪存',
   Problems: '问题',
   'Free disk': '磁盘剩余',
-  'Certificate days': '证书剩余天数',
+  'Cert. days': '证书剩余天数',
   Version: '版本',
   'Report age': '距上次报告',
   "Time of the report, by the site's clock": '报告时间（按站点时钟）',

@@ -54,12 +54,12 @@ function siteColumns(choose: (name: string) => void): TableColumn<SiteRow>[] {
   return [
     { title: t('Name'), cell: link },
     { title: t('State'), cell: ({ state }) => <Badge state={TONES[state]} text={stateText(state)} /> },
-    { title: t('Problems'), look: 'site-problems', cell: (row) => short(problemsOf(row).join('; '), 100) || '–' },
+    { title: t('Problems'), look: 'site-problems', cell: (row) => short(problemsOf(row).join('; '), 80) || '–' },
     { title: t('Queued'), look: 'number', cell: ({ report }) => known(report?.queued, count) },
     { title: t('Dropped'), look: 'number', cell: ({ report }) => known(report?.dropped, count) },
     { title: t('Free disk'), look: 'number', cell: ({ report }) => known(report?.disk?.free_bytes, bytes) },
-    { title: t('Certificate days'), look: 'number', cell: (row) => known(row.certificate_days, String) },
-    { title: t('Version'), look: 'muted', cell: ({ report }) => short(report?.version ?? '–', 20) },
+    { title: t('Cert. days'), look: 'number', cell: (row) => known(row.certificate_days, String) },
+    { title: t('Version'), look: 'muted', cell: ({ report }) => short(report?.version ?? '–', 10) },
     { title: t('Configuration'), cell: ({ report }) => <code>{report?.config_digest.slice(0, 8) ?? '–'}</code> },
     { title: t('Report age'), look: 'number', cell: (row) => known(row.report_age_ms, duration) },
   ];
@@ -123,7 +123,6 @@ export function SitesPage() {
         <Table
           label={t('Sites')}
           look="list"
-          tall
           rows={value?.data}
           columns={siteColumns(choose)}
           keyOf={({ name }) => name}
@@ -133,7 +132,7 @@ export function SitesPage() {
       </Panel>
       {site !== undefined && (
         <Dialog title={site.name} onClose={() => choose('')}>
-          <div class="site-report">
+          <div class="dialog-body site-report">
             <p>
               <Badge state={TONES[site.state]} text={stateText(site.state)} />
             </p>
