@@ -92,7 +92,7 @@ function list(options: SitesOptions, env: Env, io: Io): Promise<void> {
       io.stdout.write(`${table(COLUMNS, rows)}${[sitesText(rows.length), ...counts].join(', ')}\n`);
     else
       io.stdout.write(
-        `no site has reported below ${topicPrefixOf(options, env)}, or the broker does not show them: try --only NAME\n`,
+        `no site has reported below ${topicPrefixOf(options, env)}, or the broker hides them: try --only NAME\n`,
       );
   });
 }

@@ -63,6 +63,8 @@ interface BlockOptions {
 type Unknown = 'error' | 'warn' | 'foreign';
 
 const GUARDS = /auth|acl|access|secur|user|passw|tls|ssl|cert/i;
+/** Releases without these sections accepted a user's own block of a similar name, such as `sizes`. */
+const LATER_SECTIONS: readonly string[] = ['site', 'sites'];
 
 function readFields<F extends BlockKeys>(
   fields: F,
@@ -95,8 +97,9 @@ function reportUnknown(
   unknown: Unknown,
 ): void {
   const close = sink.full && unknown !== 'foreign' ? null : nearest(key, known);
+  const isTypo = close !== null && !LATER_SECTIONS.includes(close);
   const stops =
-    unknown === 'error' || (unknown === 'foreign' && (close !== null || value.kind !== 'block' || GUARDS.test(key)));
+    unknown === 'error' || (unknown === 'foreign' && (isTypo || value.kind !== 'block' || GUARDS.test(key)));
   const message = close === null ? PHRASES.unknownKey : phrase('misspelledKey', { name: close });
   if (stops) sink.problem(at, joinPath(path, key), message);
   else sink.warn(at, joinPath(path, key), `${message}${close === null ? '; it has no effect' : ' It has no effect'}`);

@@ -43,5 +43,5 @@ export const SITES = block(
     topic_prefix: TOPIC_PREFIX,
     max_sites: int({ default: 10_000, min: 1, text: 'Maximum number of sites; reports of further ones are ignored.' }),
   },
-  { unknown: 'error', text: 'The reports that other gateways send to this one: docs/guides/sites.md.' },
+  { unknown: 'warn', text: 'The reports that other gateways send to this one: docs/guides/sites.md.' },
 );

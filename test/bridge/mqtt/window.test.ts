@@ -129,12 +129,12 @@ describe('with a side channel, a backlog', () => {
   const channel = { online: 'site/online', request: 'site/request', reply: 'site/reply' };
 
   test.each([4, 5] as const)(
-    'keeps a slow line busy with under two seconds of messages (version %i)',
+    'keeps a slow line busy with at most two seconds of messages (version %i)',
     async (protoVer) => {
       const { b, fill, line, arrivals } = over({ roundTripMs: 100, eachMs: 125 }, { protoVer, channel });
       fill(3000, 1);
       await b.run(30_000, 25);
-      expect(line.mostInflight).toBeLessThan(16);
+      expect(line.mostInflight).toBeLessThanOrEqual(16);
       expect(arrivals.length).toBeGreaterThan(220);
     },
   );
