@@ -19,7 +19,7 @@ export const LONG: readonly string[] = [
   'test/install/*.test.ts',
   'test/limits/{documents,floods,memory,time}.test.ts',
   'test/model/{model,mosquitto}.test.ts',
-  'test/model/chains/chains.test.ts',
+  'test/model/{chains/chains,publishers/publishers}.test.ts',
   'test/proxy/crowd.test.ts',
   'test/sites/{commands,hub,nat}.test.ts',
   'test/scripts/reproduce.test.ts',

@@ -125,7 +125,7 @@ export const MESSAGES = {
   'STO-FULL': 'the store accepts no new messages: max_size reached, disk nearly full, or the writer is behind',
   'STO-FAILED': 'the store cannot write; retrying',
   'STO-ROOM': 'the store accepts new messages again',
-  'STO-WEAR': 'the store writes enough to wear out an SD card or eMMC; the key in `change` reduces that',
+  'STO-WEAR': 'the gateway writes enough to wear out an SD card or eMMC; the key in `change` reduces that',
   'STO-BACKUP': 'a backup of the store has ended',
   'STO-LOST': 'changes could not be stored before shutdown',
   'MQB-STALLED': 'a bridge to a remote MQTT broker makes no progress',

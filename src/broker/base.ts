@@ -11,6 +11,7 @@ import type { Metrics } from '../base/metrics.ts';
 import { Slab } from '../base/slab.ts';
 import type { Turn } from '../base/turn.ts';
 import type { BlockPool } from '../base/writer.ts';
+import { SharedAckDelay } from '../mqtt/ack-delay.ts';
 import type { Message, Origin, Via } from '../mqtt/message.ts';
 import type { Qos, SubscriptionRequest } from '../mqtt/packet.ts';
 import { ADMINISTRATIVE_ACTION, NOT_AUTHORIZED } from '../mqtt/reason.ts';
@@ -391,6 +392,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
       ledger,
       pace: new Pace(() => clock.mono(), options.cpuMs),
       held: new Held(),
+      newConnections: new SharedAckDelay({ clock, journal }),
       caps,
       contests: new Contests(),
       policies: options.policies ?? null,

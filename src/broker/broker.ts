@@ -69,6 +69,8 @@ import type { SessionLimits } from './session/limits.ts';
 export interface ClientRules {
   /** Highest QoS of publishes and subscriptions; the global maximum also applies. */
   readonly maxQos: Qos;
+  /** always: acknowledgements may wait for ack_delay even if the publisher waits for them. Absent = auto. */
+  readonly delayAcks?: 'auto' | 'always';
   /** Whether a client may connect without a client id. */
   readonly allowEmptyClientId: boolean;
   /** Prefix of the ids assigned to such clients. */

@@ -105,18 +105,25 @@ export class ArchiveWiring {
           : {
               status: async () => {
                 const { topics, keepMs, maxSize } = this.config;
-                const sizes = await thread.ask('sizes', null).catch(() => null);
+                const sizes = await this.flushed(thread)
+                  .ask('sizes', null)
+                  .catch(() => null);
                 const missed = this.recorder?.missedMessages ?? 0;
                 return { topics, keepMs, maxSize, missed, problem: thread.problem, sizes };
               },
-              messages: (query) => thread.ask('messages', query),
-              topics: (filter, search, limit) => thread.ask('topics', { filter, search, limit }),
-              series: (query) => thread.ask('series', query),
+              messages: (query) => this.flushed(thread).ask('messages', query),
+              topics: (filter, search, limit) => this.flushed(thread).ask('topics', { filter, search, limit }),
+              series: (query) => this.flushed(thread).ask('series', query),
               replays: () => this.replays.map((replay) => replay.view()),
-              replay: (request, username) => this.replay(thread, request, username),
+              replay: (request, username) => this.replay(this.flushed(thread), request, username),
               stopReplay: (id) => this.stopReplay(id),
             },
     };
+  }
+
+  private flushed(archive: ArchiveThread): ArchiveThread {
+    this.recorder?.flush();
+    return archive;
   }
 
   private replay(archive: ArchiveThread, request: ReplayRequest, username: string): ReplayView | null {

@@ -2,8 +2,8 @@
 // codes, topics, messages. Knows no bytes (codec/) and no connections (transport/). Import from where a thing is made.
 //
 // Map (made by `make docs`):
+//   ack-delay.ts         When is PUBACK sent? This file decides how long it may wait
 //   arrival.ts           Converts an Arrival (how a client connected) to and from JSON
-//   cadence.ts           Decides from a publisher's timing how long its acknowledgements may wait
 //   client-id.ts         Client Identifiers that no client can have
 //   filter-receiver.ts   The receiver for one of several topic filters that may overlap
 //   message-property.ts  Validates message properties from REST, the library and hooks

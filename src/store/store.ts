@@ -30,7 +30,7 @@
 //   reads.ts     Reads of stored queues that wait for the writer thread
 //   stats.ts     Metrics of the durable store, shown in /metrics, REST, the console and `ctl store`
 //   time.ts      Continues the expiry clock across restarts by estimating the downtime
-//   wear.ts      How many bytes a day the store writes at its recent rate
+//   wear.ts      How many bytes a day the gateway writes at its recent rate
 //   writer.ts    What the journal needs of a back end
 // postgres/
 //   changes.ts     The net effect of one batch on the tables of PostgreSQL, as the arguments of one call of `apply`
@@ -192,7 +192,7 @@ export interface StoreBackup {
 export interface Journal extends QueueStore {
   /** Whether anything is persisted. If false, callers need not report changes or wait. */
   readonly durable: boolean;
-  /** Another gateway may continue from this store, so the wills of clean sessions are kept too. */
+  /** Another gateway may continue from this store, so the wills of clean sessions are stored before CONNACK. */
   readonly shared?: boolean;
   /** Opens, and reads all but the queued messages. Throws GatewayError STORE-OPEN, unless policy allows continuing. */
   load(): Promise<Restored>;

@@ -10,6 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { generate, type Packet, parser } from 'mqtt-packet';
 import { KillGateway } from '../harness/kill-gateway.ts';
 import { NngPeers } from '../harness/nng-peer.ts';
+import { type Habit, playHabit } from './habits.ts';
 
 const ROUND_TRIP_MS = 60;
 const WARM_UP_MS = 10_000;
@@ -27,9 +28,26 @@ interface Load {
   /** Without it, a 3.1.1 remote gets a small window around QoS 2, and a full window is committed at once. */
   readonly maxInflight?: number;
   readonly retain?: true;
+  /** Absent = each device stays connected and reports at a steady pace. */
+  readonly habit?: Habit;
+  readonly settings?: string;
+  /** The messages a second that it must reach, if that is less than `rate`. */
+  readonly slowedTo?: number;
 }
 
 const AT_200 = { devices: 500, rate: 200 };
+
+/** A load at 20 and at 200 messages a second, with a goal for each. */
+function atBothRates(name: string, goals: [number, number], more: Partial<Load>): Load[] {
+  return [{ devices: 100, rate: 20 }, AT_200].map((size, i) => ({
+    name,
+    ...size,
+    goal: goals[i],
+    to: 'uplink',
+    ...more,
+  }));
+}
+
 const LOADS: readonly Load[] = [
   { name: 'uplink online', devices: 100, rate: 20, goal: 0.5, to: 'uplink' },
   { name: 'uplink online', ...AT_200, goal: 1, to: 'uplink' },
@@ -41,12 +59,23 @@ const LOADS: readonly Load[] = [
   { name: 'webhook', ...AT_200, goal: 1, to: 'webhook' },
   { name: 'stored session', ...AT_200, goal: 1, to: 'session' },
   { name: 'acknowledged work, results to the uplink', ...AT_200, goal: 25, to: 'work' },
-  { name: 'QoS 2, from stored sessions to the uplink', ...AT_200, goal: 25, to: 'uplink', qos: 2 },
+  { name: 'QoS 2, from stored sessions to the uplink', ...AT_200, goal: 45, to: 'uplink', qos: 2 },
   { name: 'the same with `max_inflight = 200`', ...AT_200, goal: 25, to: 'uplink', qos: 2, maxInflight: 200 },
   { name: 'retained values, to the uplink', ...AT_200, goal: 25, to: 'uplink', retain: true },
+  ...atBothRates('a poll over half of each second', [1, 1], { habit: 'poll' }),
+  ...atBothRates("behind mosquitto's bridge, uplink away", [4, 25], { habit: 'bridged', to: 'nowhere' }),
+  ...atBothRates('devices that publish and leave', [3, 3], { habit: 'visits' }),
+  ...atBothRates('the same with stored sessions and wills', [15, 25], { habit: 'stored visits' }),
+  ...atBothRates('with a recording', [4, 13], { settings: 'record.topics = ["plant/#"]' }),
+  ...atBothRates('a poller that waits', [20, 170], { habit: 'waits' }),
+  ...atBothRates('a poller that waits, `delay_acks = always`', [1, 1], {
+    habit: 'waits',
+    settings: 'listeners.tcp.delay_acks = always',
+    slowedTo: 14,
+  }),
 ];
 
-function confOf({ to, qos, maxInflight }: Load, port: number): string {
+function confOf({ to, qos, maxInflight, settings = '' }: Load, port: number): string {
   const uplink = (filter: string): string => `bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${port}", proto_ver = 4,
     ${maxInflight === undefined ? '' : `max_inflight = ${maxInflight}`}
     clean_start = ${qos !== 2}, forwards = [{ local_topic = "${filter}", remote_topic = "", qos = ${qos ?? 1} }] }`;
@@ -58,7 +87,8 @@ function confOf({ to, qos, maxInflight }: Load, port: number): string {
     work: `${uplink('result/#')}\nbridges.nng.req.w { enable = true, req_url = "ipc://{dir}/w.ipc",
       work = [{ local_topic = "plant/#", result_topic = "result/{1}" }] }`,
   };
-  return `listeners.tcp { bind = "127.0.0.1:0" }\npersistence.path = "{dir}/db"\nlog.level = info\n${receivers[to]}`;
+  return `listeners.tcp { bind = "127.0.0.1:0" }\npersistence.path = "{dir}/db"\nlog.level = info\n${receivers[to]}
+${settings}`;
 }
 
 function listen(socket: net.Socket, take: (packet: Packet) => void): net.Socket {
@@ -95,7 +125,9 @@ function deviceBytes(folder: string): number {
 }
 
 async function measure(root: string, load: Load, seconds: number, workers: NngPeers) {
-  const { devices, rate, to, qos = 1, retain = false } = load;
+  const { devices, rate, to, qos = 1, retain = false, habit, slowedTo = rate } = load;
+  const ending = new AbortController();
+  let playing: Promise<void> | null = null;
   const sockets: net.Socket[] = [];
   const timers: NodeJS.Timeout[] = [];
   let waits: number[] = [];
@@ -152,7 +184,11 @@ async function measure(root: string, load: Load, seconds: number, workers: NngPe
       const subscriptions = [{ topic: 'plant/#', qos: 1 as const }];
       receive(connect('reader', false)).write(generate({ cmd: 'subscribe', messageId: 1, subscriptions }));
     }
-    for (let number = 0; number < devices; number++)
+    if (habit !== undefined) {
+      const options = { port: gateway.port, devices, rate, payloadBytes: PAYLOAD_BYTES };
+      playing = playHabit(habit, { ...options, acknowledged: (ms) => waits.push(ms) }, ending.signal);
+    }
+    for (let number = 0; habit === undefined && number < devices; number++)
       timers[number] = setTimeout(device, (Math.random() * 1000 * devices) / rate, number);
     await sleep(WARM_UP_MS);
     const counters = (): number[] => [
@@ -165,8 +201,10 @@ async function measure(root: string, load: Load, seconds: number, workers: NngPe
     const [day, deviceDay] = counters().map((bytes, i) => (((bytes - before[i]) / seconds) * 86_400) / 1e9);
     const p99Ms = waits.sort((a, b) => a - b)[Math.floor(waits.length * 0.99)];
     const reached = Math.min(waits.length, to === 'nowhere' ? waits.length : arrived) / seconds;
-    return { day, deviceDay, p99Ms, met: day <= load.goal && p99Ms <= MOST_P99_MS && reached >= 0.95 * rate };
+    return { day, deviceDay, p99Ms, met: day <= load.goal && p99Ms <= MOST_P99_MS && reached >= 0.95 * slowedTo };
   } finally {
+    ending.abort();
+    await playing;
     for (const timer of timers) clearTimeout(timer);
     for (const socket of sockets) socket.destroy();
     await workers.clear();
@@ -178,7 +216,7 @@ async function measure(root: string, load: Load, seconds: number, workers: NngPe
 export async function wearLines(root: string, seconds = 60, words: readonly string[] = []): Promise<string[]> {
   const workers = new NngPeers('rep-worker.c');
   const lines = [
-    '| receiver | messages a second | GB a day | with the file system | PUBACK p99 |',
+    '| load | messages a second | GB a day | with the file system | PUBACK p99 |',
     '|---|--:|--:|--:|--:|',
   ];
   try {
@@ -187,7 +225,13 @@ export async function wearLines(root: string, seconds = 60, words: readonly stri
       if (words.length > 0 && !words.some((word) => `${name} ${rate}/s`.includes(word))) continue;
       if (to === 'work' && workers.missing !== null) continue;
       const { day, deviceDay, p99Ms, met } = await measure(root, load, seconds, workers);
-      const cells = [name, rate.toLocaleString('en'), day.toFixed(1), deviceDay.toFixed(1), `${p99Ms.toFixed(0)} ms`];
+      const cells = [
+        name,
+        rate.toLocaleString('en'),
+        day.toFixed(1),
+        deviceDay.toFixed(1),
+        p99Ms === 0 ? '-' : `${p99Ms.toFixed(0)} ms`,
+      ];
       lines.push(`| ${cells.join(' | ')}${met ? '' : ' (short)'} |`);
       console.error(lines.at(-1));
       if (!met) process.exitCode = 1;

@@ -8,6 +8,7 @@ import { Metrics } from '../../src/base/metrics.ts';
 import { Turn } from '../../src/base/turn.ts';
 import { BlockPool } from '../../src/base/writer.ts';
 import type { EngineOptions } from '../../src/broker/base.ts';
+import type { ClientRules } from '../../src/broker/broker.ts';
 import { NativeBroker } from '../../src/broker/native/engine.ts';
 import type { Policies, Quotas } from '../../src/broker/policy/policy.ts';
 import type { SessionLimits } from '../../src/broker/session/session.ts';
@@ -64,6 +65,8 @@ export interface RoomOptions {
   readonly absentees?: Absentees;
   /** Real permissions by listener; overrides all of the above. */
   readonly control?: AccessControl;
+  /** The rules of every listener. */
+  readonly rules?: ClientRules;
   readonly sysIntervalMs?: number;
   readonly clock?: FakeClock;
   readonly policies?: Policies | null;
@@ -117,10 +120,12 @@ export class Room {
   /** Reads of stored queues that have been started and finished. */
   readonly reads = { started: 0, finished: 0 };
   private readonly access: Access;
+  private readonly rules: ClientRules | undefined;
   private readonly control: AccessControl | null;
 
   constructor(options: RoomOptions) {
     this.clock = options.clock ?? new FakeClock();
+    this.rules = options.rules;
     this.control = options.control ?? null;
     this.authorizer = {
       version: 1,
@@ -185,7 +190,7 @@ export class Room {
 
   accept(connection: Connection, listener = 'test'): void {
     const access = (): Access => this.control?.access(listener) ?? this.access;
-    this.broker.accept(connection, { name: listener, connectTimeoutMs: 10_000, access });
+    this.broker.accept(connection, { name: listener, connectTimeoutMs: 10_000, access, rules: this.rules });
   }
 
   /** A connection whose CONNECT has been answered with success. */

@@ -166,18 +166,14 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
     expect(held).toHaveLength(1);
   }, 60_000);
 
-  test.each([
-    { uptime_ms: 60_000, wears_flash: false, note: /1 KB written so far/ },
-    { uptime_ms: 60_000, wears_flash: true, note: /writes .* a day/ },
-    { uptime_ms: 700_000, wears_flash: false, note: /writes .* a day/ },
-  ])('the disk after $uptime_ms ms shows $note', async ({ uptime_ms, wears_flash, note }) => {
+  test('the disk shows the daily writes from the first minute on', async () => {
     const page = await console('Overview');
-    const store = { enable: true, state: 'ok', written_bytes: 1024, written_bytes_per_day: 5e6, wears_flash };
+    const store = { enable: true, state: 'ok', written_bytes: 1024, written_bytes_per_day: 5e6 };
     const latency = { bounds: [], counts: [] };
-    const body = `event: stats\ndata: ${JSON.stringify({ time: Date.now(), uptime_ms, latency, store })}\n\n`;
+    const body = `event: stats\ndata: ${JSON.stringify({ time: Date.now(), uptime_ms: 60_000, latency, store })}\n\n`;
     await page.route(/\/events\?/, (route) => route.fulfill({ contentType: 'text/event-stream', body }));
     await page.reload();
-    await expect.poll(() => page.locator('.tile', { hasText: 'Disk' }).textContent()).toMatch(note);
+    await expect.poll(() => page.locator('.tile', { hasText: 'Disk' }).textContent()).toMatch(/writes .* a day/);
   });
 
   test('recorded messages are listed, drawn, and published again', async () => {

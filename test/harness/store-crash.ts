@@ -46,11 +46,16 @@ function pseudoRandom(seed: number): () => number {
   };
 }
 
+let untilKill = 1 + ((round * 37) % 200);
+
 function waitFor(line: string): void {
   const hold = new Hold();
   journal.barrier(hold);
   hold.whenDone((code) => {
-    if (code === 0) say(line);
+    if (code !== 0) return;
+    say(line);
+    // The last session never acknowledges, so only a commit releases its messages.
+    if (line.startsWith(`a ${SESSIONS - 1} `) && --untilKill === 0) process.stdout.write('kill me\n');
   });
 }
 
@@ -136,5 +141,4 @@ function step(): void {
   else setImmediate(step);
 }
 
-process.stdout.write('ready\n');
 step();

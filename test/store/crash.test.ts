@@ -56,15 +56,15 @@ class Said {
   }
 }
 
-/** Runs the program until it is killed `afterMs` after it is ready. */
-function killed(program: string, args: string[], afterMs: number): Promise<void> {
+/** Runs the program and kills it when it says that enough has been committed. */
+function killed(program: string, args: string[]): Promise<void> {
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, [program, ...args], { stdio: ['ignore', 'pipe', 'pipe'] });
     let errors = '';
     child.stderr.on('data', (chunk: Buffer) => {
       errors += chunk;
     });
-    child.stdout.once('data', () => setTimeout(() => child.kill('SIGKILL'), afterMs));
+    child.stdout.once('data', () => child.kill('SIGKILL'));
     child.once('close', (_code, signal) => {
       if (signal === 'SIGKILL') resolve();
       else reject(new Error(`ended by itself: ${errors}`));
@@ -73,8 +73,7 @@ function killed(program: string, args: string[], afterMs: number): Promise<void>
 }
 
 function check(restored: Whole, said: Said): void {
-  // The sessions are written before the first message, all at once.
-  if (said.acknowledged.size > 0) expect(restored.sessions).toHaveLength(SESSIONS);
+  expect(restored.sessions).toHaveLength(SESSIONS);
   for (const { session, queue, inbound } of restored.sessions) {
     const id = session.clientId.slice(1);
     const present = new Set(queue.map((m) => m.sequence));
@@ -119,7 +118,7 @@ test(`nothing acknowledged is lost and order is kept over ${ROUNDS} kills`, {
     }
     mkdirSync(dirname(path), { recursive: true });
     const lines = `${path}.said`;
-    await killed(program, [path, writerBundle().href, `${round}`, lines], 20 + ((round * 37) % 200));
+    await killed(program, [path, writerBundle().href, `${round}`, lines]);
     for (const line of readFileSync(lines, 'utf8').split('\n').slice(0, -1)) said.line(line);
     rmSync(lines);
     const { journal } = testJournal(path, { onCorrupt: 'stop' });

@@ -3,8 +3,9 @@ import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } 
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import type { Fields } from '../../src/base/log.ts';
+import type { Fields, Log } from '../../src/base/log.ts';
 import { flashUnder } from '../../src/cli/doctor/flash.ts';
+import type { Origin } from '../../src/mqtt/message.ts';
 import { Wear } from '../../src/store/journal/wear.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { message, queued, session, settled, storePath, testJournal } from '../harness/journal.ts';
@@ -13,40 +14,60 @@ describe('the rate', () => {
   function writing() {
     const clock = new FakeClock();
     const warnings: (Fields | undefined)[] = [];
-    const wear = new Wear(clock, (_level, _id, fields) => warnings.push(fields));
-    let total = 5_000_000;
-    wear.written(total, 'key');
-    const write = (seconds: number, bytesASecond: number, atOnce = false): void => {
+    const total = { store: 0, others: 0 };
+    const log: Log = (_level, _id, fields) => warnings.push(fields);
+    const wear = new Wear({ clock, log, sync: 'ack' }, () => total.store + total.others);
+    const write = (seconds: number, store: number, others = 0, waiters: (Origin | null)[] = [null]): void => {
       for (let i = 0; i < seconds; i++) {
         clock.advance(1000);
-        wear.committing(atOnce);
-        total += bytesASecond;
-        wear.written(total, 'key');
+        for (const origin of waiters) wear.committing(origin);
+        total.store += store;
+        total.others += others;
+        wear.written(total.store);
       }
     };
-    return { clock, wear, warnings, write };
+    wear.start();
+    write(5, 5_000_000, 5_000_000);
+    expect(wear.bytesADay).toBe(0);
+    write(5, 0);
+    return { wear, warnings, write };
   }
 
-  test('is that of the last ten minutes, without what the start wrote', () => {
-    const { clock, wear, warnings, write } = writing();
-    write(60, 100_000);
+  function client(clientId: string): Origin {
+    const arrival = { listener: 'tcp.plant', remoteAddress: '', claims: null };
+    return { kind: 'client', clientId, username: null, bridge: null, arrival };
+  }
+
+  test('is that of all files in the last ten minutes, without what the start wrote', () => {
+    const { wear, warnings, write } = writing();
+    write(60, 70_000, 30_000);
     expect(wear.bytesADay).toBe(8.64e9);
     write(610, 1000);
     expect(wear.bytesADay).toBe(86.4e6);
-    clock.advance(610_000);
+    write(610, 0);
     expect(wear.bytesADay).toBe(0);
     expect(warnings).toEqual([]);
   });
 
   test.each([
-    { atOnce: false, change: 'key' },
-    { atOnce: true, change: 'persistence.sync' },
-  ])('causes one warning that names $change', ({ atOnce, change }) => {
+    { others: 0, waiters: [null, null, client('a')], cause: { change: 'persistence.ack_delay' } },
+    { others: 900_000, waiters: [null], cause: { change: 'record.topics or log.level' } },
+    {
+      others: 0,
+      waiters: ['a', 'b', 'b'].map(client),
+      cause: { change: 'listeners.tcp.plant.delay_acks', clients: 'b, a' },
+    },
+    {
+      others: 0,
+      waiters: [{ ...client('rest'), kind: 'api' as const }],
+      cause: { change: 'persistence.sync', clients: 'rest' },
+    },
+  ])('causes one warning that names $cause.change', ({ others, waiters, cause }) => {
     const { warnings, write } = writing();
-    write(29, 1_000_000, atOnce);
+    write(19, 1_000_000 - others, others, waiters);
     expect(warnings).toEqual([]);
-    write(3600, 1_000_000, atOnce);
-    expect(warnings).toEqual([{ gbADay: 86, change }]);
+    write(3600, 1_000_000 - others, others, waiters);
+    expect(warnings).toEqual([{ gbADay: 86, ...cause }]);
   });
 });
 

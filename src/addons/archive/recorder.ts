@@ -1,5 +1,5 @@
-// Records messages published on the topics of `record`. A broker receiver that passes batches to the archive a few
-// times a second. Built by gateway/archive.ts. Never applies back-pressure: if the archive falls behind, messages are
+// Records messages published on the topics of `record`. A broker receiver that passes batches to the archive every
+// two seconds. Built by gateway/archive.ts. Never applies back-pressure: if the archive falls behind, messages are
 // buffered up to a byte limit; beyond it they are counted as missed and logged.
 import { type Clock, type Timer, within } from '../../base/clock.ts';
 import type { Ledger } from '../../base/ledger.ts';
@@ -10,7 +10,8 @@ import { FilterReceiver } from '../../mqtt/filter-receiver.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Archive, RecordBatch } from './protocol.ts';
 
-const FLUSH_MS = 250;
+/** Each write wears flash memory by several pages of every index, however few messages it has. */
+const FLUSH_MS = 2000;
 /** A batch this large is flushed immediately. */
 const BATCH_BYTES = 1 << 20;
 const BATCH_MESSAGES = 5000;
@@ -165,7 +166,8 @@ export class Recorder {
     this.warn('error', 'REC-MISSED', { missed: this.missed.value });
   }
 
-  private flush(): void {
+  /** Passes the waiting messages to the archive, so that the next query finds them. */
+  flush(): void {
     if (this.gathering.count > 0) {
       this.queue.push(this.gathering);
       this.gathering = new Gathering();

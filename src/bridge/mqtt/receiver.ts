@@ -7,7 +7,7 @@ import { ProtocolError } from '../../base/errors.ts';
 import { InOrder, type Settled } from '../../base/in-order.ts';
 import { Fifo } from '../../base/queue.ts';
 import type { Turn } from '../../base/turn.ts';
-import { Cadence } from '../../mqtt/cadence.ts';
+import { AckDelay } from '../../mqtt/ack-delay.ts';
 import { type Hold, type Message, Publication } from '../../mqtt/message.ts';
 import type { Deferred } from '../../mqtt/outcome.ts';
 import type { AckPacket } from '../../mqtt/packet.ts';
@@ -75,7 +75,7 @@ export class RemoteReceiver {
   private readonly aliases: string[] = [];
   private readonly pending = new InOrder<Pending>((one) => this.write(one.type, one.packetId, one.reasonCode));
   private readonly postponed = new Fifo<Postponed>();
-  private readonly cadence: Cadence;
+  private readonly delay: AckDelay;
   private postponedBytes = 0;
   private timer: Timer | null = null;
   private paused = false;
@@ -96,17 +96,12 @@ export class RemoteReceiver {
     this.parts = parts;
     this.session = session;
     this.inbound = inbound;
-    this.cadence = new Cadence(parts.clock, this);
+    this.delay = new AckDelay({ clock: parts.clock, journal: session.journal }, connection.roundTripMs);
   }
 
   /** Messages that are accepted and not yet acknowledged. */
   get unanswered(): number {
     return this.pending.length;
-  }
-
-  /** The remote cannot go on until they are acknowledged. */
-  hurry(): void {
-    this.session.journal.hurry();
   }
 
   /** Throws ProtocolError on an invalid alias or topic. */
@@ -125,7 +120,9 @@ export class RemoteReceiver {
     let takers: Takers | null = null;
     if (identifiers !== null && identifiers.length > 1)
       takers = qos === 2 ? this.session.takersOf(packetId, publication.dup) : new Map();
-    if (qos > 0 && this.session.journal.ackDelayMs > 0) publication.delayMs = this.cadence.published();
+    // At QoS 2, PUBREC and PUBCOMP each get half of the delay.
+    if (qos > 0 && this.session.journal.ackDelayMs > 0)
+      publication.delayMs = this.delay.published(this.unanswered) / qos;
     const behind = qos > 0 && this.postponed.length > 0;
     const later = behind ? null : this.offer(publication, identifiers, takers, refusal);
     if (later === null && !behind) return;
@@ -143,7 +140,7 @@ export class RemoteReceiver {
 
   /** Handles PUBREL. */
   released(packetId: number): void {
-    this.answer(PUBCOMP, packetId, 0, this.session.released(packetId, this.cadence.delayMs));
+    this.answer(PUBCOMP, packetId, 0, this.session.released(packetId, this.delay.delayMs / 2));
   }
 
   /**
@@ -255,7 +252,7 @@ export class RemoteReceiver {
     hold?.whenDone((code) => {
       if (code < 0x80) {
         this.pending.settle(pending);
-        this.cadence.answered();
+        this.delay.answered();
         this.progress();
         return;
       }
@@ -283,7 +280,8 @@ export class RemoteReceiver {
   }
 
   private throttle(): void {
-    if (this.cadence.delayMs > 0 && (this.full || this.unanswered === this.options.maxRecvQueueLen)) this.hurry();
+    if (this.delay.delayMs > 0 && (this.full || this.unanswered === this.options.maxRecvQueueLen))
+      this.session.journal.hurry();
     if (this.full) this.pause(true);
   }
 

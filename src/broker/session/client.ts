@@ -211,8 +211,9 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     // Detach from the session now, so that a failure during the commit does not count as a lost connection.
     this.finish(!afterCommit);
     if (!afterCommit) return;
-    const hold = new Hold();
+    const hold = new Hold(this.core.newConnections.delayMs);
     this.core.journal.barrierAll(hold);
+    this.core.newConnections.add(hold);
     hold.whenDone(() => this.connection.end());
   }
 

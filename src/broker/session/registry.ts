@@ -3,7 +3,8 @@
 import type { Access, Identity } from '../../auth/auth.ts';
 import type { Version } from '../../mqtt/packet.ts';
 import { isShared } from '../../mqtt/topic.ts';
-import type { RestoredSession, StoredSession, StoredSubscription } from '../../store/store.ts';
+import type { RestoredSession, StoredSession, StoredSubscription, StoredWill } from '../../store/store.ts';
+import { CleanWills } from './clean-wills.ts';
 import { capExpiry, NEVER } from './limits.ts';
 import { isOwner, sameArrival } from './origin.ts';
 import { enterScopes, leaveScopes } from './quotas.ts';
@@ -15,14 +16,14 @@ import { Wills } from './wills.ts';
 
 export class Registry {
   private readonly sessions = new Map<string, Session>();
-  /** Clean sessions that are stored only for their will. */
-  private readonly lodged = new Set<Session>();
+  private readonly cleanWills: CleanWills;
   private readonly core: Core;
   readonly wills: Wills;
 
   constructor(core: Core) {
     this.core = core;
     this.wills = new Wills(core, (session) => this.weigh(session));
+    this.cleanWills = new CleanWills(core, this.wills, (session) => this.tell(session, 0));
   }
 
   /** Begins shutdown: wills of stored sessions are no longer sent. */
@@ -85,7 +86,8 @@ export class Registry {
     session.outbox.resumable = resumable;
     const { journal } = this.core;
     const durable = resumable && journal.durable;
-    const wasLodged = this.dislodge(session);
+    this.cleanWills.arrived(session);
+    const hadCleanWill = this.cleanWills.forget(session);
     if (durable) {
       const first = !session.outbox.durable;
       session.outbox.durable = true;
@@ -98,29 +100,10 @@ export class Registry {
     } else if (session.outbox.durable) {
       session.outbox.durable = false;
       journal.sessionDelete(session.clientId);
-      this.lodge(session);
+      this.cleanWills.keep(session);
       return true;
     }
-    return durable || this.lodge(session) || wasLodged;
-  }
-
-  /**
-   * Stores a clean session's will for the gateway that would take over. It finds a session that has expired, and sends
-   * the will before clients connect. Returns false if there is nothing to store.
-   */
-  private lodge(session: Session): boolean {
-    if (this.core.journal.shared !== true || session.will === null) return false;
-    this.lodged.add(session);
-    this.tell(session, 0);
-    this.wills.keep(session, session.will);
-    return true;
-  }
-
-  /** The deletion waits for the copies of a will that has just been sent. */
-  private dislodge(session: Session): boolean {
-    if (!this.lodged.delete(session)) return false;
-    this.core.journal.sessionDelete(session.clientId, true);
-    return true;
+    return durable || this.cleanWills.keep(session) || hadCleanWill;
   }
 
   /**
@@ -169,7 +152,7 @@ export class Registry {
     const handedOver = session.outbox.end();
     if (session.outbox.durable) this.core.journal.sessionDelete(session.clientId, handedOver);
     session.outbox.durable = false;
-    this.dislodge(session);
+    this.cleanWills.forget(session);
     if (this.sessions.get(session.clientId) === session) this.sessions.delete(session.clientId);
     if (why === 'expired') {
       this.core.stats.expiredSessions++;
@@ -186,14 +169,10 @@ export class Registry {
 
   /** Takes over what the journal has kept; nothing comes due before resume(). */
   restore(restored: readonly RestoredSession[]): void {
-    const { absentees } = this.core;
     // Restore all sessions first, so that wills and shared subscription messages reach all their receivers.
-    for (const { session: stored, subscriptions, queue, inbound } of restored) {
-      const identity = absentees.current(storedIdentity(stored));
-      const session = new Session(this.core, identity, stored.version, false);
-      session.listener = identity.listener;
-      session.mount = this.core.policies?.of(identity)?.mount ?? '';
-      session.setAccess(() => absentees.access(session.identity));
+    for (const { session: stored, subscriptions, queue, inbound, will } of restored) {
+      if (this.isCleanWill(stored, will)) continue;
+      const session = this.absentSession(stored);
       session.expiryInterval = stored.expiryInterval;
       enterScopes(this.core, session);
       session.outbox.resumable = true;
@@ -211,6 +190,10 @@ export class Registry {
   resume(restored: readonly RestoredSession[]): void {
     const now = this.core.clock.steady();
     for (const { session: stored, will } of restored) {
+      if (this.isCleanWill(stored, will)) {
+        this.cleanWills.restore(this.absentSession(stored), will as StoredWill);
+        continue;
+      }
       const session = this.sessions.get(stored.clientId);
       if (session === undefined) continue;
       // For a session that was connected when the gateway died, expiry starts now.
@@ -238,6 +221,7 @@ export class Registry {
     }
     const session = new Session(this.core, nobody(clientId), 5, false);
     session.setAccess(access);
+    this.cleanWills.arrived(session);
     session.unclaimed = true;
     session.expiryInterval = capExpiry(this.core.limits, NEVER);
     session.outbox.resumable = true;
@@ -263,6 +247,21 @@ export class Registry {
       session.expiryTimer = null;
     }
     this.wills.stop();
+    this.cleanWills.stop();
+  }
+
+  private isCleanWill({ expiryInterval }: StoredSession, will: StoredWill | null): boolean {
+    return expiryInterval === 0 && will !== null && this.core.journal.shared !== true;
+  }
+
+  private absentSession(stored: StoredSession): Session {
+    const { absentees, policies } = this.core;
+    const identity = absentees.current(storedIdentity(stored));
+    const session = new Session(this.core, identity, stored.version, false);
+    session.listener = identity.listener;
+    session.mount = policies?.of(identity)?.mount ?? '';
+    session.setAccess(() => absentees.access(session.identity));
+    return session;
   }
 
   private expiresAt(session: Session): number {

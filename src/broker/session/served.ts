@@ -92,8 +92,8 @@ export class Served {
     const { identity } = session;
     const { listener } = client;
     const access = (): Access => listener.access();
-    const maxQos = listener.rules?.maxQos ?? 2;
-    this.inbound = new Inbound({ core, session, identity, access, acks, exchanges, version, maxQos, granted });
+    const rules = { maxQos: listener.rules?.maxQos ?? 2, alwaysDelays: listener.rules?.delayAcks === 'always' };
+    this.inbound = new Inbound({ core, session, identity, access, acks, exchanges, version, ...rules, granted });
   }
 
   /** The handler for this client's publishes under the current quotas. */
@@ -153,6 +153,7 @@ export class Served {
         this.ack(buffer, frame);
         return;
       case SUBSCRIBE:
+        this.acks.heard();
         this.subscribe(decodePacket(version, buffer, frame) as SubscribePacket);
         return;
       case UNSUBSCRIBE: {

@@ -5,24 +5,25 @@
 //                 \-> refused: CONNACK, close       \-> ProtocolError: (5.0) DISCONNECT, will, close
 //
 // Map (made by `make docs`):
-//   budget.ts    The memory budget for all clients' unsent output and queues
-//   caps.ts      Counts and logs refusals caused by global limits
-//   client.ts    One MQTT connection: dispatches each packet to its current phase
-//   intake.ts    The read buffer shared by all connections of a broker
-//   limits.ts    The configured limits that sessions obey
-//   origin.ts    The client identity stored with messages and sessions, for offline authorization
-//   pace.ts      Shares event loop time fairly: a client that has used its slice waits behind the others
-//   peer.ts      The connection interfaces for the rest of session/
-//   quotas.ts    The quota scopes that a session counts towards (policy/policy.ts)
-//   reader.ts    Splits a connection's input into packets, in order
-//   registry.ts  A broker's sessions by client id: opening, disconnect handling and expiry
-//   served.ts    An admitted client's state: session, pending acknowledgements and packet handlers
-//   slices.ts    Runs a packet's many work steps in time slices, yielding to other clients in between
-//   stall.ts     Handles a client that does not read its output
-//   state.ts     One session: the MQTT state of a client id, connected or not
-//   verdicts.ts  Per-client caches of authorizer verdicts, which replace rule evaluation with a lookup
-//   weight.ts    Memory estimates for sessions and connections, and their limits
-//   wills.ts     Wills from disconnect until published or cancelled: delay, authorization, persistence
+//   budget.ts       The memory budget for all clients' unsent output and queues
+//   caps.ts         Counts and logs refusals caused by global limits
+//   clean-wills.ts  Keeps the wills of sessions that are not stored through a crash
+//   client.ts       One MQTT connection: dispatches each packet to its current phase
+//   intake.ts       The read buffer shared by all connections of a broker
+//   limits.ts       The configured limits that sessions obey
+//   origin.ts       The client identity stored with messages and sessions, for offline authorization
+//   pace.ts         Shares event loop time fairly: a client that has used its slice waits behind the others
+//   peer.ts         The connection interfaces for the rest of session/
+//   quotas.ts       The quota scopes that a session counts towards (policy/policy.ts)
+//   reader.ts       Splits a connection's input into packets, in order
+//   registry.ts     A broker's sessions by client id: opening, disconnect handling and expiry
+//   served.ts       An admitted client's state: session, pending acknowledgements and packet handlers
+//   slices.ts       Runs a packet's many work steps in time slices, yielding to other clients in between
+//   stall.ts        Handles a client that does not read its output
+//   state.ts        One session: the MQTT state of a client id, connected or not
+//   verdicts.ts     Per-client caches of authorizer verdicts, which replace rule evaluation with a lookup
+//   weight.ts       Memory estimates for sessions and connections, and their limits
+//   wills.ts        Wills from disconnect until published or cancelled: delay, authorization, persistence
 // connect/
 //   checks.ts        CONNECT checks that run before any takeover; each returns a refusal or null
 //   connack.ts       Encodes CONNACK for accepted and refused clients
@@ -58,6 +59,7 @@ import type { Log } from '../../base/log.ts';
 import type { Slab } from '../../base/slab.ts';
 import type { Turn } from '../../base/turn.ts';
 import type { BlockPool } from '../../base/writer.ts';
+import type { SharedAckDelay } from '../../mqtt/ack-delay.ts';
 import type { Journal } from '../../store/store.ts';
 import type { Admitter } from '../admission/admission.ts';
 import type { BrokerEvent } from '../broker.ts';
@@ -159,6 +161,8 @@ export interface Core {
   readonly pace: Pace;
   /** Memory of publishes with pending acknowledgements. */
   readonly held: Held;
+  /** How long the first messages of connections, and the CONNACKs of stored sessions, may wait for a commit. */
+  readonly newConnections: SharedAckDelay;
   /** Counts refusals caused by limits. */
   readonly caps: Caps;
   /** Client ids that several programs seem to use. */

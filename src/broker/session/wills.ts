@@ -47,6 +47,12 @@ export class Wills {
 
   /** Restores a stored will, for a session that ends at `expiresAt`. */
   restore(session: Session, stored: StoredWill, now: number, expiresAt: number): void {
+    const { will, inMs } = this.restored(session, stored, now);
+    this.arm(session, will, Math.max(0, Math.min(inMs, expiresAt - now)));
+  }
+
+  /** Reads a stored will, and starts its grace period. */
+  restored(session: Session, stored: StoredWill, now: number): { will: Will; inMs: number } {
     const { message } = stored;
     const connected = stored.dueAt <= 0;
     const dueAt = connected ? now - stored.dueAt : stored.dueAt;
@@ -60,8 +66,7 @@ export class Wills {
       properties: message.properties,
       delayInterval: 0,
     };
-    const delayMs = Math.min(dueAt, expiresAt) - now;
-    this.arm(session, will, Math.max(0, delayMs));
+    return { will, inMs: Math.max(0, dueAt - now) };
   }
 
   /** Cancels pending retries. */
@@ -171,7 +176,7 @@ export class Wills {
     // The client may have reconnected during authorization: keep its new will.
     if (!session.outbox.durable || session.will !== null || session.pendingWill !== null) return;
     this.forget(session);
-    this.core.journal.barrierAll(new Hold());
+    this.core.journal.barrierAll(new Hold(this.core.newConnections.delayMs));
   }
 }
 

@@ -216,6 +216,12 @@ export const LISTENER = {
     default: 2,
     text: 'Highest QoS of publishes and subscriptions on this listener; mqtt.max_qos also applies.',
   }),
+  delay_acks: word(['auto', 'always'], {
+    default: 'auto',
+    text:
+      'Which publishers may have their acknowledgements delayed by persistence.ack_delay. auto: those that do not ' +
+      'wait for them. always: all, which spares flash memory and slows down a publisher that waits for each.',
+  }),
   allow_empty_clientid: flag({
     default: true,
     text: 'Accept clients without a client id and assign one.',

@@ -3,9 +3,9 @@
 // failed batch is reopened, in order, ahead of newer ones.
 //
 // Every commit wears flash memory by several pages, however little it holds. So with sync = ack a commit starts
-//   - at once for a hold whose source is waiting,
+//   - at once for a hold whose source is waiting, which mqtt/ack-delay.ts decides,
 //   - otherwise when a message or hold has waited for its delay, at most ack_delay,
-//   - for the steps of outgoing QoS 2, at once while they are rare, otherwise twice in ack_delay,
+//   - for the steps of outgoing QoS 2 and awaitRemoval(), at once while they are rare, otherwise twice in ack_delay,
 //   - for changes that nobody waits for, at once while commits are rare, otherwise twice ack_delay after the last,
 //     by when a message would have brought one; for retained values of QoS 0 alone, VALUES_MS after it.
 // All changes so far share it.
@@ -73,6 +73,7 @@ export class Committer {
   private readonly thread: StoreWriter;
   private readonly reads: Reads;
   private readonly wear: Wear;
+  private wearTimer: Timer | null = null;
   private serial = 0;
   private readonly posted: Batch[] = [];
   private immediate = false;
@@ -104,7 +105,7 @@ export class Committer {
     this.ackDelayMs = this.waits ? (options.ackDelayMs ?? 0) : 0;
     this.unawaited = new TokenBucket(UNAWAITED_A_SECOND, options.clock.mono(), UNAWAITED_BURST);
     this.steps = new TokenBucket(2000 / Math.max(1, this.ackDelayMs), options.clock.mono(), STEPS_BURST);
-    this.wear = new Wear(options.clock, options.remote === true ? () => {} : options.log);
+    this.wear = new Wear(options);
     this.stats = new StoreStats(
       options.metrics,
       this.wear,
@@ -143,7 +144,9 @@ export class Committer {
     } else this.state = 'running';
     this.judge();
     this.notedMs = this.options.clock.mono();
+    this.wearTimer = this.wear.start();
     this.noteTimer = this.options.clock.every(NOTE_MS, () => {
+      this.wear.sample();
       const note = this.noteAfter(IDLE_NOTE_MS);
       if (note !== undefined) this.thread.link?.post({ kind: 'note', note });
     });
@@ -163,6 +166,7 @@ export class Committer {
     this.timer?.cancel();
     this.retryTimer?.cancel();
     this.noteTimer?.cancel();
+    this.wearTimer?.cancel();
     this.reads.stop();
     this.endLag();
     const link = this.thread.link;
@@ -290,7 +294,7 @@ export class Committer {
       hold.add();
       last.holds.push(hold);
     } else {
-      this.log.wait(hold, this.leftMs(message, hold));
+      this.log.wait(hold, Math.min(this.leftMs(message, hold), this.steps.waitMs(this.options.clock.mono())));
       this.planSoon();
     }
   }
@@ -381,8 +385,9 @@ export class Committer {
     }
     if (dueMs > nowMs) this.arm(dueMs, nowMs);
     else if (posted.length === 0 || (posted.length < UNDERWAY && log.length >= BATCH_EVENTS)) {
-      this.wear.committing(log.urgent && this.ackDelayMs > 0);
-      this.post(thread.link, !this.waits, Infinity);
+      const { urgent } = log;
+      if (this.post(thread.link, !this.waits, Infinity) && this.ackDelayMs > 0)
+        this.wear.committing(posted[posted.length - 1].waiter(urgent));
       if (log.length > 0) this.planSoon();
     }
   }
@@ -478,8 +483,7 @@ export class Committer {
   private measured(space: Space): void {
     this.stats.space = space;
     this.full = space.full;
-    const keys = { ack: 'persistence.ack_delay', interval: 'persistence.interval', off: 'persistence.path' };
-    this.wear.written(space.writtenBytes, keys[this.options.sync]);
+    this.wear.written(space.writtenBytes);
   }
 
   private committed(serial: number): void {

@@ -355,7 +355,8 @@ export class DurableJournal implements Journal {
   /** A session is done with a message that is not committed yet. */
   private elide(event: Event, handedOver = false): void {
     const slot = event.slot;
-    if (slot !== null && event.waitMs <= QUICK_MS) slot.misses = 0;
+    const quick = event.waitMs <= QUICK_MS || event.bornMs < 0 || this.options.clock.mono() - event.bornMs <= QUICK_MS;
+    if (slot !== null) slot.misses = quick ? 0 : slot.misses + 1;
     if (event.place === OPEN) {
       event.place = GONE;
       this.committer.forget(sizeOf(event));

@@ -5,7 +5,7 @@
 // batch therefore leaves out the messages of a connected receiver until one of them is due. It takes a queue's messages
 // together or not at all, so a crash never breaks their order. It leaves nothing out while an event depends on others
 // (pinned): an inbound QoS 2 id, a hand-over, or whatever a full barrier covers.
-import type { Hold, Message } from '../../mqtt/message.ts';
+import type { Hold, Message, Origin } from '../../mqtt/message.ts';
 import type { FrameWriter } from '../format/frame.ts';
 import type { StoredMessage } from '../store.ts';
 import { isDeletion } from './compact.ts';
@@ -36,6 +36,16 @@ export class Batch {
 
   constructor(serial: number) {
     this.serial = serial;
+  }
+
+  /** The publisher that waits for this batch, if any. An urgent batch was made so by its latest message. */
+  waiter(urgent: boolean): Origin | null {
+    for (let i = this.events.length - 1; i >= 0; i--) {
+      const { kind, body, hold, unawaited } = this.events[i];
+      if (kind === QUEUED && (urgent || hold?.delayMs === 0)) return (body as StoredMessage).message.origin;
+      if (kind === RETAINED_PUT && urgent && !unawaited) return (body as Message).origin;
+    }
+    return null;
   }
 }
 
@@ -313,7 +323,7 @@ export class OpenLog {
     for (const { slot, online, bornMs, waitMs } of messages) {
       if (slot === null || (online && postedMs - bornMs < (late ? waitMs / 2 : waitMs))) continue;
       slot.mark = serial;
-      if (waitMs === QUICK_MS) slot.misses++;
+      if (online && waitMs >= QUICK_MS) slot.misses++;
     }
   }
 

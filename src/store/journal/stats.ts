@@ -55,7 +55,12 @@ export class StoreStats {
     gauge('wal_bytes', 'Size of the write-ahead log.', 'bytes', () => this.space.walBytes);
     gauge('pending_bytes', 'Messages passed to the store and not yet committed.', 'bytes', pendingBytes);
     gauge('batches_underway', 'Batches the writer thread has not confirmed yet.', 'items', underway);
-    gauge('written_per_day_bytes', 'Bytes a day at the rate of the last ten minutes.', 'bytes', () => wear.bytesADay);
+    gauge(
+      'written_per_day_bytes',
+      'Bytes a day to all files, at the rate of the last ten minutes.',
+      'bytes',
+      () => wear.bytesADay,
+    );
     total(
       'written_bytes',
       'Bytes the store has written to disk, checkpoints included.',

@@ -20,7 +20,10 @@ export interface Probe {
 /** Keys without a probe, and why. */
 export const UNPROBED: readonly (readonly [RegExp, string])[] = [
   [/^listeners\.(ssl|wss)\.|\.(tls|ssl)\./, 'TLS: see certificates.test.ts; the other keys are those of tcp and ws'],
-  [/^listeners.*\.(ipv6_only|proxy_protocol_\w+|origins|mode|group)$/, 'reopens the listener, as max_qos does'],
+  [
+    /^listeners.*\.(ipv6_only|proxy_protocol_\w+|origins|mode|group|delay_acks)$/,
+    'reopens the listener, as max_qos does',
+  ],
   [/^mqtt\.(\w+_budget|max_client_write_buffer|send_timeout)|^broker\.coalesce/, 'shows only under load'],
   [/^auth\.(jwt|ldap|http_auth|dynamic_security|scram_file|acl.*group)/, 'needs a service: test/auth reloads it'],
   [/^auth\.acl\.rules\.\[\]\.(and|or)\./, 'the list of rules is replaced as a whole'],

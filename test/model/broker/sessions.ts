@@ -49,12 +49,18 @@ export function connect(model: Model, link: Link, packet: IConnectPacket): void 
   const kept = model.sessions.get(clientId);
   const delayMs = (will?.properties?.willDelayInterval ?? 0) * 1000;
   const graceMs = Math.max(delayMs, link.keepAliveMs * 1.5 || GRACE_MS);
+  const connectedMs = model.nowMs;
   link.session = Object.assign(
     kept ?? { subscriptions: new Map(), searches: [], waiting: [], flights: [], unreleased: new Set<number>() },
     { owner, link, expiryMs: expiryMs(model, packet), endsMs: Infinity },
-    { will: will ? { at: (nowMs: number) => messageOf(will, owner, nowMs), delayMs, graceMs, dueMs: Infinity } : null },
+    {
+      will: will
+        ? { at: (nowMs: number) => messageOf(will, owner, nowMs), delayMs, graceMs, connectedMs, dueMs: Infinity }
+        : null,
+    },
   );
   model.sessions.set(clientId, link.session);
+  settleOrphan(model, link.session);
   for (const flight of link.session.flights) flight.due = true;
   link.answers.push({ cmd: 'connack', codes: [0, kept && link.version > 3 ? 1 : 0], clause: '3.2.2-3' });
 }
@@ -94,6 +100,19 @@ function leave(model: Model, session: Session): void {
   session.endsMs = model.nowMs + session.expiryMs;
 }
 
+/** A device that returns after a crash is known by its client id or its will. Source: durability.md. */
+function settleOrphan(model: Model, arrived: Session): void {
+  const keyOf = ({ will }: Session): string | undefined => {
+    const message = will?.at(0);
+    return message && `${message.topic} ${message.retain || message.payload}`;
+  };
+  const orphans = model.orphans.filter(({ will }) => will !== null);
+  const sameId = orphans.find(({ owner }) => owner.clientId === arrived.owner.clientId);
+  const orphan = sameId ?? orphans.findLast((one) => keyOf(one) === keyOf(arrived));
+  if (orphan !== undefined && account(orphan.owner) === account(arrived.owner)) orphan.will = null;
+  else if (sameId !== undefined) publishWill(model, sameId);
+}
+
 function publishWill(model: Model, session: Session): void {
   const message = session.will?.at(model.nowMs);
   session.will = null;
@@ -126,7 +145,9 @@ function endSession(model: Model, session: Session): void {
 export function advance(model: Model, toMs: number): void {
   const dueMs = (session: Session): number => Math.min(session.endsMs, session.will?.dueMs ?? Infinity);
   while (model.state === 'running') {
-    const due = [...model.sessions.values()].filter((one) => dueMs(one) <= toMs).sort((a, b) => dueMs(a) - dueMs(b));
+    const due = [...model.sessions.values(), ...model.orphans]
+      .filter((one) => dueMs(one) <= toMs)
+      .sort((a, b) => dueMs(a) - dueMs(b));
     if (due.length === 0) break;
     model.nowMs = Math.max(model.nowMs, dueMs(due[0]));
     const session = model.anyOf(due.filter((one) => dueMs(one) <= model.nowMs));
@@ -144,6 +165,9 @@ export function restart(model: Model): void {
     const { link, will } = session;
     session.searches = [];
     for (const copy of session.waiting) if (copy.qos === 0 || copy.foundBy || session.expiryMs === 0) excuse(copy);
+    // Its will is journaled after a second, and committed a little later.
+    const lasted = will !== null && model.nowMs - will.connectedMs >= 1000;
+    if (session.expiryMs === 0 && lasted && !model.perhaps()) model.orphans.push(session);
     if (session.expiryMs === 0) model.sessions.delete(clientId);
     else if (link !== null) leave(model, session);
     if (will?.dueMs === Infinity) will.dueMs = model.nowMs + will.graceMs;

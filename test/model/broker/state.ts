@@ -68,6 +68,7 @@ export interface Will {
   readonly delayMs: number;
   /** Replaces the delay if the connection ends with the broker, and counts from the next start. */
   readonly graceMs: number;
+  readonly connectedMs: number;
   dueMs: number;
 }
 
@@ -141,6 +142,8 @@ export class Model {
   readonly anyOwner: boolean;
   readonly links = new Map<string, Link>();
   readonly sessions = new Map<string, Session>();
+  /** Sessions of which a crash has left only the will. */
+  orphans: Session[] = [];
   readonly retained = new Map<string, Message>();
   offers: Offer[] = [];
   /** Ids of clients that were closed for a retained message over the limit. */

@@ -155,8 +155,9 @@ function encodeAnswer(phase: ConnectPhase): Outcome {
 function store(phase: ConnectPhase): null | Promise<Outcome> {
   const { core, opened } = phase;
   if (!opened.waits) return null;
-  const hold = new Hold();
+  const hold = new Hold(core.newConnections.delayMs);
   core.journal.barrierAll(hold);
+  core.newConnections.add(hold);
   return new Promise<number>((resolve) => hold.whenDone(resolve)).then((code) => {
     // An already stored session resumes anyway; its changes are written when the disk recovers.
     if (code < 0x80 || !opened.fresh) return null;

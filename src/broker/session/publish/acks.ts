@@ -1,8 +1,9 @@
 // Acknowledges a client's QoS 1 and 2 publishes. Acknowledgements are sent in arrival order [MQTT-4.6.0-2]
 // [MQTT-4.6.0-3], and only after the message is accepted: routed and, where required, durable or queued for a peer.
+// mqtt/ack-delay.ts says when that is.
 import { InOrder, type Settled } from '../../../base/in-order.ts';
 import type { Writer } from '../../../base/writer.ts';
-import { Cadence } from '../../../mqtt/cadence.ts';
+import { AckDelay } from '../../../mqtt/ack-delay.ts';
 import { ACK_BYTES, encodeAck, writeAck } from '../../../mqtt/codec/ack.ts';
 import type { Hold } from '../../../mqtt/message.ts';
 import type { AckPacket, Version } from '../../../mqtt/packet.ts';
@@ -32,7 +33,7 @@ export interface AckUser {
   failed(packetId: number, reasonCode: number): void;
 }
 
-type AckParts = Pick<Core, 'held' | 'journal' | 'clock'>;
+type AckParts = Pick<Core, 'held' | 'journal' | 'clock' | 'newConnections'>;
 
 export class Acks {
   private readonly waiting = new InOrder<Waiting>((entry) => this.leave(entry));
@@ -40,7 +41,10 @@ export class Acks {
   private bytes = 0;
   private readonly held: Held;
   private readonly parts: AckParts;
-  private cadence: Cadence | null = null;
+  /** null until an acknowledgement has had to wait, so that messages that are not stored never read the clock. */
+  private delay: AckDelay | null = null;
+  private readonly connackMs: number;
+  private roundTripMs = -1;
   private calm: (() => void) | null = null;
   private calmCount = 0;
   /** A pending failure will close the connection. Later messages would overtake the one that must be resent. */
@@ -53,6 +57,7 @@ export class Acks {
   constructor(writer: Writer, version: Version, user: AckUser, reasonStrings: boolean, parts: AckParts) {
     this.parts = parts;
     this.held = parts.held;
+    this.connackMs = parts.clock.mono();
     this.writer = writer;
     this.version = version;
     this.user = user;
@@ -69,21 +74,27 @@ export class Acks {
     return this.pubacks;
   }
 
-  /** A message of QoS 1 or 2 has arrived. Returns how long its acknowledgement may wait; see Hold.delayMs. */
+  /** The client has made a request. The first one after CONNACK shows its round trip. */
+  heard(): void {
+    if (this.roundTripMs < 0) this.roundTripMs = this.parts.clock.mono() - this.connackMs;
+  }
+
+  /** A message of QoS 1 or 2 has arrived. Returns its Hold.delayMs. */
   published(): number {
-    return this.cadence === null ? 0 : this.cadence.published();
+    if (this.delay !== null) return this.delay.published(this.unanswered);
+    this.heard();
+    return this.parts.newConnections.delayMs;
   }
 
-  /** That message's acknowledgement has to wait. Until one does, the client's timing is not worth following. */
-  watchPace(): void {
-    if (this.cadence !== null || this.parts.journal.ackDelayMs === 0) return;
-    this.cadence = new Cadence(this.parts.clock, this);
-    this.cadence.published();
-  }
-
-  /** What published() has returned last. */
-  get delayMs(): number {
-    return this.cadence?.delayMs ?? 0;
+  /** The acknowledgement of that message waits for `hold`. */
+  waitsFor(hold: Hold): void {
+    const { parts } = this;
+    if (parts.journal.ackDelayMs === 0 || !hold.open) return;
+    if (this.delay === null) {
+      this.delay = new AckDelay(parts, this.roundTripMs, parts.newConnections);
+      this.delay.published(0);
+    }
+    this.delay.held(hold);
   }
 
   /** The client cannot go on until the pending acknowledgements are sent. */
@@ -152,7 +163,7 @@ export class Acks {
 
   private leave(entry: Waiting): void {
     this.bytes -= entry.bytes;
-    this.cadence?.answered();
+    this.delay?.answered();
     if (entry.type === PUBACK) this.pubacks--;
     this.write(entry.type, entry.packetId, entry.reasonCode, entry.refused);
   }

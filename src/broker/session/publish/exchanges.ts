@@ -63,7 +63,7 @@ export class Exchanges implements AckUser {
   }
 
   /** PUBREL: the client will not send that packet id again for the same message [MQTT-4.3.3-11]. */
-  release(packetId: number, publication: Publication, acks: Acks): void {
+  release(packetId: number, publication: Publication, acks: Acks, delayMs: number): void {
     const { session } = this;
     const { journal } = this.core;
     const known = session.inbound.delete(packetId);
@@ -75,7 +75,7 @@ export class Exchanges implements AckUser {
       return;
     }
     publication.reset();
-    publication.delayMs = acks.delayMs;
+    publication.delayMs = delayMs;
     const hold = publication.hold();
     // An unknown id may have been released on an earlier connection, with that change not yet committed.
     if (known) {

@@ -8,7 +8,7 @@ import type { SharedBytes } from '../../../base/shared-bytes.ts';
 import type { Frame } from '../../../mqtt/codec/codec.ts';
 import { decodeProperties } from '../../../mqtt/codec/property.ts';
 import { newScan, scanPublish } from '../../../mqtt/codec/publish.ts';
-import { Publication } from '../../../mqtt/message.ts';
+import { type Hold, Publication } from '../../../mqtt/message.ts';
 import { deferred, type PublishOutcome, type Rejected } from '../../../mqtt/outcome.ts';
 import type { Qos, Version } from '../../../mqtt/packet.ts';
 import { PUBACK, PUBLISH, PUBREC } from '../../../mqtt/packet-type.ts';
@@ -48,6 +48,8 @@ export interface InboundOptions {
   readonly version: Version;
   /** The listener's limit; the global one also applies. */
   readonly maxQos: Qos;
+  /** The listener has `delay_acks = always`. */
+  readonly alwaysDelays: boolean;
   /** As in Served. */
   readonly granted: SessionLimits | null;
 }
@@ -63,6 +65,9 @@ export class Inbound {
   private readonly version: Version;
   private readonly five: boolean;
   private readonly maxQos: Qos;
+  private readonly alwaysDelays: boolean;
+  /** The Hold.delayMs of the latest message. */
+  private delayMs = 0;
   private readonly scan = newScan();
   private readonly publication: Publication;
   /** Properties of the PUBLISH being handled. */
@@ -82,6 +87,7 @@ export class Inbound {
     this.names = new NamedTopics(options.core, options.identity, options.access, this.five);
     this.run = new Run(this.names, this.five, options.session.origin);
     this.maxQos = options.maxQos;
+    this.alwaysDelays = options.alwaysDelays;
     this.publication = new Publication(options.session.origin, options.core.slab);
     this.granted = options.granted;
   }
@@ -141,10 +147,10 @@ export class Inbound {
       return frame.end;
     }
     this.count(1, frame.end - frame.packetStart);
-    if (this.delays) publication.delayMs = this.acks.published();
+    this.delayMs = publication.delayMs = this.chooseDelayMs(scan.qos);
     if (scan.qos === 1) this.atLeastOnce(publication, topic);
     else this.exactlyOnce(publication, topic);
-    if (publication.held !== null) this.held(publication);
+    if (publication.held !== null) this.held(publication.held);
     return frame.end;
   }
 
@@ -185,7 +191,7 @@ export class Inbound {
 
   /** PUBREL. */
   release(packetId: number): void {
-    this.exchanges.release(packetId, this.publication, this.acks);
+    this.exchanges.release(packetId, this.publication, this.acks, this.delayMs);
   }
 
   /** Call when the connection closes. */
@@ -250,9 +256,16 @@ export class Inbound {
     this.acks.answer(PUBREC, packetId, reasonCode, held, publication.payloadEnd - publication.payloadStart);
   }
 
-  private held({ delayMs }: Publication): void {
-    this.acks.watchPace();
-    if (delayMs > 0 && this.windowFull) this.acks.hurry();
+  private chooseDelayMs(qos: Qos): number {
+    if (!this.delays) return 0;
+    const delayMs = this.alwaysDelays ? this.core.journal.ackDelayMs : this.acks.published();
+    // PUBREC and PUBCOMP of a stored session each wait for a commit.
+    return qos === 2 && this.session.outbox.durable ? delayMs / 2 : delayMs;
+  }
+
+  private held(hold: Hold): void {
+    if (this.delays && !this.alwaysDelays) this.acks.waitsFor(hold);
+    if (hold.delayMs > 0 && this.windowFull) this.acks.hurry();
   }
 
   private get windowFull(): boolean {

@@ -142,7 +142,6 @@ export const CHINESE: Readonly<Record<string, string>> = {
   'Reading and publishing messages requires the operator role.': '查看和发布消息需要操作员角色。',
   'accepts no messages': '不再接收消息',
   'persistence is off': '未启用持久化',
-  '{n} written so far': '已写入 {n}',
   'writes {n} a day': '每天写入 {n}',
   '{n} free': '剩余 {n}',
   'Messages in': '流入消息',

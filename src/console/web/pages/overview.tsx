@@ -46,23 +46,20 @@ function perSecond(value: number | null): string {
 }
 
 /** The store's status, if persistence is on. */
-function storeNote(store: Partial<StoreJson> | null, uptimeMs: number): { value: string; note: string; tone: string } {
+function storeNote(store: Partial<StoreJson> | null): { value: string; note: string; tone: string } {
   if (store === null || store.enable !== true) {
     return { value: t('off'), note: t('persistence is off'), tone: '' };
   }
   const used = store.bytes === undefined ? t('on') : bytes(store.bytes);
   if (store.state !== 'ok') return { value: used, note: t('accepts no messages'), tone: 'warn' };
-  // The daily rate is that of the last ten minutes, so until they have passed it extrapolates what the start wrote.
-  const isEarly = uptimeMs < 660_000 && store.wears_flash !== true;
-  const n = bytes((isEarly ? store.written_bytes : store.written_bytes_per_day) ?? 0);
-  const notes = [isEarly ? t('{n} written so far', { n }) : t('writes {n} a day', { n })];
+  const notes = [t('writes {n} a day', { n: bytes(store.written_bytes_per_day ?? 0) })];
   if (typeof store.free === 'number') notes.unshift(t('{n} free', { n: bytes(store.free) }));
   return { value: used, note: notes.join('\n'), tone: store.wears_flash === true ? 'warn' : '' };
 }
 
 function Tiles({ now }: { readonly now: StatsJson }) {
   const dropped = series.rate('dropped') ?? 0;
-  const kept = storeNote(now.store, now.uptime_ms);
+  const kept = storeNote(now.store);
   return (
     <div class="tiles">
       <Tile

@@ -9,6 +9,8 @@ export const BROKER_KEYS: Readonly<Record<string, string>> = {
   'Maximum number of connections on this listener; further ones are closed. 0 = no limit.':
     '该监听器的最大连接数；超出的连接会被关闭。0 = 不限。',
   'Time allowed for TLS, WebSocket handshake and CONNECT together.': 'TLS、WebSocket 握手和 CONNECT 合计允许的时间。',
+  'Which publishers may have their acknowledgements delayed by persistence.ack_delay. auto: those that do not wait for them. always: all, which spares flash memory and slows down a publisher that waits for each.':
+    '哪些发布者的确认可以按 persistence.ack_delay 延迟。auto：不等待确认的发布者。always：所有发布者，可减少闪存磨损，但逐条等待确认的发布者会变慢。',
   'Highest QoS of publishes and subscriptions on this listener; mqtt.max_qos also applies.':
     '该监听器上发布和订阅的最高 QoS；mqtt.max_qos 同样适用。',
   'Accept clients without a client id and assign one.': '接受没有客户端 ID 的客户端并为其分配一个。',

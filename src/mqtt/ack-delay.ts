@@ -1,0 +1,227 @@
+// When is PUBACK sent? This file decides how long it may wait. The same steps apply to PUBREC, and to the messages of
+// a bridge's remote broker.
+//
+// 1. A message is delivered at once. Every receiver that stores it adds a wait to its Hold, and so does every message
+//    that a rule or a worker makes of it. PUBACK is sent when all waits have ended, in the order of arrival.
+// 2. A wait ends when the message is committed, or when the receiver has acknowledged it, which spares the write. The
+//    journal puts the commit off for at most Hold.delayMs (store/journal/commit.ts). The steps below choose that delay.
+// 3. Each publisher has an allowance of one ack_delay. While it is silent and an acknowledgement is delayed, it may be
+//    waiting for that, so the silence is charged to the allowance. A message is delayed by what is left.
+// 4. The allowance is restored when the publisher shows that it was not waiting: it pauses for longer than its round
+//    trip, or it keeps sending as it did before any acknowledgement was delayed.
+// 5. When the allowance is used up, the number of unacknowledged messages is taken for the publisher's window. From
+//    then on the commit starts before the window is full, which for a window of one means at once. This ends when the
+//    publisher pauses, or turns out to be no faster for it.
+// 6. Nothing is known about a new connection. Its first messages, and the CONNACK of a stored session, get their
+//    commits at once from a small budget. Beyond the budget, all new connections together count as one publisher.
+// 7. A listener with `delay_acks = always` skips steps 3 to 6. A publisher that one of our own limits stops, such as
+//    Receive Maximum, ends all delays with Journal.hurry().
+//
+// Invariant (test/model/publishers): a burst, in which a publisher sends as soon as it is acknowledged, ends at most
+// one ack_delay later than it would without delays. A publisher that takes time between its messages is tried again.
+import type { Clock, Timer } from '../base/clock.ts';
+import { TokenBucket } from '../base/token-bucket.ts';
+import type { Hold } from './message.ts';
+
+/** A publisher that is silent this long with everything acknowledged has ended its burst. */
+const PAUSE_MS = 500;
+/** A connection that takes longer to answer CONNACK was idle: even satellite links are faster. */
+const LONGEST_ROUND_TRIP_MS = 2000;
+/** Times that differ by less than this may do so by chance. */
+const JITTER_MS = 20;
+/** A window is forgotten after this much idle time, since it may have been a wrong guess. */
+const WINDOW_LASTS_MS = 10_000;
+/** A new connection is taken to have a window of one for this long. */
+const FIRST_WINDOW_LASTS_MS = 2000;
+/** The messages of a device that connects, reports and leaves. */
+const FIRST_MESSAGES = 10;
+/** The budget of step 6. Its rate costs about 3 GB a day. */
+const BUDGET_COMMITS = 64;
+const BUDGET_COMMITS_A_SECOND = 2;
+
+export interface AckDelayParts {
+  readonly clock: Clock;
+  readonly journal: { readonly ackDelayMs: number; hurry(): void };
+}
+
+/** Steps 3 to 5, for one publisher. */
+export class AckDelay {
+  /** What published() has returned last. */
+  delayMs = 0;
+  private readonly parts: AckDelayParts;
+  private readonly roundTripMs: number;
+  private readonly shared: SharedAckDelay | null;
+  private count = 0;
+  private chargedMs = 0;
+  /** When the latest message arrived, how many were unacknowledged with it, and whether `shared` chose its delay. */
+  private heardMs = 0;
+  private inFlight = 0;
+  private isShared = false;
+  /** When the last acknowledgement since that message was sent; -1 = none was. */
+  private answeredMs = -1;
+  /** The time from one message to the next when the first was acknowledged without a delay. */
+  private periodMs = Number.POSITIVE_INFINITY;
+  /**
+   * What the publisher sent from a moment with nothing delayed until the first of that was acknowledged, which no delay
+   * can have influenced: how many messages, and the longest time between two of them.
+   */
+  private readonly lead = { answersLeft: 1, count: 0, intervalMs: 0 };
+  /** null while there is allowance left. */
+  private window: PublisherWindow | null = newWindow(1, PAUSE_MS);
+  private firstWindowLeftMs = FIRST_WINDOW_LASTS_MS;
+
+  /** @param roundTripMs the time from CONNACK to the publisher's next packet; 0 = unknown */
+  constructor(parts: AckDelayParts, roundTripMs = 0, shared: SharedAckDelay | null = null) {
+    this.parts = parts;
+    this.roundTripMs = roundTripMs <= LONGEST_ROUND_TRIP_MS ? roundTripMs : 0;
+    this.shared = shared;
+  }
+
+  /** A message has arrived while `unanswered` earlier ones are unacknowledged. Returns its Hold.delayMs. */
+  published(unanswered: number): number {
+    const nowMs = this.parts.clock.mono();
+    const gapMs = nowMs - Math.max(this.heardMs, this.answeredMs);
+    const intervalMs = nowMs - this.heardMs;
+    if (this.count++ > 0) this.account(intervalMs, gapMs, unanswered);
+    this.heardMs = nowMs;
+    this.answeredMs = -1;
+    this.inFlight = unanswered + 1;
+    const { window, shared } = this;
+    const isNew = this.count <= FIRST_MESSAGES && Number.isFinite(this.firstWindowLeftMs);
+    // Even with a long ack_delay, a device that reports now and then has its answer well before its next report.
+    const mostMs = gapMs >= PAUSE_MS ? intervalMs / 3 : Number.POSITIVE_INFINITY;
+    const allowanceMs = Math.min(mostMs, this.parts.journal.ackDelayMs - this.chargedMs);
+    // A device that sleeps between its reports can look like one on a slow link, so both draw on the budget too.
+    this.isShared = shared !== null && window !== null && (isNew || gapMs >= PAUSE_MS);
+    if (window === null) this.delayMs = allowanceMs;
+    else if (shared !== null && this.isShared) this.delayMs = Math.min(allowanceMs, shared.delayMs);
+    else {
+      const delayMs = Math.min(allowanceMs, untilFullMs(window, this.inFlight));
+      if (delayMs === 0 && this.delayMs > 0 && unanswered > 0) this.parts.journal.hurry();
+      this.delayMs = delayMs;
+    }
+    return this.delayMs;
+  }
+
+  /** The acknowledgement of the latest message waits for `hold`. */
+  held(hold: Hold): void {
+    if (this.isShared) this.shared?.add(hold);
+  }
+
+  /** An acknowledgement that had to wait has been sent. */
+  answered(): void {
+    this.answeredMs = this.parts.clock.mono();
+    if (this.lead.answersLeft > 0) this.lead.answersLeft--;
+  }
+
+  /**
+   * @param intervalMs the time since the previous message
+   * @param gapMs the part of it after the last acknowledgement
+   */
+  private account(intervalMs: number, gapMs: number, unanswered: number): void {
+    const { lead, window, roundTripMs } = this;
+    const silentMs = this.delayMs > 0 ? intervalMs - gapMs : 0;
+    // A message that comes sooner than a round trip after an acknowledgement is no reaction to it.
+    const idleMs = gapMs < 0.8 * roundTripMs ? gapMs : Math.max(0, gapMs - 1.2 * roundTripMs);
+    if (window !== null) {
+      window.messages++;
+      window.idleMs += idleMs;
+    }
+    const paused = unanswered === 0 && idleMs > 0 && gapMs >= PAUSE_MS;
+    const ended = window !== null && (gapMs >= window.noFasterMs || window.idleMs >= WINDOW_LASTS_MS);
+    this.firstWindowLeftMs -= intervalMs;
+    const restored = paused || ended || this.firstWindowLeftMs <= 0;
+    if (restored) this.setWindow(null);
+    else if (silentMs > 0) this.charge(silentMs, gapMs, idleMs, unanswered > 0);
+    if (unanswered === 0 && silentMs === 0) this.periodMs = intervalMs;
+    if (unanswered === 0 || restored) {
+      lead.answersLeft = unanswered + 1;
+      lead.intervalMs = 0;
+    } else if (lead.answersLeft > 0) lead.intervalMs = Math.max(lead.intervalMs, intervalMs);
+    if (lead.answersLeft > 0) lead.count = unanswered + 1;
+  }
+
+  /** @param overlaps earlier messages are still unacknowledged */
+  private charge(silentMs: number, gapMs: number, idleMs: number, overlaps: boolean): void {
+    const { lead, inFlight, roundTripMs } = this;
+    // A publisher that waits would be later than its period by the silence, and come a round trip after the answer.
+    const toleranceMs = Math.min(silentMs, gapMs, Math.abs(gapMs - roundTripMs)) / 4;
+    const onTime = Math.abs(silentMs + gapMs - this.periodMs) < toleranceMs;
+    const streams = silentMs <= 2 * lead.intervalMs && (overlaps || idleMs > 0);
+    // A stream that turns into a burst has more and more in flight.
+    if (onTime || (streams && inFlight <= 1.25 * lead.count + 1)) this.chargedMs = 0;
+    else this.chargedMs += overlaps && !streams ? silentMs + gapMs : silentMs;
+    // A delay that is too short to fill the window again would make a publisher that has stopped look like a stream.
+    const stopped = !onTime && inFlight > 1 && silentMs > 4 * Math.max(lead.intervalMs, idleMs);
+    const neededMs = stopped ? (inFlight + 1) * lead.intervalMs : 0;
+    if (this.chargedMs + neededMs < 0.9 * this.parts.journal.ackDelayMs) return;
+    const noFasterMs = Math.max(gapMs, roundTripMs) + Math.max(JITTER_MS, 0.75 * silentMs);
+    this.setWindow(newWindow(streams ? 2 * inFlight : inFlight, noFasterMs));
+  }
+
+  private setWindow(window: PublisherWindow | null): void {
+    this.window = window;
+    this.chargedMs = 0;
+    this.firstWindowLeftMs = Number.POSITIVE_INFINITY;
+  }
+}
+
+/** What is known about a publisher that has used up its allowance. */
+interface PublisherWindow {
+  /** The unacknowledged messages at which it stops sending. */
+  readonly size: number;
+  /** A gap this long after an acknowledgement shows that the publisher is no faster than it was with delays. */
+  readonly noFasterMs: number;
+  /** Its messages so far, and the time between them that it did not spend waiting for us. */
+  messages: number;
+  idleMs: number;
+}
+
+function newWindow(size: number, noFasterMs: number): PublisherWindow {
+  return { size, noFasterMs, messages: 0, idleMs: 0 };
+}
+
+/** The time in which the window fills, or 0 in its last quarter, which keeps the publisher going during the commit. */
+function untilFullMs({ size, messages, idleMs }: PublisherWindow, inFlight: number): number {
+  return inFlight < 0.75 * size ? size * Math.floor(idleMs / (messages + 1)) : 0;
+}
+
+/**
+ * Step 6. A fleet whose devices connect whenever they like is one publisher that does not wait, and shares commits. A
+ * script that makes one connection after the other is one that waits, and stays quick.
+ */
+export class SharedAckDelay {
+  /** The Hold.delayMs for the next hold. */
+  delayMs = 0;
+  private readonly parts: AckDelayParts;
+  private readonly budget: TokenBucket;
+  private readonly all: AckDelay;
+  private unanswered = 0;
+  private recovery: Timer | null = null;
+
+  constructor(parts: AckDelayParts) {
+    this.parts = parts;
+    this.budget = new TokenBucket(BUDGET_COMMITS_A_SECOND, parts.clock.mono(), BUDGET_COMMITS);
+    this.all = new AckDelay(parts);
+  }
+
+  /** Counts a hold that was made with `delayMs`. */
+  add(hold: Hold): void {
+    const { budget, all, parts } = this;
+    if (parts.journal.ackDelayMs === 0) return;
+    const nowMs = parts.clock.mono();
+    // The budget goes into debt, so that a fleet that is always beyond it does not get its commits on top.
+    if (budget.available(nowMs) >= -BUDGET_COMMITS_A_SECOND) budget.take(1);
+    const spentForMs = budget.waitMs(nowMs);
+    const delayMs = all.published(this.unanswered++);
+    if (delayMs === 0 && hold.delayMs > 0) parts.journal.hurry();
+    all.delayMs = Math.min(delayMs, hold.delayMs);
+    this.delayMs = spentForMs > 0 ? delayMs : 0;
+    this.recovery?.cancel();
+    if (this.delayMs > 0) this.recovery = parts.clock.after(spentForMs, () => (this.delayMs = 0));
+    hold.whenDone(() => {
+      this.unanswered--;
+      all.answered();
+    });
+  }
+}

@@ -1,0 +1,87 @@
+// What ack_delay costs publishers of every habit, and what they cost the disk. BURSTS=2000 makes it a long run.
+import { describe, expect, test } from 'vitest';
+import { sleep } from '../../../src/base/clock.ts';
+import { DELAY_MS, latenessMs, playBurst, poisson } from './burst.ts';
+import { Plant } from './plant.ts';
+
+const ONLINE = { ackDelayMs: DELAY_MS, answerMs: 61 };
+const AWAY = { ackDelayMs: DELAY_MS, answerMs: null };
+const ONE = { count: 1, window: 1 };
+
+describe.each([AWAY, ONLINE])('with a receiver that answers after $answerMs ms', (site) => {
+  const burst = { count: 50, window: 1 };
+
+  test('a burst after reports every 0.25 s ends at most one delay late', async () => {
+    const before = [{ count: 40, window: 1, everyMs: () => 250, restMs: 0 }];
+    expect(await latenessMs({ ...site, roundTripMs: 1, qos: 1, before, burst })).toBeLessThanOrEqual(DELAY_MS);
+  });
+
+  test('so does that of a publisher with a round trip of 600 ms', async () => {
+    expect(await latenessMs({ ...site, roundTripMs: 600, qos: 1, before: [], burst })).toBeLessThanOrEqual(DELAY_MS);
+  });
+
+  test.each([false, true])('a script that connects again and again stays quick (stored: %s)', async (stored) => {
+    const play = (ackDelayMs: number): Promise<number> =>
+      Plant.with({ ...site, ackDelayMs }, async (plant) => {
+        for (let n = 0; n < 300; n++) await visit(plant, 'script', stored, 20);
+        return plant.clock.mono();
+      });
+    expect(await play(DELAY_MS)).toBeLessThan(1.1 * (await play(0)));
+  });
+});
+
+test('drawn bursts end at most one delay late, whatever the publisher did before', async () => {
+  const first = Number(process.env.SEED ?? 1);
+  for (let seed = first; seed < first + Number(process.env.BURSTS ?? 150); seed++)
+    expect.soft(await playBurst(seed)).toBeNull();
+}, 600_000);
+
+async function visit(plant: Plant, clientId: string, stored: boolean, roundTripMs = 1): Promise<void> {
+  const device = await plant.connect(clientId, roundTripMs, stored);
+  await device.send(ONE);
+  device.client.disconnect();
+}
+
+describe('commits a second', () => {
+  test.each([
+    { what: 'a poll', site: ONLINE, window: 1000, everyMs: (n: number) => (n % 20 === 19 ? 525 : 25), most: 0 },
+    { what: 'a slow bridge', site: AWAY, window: 20, everyMs: poisson(1, 50), most: 5 },
+    { what: 'a fast bridge', site: AWAY, window: 20, everyMs: poisson(1, 5), most: 20 },
+    { what: 'a fast bridge, online', site: ONLINE, window: 20, everyMs: () => 5, most: 0 },
+  ])('are at most $most for $what', async ({ site, window, everyMs, most }) => {
+    const rate = await Plant.with(site, async (plant) => {
+      void (await plant.connect('device', 1)).send({ count: 1e6, window, everyMs });
+      return plant.commitRate(5000, 20_000);
+    });
+    expect(rate).toBeLessThanOrEqual(most);
+  });
+
+  test.each([
+    { stored: false, most: 4 },
+    { stored: true, most: 10 },
+  ])('are at most $most for 20 devices a second that publish and leave (stored: $stored)', async ({ stored, most }) => {
+    const rate = await Plant.with(ONLINE, async (plant) => {
+      const measured = plant.commitRate(10_000, 70_000);
+      const visits: Promise<void>[] = [];
+      for (let n = 0; plant.clock.mono() < 71_000; n++) {
+        visits.push(visit(plant, `device ${n % 100}`, stored));
+        await sleep(plant.clock, poisson(1, 50)(n));
+      }
+      await Promise.all(visits);
+      return measured;
+    });
+    expect(rate).toBeLessThanOrEqual(most);
+  });
+
+  test.each([
+    { delayAcks: 'auto', rate: 50 },
+    { delayAcks: 'always', rate: 0 },
+  ] as const)('are $rate for a poller that waits, with delay_acks = $delayAcks', async ({ delayAcks, rate }) => {
+    const ids = { allowEmptyClientId: true, autoClientIdPrefix: '', useUsernameAsClientId: false };
+    const measured = await Plant.with({ ...ONLINE, rules: { maxQos: 2, delayAcks, ...ids } }, async (plant) => {
+      void (await plant.connect('poller', 20)).send({ count: 1e6, window: 1 });
+      return plant.commitRate(3000, 5000);
+    });
+    expect(measured).toBeCloseTo(rate, -0.5);
+  });
+});
