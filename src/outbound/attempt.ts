@@ -32,6 +32,10 @@ export class Attempt {
     this.startMs = startMs;
   }
 
+  get leftMs(): number {
+    return Math.max(0, this.startMs + (this.options.timeoutMs ?? TIMEOUT_MS) - systemClock.mono());
+  }
+
   /** The same attempt, with errors that also name the proxy. */
   through(proxy: string): Attempt {
     return new Attempt(`${this.where} through the proxy ${proxy}`, this.options, this.startMs);
@@ -48,8 +52,7 @@ export class Attempt {
       stop = reject;
     });
     const onAbort = (): void => stop(new Error('given up'));
-    const leftMs = Math.max(0, this.startMs + timeoutMs - systemClock.mono());
-    const timer = systemClock.after(leftMs, () =>
+    const timer = systemClock.after(this.leftMs, () =>
       stop(new Error(`no answer within ${timeoutMs} ms${awaited?.() ?? ''}`)),
     );
     signal?.addEventListener('abort', onAbort, { once: true });

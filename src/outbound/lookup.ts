@@ -1,134 +1,60 @@
-// Resolves host names with the system's resolver, in a helper process. getaddrinfo(3) cannot be cancelled: in this
-// process, two calls that wait for silent name servers would block every other lookup and the exit.
-//  - All who ask for a name share one lookup. It goes on if they give up, and its answer is kept for the next to ask,
-//    so a resolver that is slower than a dial's timeout still leads to a connection.
-//  - The helper keeps this process alive only while somebody waits. It ends when it is idle, and with this process.
-import { type ChildProcess, spawn } from 'node:child_process';
+// Resolves host names with the system's resolver. It runs in a helper process, or in this one if no helper works.
+//  - All who ask for a name share one lookup, which goes on if they give up.
+//  - A name's last answer stands in for one that does not come in time (RFC 8767), so a resolver that is slower than a
+//    dial's timeout still leads to a connection.
 import { lookup } from 'node:dns/promises';
-import { isIP } from 'node:net';
-import { basename } from 'node:path';
+import { isIP, isIPv6 } from 'node:net';
+import { remember } from '../base/lru.ts';
+import { LONGEST_LOOKUP_MS, type LookupAnswer, LookupHelper } from './lookup-helper.ts';
 
 export interface LookupOptions {
   /** Ends the wait; by default, WAIT_MS does. */
   readonly signal?: AbortSignal;
   /** 4, 6, or 0 for both. */
   readonly family?: number;
+  /** Gets the IPv4 addresses if they are known before the whole answer. */
+  readonly early?: (addresses: readonly string[]) => void;
 }
 
-/** The addresses in the system's order, or the code of its error. */
-type Answer = string[] | string;
-
 interface SharedLookup {
-  readonly answer: Promise<Answer>;
-  waiting: number;
+  readonly answer: Promise<LookupAnswer>;
+  /** Resolves only if the IPv4 addresses come first. */
+  readonly ipv4: Promise<string[]>;
 }
 
 /** Enough for the 5 s that a silent first name server takes. */
 const WAIT_MS = 6000;
-/** Longer than the backoff of those who try again. */
-const KEEP_MS = 600_000;
-const IDLE_MS = 5000;
-/** A helper that says nothing for this long is taken for hung. */
-const HUNG_MS = 120_000;
-/** Names that a helper resolves at once. Each may take two threads, and libuv gives lookups half of its threads. */
-const CAPACITY = 32;
-/** An answer that takes longer is waiting for a name server. */
-const SLOW_MS = 250;
-
-/**
- * Some routers drop AAAA queries, so a slow name is also looked up for IPv4 alone (RFC 8305 section 3). Only SIGKILL
- * ends the helper without waiting for its threads; SIGUSR1, sent to a whole service, would open its inspector.
- */
-const HELPER = `
-  const { lookup } = require('node:dns/promises');
-  const running = new Map();
-  const ask = (host, family) => {
-    const key = family + host;
-    if (!running.has(key))
-      running.set(key, lookup(host, { family, all: true, verbatim: true }).finally(() => running.delete(key)));
-    return running.get(key);
-  };
-  process.on('SIGUSR1', () => {}).on('disconnect', () => process.kill(process.pid, 'SIGKILL'));
-  process.on('message', ({ id, host, family }) => {
-    const done = (answer) => { clearTimeout(slow); process.send({ id, answer }, () => {}); };
-    const found = (entries) => done(entries.map(({ address }) => address));
-    const slow = setTimeout(() => ask(host, family || 4).then(found, () => {}), ${SLOW_MS});
-    ask(host, family).then(found, (error) => done(error.code));
-  });`;
-
-class Helper {
-  private readonly child: ChildProcess;
-  /** Oldest first. */
-  private readonly asked = new Map<number, { readonly sinceMs: number; settle(answer: Answer | null): void }>();
-  private lastId = 0;
-  private timer: NodeJS.Timeout | undefined;
-
-  /** Throws if this program cannot start Node.js. */
-  constructor() {
-    // A program that is packed into an executable of its own would start itself.
-    if (!basename(process.execPath).startsWith('node')) throw new Error('no Node.js to start');
-    const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith('NODE_'));
-    const env = { ...Object.fromEntries(inherited), UV_THREADPOOL_SIZE: String(4 * CAPACITY) };
-    this.child = spawn(process.execPath, ['-e', HELPER], { env, stdio: ['ignore', 'ignore', 'ignore', 'ipc'] });
-    this.child.on('error', () => this.end(null));
-    // A signal is most likely the stop of the whole service, which a lookup in this process would hold up.
-    this.child.on('exit', (_, signal) => this.end(signal === null || signal === 'SIGABRT' ? null : 'EAI_AGAIN'));
-    this.child.on('message', ({ id, answer }: { id: number; answer: Answer }) => {
-      this.asked.get(id)?.settle(answer);
-      this.asked.delete(id);
-      this.watch();
-    });
-    this.child.unref();
-    this.child.channel?.unref();
-  }
-
-  /** False once it has ended, or while a new name would queue behind others that get no answer. */
-  get isUsable(): boolean {
-    if (!this.child.connected || this.child.killed) return false;
-    const [oldest] = this.asked.values();
-    return this.asked.size < CAPACITY || performance.now() - oldest.sinceMs < SLOW_MS;
-  }
-
-  /** Resolves to null if the helper does not work. */
-  ask(host: string, family: number): Promise<Answer | null> {
-    return new Promise((settle) => {
-      this.child.send({ id: ++this.lastId, host, family }, () => {});
-      this.asked.set(this.lastId, { sinceMs: performance.now(), settle });
-      this.watch();
-    });
-  }
-
-  private watch(): void {
-    clearTimeout(this.timer);
-    this.timer = setTimeout(() => this.child.kill('SIGKILL'), this.asked.size === 0 ? IDLE_MS : HUNG_MS).unref();
-  }
-
-  private end(answer: Answer | null): void {
-    clearTimeout(this.timer);
-    for (const { settle } of this.asked.values()) settle(answer);
-    this.asked.clear();
-  }
-}
+/** How long the IPv6 addresses are awaited once those of IPv4 are known. */
+const IPV6_MS = 2000;
+/** The age up to which an answer may stand in (RFC 8767 section 5), and the number of names that are remembered. */
+const STALE_MS = 86_400_000;
+const REMEMBERED = 1000;
+/** After a helper has failed to start, names are resolved in this process for this long. */
+const HELPER_PAUSE_MS = 60_000;
 
 /** Like the resolver itself, these belong to the process and not to one gateway. */
-let helper: Helper | null = null;
+let helper: LookupHelper | null = null;
+let nextHelperMs = 0;
 const lookups = new Map<string, SharedLookup>();
+const lastAnswers = new Map<string, { readonly addresses: readonly string[]; readonly atMs: number }>();
 
 /** The addresses of a host, at least one. Rejects with the code ENOTFOUND or EAI_AGAIN. */
-export async function lookupHost(host: string, { signal, family = 0 }: LookupOptions = {}): Promise<string[]> {
+export async function lookupHost(host: string, options: LookupOptions = {}): Promise<string[]> {
   if (isIP(host) !== 0) return [host];
   // The C library would read a name only up to a NUL.
   if (host === '' || host.includes('\0')) throw lookupError(host, 'ENOTFOUND');
-  const key = `${family} ${host}`;
-  const shared = lookups.get(key) ?? share(key, askSystem(host, family));
-  shared.waiting++;
-  const answer = await waitFor(shared.answer, signal);
-  shared.waiting--;
-  if (answer !== null && lookups.get(key) === shared) lookups.delete(key);
-  if (Array.isArray(answer)) return [...new Set(answer)];
+  const { family = 0 } = options;
+  const answer = await waitFor(sharedLookup(host, family), lastAddresses(host, family), options);
+  if (typeof answer !== 'string' && answer.length > 0) return [...new Set(answer)];
   // RFC 6761 section 6.3, for systems that do not know these names.
   if (/(^|\.)localhost\.?$/i.test(host)) return [family === 6 ? '::1' : '127.0.0.1'];
   throw lookupError(host, answer === 'ENOTFOUND' || answer === 'EINVAL' ? 'ENOTFOUND' : 'EAI_AGAIN');
+}
+
+/** What the last lookup of a name found; empty if that is too long ago, or the name has ceased to exist. */
+export function lastAddresses(host: string, family = 0): readonly string[] {
+  const last = lastAnswers.get(`${family} ${host}`);
+  return last !== undefined && performance.now() - last.atMs < STALE_MS ? last.addresses : [];
 }
 
 function lookupError(host: string, code: 'ENOTFOUND' | 'EAI_AGAIN'): Error {
@@ -136,36 +62,56 @@ function lookupError(host: string, code: 'ENOTFOUND' | 'EAI_AGAIN'): Error {
   return Object.assign(new Error(`${host}: ${text} (${code})`), { code });
 }
 
-function share(key: string, answer: Promise<Answer>): SharedLookup {
-  const shared = { answer, waiting: 0 };
-  const forget = (): void => void (lookups.get(key) === shared && lookups.delete(key));
+function sharedLookup(host: string, family: number): SharedLookup {
+  const key = `${family} ${host}`;
+  const running = lookups.get(key);
+  if (running !== undefined) return running;
+  let early: (addresses: string[]) => void = () => {};
+  const ipv4 = new Promise<string[]>((resolve) => {
+    early = resolve;
+  });
+  const shared = { ipv4, answer: askSystem(host, family, early) };
   lookups.set(key, shared);
-  void answer.then((found) => {
-    if (shared.waiting === 0 && Array.isArray(found)) setTimeout(forget, KEEP_MS).unref();
-    else forget();
+  void shared.answer.then((answer) => {
+    lookups.delete(key);
+    if (answer === 'ENOTFOUND') lastAnswers.delete(key);
+    else if (Array.isArray(answer))
+      remember(lastAnswers, key, { addresses: answer, atMs: performance.now() }, REMEMBERED);
   });
   return shared;
 }
 
-/** Resolves to null if the wait ends first. Its timer is what keeps the process alive meanwhile. */
-function waitFor(answer: Promise<Answer>, signal: AbortSignal | undefined): Promise<Answer | null> {
+/** Resolves to the best addresses so far if the wait ends first. Its timer keeps the process alive meanwhile. */
+function waitFor(shared: SharedLookup, last: readonly string[], options: LookupOptions): Promise<LookupAnswer> {
+  const { signal, early } = options;
   return new Promise((resolve) => {
-    const end = (found: Answer | null): void => {
+    let ipv4: string[] | null = null;
+    let waiting = true;
+    const end = (answer: LookupAnswer): void => {
+      waiting = false;
       clearTimeout(timer);
       signal?.removeEventListener('abort', giveUp);
-      resolve(found);
+      resolve(answer);
     };
-    const giveUp = (): void => end(null);
-    const timer = setTimeout(giveUp, signal === undefined ? WAIT_MS : HUNG_MS);
+    const giveUp = (): void => end(ipv4 === null ? [...last] : [...ipv4, ...last.filter(isIPv6)]);
+    let timer = setTimeout(giveUp, signal === undefined ? WAIT_MS : LONGEST_LOOKUP_MS);
     signal?.addEventListener('abort', giveUp);
     if (signal?.aborted) giveUp();
-    void answer.then(end);
+    void shared.answer.then((answer) => end(Array.isArray(answer) ? answer : (ipv4 ?? answer)));
+    void shared.ipv4.then((addresses) => {
+      if (!waiting) return;
+      ipv4 = addresses;
+      clearTimeout(timer);
+      // Behind a router that drops AAAA queries, only the first lookup waits for them.
+      timer = setTimeout(giveUp, last.length > 0 && !last.some(isIPv6) ? 0 : IPV6_MS);
+      early?.(addresses);
+    });
   });
 }
 
-/** Never rejects. Without a helper, as when memory or descriptors are short, it calls getaddrinfo here after all. */
-async function askSystem(host: string, family: number): Promise<Answer> {
-  const answer = await askHelper(host, family).catch(() => null);
+/** Never rejects. A helper that is killed is replaced once; after that, getaddrinfo is called here after all. */
+async function askSystem(host: string, family: number, early: (ipv4: string[]) => void): Promise<LookupAnswer> {
+  const answer = (await askHelper(host, family, early)) ?? (await askHelper(host, family, early));
   if (answer !== null) return answer;
   try {
     return (await lookup(host, { family, all: true, verbatim: true })).map(({ address }) => address);
@@ -174,7 +120,16 @@ async function askSystem(host: string, family: number): Promise<Answer> {
   }
 }
 
-async function askHelper(host: string, family: number): Promise<Answer | null> {
-  if (helper === null || !helper.isUsable) helper = new Helper();
-  return helper.ask(host, family);
+async function askHelper(host: string, family: number, early: (ipv4: string[]) => void): Promise<LookupAnswer | null> {
+  if (performance.now() < nextHelperMs) return null;
+  try {
+    if (helper === null || !helper.isUsable) helper = new LookupHelper();
+    const asked = helper;
+    const answer = await asked.ask(host, family, early);
+    if (asked.failedToStart) nextHelperMs = performance.now() + HELPER_PAUSE_MS;
+    return answer;
+  } catch {
+    // Memory or descriptors are short, or there is no Node.js to start.
+    return null;
+  }
 }

@@ -1,11 +1,12 @@
 // Connects to the first address of a host that answers. A further address joins the race every 250 ms, or as soon as
 // one fails, and earlier ones keep trying. Node's own autoSelectFamily abandons each after 250 ms, so it never connects
-// on a line with a longer round trip unless the last address works. Source: RFC 8305 sections 3 to 5.
+// on a line with a longer round trip unless the last address works. Addresses that the lookup finds late join the race,
+// and so do the name's last addresses once it has taken half of the attempt's time. Source: RFC 8305 sections 3 to 6.
 import { connect, isIP, type Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { systemClock, type Timer } from '../base/clock.ts';
 import type { Attempt } from './attempt.ts';
-import { lookupHost } from './lookup.ts';
+import { lastAddresses, lookupHost } from './lookup.ts';
 import type { Destination } from './outbound.ts';
 
 const HEAD_START_MS = 250;
@@ -27,7 +28,10 @@ class Race {
   private readonly attempt: Attempt;
   private readonly untried: string[] = [];
   private readonly connecting = new Set<Socket>();
+  private readonly known = new Set<string>();
+  /** Set while the lookup may bring more addresses. */
   private lookup: AbortController | null = null;
+  private halfTime: Timer | null = null;
   private headStart: Timer | null = null;
   private lastFamily = 0;
   private failure: NodeJS.ErrnoException | null = null;
@@ -44,28 +48,39 @@ class Race {
       this.win = resolve;
       this.lose = reject;
       const { host } = this.destination;
-      if (isIP(host) !== 0) this.start([host]);
-      else if (host === 'localhost') this.start(LOOPBACK);
-      else {
-        this.lookup = new AbortController();
-        lookupHost(host, { signal: this.lookup.signal }).then((addresses) => this.start(addresses), reject);
-      }
+      if (isIP(host) !== 0) this.add([host]);
+      else if (host === 'localhost') this.add(LOOPBACK);
+      else void this.resolve(host);
     });
   }
 
   destroy(): void {
-    if (this.state === 'resolving') this.lookup?.abort();
     this.state = 'over';
+    this.lookup?.abort();
+    this.halfTime?.cancel();
     this.headStart?.cancel();
     for (const socket of this.connecting) socket.destroy();
     this.connecting.clear();
   }
 
-  private start(addresses: readonly string[]): void {
-    if (this.state === 'over') return;
-    this.state = 'connecting';
-    this.untried.push(...addresses);
-    this.next();
+  private async resolve(host: string): Promise<void> {
+    this.lookup = new AbortController();
+    this.halfTime = systemClock.after(this.attempt.leftMs / 2, () => this.add(lastAddresses(host)));
+    let addresses: readonly string[] = [];
+    try {
+      addresses = await lookupHost(host, { signal: this.lookup.signal, early: (ipv4) => this.add(ipv4) });
+    } catch (error) {
+      this.failure = error as Error;
+    }
+    this.lookup = null;
+    this.halfTime.cancel();
+    this.add(addresses);
+  }
+
+  private add(addresses: readonly string[]): void {
+    this.untried.push(...addresses.filter((address) => !this.known.has(address)));
+    for (const address of addresses) this.known.add(address);
+    if (this.headStart === null) this.next();
   }
 
   /** Starts the next address, of the other family if there is one. */
@@ -76,9 +91,12 @@ class Race {
     const other = this.untried.findIndex((address) => isIP(address) !== this.lastFamily);
     const [address] = this.untried.splice(Math.max(0, other), 1);
     if (address === undefined) {
-      if (this.connecting.size === 0) this.lose(this.failure);
+      if (this.connecting.size > 0) return;
+      if (this.lookup === null) this.lose(this.failure);
+      else this.state = 'resolving';
       return;
     }
+    this.state = 'connecting';
     this.lastFamily = isIP(address);
     try {
       this.open(address);

@@ -3,15 +3,21 @@ import { execFile, spawnSync } from 'node:child_process';
 import { readlinkSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
+import { noPostgres } from '../harness/postgres.ts';
 import type { Row } from './names.ts';
 
-const isolated = spawnSync('unshare', ['-rnm', 'ip', 'link', 'set', 'lo', 'up']).status === 0;
+/** Root needs no user namespace, in which PostgreSQL would have no user to run as. */
+const isRoot = process.geteuid?.() === 0;
+const NAMESPACES = isRoot ? '-nm' : '-rnm';
+const isolated = spawnSync('unshare', [NAMESPACES, 'ip', 'link', 'set', 'lo', 'up']).status === 0;
 
 /** Resolves only once the program has ended by itself. */
 async function play(scene: string, rows: readonly Row[] = []): Promise<unknown> {
   const words = [scene, JSON.stringify(rows), readlinkSync('/proc/self/ns/mnt')];
   const script = ['--import', 'tsx', `${import.meta.dirname}/names.ts`, ...words];
-  const { stdout } = await promisify(execFile)('unshare', ['-rnm', process.execPath, ...script], { timeout: 80_000 });
+  const { stdout } = await promisify(execFile)('unshare', [NAMESPACES, process.execPath, ...script], {
+    timeout: 80_000,
+  });
   return JSON.parse(stdout);
 }
 
@@ -24,6 +30,7 @@ const TABLE: readonly (readonly [Row, readonly string[] | string])[] = [
   [{ host }, A],
   [{ host: 'Broker.A.Test.' }, A],
   [{ host: 'both.test' }, ['127.0.1.4', '::1']],
+  [{ host: 'both.test', servers: ['lateAaaa'] }, ['127.0.1.4', '::1']],
   [{ host, servers: ['failing', 'good'] }, A],
   [{ host, servers: ['refusing', 'closed', 'good'] }, A],
   [{ host, servers: ['silent', 'good'], resolv: 'options timeout:1' }, A],
@@ -62,6 +69,25 @@ describe.skipIf(!isolated).concurrent('names (needs namespaces)', () => {
   it('resolve for a later attempt if the name servers are too slow for any one', async () => {
     expect(await play('late')).toEqual(['EAI_AGAIN', A]);
   });
+
+  it('lead to a remote that only IPv6 reaches, although AAAA comes late', async () => {
+    expect(await play('lateAaaa')).toBe('::1');
+  });
+
+  it.for(['crashing', 'hanging'])('resolve with a helper that is %s at its start, and none is left', async (scene) => {
+    expect(await play(scene)).toEqual({ found: [A, A], running: [false] });
+  });
+
+  it('resolve whatever signal the helper gets', async () => {
+    expect(await play('signalled')).toEqual({ found: [A, A, A, A, A], running: [false, false, true] });
+  });
+
+  it.skipIf(!isRoot || noPostgres() !== null)(
+    'let a standby take over and a fresh gateway start while the first name server is dead (root, postgresql)',
+    async () => {
+      expect(await play('standby')).toEqual([0, 0]);
+    },
+  );
 
   it('resolve in a program that cannot start Node.js', async () => {
     expect(await play('withoutHelper')).toEqual([A, A]);

@@ -3,14 +3,16 @@
 import { execFile, execFileSync } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { mkdtempSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import dnsPacket, { type Answer } from 'dns-packet';
+import { Attempt } from '../../src/outbound/attempt.ts';
 import { lookupHost } from '../../src/outbound/lookup.ts';
+import { openSocket } from '../../src/outbound/socket.ts';
 
 export interface Row {
   readonly host: string;
@@ -24,12 +26,13 @@ export interface Row {
 }
 
 const [SERVFAIL, NXDOMAIN, REFUSED] = [2, 3, 5];
-const SERVERS = { good: 1, failing: 2, refusing: 3, silent: 4, slow: 5, noAaaa: 6, closed: 7 } as const;
+const SERVERS = { good: 1, failing: 2, refusing: 3, silent: 4, slow: 5, noAaaa: 6, closed: 7, lateAaaa: 8 } as const;
 const SLOW_MS = 4500;
 const ZONE: readonly Answer[] = [
   { type: 'A', name: 'broker.a.test', data: '127.0.1.1' },
   { type: 'A', name: 'broker.b.test', data: '127.0.1.2' },
   { type: 'A', name: 'broker.a.test.b.test', data: '127.0.1.3' },
+  { type: 'A', name: 'db.test', data: '127.0.0.1' },
   { type: 'A', name: 'both.test', data: '127.0.1.4' },
   { type: 'AAAA', name: 'both.test', data: '::1' },
   { type: 'A', name: 'printer.local', data: '127.0.1.5' },
@@ -59,9 +62,10 @@ async function serve(kind: keyof typeof SERVERS): Promise<void> {
     const answers = code === 0 ? records.filter(({ type }) => type === questions[0].type) : [];
     const flags = code | dnsPacket.RECURSION_AVAILABLE;
     const reply = dnsPacket.encode({ id, type: 'response', flags, questions, answers });
+    const delayMs = kind === 'slow' ? SLOW_MS : kind === 'lateAaaa' && questions[0].type === 'AAAA' ? 600 : 0;
     if (kind === 'silent') silentQueries++;
     else if (kind !== 'noAaaa' || questions[0].type !== 'AAAA')
-      setTimeout(() => server.send(reply, from.port, from.address), kind === 'slow' ? SLOW_MS : 0).unref();
+      setTimeout(() => server.send(reply, from.port, from.address), delayMs).unref();
   });
   await once(server.bind(53, `127.0.53.${SERVERS[kind]}`).unref(), 'listening');
 }
@@ -93,6 +97,21 @@ function logIn(port: number): Promise<number | null> {
   }).finally(() => client.destroy());
 }
 
+/** Has helpers run `script` in place of Node.js. Returns a function that lists their process ids. */
+function helpersRun(script: string): () => number[] {
+  const pids = join(folder, 'pids');
+  process.execPath = join(folder, 'node');
+  writeFileSync(process.execPath, `#!/bin/sh\necho $$ >> ${pids}\n${script}\n`, { mode: 0o755 });
+  return () => readFileSync(pids, 'utf8').trim().split('\n').map(Number);
+}
+
+/** Two lookups with a helper that does not start: what they find, and for each helper whether it still runs. */
+async function withBrokenHelper(script: string): Promise<unknown> {
+  const helpers = helpersRun(script);
+  const found = [await ours('broker.a.test'), await ours('broker.a.test')];
+  return { found, running: helpers().map((pid) => existsSync(`/proc/${pid}`)) };
+}
+
 const SCENES: Record<string, (rows: readonly Row[]) => Promise<unknown>> = {
   async table(rows) {
     const seen = [];
@@ -113,6 +132,52 @@ const SCENES: Record<string, (rows: readonly Row[]) => Promise<unknown>> = {
       await pause(300);
     }
     return [attempts[0], attempts.at(-1)];
+  },
+
+  async lateAaaa() {
+    configure({ servers: ['lateAaaa'] });
+    await once(createServer().listen(8080, '::1').unref(), 'listening');
+    const socket = await openSocket({ host: 'both.test', port: 8080 }, new Attempt('', { timeoutMs: 60_000 }));
+    const { remoteAddress } = socket;
+    socket.destroy();
+    return remoteAddress;
+  },
+
+  crashing: () => withBrokenHelper('ulimit -c 0; kill -SEGV $$'),
+  hanging: () => withBrokenHelper('exec sleep 100'),
+
+  async signalled() {
+    const helpers = helpersRun(`exec ${process.execPath} "$@"`);
+    const found = [await ours('broker.a.test')];
+    for (const signal of ['SIGHUP', 'SIGTERM', 'SIGKILL', 'SIGSTOP']) {
+      process.kill(helpers().slice(-1)[0], signal);
+      found.push(await ours('broker.a.test'));
+    }
+    return { found, running: helpers().map((pid) => existsSync(`/proc/${pid}`)) };
+  },
+
+  /** The first name server dies with the owner, so that every lookup takes longer than a lease. */
+  async standby() {
+    const { TestPostgres } = await import('../harness/postgres.ts');
+    const { gatewayProgram } = await import('../harness/kill-gateway.ts');
+    const { startPair } = await import('../harness/standby.ts');
+    const [server, program] = [await TestPostgres.start(), await gatewayProgram()];
+    const conf = (): string => `persistence.url = "${server.url.replace('127.0.0.1', 'db.test')}"`;
+    const [a, b] = await startPair(program, { broker: 'site', lease: '4s', hosts: [server.port], conf });
+    try {
+      await a.sees(b, true);
+      configure({ servers: ['silent', 'good'] });
+      await a.process.kill();
+      await b.becomes('owner');
+      const codes = [await logIn(b.mqtt)];
+      await b.process.kill();
+      await a.process.start();
+      await a.becomes('owner');
+      return [...codes, await logIn(a.mqtt)];
+    } finally {
+      await Promise.all([a.remove(), b.remove(), server.stop()]);
+      program.remove();
+    }
   },
 
   async withoutHelper() {
@@ -158,6 +223,6 @@ execFileSync('ip', ['link', 'set', 'lo', 'up']);
 configure({});
 for (const file of ['resolv.conf', 'hosts', 'nsswitch.conf'])
   execFileSync('mount', ['--bind', join(folder, file), `/etc/${file}`]);
-for (const kind of ['good', 'failing', 'refusing', 'silent', 'slow', 'noAaaa'] as const) await serve(kind);
+for (const kind of ['good', 'failing', 'refusing', 'silent', 'slow', 'noAaaa', 'lateAaaa'] as const) await serve(kind);
 console.log(JSON.stringify(await SCENES[scene](JSON.parse(input))));
 rmSync(folder, { recursive: true });

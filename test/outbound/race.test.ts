@@ -3,12 +3,13 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { Worker } from 'node:worker_threads';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { lookupHost } from '../../src/outbound/lookup.ts';
+import { lastAddresses, lookupHost } from '../../src/outbound/lookup.ts';
 import { dial } from '../../src/transport/dial.ts';
 import { onLoopback } from '../harness/loopback.ts';
 import { freePort } from '../harness/port.ts';
 
 vi.mock('../../src/outbound/lookup.ts');
+vi.mocked(lastAddresses).mockReturnValue([]);
 
 function resolveTo(...addresses: string[]): void {
   vi.mocked(lookupHost).mockResolvedValue(addresses);

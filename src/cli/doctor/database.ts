@@ -10,7 +10,8 @@ import { findBroker, readStatus } from '../../store/postgres/lease.ts';
 import { readFormat } from '../../store/postgres/schema.ts';
 import { type Finding, Findings } from './finding.ts';
 
-const LIMIT_MS = 5000;
+/** Longer than the 5 s that a silent first name server takes. */
+const LIMIT_MS = 8000;
 const SETTINGS = `SELECT current_setting('server_version_num')::int / 10000 AS major,
   current_setting('fsync')::bool AS fsync, current_setting('full_page_writes')::bool AS "fullPages",
   current_setting('autovacuum')::bool AS vacuum, current_setting('synchronous_commit') AS commits,
