@@ -1,6 +1,7 @@
 // Each URL and environment leads where it leads psql: to the same user, database and application name, with or without
 // TLS, or nowhere. The few differences are listed as such.
 import { execFile, execFileSync } from 'node:child_process';
+import { createHash, createHmac, createPrivateKey, pbkdf2Sync } from 'node:crypto';
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -20,7 +21,7 @@ hostnossl all plain 127.0.0.1/32 scram-sha-256
 hostssl all device 127.0.0.1/32 cert
 host all trusted 127.0.0.1/32 trust
 host all simple 127.0.0.1/32 password
-host all tidegate,u,odd 127.0.0.1/32 scram-sha-256
+host all tidegate,u,odd,hardened 127.0.0.1/32 scram-sha-256
 `;
 const U = 'postgres://u:pw@127.0.0.1:{port}/postgres';
 const NAMED = 'postgres://u:pw@localhost:{port}/postgres';
@@ -60,6 +61,9 @@ const ALIKE: readonly Row[] = [
   [U, REFUSED, { PGHOSTADDR: '127.0.0.1,127.0.0.1' }],
 
   [BARE, REFUSED],
+  [as('hardened:pw'), 'hardened postgres tls'],
+  [`${BARE}?host=::1&hostaddr=127.0.0.1`, TLS, { '~/.pgpass': '::2:*:*:*:no\n::1:{port}:*:u:pw' }],
+  [`${BARE}?host=::1&hostaddr=127.0.0.1`, TLS, { '~/.pgpass': '\\:\\:1:*:*:*:pw' }],
   [BARE, TLS, { '~/.pgpass': '*:*:*:*:pw' }],
   [BARE, TLS, { '~/.pgpass': '# note\r\n*:1:*:*:no\r\n127.0.0.1:{port}:postgres:u:pw:note\r\n*:*:*:*:second\r\n' }],
   [BARE, REFUSED, { '~/.pgpass': 'localhost:*:*:*:pw' }],
@@ -109,6 +113,8 @@ const ALIKE: readonly Row[] = [
   [`${U}?sslmode=require&ssl_min_protocol_version=TLSv1.3`, REFUSED],
   [`${U}?sslmode=require&ssl_max_protocol_version=TLSv1.2`, TLS],
   [as('device'), REFUSED],
+  [`${as('device')}?sslcert={cert}&sslkey={pkcs8}`, 'device postgres tls'],
+  [`${as('device')}?sslcert={cert}&sslkey={traditional}`, 'device postgres tls'],
   [`${as('device')}?sslcert={cert}&sslkey={key}&sslpassword=phrase`, 'device postgres tls'],
   [
     `${as('device')}?sslpassword=phrase`,
@@ -128,6 +134,16 @@ const STRICTER: readonly Row[] = [
   [`${U}?sslmode=require&sslrootcert={home}/typo`, 'cannot read'],
   [`${U}?sslmode=verify-ca&sslrootcert={ca}&sslcrl={home}/typo`, 'cannot read'],
 ];
+
+/** A password as PostgreSQL stores it (RFC 5803). */
+function scramSecret(password: string, rounds: number): string {
+  const salted = pbkdf2Sync(password, 'salt', rounds, 32, 'sha256');
+  const [client, server] = ['Client Key', 'Server Key'].map((text) =>
+    createHmac('sha256', salted).update(text).digest(),
+  );
+  const stored = createHash('sha256').update(client).digest('base64');
+  return `SCRAM-SHA-256$${rounds}:${btoa('salt')}$${stored}:${server.toString('base64')}`;
+}
 
 describe.skipIf(noPostgres() !== null || !hasOpenssl())('connecting as libpq does (postgresql, openssl)', () => {
   let server: TestPostgres;
@@ -149,6 +165,13 @@ describe.skipIf(noPostgres() !== null || !hasOpenssl())('connecting as libpq doe
     writeFileSync(path.join(folder, 'public'), '*:*:*:*:pw', { mode: 0o644 });
     const places = { port: server.port, closed: await freePort(), socket: server.folder, public: `${folder}/public` };
     values = { ...places, ...device, ca: own.ca, stranger: stranger.ca, sound, revoked, lists };
+    const key = createPrivateKey({ key: readFileSync(device.key), passphrase: 'phrase' });
+    const types = { pkcs8: 'pkcs8', traditional: key.asymmetricKeyType === 'ec' ? 'sec1' : 'pkcs1' } as const;
+    for (const [name, type] of Object.entries(types)) {
+      values[name] = path.join(folder, name);
+      writeFileSync(values[name], key.export({ format: 'der', type }), { mode: 0o600 });
+    }
+    await server.sql(`CREATE USER hardened PASSWORD '${scramSecret('pw', 200_000)}'`);
     for (const user of ['u', 'secure', 'plain', 'device', 'trusted', 'simple'])
       await server.sql(`CREATE USER ${user} PASSWORD 'pw'`);
     await server.sql("CREATE USER odd PASSWORD 'a:b\\c+d#e?'");

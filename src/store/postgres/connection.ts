@@ -218,7 +218,8 @@ export class PostgresConnection {
       options: libpq.get('options'),
       application_name: libpq.get('application_name') ?? libpq.get('fallback_application_name') ?? 'tidegate',
       types: TYPES,
-    }) as Client;
+      scramMaxIterations: SCRAM_ROUNDS,
+    } as pg.ClientConfig) as Client;
     this.client = client;
     client.on('error', () => this.drop(client));
     client.on('notice', ({ routine }) => {
@@ -273,7 +274,10 @@ const GOODBYE_MS = 100;
 const SLOW_LINE = 256 * 1024;
 /** In units of connectMs: TLS and SCRAM take several round trips, and time on a small processor. */
 const SLOW_LOGIN = 10;
-/** `pg` gives this error no code. */
+/** Far above what any guide advises. There has to be a limit, since hashing cannot be cancelled. */
+const SCRAM_ROUNDS = 10_000_000;
+/** `pg` gives these errors no code. */
+const TOO_MANY_ROUNDS = /exceeds scramMaxIterations/;
 const NO_TLS = /does not support SSL/;
 const UNTRUSTED = /CERT|SIGNATURE|CRL|PURPOSE|INVALID_CA|^ERR_SSL|^EPROTO$/;
 /** PgBouncer gives these the same code as its passing troubles. */
@@ -328,6 +332,7 @@ function answers(client: pg.Client): Promise<boolean> {
 function isUnusable(error: unknown): boolean {
   if (error instanceof PostgresError) return error.fault === 'unusable';
   const code = String((error as NodeJS.ErrnoException).code);
+  if (TOO_MANY_ROUNDS.test(errorText(error))) return true;
   return UNUSABLE.test(code) || isAboutTls(error) || POOLER_REFUSES.test(errorText(error));
 }
 

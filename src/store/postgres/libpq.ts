@@ -1,7 +1,7 @@
 // What libpq would make of a URL on this machine: its service file, PG* variables, defaults, password file and TLS
 // files. Everything is read again for each connection, and whatever is thrown needs a person.
 // Source: PostgreSQL manual, libpq, "Environment Variables" to "SSL Support".
-import { X509Certificate } from 'node:crypto';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { userInfo } from 'node:os';
@@ -94,11 +94,10 @@ export class Libpq {
     if (!existsSync(passfile)) throw new Error(missing);
     if ((statSync(passfile).mode & 0o077) !== 0) throw new Error(`${missing}: ${passfile} needs mode 0600`);
     const wanted = [name === socketFolder() ? 'localhost' : name, String(port), this.database, this.user];
-    const plain = (field: string): string => field.replace(/\\(.)/g, '$1');
+    const pattern = new RegExp(`^${wanted.map(fieldPattern).join('')}((?:\\\\.|[^:])*)`);
     for (const line of decodeText(read(passfile)).split('\n')) {
-      const fields = Array.from(`${line}:`.matchAll(/((?:\\.|[^:\\])*):/g), ([, field]) => field);
-      if (fields.length > 4 && wanted.every((one, i) => fields[i] === '*' || plain(fields[i]) === one))
-        return plain(fields[4]);
+      const password = pattern.exec(line)?.[1];
+      if (password !== undefined) return password.replace(/\\(.)/g, '$1');
     }
     throw new Error(`${missing}: no line of ${passfile} matches`);
   }
@@ -119,7 +118,7 @@ export class Libpq {
     const secureContext = createSecureContext({
       ca,
       cert,
-      key,
+      key: key && asPem(key, this.get('sslpassword')),
       crl: this.revocations(),
       passphrase: this.get('sslpassword'),
       minVersion: this.get('ssl_min_protocol_version') as SecureVersion | undefined,
@@ -163,6 +162,24 @@ export class Libpq {
 
 export function isSocket(address: string): boolean {
   return address.startsWith('/');
+}
+
+/** A field of the password file that matches `value`. Any character may be escaped; a colon, as in ::1, need not be. */
+function fieldPattern(value: string): string {
+  const characters = value.split('').map((one) => `\\\\?\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  return `(?:\\*|${characters.join('')}):`;
+}
+
+/** libpq also reads a key in DER, which Node.js takes for TLS only as PEM. Anything else is returned as it is. */
+function asPem(key: Buffer, passphrase: string | undefined): Buffer | string {
+  for (const type of ['pkcs8', 'pkcs1', 'sec1'] as const) {
+    try {
+      return createPrivateKey({ key, format: 'der', type, passphrase }).export({ format: 'pem', type: 'pkcs8' });
+    } catch {
+      // It is not of this type.
+    }
+  }
+  return key;
 }
 
 function socketFolder(): string {
