@@ -39,7 +39,8 @@ WORKDIR /var/lib/tidegate
 VOLUME ["/var/lib/tidegate", "/run/tidegate"]
 EXPOSE 1883 8081
 STOPSIGNAL SIGTERM
+# An uplink that is away or a disk that fails leaves the gateway healthy: it serves, and a restart would not help.
 HEALTHCHECK --interval=30s --timeout=5s --start-period=20s --retries=3 \
-  CMD ["node", "-e", "fetch('http://127.0.0.1:8081/readyz').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
+  CMD ["node", "-e", "fetch('http://127.0.0.1:8081/readyz?only=listeners').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))"]
 ENTRYPOINT ["tidegate-entrypoint"]
 CMD ["start", "-c", "/etc/tidegate/tidegate.conf"]

@@ -90,7 +90,7 @@ expect "a message to NNG over ipc" "$(tr -d '\n' <"$work/got")" "sensors:21.5"
 (timeout 60 "${enter[@]}" tidegate sub -p $port -t 'result/#' -v -C 1 >"$work/got" 2>&1 & sleep 3; inside tidegate nng pub --dial ipc:///run/tidegate/in.ipc --topic result/average --delimiter : --data 21.4 --count 1; wait)
 expect "a message from NNG over ipc" "$(cat "$work/got")" "result/average 21.4"
 # The command of the image's health check, on the port of this run.
-health() { inside node -e "fetch('http://127.0.0.1:$((port + 1))/readyz').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))" && echo healthy || echo unhealthy; }
+health() { inside node -e "fetch('http://127.0.0.1:$((port + 1))/readyz?only=listeners').then((r) => process.exit(r.ok ? 0 : 1), () => process.exit(1))" && echo healthy || echo unhealthy; }
 expect "the health check" "$(health)" healthy
 stop KILL
 expect "the health check of a dead gateway" "$(health)" unhealthy

@@ -116,6 +116,7 @@ export const MESSAGES = {
   'CLU-DATABASE': 'PostgreSQL cannot be used; retrying',
   'CLU-FILE': "a file is replaced with the last owner's",
   'STO-OPEN': 'store opened',
+  'STO-VOLATILE': 'the store is in memory (tmpfs, or an overlay in RAM): a reboot loses it',
   'STO-MIGRATED': 'the store was migrated from an older format; older versions cannot open it any more',
   'STO-DAMAGED': 'the store was damaged: it is set aside, and what could be read of it is used',
   'STO-UNUSED':

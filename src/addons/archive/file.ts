@@ -3,7 +3,14 @@
 import { closeSync, existsSync, mkdirSync, openSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { roomIn } from '../../base/disk-room.ts';
-import { type Database, openDatabase, SQLITE_CORRUPT, SQLITE_NOTADB, SqliteError } from '../../store/sqlite/driver.ts';
+import {
+  type Database,
+  openDatabase,
+  SQLITE_CORRUPT,
+  SQLITE_IOERR,
+  SQLITE_NOTADB,
+  SqliteError,
+} from '../../store/sqlite/driver.ts';
 import { BLOCK, countBlocks, NEWEST } from './blocks.ts';
 import { SET_CLOCK_MS } from './clock-steps.ts';
 import type { ArchiveLimits } from './protocol.ts';
@@ -99,8 +106,10 @@ function refused(path: string, error: unknown): ArchiveRefused {
 }
 
 function prepared(path: string, small: boolean): Database {
+  const shared = canShareLog(path);
   const db = openDatabase(path);
   try {
+    if (!shared) db.exec('PRAGMA locking_mode = EXCLUSIVE');
     const version = numberOf(db, 'PRAGMA user_version');
     if (version > FORMAT) throw new ArchiveRefused(`${path}: written by a newer version (format ${version})`);
     const tables = numberOf(db, 'SELECT count(*) FROM sqlite_schema');
@@ -121,6 +130,25 @@ function prepared(path: string, small: boolean): Database {
   } catch (error) {
     db.close();
     throw error;
+  }
+}
+
+/**
+ * Other programs can read the archive only if the index of its write-ahead log is a shared mapping, which JFFS2 and
+ * some FUSE file systems lack. A scratch file finds out, since a failed connection may keep its lock.
+ */
+function canShareLog(path: string): boolean {
+  const scratch = `${path}.probe`;
+  const db = openDatabase(scratch);
+  try {
+    db.exec('PRAGMA synchronous = OFF; PRAGMA journal_mode = WAL; PRAGMA user_version = 1');
+    return true;
+  } catch (error) {
+    // A full disk gives the same error.
+    return !(error instanceof SqliteError && error.code === SQLITE_IOERR && diskRoom(path) > 0);
+  } finally {
+    db.close();
+    for (const tail of ['', '-wal', '-shm']) rmSync(scratch + tail, { force: true });
   }
 }
 

@@ -19,7 +19,7 @@ function bridgesUp({ bridges }: ConsoleOptions): boolean {
 }
 
 /** Ready = started and not stopping, all listeners open, store writable, all enabled bridges listening or connected. */
-function readiness(options: ConsoleOptions, withBridges: boolean, leaseOnly: boolean): Answer {
+function readiness(options: ConsoleOptions, withBridges: boolean, only?: 'lease' | 'listeners'): Answer {
   const { metrics, ready, listening, cluster } = options;
   const parts: Record<Part, boolean> = {
     gateway: ready(),
@@ -28,7 +28,8 @@ function readiness(options: ConsoleOptions, withBridges: boolean, leaseOnly: boo
     bridges: !withBridges || bridgesUp(options),
   };
   const holdsLease = cluster?.holdsLease() ?? true;
-  const isReady = holdsLease && (leaseOnly || Object.values(parts).every((up) => up));
+  const needed = { all: Object.values(parts), listeners: [parts.gateway, parts.listeners], lease: [] }[only ?? 'all'];
+  const isReady = holdsLease && needed.every((up) => up);
   const words = Object.fromEntries(Object.entries(parts).map(([part, up]) => [part, up ? 'ok' : 'down']));
   // The kinds of fault that are not named above. They do not keep the gateway from serving.
   const kinds = new Set((options.degraded?.() ?? []).map(({ part }) => part.split('.', 1)[0]));
@@ -51,9 +52,12 @@ export const HEALTH_ROUTES = [
     role: 'public',
     query: {
       bridges: parameter('false: ignore the state of bridges', v.fallback(FLAG, true), true),
-      only: parameter('lease: only whether this gateway owns the broker', v.picklist(['lease'])),
+      only: parameter(
+        'lease: only whether this gateway owns the broker; listeners: only whether clients can connect',
+        v.picklist(['lease', 'listeners']),
+      ),
     },
     produces: annotated(v.object({ status: TEXT }), { additionalProperties: { type: 'string' } }),
-    handle: ({ query }, parts) => readiness(parts, query.bridges, query.only === 'lease'),
+    handle: ({ query }, parts) => readiness(parts, query.bridges, query.only),
   }),
 ];

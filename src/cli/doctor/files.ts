@@ -8,12 +8,11 @@ import {
   fdatasyncSync,
   openSync,
   rmSync,
-  statfsSync,
   statSync,
   writeSync,
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { roomIn } from '../../base/disk-room.ts';
+import { isInMemory, roomIn } from '../../base/disk-room.ts';
 import { systemErrorText } from '../../base/system-error.ts';
 import type { Config } from '../../config/config.ts';
 import { type Finding, Findings, sizeWords } from './finding.ts';
@@ -25,8 +24,6 @@ const WRITE_BYTES = 4096;
 const SPEED_MS = 3000;
 /** Commit latency at which QoS 1 publishers slow down noticeably. */
 const SLOW_MS = 25;
-/** f_type of statfs(2): tmpfs, ramfs. */
-const IN_MEMORY = new Set([0x01021994, 0x858458f6]);
 
 /** The nearest folder that exists. */
 function existing(folder: string): string {
@@ -104,8 +101,8 @@ export function checkDisk({ persistence }: Config, cwd: string): Finding[] {
   }
   const folder = existing(resolve(cwd, dirname(persistence.path)));
   const free = roomIn(folder).freeBytes;
-  if (IN_MEMORY.has(statfsSync(folder).type))
-    found.warn(`${folder} is in memory: the store does not survive a power cut`, 'set persistence.path to a disk');
+  if (isInMemory(folder))
+    found.warn(`${folder} is in memory: a reboot or a power cut loses the store`, 'set persistence.path to a disk');
   if (persistence.url === '') wear(folder, persistence, found);
   const limit = persistence.maxSize;
   if (free < 64 * 1024 * 1024)

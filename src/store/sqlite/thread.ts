@@ -1,4 +1,6 @@
 // The writer thread's lifecycle: start, load, open failure, crash and stop. Independent of events and batches.
+import { dirname } from 'node:path';
+import { isInMemory } from '../../base/disk-room.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
 import type { JournalOptions } from '../journal/options.ts';
@@ -38,6 +40,7 @@ export class WriterThread implements StoreWriter {
       found = await this.open(false, false);
     }
     if (found === null) throw new GatewayError('STORE-OPEN', `${this.options.path} cannot be recreated`);
+    if (isInMemory(dirname(this.options.path))) this.options.log('warn', 'STO-VOLATILE', { path: this.options.path });
     return found;
   }
 
