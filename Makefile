@@ -81,7 +81,7 @@ fuzz: setup ## coverage-guided fuzzing of every decoder: FUZZ="--scale 10 --seed
 model: setup ## random client scripts against a model broker: MODEL="--scripts 2000 --seed N", or "--mosquitto"
 	npx tsx test/model/run.ts $(MODEL)
 
-chaos: setup ## every path under kills, stops, flaps, stalls, clock jumps, a full store: CHAOS="--rounds 300 --seed N"
+chaos: setup ## every path under kills, stops, flaps, stalls, clock jumps, a failing disk: CHAOS="--rounds 300 --seed N"
 	npx tsx test/chaos/run.ts $(CHAOS)
 
 chaos-standby: setup peers ## fail an owner, spoil its standby, cut commits, promote PostgreSQL: CHAOS="--rounds 300"

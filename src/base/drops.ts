@@ -70,6 +70,12 @@ export const DROP_REASONS = {
 
 export type DropCause = keyof typeof DROP_REASONS;
 
+/** Explains `store-full` when the disk is the cause. */
+export const DISK_REASON: ReasonRow = {
+  text: 'The disk of the store is full or cannot be written',
+  key: 'persistence.path',
+};
+
 /** Where a message came from: its Origin (mqtt/message.ts), or a party's name as for receivers; "" = unknown. */
 export type DropSource =
   | string
@@ -150,6 +156,10 @@ export class Drops {
   watcher: ((reason: DropCause, topic: string, source: DropSource, receiver: string) => void) | null = null;
   /** Messages that a bridge or the webhook should have passed on, and has lost. */
   unforwarded = 0;
+  /** Set by the store while its disk limits it, rather than max_size. */
+  diskLimits = false;
+  /** `diskLimits` at the latest drop for a full store. */
+  private diskWasCause = false;
   private readonly histories = new Map<DropCause, History>();
   private serial = 0;
 
@@ -167,6 +177,7 @@ export class Drops {
     }
     history.count += count;
     if (isForwarder(receiver) && !isIntended(reason)) this.unforwarded += count;
+    if (reason === 'store-full') this.diskWasCause = this.diskLimits;
     this.watcher?.(reason, topic, source, receiver);
     const one = caseFor(
       history,
@@ -178,6 +189,10 @@ export class Drops {
     one.time = this.now();
     one.serial = ++this.serial;
     one.count += count;
+  }
+
+  explain(reason: DropCause): ReasonRow {
+    return reason === 'store-full' && this.diskWasCause ? DISK_REASON : DROP_REASONS[reason];
   }
 
   count(reason: DropCause): number {

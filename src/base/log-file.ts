@@ -5,6 +5,7 @@ import path from 'node:path';
 import { errorText } from './errors.ts';
 import { LineWriter, MAX_WAITING_CHARS } from './line-writer.ts';
 import type { Cell } from './metrics.ts';
+import { isDiskError } from './system-error.ts';
 
 /** Group-readable but not world-readable: logs contain addresses and client ids. */
 const FILE_MODE = 0o640;
@@ -23,6 +24,8 @@ export class LogFile {
   private readonly lost: Cell | undefined;
   private writer: LineWriter | null = null;
   private sizeBytes = 0;
+  /** Why its disk has not let the file be opened so far. Each line tries again. */
+  private diskFault: string | null = null;
 
   /** @param lost counts the lines that were not written */
   constructor(file: string, rotation: LogRotation, onError: (text: string) => void, lost?: Cell) {
@@ -34,11 +37,21 @@ export class LogFile {
 
   /** Why lines are being lost; null if they are not. */
   get problem(): string | null {
-    return this.writer?.problem ?? null;
+    return this.writer?.problem ?? this.diskFault;
   }
 
-  /** Synchronous, so that an unwritable file fails the start instead of going unnoticed. Throws the system's error. */
+  /** Throws the system's error, so that a wrong path or permission fails the start. A failed disk does not. */
   open(): void {
+    try {
+      this.openFile();
+    } catch (error) {
+      if (!isDiskError(error) || !existsSync(path.dirname(this.file))) throw error;
+      this.diskFault = `cannot open: ${errorText(error)}`;
+      this.report(this.diskFault);
+    }
+  }
+
+  private openFile(): void {
     mkdirSync(path.dirname(this.file), { recursive: true });
     const fd = openSync(this.file, 'a', FILE_MODE);
     this.close();
@@ -48,13 +61,15 @@ export class LogFile {
 
   reopen(): void {
     try {
-      this.open();
+      this.openFile();
     } catch (error) {
-      this.report(`cannot open: ${errorText(error)}`);
+      if (this.diskFault === null) this.report(`cannot open: ${errorText(error)}`);
     }
   }
 
   write(line: string): void {
+    if (this.diskFault !== null) this.reopen();
+    if (this.diskFault !== null && this.lost !== undefined) this.lost.value++;
     if (this.writer === null) return;
     const bytes = Buffer.byteLength(line);
     if (this.rotation.size > 0 && this.sizeBytes > 0 && this.sizeBytes + bytes > this.rotation.size) this.rotate();
@@ -74,6 +89,7 @@ export class LogFile {
   close(): void {
     this.writer?.end();
     this.writer = null;
+    this.diskFault = null;
   }
 
   private rotate(): void {

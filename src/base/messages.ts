@@ -123,8 +123,8 @@ export const MESSAGES = {
     'persistence.url is set, so this SQLite file is not used. To move its contents, stop the gateways and run ' +
     '`command`; if you have imported it already, only rename the file',
   'STO-ROWS': 'rows of the store cannot be read and are skipped',
-  'STO-FULL': 'the store accepts no new messages: max_size reached, disk nearly full, or the writer is behind',
-  'STO-FAILED': 'the store cannot write; retrying',
+  'STO-FULL': 'the store accepts no new messages; `reason` says why',
+  'STO-FAILED': 'the store cannot write to its disk; it retries, and messages for connected receivers pass through',
   'STO-ROOM': 'the store accepts new messages again',
   'STO-WEAR': 'the gateway writes enough to wear out an SD card or eMMC; the key in `change` reduces that',
   'STO-BACKUP': 'a backup of the store has ended',

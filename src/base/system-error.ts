@@ -29,6 +29,8 @@ const LISTENING: ReadonlyMap<string, string> = new Map([
   ['ENOENT', 'no such folder'],
 ]);
 
+export const DISK_ERRORS: readonly string[] = ['EROFS', 'ENOSPC', 'EDQUOT', 'EIO'];
+
 function describe(error: unknown, special: ReadonlyMap<string, string> | null): string {
   const first: unknown = error instanceof AggregateError ? (error.errors[0] ?? error) : error;
   const code = errorCode(first);
@@ -44,4 +46,9 @@ export function listenErrorText(error: unknown): string {
 /** Describes a file or connection error: "no such file or folder (ENOENT)". */
 export function systemErrorText(error: unknown): string {
   return describe(error, null);
+}
+
+/** Whether a file could not be written because of its disk, as opposed to its path or its permissions. */
+export function isDiskError(error: unknown): boolean {
+  return DISK_ERRORS.includes(errorCode(error));
 }

@@ -103,6 +103,8 @@ export interface LocalReceiver {
   readonly stores?: boolean;
   /** Whether it has room for more in its share of the store; absent = as the store. */
   readonly accepting?: boolean;
+  /** While the store takes no messages: whether one of this QoS can pass through to it; absent = no. */
+  passes?(qos: Qos): boolean;
   /**
    * Asked before a message of QoS 1 or 2 goes to any receiver. A reason makes the publisher try later, with nothing
    * delivered. Only for conditions that pass: a message that can never be taken is dropped in receive().

@@ -2,6 +2,7 @@
 // receiver that keeps a message must copy it.
 
 import type { Publication } from '../mqtt/message.ts';
+import type { Qos } from '../mqtt/packet.ts';
 import type { LocalOptions, LocalSubscription } from './broker.ts';
 import type { Receiver, Target } from './delivery/delivery.ts';
 
@@ -28,6 +29,10 @@ export class LocalTarget implements Receiver {
 
   get accepting(): boolean {
     return this.subscription.receiver.accepting !== false;
+  }
+
+  passes(qos: Qos): boolean {
+    return this.subscription.receiver.passes?.(qos) === true;
   }
 
   get costly(): boolean {

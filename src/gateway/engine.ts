@@ -52,6 +52,14 @@ export class EnginePart implements Part {
     return started(this.made);
   }
 
+  /** Why the store takes no messages; null if it does. */
+  storeProblem(): string | null {
+    if (this.parts.metrics.value('tidegate_store_ok') !== 0) return null;
+    const fault = this.made?.journal.diskFault ?? null;
+    if (fault === null) return 'it accepts no messages: it is full, or its writer is behind';
+    return `its disk takes no messages, so only connected receivers get them: ${fault}`;
+  }
+
   async prepare(transition: Transition): Promise<Prepared> {
     const { config } = transition.next;
     const { metrics, turn } = this.parts;

@@ -33,7 +33,6 @@ import { WebhookPart } from './webhook.ts';
 
 /** Share of the stop deadline allowed for clients' final acknowledgements. */
 const CLIENTS_SHARE = 0.4;
-const STORE_REFUSES = 'it accepts no messages: it is full, or its disk fails';
 
 /** What the gateway gives its parts. */
 export interface Surroundings {
@@ -122,7 +121,7 @@ export class PartList {
 
   /** Read upwards, this is the order of a stop: it follows the data, from listeners over bridges to the store. */
   inOrder(): Part[] {
-    const { common, addresses, extensions, relog, logProblem } = this.around;
+    const { addresses, extensions, relog, logProblem } = this.around;
     const broker = (): Engine => this.engine.broker;
     return [
       {
@@ -144,7 +143,7 @@ export class PartList {
       this.engine,
       {
         name: 'store',
-        faults: () => faultOf('store', common.metrics.value('tidegate_store_ok') === 0 ? STORE_REFUSES : null),
+        faults: () => faultOf('store', this.engine.storeProblem()),
       },
       // From before the first client connects until the last has gone.
       startStop(

@@ -61,8 +61,9 @@ function sectionOf(name: string): string {
 }
 
 /** The key that gives a full queue more room. */
-function keyOf(name: string, bound: QueueBound): string {
-  return bound === 'share' ? 'persistence.max_size' : `${sectionOf(name)}.queue.max_${bound}`;
+function keyOf(name: string, bound: QueueBound, diskLimits = false): string {
+  if (bound === 'share') return diskLimits ? 'persistence.path' : 'persistence.max_size';
+  return `${sectionOf(name)}.queue.max_${bound}`;
 }
 
 /** "mqtt:" or "nng:<type>:"; null if the queue is not a bridge's. Bridges of one kind can send each other's entries. */
@@ -135,7 +136,14 @@ export class QueuesPart implements Part, QueueControl {
       const paused = queue.consumer?.problem ?? null;
       return [
         ...(paused === null ? [] : [{ part, problem: `it is paused: ${paused}` }]),
-        ...(fullBy === null ? [] : [{ part, problem: phrase('queueFull', { key: keyOf(name, fullBy) }) }]),
+        ...(fullBy === null
+          ? []
+          : [
+              {
+                part,
+                problem: phrase('queueFull', { key: keyOf(name, fullBy, this.common.metrics.drops.diskLimits) }),
+              },
+            ]),
       ];
     });
     return [...faults, ...this.sessionFaults];
@@ -168,7 +176,7 @@ export class QueuesPart implements Part, QueueControl {
     const online = queue.online && (queue.consumer?.problem ?? null) === null;
     return {
       state: this.isUnclaimed(queue) ? 'unclaimed' : fullBy !== null ? 'full' : online ? 'online' : 'offline',
-      key: fullBy === null ? null : keyOf(queue.name, fullBy),
+      key: fullBy === null ? null : keyOf(queue.name, fullBy, this.common.metrics.drops.diskLimits),
       oldestAgeMs: oldestAgeMs(queue, this.common.clock),
       ...this.forecaster.of(queue),
       movingTo: this.moving.get(queue) ?? null,
@@ -284,7 +292,7 @@ export class QueuesPart implements Part, QueueControl {
     const { full } = this.sessionSums();
     for (const [bound, { queue, count }] of full) this.logFull(`${CLIENTS} ${bound}`, queue, bound, count);
     // A session at its own limit harms only itself; one at its share makes publishers fail.
-    const problem = phrase('queueFull', { key: keyOf(CLIENTS, 'share') });
+    const problem = phrase('queueFull', { key: keyOf(CLIENTS, 'share', this.common.metrics.drops.diskLimits) });
     this.sessionFaults = full.has('share') ? [{ part: `queues.${CLIENTS}`, problem }] : [];
   }
 
@@ -294,7 +302,7 @@ export class QueuesPart implements Part, QueueControl {
     this.loggedMs.set(topic, clock.mono());
     const { name, depth: messages, depthBytes: bytes, limits } = queue;
     const refuses = bound === 'share' && (limits.atShare === 'refuse' || limits.overflow === 'block');
-    const fields = { queue: name, key: keyOf(name, bound), overflow: refuses ? 'refuse' : limits.overflow };
+    const fields = { queue: name, key: keyOf(name, bound, this.common.metrics.drops.diskLimits), overflow: refuses ? 'refuse' : limits.overflow };
     log('warn', 'QUE-FULL', { ...fields, messages, bytes, ...(sessions === undefined ? {} : { sessions }) });
   }
 

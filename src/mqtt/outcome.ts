@@ -1,6 +1,6 @@
 // The result of publishing a message, the same for every source: accepted, rejected for good, or try later. Made by
 // broker/admission/; each source translates it into its own protocol. Unless it is accepted, nothing was delivered.
-import { DROP_REASONS, type DropCause } from '../base/drops.ts';
+import { DISK_REASON, DROP_REASONS, type DropCause } from '../base/drops.ts';
 import type { Hold } from './message.ts';
 import { QUOTA_EXCEEDED } from './reason.ts';
 
@@ -26,6 +26,8 @@ export interface Rejected {
 /** The same message may be accepted later. */
 export interface Deferred {
   readonly kind: 'later';
+  /** For `store-full`: the disk is the cause. */
+  readonly disk?: true;
   readonly reason: DropCause;
   readonly reasonCode: number;
   /** Resolves when the pending permission check has ended; null if the wait is unknown, as with a full store. */
@@ -52,7 +54,7 @@ export function failureLabel({ reason }: Rejected | Deferred): 'denied' | 'inval
 }
 
 /** The reason as a clause for an error message, with the key that changes it. */
-export function failureText({ reason }: Rejected | Deferred): string {
-  const { text, key } = DROP_REASONS[reason];
+export function failureText(failure: Rejected | Deferred): string {
+  const { text, key } = 'disk' in failure ? DISK_REASON : DROP_REASONS[failure.reason];
   return `${text[0].toLowerCase()}${text.slice(1)}${key === '' || key.startsWith('.') ? '' : ` (${key})`}`;
 }

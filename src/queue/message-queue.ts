@@ -34,6 +34,10 @@ const RESERVE_BYTES = 256 * 1024;
 const BLOCKED_BYTES = 256 * 1024 * 1024;
 /** With more parked entries than this, an eviction takes the first for the oldest. */
 const MOST_COMPARED = 4096;
+/** How much a queue may grow during a disk fault, so that a slow receiver leaves memory for the others. */
+const PASSING_BYTES = 8 * 1024 * 1024;
+/** The memory of such an entry and of its waiting acknowledgement, beyond its size. */
+const PASSING_ENTRY_BYTES = 512;
 /** Entries moved to another queue between two commits. */
 const MOVE_COUNT = 1000;
 const MOVE_BYTES = 4 * 1024 * 1024;
@@ -92,6 +96,8 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   bytes = 0;
   taken = 0;
   private takenBytes = 0;
+  /** Its weight when it last took a message without a disk fault, or the lowest since. */
+  private soundWeight = 0;
   /** How many of the newest dead letters the receiver's counters have as dropped. Older ones were restored. */
   private countedDead = 0;
   private readonly parts: QueueParts;
@@ -133,6 +139,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     this.totals.inherited += cursor.count;
     this.carry.offered += cursor.count;
     this.entered(cursor.count, cursor.bytes);
+    this.soundWeight = this.weight;
     this.watch();
   }
 
@@ -156,7 +163,13 @@ export class MessageQueue implements SessionQueue, LaneOwner {
 
   get accepting(): boolean {
     const { store } = this;
-    return store === null || (store.accepting && (this.current.atShare !== 'refuse' || !this.pastShare));
+    if (store === null) return true;
+    if (store.accepting) return this.current.atShare !== 'refuse' || !this.pastShare;
+    return store.passing === true && this.connected && this.weight - this.soundWeight < PASSING_BYTES;
+  }
+
+  get diskFails(): boolean {
+    return (this.store?.diskFault ?? null) !== null;
   }
 
   get blocking(): boolean {
@@ -182,7 +195,11 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     if (online === this.connected) return;
     this.connected = online;
     this.peeked = null;
-    if (!online) for (const lane of this.lanes) lane.rest();
+    if (online) return;
+    for (const lane of this.lanes) {
+      lane.rest();
+      this.store?.receiverLeft?.(lane.key);
+    }
   }
 
   get oldestAt(): number {
@@ -209,7 +226,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     if (current.maxCount > 0 && usedCount >= current.maxCount) return 'count';
     const average = usedBytes / usedCount;
     if (usedBytes + average > this.maxBytes) return 'size';
-    return this.bytes + average > this.share ? 'share' : null;
+    return this.bytes + average > this.share && !this.diskFails ? 'share' : null;
   }
 
   get resending(): boolean {
@@ -442,10 +459,10 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     this.dropped('dead-letter', 1, message, entry);
   }
 
-  whenStored(then: () => void): void {
+  whenStored(then: () => void, orFailed?: boolean): void {
     if (this.store === null) then();
     // With entries waiting, the receiver's window is full, and a delay would slow it down.
-    else this.store.whenDurable(then, this.length === 0);
+    else this.store.whenDurable(then, this.length === 0, orFailed);
   }
 
   // ---- for operators
@@ -487,7 +504,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   }
 
   async moveTo(target: Queue, chosen: (entry: Entry) => boolean = () => true): Promise<number> {
-    const fits = (entry: Entry): boolean => target.accepting && entry.size <= target.roomBytes;
+    const fits = (entry: Entry): boolean => target.accepting && !target.diskFails && entry.size <= target.roomBytes;
     let count = 0;
     const move = (entry: Entry): void => {
       if (!chosen(entry)) {
@@ -639,14 +656,20 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     return store === null ? Number.POSITIVE_INFINITY : shareOf(store.freeBytes + (deadLetters?.bytes ?? 0));
   }
 
+  private get weight(): number {
+    return this.depthBytes + this.depth * PASSING_ENTRY_BYTES;
+  }
+
+  /** A disk that another program has filled leaves no share, but that must not cost a queue its messages. */
   private get pastShare(): boolean {
-    return this.bytes > 0 && this.bytes > this.share;
+    return this.bytes > 0 && this.bytes > this.share && !this.diskFails;
   }
 
   /** At the share, the oldest dead letters give up twice what a new entry takes, as in planEviction(). */
   private displaceDeadLetters(dead: MessageQueue, size: number): void {
     const { store } = this;
     if (store === null || dead.length === 0 || this.bytes + dead.bytes + size <= shareOf(store.freeBytes)) return;
+    if (this.diskFails) return;
     dead.evictTo = Math.max(0, (dead.evictTo >= 0 ? dead.evictTo : dead.bytes) - 2 * size);
     dead.evict();
   }
@@ -836,6 +859,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     this.length += count;
     this.bytes += bytes;
     this.totals.bytesIn += bytes;
+    this.soundWeight = this.diskFails ? Math.min(this.soundWeight, this.weight) : this.weight;
     this.account.count(count);
   }
 

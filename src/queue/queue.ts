@@ -203,6 +203,8 @@ export interface Queue {
   readonly durable: boolean;
   /** False while append() would refuse a message of QoS 1 or 2: the store or the queue's share of it is full. */
   readonly accepting: boolean;
+  /** The disk is full or cannot be written. The queue is then `accepting` only while it is `online`, up to a bound. */
+  readonly diskFails: boolean;
   /** Waiting entries, and their size. */
   readonly length: number;
   readonly bytes: number;
@@ -290,8 +292,11 @@ export interface Queue {
   releasePublishers(): void;
   /** Moves a taken entry to the dead letters, and logs it. */
   deadLetter(entry: Entry, reason: string): void;
-  /** Calls `then` once all changes so far are durable, however long the store fails; at once if they are. */
-  whenStored(then: () => void): void;
+  /**
+   * Calls `then` once all changes so far are durable, however long the store fails; at once if they are.
+   * @param orFailed a failed write ends the wait too
+   */
+  whenStored(then: () => void, orFailed?: boolean): void;
 
   /** All entries, without taking them. Those that leave meanwhile may be missing. */
   browse(): AsyncIterable<Entry>;

@@ -173,8 +173,15 @@ export interface QueueStore {
   /**
    * Calls `then` once all changes so far are durable, however long writes fail. Calls keep their order.
    * @param shared if such calls are frequent, it may wait half of ackDelayMs for a shared commit
+   * @param orFailed a failed write ends the wait too
    */
-  whenDurable(then: () => void, shared?: boolean): void;
+  whenDurable(then: () => void, shared?: boolean, orFailed?: boolean): void;
+  /** What is wrong with the disk, if that is why the store is not `accepting`. */
+  readonly diskFault?: string | null;
+  /** During a disk fault, whether there is memory for more messages to connected receivers (journal/passage.ts). */
+  readonly passing?: boolean;
+  /** The receiver of a queue has disconnected, so only a commit can make its messages safe. */
+  receiverLeft?(key: string): void;
   /** False while QoS>0 messages for durable queues have to be refused: disk full, max_size reached. */
   readonly accepting: boolean;
   /** How much more the store can take. */
@@ -221,6 +228,7 @@ export interface Journal extends QueueStore {
   /**
    * Adds a wait to `hold`. Calls done() when the changes since the previous barrier are durable (a completed message
    * counts as durable), or unstored(0x97) if they cannot be written now. With no new changes, it covers all so far.
+   * Call it in the same turn as those changes.
    * Never waits for messageDone: losing it in a crash only repeats a delivery.
    */
   barrier(hold: Hold): void;

@@ -5,7 +5,7 @@ import type { AddressInfo, ListenOptions, Server, Socket } from 'node:net';
 import { createServer, isIP } from 'node:net';
 import { systemClock, type Timer } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
-import { listenErrorText } from '../base/system-error.ts';
+import { DISK_ERRORS, listenErrorText } from '../base/system-error.ts';
 import { lookupHost } from '../outbound/lookup.ts';
 import { formatHostPort } from './address.ts';
 import { type PathAddress, SocketFile } from './socket-file.ts';
@@ -291,9 +291,9 @@ export function isInUse(error: unknown): boolean {
   return hasCode(error, 'EADDRINUSE');
 }
 
-/** Whether binding failed for want of an address or a name that may yet come, as they do while a machine boots. */
+/** Whether binding failed for want of something that may yet come: an address, a name, or a disk that works. */
 export function isAbsent(error: unknown): boolean {
-  return hasCode(error, 'EADDRNOTAVAIL', 'EAI_AGAIN');
+  return hasCode(error, 'EADDRNOTAVAIL', 'EAI_AGAIN', ...DISK_ERRORS);
 }
 
 /** Looks at the error and its causes. */

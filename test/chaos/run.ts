@@ -1,12 +1,14 @@
 // The long form of the chaos test: `npx tsx test/chaos/run.ts [--rounds 300] [--seed N] [--faults kill,stop] [--report
-// FILE]`, or `make chaos`. --engine native or --engine aedes (two gateways over Redis) runs only that one.
+// FILE]`, or `make chaos`. --engine native, disk (a real one that fails) or aedes (over Redis) runs only that one.
 // --source DIR builds the gateway of another checkout, --go-on continues after a violation; both are for comparisons.
 // Exit code 1 if a guarantee was violated; the output names it and the seed that reproduces the faults.
 import { appendFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { Chaos, type ChaosOptions, FAULTS, type Outcome } from '../harness/chaos.ts';
+import { DISK_FAULTS, DiskChaos } from '../harness/chaos-disk.ts';
 import { REDIS_FAULTS, RedisChaos } from '../harness/chaos-redis.ts';
 import { gatewayProgram } from '../harness/kill-gateway.ts';
+import { canMount } from '../harness/mounts.ts';
 
 const { values } = parseArgs({
   options: {
@@ -53,6 +55,8 @@ async function run<F extends string>(
 
 try {
   await run('native', FAULTS, Chaos);
+  if (canMount()) await run('disk', DISK_FAULTS, DiskChaos);
+  else tell({ engine: 'disk', skipped: 'it needs root and loop devices' });
   await run('aedes', REDIS_FAULTS, RedisChaos);
   if (process.exitCode === undefined) throw new Error('no such engine or faults');
 } finally {

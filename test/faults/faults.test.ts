@@ -1,6 +1,6 @@
 // A whole gateway under load whose system calls fail, stall or complete partially. It recovers automatically, and
 // nothing acknowledged is lost, even if the power is cut during the fault. FAULT_ROUNDS=20 makes it the long run.
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import path from 'node:path';
@@ -162,19 +162,4 @@ describe.skipIf(!canShim())('injected faults (needs gcc)', { timeout: 120_000 * 
     await gateway.start();
     await traffic.check();
   });
-
-  it.skipIf(spawnSync('unshare', ['-rm', 'true']).status !== 0)(
-    'refuses to start on a read-only file system and says why (needs a mount namespace)',
-    async () => {
-      const { gateway, traffic } = await loaded();
-      await gateway.kill();
-      const script = 'mount --bind -o ro data data && exec "$0" "$1" start -c kill.conf';
-      const options = { cwd: gateway.folder, encoding: 'utf8', timeout: 60_000 } as const;
-      const ended = spawnSync('unshare', ['-rm', 'sh', '-c', script, process.execPath, program.main], options);
-      expect(ended.stdout + ended.stderr).toMatch(/t\.db.*read-only/i);
-      expect(ended.status).toBe(1);
-      await gateway.start();
-      await traffic.check();
-    },
-  );
 });

@@ -14,6 +14,8 @@ const ACK_AFTER_MS = 2;
 export class KillRemote {
   /** Payloads in order of arrival, including duplicates. */
   received: string[] = [];
+  /** While set, it closes every new connection. */
+  away = false;
   private readonly server = net.createServer((socket) => this.accept(socket));
   private readonly sockets = new Set<net.Socket>();
   private known = false;
@@ -39,6 +41,7 @@ export class KillRemote {
   }
 
   private accept(socket: net.Socket): void {
+    if (this.away) socket.destroy();
     this.sockets.add(socket);
     socket.setNoDelay(true);
     socket.on('error', () => {});

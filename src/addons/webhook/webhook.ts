@@ -154,6 +154,13 @@ export class Webhook implements LocalReceiver {
     if (this.running === null) return;
     const { queue } = this.running;
     const { topic, qos, expiresAt, origin } = publication;
+    if (qos > 0 && !publication.promised && this.refusal() !== null) {
+      // The router asks first, but a rule does not.
+      publication.hold().add();
+      publication.hold().done(QUOTA_EXCEEDED);
+      return;
+    }
+    const stored = qos > 0 && queue.durable && queue.accepting;
     const body = publishBody(publication, this.settings.body.encoding, this.parts.clock.now());
     const hold = qos > 0 && queue.limits.overflow === 'block' ? publication.hold() : null;
     // A bridge may get a new client id at each start, and its events must stay in order across a restart.
@@ -163,9 +170,15 @@ export class Webhook implements LocalReceiver {
       hold?.add();
       hold?.done(QUOTA_EXCEEDED);
     } else if (outcome === 'queued') {
-      publication.stored ||= qos > 0 && queue.durable && queue.accepting;
+      publication.stored ||= stored;
       publication.trail?.note('queued');
     }
+  }
+
+  /** While the disk fails, only the service itself can make an event safe. */
+  refusal(): 'store-full' | null {
+    const queue = this.running?.queue;
+    return queue?.diskFails === true && !queue.accepting ? 'store-full' : null;
   }
 
   private async leave(drainMs: number, finishMs: number): Promise<void> {
@@ -191,7 +204,8 @@ export class Webhook implements LocalReceiver {
       trusted: true,
     });
     for (const [i, topicFilter] of filters.entries()) {
-      const receiver = new FilterReceiver((publication) => this.receive(publication), filters.slice(0, i));
+      const once = new FilterReceiver((publication) => this.receive(publication), filters.slice(0, i));
+      const receiver = { receive: once.receive.bind(once), refusal: () => this.refusal() };
       this.client.subscribe({ topicFilter, qos: 2, receiver, retainHandling: 2 });
     }
   }
@@ -222,6 +236,8 @@ export class Webhook implements LocalReceiver {
   }
 
   private dropped(cause: QueueDrop, count: number, queue: Queue): void {
+    // With nothing left to try, only the next event can find out whether the service is back.
+    if (queue.depth === 0 && this.running !== null) queue.online = true;
     // The sender counts a dead letter under its own reason.
     if (cause === 'dead-letter') return;
     const reason = cause === 'evicted' ? 'queue-full' : cause;

@@ -54,7 +54,7 @@ function sectionOf({ bridges }: ConsoleOptions, party: string, isSource: boolean
 export function keyOf(options: ConsoleOptions, reason: DropCause, source: string, receiver: string): string {
   const section = sectionOf(options, receiver === '' ? source : receiver, receiver === '');
   const own = receiver === '' || section === null ? undefined : QUEUE_KEYS[reason];
-  const key: string = own ?? DROP_REASONS[reason].key;
+  const key: string = own ?? options.metrics.drops.explain(reason).key;
   if (key === 'auth.acl_file') {
     const realms = options.security?.() ?? [];
     return realms.some(({ rules }) => rules) && realms.every(({ aclFile }) => aclFile === null) ? 'auth.acl' : key;
@@ -93,7 +93,7 @@ export const DROP_ROUTES = [
         .slice(0, query.limit)
         .map((drop) => ({
           ...drop,
-          text: DROP_REASONS[drop.reason].text,
+          text: parts.metrics.drops.explain(drop.reason).text,
           key: keyOf(parts, drop.reason, drop.source, drop.receiver),
           intended: isIntended(drop.reason),
         })),
@@ -106,7 +106,7 @@ export const DROP_ROUTES = [
     handle: (_, { metrics }) => ({
       data: CAUSES.map((reason) => ({
         reason,
-        text: DROP_REASONS[reason].text,
+        text: metrics.drops.explain(reason).text,
         intended: isIntended(reason),
         count: metrics.drops.count(reason),
       })),

@@ -1,6 +1,5 @@
 // REST: the paths of live messages, as server-sent events. A stream is bounded in time, in messages and in rate, and
 // shows payloads and frames to operators only.
-import { DROP_REASONS } from '../../base/drops.ts';
 import type { MessagePath, PathStep } from '../../broker/admission/admission.ts';
 import type { ConsoleOptions } from '../admin.ts';
 import { fail } from '../http/answer.ts';
@@ -55,7 +54,11 @@ function pathJson(options: ConsoleOptions, caller: Caller, path: MessagePath): P
       result,
       party,
       detail,
-      ...(reason !== null && { reason, text: DROP_REASONS[reason].text, key: keyOf(options, reason, source, party) }),
+      ...(reason !== null && {
+        reason,
+        text: options.metrics.drops.explain(reason).text,
+        key: keyOf(options, reason, source, party),
+      }),
       ...(frame !== null && reads && { frame_base64: Buffer.from(frame).toString('base64') }),
     })),
     omitted,

@@ -396,7 +396,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
 
   tick(nowMs: number): boolean {
     const { sender, queue } = this;
-    this.receiver?.tick(nowMs, queue.blocking);
+    this.receiver?.tick(nowMs, queue.blocking || queue.diskFails);
     this.subscriptions.tick(nowMs);
     this.requests.tick(nowMs);
     this.requests.flush();

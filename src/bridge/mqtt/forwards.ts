@@ -115,6 +115,10 @@ class ForwardRule extends Mapping implements LocalReceiver {
     return this.forwards.queue.accepting;
   }
 
+  passes(qos: Qos): boolean {
+    return this.accepting && !this.forwards.needsCommits(this.qos(qos));
+  }
+
   receive(publication: Publication): void {
     this.forwards.forward(this, publication);
   }
@@ -271,6 +275,11 @@ export class Forwards implements GuardUser, ReturnPath {
     if (queue.offer(publication, rule.envelope) !== 'queued') return;
     publication.trail?.note('queued');
     host.sender.pump();
+  }
+
+  /** Each step of QoS 2 is stored before it is taken, if the remote keeps the session. */
+  needsCommits(qos: Qos): boolean {
+    return qos === 2 && this.options.maxQos === 2 && !this.options.cleanStart;
   }
 
   /** Whether an earlier rule matches the topic. */

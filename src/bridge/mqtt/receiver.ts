@@ -33,6 +33,8 @@ const STALL_MS = 1000;
 const PACKET_IDS = 65_535;
 /** Interval at which a postponed message is offered again. */
 const RETRY_MS = 250;
+/** While the disk fails, the time until a reconnect makes the remote repeat a message that could not be stored. */
+const RESEND_MS = 30_000;
 /** Reading pauses while postponed messages take this much memory. */
 const POSTPONED_BYTES = 8 * 1024 * 1024;
 
@@ -77,6 +79,7 @@ export class RemoteReceiver {
   private readonly postponed = new Fifo<Postponed>();
   private readonly delay: AckDelay;
   private postponedBytes = 0;
+  private resendTimer: Timer | null = null;
   private timer: Timer | null = null;
   private paused = false;
   /** Reading goes on beyond the limit; see tick(). */
@@ -163,6 +166,7 @@ export class RemoteReceiver {
   close(): void {
     this.deaf = true;
     this.timer?.cancel();
+    this.resendTimer?.cancel();
     this.pending.clear();
     for (const { message, refusal } of this.postponed) {
       if (refusal === 0 && (this.options.cleanStart || message.qos === 0))
@@ -250,17 +254,27 @@ export class RemoteReceiver {
     const pending: Pending = { type, packetId, reasonCode, settled: hold === null };
     this.pending.push(pending);
     hold?.whenDone((code) => {
-      if (code < 0x80) {
-        this.pending.settle(pending);
-        this.delay.answered();
-        this.progress();
-        return;
-      }
-      // The remote will resend it. If it is in memory already, its id is kept so that it is not accepted twice.
-      if (hold.refused) this.session.refused(packetId);
-      this.connection.abandon(`a message from the remote broker could not be kept, ${reasonText(code)}`);
+      if (code < 0x80) this.settle(pending);
+      else this.unkept(pending, hold);
     });
     this.throttle();
+  }
+
+  private settle(pending: Pending): void {
+    this.pending.settle(pending);
+    this.delay.answered();
+    this.progress();
+  }
+
+  /** Has the remote resend a message. If it is in memory already, its id is kept so that it is not accepted twice. */
+  private unkept(pending: Pending, hold: Hold): void {
+    const { journal } = this.session;
+    const reconnect = (): void =>
+      this.connection.abandon(`a message from the remote broker could not be kept, ${reasonText(hold.outcome)}`);
+    if (hold.refused) this.session.refused(pending.packetId);
+    if (hold.refused || !journal.diskFault) reconnect();
+    // The repetition would most likely fail again, and the connection is needed for the messages that pass through.
+    else if (!this.deaf) this.resendTimer ??= this.parts.clock.after(RESEND_MS, reconnect);
   }
 
   private write(type: AckPacket['type'], packetId: number, reasonCode: number): void {

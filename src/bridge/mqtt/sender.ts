@@ -139,6 +139,8 @@ export class RemoteSender implements DispatchTarget {
   /** How often a message was the oldest in flight when time ran out. */
   private readonly timeouts = new WeakMap<Entry, number>();
   private lastId: number;
+  /** Pending exchanges of QoS 2 whose commit waits for a disk that fails. Other messages pass them. */
+  private readonly stalled: Exchange[] = [];
   private committing: Exchange[] = [];
   private pacing: Timer | null = null;
   private trusting: Timer | null = null;
@@ -255,6 +257,7 @@ export class RemoteSender implements DispatchTarget {
     this.pacing?.cancel();
     this.pacing = null;
     this.pending.clear();
+    this.stalled.length = 0;
     this.answeredAt = 0;
     const all = [...this.exchanges.values()];
     for (const exchange of all) this.interrupt(exchange);
@@ -363,6 +366,7 @@ export class RemoteSender implements DispatchTarget {
     this.trust(0);
     for (const exchange of [...this.exchanges.values()]) this.abandon(exchange);
     this.pending.clear();
+    this.stalled.length = 0;
   }
 
   isUnproven(entry: Entry): boolean {
@@ -415,8 +419,14 @@ export class RemoteSender implements DispatchTarget {
 
   /** Sends the pending messages, in order. */
   private flush(): void {
-    const { pending } = this;
+    const { pending, stalled } = this;
+    if (stalled[0]?.commits === 0) for (const exchange of stalled.splice(0).reverse()) pending.unshift(exchange);
     for (let first = pending.peek(); first !== undefined; first = pending.peek()) {
+      if (first.commits > 0 && this.queue.diskFails) {
+        stalled.push(first);
+        pending.shift();
+        continue;
+      }
       if (first.state === 'pending') {
         const qos = this.connection?.lower(first.qos) ?? 0;
         if (this.held || this.requests.isolating || first.commits > 0 || this.isPaced()) return;
@@ -654,6 +664,7 @@ export class RemoteSender implements DispatchTarget {
       const exchanges = this.committing;
       this.committing = [];
       this.queue.whenStored(() => this.committed(exchanges));
+      this.queue.whenStored(() => this.queue.diskFails && this.committed([]), true);
     });
   }
 

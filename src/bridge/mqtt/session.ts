@@ -11,6 +11,7 @@ export type SessionJournal = Pick<
   | 'durable'
   | 'ackDelayMs'
   | 'hurry'
+  | 'diskFault'
   | 'gather'
   | 'barrier'
   | 'barrierAll'

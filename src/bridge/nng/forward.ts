@@ -77,6 +77,10 @@ export class ForwardRule implements LocalReceiver {
     return this.out.accepting;
   }
 
+  passes(): boolean {
+    return this.accepting;
+  }
+
   refusal(): DropCause | null {
     return this.out.refusal?.() ?? null;
   }

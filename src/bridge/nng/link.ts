@@ -35,7 +35,7 @@ export interface BridgeParts {
   readonly metrics: Metrics;
   /** The queues of the bridges, which outlive workers and, with a store, processes. */
   readonly queues: QueueSet;
-  readonly journal?: Pick<Journal, 'durable' | 'barrierAll'>;
+  readonly journal?: Pick<Journal, 'durable' | 'writing' | 'barrierAll'>;
   /** Factory for MQTT bridges; absent if they are not supported. */
   readonly mqtt?: MqttWorkers;
   /** Other consumers of incoming NNG messages; absent if there are no rules. */

@@ -303,8 +303,8 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
       return outcome;
     }
     // Only results make room for more, so one may use the room that its job frees.
-    const overdraftBytes =
-      this.overdraftBytes + topic.length + reply.length - message.topic.length - message.payloadBytes;
+    const freedBytes = this.parts.journal?.writing === false ? 0 : message.topic.length + message.payloadBytes;
+    const overdraftBytes = this.overdraftBytes + topic.length + reply.length - freedBytes;
     if (overdraftBytes > OVERDRAFT_BYTES) return outcome;
     this.overdraftBytes = overdraftBytes;
     return client.publish(topic, reply, 0, reply.length, resultQos, resultRetain, properties, 0, true);

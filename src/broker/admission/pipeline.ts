@@ -41,6 +41,7 @@ const BAD_PAYLOAD_SILENT: Rejected = { kind: 'rejected', reason: 'payload-check'
 const DELAYED_FULL: Rejected = { kind: 'rejected', reason: 'delayed-full', reasonCode: QUOTA_EXCEEDED };
 const RETAINED_FULL: Rejected = { kind: 'rejected', reason: 'retained-full', reasonCode: QUOTA_EXCEEDED };
 const STORE_FULL: Deferred = { kind: 'later', reason: 'store-full', reasonCode: QUOTA_EXCEEDED, ready: null };
+const DISK_FULL: Deferred = { ...STORE_FULL, disk: true };
 
 const INVALID: Clearance = { rejection: INVALID_TOPIC, plan: null };
 
@@ -224,7 +225,7 @@ export class Pipeline implements Admitter {
 
   private refuse(publication: Publication, failure: Rejected | Deferred, recourse: Recourse): PublishOutcome {
     this.core.router.refused?.(publication, failure.reasonCode);
-    return this.fail(publication, failure, recourse);
+    return this.fail(publication, failure === STORE_FULL && this.core.drops.diskLimits ? DISK_FULL : failure, recourse);
   }
 
   fail<F extends Rejected | Deferred>(publication: Publication, failure: F, recourse: Recourse, count = 1): F {

@@ -146,7 +146,7 @@ export class Flight implements Acknowledgements {
   private writeWhenStored(peer: Sender, entry: Entry, again: boolean): void {
     const { packetId, qos } = entry;
     this.unsettled++;
-    this.owner.queue?.whenStored(() => {
+    const send = (): void => {
       this.unsettled--;
       const waits = qos === 1 ? SENT_QOS1 : SENT_QOS2;
       if (
@@ -156,7 +156,9 @@ export class Flight implements Acknowledgements {
       )
         return;
       this.write(peer, peer.view(entry.message), entry, again);
-    });
+    };
+    // QoS 1 waits only for the sake of order, so it does not wait for a disk that fails.
+    this.owner.queue?.whenStored(send, qos === 1);
   }
 
   private release(peer: Sender, packetId: number): void {

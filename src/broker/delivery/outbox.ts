@@ -140,6 +140,11 @@ export class Outbox implements SessionOutbox, FlightOwner {
     return this.queue === null || this.queue.accepting;
   }
 
+  /** Each step of QoS 2 needs a commit. */
+  passes(qos: Qos): boolean {
+    return qos < 2 && this.online && this.journal.passing === true && this.accepting;
+  }
+
   get books(): DeliveryBooks {
     return this.tally;
   }
@@ -187,7 +192,8 @@ export class Outbox implements SessionOutbox, FlightOwner {
       const packetId = this.inflight.take(qos === 1 ? SENT_QOS1 : SENT_QOS2, null);
       if (peer.publish(publication, qos, retain, false, packetId, target.subscriptionIdentifiers)) tally.deliver(1);
       else this.inflight.free(packetId);
-    } else if (this.journaled && !this.journal.accepting && !publication.promised) this.refuse(publication);
+    } else if (this.journaled && !this.journal.accepting && !this.passes(qos) && !publication.promised)
+      this.refuse(publication);
     else {
       const passed = this.flight.send(peer, this.ownQueue(), this.envelopeFor(qos, retain, target), publication);
       if (this.journaled || passed) publication.stored = true;

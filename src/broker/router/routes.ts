@@ -417,8 +417,9 @@ function isGuarded({ receiver }: Target): boolean {
 function refusalOf(target: Target | null, publication: Publication, closed: boolean): DropCause | null {
   if (target === null || target.qos === 0) return null;
   const { receiver } = target;
-  if (receiver.stores && (closed || receiver.accepting === false)) return 'store-full';
-  return receiver.refusal?.(publication, publication.qos < target.qos ? publication.qos : target.qos) ?? null;
+  const qos = publication.qos < target.qos ? publication.qos : target.qos;
+  if (receiver.stores && (closed ? receiver.passes?.(qos) !== true : receiver.accepting === false)) return 'store-full';
+  return receiver.refusal?.(publication, qos) ?? null;
 }
 
 /** Written out: a spread with one more field may give each subscription an object shape of its own. */

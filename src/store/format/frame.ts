@@ -2,7 +2,7 @@
 // (worker) decodes. Works in place, with no object per field. Each event is a kind byte followed by little-endian
 // fields:
 //
-//   u8 kind | u32 slot | fields        f64 = number, text/bytes = u32 length + bytes (length FFFFFFFF = null)
+//   u8 kind | f64 slot | fields        f64 = number, text/bytes = u32 length + bytes (length FFFFFFFF = null)
 //   SESSION_PUT          record
 //   SESSION_DELETE       -
 //   SUBSCRIPTION_PUT     record
@@ -77,10 +77,8 @@ export class FrameWriter {
 
   /** Begins an event. */
   event(kind: number, slot: number): void {
-    this.room(5);
-    this.bytes[this.at] = kind;
-    this.view.setUint32(this.at + 1, slot, true);
-    this.at += 5;
+    this.u8(kind);
+    this.f64(slot);
   }
 
   u8(value: number): void {

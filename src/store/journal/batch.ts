@@ -39,7 +39,7 @@ export function readBatch(buffer: ArrayBuffer, bytes: number, target: BatchTarge
 
 function readEvent(r: FrameReader, target: BatchTarget): void {
   const kind = r.u8();
-  const slot = r.u32();
+  const slot = r.f64();
   const { queues } = target;
   switch (kind) {
     case kinds.MESSAGE:

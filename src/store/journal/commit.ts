@@ -21,9 +21,10 @@ import { FrameWriter } from '../format/frame.ts';
 import type { StoreContents } from '../sqlite/opening.ts';
 import type { StoreBackup } from '../store.ts';
 import { compact, isDeletion } from './compact.ts';
-import { type Event, GONE, POSTED, release, STATE, sizeOf } from './event.ts';
+import { type Event, GONE, POSTED, release, type Slot, STATE, sizeOf } from './event.ts';
 import { Batch, OpenLog } from './log.ts';
 import type { JournalOptions } from './options.ts';
+import { PASSAGE_BYTES, Passage } from './passage.ts';
 import type { FromWriter, Space } from './protocol.ts';
 import { Reads } from './reads.ts';
 import { StoreStats } from './stats.ts';
@@ -61,6 +62,8 @@ const CLOSE_MS = 15_000;
 export class Committer {
   /** Read for every publish: kept up to date instead of computed. */
   accepting = false;
+  passing = false;
+  diskFault: string | null = null;
   pendingBytes = 0;
   readonly log = new OpenLog();
   readonly stats: StoreStats;
@@ -88,6 +91,9 @@ export class Committer {
   private retryTimer: Timer | null = null;
   private readonly backoff = new Backoff(RETRY);
   private compactAt = 0;
+  private readonly passage = new Passage();
+  /** Why the last write failed; null once one has succeeded. */
+  private failure: string | null = null;
   private full = false;
   private noteTimer: Timer | null = null;
   private notedMs = 0;
@@ -137,8 +143,7 @@ export class Committer {
     // Start as accepting, so that only the abnormal state is logged.
     this.accepting = true;
     this.stats.ok.value = 1;
-    if (this.thread.link === null) {
-      // The file could not be created yet.
+    if (this.failure !== null) {
       this.state = 'failing';
       this.retryLater();
     } else this.state = 'running';
@@ -163,6 +168,7 @@ export class Committer {
     const failing = this.state === 'failing';
     this.state = 'closing';
     this.accepting = false;
+    this.passing = false;
     this.timer?.cancel();
     this.retryTimer?.cancel();
     this.noteTimer?.cancel();
@@ -227,7 +233,7 @@ export class Committer {
   /** Subtracts bytes that no longer need to be written. */
   forget(bytes: number): void {
     this.pendingBytes -= bytes;
-    if (this.lagging !== null) this.planSoon();
+    if (this.lagging !== null || this.diskFault !== null) this.planSoon();
   }
 
   get writing(): boolean {
@@ -257,6 +263,11 @@ export class Committer {
   /** Journal.barrier(). */
   barrier(hold: Hold): void {
     this.log.separate();
+    // While writes fail, an acknowledgement waits for the receivers whatever `sync` says.
+    if (this.state === 'failing' || (this.diskFault !== null && this.waits && this.state === 'running')) {
+      if (!this.log.pass(hold)) this.barrierAll(hold);
+      return;
+    }
     if (!this.takesHolds(hold)) return;
     this.log.barrier(hold, this.waitOf(hold.delayMs), this.last);
     this.planSoon();
@@ -290,13 +301,17 @@ export class Committer {
     const { hold } = message;
     if (hold === null || removal === null || removal.place === GONE || this.state !== 'running') return;
     const { last } = this;
+    const removed = new Hold();
     if (removal.place === POSTED && last !== null) {
-      hold.add();
-      last.holds.push(hold);
+      removed.add();
+      last.holds.push(removed);
     } else {
-      this.log.wait(hold, Math.min(this.leftMs(message, hold), this.steps.waitMs(this.options.clock.mono())));
+      this.log.wait(removed, Math.min(this.leftMs(message, hold), this.steps.waitMs(this.options.clock.mono())));
       this.planSoon();
     }
+    // The receiver has the message, so a failed write is no reason to refuse it.
+    hold.add();
+    removed.whenDone(() => hold.done(0));
   }
 
   /** How much longer the hold of a message may wait. */
@@ -338,11 +353,11 @@ export class Committer {
   }
 
   /** Journal.whenDurable(). */
-  whenDurable(then: () => void, shared = false): void {
+  whenDurable(then: () => void, shared = false, orFailed?: boolean): void {
     const hold = new Hold();
     this.barrierAll(hold, shared && this.ackDelayMs > 0 ? this.steps.waitMs(this.options.clock.mono()) : 0);
     hold.whenDone((reasonCode) => {
-      if (reasonCode === 0) then();
+      if (reasonCode === 0 || orFailed === true) then();
       else this.stalled.push(then);
     });
   }
@@ -375,6 +390,8 @@ export class Committer {
   /** Closes the batch if it is due, or sets the timer. With the writer busy, its answer leads here again. */
   private plan(): void {
     const { log, thread, posted } = this;
+    // Changes that nobody has waited for by now must not fail the next message's hold.
+    if (this.diskFault !== null) log.skip();
     if (this.state === 'failing' && log.length > this.compactAt) this.compactLog();
     if (this.state !== 'running' || thread.link === null) return;
     const nowMs = this.options.clock.mono();
@@ -418,14 +435,14 @@ export class Committer {
     });
   }
 
-  /** Sends the events that are due. Returns false if there are none. */
-  private post(link: WriterLink, all: boolean, limit: number): boolean {
+  /** Sends the events that are due. Returns false if there are none, unless the batch is a `probe` of the disk. */
+  private post(link: WriterLink, all: boolean, limit: number, probe = false): boolean {
     const batch = new Batch(++this.serial);
     const frame = new FrameWriter(link.frame());
     frame.nowMs = this.options.clock.steady();
     batch.postedMs = this.options.clock.mono();
     this.changesDueMs = Number.POSITIVE_INFINITY;
-    if (!this.log.take(frame, batch, all, limit)) {
+    if (!this.log.take(frame, batch, all, limit) && !probe) {
       // Everything was elided: move the holds to the batch in flight, or release them.
       const { last } = this;
       for (const hold of batch.holds) {
@@ -440,7 +457,7 @@ export class Committer {
     this.steps.tryTake(batch.postedMs);
     this.posted.push(batch);
     this.stats.batch(batch.events.length, frame.at);
-    const note = this.noteAfter(NOTE_MS);
+    const note = this.noteAfter(probe ? 0 : NOTE_MS);
     link.post({ kind: 'batch', serial: batch.serial, buffer: frame.buffer, bytes: frame.at, note });
     return true;
   }
@@ -458,6 +475,10 @@ export class Committer {
         return;
       case 'page':
         this.reads.answered(message.serial, message.page);
+        return;
+      case 'unwritten':
+        this.failure = message.text;
+        this.complain('error', 'STO-FAILED', { reason: message.text });
         return;
       case 'unread':
         this.complain('error', 'STO-FAILED', { reason: message.text });
@@ -514,16 +535,37 @@ export class Committer {
 
   // ---- when it cannot write
 
+  /** A message has left a queue. */
+  progressed(slot: Slot, sequence: number): void {
+    if (this.state === 'failing') this.passage.done(slot, sequence);
+  }
+
+  /** QueueStore.receiverLeft(). */
+  receiverLeft(slot: Slot): void {
+    let held = false;
+    for (const event of slot.open()) {
+      event.online = false;
+      held ||= event.hold !== null;
+    }
+    // A refusal may close its publisher, which must not happen inside the receiver's call.
+    if (held && this.state === 'failing') queueMicrotask(() => this.review());
+  }
+
+  private review(): void {
+    this.passage.review(this.log.held(), this.options.clock.mono());
+  }
+
   private failed(code: number, text: string): void {
     if (this.posted.length === 0) return;
     this.stats.failed.value++;
+    this.failure = text;
     this.complain('error', 'STO-FAILED', { code, reason: text });
     this.takeBack();
   }
 
-  /** Reopens in-flight batches ahead of newer events and fails their holds. */
+  /** Reopens in-flight batches ahead of newer events and fails the holds that no receiver can release. */
   private takeBack(): void {
-    const holds = this.log.reopen(this.posted);
+    const holds = this.log.reopen(this.posted, true);
     this.posted.length = 0;
     if (this.state === 'closing') this.drained?.();
     else {
@@ -549,6 +591,7 @@ export class Committer {
   /** Retries: deletions first, to free space, then the rest in pieces. */
   private retry(): void {
     if (this.state !== 'failing' || this.posted.length > 0) return;
+    this.review();
     const link = this.thread.link;
     if (link === null) {
       this.thread.start(false);
@@ -557,7 +600,7 @@ export class Committer {
     this.compactLog();
     link.post({ kind: 'resume' });
     const freeing = this.log.count(isDeletion);
-    if (!this.post(link, true, freeing > 0 ? freeing : BATCH_EVENTS)) this.recovered();
+    this.post(link, true, freeing > 0 ? freeing : BATCH_EVENTS, true);
   }
 
   /** After a successful retry: sends the next piece or completes the recovery. */
@@ -569,21 +612,33 @@ export class Committer {
 
   private recovered(): void {
     this.state = 'running';
+    this.failure = null;
     this.backoff.reset();
     this.planSoon();
     for (const then of this.stalled.splice(0)) this.whenDurable(then);
   }
 
-  /** Updates `accepting`. */
+  /** Updates `accepting`, `passing` and `diskFault`. */
   private judge(): void {
     if (this.state === 'opening') return;
     this.endLag();
+    const nearlyFull =
+      this.state === 'running' && this.stats.space.diskFull === true ? 'the disk is nearly full' : null;
+    this.diskFault = this.state === 'failing' ? (this.failure ?? 'its writer has failed') : nearlyFull;
+    this.passing = this.diskFault !== null && this.pendingBytes < PASSAGE_BYTES;
+    this.options.metrics.drops.diskLimits = this.diskFault !== null || this.stats.space.diskLimits === true;
     const accepting = this.state === 'running' && !this.full && this.pendingBytes <= BEHIND_BYTES;
     if (accepting === this.accepting) return;
     this.accepting = accepting;
     this.stats.ok.value = accepting ? 1 : 0;
     if (this.state !== 'running') return;
     if (accepting) this.options.log('info', 'STO-ROOM', {});
-    else this.complain('error', 'STO-FULL', { usedBytes: this.stats.usedBytes, maxBytes: this.options.maxSize });
+    else if (nearlyFull !== null) this.complain('error', 'STO-FULL', { reason: nearlyFull, path: this.options.path });
+    else
+      this.complain('error', 'STO-FULL', {
+        reason: this.full ? 'max_size is reached' : 'the writer is behind',
+        usedBytes: this.stats.usedBytes,
+        maxBytes: this.options.maxSize,
+      });
   }
 }

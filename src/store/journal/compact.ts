@@ -6,7 +6,7 @@ import type { StoredSubscription } from '../store.ts';
 import {
   DONE,
   DONE_RANGE,
-  type Event,
+  Event,
   GONE,
   INBOUND_DELETE,
   INBOUND_PUT,
@@ -41,6 +41,8 @@ function rowOf(event: Event): string {
       return `r ${(event.body as Message).topic}`;
     case RETAINED_DELETE:
       return `r ${event.body as string}`;
+    case DONE_RANGE:
+      return `d ${slot} ${event.sequence} ${event.body as number}`;
     case WILL_PUT:
     case WILL_DELETE:
       return `w ${slot}`;
@@ -103,5 +105,34 @@ export function compact(events: readonly Event[]): Event[] {
   }
   kept.reverse();
   const open = kept.filter((event) => event.place === OPEN);
-  return [...open.filter(isDeletion), ...open.filter((event) => !isDeletion(event))];
+  // A hand-over whose copies have all been delivered only has to stay behind whatever they have led to.
+  const withCopies = new Set(open.filter((event) => !isRemoval(event)).map(({ group }) => group));
+  const isLate = (event: Event): boolean => event.handsOver && isRemoval(event) && (event.kind === DONE_RANGE || (event.group > 0 && !withCopies.has(event.group)));
+  const others = open.filter((event) => !isDeletion(event) && !isLate(event));
+  return [...joinRemovals(open.filter(isDeletion)), ...others, ...joinRemovals(open.filter(isLate))];
+}
+
+function isRemoval({ kind }: Event): boolean {
+  return kind === DONE || kind === DONE_RANGE;
+}
+
+/** Joins the removals of neighbouring messages, so that a backlog of any length drains in bounded memory. */
+function joinRemovals(events: readonly Event[]): Event[] {
+  const endOf = ({ kind, sequence, body }: Event): number => (kind === DONE ? sequence : (body as number));
+  const removals = events.filter(isRemoval);
+  removals.sort((a, b) => (a.slot?.id ?? 0) - (b.slot?.id ?? 0) || a.sequence - b.sequence);
+  const joined: Event[] = [];
+  for (const event of removals) {
+    const { slot } = event;
+    const last = joined.at(-1);
+    if (slot === null || last?.slot !== slot || event.sequence > endOf(last) + 1) {
+      joined.push(event);
+      continue;
+    }
+    const range = new Event(DONE_RANGE, slot, last.sequence, Math.max(endOf(last), endOf(event)));
+    range.handsOver = event.handsOver;
+    if (slot.removal === last || slot.removal === event) slot.removal = range;
+    joined[joined.length - 1] = range;
+  }
+  return [...joined, ...events.filter((event) => !isRemoval(event))];
 }

@@ -69,6 +69,14 @@ export class DurableJournal implements Journal {
     return this.committer.accepting;
   }
 
+  get passing(): boolean {
+    return this.committer.passing;
+  }
+
+  get diskFault(): string | null {
+    return this.committer.diskFault;
+  }
+
   get ackDelayMs(): number {
     return this.committer.ackDelayMs;
   }
@@ -173,6 +181,7 @@ export class DurableJournal implements Journal {
   messageDone(key: string, sequence: number, queuedElsewhere = false): void {
     const slot = this.known(key);
     if (slot === undefined) return;
+    this.committer.progressed(slot, sequence);
     const handedOver = queuedElsewhere && !this.committer.log.gatheredNothing;
     const event = slot.find(sequence);
     if (event !== null) {
@@ -202,6 +211,11 @@ export class DurableJournal implements Journal {
       }
     }
     this.add(DONE_RANGE, slot, from, to);
+  }
+
+  receiverLeft(key: string): void {
+    const slot = this.known(key);
+    if (slot !== undefined) this.committer.receiverLeft(slot);
   }
 
   queueRename(key: string, newKey: string): void {
@@ -310,8 +324,8 @@ export class DurableJournal implements Journal {
     this.committer.hurry();
   }
 
-  whenDurable(then: () => void, shared?: boolean): void {
-    this.committer.whenDurable(then, shared);
+  whenDurable(then: () => void, shared?: boolean, orFailed?: boolean): void {
+    this.committer.whenDurable(then, shared, orFailed);
   }
 
   barrierAll(hold: Hold): void {

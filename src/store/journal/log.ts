@@ -21,6 +21,7 @@ import {
   QUICK_MS,
   RETAINED_PUT,
   SENT,
+  STATE,
 } from './event.ts';
 
 /** An in-flight batch. Its events and holds are kept until the writer confirms, so that it can be retried. */
@@ -214,6 +215,36 @@ export class OpenLog {
   }
 
   /**
+   * barrier() for a disk that fails: makes `hold` wait only for the messages since the last barrier. Returns false if
+   * that is not enough, because a receiver is away or there are other changes.
+   */
+  pass(hold: Hold): boolean {
+    // The step of an exchange has a barrier of its own if it needs one.
+    const events = this.events.slice(this.grouped).filter(({ kind, unawaited }) => kind !== STATE && !unawaited);
+    this.skip();
+    if (events.length === 0 || !events.every(({ kind, online }) => kind === QUEUED && online)) return false;
+    for (const event of events) {
+      if (event.place !== OPEN) continue;
+      hold.add();
+      event.hold = hold;
+    }
+    return true;
+  }
+
+  /** Leaves the events so far out of the next barrier. */
+  skip(): void {
+    this.grouped = this.events.length;
+    this.told = 0;
+    this.touched = false;
+    this.strayed = null;
+  }
+
+  /** The events for which a hold waits. */
+  held(): Event[] {
+    return this.events.filter(({ hold }) => hold !== null);
+  }
+
+  /**
    * Makes `hold` wait like the holds of the messages since gather(true), which may then still be elided. Returns false
    * if there are other changes among them, or outside gather().
    */
@@ -327,8 +358,8 @@ export class OpenLog {
     }
   }
 
-  /** Puts in-flight events back ahead of the open ones; returns all waiting holds. */
-  reopen(batches: readonly Batch[]): Hold[] {
+  /** Puts in-flight events back ahead of the open ones; returns the waiting holds, except those that are `passing`. */
+  reopen(batches: readonly Batch[], passing = false): Hold[] {
     const holds: Hold[] = [];
     const events: Event[] = [];
     for (const batch of batches) {
@@ -342,7 +373,7 @@ export class OpenLog {
     }
     for (const event of this.events) events.push(event);
     for (const event of events) {
-      if (event.hold === null) continue;
+      if (event.hold === null || (passing && event.online)) continue;
       holds.push(event.hold);
       event.hold = null;
     }
@@ -351,10 +382,7 @@ export class OpenLog {
     this.holdsDueMs = this.holdsWaitMs = NEVER;
     this.events = events;
     this.recount();
-    this.grouped = this.events.length;
-    this.told = 0;
-    this.touched = false;
-    this.strayed = null;
+    this.skip();
     this.pinned = false;
     this.urgent = false;
     return holds;

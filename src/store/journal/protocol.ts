@@ -59,6 +59,10 @@ export interface Space {
   readonly checkpoints: number;
   /** max_size is reached or the disk is nearly full: send only deletions and small changes. */
   readonly full: boolean;
+  /** The disk is the reason for `full`. */
+  readonly diskFull?: boolean;
+  /** The disk, and not max_size, sets `roomBytes`. */
+  readonly diskLimits?: boolean;
 }
 
 export type FromWriter =

@@ -14,7 +14,8 @@ import {
   statSync,
 } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { systemErrorText } from '../../base/system-error.ts';
+import { pathToFileURL } from 'node:url';
+import { isDiskError, systemErrorText } from '../../base/system-error.ts';
 import {
   closeAfterError,
   type Database,
@@ -47,6 +48,8 @@ export interface OpenDatabase {
   readonly pageBytes: number;
   /** The file's format version; 0 = empty. */
   readonly version: number;
+  /** Why its disk allowed opening it only for reading. */
+  readonly readOnly?: string;
 }
 
 /** A store that cannot be opened; the text says what to do. Becomes GatewayError STORE-OPEN in the main thread. */
@@ -67,6 +70,43 @@ export class OpenError extends Error {
 /** Opens a store; an older format is left as it is. Throws OpenError. */
 export function openStore(options: OpenOptions): OpenDatabase {
   const path = resolve(options.path);
+  try {
+    return openForWriting(path, options);
+  } catch (error) {
+    // Without a file, a read-only folder is more likely a wrong path or a missing mount than a failed disk.
+    const fault = existsSync(path) ? diskFaultAt(path) : null;
+    const { cause } = error as Error;
+    if (fault === null || (cause instanceof SqliteError && cause.code === SQLITE_BUSY)) throw error;
+    return openForReading(path, options, fault);
+  }
+}
+
+/** Why the disk takes no new file beside `path`; null if it does, or if permissions are the reason. */
+export function diskFaultAt(path: string): string | null {
+  try {
+    closeSync(openSync(`${path}.probe`, 'w', FILE_MODE));
+    rmSync(`${path}.probe`);
+    return null;
+  } catch (error) {
+    return isDiskError(error) ? systemErrorText(error) : null;
+  }
+}
+
+/**
+ * Reading a write-ahead log without a -shm file takes an exclusive lock, which a read-only file cannot give, so locks
+ * are turned off. If there is no log, `immutable` keeps SQLite from creating one. Source: sqlite.org/uri.html.
+ */
+function openForReading(path: string, options: OpenOptions, fault: string): OpenDatabase {
+  checkFile(path);
+  const way = existsSync(`${path}-wal`) ? 'vfs=unix-none' : 'immutable=1';
+  const db = openDatabase(`${pathToFileURL(path)}?mode=ro&${way}`, options.driver);
+  db.exec('PRAGMA locking_mode = EXCLUSIVE; PRAGMA cell_size_check = ON');
+  const version = identify(db, path);
+  if (version < FORMAT_VERSION) throw new OpenError(`${path} has to be migrated, but ${fault}`);
+  return { db, pageBytes: number(db, 'page_size'), version, readOnly: fault };
+}
+
+function openForWriting(path: string, options: OpenOptions): OpenDatabase {
   const made = prepare(path);
   try {
     return tryOpen(path, options);
@@ -111,12 +151,16 @@ function prepare(path: string): boolean {
     const full = (error as NodeJS.ErrnoException).code === 'ENOSPC' && !existsSync(path);
     throw new OpenError(`${path} cannot be written (${systemErrorText(error)})`, error, false, full);
   }
+  checkFile(path);
+  return false;
+}
+
+function checkFile(path: string): void {
   const found = statSync(path);
   if (!found.isFile()) throw new OpenError(`${path} is not a file`);
   // SQLite would treat an empty or tiny file as a new database and overwrite it.
   const damage = found.size < LEAST_BYTES ? `${found.size} bytes are not a database` : plainDamage(path);
   if (damage !== null) throw new OpenError(`${path} is damaged (${damage})`, undefined, true);
-  return false;
 }
 
 /** Checks the header, unless the write-ahead log may hold a newer one; SQLite then decides (see refusal). */

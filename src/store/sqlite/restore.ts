@@ -38,6 +38,8 @@ const SELECT: Record<Table, string> = {
 /** Tables with payloads are read in pages, so that a large store is not held in memory twice. */
 const STEPPED: ReadonlySet<Table> = new Set(['session', 'queue', 'publisher', 'retained']);
 const STEP = 2000;
+/** A million new slots a second would take 140 years to get here, so a higher one is damage. */
+const LAST_SLOT = 2 ** 52;
 
 /** Deletes expired retained messages, orphaned rows and superseded sessions. Call within a transaction. */
 export function sweep(db: Database, applier: Applier, now: number): void {
@@ -208,7 +210,7 @@ export class Restorer {
   }
 
   private session(row: Row): void {
-    const id = whole(row[0], 0xffff_ffff);
+    const id = whole(row[0], LAST_SLOT);
     this.highestSlot = Math.max(this.highestSlot, id);
     const session = SESSION.restore(row);
     this.slots.set(session.clientId, id);
@@ -238,7 +240,7 @@ export class Restorer {
   }
 
   private queue(row: Row): void {
-    const slot = whole(row[1], 0xffff_ffff);
+    const slot = whole(row[1], LAST_SLOT);
     this.highestSlot = Math.max(this.highestSlot, slot);
     const [top, count, size, sent, oldestAt] = row.slice(3).map((value) => Math.max(0, Number(value) || 0));
     const cursor = { nextSequence: whole(top) + 1, count, bytes: size, sent, oldestAt };

@@ -9,14 +9,17 @@ import type { StoreWriter, ThreadUser, WriterLink } from '../journal/writer.ts';
 import type { StoreBackup } from '../store.ts';
 import { beginBackup } from './backup.ts';
 import { type Link, openLink } from './link.ts';
-import { followLink, setAside } from './open.ts';
+import { diskFaultAt, followLink, setAside } from './open.ts';
 import { Opening, type StoreContents } from './opening.ts';
+import { Restorer } from './restore.ts';
 import { adoptSalvage, hasSalvage, resumeSalvage } from './salvage.ts';
 
 export class WriterThread implements StoreWriter {
   /** null while there is no thread. */
   link: Link | null = null;
   private opening: Opening | null = null;
+  /** The file is damaged, and has to be set aside as soon as its disk allows that. */
+  private condemned = false;
   private options: JournalOptions;
   private readonly complain: Log;
   private readonly user: ThreadUser;
@@ -33,6 +36,12 @@ export class WriterThread implements StoreWriter {
     resumeSalvage(this.options.path);
     // SQLite reports a failed read (EIO) as corruption, so try twice before giving up any stored data.
     let found = (await this.open(true, false)) ?? (await this.open(true, this.options.onCorrupt === 'start'));
+    const fault = found === null ? diskFaultAt(this.options.path) : null;
+    if (fault !== null) {
+      this.condemned = true;
+      this.user.message({ kind: 'unwritten', text: `${this.options.path} is damaged, and ${fault}` });
+      return { restorer: new Restorer(), steadyMs: null };
+    }
     if (found === null && this.replaceDamaged()) found = await this.open(true, false);
     else if (found === null) found = await this.open(false, false);
     if (found === null) {
@@ -80,6 +89,13 @@ export class WriterThread implements StoreWriter {
   }
 
   start(load: boolean, salvage = false): void {
+    try {
+      if (this.condemned) this.replaceDamaged();
+      this.condemned = false;
+    } catch {
+      this.user.refused();
+      return;
+    }
     this.link = openLink(
       this.options,
       { load, salvage },
@@ -108,9 +124,6 @@ export class WriterThread implements StoreWriter {
       case 'loaded':
         this.opening?.loaded(message.steadyMs, message.skipped);
         return;
-      case 'unwritten':
-        this.complain('error', 'STO-FAILED', { reason: message.text });
-        return;
       case 'refused':
         this.refused(message.text, message.damaged, message.full);
         return;
@@ -127,7 +140,7 @@ export class WriterThread implements StoreWriter {
       return;
     }
     if (full) {
-      this.complain('error', 'STO-FAILED', { reason: text });
+      this.user.message({ kind: 'unwritten', text });
       this.opening.nothing();
       return;
     }

@@ -81,7 +81,7 @@ export class Upkeep {
   space(): Space {
     const databaseBytes = this.read(this.pages) * this.opened.pageBytes;
     const freeBytes = this.read(this.freePages) * this.opened.pageBytes;
-    this.judge(databaseBytes - freeBytes, freeBytes);
+    const disk = this.judge(databaseBytes - freeBytes, freeBytes);
     return {
       databaseBytes,
       freeBytes,
@@ -90,6 +90,7 @@ export class Upkeep {
       writtenBytes: this.written(),
       checkpoints: this.checkpoints,
       full: this.full,
+      ...disk,
     };
   }
 
@@ -159,7 +160,7 @@ export class Upkeep {
   }
 
   /** With hysteresis: full at the limit, until usage drops to 95 % (disk: until 1.25 times the reserve is free). */
-  private judge(usedBytes: number, freeBytes: number): void {
+  private judge(usedBytes: number, freeBytes: number): Pick<Space, 'diskFull' | 'diskLimits'> {
     const limit = this.options.maxSize * (this.full ? 0.95 : 1);
     const disk = roomIn(dirname(this.path));
     const reserve = Math.min(RESERVE_BYTES, disk.totalBytes / 10) * (this.full ? 1.25 : 1);
@@ -169,6 +170,7 @@ export class Upkeep {
     this.full = usedBytes >= limit || diskFull || !this.user.mayTake();
     this.roomBytes = Math.max(0, Math.min(this.options.maxSize - usedBytes, spareBytes + freeBytes));
     if (this.full) this.watch();
+    return { diskFull, diskLimits: spareBytes + freeBytes < this.options.maxSize - usedBytes };
   }
 
   /** Polls again soon, since nothing else would notice freed space. */

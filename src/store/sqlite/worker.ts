@@ -11,7 +11,7 @@ import { BackupSource, refuseBackup } from './backup-source.ts';
 import { Converter } from './convert.ts';
 import { rollBack, SQLITE_CORRUPT, SQLITE_FULL, SQLITE_IOERR, SqliteError } from './driver.ts';
 import { readNote, writeNote } from './note.ts';
-import { checkPages, type OpenDatabase, OpenError, openStore, refusal } from './open.ts';
+import { checkPages, diskFaultAt, type OpenDatabase, OpenError, openStore, refusal } from './open.ts';
 import { Place } from './place.ts';
 import { readPacks, sweep } from './restore.ts';
 import { salvage } from './salvage.ts';
@@ -55,7 +55,8 @@ class Writer {
       const opened = openStore(this.options);
       this.opened = opened;
       this.applier = new Applier(opened.db);
-      if (this.options.load) checkPages(opened);
+      // A file that cannot be mended now is used as far as it can be read.
+      if (this.options.load && opened.readOnly === undefined) checkPages(opened);
       const steadyMs = this.load(opened, this.applier);
       setInterval(() => this.look(), LOOK_MS).unref();
       this.keeper = new Upkeep(opened, this.options, {
@@ -79,9 +80,17 @@ class Writer {
    * Migrates the tables and sends their contents. On a full disk the data is still read; the writes are retried later.
    * Returns the current steady time.
    */
-  private load({ db, version }: OpenDatabase, applier: Applier): number {
+  private load(opened: OpenDatabase, applier: Applier): number {
+    const { db, version, readOnly } = opened;
+    const steadyMs = resumedMs(readNote(db, version), this.options.now);
+    if (readOnly === undefined) this.prepare(opened, applier, steadyMs);
+    else this.send({ kind: 'unwritten', text: readOnly });
+    if (this.options.load) for (const pack of readPacks(db)) this.send({ kind: 'pack', pack }, [pack.buffer]);
+    return steadyMs;
+  }
+
+  private prepare({ db, version }: OpenDatabase, applier: Applier, steadyMs: number): void {
     const { load, now, path } = this.options;
-    const steadyMs = resumedMs(readNote(db, version), now);
     let format = version;
     this.preparation = (run) => {
       if (format < FORMAT_VERSION) run(() => migrate(db, version, now.wallMs));
@@ -103,8 +112,6 @@ class Writer {
       this.send({ kind: 'unwritten', text: (error as Error).message });
       this.rehearse();
     }
-    if (load) for (const pack of readPacks(db)) this.send({ kind: 'pack', pack }, [pack.buffer]);
-    return steadyMs;
   }
 
   /** Commits the startup writes that are left. Throws SqliteError if they fail. */
@@ -171,6 +178,7 @@ class Writer {
       return;
     }
     try {
+      if (this.opened?.readOnly !== undefined) this.refuseWrite();
       this.makeUp();
       const start = performance.now();
       const commitMs = applier.apply(buffer, bytes, note);
@@ -189,6 +197,13 @@ class Writer {
       keeper.failed();
       this.send({ kind: 'failed', serial, code: codeOf(error), text: (error as Error).message });
     }
+  }
+
+  /** A store that is open only for reading needs a new writer once its disk is back. */
+  private refuseWrite(): never {
+    const fault = diskFaultAt(resolve(this.options.path));
+    this.ended = fault === null;
+    throw new Error(fault ?? 'the disk can be written again, so the store is reopened');
   }
 
   private read({ serial, slot, from, maxBytes }: Extract<ToWriter, { kind: 'read' }>): void {

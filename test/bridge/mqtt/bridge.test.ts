@@ -720,6 +720,19 @@ describe('remote to local', () => {
     expect(together).toEqual(['begin', 'message', 'identifier 7', 'end', 'message']);
   });
 
+  test('while the disk fails, a message that cannot be stored does not end the connection at once', async () => {
+    const b = bench({ ...FETCH, cleanStart: false }, [], true);
+    const call = await b.connected();
+    Object.assign(b.spool, { slow: true, diskFault: 'disk I/O error' });
+    call.message('down/x', 'once', 2, 7);
+    await b.clock.advanceAsync(10);
+    b.spool.commit(0x97);
+    await b.clock.advanceAsync(5000);
+    expect([call.closed, call.unread]).toEqual([false, 0]);
+    await b.clock.advanceAsync(26_000);
+    await call.until(() => call.closed);
+  });
+
   test('a QoS 2 message that is not stored yet is neither acknowledged nor republished when resent', async () => {
     const b = bench({ ...FETCH, cleanStart: false }, [], true);
     const call = await b.connected();

@@ -241,7 +241,7 @@ export class Inbound {
     this.checkQuota();
     const { journal, admission } = this.core;
     // The id is journaled after the message, in the same group, so that neither is stored alone.
-    publication.commitLater = true;
+    publication.commitLater = this.session.outbox.durable;
     journal.gather(true);
     const unable = !journal.writing && this.session.outbox.durable && this.names.clearance.rejection === null;
     const outcome = unable
@@ -250,7 +250,7 @@ export class Inbound {
     const reasonCode = this.reasonCodeOf(outcome);
     if (reasonCode < 0x80 && publication.held?.refused !== true) this.exchanges.begin(packetId, publication);
     journal.gather(false);
-    if (publication.stored) journal.barrier(publication.hold());
+    if (publication.stored && publication.commitLater) journal.barrier(publication.hold());
     const { held } = publication;
     this.exchanges.await(packetId, held);
     this.acks.answer(PUBREC, packetId, reasonCode, held, publication.payloadEnd - publication.payloadStart);

@@ -43,7 +43,7 @@ export class SubscriptionAnswers {
     const { session } = this;
     session.unsettled++;
     const hold = new Hold();
-    this.core.journal.barrier(hold);
+    this.core.journal.barrierAll(hold);
     hold.whenDone((code) => {
       session.unsettled--;
       // Grant only what would survive a restart.
@@ -71,7 +71,7 @@ export class SubscriptionAnswers {
       return;
     }
     const hold = new Hold();
-    this.core.journal.barrier(hold);
+    this.core.journal.barrierAll(hold);
     hold.whenDone((code) => {
       if (code >= 0x80) {
         takeBack();

@@ -1,0 +1,51 @@
+// Real file systems in temporary folders, which a test can fill, break and restore. Root only.
+import { execFileSync, spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+
+export function canMount(): boolean {
+  return existsSync('/dev/loop-control') && spawnSync('unshare', ['-m', 'mkfs.ext4', '-V']).status === 0;
+}
+
+/** An ext4 on a loop device. */
+export class TestDisk {
+  private readonly home = mkdtempSync(join(tmpdir(), 'disk-'));
+  readonly folder = join(this.home, 'mounted');
+
+  constructor(megabytes = 96) {
+    const image = join(this.home, 'image');
+    writeFileSync(image, '');
+    truncateSync(image, megabytes << 20);
+    mkdirSync(this.folder);
+    execFileSync('mkfs.ext4', ['-q', '-m', '0', image]);
+    execFileSync('mount', ['-o', 'loop,nobarrier', image, this.folder]);
+  }
+
+  /** Another program takes all the room, or all but `leftBytes`. */
+  fill(leftBytes = 0): void {
+    const script = `head -c ${leftBytes} /dev/zero > left; fallocate -l 1G filler; cat /dev/zero >> filler; rm left`;
+    spawnSync('sh', ['-c', script], { cwd: this.folder });
+  }
+
+  /** Every write to the store fails, also through descriptors that are open. */
+  fail(): void {
+    execFileSync('sh', ['-c', 'chattr +i data/t.db*'], { cwd: this.folder });
+  }
+
+  /** The kernel allows this only while no file is open for writing. */
+  readOnly(): void {
+    this.restore();
+    execFileSync('mount', ['-o', 'remount,ro', this.folder]);
+  }
+
+  restore(): void {
+    execFileSync('mount', ['-o', 'remount,rw', this.folder]);
+    spawnSync('sh', ['-c', 'chattr -i data/t.db*; rm -f filler'], { cwd: this.folder });
+  }
+
+  remove(): void {
+    execFileSync('umount', ['-l', this.folder]);
+    rmSync(this.home, { recursive: true });
+  }
+}

@@ -1,0 +1,36 @@
+// The bounds of pass-through, in time and in memory. test/faults/disk.test.ts has whole gateways on real disks.
+import { describe, expect, test } from 'vitest';
+import { Hold } from '../../src/mqtt/message.ts';
+import { QUOTA_EXCEEDED } from '../../src/mqtt/reason.ts';
+import { compact } from '../../src/store/journal/compact.ts';
+import { DONE, Event, QUEUED, Slot } from '../../src/store/journal/event.ts';
+import { Passage } from '../../src/store/journal/passage.ts';
+
+describe('while writes fail', () => {
+  test.for([
+    ['older messages leave its queue', 99, 0],
+    ['only newer messages leave', 101, QUOTA_EXCEEDED],
+  ] as const)('an acknowledgement waits for an hour only with progress: %s', ([, sequence, outcome]) => {
+    const [passage, slot, hold] = [new Passage(), new Slot(1, 'c', 0), new Hold()];
+    const event = Object.assign(new Event(QUEUED, slot, 100, null), { hold, online: true });
+    hold.add();
+    for (let nowMs = 0; nowMs < 3_600_000; nowMs += 4000) {
+      passage.done(slot, sequence);
+      passage.review([event], nowMs);
+    }
+    expect([hold.outcome, hold.open]).toEqual([outcome, outcome === 0]);
+  });
+
+  test.for([false, true])('the removals of a backlog become ranges around what is left (work: %s)', (handsOver) => {
+    const slot = new Slot(1, 'c', 0);
+    let events = [new Event(QUEUED, new Slot(2, 'd', 0), 7, null)];
+    for (let n = 1; n <= 20_000; n++) {
+      slot.removal = Object.assign(new Event(DONE, slot, n, null), { handsOver, group: n });
+      if (n !== 500) events.push(slot.removal);
+      if (n % 1000 === 0) events = compact(events);
+    }
+    const order = handsOver ? '7-null,1-499,501-20000' : '1-499,501-20000,7-null';
+    expect(events.map(({ sequence, body }) => `${sequence}-${body}`).join()).toBe(order);
+    expect(events).toContain(slot.removal);
+  });
+});
