@@ -302,7 +302,11 @@ export class QueuesPart implements Part, QueueControl {
     this.loggedMs.set(topic, clock.mono());
     const { name, depth: messages, depthBytes: bytes, limits } = queue;
     const refuses = bound === 'share' && (limits.atShare === 'refuse' || limits.overflow === 'block');
-    const fields = { queue: name, key: keyOf(name, bound, this.common.metrics.drops.diskLimits), overflow: refuses ? 'refuse' : limits.overflow };
+    const fields = {
+      queue: name,
+      key: keyOf(name, bound, this.common.metrics.drops.diskLimits),
+      overflow: refuses ? 'refuse' : limits.overflow,
+    };
     log('warn', 'QUE-FULL', { ...fields, messages, bytes, ...(sessions === undefined ? {} : { sessions }) });
   }
 

@@ -53,6 +53,8 @@ export function failureLabel({ reason }: Rejected | Deferred): 'denied' | 'inval
   return reason === 'denied' || reason === 'invalid-topic' ? reason : 'refused';
 }
 
+export const DISK_FULL: Deferred = { ...deferred('store-full'), disk: true };
+
 /** The reason as a clause for an error message, with the key that changes it. */
 export function failureText(failure: Rejected | Deferred): string {
   const { text, key } = 'disk' in failure ? DISK_REASON : DROP_REASONS[failure.reason];

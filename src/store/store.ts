@@ -26,6 +26,7 @@
 //   journal.ts   The durable Journal: turns changes into events and elides those undone before writing
 //   log.ts       The open batch: events not yet sent to the writer, the holds that wait for them, and when they are due
 //   options.ts   Options of the durable journal
+//   passage.ts   Pass-through: what becomes of acknowledgements while the store cannot write
 //   protocol.ts  Messages between the main thread (sqlite/link.ts) and the writer thread (sqlite/worker.ts)
 //   reads.ts     Reads of stored queues that wait for the writer thread
 //   stats.ts     Metrics of the durable store, shown in /metrics, REST, the console and `ctl store`

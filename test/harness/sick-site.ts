@@ -23,6 +23,7 @@ export const PATHS = {
   spool: ['spool'],
   job: ['worker', 'uplink'],
   ruled: ['uplink', 'session'],
+  chain: ['worker', 'uplink', 'session'],
   all: RECEIVERS,
 } as const satisfies Record<string, readonly SiteReceiver[]>;
 export type SitePath = keyof typeof PATHS;
@@ -85,6 +86,7 @@ export class SickSite {
       }
       bridges.nng.req.worker {
         enable = true, req_url = "ipc://{dir}/worker", work = ${rules('job', 'result_topic = up, result_qos = 1')}
+        work += { local_topic = chain, result_topic = ruled, result_qos = 1 }
       }
       rules.copy { from = [ruled], to = up, qos = 1 }
       webhook {

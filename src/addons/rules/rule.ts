@@ -63,6 +63,7 @@ interface Pending extends Kept {
   /** Those of the message that it was made from. */
   readonly origin: Origin;
   readonly expiresAt: number;
+  readonly promised: boolean;
 }
 
 interface Throttled extends Kept {
@@ -322,7 +323,8 @@ export class RunningRule implements Flushable {
     // Copy: the input and the `set` buffer are reused before the turn ends.
     const payload = Uint8Array.from(bytes.subarray(start, end));
     const origin = publication?.origin ?? NOBODY;
-    this.pending.push({ from, chain, topic, payload, qos, properties, hold, expiresAt, origin });
+    const promised = publication?.promised === true;
+    this.pending.push({ from, chain, topic, payload, qos, properties, hold, expiresAt, origin, promised });
     if (publication !== null && hold !== null) (publication.derivers ??= []).push(this);
     this.parts.turn.touch(this);
   }
@@ -335,15 +337,17 @@ export class RunningRule implements Flushable {
   }
 
   private publish(result: Pending): void {
-    const { from, chain, topic, payload, qos, properties, hold } = result;
+    const { from, chain, topic, payload, qos, properties, hold, promised } = result;
+    const { retain } = this.options;
     const { client } = chain;
     const delayMs = hold?.delayMs ?? UNHURRIED;
-    const outcome = client.publish(topic, payload, 0, payload.length, qos, this.options.retain, properties, delayMs);
+    const outcome = client.publish(topic, payload, 0, payload.length, qos, retain, properties, delayMs, promised);
     // A result that fails a check reaches nobody. One that only finds no room may still be of use to the webhook.
     if (this.options.toWebhook && outcome.kind !== 'rejected') this.copyToWebhook(result, delayMs);
     if (outcome.kind !== 'accepted') {
       this.lose(from, failureLabel(outcome));
-      hold?.done();
+      // With a disk that takes nothing, the input must come again, or every result would be lost.
+      hold?.done('disk' in outcome ? outcome.reasonCode : 0);
       return;
     }
     this.passed.value++;
@@ -360,6 +364,7 @@ export class RunningRule implements Flushable {
     const { targets } = this.parts;
     this.fillOutput(topic, payload, 0, payload.length, qos, properties, expiresAt);
     output.delayMs = delayMs;
+    output.promised = result.promised;
     if (!targets.webhook(output)) this.drop('no-webhook', from, origin);
     if (output.stored && hold !== null) targets.barrier(output.hold());
     const waits = output.held;
@@ -395,6 +400,7 @@ export class RunningRule implements Flushable {
     const { toNng, toWebhook } = this.options;
     const { output } = this;
     const { targets } = this.parts;
+    output.promised = publication?.promised === true;
     if (toWebhook && !targets.webhook(output)) this.drop('no-webhook', from, publication?.origin ?? NOBODY);
     if (toNng !== '' && !targets.nng(toNng, output)) {
       this.changes?.forget(from);

@@ -272,7 +272,7 @@ export class RemoteReceiver {
     const reconnect = (): void =>
       this.connection.abandon(`a message from the remote broker could not be kept, ${reasonText(hold.outcome)}`);
     if (hold.refused) this.session.refused(pending.packetId);
-    if (hold.refused || !journal.diskFault) reconnect();
+    if (!journal.diskFault) reconnect();
     // The repetition would most likely fail again, and the connection is needed for the messages that pass through.
     else if (!this.deaf) this.resendTimer ??= this.parts.clock.after(RESEND_MS, reconnect);
   }

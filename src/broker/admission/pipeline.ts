@@ -10,7 +10,14 @@ import type { Clock } from '../../base/clock.ts';
 import { partyOf } from '../../base/drops.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { Publication } from '../../mqtt/message.ts';
-import { accepted, type Deferred, deferred, type PublishOutcome, type Rejected } from '../../mqtt/outcome.ts';
+import {
+  accepted,
+  type Deferred,
+  DISK_FULL,
+  deferred,
+  type PublishOutcome,
+  type Rejected,
+} from '../../mqtt/outcome.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import {
   IMPLEMENTATION_SPECIFIC_ERROR,
@@ -41,7 +48,6 @@ const BAD_PAYLOAD_SILENT: Rejected = { kind: 'rejected', reason: 'payload-check'
 const DELAYED_FULL: Rejected = { kind: 'rejected', reason: 'delayed-full', reasonCode: QUOTA_EXCEEDED };
 const RETAINED_FULL: Rejected = { kind: 'rejected', reason: 'retained-full', reasonCode: QUOTA_EXCEEDED };
 const STORE_FULL: Deferred = { kind: 'later', reason: 'store-full', reasonCode: QUOTA_EXCEEDED, ready: null };
-const DISK_FULL: Deferred = { ...STORE_FULL, disk: true };
 
 const INVALID: Clearance = { rejection: INVALID_TOPIC, plan: null };
 

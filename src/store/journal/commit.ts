@@ -24,7 +24,7 @@ import { compact, isDeletion } from './compact.ts';
 import { type Event, GONE, POSTED, release, type Slot, STATE, sizeOf } from './event.ts';
 import { Batch, OpenLog } from './log.ts';
 import type { JournalOptions } from './options.ts';
-import { PASSAGE_BYTES, Passage } from './passage.ts';
+import { PASSAGE_BYTES, Passage, refuse } from './passage.ts';
 import type { FromWriter, Space } from './protocol.ts';
 import { Reads } from './reads.ts';
 import { StoreStats } from './stats.ts';
@@ -189,6 +189,7 @@ export class Committer {
     const lost = this.log.reopen(this.posted);
     this.posted.length = 0;
     for (const hold of lost) hold.unstored(QUOTA_EXCEEDED);
+    refuse(this.log.held());
     if (this.log.length > 0) this.options.log('error', 'STO-LOST', { events: this.log.length });
     await this.thread.stop();
     this.state = 'closed';
@@ -565,7 +566,7 @@ export class Committer {
 
   /** Reopens in-flight batches ahead of newer events and fails the holds that no receiver can release. */
   private takeBack(): void {
-    const holds = this.log.reopen(this.posted, true);
+    const holds = this.log.reopen(this.posted);
     this.posted.length = 0;
     if (this.state === 'closing') this.drained?.();
     else {
@@ -575,6 +576,7 @@ export class Committer {
     }
     this.judge();
     for (const hold of holds) hold.unstored(QUOTA_EXCEEDED);
+    this.review();
   }
 
   private compactLog(): void {

@@ -107,7 +107,10 @@ export function compact(events: readonly Event[]): Event[] {
   const open = kept.filter((event) => event.place === OPEN);
   // A hand-over whose copies have all been delivered only has to stay behind whatever they have led to.
   const withCopies = new Set(open.filter((event) => !isRemoval(event)).map(({ group }) => group));
-  const isLate = (event: Event): boolean => event.handsOver && isRemoval(event) && (event.kind === DONE_RANGE || (event.group > 0 && !withCopies.has(event.group)));
+  const isLate = (event: Event): boolean =>
+    event.handsOver &&
+    isRemoval(event) &&
+    (event.kind === DONE_RANGE || (event.group > 0 && !withCopies.has(event.group)));
   const others = open.filter((event) => !isDeletion(event) && !isLate(event));
   return [...joinRemovals(open.filter(isDeletion)), ...others, ...joinRemovals(open.filter(isLate))];
 }

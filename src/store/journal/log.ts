@@ -358,8 +358,8 @@ export class OpenLog {
     }
   }
 
-  /** Puts in-flight events back ahead of the open ones; returns the waiting holds, except those that are `passing`. */
-  reopen(batches: readonly Batch[], passing = false): Hold[] {
+  /** Puts in-flight events back ahead of the open ones; returns the holds that waited for whole batches. */
+  reopen(batches: readonly Batch[]): Hold[] {
     const holds: Hold[] = [];
     const events: Event[] = [];
     for (const batch of batches) {
@@ -372,11 +372,6 @@ export class OpenLog {
       holds.push(...batch.holds);
     }
     for (const event of this.events) events.push(event);
-    for (const event of events) {
-      if (event.hold === null || (passing && event.online)) continue;
-      holds.push(event.hold);
-      event.hold = null;
-    }
     for (const hold of this.holds) holds.push(hold);
     this.holds = [];
     this.holdsDueMs = this.holdsWaitMs = NEVER;

@@ -4,9 +4,9 @@
 //  3. The hold fails when the receiver leaves, or has got no nearer to the message for PATIENCE_MS. The message stays,
 //     and is delivered or written later.
 //  4. A hold that needs any other change on disk fails at once (commit.ts).
-import type { Hold } from '../../mqtt/message.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
-import type { Event, Slot } from './event.ts';
+import type { StoredMessage } from '../store.ts';
+import { type Event, type Slot, WAITING } from './event.ts';
 
 /** Messages pass through only while the open log holds fewer bytes than this. */
 export const PASSAGE_BYTES = 32 * 1024 * 1024;
@@ -23,15 +23,27 @@ export class Passage {
 
   /** Fails the holds of step 3. Call it every few seconds with the events that have one. */
   review(events: readonly Event[], nowMs: number): void {
-    const failed: Hold[] = [];
     for (const event of events) {
       const nearer = (this.progress.get(event.slot) ?? event.sequence) < event.sequence;
       if (nearer || event.bornMs < 0) event.bornMs = nowMs;
-      if (event.hold === null || (event.online && nowMs - event.bornMs < PATIENCE_MS)) continue;
-      failed.push(event.hold);
-      event.hold = null;
     }
     this.progress.clear();
-    for (const hold of failed) hold.unstored(QUOTA_EXCEEDED);
+    refuse(events.filter((event) => !event.online || awaitsCommit(event) || nowMs - event.bornMs >= PATIENCE_MS));
+    // A refusal need not wait for the message's other receivers.
+    refuse(events.filter(({ hold }) => hold !== null && hold.outcome >= 0x80));
   }
+}
+
+/** Fails the holds of these messages. */
+export function refuse(events: readonly Event[]): void {
+  for (const event of events) {
+    const { hold } = event;
+    event.hold = null;
+    hold?.unstored(QUOTA_EXCEEDED);
+  }
+}
+
+/** An exchange of QoS 2 that records its steps cannot go on. */
+function awaitsCommit({ state, body }: Event): boolean {
+  return state !== WAITING && (body as StoredMessage).qos === 2;
 }

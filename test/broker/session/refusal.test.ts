@@ -98,6 +98,20 @@ async function unsubscribe(client: RoomClient, topicFilter: string): Promise<num
   return (await client.packet(UNSUBACK)).reasonCodes[0];
 }
 
+it('while the disk fails, a receiver that never acknowledges takes bounded memory and stops nobody else', async () => {
+  const place = await Place.open();
+  const [mute, reader] = [await place.room.client('mute', KEEP), await place.room.client('reader', KEEP)];
+  await mute.subscribe('flood', 1);
+  await reader.subscribe('t', 1);
+  place.fail();
+  expect(await place.connect('new', KEEP)).toBe(0x97);
+  const local = place.room.broker.attach({ clientId: 'l', username: null, kind: 'api', bridge: null, trusted: true });
+  const publish = (topic: string): string => local.publish(topic, Buffer.alloc(50_000), 0, 50_000, 1, false, null).kind;
+  expect([...new Set(Array.from({ length: 1000 }, () => publish('flood')))]).toEqual(['accepted', 'later']);
+  expect(place.journal.pendingBytes).toBeLessThan(10 << 20);
+  expect(publish('t')).toBe('accepted');
+});
+
 it('nothing overtakes a message whose refusal will close the connection', async () => {
   const { room } = await Place.open();
   const taken: string[] = [];
@@ -248,7 +262,7 @@ describe.each(VERSIONS)('while the disk fails, version %i', (version) => {
     await reader.subscribe('t', 1);
     place.fail();
     const publisher = await place.room.client('p');
-    expect(await publisher.published('t', 'refused', 1)).toBe(0x97);
+    expect(await place.connect('new', KEEP)).toBe(0x97);
     publisher.publish('t', 'passed');
     const got = (await reader.messages()).map((m) => m.payload);
     expect(got).toContain('passed');
