@@ -294,7 +294,7 @@ export interface Queue {
   deadLetter(entry: Entry, reason: string): void;
   /**
    * Calls `then` once all changes so far are durable, however long the store fails; at once if they are.
-   * @param orFailed a failed write ends the wait too
+   * @param orFailed the wait also ends once writes have failed for a few seconds
    */
   whenStored(then: () => void, orFailed?: boolean): void;
 

@@ -174,7 +174,7 @@ export interface QueueStore {
   /**
    * Calls `then` once all changes so far are durable, however long writes fail. Calls keep their order.
    * @param shared if such calls are frequent, it may wait half of ackDelayMs for a shared commit
-   * @param orFailed a failed write ends the wait too
+   * @param orFailed the wait also ends once writes have failed for a few seconds
    */
   whenDurable(then: () => void, shared?: boolean, orFailed?: boolean): void;
   /** What is wrong with the disk, if that is why the store is not `accepting`. */

@@ -61,6 +61,7 @@ describe.skipIf(!canMount())('a disk that fails (needs root and loop devices)', 
     // By default, a spool without a peer makes its publishers wait instead.
     const site = await begin(() => 'bridges.nng.push.spool.queue.overflow = drop_oldest');
     site.disk[fault]();
+    for (let n = 0; n < 10; n++) expect(await site.publish('ruled')).toBe(0);
     await noticed(site);
     for (const path of ALL_PATHS) expect(await burst(site, path, 100), path).toEqual([0]);
     for (const path of ALL_PATHS) await site.publish(path, { qos: 0 });

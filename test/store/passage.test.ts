@@ -4,14 +4,14 @@ import { Hold } from '../../src/mqtt/message.ts';
 import { QUOTA_EXCEEDED } from '../../src/mqtt/reason.ts';
 import { compact } from '../../src/store/journal/compact.ts';
 import { DONE, Event, QUEUED, Slot } from '../../src/store/journal/event.ts';
-import { Passage } from '../../src/store/journal/passage.ts';
+import { PassThrough } from '../../src/store/journal/passage.ts';
 
 describe('while writes fail', () => {
   test.for([
     ['older messages leave its queue', 99, 0],
     ['only newer messages leave', 101, QUOTA_EXCEEDED],
   ] as const)('an acknowledgement waits for an hour only with progress: %s', ([, sequence, outcome]) => {
-    const [passage, slot, hold] = [new Passage(), new Slot(1, 'c', 0), new Hold()];
+    const [passage, slot, hold] = [new PassThrough(), new Slot(1, 'c', 0), new Hold()];
     const event = Object.assign(new Event(QUEUED, slot, 100, null), { hold, online: true });
     hold.add();
     for (let nowMs = 0; nowMs < 3_600_000; nowMs += 4000) {

@@ -21,11 +21,20 @@ export interface FlightOwner {
   windowOpened(): void;
 }
 
+interface Unsent {
+  readonly peer: Sender;
+  readonly again: boolean;
+  stored: boolean;
+}
+
 export class Flight implements Acknowledgements {
   private readonly owner: FlightOwner;
   private readonly inflight: Inflight;
-  /** PUBLISH packets waiting for their Packet Identifier to be committed, and PUBREL packets for their PUBREC. */
-  private unsettled = 0;
+  /** In order, the PUBLISH packets that wait for a commit. Created on first use. */
+  private unsent: Map<Entry, Unsent> | null = null;
+  /** Unacknowledged messages that have passed those. */
+  private overtakers: Set<Entry> | null = null;
+  /** PUBREL packets waiting for their PUBREC to be committed. */
   private unreleased = 0;
 
   constructor(owner: FlightOwner, inflight: Inflight) {
@@ -107,9 +116,10 @@ export class Flight implements Acknowledgements {
     let { packetId } = entry;
     if (packetId > 0 && this.inflight.state(packetId) === FREE) this.inflight.restore(packetId, state, entry);
     else packetId = this.inflight.take(state, entry);
+    const recorded = again && packetId === entry.packetId && this.unsent?.has(entry) !== true;
     queue.mark(entry, received ? 'received' : 'sent', packetId);
     if (received) this.release(peer, packetId);
-    else if (this.mustWait(entry)) this.writeWhenStored(peer, entry, again);
+    else if (!recorded && this.mustWait(entry)) this.writeWhenStored(peer, entry, again);
     else this.write(peer, peer.view(entry.message), entry, again);
   }
 
@@ -130,6 +140,7 @@ export class Flight implements Acknowledgements {
       } else later.push(entry);
     }
     for (const entry of later) this.inflight.free(entry.packetId);
+    for (const entry of later) if (this.overtakers?.delete(entry) === true) this.writeStored();
     return later;
   }
 
@@ -140,25 +151,43 @@ export class Flight implements Acknowledgements {
    * the client would see a new message. Later messages wait too, to preserve order across QoS levels.
    */
   private mustWait(entry: Entry): boolean {
-    return entry.stored && (entry.qos === 2 || this.unsettled > 0);
+    return entry.stored && (entry.qos === 2 || (this.unsent?.size ?? 0) > 0);
   }
 
   private writeWhenStored(peer: Sender, entry: Entry, again: boolean): void {
-    const { packetId, qos } = entry;
-    this.unsettled++;
-    const send = (): void => {
-      this.unsettled--;
-      const waits = qos === 1 ? SENT_QOS1 : SENT_QOS2;
-      if (
-        this.owner.peer !== peer ||
-        this.inflight.state(packetId) !== waits ||
-        this.inflight.entry(packetId) !== entry
-      )
-        return;
-      this.write(peer, peer.view(entry.message), entry, again);
-    };
-    // QoS 1 waits only for the sake of order, so it does not wait for a disk that fails.
-    this.owner.queue?.whenStored(send, qos === 1);
+    const { queue } = this.owner;
+    const packet: Unsent = { peer, again, stored: false };
+    (this.unsent ??= new Map()).set(entry, packet);
+    queue?.whenStored(() => {
+      packet.stored = true;
+      this.writeStored();
+      if (entry.qos === 1 && queue.diskFails) this.overtake();
+    }, entry.qos === 1);
+  }
+
+  /** QoS 1 waits only for the sake of order, so it does not wait for a disk that keeps failing. */
+  private overtake(): void {
+    for (const [entry, packet] of this.unsent ?? []) {
+      if (entry.qos === 1 && !packet.stored) return;
+      if (entry.qos === 2 || packet.peer !== this.owner.peer || this.inflight.entry(entry.packetId) !== entry) continue;
+      (this.overtakers ??= new Set()).add(entry);
+      this.writeUnsent(entry, packet);
+    }
+  }
+
+  /** Retransmissions follow the queue's order, so overtakers must be acknowledged first [MQTT-4.6.0-1]. */
+  private writeStored(): void {
+    for (const [entry, packet] of this.unsent ?? []) {
+      if (!packet.stored || (this.overtakers?.size ?? 0) > 0) return;
+      this.writeUnsent(entry, packet);
+    }
+  }
+
+  private writeUnsent(entry: Entry, { peer, again }: Unsent): void {
+    const { packetId } = entry;
+    this.unsent?.delete(entry);
+    const open = this.inflight.entry(packetId) === entry && this.inflight.state(packetId) !== RELEASED;
+    if (open && this.owner.peer === peer) this.write(peer, peer.view(entry.message), entry, again);
   }
 
   private release(peer: Sender, packetId: number): void {
@@ -187,13 +216,14 @@ export class Flight implements Acknowledgements {
 
   private resend(peer: Sender, entry: Entry): void {
     if (!this.owner.permitted(entry)) this.finish(entry.packetId, false);
-    else if (this.unsettled > 0 && entry.stored) this.writeWhenStored(peer, entry, true);
+    else if (this.unsent?.has(entry) === true) this.writeWhenStored(peer, entry, true);
     else this.write(peer, peer.view(entry.message), entry, true);
   }
 
   private finish(packetId: number, delivered = true, handedOver = false): void {
     const entry = this.inflight.free(packetId);
     if (entry !== null) this.owner.forget(entry, delivered, handedOver);
+    if (entry !== null && this.overtakers?.delete(entry) === true) this.writeStored();
     this.owner.windowOpened();
   }
 }

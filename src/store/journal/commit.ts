@@ -24,7 +24,7 @@ import { compact, isDeletion } from './compact.ts';
 import { type Event, GONE, POSTED, release, type Slot, STATE, sizeOf } from './event.ts';
 import { Batch, OpenLog } from './log.ts';
 import type { JournalOptions } from './options.ts';
-import { PASSAGE_BYTES, Passage, refuse } from './passage.ts';
+import { PASSAGE_BYTES, PassThrough, refuse } from './passage.ts';
 import type { FromWriter, Space } from './protocol.ts';
 import { Reads } from './reads.ts';
 import { StoreStats } from './stats.ts';
@@ -53,6 +53,8 @@ const LAG_BYTES = 2 * EARLY_BYTES;
 const BEHIND_BYTES = 128 * 1024 * 1024;
 /** After a failed write. */
 const RETRY = { firstMs: 250, maxMs: 4000 } as const;
+/** After this many, which take a few seconds, a fault is more than a hiccup. */
+const LASTING_FAILURES = 4;
 /** A batch also records the time if the record is this old; only one of IDLE_NOTE_MS gets a commit of its own. */
 const NOTE_MS = 60_000;
 const IDLE_NOTE_MS = 600_000;
@@ -91,14 +93,16 @@ export class Committer {
   private retryTimer: Timer | null = null;
   private readonly backoff = new Backoff(RETRY);
   private compactAt = 0;
-  private readonly passage = new Passage();
+  private readonly passage = new PassThrough();
   /** Why the last write failed; null once one has succeeded. */
   private failure: string | null = null;
   private full = false;
   private noteTimer: Timer | null = null;
   private notedMs = 0;
   /** Callers of whenDurable() that wait for writes to work again. */
-  private stalled: (() => void)[] = [];
+  private stalled: { readonly call: () => void; readonly orFailed?: boolean }[] = [];
+  /** Writes that have failed in a row. */
+  private failures = 0;
   /** Set while publishers are paused. */
   private lagging: { readonly over: Promise<void>; readonly end: () => void } | null = null;
   /** Everything is written. A queue that is still being handed over goes on from there at the next start. */
@@ -358,8 +362,8 @@ export class Committer {
     const hold = new Hold();
     this.barrierAll(hold, shared && this.ackDelayMs > 0 ? this.steps.waitMs(this.options.clock.mono()) : 0);
     hold.whenDone((reasonCode) => {
-      if (reasonCode === 0 || orFailed === true) then();
-      else this.stalled.push(then);
+      if (reasonCode === 0 || (orFailed === true && this.failures >= LASTING_FAILURES)) then();
+      else this.stalled.push({ call: then, orFailed });
     });
   }
 
@@ -594,6 +598,7 @@ export class Committer {
   private retry(): void {
     if (this.state !== 'failing' || this.posted.length > 0) return;
     this.review();
+    if (++this.failures === LASTING_FAILURES) this.resumeStalled();
     const link = this.thread.link;
     if (link === null) {
       this.thread.start(false);
@@ -615,9 +620,14 @@ export class Committer {
   private recovered(): void {
     this.state = 'running';
     this.failure = null;
+    this.failures = 0;
     this.backoff.reset();
     this.planSoon();
-    for (const then of this.stalled.splice(0)) this.whenDurable(then);
+    this.resumeStalled();
+  }
+
+  private resumeStalled(): void {
+    for (const { call, orFailed } of this.stalled.splice(0)) this.whenDurable(call, false, orFailed);
   }
 
   /** Updates `accepting`, `passing` and `diskFault`. */

@@ -13,7 +13,7 @@ export const PASSAGE_BYTES = 32 * 1024 * 1024;
 /** Acknowledgements leave in order, so one that waits holds up all later ones of its publisher. */
 const PATIENCE_MS = 30_000;
 
-export class Passage {
+export class PassThrough {
   /** For each queue, the lowest sequence that has left it since the last review. */
   private readonly progress = new Map<Slot | null, number>();
 
