@@ -37,8 +37,6 @@ const OWN_FIELDS = [
 const FIELDS: readonly MatchField[] = [...OWN_FIELDS, ...TLS_VARIABLES];
 const TEXT_FORM = /^\s*([a-z][a-z0-9_]{0,39})\s*(==|!=|=~\*|!~\*|=~|!~)\s*(.*?)\s*$/s;
 
-const NO_NETWORK = PHRASES.network;
-
 export interface Match {
   readonly conditions: readonly RouteCondition[];
   readonly written: TreeValue;
@@ -56,7 +54,7 @@ function condition(field: string, op: MatchOp, value: string): RouteCondition | 
     if (known !== 'remote_addr' || !value.includes('/'))
       return { field: known, op, value, pattern: null, network: null };
     const network = networkTest([value]);
-    return network === null ? NO_NETWORK : { field: known, op, value, pattern: null, network };
+    return network === null ? PHRASES.network : { field: known, op, value, pattern: null, network };
   }
   const pattern = compilePattern(value, op.endsWith('*'));
   return typeof pattern === 'string' ? pattern : { field: known, op, value, pattern, network: null };

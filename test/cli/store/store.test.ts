@@ -262,7 +262,9 @@ test('check refuses a path that does not exist', () => {
 });
 
 test('check prints no warning of Node.js about its SQLite', async () => {
+  const path = storePath();
+  await importStore(path, Readable.from([`${SESSION}\n`]), false);
   const main = resolve(import.meta.dirname, '../../../src/main.ts');
-  const argv = ['--no-deprecation', '--import', 'tsx', main, 'store', 'check', await filled()];
+  const argv = ['--no-deprecation', '--import', 'tsx', main, 'store', 'check', path];
   expect(spawnSync(process.execPath, argv, { encoding: 'utf8' })).toMatchObject({ status: 0, stderr: '' });
 });
