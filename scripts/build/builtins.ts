@@ -6,7 +6,7 @@ import { createRequire } from 'node:module';
 import type { Plugin } from 'esbuild';
 
 const require = createRequire(import.meta.url);
-const COSTLY = /^(?:node:)?(http|https|http2|tls|crypto|child_process|worker_threads|dns\/promises|fs\/promises)$/;
+const COSTLY = /^(?:node:)?(http|https|http2|tls|crypto|zlib|child_process|worker_threads|dns\/promises|fs\/promises)$/;
 
 export const lazyBuiltins: Plugin = {
   name: 'lazy-builtins',

@@ -1,5 +1,5 @@
 // Lines with delay, a rate, loss and silent cuts (line.c), over which the kernel's own TCP reaches servers on
-// 127.0.0.1. Used by uplinks.ts, in a network namespace of its own.
+// 127.0.0.1. Used by uplinks.ts and metered.ts, in a network namespace of its own.
 import { execFile, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -28,6 +28,7 @@ export interface LineFigures {
 export interface Line {
   /** Stands for 127.0.0.1; unreachable until open(). */
   readonly host: string;
+  readonly device: string;
   open(): Promise<void>;
   close(): Promise<LineFigures>;
 }
@@ -64,6 +65,7 @@ export class Lines {
     const made = once(child.stdout, 'readable');
     return {
       host,
+      device,
       open: async () => {
         await made;
         await promisify(execFile)('ip', ['link', 'set', device, 'up']);

@@ -5,6 +5,7 @@
 // --only fleet runs all fleet loads (fleet.ts), to which --broker adds other brokers.
 // --node passes options to the gateway's node (--cpu-prof); --write puts the tables into docs/benchmarks.md. The load
 // generator is `tidegate bench` in its own process; its CPU usage is shown, because it must not be the bottleneck.
+import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -106,6 +107,17 @@ function unchanged(without: readonly Sample[], withRule: readonly Sample[]): str
   ];
 }
 
+/** Runs metered.ts, which needs a network namespace and therefore a process of its own. */
+function meteredTable(): string {
+  const args = [...process.execArgv, path.join(root, 'test/bench/metered.ts')];
+  const { stdout, status } = spawnSync(process.execPath, args, {
+    encoding: 'utf8',
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  if (status !== 0) process.exitCode = 1;
+  return stdout.trimEnd();
+}
+
 /** The --only name of the startup and idle rows. */
 const REST = 'rest';
 /** The --only name of the rows for many connections. */
@@ -114,6 +126,7 @@ const CROWDS = 'crowds';
 const WORK = 'work';
 const STANDBY = 'standby';
 const WEAR = 'wear';
+const METERED = 'metered';
 /** The --only names of all fleet loads, and of everything but them. */
 const FLEET = 'fleet';
 const OTHERS = 'others';
@@ -135,7 +148,7 @@ async function main(): Promise<void> {
     },
   });
   const asked = (values.only?.split(',') ?? [FLEET, OTHERS]).flatMap((name) => (name === PAGE_ROWS ? ON_PAGE : name));
-  const others = [...SCENARIOS.map((s) => s.name), REST, CROWDS, WORK, STANDBY, WEAR];
+  const others = [...SCENARIOS.map((s) => s.name), REST, CROWDS, WORK, STANDBY, WEAR, METERED];
   const names = [FLEET, ...FLEET_LOADS.map(({ name }) => name), OTHERS, ...others];
   const unknown = asked.filter((name) => !names.includes(name));
   if (unknown.length > 0) throw new Error(`no such scenario: ${unknown.join(', ')}; there are ${names.join(', ')}`);
@@ -216,6 +229,7 @@ async function main(): Promise<void> {
     if (wanted.includes(STANDBY))
       lines.push('', ...(await standbyLines(root, Number(values.rounds), Number(values.seconds))));
     if (wanted.includes(WEAR)) lines.push('', ...(await wearLines(root)));
+    if (wanted.includes(METERED)) lines.push('', meteredTable());
     if (wanted.includes(CROWDS)) lines.push('', ...(await crowdLines(root, program)));
     if (wanted.includes(REST)) lines.push('', ...(await restLines(process.execPath, Number(values.rounds))));
     console.log(lines.join('\n'));

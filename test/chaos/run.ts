@@ -1,10 +1,12 @@
 // The long form of the chaos test: `npx tsx test/chaos/run.ts [--rounds 300] [--seed N] [--faults kill,stop] [--report
-// FILE]`, or `make chaos`. --engine native, disk (a real one that fails) or aedes (over Redis) runs only that one.
+// FILE]`, or `make chaos`. --engine native, disk (a real one that fails), batches or aedes (over Redis) runs only one.
 // --source DIR builds the gateway of another checkout, --go-on continues after a violation; both are for comparisons.
 // Exit code 1 if a guarantee was violated; the output names it and the seed that reproduces the faults.
+
 import { appendFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { Chaos, type ChaosOptions, FAULTS, type Outcome } from '../harness/chaos.ts';
+import { BATCH_FAULTS, BatchChaos } from '../harness/chaos-batches.ts';
 import { DISK_FAULTS, DiskChaos } from '../harness/chaos-disk.ts';
 import { REDIS_FAULTS, RedisChaos } from '../harness/chaos-redis.ts';
 import { gatewayProgram } from '../harness/kill-gateway.ts';
@@ -57,6 +59,7 @@ try {
   await run('native', FAULTS, Chaos);
   if (canMount()) await run('disk', DISK_FAULTS, DiskChaos);
   else tell({ engine: 'disk', skipped: 'it needs root and loop devices' });
+  await run('batches', BATCH_FAULTS, BatchChaos);
   await run('aedes', REDIS_FAULTS, RedisChaos);
   if (process.exitCode === undefined) throw new Error('no such engine or faults');
 } finally {

@@ -1,16 +1,24 @@
 // `make simulate`: more runs of the dispatcher's simulation (test/queue/simulation) than the suite has.
-//   npx tsx test/chaos/simulate.ts [--runs N] [--seed N] [--family NAME] [--size small|large] [--figures]
+//   npx tsx test/chaos/simulate.ts [--runs N] [--seed N] [--family NAME] [--size small|large] [--batches] [--figures]
 import { parseArgs } from 'node:util';
-import { drawTrial, judge } from '../queue/simulation/scenarios.ts';
+import { drawTrial, judge, withBatches } from '../queue/simulation/scenarios.ts';
 
 const text = { type: 'string' } as const;
 const { values } = parseArgs({
-  options: { runs: text, seed: text, family: text, size: text, figures: { type: 'boolean' } },
+  options: {
+    runs: text,
+    seed: text,
+    family: text,
+    size: text,
+    batches: { type: 'boolean' },
+    figures: { type: 'boolean' },
+  },
 });
 const [first, runs] = [Number(values.seed ?? 1), Number(values.runs ?? 2000)];
 let [played, failed] = [0, 0];
 for (let seed = first; seed < first + runs; seed++) {
-  const trial = drawTrial(seed);
+  const trial = values.batches === true ? withBatches(drawTrial(seed), seed) : drawTrial(seed);
+  if (values.batches === true && trial.kind !== 'mqtt') continue;
   if (trial.family !== (values.family ?? trial.family) || values.size === (trial.large ? 'small' : 'large')) continue;
   const { figures, breaches } = await judge(trial, seed);
   played++;

@@ -1,5 +1,6 @@
 // A scripted remote broker and a bridge to it, over memory connections and with a fake clock. Used by the MQTT bridge
 // tests in test/bridge.
+
 import type { Clock } from '../../src/base/clock.ts';
 import type { Log } from '../../src/base/log.ts';
 import { Metrics } from '../../src/base/metrics.ts';
@@ -9,6 +10,7 @@ import { MqttBridge, queueLimits } from '../../src/bridge/mqtt/bridge.ts';
 import type { MqttBridgeOptions, MqttForward, MqttParts, MqttSubscription } from '../../src/bridge/mqtt/options.ts';
 import { RemoteSession } from '../../src/bridge/mqtt/session.ts';
 import type { LocalClient } from '../../src/broker/broker.ts';
+import { JournalTables } from '../../src/broker/tables.ts';
 import { encodeAck } from '../../src/mqtt/codec/ack.ts';
 import { newFrame } from '../../src/mqtt/codec/codec.ts';
 import { readFrame } from '../../src/mqtt/codec/frame.ts';
@@ -32,6 +34,7 @@ import type { Properties } from '../../src/mqtt/property.ts';
 import { laneKey } from '../../src/mqtt/queued.ts';
 import { newEnvelope, type Queue, READY_MADE } from '../../src/queue/queue.ts';
 import { QueueRegistry } from '../../src/queue/queues.ts';
+import { memoryJournal } from '../../src/store/memory.ts';
 import type {
   QueueCursor,
   QueuedState,
@@ -437,6 +440,7 @@ export class MqttBench {
         },
         onEvent: () => () => {},
         subscriptions: () => [],
+        tables: new JournalTables(memoryJournal()),
         bridgeStatus: ({ clientId }, online) => void this.statuses.push([clientId, online]),
       },
       dial: (target) => this.dialled(target),

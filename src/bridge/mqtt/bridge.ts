@@ -7,6 +7,7 @@
 //   local clients -> forwards.ts -> queue -> dispatcher -> sender.ts -> connection.ts <- reconnect.ts
 //   local clients <- subscriptions.ts <- receiver.ts <-------------------'     '------- requests.ts
 //
+// With `batch`, batch-sender.ts takes the place of sender.ts.
 // A connected bridge shows as `error` while it is stalled or a rule is paused for a loop.
 
 import { randomBytes } from 'node:crypto';
@@ -29,6 +30,7 @@ import {
   type MqttBridgeOptions,
 } from '../bridge.ts';
 import { BRIDGE_METRICS } from '../counters.ts';
+import { BatchSender } from './batch-sender.ts';
 import { SideChannel } from './channel.ts';
 import {
   connectPacket,
@@ -56,8 +58,9 @@ import { credentialsOf, dialectOf } from './presets.ts';
 import { RemoteReceiver } from './receiver.ts';
 import { type DialEvents, Reconnector } from './reconnect.ts';
 import { outcomeText, Requests } from './requests.ts';
-import { RemoteSender } from './sender.ts';
+import { RemoteSender, type SenderEvents } from './sender.ts';
 import type { RemoteSession } from './session.ts';
+import { Stamper } from './stamps.ts';
 import { Subscriptions } from './subscriptions.ts';
 
 const WARN_EVERY_MS = 1000;
@@ -99,7 +102,9 @@ export function queueLimits(options: MqttBridgeOptions, durable: boolean, draini
 export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents, ForwardsHost {
   options: MqttBridgeOptions;
   readonly clientId: string;
-  readonly sender: RemoteSender;
+  readonly sender: RemoteSender | BatchSender;
+  readonly direct: RemoteSender | null = null;
+  readonly stamper: Stamper | null;
   readonly subscriptions: Subscriptions;
   /** The connection, once the remote has accepted it. */
   link: RemoteConnection | null = null;
@@ -159,13 +164,22 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     if (options.channel) subscriptions.channel = new SideChannel(options.channel, options, parts, this.requests);
     this.forwards = forwards;
     this.subscriptions = subscriptions;
-    this.sender = new RemoteSender(options, queue, parts, this.requests, {
+    const events: SenderEvents = {
       shape: (entry, out) => forwards.shape(entry, out),
       sent: (message) => subscriptions.sent(message),
       forwarded: (entry, payloadBytes) => forwards.forwarded(entry, payloadBytes),
       dropped: (entry, reason, reported) => forwards.gaveUp(entry, reason, reported),
       deferred: (topic, reason) => warn('warn', 'MQB-DEFERRED', { ...labels, topic, reason }),
-    });
+    };
+    const { batch, timestamps } = options;
+    if (batch) {
+      this.stamper = new Stamper(clock, parts.broker.tables, true);
+      const batching = { ...batch, topic: dialectOf(options).topic(batch.topic, this.clientId), stamper: this.stamper };
+      this.sender = new BatchSender(options, queue, parts, this.requests, events, batching);
+    } else {
+      this.stamper = timestamps ? new Stamper(clock, parts.broker.tables, false) : null;
+      this.sender = this.direct = new RemoteSender(options, queue, parts, this.requests, events);
+    }
     this.queueUser = {
       readable: () => this.writable(),
       dropped: (reason, count, envelope) => forwards.dropped(reason, count, envelope),
@@ -196,11 +210,12 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   async start(): Promise<void> {
     // A run that was killed has left its 1 behind.
     this.announce(false);
-    const { will, notifications } = this.options;
-    for (const topic of [will?.topic, notifications?.localOnly === false ? notifications.topic : null]) {
+    const { will, batch, notifications } = this.options;
+    for (const topic of [will?.topic, batch?.topic, notifications?.localOnly === false ? notifications.topic : null]) {
       const reason = dialectOf(this.options).objection(topic ?? '');
       if (reason !== null) this.parts.log('warn', 'MQB-REFUSED', { ...this.labels, topic, reason });
     }
+    this.stamper?.start();
     this.sender.dispatcher.start();
     this.reconnector.dial();
   }
@@ -238,6 +253,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     const left = replaced ? 0 : this.sender.length;
     this.hangUp();
     this.sender.close();
+    this.stamper?.stop();
     this.absence?.cancel();
     this.setDraining(false);
     if (this.queue.user === this.queueUser) this.queue.user = null;

@@ -71,6 +71,21 @@ export interface RemoteMessage {
   expiresAt: number;
 }
 
+const NOTHING = new Uint8Array(0);
+
+export function newRemoteMessage(): RemoteMessage {
+  return {
+    topic: '',
+    payload: NOTHING,
+    payloadStart: 0,
+    payloadEnd: 0,
+    qos: 0,
+    retain: false,
+    properties: null,
+    expiresAt: 0,
+  };
+}
+
 export interface ConnectionEnd {
   /**
    * refused: by CONNACK. version: by CONNACK, for the protocol level. protocol: the remote violated it. closed: by the

@@ -3,12 +3,14 @@
 //
 // The queue holds a message as it was published. Topic, QoS and RETAIN are worked out when it is sent, so new settings
 // apply to the backlog. Each entry also carries its rule as a label, in case that rule is gone by then.
+
 import type { Log } from '../../base/log.ts';
 import type { Cell } from '../../base/metrics.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
 import type { Origin, Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
+import { withTime } from '../../mqtt/time-property.ts';
 import { matches } from '../../mqtt/topic.ts';
 import {
   type Entry,
@@ -21,12 +23,13 @@ import {
 } from '../../queue/queue.ts';
 import { BRIDGE_METRICS, DROPS, type DropReason, RuleCounters } from '../counters.ts';
 import { Traced } from '../trace.ts';
-import type { RemoteMessage } from './connection.ts';
+import { newRemoteMessage, type RemoteMessage } from './connection.ts';
 import { type BridgeTrail, type GuardUser, type HeldForward, LOOP_PAUSE_MS, LoopGuard } from './loops.ts';
 import type { MqttBridgeOptions, MqttForward, MqttParts } from './options.ts';
 import { dialectOf, type RemoteDialect } from './presets.ts';
 import { forResponder, type ReturnPath } from './responses.ts';
 import type { Obstacle, RemoteSender } from './sender.ts';
+import { type Stamper, stampIn, withoutStamp } from './stamps.ts';
 import { TopicMapper } from './topic.ts';
 
 /** What a rule does to a message unless it says otherwise. */
@@ -66,7 +69,11 @@ const QUEUE_DROPS: Readonly<Record<QueueDrop, DropReason | null>> = {
 /** The rest of the bridge, as its rules see it. */
 export interface ForwardsHost {
   readonly clientId: string;
-  readonly sender: Pick<RemoteSender, 'passable' | 'pass' | 'ready' | 'sendNow' | 'pump' | 'length' | 'bytes'>;
+  readonly sender: Pick<RemoteSender, 'pump' | 'length' | 'bytes'>;
+  /** The way past the queue; null if messages wait for their batch. */
+  readonly direct: Pick<RemoteSender, 'passable' | 'pass' | 'ready' | 'sendNow'> | null;
+  /** null unless the bridge has `batch` or `timestamps`. */
+  readonly stamper: Stamper | null;
   readonly subscriptions: ReturnPath;
   /** null while there is no open connection. */
   readonly link: { readonly room: boolean } | null;
@@ -94,6 +101,7 @@ class Mapping {
 
 class ForwardRule extends Mapping implements LocalReceiver {
   readonly index: number;
+  readonly label: string;
   readonly envelope: EnvelopeDraft;
   subscription: LocalSubscription;
   private readonly forwards: Forwards;
@@ -103,7 +111,8 @@ class ForwardRule extends Mapping implements LocalReceiver {
     super(options, counters);
     this.index = index;
     this.forwards = forwards;
-    this.envelope = newEnvelope(0, { tag: index, label: labelOf(all, index), priority: options.priority ?? 0 });
+    this.label = labelOf(all, index);
+    this.envelope = newEnvelope(0, { tag: index, label: this.label, priority: options.priority ?? 0 });
     this.subscription = { topicFilter: options.localTopic, qos: 2, receiver: this, retainHandling: 2 };
   }
 
@@ -163,6 +172,7 @@ export class Forwards implements GuardUser, ReturnPath {
   private readonly guard: LoopGuard;
   private readonly loops: Cell;
   private readonly dialect: RemoteDialect;
+  private readonly maxQos: Qos;
   private readonly traced = new Traced();
   /** By label, for entries that were queued under other rules. */
   private readonly earlier = new Map<string | null, Mapping>();
@@ -170,16 +180,7 @@ export class Forwards implements GuardUser, ReturnPath {
   private orphans: RuleCounters | null = null;
   private restoring = false;
   /** Reused for every QoS 0 message that is not queued. */
-  private readonly passing: RemoteMessage = {
-    topic: '',
-    payload: new Uint8Array(0),
-    payloadStart: 0,
-    payloadEnd: 0,
-    qos: 0,
-    retain: false,
-    properties: null,
-    expiresAt: 0,
-  };
+  private readonly passing = newRemoteMessage();
 
   constructor(
     options: MqttBridgeOptions,
@@ -197,7 +198,9 @@ export class Forwards implements GuardUser, ReturnPath {
     this.host = host;
     this.labels = { bridge: options.name, type: 'mqtt' };
     this.loops = parts.metrics.cell(BRIDGE_METRICS.loops, this.labels);
-    this.dialect = dialectOf(options);
+    // What the remote demands of topics and QoS applies to a batch, but not to the messages in it.
+    this.dialect = dialectOf(options.batch ? { preset: 'none' } : options);
+    this.maxQos = options.batch ? 2 : options.maxQos;
     // In 5.0, messages carry marks and cannot loop.
     this.guard = new LoopGuard(parts.clock, this, () => this.options.loopGuard && this.options.protoVer !== 5);
   }
@@ -256,15 +259,14 @@ export class Forwards implements GuardUser, ReturnPath {
     if (guard.holds(publication, rule.index)) return;
     rule.counters.matched.value++;
     const qos = rule.qos(publication.qos);
-    if (qos === 0 && host.sender.passable) {
+    if (qos === 0 && host.direct?.passable === true) {
       this.pass(rule, publication);
       return;
     }
-    rule.envelope.qos = qos;
-    if (qos === 1 && host.sender.ready) {
+    if (qos === 1 && host.direct?.ready === true) {
       if (queue.durable) publication.stored = true;
       publication.trail?.note('queued');
-      host.sender.sendNow(publication.message(), rule.envelope);
+      host.direct.sendNow(publication.message(), this.envelopeOf(rule, qos));
       return;
     }
     const unwanted = this.unwanted(rule, publication, qos);
@@ -272,14 +274,24 @@ export class Forwards implements GuardUser, ReturnPath {
       this.drop(rule, unwanted, topic, origin);
       return;
     }
-    if (queue.offer(publication, rule.envelope) !== 'queued') return;
+    const outcome = queue.offer(publication, this.envelopeOf(rule, qos));
+    if (outcome === 'refused') host.stamper?.undo(rule.envelope.priority);
+    if (outcome !== 'queued') return;
     publication.trail?.note('queued');
     host.sender.pump();
   }
 
-  /** Each step of QoS 2 is stored before it is taken, if the remote keeps the session. */
+  /** Each step of QoS 2 is stored before it is taken, if the remote keeps the session. A batch always waits. */
   needsCommits(qos: Qos): boolean {
-    return qos === 2 && this.options.maxQos === 2 && !this.options.cleanStart;
+    return qos === 2 && this.maxQos === 2 && (!this.options.cleanStart || this.host.direct === null);
+  }
+
+  /** Fills in the rule's envelope for the message that is queued next. */
+  private envelopeOf({ envelope, label }: ForwardRule, qos: Qos): Envelope {
+    const { stamper } = this.host;
+    envelope.qos = qos;
+    if (stamper !== null) envelope.label = stamper.next(envelope.priority) + label;
+    return envelope;
   }
 
   /** Whether an earlier rule matches the topic. */
@@ -318,7 +330,9 @@ export class Forwards implements GuardUser, ReturnPath {
     out.retain = publication.retain;
     out.properties = publication.properties;
     out.expiresAt = publication.expiresAt;
-    const reason = this.apply(rule, out)?.reason ?? (this.host.sender.pass(out) ? null : 'too-large');
+    const { direct, stamper } = this.host;
+    if (stamper !== null) out.properties = withTime(out.properties, stamper.now());
+    const reason = this.apply(rule, out)?.reason ?? (direct?.pass(out) ? null : 'too-large');
     if (reason !== null) {
       this.drop(rule, reason, publication.topic, publication.origin);
       return;
@@ -345,6 +359,9 @@ export class Forwards implements GuardUser, ReturnPath {
     out.retain = message.retain;
     out.properties = message.properties;
     out.expiresAt = message.expiresAt;
+    const { direct, stamper } = this.host;
+    // A batch carries the time in a shorter form.
+    if (stamper !== null && direct !== null) out.properties = withTime(out.properties, stamper.timeOf(entry));
     const mapping = this.mappingOf(entry);
     const obstacle = this.apply(mapping, out);
     // Under the rule that it was queued with it had a topic, so the fault may be the new rule's.
@@ -364,7 +381,8 @@ export class Forwards implements GuardUser, ReturnPath {
     if (reported) mapping.counters.drop(reason);
     else this.drop(mapping, reason, entry.message.topic, entry.message.origin);
     // A dead letter names the rule under which it failed, for retryEdited().
-    if (mapping instanceof ForwardRule) Object.assign(entry, { tag: mapping.index, label: mapping.envelope.label });
+    if (mapping instanceof ForwardRule)
+      Object.assign(entry, { tag: mapping.index, label: stampIn(entry.label) + mapping.label });
   }
 
   /** Retries the dead letters of the rules whose remote topic has just been changed: it may have been the fault. */
@@ -377,7 +395,7 @@ export class Forwards implements GuardUser, ReturnPath {
       if (TOPIC_KEYS.some((key) => (now[key] ?? '') !== (rule[key] ?? ''))) edited.add(label);
     }
     if (edited.size === 0 || queue.deadLetters === null) return;
-    const deadLetters = await queue.deadLetters.moveTo(queue, ({ label }) => edited.has(label));
+    const deadLetters = await queue.deadLetters.moveTo(queue, ({ label }) => edited.has(withoutStamp(label)));
     if (deadLetters > 0) this.parts.log('warn', 'QUE-MOVED', { queue: queue.name, to: queue.name, deadLetters });
   }
 
@@ -396,7 +414,7 @@ export class Forwards implements GuardUser, ReturnPath {
     const { options, mapper } = mapping;
     const { payload, payloadStart, payloadEnd } = out;
     const qos = mapping.qos(out.qos);
-    out.qos = qos < this.options.maxQos ? qos : this.options.maxQos;
+    out.qos = qos < this.maxQos ? qos : this.maxQos;
     out.retain = options.retain ?? out.retain;
     const mapped = mapper.mapMessage(out.topic, payload, payloadStart, payloadEnd, options.fallbackTopic);
     if (typeof mapped !== 'string') return mapped === null ? INVALID : MISSING;
@@ -426,13 +444,13 @@ export class Forwards implements GuardUser, ReturnPath {
   /** The rule that the entry was queued with, if that is unchanged. */
   private ruleOf({ tag, label }: Envelope): ForwardRule | null {
     const rule: ForwardRule | undefined = tag === READY_MADE ? undefined : this.rules[tag];
-    return rule?.envelope.label === label ? rule : null;
+    return rule?.label === withoutStamp(label) ? rule : null;
   }
 
   private mappingOf(envelope: Envelope): Mapping {
-    const { label } = envelope;
     const rule = this.ruleOf(envelope);
     if (rule !== null) return rule;
+    const label = withoutStamp(envelope.label);
     const mapping = this.earlier.get(label) ?? this.successorOf(label);
     this.earlier.set(label, mapping);
     return mapping;
@@ -472,11 +490,11 @@ export class Forwards implements GuardUser, ReturnPath {
     const rule = this.rules[index];
     const qos = rule.qos(message.qos);
     rule.counters.matched.value++;
-    rule.envelope.qos = qos;
     parts.turn.enter();
     const away = this.away(qos);
     if (away) this.drop(rule, 'away', message.topic, message.origin);
-    const outcome = away ? 'dropped' : queue.append(message, rule.envelope, hold);
+    const outcome = away ? 'dropped' : queue.append(message, this.envelopeOf(rule, qos), hold);
+    if (outcome === 'refused') host.stamper?.undo(rule.envelope.priority);
     host.sender.pump();
     parts.turn.leave();
     if (hold === null) return;

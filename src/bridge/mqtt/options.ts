@@ -44,7 +44,16 @@ export interface ChannelUser {
 export interface MqttBridgeOptions
   extends Given<
     Omit<MqttBridgeConfig, 'forwards' | 'subscription' | 'tls'>,
-    'notifications' | 'maxPacketSize' | 'alpn' | 'dropTopics' | 'queue' | 'proxyUrl' | 'queueOffline' | 'firstMatch'
+    | 'notifications'
+    | 'maxPacketSize'
+    | 'alpn'
+    | 'dropTopics'
+    | 'queue'
+    | 'proxyUrl'
+    | 'queueOffline'
+    | 'firstMatch'
+    | 'batch'
+    | 'timestamps'
   > {
   readonly type: 'mqtt';
   /** mqtt.max_packet_size, which CONNECT announces; absent or 0 = the MQTT maximum. */
@@ -59,7 +68,7 @@ export interface MqttBridgeOptions
 
 /** Dependencies shared by all MQTT bridges of a gateway. */
 export interface MqttParts {
-  readonly broker: Pick<Engine, 'attach' | 'onEvent' | 'subscriptions' | 'bridgeStatus'>;
+  readonly broker: Pick<Engine, 'attach' | 'onEvent' | 'subscriptions' | 'bridgeStatus' | 'tables'>;
   /** Connects once, TLS and WebSocket handshakes included. Rejects with the reason. */
   readonly dial: (target: DialTarget, timeoutMs: number, signal: AbortSignal) => Promise<Connection>;
   /** In [0, 1), for the jitter of reconnects. */

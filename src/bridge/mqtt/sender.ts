@@ -7,6 +7,7 @@
 // An exchange ends with its connection. Its entry goes back to the queue with its packet id and state, from which the
 // next connection continues as it would after a restart. In a session that the remote keeps, QoS 2 waits for a commit
 // twice: PUBLISH for the packet id, PUBREL for "received". QoS 1 is sent at once.
+
 import type { Clock, Timer } from '../../base/clock.ts';
 import { Fifo } from '../../base/queue.ts';
 import type { Turn } from '../../base/turn.ts';
@@ -24,6 +25,7 @@ import { type ConnectionEnd, PUBLISH_IDS, type RemoteConnection, type RemoteMess
 import { ProvenFeatures } from './features.ts';
 import type { MqttBridgeOptions } from './options.ts';
 import type { Requests } from './requests.ts';
+import { RetainedOrder } from './retained-order.ts';
 import { SendWindow } from './window.ts';
 
 /** What the reason code of an acknowledgement or a DISCONNECT says of a message, where it says anything. */
@@ -68,7 +70,10 @@ export interface SenderEvents {
 }
 
 const NOTHING = new Uint8Array(0);
-const TOO_LARGE: Obstacle = { reason: 'too-large', text: 'larger than the remote broker or max_packet_size allows' };
+export const TOO_LARGE: Obstacle = {
+  reason: 'too-large',
+  text: 'larger than the remote broker or max_packet_size allows',
+};
 const EXPIRED: Obstacle = { reason: 'expired', text: null };
 
 /** One message on one connection. */
@@ -133,8 +138,7 @@ export class RemoteSender implements DispatchTarget {
   private readonly interrupted = new Map<number, Entry>();
   /** Whether the remote still has the session in which an earlier instance left entries. */
   private inherited = true;
-  /** By priority and remote topic: the sequence of the newest retained message that has overtaken others. */
-  private readonly newestRetained = new Map<string, number>();
+  private readonly retained: RetainedOrder;
   private readonly features = new ProvenFeatures();
   /** How often a message was the oldest in flight when time ran out. */
   private readonly timeouts = new WeakMap<Entry, number>();
@@ -159,6 +163,7 @@ export class RemoteSender implements DispatchTarget {
     this.requests = requests;
     this.events = events;
     this.dispatcher = new Dispatcher(queue, this, clock);
+    this.retained = new RetainedOrder(queue);
     this.window = new SendWindow(clock, queue.durable);
     this.window.configure(options);
     // Unlikely to be an id that an earlier instance has left open.
@@ -440,7 +445,7 @@ export class RemoteSender implements DispatchTarget {
   private transmit(exchange: Exchange): void {
     const { connection, window } = this;
     if (connection === null) return;
-    if (exchange.retain && this.isSuperseded(exchange)) exchange.retain = false;
+    if (exchange.retain && this.retained.isSuperseded(exchange.topic, exchange.delivery.entry)) exchange.retain = false;
     const size = connection.publish(exchange, exchange.packetId, exchange.dup);
     if (size === 0) {
       this.giveUp(exchange, TOO_LARGE);
@@ -514,16 +519,8 @@ export class RemoteSender implements DispatchTarget {
   /** Older messages that are still unanswered or refused must not replace this one as the retained message. */
   private supersede(exchange: Exchange): void {
     if (!exchange.retain) return;
-    const { queue, newestRetained } = this;
-    const { priority, sequence } = exchange.delivery;
     const [oldest] = this.exchanges.values();
-    if (queue.depth === 1) newestRetained.clear();
-    else if ((oldest !== exchange || queue.inLine < queue.length) && !this.isSuperseded(exchange))
-      newestRetained.set(`${priority} ${exchange.topic}`, sequence);
-  }
-
-  private isSuperseded({ topic, delivery: { priority, sequence } }: Exchange): boolean {
-    return this.newestRetained.size > 0 && sequence < (this.newestRetained.get(`${priority} ${topic}`) ?? 0);
+    this.retained.delivered(exchange.topic, exchange.delivery.entry, oldest !== exchange);
   }
 
   private complete(exchange: Exchange, provisionally: boolean): void {
@@ -714,14 +711,18 @@ export class RemoteSender implements DispatchTarget {
     this.dispatcher.delivered(exchange.delivery, confirmed);
   }
 
-  private giveUp(exchange: Exchange, { reason, text }: Obstacle): void {
-    const { entry } = exchange.delivery;
-    const dead = text !== null && entry.qos > 0;
+  private giveUp(exchange: Exchange, obstacle: Obstacle): void {
     this.abandon(exchange);
-    this.events.dropped(entry, reason, dead);
-    if (dead) this.queue.deadLetter(entry, text);
-    else this.queue.discard(entry);
+    giveUp(this.queue, this.events, exchange.delivery.entry, obstacle);
   }
+}
+
+/** Removes a taken entry that cannot be sent. */
+export function giveUp(queue: Queue, events: SenderEvents, entry: Entry, { reason, text }: Obstacle): void {
+  const dead = text !== null && entry.qos > 0;
+  events.dropped(entry, reason, dead);
+  if (dead) queue.deadLetter(entry, text);
+  else queue.discard(entry);
 }
 
 /** 5.0 allows a retransmission only on a new connection [MQTT-4.4.0-1]; some brokers close on one at QoS 2. */

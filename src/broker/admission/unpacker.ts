@@ -8,11 +8,11 @@
 //   4. The messages and their serials are committed together, and the batch is acknowledged after that.
 //
 // A limit that the batch's own messages reach stops it halfway. It is then refused, and step 2 makes its resend safe.
-// The batches that were already on their way behind a refused one are refused too, so that they do not overtake it.
+// A batch of several that is refused takes those already on their way with it, so that they do not overtake it.
 import { brief } from '../../base/brief.ts';
 import { partyOf } from '../../base/drops.ts';
 import type { Cell, MetricSpec, Metrics } from '../../base/metrics.ts';
-import { type BatchedMessage, isChained } from '../../mqtt/codec/batch.ts';
+import { type BatchedMessage, hasSeveral, isChained } from '../../mqtt/codec/batch.ts';
 import { type Hold, Publication } from '../../mqtt/message.ts';
 import { isMessageProperty } from '../../mqtt/message-property.ts';
 import { accepted, type Deferred, deferred, type PublishOutcome, type Rejected } from '../../mqtt/outcome.ts';
@@ -86,9 +86,12 @@ export class Unpacker implements BatchUnpacker {
   }
 
   unpack(batch: Publication, submitter: Submitter, recourse: Recourse): PublishOutcome {
-    const outcome = this.refusalAhead(batch, submitter) ?? this.publish(batch, submitter, recourse);
-    if (outcome.kind === 'accepted') this.refusals.delete(submitter);
-    else if (recourse === 'tells' && batch.origin.kind === 'client') this.refusals.set(submitter, outcome);
+    const ahead = this.refusalAhead(batch, submitter);
+    if (ahead !== undefined) return ahead;
+    const outcome = this.publish(batch, submitter, recourse);
+    const resent = recourse === 'tells' && batch.origin.kind === 'client' && hasSeveral(batch.payload());
+    if (outcome.kind !== 'accepted' && resent) this.refusals.set(submitter, outcome);
+    else this.refusals.delete(submitter);
     return outcome;
   }
 
@@ -112,6 +115,8 @@ export class Unpacker implements BatchUnpacker {
     const refusal = recourse === 'tells' ? this.check(box, all, each) : null;
     if (refusal !== null) return refusal;
     this.repeats.value += contents.length - all.length;
+    // Its messages have waited at the box already, which writes them to its flash if the answer is late.
+    batch.delayMs = 0;
     journal.gather(true);
     const taken: Unpacked[] = [];
     let failure: Rejected | Deferred | null = null;
@@ -154,7 +159,6 @@ export class Unpacker implements BatchUnpacker {
     publication.qos = qos > limits.maxQos ? limits.maxQos : qos;
     publication.retain = message.retain;
     publication.properties = withTime(properties, message.timeMs);
-    publication.delayMs = batch.delayMs;
     const expiry = properties?.messageExpiryInterval;
     if (expiry !== undefined) publication.expiresAt = clock.steady() + expiry * 1000;
     // As a PUBLISH of its own, such a message would not have got past the decoder.

@@ -271,6 +271,33 @@ const BRIDGE = block(
           'locally and at the remote broker, there also as will. Off without this block.',
       },
     ),
+    batch: optional(
+      {
+        topic: text({
+          text: 'Topic of the batches at the remote broker. Give each gateway its own.',
+          check: checkTopicName,
+          example: 'batches/gateway-1',
+        }),
+        max_delay: duration({
+          default: '1s',
+          text: 'How long a message without a priority waits for others. 0 = only what already waits is packed.',
+        }),
+        max_size: size({
+          default: '128KB',
+          min: 1024,
+          max: 1024 * 1024,
+          text: 'Size of a batch before compression. A larger message is a batch of its own.',
+        }),
+      },
+      {
+        unknown: 'error',
+        text: 'Sends messages in compressed batches, for a gateway with topics.unpack. Off without this block.',
+      },
+    ),
+    timestamps: flag({
+      default: false,
+      text: 'Add the time when a message was taken, as User Property tidegate-time (MQTT 5). Batches have it anyway.',
+    }),
     forwards: list(MQTT_FORWARD, { text: 'Rules for messages sent to the remote broker.' }),
     subscription: list(MQTT_SUBSCRIPTION, { text: 'Rules for messages received from the remote broker.' }),
     first_match: flag({ default: false, text: 'Apply only the first matching rule to a message.' }),
@@ -332,6 +359,8 @@ export const MQTT_BRIDGE: typeof BRIDGE = withRemotePreset({
     if (isHub && bridge.clientid === null)
       sink.refuse(bridge, 'clientid', 'is required with this preset: the device id');
     if (bridge.sas !== null && !isHub) sink.refuse(bridge, 'sas', PHRASES.needsAzure);
+    if (bridge.timestamps && bridge.batch === null && bridge.proto_ver < 5)
+      sink.doubt(bridge, 'timestamps', 'no effect without proto_ver = 5');
     if (bridge.sas !== null && bridge.password !== null) sink.doubt(bridge, 'password', 'no effect with sas');
     return bridge;
   },

@@ -1,7 +1,7 @@
 // The payload of a batch: many messages, compressed, in one ordinary message. docs/reference/batch-format.md is its
 // specification. Nothing is inflated beyond the size that the header declares.
 //
-//   batch   "TB", u8 version, u8 chained, number size of the records, the records as one zlib stream
+//   batch   "TB", u8 version, u8 chained | several << 1, number size of the records, the records as one zlib stream
 //   record  u8 qos | retain << 2 | identified << 3 | timed << 4 | properties << 5
 //           identified: 8 bytes stream, number serial; otherwise it follows the previous record in its stream
 //           timed: signed number, milliseconds since the previous time in this batch, or since 1970
@@ -26,7 +26,9 @@ const INLINE_BYTES = 16 * 1024;
 
 const MAGIC = 'TB';
 const VERSION = 1;
-const CHAINED_AT = 3;
+const FLAGS_AT = 3;
+const CHAINED = 1;
+const SEVERAL = 2;
 const QOS = 3;
 const RETAIN = 4;
 const IDENTIFIED = 8;
@@ -84,7 +86,12 @@ export class BatchEncoder {
   /** The payload of the batch. A large one is compressed off the event loop. */
   finish(): Buffer | Promise<Buffer> {
     const records = Buffer.concat(this.pieces.splice(0));
-    const header = Buffer.from([...Buffer.from(MAGIC), VERSION, 0, ...numberBytes(records.length)]);
+    const header = Buffer.from([
+      ...Buffer.from(MAGIC),
+      VERSION,
+      this.count > 1 ? SEVERAL : 0,
+      ...numberBytes(records.length),
+    ]);
     if (records.length <= INLINE_BYTES) return Buffer.concat([header, deflateSync(records)]);
     return promisify(deflate)(records).then((body) => Buffer.concat([header, body]));
   }
@@ -109,9 +116,9 @@ export class BatchEncoder {
   }
 }
 
-/** Marks a batch that is sent before the previous one is answered, and must not overtake it if that is refused. */
+/** Marks a batch that is sent before the previous one is answered. */
 export function chain(batch: Buffer): void {
-  batch[CHAINED_AT] = 1;
+  batch[FLAGS_AT] |= CHAINED;
 }
 
 function numberBytes(value: number): number[] {
@@ -139,7 +146,7 @@ export function decodeBatch(
     const reader = new FieldReader(batch, MAGIC.length, batch.length);
     const version = reader.byte('the version');
     if (version !== VERSION) return `its format has the unknown version ${version}`;
-    if (reader.byte('the header') > 1) throw malformed('its header has unknown flags');
+    if (reader.byte('the header') > (CHAINED | SEVERAL)) throw malformed('its header has unknown flags');
     const bytes = readNumber(reader);
     if (bytes > mostBytes) return `it unpacks to ${bytes} bytes, and the limit is ${mostBytes}`;
     if (bytes === 0) return 'it is empty';
@@ -161,7 +168,12 @@ export function isBatch(payload: Buffer): boolean {
 }
 
 export function isChained(batch: Uint8Array): boolean {
-  return batch[CHAINED_AT] === 1;
+  return (batch[FLAGS_AT] & CHAINED) !== 0;
+}
+
+/** Whether a refusal of the batch may hold back good messages, whose place the chained batches must not take. */
+export function hasSeveral(batch: Uint8Array): boolean {
+  return (batch[FLAGS_AT] & SEVERAL) !== 0;
 }
 
 function damage(error: unknown): string {

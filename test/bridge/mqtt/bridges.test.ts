@@ -1,10 +1,13 @@
 // MQTT bridges under the supervisor: queued messages outlive workers and processes, and are removed with the bridge.
+
 import { expect, test } from 'vitest';
 import { systemClock } from '../../../src/base/clock.ts';
 import { Metrics } from '../../../src/base/metrics.ts';
 import { Turn } from '../../../src/base/turn.ts';
 import { BlockPool } from '../../../src/base/writer.ts';
 import { MqttBridges } from '../../../src/bridge/mqtt/bridges.ts';
+import { JournalTables } from '../../../src/broker/tables.ts';
+import { memoryJournal } from '../../../src/store/memory.ts';
 import {
   message,
   mqttForward,
@@ -41,6 +44,7 @@ class Place {
           attach: (local) => this.broker.attach(local),
           onEvent: () => () => {},
           subscriptions: () => [],
+          tables: new JournalTables(memoryJournal()),
           bridgeStatus: () => {},
         },
         dial: () => Promise.reject(new Error('nobody there')),

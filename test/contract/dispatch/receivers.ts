@@ -1,7 +1,9 @@
 // The far ends of the dispatch contract: a remote broker, an HTTP service, a pull0 peer and a rep0 worker that all
 // follow one behaviour. They speak their protocols over memory connections; the service replaces HttpClient.send().
+
 import type { Clock } from '../../../src/base/clock.ts';
 import { encodeAck } from '../../../src/mqtt/codec/ack.ts';
+import { type BatchedMessage, decodeBatch, isChained } from '../../../src/mqtt/codec/batch.ts';
 import { newFrame } from '../../../src/mqtt/codec/codec.ts';
 import { readFrame } from '../../../src/mqtt/codec/frame.ts';
 import { decodePacket, encodePacket } from '../../../src/mqtt/codec/packet.ts';
@@ -31,6 +33,8 @@ export const MARK = '!';
 const SLOW_MS = 300;
 /** A topic on which the remote broker allows nothing. */
 export const FORBIDDEN = 'typo/';
+/** The topic on which it unpacks batches, as a hub does. */
+export const BATCHES = 'batches';
 
 export class FarEnd {
   behaviour = WELL;
@@ -44,6 +48,8 @@ export class FarEnd {
   /** The delay of the remote broker's and the service's answers. */
   roundTripMs = 0;
   private delayed = { sinceMs: -1, steps: [] as (() => void)[] };
+  /** The stamps of the messages that it has taken out of batches. */
+  private readonly stamps = new Set<string>();
   private readonly clock: Clock;
   private readonly connections = new Set<Connection>();
   /** The QoS 2 messages of the remote broker's session that are not released; null = it has no session. */
@@ -82,6 +88,13 @@ export class FarEnd {
 
   take(payload: string): void {
     this.taken.push(Number.parseInt(payload, 10));
+  }
+
+  private unpack(batch: readonly BatchedMessage[]): void {
+    for (const { stream, serial, payload } of batch) {
+      if (!this.stamps.has(stream + serial)) this.take(String(payload));
+      this.stamps.add(stream + serial);
+    }
   }
 
   async dial(protocol: 'mqtt' | 'pull0' | 'rep0'): Promise<Connection> {
@@ -125,17 +138,27 @@ export class FarEnd {
   private serveMqtt(connection: Connection): void {
     const [frame, scan, publication] = [newFrame(), newScan(), new Publication(CLIENT)];
     let version: Version = 4;
+    let previous: Omit<Behaviour, 'on'> = WELL;
     const write = (bytes: Buffer): void => this.later(() => connection.write(bytes, () => {}));
     const published = (): boolean => {
       const { qos, packetId, topic } = publication;
       const payload = Buffer.from(publication.payload()).toString();
       const type = qos === 1 ? types.PUBACK : types.PUBREC;
-      const forbidden = { ...this.behaviour, fault: 'refuses' };
-      const { fault, code = 0x87 } = topic.startsWith(FORBIDDEN) ? forbidden : this.answerTo(payload);
+      const forbidden = { ...this.behaviour, fault: 'refuses' } as const;
+      const batch =
+        topic === BATCHES ? (decodeBatch(Buffer.from(publication.payload()), 1 << 24) as BatchedMessage[]) : null;
+      const messages = batch ?? [{ topic, payload }];
+      const follows =
+        batch !== null && isChained(publication.payload()) && ['refuses', 'ignores'].includes(previous.fault);
+      if (messages.some((one) => one.topic.startsWith(FORBIDDEN))) previous = forbidden;
+      else if (!follows) previous = this.answerTo(...messages.map((one) => String(one.payload)));
+      const { fault, code = 0x87 } = previous;
+      if (!follows && messages.length === 1) previous = WELL;
       if (fault === 'closes' || (fault === 'refuses' && version < 5)) this.later(() => connection.destroy());
       else if (fault === 'refuses' && qos > 0) write(encodeAck(5, type, packetId, code));
       if (fault !== 'none' && fault !== 'slow') return fault === 'ignores' || (fault === 'refuses' && version === 5);
-      if (qos < 2) this.take(payload);
+      if (batch !== null) this.unpack(batch);
+      else if (qos < 2) this.take(payload);
       else if (this.session?.has(packetId) === false) this.session.set(packetId, payload);
       const acknowledge = (): void => write(encodeAck(version, type, packetId, 0));
       if (qos > 0 && fault === 'slow') this.clock.after(SLOW_MS, acknowledge);

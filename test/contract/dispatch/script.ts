@@ -197,7 +197,7 @@ export function playScript(seed: number): Promise<string | null> {
   const kind = KINDS[seed % KINDS.length];
   const flip = (): boolean => random.below(2) === 0;
   const own: Record<typeof kind, Partial<WorldSettings>> = {
-    mqtt: { version: flip() ? 4 : 5, session: flip() },
+    mqtt: { version: flip() ? 4 : 5, session: flip(), batchDelayMs: seed % 3 === 0 ? 100 * (seed % 5) : undefined },
     webhook: { batch: random.pick([1, 1, 8]) },
     spool: {},
     work: { ordered: random.below(3) === 0, workers: random.pick([1, 3]) },

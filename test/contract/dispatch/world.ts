@@ -1,5 +1,7 @@
 // One receiver of any kind with its queue, bridge or webhook, in one process and on the fake clock: it can be reloaded,
 // killed and operated. The broker is a stub, and so is the store unless a journal is given.
+import { syncBuiltinESMExports } from 'node:module';
+import zlib from 'node:zlib';
 import { Webhook, type WebhookSettings } from '../../../src/addons/webhook/webhook.ts';
 import type { Clock } from '../../../src/base/clock.ts';
 import type { Log } from '../../../src/base/log.ts';
@@ -10,6 +12,7 @@ import type { BridgeOptions, WorkOptions } from '../../../src/bridge/bridge.ts';
 import { MqttBridges } from '../../../src/bridge/mqtt/bridges.ts';
 import { Supervisor } from '../../../src/bridge/supervisor.ts';
 import type { LocalClient, LocalOptions } from '../../../src/broker/broker.ts';
+import { JournalTables } from '../../../src/broker/tables.ts';
 import type { Hold } from '../../../src/mqtt/message.ts';
 import { deferred, HEARD } from '../../../src/mqtt/outcome.ts';
 import type { Qos } from '../../../src/mqtt/packet.ts';
@@ -17,12 +20,13 @@ import { HttpClient } from '../../../src/outbound/http.ts';
 import { limitsOf, type Queue, type QueueSettings } from '../../../src/queue/queue.ts';
 import { QueueRegistry } from '../../../src/queue/queues.ts';
 import { nativeDriver } from '../../../src/sp/native.ts';
+import { memoryJournal } from '../../../src/store/memory.ts';
 import type { Journal } from '../../../src/store/store.ts';
 import { COMMON, forward, NO_LIMITS, pubBridge } from '../../harness/bridges.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { mqttForward, mqttOptions, queuesOver, StoreStub } from '../../harness/mqtt-remote.ts';
 import { CLIENT, StubBroker } from '../../harness/stub-broker.ts';
-import { type Behaviour, FarEnd, FORBIDDEN, MARK } from './receivers.ts';
+import { BATCHES, type Behaviour, FarEnd, FORBIDDEN, MARK } from './receivers.ts';
 
 export const KINDS = ['mqtt', 'webhook', 'spool', 'work'] as const;
 export type ReceiverKind = (typeof KINDS)[number];
@@ -40,6 +44,8 @@ export interface WorldSettings {
   readonly version: 4 | 5;
   readonly session: boolean;
   readonly mistyped: boolean;
+  /** MQTT: the max_delay of its batches; absent = it sends none. */
+  readonly batchDelayMs?: number;
   /** Webhook: events a request. */
   readonly batch: number;
   /** Work: its order, the number of workers, and whether the rule for the topics under job/b/ is configured. */
@@ -52,6 +58,13 @@ const DEFAULTS: WorldSettings = {
   ...{ enable: true, queue: {}, generation: 0, version: 5, session: false, mistyped: false },
   ...{ batch: 1, ordered: false, workers: 1, secondRule: true },
 };
+
+function swapDeflate(deflate: unknown): unknown {
+  const before = zlib.deflate;
+  Object.assign(zlib, { deflate });
+  syncBuiltinESMExports();
+  return before;
+}
 
 function workRule(localTopic: string, resultTopic: string): WorkOptions {
   const frame = { frame: 'payload', remoteTopic: '', nngDelimiter: '/', payload: 'raw' } as const;
@@ -94,7 +107,7 @@ export class World {
   private readonly earlier: Process[] = [];
   private readonly immediates: (() => void)[] = [];
 
-  /** Runs `use` in a new world. It has setImmediate() and the HTTP client to itself meanwhile. */
+  /** Runs `use` in a new world. It has setImmediate(), zlib and the HTTP client to itself meanwhile. */
   static async with<T>(
     kind: ReceiverKind,
     settings: Partial<WorldSettings>,
@@ -106,12 +119,15 @@ export class World {
     const [immediate, send] = [setImmediate, HttpClient.prototype.send];
     Object.assign(globalThis, { setImmediate: (then: () => void) => void world.immediates.push(then) });
     HttpClient.prototype.send = (call) => world.far.post(call);
+    // The fake clock would run on while zlib's thread is at work.
+    const deflate = swapDeflate((bytes: Buffer, done: zlib.CompressCallback) => done(null, zlib.deflateSync(bytes)));
     try {
       await world.reload({});
       return await use(world);
     } finally {
       Object.assign(globalThis, { setImmediate: immediate });
       HttpClient.prototype.send = send;
+      swapDeflate(deflate);
     }
   }
 
@@ -255,7 +271,14 @@ export class World {
         ? queuesOver(store, clock, log, metrics)
         : new QueueRegistry({ clock, log, store: journal, budget: () => 64 << 20, drops: metrics.drops });
     const attach = (options: LocalOptions): LocalClient => ({ ...stub.attach(options), publish: this.resultOf(made) });
-    const broker = { attach, queues, onEvent: () => () => {}, subscriptions: () => [], bridgeStatus: () => {} };
+    const broker = {
+      attach,
+      queues,
+      onEvent: () => () => {},
+      subscriptions: () => [],
+      tables: new JournalTables(memoryJournal()),
+      bridgeStatus: () => {},
+    };
     const parts = { broker, clock, log, metrics, queues, turn: new Turn(), pool: new BlockPool() };
     const dial = (protocol: Parameters<FarEnd['dial']>[0]) => () =>
       made.alive ? far.dial(protocol) : new Promise<never>(() => {});
@@ -296,10 +319,12 @@ export class World {
   }
 
   private bridge(): BridgeOptions {
-    const { enable, generation, version, session, mistyped, ordered, workers, secondRule } = this.settings;
+    const { enable, generation, version, session, batchDelayMs, mistyped, ordered, workers, secondRule } =
+      this.settings;
     const queue = { ...NO_LIMITS, ...this.settings.queue };
     if (this.kind === 'mqtt')
       return mqttOptions({
+        batch: batchDelayMs === undefined ? null : { topic: BATCHES, maxDelayMs: batchDelayMs, maxSize: 128 * 1024 },
         ...{ enable, queue, protoVer: version, cleanStart: !session, keepaliveMs: 60_000 + 1000 * generation },
         ...{ maxSendQueueLen: null, ackTimeoutMs: TIMEOUT_MS, cancelTimeoutMs: TIMEOUT_MS, resendIntervalMs: 1000 },
         forwards: [mqttForward('job/a/#'), mqttForward('job/b/#', '', { prefix: mistyped ? FORBIDDEN : '' })],

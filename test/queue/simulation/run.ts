@@ -53,6 +53,8 @@ export interface Figures {
   readonly stuck: number;
   /** Messages that are neither delivered, queued nor dead letters. */
   readonly lost: number;
+  /** Arrivals of a message after its first. */
+  readonly repeats: number;
   /** Bad messages that are not dead letters at the end. */
   readonly undecided: number;
   /** Of a good message, from when it was published or the last outage ended. */
@@ -187,6 +189,7 @@ async function play(world: World, { streams, troubles, roundTripMs = 1, graceMs 
     innocent: dead.filter((number) => !messages[number].bad).length,
     stuck: queued.filter((number) => !messages[number].bad).length,
     lost: messages.length - new Set([...far.taken, ...queued, ...dead]).size,
+    repeats: far.taken.length - new Set(far.taken).size,
     undecided: queued.filter((number) => messages[number].bad).length,
     ...cost,
   };

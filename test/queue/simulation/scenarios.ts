@@ -191,6 +191,18 @@ export function drawTrial(seed: number): Trial & { readonly family: string; read
   return { family, large: draw.large, ...make(draw) };
 }
 
+/**
+ * The same trial for an MQTT bridge that sends batches. Nothing may then arrive twice. Sends and connections have no
+ * bound, since a search by halves repeats the messages around a bad one, and that search may double the delay.
+ */
+export function withBatches<T extends Trial>(trial: T, seed: number): T {
+  const batchDelayMs = new Random(seed + 1).pick([0, 200, 2000]);
+  const { sendsPerGood: _good, sendsPerBad: _bad, connectionsPerBad: _connections, ...most } = trial.most;
+  const searches = trial.streams.some(({ badEvery }) => badEvery !== undefined);
+  const worstDelayMs = (searches ? 2 : 1) * (most.worstDelayMs ?? Number.POSITIVE_INFINITY) + batchDelayMs;
+  return { ...trial, settings: { ...trial.settings, batchDelayMs }, most: { ...most, worstDelayMs, repeats: 0 } };
+}
+
 /** Returns the figures of a trial, and those that are above their bounds. */
 export async function judge(trial: Trial, seed = 1): Promise<{ figures: Figures; breaches: string[] }> {
   const figures = await simulate(trial, seed);

@@ -1,7 +1,7 @@
 // The way out of a queue at real size: chosen situations, and the first of the runs that `make simulate` draws.
 import { expect, test } from 'vitest';
 import type { Stream } from './run.ts';
-import { drawTrial, judge, type Trial } from './scenarios.ts';
+import { drawTrial, judge, type Trial, withBatches } from './scenarios.ts';
 
 const RUNS = 45;
 const steady = (topic: string, everyMs: number, count: number): Stream => ({ topic, everyMs, count, fromMs: 500 });
@@ -72,4 +72,8 @@ const first = Number(process.env.SEED ?? 1);
 const seeds = Array.from({ length: RUNS }, (_, i) => first + i).filter((seed) => !drawTrial(seed).large);
 test.each(seeds)('the scenario of seed %i keeps its bounds', async (seed) => {
   expect((await judge(drawTrial(seed), seed)).breaches).toEqual([]);
+});
+
+test.each(seeds.filter((seed) => drawTrial(seed).kind === 'mqtt'))('seed %i does so with batches too', async (seed) => {
+  expect((await judge(withBatches(drawTrial(seed), seed), seed)).breaches).toEqual([]);
 });

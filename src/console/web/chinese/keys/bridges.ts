@@ -117,6 +117,14 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Start a clean session at the remote broker.': '在远端代理以新会话开始。',
   'Also make the subscriptions of local clients at the remote broker.': '也在远端代理进行本地客户端的订阅。',
   'Queue messages while the remote broker is unreachable.': '远端 Broker 不可达时将消息排队。',
+  'Topic of the batches at the remote broker. Give each gateway its own.':
+    '批次在远端 Broker 上的主题。请为每个网关使用不同的主题。',
+  'How long a message without a priority waits for others. 0 = only what already waits is packed.':
+    '没有优先级的消息等待其他消息的时长。0 = 只打包已在等待的消息。',
+  'Size of a batch before compression. A larger message is a batch of its own.':
+    '批次压缩前的大小。更大的消息单独成为一个批次。',
+  'Add the time when a message was taken, as User Property tidegate-time (MQTT 5). Batches have it anyway.':
+    '以用户属性 tidegate-time 附加接收消息的时间（MQTT 5）。批次始终带有该时间。',
   'Apply only the first matching rule to a message.': '对一条消息只应用第一条匹配的规则。',
   'Subscribe again in a kept session too, to get the retained messages. Absent = only at QoS 0.':
     '在保留的会话中也重新订阅，以获取保留消息。未设置 = 仅在 QoS 0 时。',

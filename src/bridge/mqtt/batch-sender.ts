@@ -1,0 +1,371 @@
+// Takes the place of sender.ts for a bridge with `batch`: gathers what the dispatcher hands it, publishes each batch as
+// one message at QoS 1, and reports the outcome for all its messages. Source: docs/guides/metered-lines.md.
+//
+//   open -> sealed (it is compressed, and its QoS 2 messages are committed) -> sent -> answered
+//
+// Nothing about a batch is stored. After a cut its messages are packed again, and their stamps make that harmless.
+// Batches leave in order. A hub that refuses one of several messages refuses those behind it too, so only the first
+// refusal counts. window.ts applies the remote's limits, and batch-window.ts those of the line and of failures.
+
+import { backoffMs } from '../../base/backoff.ts';
+import { errorText } from '../../base/errors.ts';
+import { WakeUp } from '../../base/wake-up.ts';
+import { chain, recordRoom } from '../../mqtt/codec/batch.ts';
+import { PUBACK, PUBREL } from '../../mqtt/packet-type.ts';
+import { reasonText } from '../../mqtt/reason.ts';
+import type { Delivery, DeliveryFailure, DispatchTarget } from '../../queue/delivery.ts';
+import { Dispatcher } from '../../queue/dispatcher.ts';
+import type { Entry, Queue } from '../../queue/queue.ts';
+import { OutgoingBatch } from './batch.ts';
+import { BatchWindow } from './batch-window.ts';
+import { type ConnectionEnd, newRemoteMessage, PUBLISH_IDS, type RemoteConnection } from './connection.ts';
+import type { MqttBridgeOptions, MqttParts } from './options.ts';
+import type { Requests } from './requests.ts';
+import { RetainedOrder } from './retained-order.ts';
+import { FAILURES, giveUp, type SenderEvents, TOO_LARGE } from './sender.ts';
+import type { Stamper } from './stamps.ts';
+import { SendWindow } from './window.ts';
+
+/** A PUBLISH without its topic and payload. */
+const HEADER_BYTES = 10;
+/** A deadline doubles each time it is missed, up to this multiple of ack_timeout. */
+const MOST_TIMEOUTS = 8;
+
+/** The `batch` block, with its topic as the remote takes it. */
+export interface Batching extends NonNullable<MqttBridgeOptions['batch']> {
+  readonly stamper: Stamper;
+}
+
+export class BatchSender implements DispatchTarget {
+  /** Messages that the remote has acknowledged. */
+  acknowledgedCount = 0;
+  readonly dispatcher: Dispatcher;
+  private readonly queue: Queue;
+  private readonly parts: Pick<MqttParts, 'clock' | 'turn'>;
+  private readonly requests: Pick<Requests, 'isolating' | 'publishing'>;
+  private readonly events: SenderEvents;
+  private readonly batching: Batching;
+  private readonly window: SendWindow;
+  private readonly line = new BatchWindow();
+  private readonly retained: RetainedOrder;
+  private options: MqttBridgeOptions;
+  private connection: RemoteConnection | null = null;
+  /** held: no further batch leaves. hurried: no batch waits for more messages. */
+  private state: 'sending' | 'held' | 'hurried' = 'sending';
+  private open: OutgoingBatch | null = null;
+  /** The sealed batches, oldest first. A refused one stays until those behind it are answered. */
+  private sealed: OutgoingBatch[] = [];
+  private timeouts = 0;
+  private lastId = 0;
+  private readonly wakeUp: WakeUp;
+
+  constructor(
+    options: MqttBridgeOptions,
+    queue: Queue,
+    parts: Pick<MqttParts, 'clock' | 'turn'>,
+    requests: Pick<Requests, 'isolating' | 'publishing'>,
+    events: SenderEvents,
+    batching: Batching,
+  ) {
+    this.options = options;
+    this.queue = queue;
+    this.parts = parts;
+    this.requests = requests;
+    this.events = events;
+    this.batching = batching;
+    this.dispatcher = new Dispatcher(queue, this, parts.clock);
+    this.wakeUp = new WakeUp(parts.clock, () => this.woken());
+    this.retained = new RetainedOrder(queue);
+    this.window = new SendWindow(parts.clock, queue.durable);
+    this.window.configure(options);
+  }
+
+  // ---- for the bridge, as in sender.ts
+
+  get length(): number {
+    return this.queue.depth;
+  }
+
+  get bytes(): number {
+    return this.queue.depthBytes;
+  }
+
+  get inflight(): number {
+    return this.unanswered.reduce((sum, { items }) => sum + items.length, 0);
+  }
+
+  configure(options: MqttBridgeOptions): void {
+    this.options = options;
+    this.window.configure(options);
+    this.dispatcher.retryNow(true);
+  }
+
+  attach(connection: RemoteConnection): void {
+    this.connection = connection;
+    this.state = 'sending';
+    this.queue.online = true;
+    this.window.open(connection.receiveMaximum, connection.roundTripMs, false);
+    this.pump();
+  }
+
+  detach({ kind, reason, reasonCode }: ConnectionEnd, blameless: boolean): boolean {
+    const blamed = blameless ? undefined : this.unanswered.find(({ alone }) => alone);
+    const failure = FAILURES.get(reasonCode) === 'busy' ? 'busy' : kind === 'abandoned' ? 'silent' : 'closed';
+    this.connection = null;
+    this.queue.online = false;
+    this.recall(blamed, blamed === undefined ? 'closed' : failure);
+    if (blamed !== undefined) this.fail(blamed, failure, `whenever it is sent in ${this.describe(blamed)}, ${reason}`);
+    this.dispatcher.pump();
+    return blamed !== undefined;
+  }
+
+  hold(): void {
+    this.state = 'held';
+  }
+
+  hurry(): void {
+    if (this.state === 'sending') this.state = 'hurried';
+  }
+
+  close(): void {
+    this.connection = null;
+    this.queue.online = false;
+    this.wakeUp.cancel();
+    this.dispatcher.stop();
+  }
+
+  pump(): void {
+    this.dispatcher.pump();
+  }
+
+  acknowledged(type: number, packetId: number, reasonCode: number): void {
+    const { connection, window } = this;
+    const batch = this.unanswered.find((one) => one.packetId === packetId);
+    if (type !== PUBACK || batch === undefined || connection === null) return;
+    connection.confirm(batch.position);
+    this.timeouts = 0;
+    if (reasonCode >= 0x80) {
+      window.failed();
+      batch.refusal = reasonCode;
+    } else {
+      this.line.timed(this.parts.clock.mono() - batch.sentMs - connection.roundTripMs, this.sealed.length);
+      window.done();
+      this.deliver(batch, true);
+    }
+    const { refused } = this;
+    if (refused === undefined || (refused.items.length > 1 && this.unanswered.length > 0)) return;
+    const failure = FAILURES.get(refused.refusal) ?? 'failed';
+    const reason = `the remote broker refuses it in ${this.describe(refused)}: ${reasonText(refused.refusal)}`;
+    if (refused.items.length > 1) this.recall(refused, failure);
+    else this.remove(refused);
+    this.fail(refused, failure, reason);
+  }
+
+  tick(nowMs: number): string | null {
+    const { connection, options } = this;
+    const oldest = this.unanswered.at(0);
+    this.window.tick(nowMs, this.length);
+    this.pump();
+    // The time runs from when the remote is known to have read the packet.
+    if (connection === null || oldest === undefined || oldest.position > connection.confirmed) return null;
+    oldest.readMs ??= nowMs;
+    const lateMs = nowMs - oldest.readMs;
+    const reason = `the remote broker does not acknowledge ${this.describe(oldest)}`;
+    const { ackTimeoutMs: firstMs } = options;
+    if (lateMs >= backoffMs(this.timeouts, { firstMs, maxMs: MOST_TIMEOUTS * firstMs })) {
+      this.timeouts++;
+      connection.abandon(reason);
+    }
+    return lateMs >= options.resendIntervalMs ? reason : null;
+  }
+
+  // ---- for the dispatcher
+
+  joins(entry: Entry, together: number): boolean {
+    return this.open?.hasRoomFor(entry, this.line.groupOf(entry, together)) === true;
+  }
+
+  accepts(entry: Entry, together: number): boolean {
+    const { open } = this;
+    if (!this.sending) return false;
+    return open === null || this.joins(entry, together) || this.maySeal(open, entry.priority > 0);
+  }
+
+  send(delivery: Delivery, together: number): boolean {
+    const { entry, history } = delivery;
+    const { batching, parts } = this;
+    if (entry.state !== 'queued' && this.endExchange(delivery)) return true;
+    const message = newRemoteMessage();
+    const obstacle = this.events.shape(entry, message);
+    if (obstacle !== null) {
+      giveUp(this.queue, this.events, entry, obstacle);
+      return true;
+    }
+    if (this.open !== null && !this.joins(entry, together)) this.seal(this.open);
+    const packetBytes = (this.connection?.maximumPacketSize ?? 0) - HEADER_BYTES - Buffer.byteLength(batching.topic);
+    this.open ??= new OutgoingBatch(Math.min(batching.maxSize, recordRoom(packetBytes)));
+    const nowMs = parts.clock.steady();
+    const waits = entry.priority === 0 && history.failures === 0 && !Number.isFinite(together);
+    this.open.leaveBy(waits ? Math.min(entry.queuedAt, nowMs) + batching.maxDelayMs : nowMs);
+    message.retain &&= !this.retained.isSuperseded(message.topic, entry);
+    return this.open.add(delivery, message, batching.stamper.read(entry), this.line.groupOf(entry, together), nowMs);
+  }
+
+  /** Even a batch that is due waits for a timer, so that the messages of one turn leave together. */
+  pumped(): void {
+    const { open, window } = this;
+    this.transmit();
+    if (open === null || !this.sending) return;
+    const pauseMs = window.paced ? window.delayMs() : 0;
+    if (pauseMs > 0 || this.maySeal(open, open.urgent)) this.wakeAfter(Math.max(pauseMs, this.waitMs(open)));
+  }
+
+  cancel(): void {
+    this.open = null;
+    this.sealed = [];
+    this.window.failed();
+  }
+
+  givenUp({ entry }: Delivery): void {
+    this.events.dropped(entry, 'refused-by-remote', true);
+  }
+
+  deferred({ entry, history }: Delivery): void {
+    this.events.deferred(entry.message.topic, history.reason);
+  }
+
+  // ---- sealing and sending
+
+  private get unanswered(): OutgoingBatch[] {
+    return this.sealed.filter(({ packetId, refusal }) => packetId > 0 && refusal === 0);
+  }
+
+  private get refused(): OutgoingBatch | undefined {
+    return this.sealed.find(({ refusal }) => refusal > 0);
+  }
+
+  private get sending(): boolean {
+    return this.connection !== null && this.state !== 'held' && !this.requests.isolating && this.refused === undefined;
+  }
+
+  /** A batch stays open, and goes on filling, until there is room for it on the line. */
+  private maySeal(open: OutgoingBatch, urgent: boolean): boolean {
+    const { sealed, window } = this;
+    if (window.paced && (window.delayMs() > 0 || sealed.at(-1)?.packetId === 0)) return false;
+    return !window.isFull(sealed.length + this.requests.publishing) && this.line.admits(open, sealed, urgent);
+  }
+
+  /** How long the open batch waits for more messages; Infinity = until the next answer. */
+  private waitMs(open: OutgoingBatch): number {
+    const { queue } = this;
+    // While the disk fails, publishers are acknowledged only when the remote has their messages.
+    if (open.urgent || open.full || queue.diskFails) return 0;
+    // More are being read from the store, unless the memory of this batch is what holds them up.
+    if (queue.inLine > 0) return this.sealed.length > 0 ? Number.POSITIVE_INFINITY : 0;
+    // The batch counts towards the limits of the queue, and must not make it overflow.
+    if (this.state === 'hurried' || queue.roomBytes <= queue.depthBytes) return 0;
+    return Math.max(0, open.dueMs - this.parts.clock.steady());
+  }
+
+  private wakeAfter(delayMs: number): void {
+    if (Number.isFinite(delayMs)) this.wakeUp.waitsUntil(this.parts.clock.mono() + Math.max(1, delayMs));
+  }
+
+  private woken(): void {
+    const { open } = this;
+    if (open !== null && this.sending && this.waitMs(open) === 0 && this.maySeal(open, open.urgent)) this.seal(open);
+    this.resume();
+  }
+
+  private resume(): void {
+    this.parts.turn.enter();
+    this.pump();
+    this.parts.turn.leave();
+  }
+
+  private seal(batch: OutgoingBatch): void {
+    this.open = null;
+    this.sealed.push(batch);
+    batch.alone = this.line.isAlone(batch);
+    batch.seal(this.queue).then(
+      () => this.resume(),
+      (error: unknown) => this.connection?.abandon(`a batch could not be compressed: ${errorText(error)}`),
+    );
+  }
+
+  private transmit(): void {
+    const { connection, window, events } = this;
+    for (const batch of this.sealed) {
+      const { payload } = batch;
+      if (batch.packetId > 0) continue;
+      if (connection === null || !this.sending || payload === null || (batch.alone && !connection.fence())) return;
+      if (batch !== this.sealed[0]) chain(payload);
+      const { topic } = this.batching;
+      const message = { ...newRemoteMessage(), topic, payload, payloadEnd: payload.length, qos: 1 } as const;
+      batch.packetId = this.lastId = (this.lastId % PUBLISH_IDS) + 1;
+      const size = connection.publish(message, batch.packetId, false);
+      batch.position = connection.written;
+      batch.sentMs = this.parts.clock.mono();
+      if (window.paced) window.spend(size);
+      if (size === 0) {
+        // Only a batch of one message can be too large.
+        this.remove(batch);
+        for (const { entry } of batch.deliveries) giveUp(this.queue, events, entry, TOO_LARGE);
+        continue;
+      }
+      events.sent(message);
+      if (connection.maximumQos === 0) this.deliver(batch, false);
+      else window.sent(1, this.unanswered.length);
+    }
+  }
+
+  /** Ends an exchange that began before the bridge had `batch`. Returns whether the remote has the message. */
+  private endExchange(delivery: Delivery): boolean {
+    const { entry } = delivery;
+    const received = entry.state === 'received';
+    if (entry.qos === 2 && this.connection?.maximumQos === 2) this.connection.acknowledge(PUBREL, entry.packetId);
+    this.queue.mark(entry, 'queued', 0);
+    if (!received) return false;
+    this.events.forwarded(entry, entry.message.payloadBytes);
+    this.dispatcher.delivered(delivery, false);
+    return true;
+  }
+
+  // ---- outcomes
+
+  private remove(batch: OutgoingBatch): void {
+    this.sealed = this.sealed.filter((one) => one !== batch);
+    // Without an answer from the remote, nothing else would ask for the next messages.
+    this.wakeAfter(0);
+  }
+
+  private deliver(batch: OutgoingBatch, confirmed: boolean): void {
+    const overtakes = batch !== this.sealed[0];
+    this.remove(batch);
+    this.acknowledgedCount += batch.items.length;
+    for (const { delivery, payloadBytes, retainedTopic } of batch.items) {
+      if (retainedTopic !== null) this.retained.delivered(retainedTopic, delivery.entry, overtakes);
+      this.line.delivered(delivery.entry);
+      this.events.forwarded(delivery.entry, payloadBytes);
+      this.dispatcher.delivered(delivery, confirmed);
+    }
+  }
+
+  private fail(batch: OutgoingBatch, failure: DeliveryFailure, reason: string): void {
+    if (batch.items.length === 1) this.line.failed(batch.deliveries[0].entry, failure);
+    this.dispatcher.batchFailed(batch.deliveries, failure, reason);
+  }
+
+  /** Returns the messages of all batches but one to the queue. */
+  private recall(except: OutgoingBatch | undefined, failure: DeliveryFailure): void {
+    const { sealed, open } = this;
+    const sent = sealed.reduce((sum, { packetId, items }) => sum + (packetId > 0 ? items.length : 0), 0);
+    this.line.recalled(sent, failure);
+    this.cancel();
+    this.dispatcher.lost([...sealed, open].flatMap((one) => (one === null || one === except ? [] : one.deliveries)));
+  }
+
+  private describe({ payload }: OutgoingBatch): string {
+    return `a batch to ${JSON.stringify(this.batching.topic)} (${payload?.length} bytes)`;
+  }
+}

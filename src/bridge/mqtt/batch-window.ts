@@ -1,0 +1,71 @@
+// Which batches may be on the line together.
+//
+// While all is well, that is as many as keep the line busy without queueing up on it, where an alarm could not pass.
+// After a failure, the messages that were in flight are suspects until they have been delivered:
+//   - After a lost connection they go one batch at a time, so that the next loss has a known cause.
+//   - After a refusal nothing follows a batch of several, since a hub would refuse that too. Batches of one message
+//     have no such effect and go side by side, so that bad messages do not cost a round trip each.
+import type { DeliveryFailure } from '../../queue/delivery.ts';
+import { isCostly } from '../../queue/delivery.ts';
+import type { Entry } from '../../queue/queue.ts';
+import type { OutgoingBatch } from './batch.ts';
+
+/** Two batches keep a slow line busy; more are allowed while each waits on it for less than this. */
+const DEPTH = { least: 2, most: 32, queueingMs: 500 } as const;
+const MOST_BATCHES = 256;
+/** A refused group is halved down to this size. Its messages then go singly, which takes one round trip. */
+const LEAST_GROUP = 32;
+const MOST_TOPICS = 4096;
+
+export class BatchWindow {
+  private depth: number = DEPTH.least;
+  private suspects = 0;
+  /** The latest one. */
+  private failure: DeliveryFailure = 'closed';
+  /** Local topics whose last message has failed on its own. */
+  private readonly failing = new Set<string>();
+
+  /** The most messages in this entry's batch. @param together what the dispatcher allows */
+  groupOf({ message }: Entry, together: number): number {
+    const refuses = this.failure === 'rejected' || this.failure === 'failed';
+    return this.failing.has(message.topic) || (refuses && together <= LEAST_GROUP) ? 1 : together;
+  }
+
+  /** Whether no other batch may be in flight with this one. */
+  isAlone({ together }: OutgoingBatch): boolean {
+    return isCostly(this.failure) && (this.suspects > 0 || Number.isFinite(together));
+  }
+
+  admits(batch: OutgoingBatch, ahead: readonly OutgoingBatch[], urgent: boolean): boolean {
+    const last = ahead.at(-1);
+    if (last === undefined) return true;
+    if (last.alone || this.isAlone(batch) || ahead.length >= MOST_BATCHES) return false;
+    if (this.suspects > 0 && last.items.length > 1) return false;
+    return ahead.filter(({ together }) => together > 1).length < this.depth + (urgent ? DEPTH.least : 0);
+  }
+
+  /** A batch was answered this much later than on an empty line, with `inflight` on their way. */
+  timed(queueingMs: number, inflight: number): void {
+    if (queueingMs > DEPTH.queueingMs) this.depth = Math.max(DEPTH.least, this.depth - 1);
+    else if (inflight >= this.depth) this.depth = Math.min(DEPTH.most, this.depth + 1);
+  }
+
+  delivered({ message }: Entry): void {
+    this.suspects = Math.max(0, this.suspects - 1);
+    this.failing.delete(message.topic);
+  }
+
+  /** A message has failed in a batch of its own. */
+  failed({ message }: Entry, failure: DeliveryFailure): void {
+    if (this.failing.size >= MOST_TOPICS) this.failing.clear();
+    this.failing.add(message.topic);
+    this.failure = failure;
+  }
+
+  /** This many messages were in flight, and have to be sent again. */
+  recalled(count: number, failure: DeliveryFailure): void {
+    this.suspects = Math.max(this.suspects, count);
+    this.depth = DEPTH.least;
+    this.failure = failure;
+  }
+}

@@ -1,0 +1,73 @@
+// Times of messages that stay right when the wall clock is set later, as it is on a board without a battery.
+//
+// A time is kept as a boot and the milliseconds since it, and a table says when each boot began by the wall clock.
+// Setting the clock changes that row, and so corrects all the times of the boot, also after a restart. A boot whose
+// clock was never set has no row, and its times stay unknown.
+import { randomUUID } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { type Clock, PLAUSIBLE_MS } from '../../base/clock.ts';
+import type { StateTables } from '../../broker/broker.ts';
+
+const TABLE = 'boots';
+const MOST_BOOTS = 1000;
+/** A boot id is random, so its start is enough to tell it from the others. */
+const BOOT_CHARACTERS = 8;
+/** A smaller difference between two clocks may come from reading one after the other. */
+const STEP_MS = 500;
+
+/**
+ * Without a hardware clock, systemd starts from the time of the last shutdown, which looks plausible and is wrong.
+ * Source: systemd-timesyncd.service(8).
+ */
+function awaitsTimeServer(exists: (path: string) => boolean): boolean {
+  return (
+    exists('/run/systemd/timesync') && !exists('/run/systemd/timesync/synchronized') && !exists('/sys/class/rtc/rtc0')
+  );
+}
+
+export class BootClock {
+  readonly boot: string;
+  private readonly clock: Clock;
+  private readonly tables: StateTables;
+  private readonly exists: (path: string) => boolean;
+  /** When this boot began by the wall clock, whether or not that is set. */
+  private beganMs = 0;
+  /** The wall clock less the monotonic one, at the last look(). */
+  private offsetMs = Number.NEGATIVE_INFINITY;
+
+  constructor(clock: Clock, tables: StateTables, exists: (path: string) => boolean = existsSync) {
+    this.clock = clock;
+    this.tables = tables;
+    this.exists = exists;
+    this.boot = (clock.boot().id ?? randomUUID()).slice(0, BOOT_CHARACTERS);
+  }
+
+  /** Milliseconds since this boot. */
+  now(): number {
+    const wallMs = this.clock.now();
+    if (Math.abs(wallMs - this.clock.mono() - this.offsetMs) > STEP_MS) this.look();
+    return Math.round(wallMs - this.beganMs);
+  }
+
+  /** The wall-clock time of a moment; null if it is unknown. */
+  wallMs(boot: string, sinceMs: number): number | null {
+    // The clock may have been set just now.
+    this.now();
+    const began = this.tables.all.get(TABLE)?.get(boot);
+    return began === undefined ? null : Number(began) + sinceMs;
+  }
+
+  /** Compares the clocks. The uptime includes a suspension, which is therefore not taken for a step. Reads files. */
+  look(): void {
+    const { clock, tables, boot } = this;
+    const wallMs = clock.now();
+    const beganMs = Math.round(wallMs - clock.boot().uptimeMs);
+    const storedMs = Number(tables.all.get(TABLE)?.get(boot));
+    this.offsetMs = wallMs - clock.mono();
+    this.beganMs = Math.abs(beganMs - storedMs) <= STEP_MS ? storedMs : beganMs;
+    if (this.beganMs === storedMs || wallMs < PLAUSIBLE_MS || awaitsTimeServer(this.exists)) return;
+    tables.put(TABLE, boot, String(beganMs));
+    const newestFirst = [...(tables.all.get(TABLE) ?? [])].sort((a, b) => Number(b[1]) - Number(a[1]));
+    for (const [old] of newestFirst.slice(MOST_BOOTS)) tables.delete(TABLE, old);
+  }
+}

@@ -1,0 +1,103 @@
+// The stamp of a queued message: when the bridge took it, and the serial by which the far end tells repeats and gaps.
+// It goes in front of the entry's label, so it stays with the message through restarts, exports and dead letters.
+//
+//   @<boot>.<milliseconds since it>.<stream>.<serial> <label of the rule>
+//
+// Invariant: no two messages get the same stream and serial. Each start of a bridge draws new streams, so that holds
+// after a crash and with a store that was restored or copied, where the queue's own sequence numbers are used again.
+// Each priority has a stream of its own, so that overtaking does not look like a gap.
+import { randomBytes } from 'node:crypto';
+import type { Clock, Timer } from '../../base/clock.ts';
+import type { StateTables } from '../../broker/broker.ts';
+import type { Entry } from '../../queue/queue.ts';
+import { BootClock } from './boot-clock.ts';
+
+const MARK = '@';
+const RADIX = 36;
+/** As in mqtt/codec/batch.ts. */
+const STREAM_BYTES = 8;
+/** In place of a priority: the stream of the messages that were queued before the bridge sent batches. */
+const UNSTAMPED = -1;
+/** How often the clocks are compared while no message does it. */
+const LOOK_MS = 5000;
+
+export interface MessageStamp {
+  readonly stream: string;
+  readonly serial: number;
+  readonly timeMs: number | null;
+}
+
+/** The stamp at the start of a label, with its space; "" if there is none. */
+export function stampIn(label: string | null): string {
+  return label?.[0] === MARK ? label.slice(0, label.indexOf(' ') + 1) : '';
+}
+
+export function withoutStamp(label: string | null): string | null {
+  return label?.[0] === MARK ? label.slice(label.indexOf(' ') + 1) || null : label;
+}
+
+function fieldsOf(label: string | null): string[] {
+  return stampIn(label).slice(MARK.length, -1).split('.');
+}
+
+export class Stamper {
+  private readonly clock: Clock;
+  private readonly times: BootClock;
+  private readonly numbers: boolean;
+  /** By priority. */
+  private readonly streams = new Map<number, { readonly id: string; serial: number }>();
+  private timer: Timer | null = null;
+
+  /** @param numbers false if only times are wanted */
+  constructor(clock: Clock, tables: StateTables, numbers: boolean) {
+    this.clock = clock;
+    this.times = new BootClock(clock, tables);
+    this.numbers = numbers;
+  }
+
+  start(): void {
+    this.times.look();
+    this.timer = this.clock.every(LOOK_MS, () => this.times.look());
+  }
+
+  stop(): void {
+    this.timer?.cancel();
+    this.times.look();
+  }
+
+  /** The stamp for a message that is taken now. */
+  next(priority: number): string {
+    const { times } = this;
+    return `${MARK}${times.boot}.${times.now().toString(RADIX)}${this.numbers ? this.nextSerial(priority) : ''} `;
+  }
+
+  /** Takes back the last stamp. Its message was refused and will be published again, so it leaves no gap. */
+  undo(priority: number): void {
+    const stream = this.streams.get(priority);
+    if (stream !== undefined) stream.serial--;
+  }
+
+  /** The wall-clock time now; null if it is unknown. */
+  now(): number | null {
+    return this.times.wallMs(this.times.boot, this.times.now());
+  }
+
+  timeOf({ label }: Entry): number | null {
+    const [boot, sinceMs] = fieldsOf(label);
+    return this.times.wallMs(boot, Number.parseInt(sinceMs, RADIX));
+  }
+
+  /** An entry without a serial gets one now, which lasts while the entry is in memory. */
+  read(entry: Entry): MessageStamp {
+    const [boot, sinceMs = '', stream, serial] = fieldsOf(entry.label);
+    if (serial !== undefined) return { stream, serial: Number.parseInt(serial, RADIX), timeMs: this.timeOf(entry) };
+    const label = `${MARK}${boot}.${sinceMs}${this.nextSerial(UNSTAMPED)} ${withoutStamp(entry.label) ?? ''}`;
+    return this.read(Object.assign(entry, { label }));
+  }
+
+  private nextSerial(priority: number): string {
+    const stream = this.streams.get(priority) ?? { id: randomBytes(STREAM_BYTES).toString('hex'), serial: 0 };
+    this.streams.set(priority, stream);
+    return `.${stream.id}.${(++stream.serial).toString(RADIX)}`;
+  }
+}

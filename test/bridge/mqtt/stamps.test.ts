@@ -1,0 +1,44 @@
+// The time at which a bridge took a message is right or unknown, whatever happens to the clock.
+import { expect, test } from 'vitest';
+import { BootClock } from '../../../src/bridge/mqtt/boot-clock.ts';
+import { JournalTables } from '../../../src/broker/tables.ts';
+import { memoryJournal } from '../../../src/store/memory.ts';
+import { FakeClock } from '../../harness/clock.ts';
+import { Random } from '../../harness/random.ts';
+
+test('a time is right if its boot ever had a set clock, and otherwise unknown', () => {
+  for (let seed = 1; seed <= 100; seed++) {
+    const random = new Random(seed);
+    const tables = new JournalTables(memoryJournal());
+    const taken: { boot: string; sinceMs: number; trueMs: number }[] = [];
+    const set = new Set<string>();
+    let trueMs = Date.UTC(2026, 0, 1);
+    for (const boot of ['a', 'b', 'c', 'd']) {
+      // Either a board that starts in 1970, or one on which systemd restores the time of the shutdown.
+      const restores = random.below(2) === 0;
+      const clock = new FakeClock(restores ? trueMs : 0);
+      const exists = (path: string): boolean =>
+        restores && (path.endsWith('timesync') || (path.endsWith('synchronized') && set.has(boot)));
+      clock.bootId = boot;
+      trueMs += 86_400_000;
+      let times = new BootClock(clock, tables, exists);
+      for (let step = 0; step < 8; step++) {
+        const event = random.pick(['wait', 'wait', 'suspend', 'restart', 'set']);
+        const passedMs = 1000 + random.below(1_000_000);
+        trueMs += passedMs;
+        if (event === 'suspend') {
+          clock.bootedMs += passedMs;
+          clock.setWall(clock.now() + passedMs);
+        } else clock.advance(passedMs);
+        if (event === 'restart') times = new BootClock(clock, tables, exists);
+        if (event === 'set') {
+          clock.setWall(trueMs);
+          set.add(boot);
+        }
+        const expected = taken.map((one) => (set.has(one.boot) ? one.trueMs : null));
+        expect(taken.map((one) => times.wallMs(one.boot, one.sinceMs))).toEqual(expected);
+        taken.push({ boot, sinceMs: times.now(), trueMs });
+      }
+    }
+  }
+});
