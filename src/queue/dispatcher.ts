@@ -123,7 +123,7 @@ export class Dispatcher implements QueueConsumer {
   /** @param confirmed false if it was sent without asking for an answer, and so says nothing about the receiver */
   delivered(delivery: Delivery, confirmed = true): void {
     if (confirmed) this.passed(delivery);
-    else this.pacer.refund();
+    else if (this.isPaced(delivery.entry)) this.pacer.refund();
     this.queue.done(delivery.entry);
   }
 
@@ -142,22 +142,20 @@ export class Dispatcher implements QueueConsumer {
     evidence.failed(delivery, failure, reason, hints.explained === true && (this.breaker?.round ?? 0) === 0);
     const { strikes } = delivery.history;
     const usedUp = failure !== 'busy' && evidence.isUsedUp(delivery.history);
-    if (failure !== 'busy' && this.pacer.active) this.pacer.admitted(nowMs, delivery.step);
+    // A message that is put off on its own says nothing about the rate.
+    if (delivery.history.failure !== 'busy' || (strikes === 0 && !evidence.isSelective('busy')))
+      this.pace([delivery], failure);
     if (isCostly(failure) && !up) delivery.together = 1;
     const opens = strikes === 0 && !evidence.isSelective(failure) && (usedUp || !up);
     if (opens || this.breaker?.isProbe(delivery) === true)
-      this.openBreaker(failure).failed(delivery, failure, reason, this.pacer.isPatient(nowMs));
-    else if (failure === 'busy' && delivery.history.failure !== 'busy') this.pacer.refused(nowMs, evidence.nextStep());
+      this.openBreaker().failed(delivery, failure, reason, this.pacer.isPatient(nowMs));
     if (strikes > 0 && isCostly(failure)) budget.take(budget.available(nowMs));
     if (strikes === 1 && failure === 'busy') this.target.deferred?.(delivery);
     // A flaky receiver does not become trustworthy by being down.
     const trusted = certain || evidence.isFinal(failure, this.breaker?.openedMs ?? nowMs);
+    const needed = evidence.failuresLike(delivery.entry) === 1 || this.breaker?.retrying === delivery;
     if (usedUp && (strikes > 0 ? trusted : certain && this.isLastToTry())) this.giveUp(delivery);
-    else
-      this.deliveries.defer(
-        delivery,
-        evidence.failuresLike(delivery.entry) === 1 || this.breaker?.retrying === delivery,
-      );
+    else this.deliveries.defer(delivery, needed);
   }
 
   /** The receiver has failed on a batch. It is halved until the message at fault, if there is one, goes alone. */
@@ -169,8 +167,8 @@ export class Dispatcher implements QueueConsumer {
     // Smaller batches would use up a quota of requests, so a busy receiver gets the whole batch once more.
     for (const one of deliveries)
       if (failure !== 'busy' || one.losses++ > 0) one.together = Math.ceil(deliveries.length / 2);
-    if (failure !== 'busy' && this.pacer.active) this.pacer.admitted(this.clock.mono(), deliveries[0].step);
-    if (!this.evidence.isSelective(failure)) this.openBreaker(failure);
+    this.pace(deliveries, failure);
+    if (!this.evidence.isSelective(failure)) this.openBreaker();
     this.lost(deliveries);
   }
 
@@ -197,7 +195,7 @@ export class Dispatcher implements QueueConsumer {
    */
   unavailable(deliveries: readonly Delivery[], reason: string, askedMs = 0): void {
     this.deliveries.putBack(deliveries);
-    this.openBreaker(null).away(reason, askedMs);
+    this.openBreaker().away(reason, askedMs);
   }
 
   // ---- for the queue
@@ -232,6 +230,8 @@ export class Dispatcher implements QueueConsumer {
     const { deliveries, evidence } = this;
     const untried = deliveries.atCursor();
     if (untried === 'reading') return false;
+    if (untried !== null && this.skipsPaced(untried))
+      return this.isPaced(untried) ? this.skip(untried) : this.send(untried);
     if (deliveries.anyDeferred) {
       const oldest = this.dueUndecided();
       if (oldest !== null && (untried === null || precedes(oldest, untried))) {
@@ -243,8 +243,21 @@ export class Dispatcher implements QueueConsumer {
     }
     if (untried === null) return false;
     // If these were tried in their turn, the others would have no time on the line.
-    if (!evidence.keepsClosingOn(untried) || this.target.strictOrder === true) return this.send(untried);
-    deliveries.defer(deliveries.take(untried), false);
+    return evidence.keepsClosingOn(untried) && !deliveries.strict ? this.skip(untried) : this.send(untried);
+  }
+
+  /** Whether the paced sources must wait now, so that the cursor looks for the messages of others. */
+  private skipsPaced(untried: Entry): boolean {
+    const { pacer, target } = this;
+    if (!pacer.partial || this.deliveries.strict || target.joins?.(untried, Number.POSITIVE_INFINITY) === true)
+      return false;
+    const [oldest] = this.deliveries.deferred.undecided;
+    return this.wakeUp.waitsUntil(pacer.nextMs) || (oldest !== undefined && this.deliveries.isBehind(oldest));
+  }
+
+  /** Defers the entry at the cursor without an attempt. */
+  private skip(untried: Entry): true {
+    this.deliveries.defer(this.deliveries.take(untried), false);
     return true;
   }
 
@@ -315,10 +328,10 @@ export class Dispatcher implements QueueConsumer {
     const key = unordered ? null : (target.keyOf?.(entry) ?? null);
     if (key !== null && deliveries.keys.blocks(key, entry, joins ? this.request : 0))
       return deliveries.waitForKey(entry, key);
-    const paced = pacer.active && !joins;
+    const paced = !joins && this.isPaced(entry);
     if ((paced && this.wakeUp.waitsUntil(pacer.nextMs)) || !target.accepts(entry, together)) return false;
-    if (paced) pacer.sent(this.clock.mono());
     if (!joins) this.request = this.evidence.nextStep();
+    if (paced) pacer.sent(this.clock.mono(), this.request);
     const delivery = deliveries.markSent(deliveries.take(entry), this.request, key);
     breaker?.sent(delivery);
     if (!target.send(delivery, together)) {
@@ -335,16 +348,36 @@ export class Dispatcher implements QueueConsumer {
 
   private passed(delivery: Delivery): void {
     const recovered = delivery.history.failure !== null;
-    if (this.pacer.active) this.pacer.admitted(this.clock.mono(), delivery.step);
+    if (this.pacer.active) this.pace([delivery], null);
     if (this.breaker !== null && this.clock.mono() >= this.breaker.notBeforeMs) this.closeBreaker();
     this.evidence.delivered(delivery, this.deliveries.anyDeferred);
     // A retry that passes gets its own token back as well.
     this.budget.take(recovered ? -2 : -1);
   }
 
-  private openBreaker(failure: DeliveryFailure | null): Breaker {
+  /** Reports the answer to a request to the pacer. */
+  private pace(request: readonly Delivery[], failure: DeliveryFailure | null): void {
+    const { pacer, clock } = this;
+    const [{ entry, step }] = request;
+    if (failure === 'busy')
+      pacer.refused(
+        clock.mono(),
+        this.evidence.nextStep(),
+        request.map((one) => this.sourceOf(one.entry)),
+      );
+    else if (this.isPaced(entry)) pacer.admitted(clock.mono(), step);
+  }
+
+  private isPaced(entry: Entry): boolean {
+    return this.pacer.active && this.pacer.covers(this.sourceOf(entry));
+  }
+
+  private sourceOf(entry: Entry): string {
+    return this.target.keyOf?.(entry) ?? entry.message.topic;
+  }
+
+  private openBreaker(): Breaker {
     const { queue, clock, deliveries, evidence, wakeUp } = this;
-    if (failure === 'busy') this.pacer.refused(clock.mono(), evidence.nextStep());
     this.breaker ??= new Breaker({
       queue,
       clock,

@@ -20,7 +20,7 @@ const INITIAL_SIZE = 19;
 const INITIAL_STEP_MS = 8;
 const MOST_INITIAL_SIZE = 100;
 /** A larger Receive Maximum is reached by doubling, so that a remote with a quota does not refuse a whole backlog. */
-const SLOW_START_SIZE = 200;
+const SLOW_START_SIZE = 128;
 /** Without a known limit: the largest window on a short line, its growth with the round trip, and its upper bound. */
 const SHORT_LINE_SIZE = 128;
 const SIZE_PER_MS = 5;

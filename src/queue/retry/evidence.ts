@@ -43,6 +43,7 @@ export class Evidence {
   private readonly witnessSequences: number[] = [];
   /** Whether that latest one has passed a message that failed, and not only messages that waited for their key. */
   private contested = false;
+  private lastFailure: DeliveryFailure | null = null;
   private waryUntilMs = 0;
   private readonly selectiveUntilMs = new Map<DeliveryFailure, number>();
   private readonly flakyUntilMs = new Map<DeliveryFailure, number>();
@@ -71,15 +72,18 @@ export class Evidence {
     if (anyDeferred || failure !== null) latest.atMs = this.clock.mono();
     if (this.failingKinds.size > 0) this.failingKinds.delete(kindOf(entry));
     if (failure === null) {
-      this.contested = anyDeferred;
+      this.contested = anyDeferred && this.lastFailure !== 'busy';
       this.witnessStep = Math.max(this.witnessStep, step);
       witnessSequences[entry.priority] = Math.max(witnessSequences[entry.priority] ?? 0, entry.sequence);
       return;
     }
     this.recoveredStep.set(failure, step);
     this.selectiveUntilMs.delete(failure);
-    // The end of an outage is no sign of a receiver that fails by chance.
-    if (history.step > this.resumedStep) this.flakyUntilMs.set(failure, latest.atMs + FLAKY_MS);
+    // The end of an outage is only a weak sign of a receiver that fails by chance.
+    const untilMs = latest.atMs + (history.step > this.resumedStep ? FLAKY_MS : SELECTIVE_MS);
+    // Every strike that has proved wrong prolongs the doubt.
+    const earlierMs = (this.flakyUntilMs.get(failure) ?? 0) + (history.strikes > 0 ? SELECTIVE_MS : 0);
+    this.flakyUntilMs.set(failure, Math.min(latest.atMs + WARY_MS, Math.max(untilMs, earlierMs)));
   }
 
   /** Adds a failure to the history of a message. */
@@ -107,14 +111,15 @@ export class Evidence {
       strikes,
       dueMs: struck ? this.clock.mono() + pauseMs(strikes) : 0,
     };
-    this.contested ||= delivery.step < this.witnessStep;
+    this.lastFailure = failure;
+    this.contested ||= !busy && delivery.step < this.witnessStep;
     if (this.failingKinds.size >= MOST_KINDS) this.failingKinds.clear();
     this.failingKinds.set(kindOf(entry), this.failuresLike(entry) + 1);
     if (struck && !patient) this.singledOut(failure);
   }
 
   singledOut(failure: DeliveryFailure): void {
-    this.contested = true;
+    this.contested ||= failure !== 'busy';
     this.selectiveUntilMs.set(failure, this.latest.atMs + SELECTIVE_MS);
     if (isCostly(failure)) this.waryUntilMs = this.latest.atMs + WARY_MS;
   }

@@ -1,10 +1,11 @@
 // Paces the requests to a receiver that says it is busy. After a refusal they go a little below the rate that the
 // receiver has really accepted, and each answer raises that rate, until the next refusal or until no limit is left.
 // Under a quota several requests then pass in a row. If they do not, and quick retries pass, the receiver refuses by
-// chance: slowing down does not help, and the pacing begins again from full speed.
+// chance: slowing down does not help, and the pacing begins again from full speed. A quota may also apply to each
+// *source*, which is a client or a topic. So while only a few sources have been refused, the others are not paced.
 
 /** The interval begins this far above the measured one, and shrinks by this factor with each answer. */
-const INTERVAL = { margin: 1.08, factor: 0.985 } as const;
+const INTERVAL = { margin: 1.08, factor: 0.985, roundTripFactor: 0.8 } as const;
 /** The requests that pass within that margin, at the least. */
 const SURE_REQUESTS = 3;
 /** A long outage says little about the rate, so one refusal at most doubles the interval and adds this. */
@@ -13,6 +14,7 @@ const STEP_MS = 10;
 const FIRST_INTERVAL_MS = 1;
 /** A retry waits for a part of the time that the receiver has been busy, so that little of a new quota goes unused. */
 const RETRY = { part: 1 / 3, leastMs: 5, mostMs: 1000 } as const;
+const FEW_SOURCES = 8;
 
 export class RequestPacer {
   /** Monotonic time at which the next request may go. */
@@ -23,10 +25,25 @@ export class RequestPacer {
   private busy: { readonly sinceMs: number; readonly step: number; refusals: number } | null = null;
   /** Since the previous refusals ended: the accepted requests, the interval then, and whether it looked like chance. */
   private cycle = { sinceMs: 0, count: 0, intervalMs: 0, byChance: false };
+  /** The interval that the previous refusals gave up as useless; 0 = they did not. */
+  private abandonedMs = 0;
   private lastStep = 0;
+  /** The interval when the current round trip began, and the last request that had been sent by then. */
+  private tried = { intervalMs: 0, step: 0 };
+  private sentStep = 0;
+  private readonly sources = new Set<string>();
 
   get active(): boolean {
     return this.intervalMs > 0;
+  }
+
+  /** Whether some sources are paced and others are not. */
+  get partial(): boolean {
+    return this.active && this.sources.size <= FEW_SOURCES;
+  }
+
+  covers(source: string): boolean {
+    return !this.partial || this.sources.has(source);
   }
 
   /** Whether the refusals are too recent to suspect a message of them. */
@@ -34,7 +51,8 @@ export class RequestPacer {
     return nowMs - (this.busy?.sinceMs ?? nowMs) < 2 * RETRY.mostMs;
   }
 
-  sent(nowMs: number): void {
+  sent(nowMs: number, step: number): void {
+    this.sentStep = step;
     // A rate that goes unused is forgotten, or several short outages would add up to a low one.
     if (this.busy === null && nowMs - this.nextMs > RETRY.mostMs) this.intervalMs /= 2;
     // Timers fire late, which must not lower the rate.
@@ -46,8 +64,12 @@ export class RequestPacer {
     this.nextMs -= this.intervalMs;
   }
 
-  refused(nowMs: number, step: number): void {
-    if (!this.active) this.beginCycle(nowMs, FIRST_INTERVAL_MS, false);
+  refused(nowMs: number, step: number, sources: readonly string[]): void {
+    if (!this.active) this.sources.clear();
+    // The requests of a source that was not paced were not measured either.
+    if (!this.active || (this.busy === null && !this.covers(sources[0])))
+      this.beginCycle(nowMs, FIRST_INTERVAL_MS, false);
+    for (const source of sources) if (this.partial) this.sources.add(source);
     this.busy ??= { sinceMs: nowMs, step, refusals: 0 };
     const quick = ++this.busy.refusals <= SURE_REQUESTS && this.cycle.count < SURE_REQUESTS;
     const waitMs = RETRY.part * Math.max(nowMs - this.busy.sinceMs, quick ? 0 : this.intervalMs / 2);
@@ -61,17 +83,30 @@ export class RequestPacer {
     if (step === this.lastStep) return;
     this.lastStep = step;
     cycle.count++;
-    if (busy === null) this.intervalMs = intervalMs < FIRST_INTERVAL_MS / 50 ? 0 : intervalMs * INTERVAL.factor;
+    if (busy === null) this.speedUp(step);
     if (busy === null || step < busy.step) return;
     const waitedMs = nowMs - busy.sinceMs;
     // The second term leaves out the time in which there was nothing to send.
     const tookMs = Math.min(nowMs - cycle.sinceMs, cycle.count * cycle.intervalMs + waitedMs);
-    const early = busy.refusals === 1 && waitedMs < intervalMs;
+    const early = busy.refusals === 1 && waitedMs < intervalMs + STEP_MS;
     const byChance = cycle.count <= SURE_REQUESTS && (early || waitedMs < intervalMs * (INTERVAL.margin - 1));
-    const mostMs = early && !byChance ? cycle.intervalMs : 2 * intervalMs + STEP_MS;
+    const mostMs =
+      early && !byChance ? Math.min(cycle.intervalMs, INTERVAL.margin * intervalMs) : 2 * intervalMs + STEP_MS;
     const measuredMs = Math.min(mostMs, (INTERVAL.margin * tookMs) / cycle.count);
-    this.beginCycle(nowMs, byChance && cycle.byChance ? FIRST_INTERVAL_MS : measuredMs, byChance);
+    const restarts = byChance && cycle.byChance;
+    // If full speed only leads to as long a wait, it was a quota after all.
+    const leastMs = waitedMs > this.abandonedMs / 2 ? INTERVAL.margin * this.abandonedMs : 0;
+    this.abandonedMs = restarts ? measuredMs : 0;
+    this.beginCycle(nowMs, restarts ? FIRST_INTERVAL_MS : Math.max(leastMs, measuredMs), byChance);
     this.nextMs += this.intervalMs - intervalMs;
+  }
+
+  /** Many answers come in one round trip of a long line, and must not raise the rate far beyond what was tried. */
+  private speedUp(step: number): void {
+    const { intervalMs } = this;
+    if (step > this.tried.step) this.tried = { intervalMs, step: this.sentStep };
+    if (intervalMs < FIRST_INTERVAL_MS / 50) this.intervalMs = 0;
+    else if (intervalMs > this.tried.intervalMs * INTERVAL.roundTripFactor) this.intervalMs *= INTERVAL.factor;
   }
 
   private beginCycle(sinceMs: number, intervalMs: number, byChance: boolean): void {

@@ -72,6 +72,18 @@ function quota(draw: Draw): Trial {
   };
 }
 
+/** Only one client, or its topic, has a quota. */
+function ownQuota(draw: Draw): Trial {
+  const { streams, troubles, most, ...rest } = quota(draw);
+  const everyMs = Math.ceil((most.worstDelayMs ?? 0) / 500);
+  return {
+    ...rest,
+    streams: [{ ...streams[0], topic: 'limited', topics: 1 }, draw.traffic('t', everyMs, 400 * everyMs)],
+    troubles: troubles.map((trouble) => ({ ...trouble, topic: 'limited' })),
+    most: { ...most, liveDelayMs: 5000 },
+  };
+}
+
 function chance(draw: Draw): Trial {
   const everyMs = draw.pick(20, 1000) + 4 * draw.roundTripMs;
   return {
@@ -183,7 +195,7 @@ function twoAtOnce(draw: Draw): Trial {
   };
 }
 
-const FAMILIES = { quota, chance, outage, alarm, run, scattered, closing, busyTopic, twoAtOnce };
+const FAMILIES = { quota, chance, outage, alarm, run, scattered, closing, busyTopic, twoAtOnce, ownQuota };
 
 export function drawTrial(seed: number): Trial & { readonly family: string; readonly large: boolean } {
   const all = Object.entries(FAMILIES);
