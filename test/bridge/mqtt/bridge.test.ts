@@ -723,12 +723,14 @@ describe('remote to local', () => {
   test('while the disk fails, a message that cannot be stored does not end the connection at once', async () => {
     const b = bench({ ...FETCH, cleanStart: false }, [], true);
     const call = await b.connected();
+    await b.clock.advanceAsync(10);
+    const subscribes = call.unread;
     Object.assign(b.spool, { slow: true, diskFault: 'disk I/O error' });
     call.message('down/x', 'once', 2, 7);
     await b.clock.advanceAsync(10);
     b.spool.commit(0x97);
     await b.clock.advanceAsync(5000);
-    expect([call.closed, call.unread]).toEqual([false, 0]);
+    expect([call.closed, call.unread]).toEqual([false, subscribes]);
     await b.clock.advanceAsync(26_000);
     await call.until(() => call.closed);
   });
