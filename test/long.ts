@@ -2,6 +2,7 @@
 // A file belongs here if it takes more than about 10 s of processor time. Read by vitest.config.ts.
 
 export const LONG: readonly string[] = [
+  'test/bridge/mqtt/batches.test.ts',
   'test/churn/churn.test.ts',
   'test/config/import-safe.test.ts',
   'test/admin/openapi/openapi.test.ts',

@@ -1,6 +1,6 @@
 // A box that sends batches to a hub: two whole gateways.
 
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import mqtt, { type IPublishPacket, type MqttClient } from 'mqtt';
@@ -107,6 +107,27 @@ test.each([4, 5])(
     expect(logged(hub, 'BAT-GAP').at(-1)).toMatchObject({ missing: 2 });
   },
 );
+
+test('a dead letter that is retried fills its gap, and keeps its time', async () => {
+  const port = await freePort();
+  const hub = await hubWith(`${UNPACK}, auth.acl_file = "${folder}/acl"
+    http_server { enable = true, port = ${port}, username = a, password = long-enough-1 }`);
+  const boxes = async (): Promise<unknown> => {
+    const headers = { authorization: `Basic ${btoa('a:long-enough-1')}` };
+    return (await fetch(`http://127.0.0.1:${port}/api/v4/batches`, { headers })).json();
+  };
+  const box = await boxWith(hub, `${batch('0')}, proto_ver = 5`);
+  await publish(box, 3, (n) => (n === 1 ? 'other/a' : 'site/a'));
+  const takenMs = Date.now();
+  await expect.poll(() => logged(box, 'QUE-DEAD-LETTER'), POLL).toHaveLength(1);
+  expect(await boxes()).toMatchObject({ data: [{ topic: 'batches/a', missing: 1 }] });
+  const file = `${box.folder}/test.conf`;
+  writeFileSync(file, readFileSync(file, 'utf8').replace('"#"', '"#", prefix = "site/"'));
+  await box.gateway.reload();
+  await expect.poll(() => numbers(hub), POLL).toEqual([0, 2, 1]);
+  expect(timeOf(hub.got[2])).toBeLessThanOrEqual(takenMs);
+  expect(await boxes()).toMatchObject({ data: [{ missing: 0 }] });
+});
 
 test('batches stay within the packet size of the remote, and a message that cannot is a dead letter', async () => {
   const hub = await hubWith(`${UNPACK}, mqtt.max_packet_size = 4KB`);
