@@ -3,7 +3,7 @@
 // Usage: unshare -rnm node --import tsx nat.ts mosquitto|gateway [payload bytes] [rate of the slow line] [bridge keys]
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
-import { generateKeyPairSync } from 'node:crypto';
+import { generateKeyPairSync, hash } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
@@ -139,7 +139,8 @@ async function fillDisk(): Promise<void> {
 async function answerBehindBacklog(): Promise<object> {
   sh(`ip netns exec router tc qdisc replace dev wan root tbf rate ${rate} burst 4k latency 300ms`);
   const device = start(['nsenter', '--net=/run/netns/c', ...TIDEGATE, ...'pub -h 127.0.0.1 -t s/x -q 1 -l'.split(' ')]);
-  device.child.stdin?.end(`${'x'.repeat(Number(payloadBytes))}\n`.repeat(BACKLOG));
+  const reading = (i: number): string => hash('md5', String(i)).padEnd(Number(payloadBytes), 'x');
+  device.child.stdin?.end(Array.from({ length: BACKLOG }, (_, i) => `${reading(i)}\n`).join(''));
   assert.deepEqual(await once(device.child, 'exit'), [0, null]);
   const tookMs: number[] = [];
   for (let round = 0; round < 6; round++) {
