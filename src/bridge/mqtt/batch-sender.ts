@@ -203,7 +203,8 @@ export class BatchSender implements DispatchTarget {
     }
     if (this.open !== null && !this.joins(entry, together)) this.seal(this.open);
     const packetBytes = (this.connection?.maximumPacketSize ?? 0) - HEADER_BYTES - Buffer.byteLength(batching.topic);
-    this.open ??= new OutgoingBatch(Math.min(batching.maxSize, recordRoom(packetBytes)));
+    const lineBytes = this.options.channel === undefined ? batching.maxSize : this.line.promptBytes;
+    this.open ??= new OutgoingBatch(Math.min(batching.maxSize, lineBytes, recordRoom(packetBytes)));
     const nowMs = parts.clock.steady();
     const waits = entry.priority === 0 && history.failures === 0 && !Number.isFinite(together);
     this.open.leaveBy(waits ? Math.min(entry.queuedAt, nowMs) + batching.maxDelayMs : nowMs);

@@ -12,12 +12,16 @@ import type { OutgoingBatch } from './batch.ts';
 
 /** Two batches keep a slow line busy; more are allowed while each waits on it for less than this. */
 const DEPTH = { least: 2, most: 32, queueingMs: 500 } as const;
+/** A reply of a side channel waits for the batches on the line, so these are kept small enough to pass in this time. */
+const PROMPT = { leastBytes: 8192, mostBytes: 1024 * 1024, queueingMs: 1000 } as const;
 const MOST_BATCHES = 256;
 /** A refused group is halved down to this size. Its messages then go singly, which takes one round trip. */
 const LEAST_GROUP = 32;
 const MOST_TOPICS = 4096;
 
 export class BatchWindow {
+  /** The size of a batch, before compression, if the bridge has a side channel. */
+  promptBytes: number = 2 * PROMPT.leastBytes;
   private depth: number = DEPTH.least;
   private suspects = 0;
   /** The latest one. */
@@ -46,8 +50,16 @@ export class BatchWindow {
 
   /** A batch was answered this much later than on an empty line, with `inflight` on their way. */
   timed(queueingMs: number, inflight: number): void {
+    this.resize(queueingMs, inflight);
     if (queueingMs > DEPTH.queueingMs) this.depth = Math.max(DEPTH.least, this.depth - 1);
     else if (inflight >= this.depth) this.depth = Math.min(DEPTH.most, this.depth + 1);
+  }
+
+  /** Only a batch that had others behind it shows that the line could take more. */
+  private resize(queueingMs: number, inflight: number): void {
+    if (queueingMs > PROMPT.queueingMs) this.promptBytes = Math.max(PROMPT.leastBytes, this.promptBytes / 2);
+    else if (inflight > 1 && queueingMs < PROMPT.queueingMs / 4)
+      this.promptBytes = Math.min(PROMPT.mostBytes, this.promptBytes * 2);
   }
 
   delivered({ message }: Entry): void {
