@@ -1,9 +1,9 @@
-// Paces a backlog of QoS 0 on a bridge that has a side channel. No acknowledgement holds such messages back, so they
+// Paces messages of QoS 0 on a bridge that has a side channel. No acknowledgement holds such messages back, so they
 // would fill megabytes of buffers, and a reply would wait behind them. They go in bursts instead, each followed by a
 // ping. The next burst is twice or half as large, depending on how soon that ping is answered.
 import type { RemoteConnection } from './connection.ts';
 
-const LEAST_BYTES = 2048;
+const LEAST_BYTES = 4096;
 const MOST_BYTES = 4 * 1024 * 1024;
 /** How long a burst may take, beyond two round trips. */
 const BURST_MS = 400;
@@ -11,6 +11,8 @@ const BURST_MS = 400;
 export class Bursts {
   private readonly connection: RemoteConnection;
   private bytes = LEAST_BYTES;
+  /** When the last burst began. */
+  private beganMs = 0;
   /** When the last burst ended; null while one is being sent. */
   private endedMs: number | null = null;
 
@@ -18,17 +20,25 @@ export class Bursts {
     this.connection = connection;
   }
 
+  /** Whether the current burst has room. */
+  get hasRoom(): boolean {
+    return this.endedMs === null && this.connection.written - this.connection.confirmed < this.bytes;
+  }
+
   /** Returns true if another message may go. Otherwise a ping is on its way, and writable() follows its answer. */
   tryContinue(nowMs: number): boolean {
     const { connection, endedMs } = this;
-    if (endedMs === null && connection.written - connection.confirmed < this.bytes) return true;
+    if (this.hasRoom) return true;
     if (!connection.fence()) {
       this.endedMs ??= nowMs;
       return false;
     }
     if (endedMs === null) return true;
-    const wasQuick = nowMs - endedMs < BURST_MS + 2 * connection.roundTripMs;
-    this.bytes = wasQuick ? Math.min(MOST_BYTES, this.bytes * 2) : Math.max(LEAST_BYTES, this.bytes / 2);
+    const allowedMs = BURST_MS + 2 * connection.roundTripMs;
+    if (nowMs - endedMs >= allowedMs) this.bytes = Math.max(LEAST_BYTES, this.bytes / 2);
+    // A burst that has trickled out proves nothing about the line.
+    else if (nowMs - this.beganMs < allowedMs) this.bytes = Math.min(MOST_BYTES, this.bytes * 2);
+    this.beganMs = nowMs;
     this.endedMs = null;
     return true;
   }

@@ -282,7 +282,7 @@ export class RemoteSender implements DispatchTarget {
   get passable(): boolean {
     const { connection, window } = this;
     if (connection === null || !connection.room || this.queue.length + this.pending.length > 0) return false;
-    return this.open && (!window.paced || window.delayMs() === 0);
+    return this.open && this.bursts?.hasRoom !== false && (!window.paced || window.delayMs() === 0);
   }
 
   /** Sends a QoS 0 message, if `passable`. Returns false if it is too large. */
