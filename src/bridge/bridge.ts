@@ -14,7 +14,7 @@
 //   boot-clock.ts      Times of messages that stay right when the wall clock is set later
 //   bridge.ts          A bridge to a remote MQTT broker: stays connected and relays messages both ways by rule
 //   bridges.ts         Creates MQTT bridge instances for the supervisor, loading their code on first use
-//   bursts.ts          Paces a backlog of QoS 0 on a bridge that has a side channel
+//   bursts.ts          Paces messages of QoS 0 on a bridge that has a side channel
 //   channel.ts         The side channel of an MQTT bridge: the gateway's own messages to and from the remote broker
 //   connect.ts         Builds an MQTT bridge's dial target and its CONNECT and SUBSCRIBE packets
 //   connection.ts      One connection to a remote broker: the client side of MQTT over an open Connection
