@@ -1,12 +1,30 @@
 // The bounds of pass-through, in time and in memory. test/faults/disk.test.ts has whole gateways on real disks.
-import { describe, expect, test } from 'vitest';
+import { writeFileSync } from 'node:fs';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { NAMED_QUEUE } from '../../src/mqtt/client-id.ts';
 import { Hold } from '../../src/mqtt/message.ts';
 import { QUOTA_EXCEEDED } from '../../src/mqtt/reason.ts';
 import { compact } from '../../src/store/journal/compact.ts';
 import { DONE, Event, QUEUED, Slot } from '../../src/store/journal/event.ts';
 import { PassThrough } from '../../src/store/journal/passage.ts';
+import { SQLITE_FULL } from '../../src/store/sqlite/driver.ts';
+import { faultyWriter, message, queued, settled, storePath, testJournal } from '../harness/journal.ts';
 
 describe('while writes fail', () => {
+  test('the very first message of a queue passes, whether or not the fault is known yet', async () => {
+    const { journal, path } = testJournal(storePath(), { worker: await faultyWriter() });
+    await journal.load();
+    onTestFinished(() => journal.close());
+    writeFileSync(`${path}.fail`, `${SQLITE_FULL}`);
+    for (const key of [`${NAMED_QUEUE}before`, `${NAMED_QUEUE}after`]) {
+      journal.messageQueued(key, queued(1, message('t'), 'sent'));
+      const answer = settled(journal);
+      await expect.poll(() => journal.writing).toBe(false);
+      journal.messageDone(key, 1);
+      expect(await answer).toBe(0);
+    }
+  });
+
   test.for([
     ['older messages leave its queue', 99, 0],
     ['only newer messages leave', 101, QUOTA_EXCEEDED],

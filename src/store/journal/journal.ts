@@ -347,7 +347,12 @@ export class DurableJournal implements Journal {
     if (slot === undefined) {
       slot = new Slot(this.nextSlotId++, key, 0);
       this.slots.set(key, slot);
-      if (key.startsWith(NAMED_QUEUE)) this.add(QUEUE_NAME, slot, 0, key);
+      if (key.startsWith(NAMED_QUEUE)) {
+        // The name matters only with the queue's messages, and is written no later than they are.
+        const event = new Event(QUEUE_NAME, slot, 0, key);
+        event.unawaited = true;
+        this.committer.add(event);
+      }
     }
     return slot;
   }
