@@ -125,7 +125,8 @@ export class AckDelay {
     const idleMs = gapMs < 0.8 * roundTripMs ? gapMs : Math.max(0, gapMs - 1.2 * roundTripMs);
     if (window !== null) {
       window.messages++;
-      window.idleMs += idleMs;
+      // With room in its window it was not waiting, although Nagle's algorithm makes its messages follow our answers.
+      window.idleMs += idleMs + (this.inFlight < commitAt(window) ? intervalMs - gapMs : 0);
     }
     const paused = unanswered === 0 && idleMs > 0 && gapMs >= PAUSE_MS;
     const ended = window !== null && (gapMs >= window.noFasterMs || window.idleMs >= WINDOW_LASTS_MS);
@@ -134,6 +135,8 @@ export class AckDelay {
     if (restored) this.setWindow(null);
     else if (silentMs > 0) this.charge(silentMs, gapMs, idleMs, unanswered > 0);
     if (unanswered === 0 && silentMs === 0) this.periodMs = intervalMs;
+    // A period that the publisher has given up could match a later burst by chance.
+    else if (intervalMs > 2 * this.periodMs) this.periodMs = Number.POSITIVE_INFINITY;
     if (unanswered === 0 || restored) {
       lead.answersLeft = unanswered + 1;
       lead.intervalMs = 0;
@@ -181,9 +184,16 @@ function newWindow(size: number, noFasterMs: number): PublisherWindow {
   return { size, noFasterMs, messages: 0, idleMs: 0 };
 }
 
-/** The time in which the window fills, or 0 in its last quarter, which keeps the publisher going during the commit. */
-function untilFullMs({ size, messages, idleMs }: PublisherWindow, inFlight: number): number {
-  return inFlight < 0.75 * size ? size * Math.floor(idleMs / (messages + 1)) : 0;
+/** The unacknowledged messages at which a commit starts. The rest of the window keeps the publisher going meanwhile. */
+function commitAt({ size }: PublisherWindow): number {
+  return Math.max(1, Math.floor(0.9 * size));
+}
+
+/** The time in which the publisher fills its window, or 0 for the message that starts a commit. */
+function untilFullMs(window: PublisherWindow, inFlight: number): number {
+  const intervalMs = window.idleMs / (window.messages + 1);
+  // Less than a millisecond is only the time that it takes to read a burst.
+  return inFlight % commitAt(window) !== 0 && intervalMs >= 1 ? window.size * intervalMs : 0;
 }
 
 /**

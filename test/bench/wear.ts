@@ -64,10 +64,11 @@ const LOADS: readonly Load[] = [
   { name: 'retained values, to the uplink', ...AT_200, goal: 25, to: 'uplink', retain: true },
   ...atBothRates('a poll over half of each second', [1, 1], { habit: 'poll' }),
   ...atBothRates("behind mosquitto's bridge, uplink away", [4, 25], { habit: 'bridged', to: 'nowhere' }),
+  ...atBothRates("behind mosquitto's bridge, uplink online", [4, 25], { habit: 'bridged' }),
   ...atBothRates('devices that publish and leave', [3, 3], { habit: 'visits' }),
   ...atBothRates('the same with stored sessions and wills', [15, 25], { habit: 'stored visits' }),
   ...atBothRates('with a recording', [4, 13], { settings: 'record.topics = ["plant/#"]' }),
-  ...atBothRates('a poller that waits', [20, 170], { habit: 'waits' }),
+  ...atBothRates('a poller that waits', [25, 250], { habit: 'waits' }),
   ...atBothRates('a poller that waits, `delay_acks = always`', [1, 1], {
     habit: 'waits',
     settings: 'listeners.tcp.delay_acks = always',

@@ -2,6 +2,7 @@
 // and an expiry interval of 0. After a restart it waits for its client like the will of a stored session. A standby
 // sends it at once instead, as that of an expired session. Made and called by registry.ts.
 import type { Timer } from '../../base/clock.ts';
+import { Hold } from '../../mqtt/message.ts';
 import type { Will } from '../../mqtt/packet.ts';
 import type { StoredWill } from '../../store/store.ts';
 import { isOwner } from './origin.ts';
@@ -43,6 +44,7 @@ export class CleanWills {
       this.kept.set(session, null);
       this.putSession(session);
       this.wills.keep(session, will);
+      this.separate();
     };
     if (journal.shared === true) store();
     else this.kept.set(session, clock.after(STORE_AFTER_MS, store));
@@ -54,8 +56,10 @@ export class CleanWills {
     const timer = this.kept.get(session);
     this.kept.delete(session);
     timer?.cancel();
-    if (timer === null) this.core.journal.sessionDelete(session.clientId, true);
-    return timer === null;
+    if (timer !== null) return false;
+    this.core.journal.sessionDelete(session.clientId, true);
+    this.separate();
+    return true;
   }
 
   restore(session: Session, stored: StoredWill): void {
@@ -81,6 +85,12 @@ export class CleanWills {
 
   stop(): void {
     for (const { timer } of this.byClientId.values()) timer.cancel();
+  }
+
+  /** While writes fail, the next message would be refused if its barrier covered these changes too. */
+  private separate(): void {
+    const { journal } = this.core;
+    if (!journal.writing) journal.barrier(new Hold());
   }
 
   private end({ session, key, timer }: OrphanedWill, send: boolean): void {
