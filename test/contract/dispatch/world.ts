@@ -48,6 +48,7 @@ export interface WorldSettings {
   readonly batchDelayMs?: number;
   /** Webhook: events a request. */
   readonly batch: number;
+  readonly poolSize: number;
   /** Work: its order, the number of workers, and whether the rule for the topics under job/b/ is configured. */
   readonly ordered: boolean;
   readonly workers: number;
@@ -56,7 +57,7 @@ export interface WorldSettings {
 
 const DEFAULTS: WorldSettings = {
   ...{ enable: true, queue: {}, generation: 0, version: 5, session: false, mistyped: false },
-  ...{ batch: 1, ordered: false, workers: 1, secondRule: true },
+  ...{ batch: 1, poolSize: 4, ordered: false, workers: 1, secondRule: true },
 };
 
 function swapDeflate(deflate: unknown): unknown {
@@ -344,7 +345,11 @@ export class World {
   private webhook(): WebhookSettings {
     return {
       ...{ url: 'http://service.test/', headers: [], body: { encoding: 'plain' }, tls: null },
-      ...{ poolSize: 4, cancelTimeoutMs: TIMEOUT_MS, batch: { size: this.settings.batch, intervalMs: 20 } },
+      ...{
+        poolSize: this.settings.poolSize,
+        cancelTimeoutMs: TIMEOUT_MS,
+        batch: { size: this.settings.batch, intervalMs: 20 },
+      },
       queue: { ...NO_LIMITS, ...this.settings.queue },
       events: [{ event: 'on_message_publish', topic: 'job/#' }],
     };

@@ -36,7 +36,11 @@ class Draw {
 
   get receiver(): Pick<Scenario, 'kind' | 'roundTripMs' | 'settings'> {
     const { kind, roundTripMs } = this;
-    return { kind, roundTripMs, settings: kind === 'mqtt' ? { session: this.pick(true, false) } : {} };
+    return {
+      kind,
+      roundTripMs,
+      settings: kind === 'mqtt' ? { session: this.pick(true, false) } : { poolSize: this.pick(4, 32) },
+    };
   }
 
   refusal(...failures: (keyof typeof CODES.mqtt)[]): Pick<Trouble, 'fault' | 'code'> {

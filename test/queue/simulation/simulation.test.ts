@@ -12,7 +12,12 @@ test.each([
   ['mqtt', 0x97],
 ] as const)('%s: a backlog of 30 MB drains at 0.8 of a quota, with at most two sends a message', (kind, code) =>
   holds({
-    ...{ kind, graceMs: 120_000, streams: [{ topic: 't', topics: 50, count: 7500, bytes: 4000 }] },
+    ...{
+      kind,
+      settings: { poolSize: 32 },
+      graceMs: 120_000,
+      streams: [{ topic: 't', topics: 50, count: 7500, bytes: 4000 }],
+    },
     troubles: [{ by: 'quota', perSecond: 100, limiter: 'bucket', fault: 'refuses', code }],
     most: { worstDelayMs: 75_000 / 0.8, sendsPerGood: 2 },
   }),
