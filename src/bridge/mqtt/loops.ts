@@ -197,6 +197,8 @@ export class LoopTrial {
   private subject: { readonly topic: string; readonly payload: Uint8Array; readonly rule: number } | null = null;
   private held: HeldForward[] = [];
   private heldBytes = 0;
+  /** A device that was acknowledged for a released copy would send its next message, which looks like an echo. */
+  private readonly withheldAcks: Hold[] = [];
   private asked = false;
   private answers = 0;
   private timer: Timer | null = null;
@@ -242,6 +244,7 @@ export class LoopTrial {
     if (this.asked && ++this.answers >= ANSWERS) {
       const left = this.clear();
       this.user.proven(subject.rule, subject.topic, left);
+      this.acknowledge();
       return;
     }
     this.asked = false;
@@ -251,6 +254,11 @@ export class LoopTrial {
   /** Ends the trial without proof and forwards all held messages. */
   end(): void {
     for (const one of this.clear()) this.user.letGo(one);
+    this.acknowledge();
+  }
+
+  private acknowledge(): void {
+    for (const hold of this.withheldAcks.splice(0)) hold.done();
   }
 
   /** Releases the oldest copy. */
@@ -265,7 +273,11 @@ export class LoopTrial {
       this.end();
       return;
     }
-    for (const one of released) this.heldBytes -= one.message.bytes;
+    for (const { message, hold } of released) {
+      this.heldBytes -= message.bytes;
+      hold?.add();
+      if (hold !== null) this.withheldAcks.push(hold);
+    }
     this.asked = true;
     this.wait(ANSWER_MS, () => this.end());
     for (const one of released) this.user.letGo(one);

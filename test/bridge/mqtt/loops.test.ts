@@ -1,6 +1,7 @@
 // The timing of a bridge's echo filter and of its trial for loops.
 import { expect, test } from 'vitest';
 import { EchoFilter, LoopTrial } from '../../../src/bridge/mqtt/loops.ts';
+import { Hold } from '../../../src/mqtt/message.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { message } from '../../harness/mqtt-remote.ts';
 
@@ -26,6 +27,24 @@ test('a trial releases a copy only after a silence, which each further copy star
   trial.take(copy);
   clock.advance(700);
   expect(released).toEqual([1000]);
+});
+
+test.each([1, 20])('a device that repeats a value whenever its window of %i has room is no loop', (window) => {
+  const clock = new FakeClock();
+  const counts = { sent: 0, acknowledged: 0, proven: 0 };
+  const trial = new LoopTrial(clock, { letGo: ({ hold }) => hold?.done(), proven: () => counts.proven++ }, () => 0);
+  const send = (): void => {
+    const copy = { message: message('t', 'x'), rule: 0, hold: new Hold() };
+    if (counts.sent++ === 0) trial.start(copy);
+    else trial.take(copy);
+    copy.hold.whenDone(() => {
+      counts.acknowledged++;
+      clock.after(1, () => trial.running && send());
+    });
+  };
+  for (let i = 0; i < window; i++) send();
+  clock.advance(10_000);
+  expect(counts).toEqual({ sent: window, acknowledged: window, proven: 0 });
 });
 
 test('a trial that has ended leaves no timer to cut the next one short', () => {
