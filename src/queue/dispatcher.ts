@@ -151,8 +151,7 @@ export class Dispatcher implements QueueConsumer {
       this.openBreaker().failed(delivery, failure, reason, this.pacer.isPatient(nowMs));
     if (strikes > 0 && isCostly(failure)) budget.take(budget.available(nowMs));
     if (strikes === 1 && failure === 'busy') this.target.deferred?.(delivery);
-    // A flaky receiver does not become trustworthy by being down.
-    const trusted = certain || evidence.isFinal(failure, this.breaker?.openedMs ?? nowMs);
+    const trusted = certain || this.isFinal(failure);
     const needed = evidence.failuresLike(delivery.entry) === 1 || this.breaker?.retrying === delivery;
     if (usedUp && (strikes > 0 ? trusted : certain && this.isLastToTry())) this.giveUp(delivery);
     else this.deliveries.defer(delivery, needed);
@@ -295,7 +294,7 @@ export class Dispatcher implements QueueConsumer {
   /** The few attempts that lead to a verdict need no budget when nothing else waits. */
   private mayRetry({ history }: DeferredItem, idle: boolean): boolean {
     const nowMs = this.clock.mono();
-    if (idle && !this.evidence.isUsedUp(history)) return true;
+    if (idle && (!this.evidence.isUsedUp(history) || this.isFinal(history.failure))) return true;
     return !this.wakeUp.waitsUntil(nowMs + Math.ceil(this.budget.waitMs(nowMs)));
   }
 
@@ -400,6 +399,11 @@ export class Dispatcher implements QueueConsumer {
     const changed = (problem === null) !== (this.problem === null);
     this.problem = problem;
     if (changed) this.target.paused?.(reason);
+  }
+
+  /** A flaky receiver does not become trustworthy by being down, so time stands still while the breaker is open. */
+  private isFinal(failure: DeliveryFailure | null): boolean {
+    return this.evidence.isFinal(failure, this.breaker?.openedMs ?? this.clock.mono());
   }
 
   /** Whether no other message could be a witness. In strict order, bad ones may hold up all that could. */

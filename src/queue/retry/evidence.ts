@@ -44,6 +44,8 @@ export class Evidence {
   /** Whether that latest one has passed a message that failed, and not only messages that waited for their key. */
   private contested = false;
   private lastFailure: DeliveryFailure | null = null;
+  /** When a message last got a strike for an error of the receiver's own, and from when such strikes convict. */
+  private readonly errors = { lastMs: Number.NEGATIVE_INFINITY, finalMs: 0 };
   private waryUntilMs = 0;
   private readonly selectiveUntilMs = new Map<DeliveryFailure, number>();
   private readonly flakyUntilMs = new Map<DeliveryFailure, number>();
@@ -122,6 +124,11 @@ export class Evidence {
     this.contested ||= failure !== 'busy';
     this.selectiveUntilMs.set(failure, this.latest.atMs + SELECTIVE_MS);
     if (isCostly(failure)) this.waryUntilMs = this.latest.atMs + WARY_MS;
+    if (failure !== 'failed') return;
+    // When errors begin, no recovery has had the time to show that they come by chance.
+    const nowMs = this.clock.mono();
+    if (nowMs - this.errors.lastMs > WARY_MS) this.errors.finalMs = nowMs + 2 * SELECTIVE_MS;
+    this.errors.lastMs = nowMs;
   }
 
   /** A pause has ended. Returns the step. */
@@ -166,7 +173,8 @@ export class Evidence {
   }
 
   /** Whether this failure could be trusted to make a dead letter at that time. */
-  isFinal(failure: DeliveryFailure, atMs: number): boolean {
+  isFinal(failure: DeliveryFailure | null, atMs: number): boolean {
+    if (failure === null || (failure === 'failed' && this.clock.mono() < this.errors.finalMs)) return false;
     return failure !== 'busy' && atMs >= (this.flakyUntilMs.get(failure) ?? 0);
   }
 

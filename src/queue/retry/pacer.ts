@@ -94,10 +94,12 @@ export class RequestPacer {
       early && !byChance ? Math.min(cycle.intervalMs, INTERVAL.margin * intervalMs) : 2 * intervalMs + STEP_MS;
     const measuredMs = Math.min(mostMs, (INTERVAL.margin * tookMs) / cycle.count);
     const restarts = byChance && cycle.byChance;
+    // The suspicion lasts until a refusal needs a real wait.
+    const suspected = byChance || (cycle.byChance && waitedMs < intervalMs);
     // If full speed only leads to as long a wait, it was a quota after all.
     const leastMs = waitedMs > this.abandonedMs / 2 ? INTERVAL.margin * this.abandonedMs : 0;
     this.abandonedMs = restarts ? measuredMs : 0;
-    this.beginCycle(nowMs, restarts ? FIRST_INTERVAL_MS : Math.max(leastMs, measuredMs), byChance);
+    this.beginCycle(nowMs, restarts ? FIRST_INTERVAL_MS : Math.max(leastMs, measuredMs), suspected);
     this.nextMs += this.intervalMs - intervalMs;
   }
 
