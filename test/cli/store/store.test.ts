@@ -224,7 +224,7 @@ afterAll(() => {
 });
 
 test.skipIf(!mounted)(
-  'a store on a read-only disk is checked and exported, and no gateway starts on it (needs root to mount)',
+  'an old store on a read-only disk is checked and exported, and no gateway starts on it (needs root to mount)',
   async () => {
     const path = join(folder, 't.db');
     copyFileSync(ofFormat1(), path);
@@ -233,7 +233,7 @@ test.skipIf(!mounted)(
     const lines = new Sink();
     expect(await exportStore(path, lines)).toEqual([]);
     expect(lines.text()).toMatch(/"clientId":"a"/);
-    await expect(load(path)).rejects.toThrow(/cannot be written .*(EROFS|read-only)/);
+    await expect(load(path)).rejects.toThrow(/has to be migrated, but the file system is read-only/);
   },
 );
 
