@@ -98,12 +98,18 @@ describe.skipIf(!canMount())('a disk that fails (needs root and loop devices)', 
 
   it.for(['local', 'up'] as const)('lets QoS 1 pass a QoS 2 message that waits for the disk: %s', async (path) => {
     const site = await begin();
-    site.disk.fail();
-    void site.publish(path, { qos: 2 });
-    const n = site.sent;
-    const copies = (): number[] => site.arrived(path === 'up' ? 'uplink' : 'session').filter((one) => one === n);
-    await site.storeIs('down');
+    const receiver = path === 'up' ? 'uplink' : 'session';
+    site.leave(receiver);
+    // After a restart the gateway cannot take the receiver for connected, and so does not begin the exchange.
+    await site.gateway.stop();
     await site.start();
+    expect(await site.publish(path, { qos: 2 })).toBe(0);
+    const n = site.sent;
+    const copies = (): number[] => site.arrived(receiver).filter((one) => one === n);
+    site.disk.fail();
+    await noticed(site);
+    site.away.clear();
+    await site.flows(path);
     expect(await burst(site, path, 100)).toEqual([0]);
     expect(copies()).toEqual([]);
     site.disk.restore();
