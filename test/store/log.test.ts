@@ -257,7 +257,9 @@ describe('the open log', () => {
     const { batch } = close(log);
     batch.events[1].place = GONE;
     waiting(log, slot, 4);
-    expect(log.reopen([batch])).toEqual([hold, hold, hold]);
+    // The hold stays on its messages, since their receivers may still release it.
+    expect(log.reopen([batch])).toEqual([]);
+    expect(log.held().map((event) => [event.sequence, event.hold])).toEqual([1, 3].map((n) => [n, hold]));
     expect(close(log).written).toEqual([1, 3, 4]);
   });
 

@@ -44,7 +44,7 @@ export class Evidence {
   /** Whether that latest one has passed a message that failed, and not only messages that waited for their key. */
   private contested = false;
   private lastFailure: DeliveryFailure | null = null;
-  /** When a message last got a strike for an error of the receiver's own, and from when such strikes convict. */
+  /** When the receiver last answered with an error of its own, and from when such errors make dead letters. */
   private readonly errors = { lastMs: Number.NEGATIVE_INFINITY, finalMs: 0 };
   private waryUntilMs = 0;
   private readonly selectiveUntilMs = new Map<DeliveryFailure, number>();
@@ -114,6 +114,7 @@ export class Evidence {
       dueMs: struck ? this.clock.mono() + pauseMs(strikes) : 0,
     };
     this.lastFailure = failure;
+    if (failure === 'failed') this.noteError();
     this.contested ||= !busy && delivery.step < this.witnessStep;
     if (this.failingKinds.size >= MOST_KINDS) this.failingKinds.clear();
     this.failingKinds.set(kindOf(entry), this.failuresLike(entry) + 1);
@@ -124,8 +125,10 @@ export class Evidence {
     this.contested ||= failure !== 'busy';
     this.selectiveUntilMs.set(failure, this.latest.atMs + SELECTIVE_MS);
     if (isCostly(failure)) this.waryUntilMs = this.latest.atMs + WARY_MS;
-    if (failure !== 'failed') return;
-    // When errors begin, no recovery has had the time to show that they come by chance.
+  }
+
+  /** When errors begin, no recovery has had the time to show that they come by chance. */
+  private noteError(): void {
     const nowMs = this.clock.mono();
     if (nowMs - this.errors.lastMs > WARY_MS) this.errors.finalMs = nowMs + 2 * SELECTIVE_MS;
     this.errors.lastMs = nowMs;
