@@ -263,6 +263,19 @@ describe('the open log', () => {
     expect(close(log).written).toEqual([1, 3, 4]);
   });
 
+  test.each([
+    ['an earlier turn', true, 0],
+    ['its own turn', false, 0x97],
+  ])('a failed write of a change of %s gives a message the right answer', (_name, earlier, outcome) => {
+    const log = new OpenLog();
+    told(log, RETAINED_PUT, null, 0, message('r'));
+    if (earlier) log.endTurn();
+    waiting(log, new Slot(1, 'c', 0), 1);
+    const hold = barrier(log);
+    for (const failed of log.reopen([close(log).batch])) failed.unstored(0x97);
+    expect([hold.open, hold.outcome]).toEqual([true, outcome]);
+  });
+
   test('a batch stops growing at its limit and the rest keeps its waiters', () => {
     const log = new OpenLog();
     const body = message('r', Buffer.alloc(1024 * 1024));

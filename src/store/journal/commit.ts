@@ -22,7 +22,7 @@ import type { StoreContents } from '../sqlite/opening.ts';
 import type { StoreBackup } from '../store.ts';
 import { compact, isDeletion } from './compact.ts';
 import { type Event, GONE, POSTED, release, type Slot, STATE, sizeOf } from './event.ts';
-import { Batch, OpenLog } from './log.ts';
+import { awaitRegardless, Batch, OpenLog } from './log.ts';
 import type { JournalOptions } from './options.ts';
 import { PASSAGE_BYTES, PassThrough, refuse } from './passage.ts';
 import type { FromWriter, Space } from './protocol.ts';
@@ -315,8 +315,7 @@ export class Committer {
       this.planSoon();
     }
     // The receiver has the message, so a failed write is no reason to refuse it.
-    hold.add();
-    removed.whenDone(() => hold.done(0));
+    awaitRegardless(hold, removed);
   }
 
   /** How much longer the hold of a message may wait. */
@@ -386,6 +385,7 @@ export class Committer {
     this.immediate = true;
     setImmediate(() => {
       this.immediate = false;
+      this.log.endTurn();
       // Not during the turn: all receivers of a message must get the same answer.
       this.judge();
       this.plan();

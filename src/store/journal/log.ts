@@ -5,7 +5,7 @@
 // batch therefore leaves out the messages of a connected receiver until one of them is due. It takes a queue's messages
 // together or not at all, so a crash never breaks their order. It leaves nothing out while an event depends on others
 // (pinned): an inbound QoS 2 id, a hand-over, or whatever a full barrier covers.
-import type { Hold, Message, Origin } from '../../mqtt/message.ts';
+import { Hold, type Message, type Origin } from '../../mqtt/message.ts';
 import type { FrameWriter } from '../format/frame.ts';
 import type { StoredMessage } from '../store.ts';
 import { isDeletion } from './compact.ts';
@@ -55,6 +55,12 @@ const BATCH_BYTES = 4 * 1024 * 1024;
 
 const NEVER = Number.POSITIVE_INFINITY;
 
+/** Makes `hold` wait until `other` is done, whether that succeeds or not. */
+export function awaitRegardless(hold: Hold, other: Hold): void {
+  hold.add();
+  other.whenDone(() => hold.done(0));
+}
+
 export class OpenLog {
   /** Somebody is waiting for an event that will not be elided soon. */
   urgent = false;
@@ -88,6 +94,8 @@ export class OpenLog {
   private touched = false;
   /** The last batch that took events before their barrier was called. */
   private strayed: Batch | null = null;
+  /** What this turn of the event loop has added since the last barrier: nothing, only open messages, or more. */
+  private recent: 'nothing' | 'messages' | 'more' = 'nothing';
   private pruneAt = 4096;
   /** No event before this index is open. */
   private passed = 0;
@@ -115,6 +123,7 @@ export class OpenLog {
     this.events.push(event);
     this.fresh++;
     if (event.kind !== QUEUED) this.changes++;
+    if (!event.unawaited) this.recent = event.kind === QUEUED && this.recent !== 'more' ? 'messages' : 'more';
     if (!event.unawaited) this.told++;
     else if (event.kind === RETAINED_PUT) this.values++;
     if (event.handsOver || event.kind === INBOUND_PUT) this.pinned = true;
@@ -150,6 +159,11 @@ export class OpenLog {
   /** Makes the next barrier wait for an open event whose state has changed. */
   touch(): void {
     this.touched = true;
+    this.recent = 'more';
+  }
+
+  endTurn(): void {
+    this.recent = 'nothing';
   }
 
   /** Marks a message boundary, at which a batch may end. */
@@ -181,7 +195,8 @@ export class OpenLog {
    * @param waitMs how long their commit may be put off; 0 = not at all
    */
   barrier(hold: Hold, waitMs: number, posted: Batch | null): void {
-    const { strayed, events, grouped } = this;
+    const { strayed, events, grouped, recent } = this;
+    this.recent = 'nothing';
     this.strayed = null;
     this.grouped = events.length;
     if (this.told === 0 && !this.touched && strayed === null) {
@@ -207,11 +222,15 @@ export class OpenLog {
     this.delaying ||= waitMs > 0;
     this.told = 0;
     this.touched = false;
-    if (other) this.wait(hold, waitMs);
+    if (!other && strayed?.underway !== true) return;
+    // Changes of an earlier turn are not this message's, so it is not refused if they cannot be written.
+    const whole = recent === 'messages' ? new Hold() : hold;
+    if (other) this.wait(whole, waitMs);
     if (strayed?.underway) {
-      hold.add();
-      strayed.holds.push(hold);
+      whole.add();
+      strayed.holds.push(whole);
     }
+    if (whole !== hold) awaitRegardless(hold, whole);
   }
 
   /**
@@ -295,6 +314,7 @@ export class OpenLog {
    */
   take(frame: FrameWriter, batch: Batch, all: boolean, limit: number): boolean {
     const whole = all || this.pinned;
+    if (this.recent === 'messages') this.recent = 'more';
     this.stamp(batch.postedMs);
     this.mark(batch);
     const events = this.events;
