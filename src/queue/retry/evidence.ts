@@ -36,6 +36,8 @@ export class Evidence {
   private steps = 0;
   /** When the last pause ended. */
   private resumedStep = 0;
+  /** When a connection was last closed on a message without an unproven feature. */
+  private unexplainedStep = 0;
   /** The latest delivery: when it was sent and answered, and its place in the queue. */
   private readonly latest = { step: 0, atMs: 0, priority: 0, sequence: 0 };
   /** Of the messages that passed at their first attempt: when the latest was sent, and the last of each priority. */
@@ -114,6 +116,7 @@ export class Evidence {
       dueMs: struck ? this.clock.mono() + pauseMs(strikes) : 0,
     };
     this.lastFailure = failure;
+    if (failure === 'closed' && !explained) this.unexplainedStep = step;
     if (failure === 'failed') this.noteError();
     this.contested ||= !busy && delivery.step < this.witnessStep;
     if (this.failingKinds.size >= MOST_KINDS) this.failingKinds.clear();
@@ -216,7 +219,9 @@ export class Evidence {
   /** Whether its one failure needs no confirmation, as FailureHints describes. */
   isExplained(delivery: Delivery): boolean {
     const { entry, history } = delivery;
-    if (!history.explained || history.step < this.resumedStep || !this.hasWitness(delivery)) return false;
+    // After a pause, or a close on an ordinary message, an outage explains the failure just as well.
+    const outageStep = Math.max(this.resumedStep, this.unexplainedStep);
+    if (!history.explained || history.step < outageStep || !this.hasWitness(delivery)) return false;
     return this.isFinal('closed', this.clock.mono()) && this.target.isUnproven?.(entry) === true;
   }
 

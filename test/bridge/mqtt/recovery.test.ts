@@ -274,6 +274,14 @@ describe('a message on which the remote closes the connection', () => {
     ]);
   });
 
+  test('is not blamed for its RETAIN if the remote closes on an ordinary message too', async () => {
+    let closes = 3;
+    const { b, texts } = uplink({}, { publish: () => (closes-- > 0 ? 'close' : 0) });
+    for (const text of numbers(3)) b.publish('up/a', text, 1, text === '0');
+    await b.run(10_000);
+    expect([texts().sort(), await b.deadLetters()]).toEqual([numbers(3), []]);
+  });
+
   test('is followed by many of its kind, which hold up the rest for seconds', async () => {
     const { b, texts, calls } = uplink({}, { publish: ({ retain }) => (retain ? 'close' : 0) });
     for (const text of numbers(30)) b.publish('up/a', text, 1, true);
