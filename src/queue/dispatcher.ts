@@ -139,7 +139,8 @@ export class Dispatcher implements QueueConsumer {
     const { evidence, budget } = this;
     const nowMs = this.clock.mono();
     const { certain = false, up = false } = hints;
-    evidence.failed(delivery, failure, reason, hints.explained === true && (this.breaker?.round ?? 0) === 0);
+    const explained = hints.explained === true && !evidence.flapping && (this.breaker?.round ?? 0) === 0;
+    evidence.failed(delivery, failure, reason, explained);
     const { strikes } = delivery.history;
     const usedUp = failure !== 'busy' && evidence.isUsedUp(delivery.history);
     // A message that is put off on its own says nothing about the rate.
@@ -176,6 +177,7 @@ export class Dispatcher implements QueueConsumer {
    * @param accidental such connections also break by themselves, so one loss is no reason to go slowly
    */
   interrupted(deliveries: readonly Delivery[], accidental: boolean): void {
+    this.evidence.flapping ||= deliveries.length === 0;
     const suspicious = !accidental || this.evidence.wary || (deliveries.at(0)?.losses ?? 0) > 0;
     if (suspicious) for (const delivery of deliveries.slice(0, MOST_ISOLATED)) delivery.together = 1;
     for (const delivery of deliveries) delivery.losses++;

@@ -31,6 +31,8 @@ const WARY_MS = 600_000;
 const MOST_KINDS = 4096;
 
 export class Evidence {
+  /** Since the latest delivery, a connection has ended that no message can have ended. */
+  flapping = false;
   private readonly clock: Clock;
   private readonly target: DispatchTarget;
   private steps = 0;
@@ -70,6 +72,7 @@ export class Evidence {
   delivered({ entry, history, step }: Delivery, anyDeferred: boolean): void {
     const { latest, witnessSequences } = this;
     const { failure } = history;
+    this.flapping = false;
     latest.step = step;
     latest.priority = entry.priority;
     latest.sequence = entry.sequence;

@@ -282,6 +282,17 @@ describe('a message on which the remote closes the connection', () => {
     expect([texts().sort(), await b.deadLetters()]).toEqual([numbers(3), []]);
   });
 
+  test('is not blamed for its RETAIN on a line that was breaking already', async () => {
+    let closes = 2;
+    const { b, texts, calls } = uplink({}, { publish: () => (closes-- > 0 ? 'close' : 0) });
+    await b.run(100);
+    calls[0].drop();
+    await b.run(1000);
+    for (const text of numbers(2)) b.publish('up/a', text, 1, text === '0');
+    await b.run(10_000);
+    expect([texts(), await b.deadLetters()]).toEqual([numbers(2), []]);
+  });
+
   test('is followed by many of its kind, which hold up the rest for seconds', async () => {
     const { b, texts, calls } = uplink({}, { publish: ({ retain }) => (retain ? 'close' : 0) });
     for (const text of numbers(30)) b.publish('up/a', text, 1, true);
