@@ -224,7 +224,9 @@ export class Evidence {
     const { entry, history } = delivery;
     // After a pause, or a close on an ordinary message, an outage explains the failure just as well.
     const outageStep = Math.max(this.resumedStep, this.unexplainedStep);
-    if (!history.explained || history.step < outageStep || !this.hasWitness(delivery)) return false;
+    if (!history.explained || history.step < outageStep) return false;
+    // The witness must have passed after this very close, not only after an earlier failure.
+    if (this.latest.step < history.step || history.strikes > 0 || !this.hasWitness(delivery)) return false;
     return this.isFinal('closed', this.clock.mono()) && this.target.isUnproven?.(entry) === true;
   }
 
