@@ -177,7 +177,7 @@ export class Dispatcher implements QueueConsumer {
    * @param accidental such connections also break by themselves, so one loss is no reason to go slowly
    */
   interrupted(deliveries: readonly Delivery[], accidental: boolean): void {
-    this.evidence.flapping ||= deliveries.length === 0;
+    if (accidental && deliveries.length === 0) this.evidence.lostIdle();
     const suspicious = !accidental || this.evidence.wary || (deliveries.at(0)?.losses ?? 0) > 0;
     if (suspicious) for (const delivery of deliveries.slice(0, MOST_ISOLATED)) delivery.together = 1;
     for (const delivery of deliveries) delivery.losses++;

@@ -224,7 +224,9 @@ export class RemoteSender implements DispatchTarget {
     dispatcher.lost(this.disconnect().filter((delivery) => !involved.has(delivery)));
     if (failure === 'silent' && unanswered.length > 0) this.countTimeout(unanswered[0]);
     if (blamed === null) {
-      dispatcher.interrupted([...involved], failure === 'closed');
+      // An end that is not blamed on messages counts against the line, unless one of them has failed before.
+      const suspected = unanswered.some(({ delivery }) => delivery.history.failure !== null);
+      if (!blameless || !suspected) dispatcher.interrupted([...involved], failure === 'closed');
       return false;
     }
     // A message at QoS 1 starts again, and is subject to limits and expiry meanwhile.

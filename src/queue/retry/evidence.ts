@@ -28,10 +28,12 @@ const SELECTIVE_MS = 5000;
 const FLAKY_MS = 30_000;
 /** How long a message that cost a connection makes the next lost connection suspicious. */
 const WARY_MS = 600_000;
+/** How long a line that breaks by itself keeps closes and timeouts from making dead letters: several timeouts. */
+const UNSTABLE_MS = 120_000;
 const MOST_KINDS = 4096;
 
 export class Evidence {
-  /** Since the latest delivery, a connection has ended that no message can have ended. */
+  /** Since the latest delivery, a connection has ended with no message to blame. */
   flapping = false;
   private readonly clock: Clock;
   private readonly target: DispatchTarget;
@@ -50,6 +52,7 @@ export class Evidence {
   private lastFailure: DeliveryFailure | null = null;
   /** When the receiver last answered with an error of its own, and from when such errors make dead letters. */
   private readonly errors = { lastMs: Number.NEGATIVE_INFINITY, finalMs: 0 };
+  private unstableUntilMs = 0;
   private waryUntilMs = 0;
   private readonly selectiveUntilMs = new Map<DeliveryFailure, number>();
   private readonly flakyUntilMs = new Map<DeliveryFailure, number>();
@@ -140,6 +143,12 @@ export class Evidence {
     this.errors.lastMs = nowMs;
   }
 
+  /** A connection has ended with no message to blame. If that repeats, the line fails by chance. */
+  lostIdle(): void {
+    if (this.flapping) this.unstableUntilMs = this.clock.mono() + UNSTABLE_MS;
+    this.flapping = true;
+  }
+
   /** A pause has ended. Returns the step. */
   resumed(): number {
     this.resumedStep = this.nextStep();
@@ -184,6 +193,7 @@ export class Evidence {
   /** Whether this failure could be trusted to make a dead letter at that time. */
   isFinal(failure: DeliveryFailure | null, atMs: number): boolean {
     if (failure === null || (failure === 'failed' && this.clock.mono() < this.errors.finalMs)) return false;
+    if (isCostly(failure) && this.clock.mono() < this.unstableUntilMs) return false;
     return failure !== 'busy' && atMs >= (this.flakyUntilMs.get(failure) ?? 0);
   }
 

@@ -293,6 +293,20 @@ describe('a message on which the remote closes the connection', () => {
     expect([texts(), await b.deadLetters()]).toEqual([numbers(2), []]);
   });
 
+  test('becomes a dead letter only when a line that broke by itself has been stable for a while', async () => {
+    const { b, texts, calls } = uplink({}, { publish: ({ payload }) => (payload === '0' ? 'close' : 0) });
+    for (const i of [0, 1]) {
+      await b.run(1000);
+      calls[i].drop();
+    }
+    await b.run(1000);
+    for (const text of numbers(2)) b.publish('up/a', text, 1);
+    await b.run(60_000, 250);
+    expect([texts(), await b.deadLetters()]).toEqual([['1'], []]);
+    await b.run(100_000, 250);
+    expect(await b.deadLetters()).toHaveLength(1);
+  });
+
   test('is followed by many of its kind, which hold up the rest for seconds', async () => {
     const { b, texts, calls } = uplink({}, { publish: ({ retain }) => (retain ? 'close' : 0) });
     for (const text of numbers(30)) b.publish('up/a', text, 1, true);
