@@ -219,7 +219,7 @@ export class RemoteSender implements DispatchTarget {
     const unanswered = [...this.exchanges.values()].filter(({ state }) => state === 'sent' || state === 'received');
     const failure = FAILURES.get(reasonCode) ?? (kind === 'abandoned' ? 'silent' : 'closed');
     const blamed = blameless || alone === null || alone !== unanswered[0] ? null : alone;
-    const advice = blamed !== null && (failure === 'closed' || failure === 'rejected') ? this.adviceOn(blamed) : null;
+    const advice = blamed !== null && kind === 'closed' && failure !== 'busy' ? this.adviceOn(blamed) : null;
     const involved = new Set(blameless ? [] : unanswered.map(({ delivery }) => delivery));
     dispatcher.lost(this.disconnect().filter((delivery) => !involved.has(delivery)));
     if (failure === 'silent' && unanswered.length > 0) this.countTimeout(unanswered[0]);

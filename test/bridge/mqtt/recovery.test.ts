@@ -282,6 +282,18 @@ describe('a message on which the remote closes the connection', () => {
     expect([texts().sort(), await b.deadLetters()]).toEqual([numbers(3), []]);
   });
 
+  test('is not blamed for its RETAIN if the remote breaks the protocol', async () => {
+    let faults = 2;
+    const publish = ({ retain }: { retain: boolean }): number => {
+      if (retain && faults-- > 0) calls.at(-1)?.accept();
+      return 0;
+    };
+    const { b, calls } = uplink({}, { publish });
+    for (const text of numbers(2)) b.publish('up/a', text, 1, text === '0');
+    await b.run(10_000);
+    expect([calls.length, b.spool.entries.length, await b.deadLetters()]).toEqual([3, 0, []]);
+  });
+
   test('is not blamed for its RETAIN on a line that was breaking already', async () => {
     let closes = 2;
     const { b, texts, calls } = uplink({}, { publish: () => (closes-- > 0 ? 'close' : 0) });
