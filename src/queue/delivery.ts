@@ -65,6 +65,8 @@ export interface DeliveryHistory {
   readonly failures: number;
   readonly busyAnswers: number;
   readonly strikes: number;
+  /** Its attempts are used up, and it becomes a dead letter unless the messages behind it show an overload. */
+  readonly condemned: boolean;
   /** With a strike: the monotonic time of its next attempt. */
   readonly dueMs: number;
 }
@@ -78,6 +80,7 @@ export const UNTRIED: DeliveryHistory = {
   failures: 0,
   busyAnswers: 0,
   strikes: 0,
+  condemned: false,
   dueMs: 0,
 };
 

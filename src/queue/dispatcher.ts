@@ -6,7 +6,8 @@
 //      probes go until one passes. Then the deferred messages go first, in order.
 //   3. A busy receiver also sets the pace (retry/pacer.ts). Neither busy nor away ever makes a dead letter.
 //   4. A message that fails both before and after another has passed gets a *strike* (retry/evidence.ts). It loses its
-//      place, has a backoff of its own, and becomes a dead letter when its attempts are used up.
+//      place, has a backoff of its own, and becomes a dead letter when its attempts are used up and the messages
+//      behind it have not shown that the receiver is overloaded.
 //   5. While the receiver singles out messages like that, such failures do not open the breaker. Retries then spend
 //      from a budget, which deliveries and time refill; without budget, the untried messages go first.
 // FailureHints has the exceptions to 4. Source: docs/concepts/queues.md.
@@ -35,6 +36,8 @@ const RETRY_BUDGET = 16;
 const MOST_SKIPPED = 32;
 /** Messages sent singly after a lost connection, a round trip each: more than MQTT's default window before 5.0. */
 const MOST_ISOLATED = 32;
+/** An overloaded receiver does not take this many messages in a row, and soon has more than this waiting. */
+const CONFIRMING = 8;
 
 export class Dispatcher implements QueueConsumer {
   /** Why the queue is paused; null while the receiver takes messages, and during the first pause. */
@@ -154,7 +157,9 @@ export class Dispatcher implements QueueConsumer {
     if (strikes === 1 && failure === 'busy') this.target.deferred?.(delivery);
     const trusted = certain || this.isFinal(failure);
     const needed = evidence.failuresLike(delivery.entry) === 1 || this.breaker?.retrying === delivery;
-    if (usedUp && (strikes > 0 ? trusted : certain && this.isLastToTry())) this.giveUp(delivery);
+    if (usedUp && (strikes > 0 ? trusted : certain && this.isLastToTry()))
+      delivery.history = { ...delivery.history, condemned: true };
+    if (delivery.history.condemned && (certain || !this.mayBeOverloaded())) this.giveUp(delivery);
     else this.deliveries.defer(delivery, needed);
   }
 
@@ -288,19 +293,27 @@ export class Dispatcher implements QueueConsumer {
 
   /** A message whose own backoff is over, and for which there is budget. Fewer strikes go first. */
   private dueRetry(idle: boolean): DeferredItem | null {
-    for (const item of this.deliveries.deferred.struck())
-      if (!this.wakeUp.waitsUntil(item.history.dueMs) && this.mayRetry(item, idle)) return item;
+    for (const item of this.deliveries.deferred.struck()) if (this.isDue(item, idle)) return item;
     return null;
+  }
+
+  private isDue(item: DeferredItem, idle: boolean): boolean {
+    if (this.isConfirmed(item)) return true;
+    // While the messages behind it pass, its verdict needs no further attempt.
+    if (!idle && this.evidence.isCondemned(item.history) && this.evidence.passedInARow > 0) return false;
+    return !this.wakeUp.waitsUntil(item.history.dueMs) && this.mayRetry(item, idle);
   }
 
   /** The few attempts that lead to a verdict need no budget when nothing else waits. */
   private mayRetry({ history }: DeferredItem, idle: boolean): boolean {
     const nowMs = this.clock.mono();
-    if (idle && (!this.evidence.isUsedUp(history) || this.isFinal(history.failure))) return true;
+    const decisive = this.isFinal(history.failure) && !this.evidence.isCondemned(history);
+    if (idle && (!this.evidence.isUsedUp(history) || decisive)) return true;
     return !this.wakeUp.waitsUntil(nowMs + Math.ceil(this.budget.waitMs(nowMs)));
   }
 
   private retry(item: DeferredItem): boolean {
+    if (this.isConfirmed(item)) return this.resend(item);
     const sent = this.resend(item);
     if (sent) this.budget.tryTake(this.clock.mono());
     return sent;
@@ -310,8 +323,8 @@ export class Dispatcher implements QueueConsumer {
     const delivery = this.deliveries.deferred.load(item);
     if (delivery === null) return false;
     const { entry } = delivery;
-    if (!this.evidence.isExplained(delivery)) return this.queue.dropIfStale(entry) || this.send(entry, breaker);
-    this.evidence.singledOut('closed');
+    if (this.evidence.isExplained(delivery)) this.evidence.singledOut('closed');
+    else if (!this.isConfirmed(delivery)) return this.queue.dropIfStale(entry) || this.send(entry, breaker);
     this.giveUp(this.deliveries.take(entry));
     return true;
   }
@@ -406,6 +419,15 @@ export class Dispatcher implements QueueConsumer {
   /** A flaky receiver does not become trustworthy by being down, so time stands still while the breaker is open. */
   private isFinal(failure: DeliveryFailure | null): boolean {
     return this.evidence.isFinal(failure, this.breaker?.openedMs ?? this.clock.mono());
+  }
+
+  /** A receiver that is nearly full takes a message now and then, which makes those around it look bad. */
+  private mayBeOverloaded(): boolean {
+    return this.evidence.passedInARow < CONFIRMING && this.deliveries.hasBacklog(CONFIRMING);
+  }
+
+  private isConfirmed({ history }: DeferredItem): boolean {
+    return this.evidence.isCondemned(history) && this.isFinal(history.failure) && !this.mayBeOverloaded();
   }
 
   /** Whether no other message could be a witness. In strict order, bad ones may hold up all that could. */

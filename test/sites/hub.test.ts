@@ -52,8 +52,10 @@ describe.skipIf(!hasOpenssl())('a hub (openssl)', { timeout: 400_000 }, () => {
     const first = read();
     await first.subscribeAsync('plants/#', { qos: 1 });
     if (more !== '') await first.endAsync();
+    const sites = [hub];
     const fill = async (name: string): Promise<() => Promise<unknown>> => {
       const box = new Site();
+      sites.push(box);
       onTestFinished(() => box.remove());
       const { cert, key } = authority.issue({ name });
       const conf = (port: number) => `listeners.tcp.bind = "127.0.0.1:0", persistence.path = "{dir}/box.db"
@@ -80,7 +82,8 @@ describe.skipIf(!hasOpenssl())('a hub (openssl)', { timeout: 400_000 }, () => {
       await expect.poll(() => hub.gateway.faults().length, SLOWLY).toBeGreaterThan(0);
       read();
     }
-    await expect.poll(() => received.size, SLOWLY).toBe(3 * EACH);
+    const deadLetters = () => sites.flatMap(({ logged }) => logged.filter(({ id }) => id === 'QUE-DEAD-LETTER'));
+    await expect.poll(() => [received.size, deadLetters()], SLOWLY).toEqual([3 * EACH, []]);
   });
 
   test('confines a gateway to its topics and its client id', async () => {

@@ -112,5 +112,6 @@ export class DeferredQueue {
 /** A run is due with its last message, so it must not grow for long. */
 function isAlike(a: DeliveryHistory, b: DeliveryHistory): boolean {
   const sameSecond = Math.floor(a.dueMs / 1000) === Math.floor(b.dueMs / 1000);
-  return sameSecond && a.failure === b.failure && a.failures === b.failures && a.explained === b.explained;
+  const sameVerdict = a.explained === b.explained && a.condemned === b.condemned;
+  return sameSecond && sameVerdict && a.failure === b.failure && a.failures === b.failures;
 }

@@ -33,6 +33,8 @@ const UNSTABLE_MS = 120_000;
 const MOST_KINDS = 4096;
 
 export class Evidence {
+  /** Deliveries since the latest failure. */
+  passedInARow = 0;
   /** Since the latest delivery, a connection has ended with no message to blame. */
   flapping = false;
   private readonly clock: Clock;
@@ -76,6 +78,7 @@ export class Evidence {
     const { latest, witnessSequences } = this;
     const { failure } = history;
     this.flapping = false;
+    this.passedInARow++;
     latest.step = step;
     latest.priority = entry.priority;
     latest.sequence = entry.sequence;
@@ -119,9 +122,11 @@ export class Evidence {
       failures: strikes === 1 ? Math.min(failures, this.inOrderAttempts(failure) + 1) : failures,
       busyAnswers,
       strikes,
+      condemned: false,
       dueMs: struck ? this.clock.mono() + pauseMs(strikes) : 0,
     };
     this.lastFailure = failure;
+    this.passedInARow = 0;
     if (failure === 'closed' && !explained) this.unexplainedStep = step;
     if (failure === 'failed') this.noteError();
     this.contested ||= !busy && delivery.step < this.witnessStep;
@@ -198,6 +203,11 @@ export class Evidence {
   }
 
   // ---- about a message
+
+  /** Whether it was condemned, and no message has recovered from the same failure since. */
+  isCondemned({ condemned, failure, step }: DeliveryHistory): boolean {
+    return condemned && step > (this.recoveredStep.get(failure) ?? 0);
+  }
 
   /** The failures of messages like this one, since the last of them passed. */
   failuresLike(entry: Entry): number {

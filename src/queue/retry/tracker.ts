@@ -2,7 +2,7 @@
 // line. Every move is made here, so that the queue, the deferred queue and the order of keys always agree.
 import { Delivery, type DispatchTarget } from '../delivery.ts';
 import type { Entry, Queue } from '../queue.ts';
-import { type DeferredItem, DeferredQueue } from './deferred.ts';
+import { type DeferredItem, DeferredQueue, lastOf } from './deferred.ts';
 import { KeyOrder } from './key-order.ts';
 
 /** Deferred messages beyond this size leave memory. */
@@ -19,6 +19,7 @@ export class DeliveryTracker {
   private readonly byEntry = new Map<Entry, Delivery>();
   /** The memory of the parked deliveries. */
   private readonly bytes = { behind: 0, deferred: 0 };
+  private behindCount = 0;
 
   /** @param moved called whenever a delivery changes its state */
   constructor(queue: Queue, target: DispatchTarget, moved: (delivery: Delivery) => void) {
@@ -38,6 +39,14 @@ export class DeliveryTracker {
 
   get anyDeferred(): boolean {
     return this.bytes.deferred + this.deferred.shelvedRuns > 0;
+  }
+
+  /** Whether more than `count` messages are untried, in flight, or have failed without a strike. */
+  hasBacklog(count: number): boolean {
+    const { queue, deferred } = this;
+    let open = queue.inLine + queue.taken + this.behindCount;
+    for (const item of deferred.undecided.slice(0, count + 1)) open += lastOf(item).sequence - item.sequence + 1;
+    return open > count;
   }
 
   all(): Iterable<Delivery> {
@@ -150,6 +159,7 @@ export class DeliveryTracker {
     if (key !== null && (before === 'behind' || !this.strict)) this.keys.leave(key, delivery);
     if (before === 'behind' || before === 'deferred') this.bytes[before] -= entry.message.bytes;
     if (state === 'behind' || state === 'deferred') this.bytes[state] += entry.message.bytes;
+    this.behindCount += Number(state === 'behind') - Number(before === 'behind');
     this.moved(delivery);
     delivery.state = state;
     return delivery;

@@ -27,7 +27,7 @@ export type Condition =
   | { readonly by: 'message' }
   | { readonly by: 'once'; readonly topic: string }
   | { readonly by: 'chance'; readonly percent: number }
-  | { readonly by: 'time'; readonly fromMs: number; readonly forMs: number }
+  | { readonly by: 'time'; readonly fromMs: number; readonly forMs: number; readonly sparedPercent?: number }
   | {
       readonly by: 'quota';
       readonly perSecond: number;
@@ -101,8 +101,11 @@ function testOf(condition: Condition, random: Random): (messages: Sent[], nowMs:
       return (messages) => messages.some(({ topic, sends }) => sends === 1 && topic.includes(condition.topic));
     case 'chance':
       return () => random.below(100) < condition.percent;
-    case 'time':
-      return (_, nowMs) => nowMs >= condition.fromMs && nowMs < condition.fromMs + condition.forMs;
+    case 'time': {
+      const { fromMs, forMs, sparedPercent } = condition;
+      const isSpared = (): boolean => sparedPercent !== undefined && random.below(100) < sparedPercent;
+      return (_, nowMs) => nowMs >= fromMs && nowMs < fromMs + forMs && !isSpared();
+    }
     case 'quota': {
       const exceeds = limiterOf(condition);
       return (messages, nowMs) => messages[0].topic.includes(condition.topic ?? '') && exceeds(nowMs);

@@ -1,7 +1,7 @@
 // Draws scenarios for run.ts, each with the bounds that its figures must keep. In every one, nothing is lost or stuck
 // and no good message becomes a dead letter.
 import { Random } from '../../harness/random.ts';
-import { type Figures, type Scenario, type Stream, simulate, type Trouble } from './run.ts';
+import { type Condition, type Figures, type Scenario, type Stream, simulate, type Trouble } from './run.ts';
 
 export interface Trial extends Scenario {
   readonly most: Partial<Figures>;
@@ -112,6 +112,29 @@ function outage(draw: Draw): Trial {
   };
 }
 
+/** A receiver that is nearly full or over its quota, and answers as it would to a bad message. A few still pass. */
+function overloaded(draw: Draw): Trial {
+  const closes = draw.pick(true, false);
+  const how = closes ? ({ fault: 'closes' } as const) : draw.refusal('rejected', 'failed');
+  const when = draw.pick<Condition>(
+    { by: 'quota', perSecond: draw.pick(5, 20, 100), limiter: draw.pick('bucket', 'second', 'sliding') },
+    {
+      by: 'time',
+      fromMs: draw.pick(0, 20),
+      forMs: draw.pick(1000, 5000, MINUTE),
+      sparedPercent: draw.pick(1, 5, 20, 50),
+    },
+  );
+  const { settings, ...receiver } = draw.receiver;
+  return {
+    ...{ ...receiver, settings: closes ? { ...settings, version: 4 } : settings },
+    streams: [{ topic: 't', count: draw.pick(300, 1000), topics: draw.pick(1, 20) }, draw.traffic('t', 1000, 20_000)],
+    troubles: [{ ...when, ...how }],
+    graceMs: 20 * MINUTE,
+    most: {},
+  };
+}
+
 /** All traffic is refused, except for a rare message that fails once. */
 function alarm(draw: Draw): Trial {
   const everyMs = draw.pick(200, 1000);
@@ -199,7 +222,7 @@ function twoAtOnce(draw: Draw): Trial {
   };
 }
 
-const FAMILIES = { quota, chance, outage, alarm, run, scattered, closing, busyTopic, twoAtOnce, ownQuota };
+const FAMILIES = { quota, chance, outage, alarm, run, scattered, closing, busyTopic, twoAtOnce, ownQuota, overloaded };
 
 export function drawTrial(seed: number): Trial & { readonly family: string; readonly large: boolean } {
   const all = Object.entries(FAMILIES);

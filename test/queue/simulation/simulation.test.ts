@@ -31,6 +31,15 @@ test.each([1, 50])('one broken server of two makes no dead letter of the events 
   }),
 );
 
+test.each([
+  ['a 3.1.1 remote', { kind: 'mqtt', settings: { version: 4 } }, { fault: 'closes' }],
+  ['a service that answers 403', { kind: 'webhook' }, { fault: 'refuses', code: 403 }],
+] as const)('%s makes no dead letter while it has room for a message now and then', async (_name, receiver, how) => {
+  const troubles = [{ by: 'time', fromMs: 20, forMs: 60_000, sparedPercent: 5, ...how }] as const;
+  const trial = { ...receiver, troubles, streams: [{ topic: 't', count: 500 }], graceMs: 600_000, most: {} };
+  for (let seed = 1; seed <= 20; seed++) expect((await judge(trial, seed)).breaches, `seed ${seed}`).toEqual([]);
+});
+
 test.each([5000, 300_000])('an alarm that meets a busy remote after %i ms of refused traffic is retried', (fromMs) =>
   holds({
     kind: 'mqtt',
