@@ -15,6 +15,8 @@ const FIRST_INTERVAL_MS = 1;
 /** A retry waits for a part of the time that the receiver has been busy, so that little of a new quota goes unused. */
 const RETRY = { part: 1 / 3, leastMs: 5, mostMs: 1000 } as const;
 const FEW_SOURCES = 8;
+/** Refusals that clear at once are no reason to slow down while they are below this share of so many answers. */
+const TOLERATED = { share: 0.2, answers: 32 } as const;
 
 export class RequestPacer {
   /** Monotonic time at which the next request may go. */
@@ -27,6 +29,7 @@ export class RequestPacer {
   private cycle = { sinceMs: 0, count: 0, intervalMs: 0, byChance: false };
   /** The interval that the previous refusals gave up as useless; 0 = they did not. */
   private abandonedMs = 0;
+  private refusedShare = 0;
   private lastStep = 0;
   /** The interval when the current round trip began, and the last request that had been sent by then. */
   private tried = { intervalMs: 0, step: 0 };
@@ -65,6 +68,7 @@ export class RequestPacer {
   }
 
   refused(nowMs: number, step: number, sources: readonly string[]): void {
+    this.refusedShare += (1 - this.refusedShare) / TOLERATED.answers;
     if (!this.active) this.sources.clear();
     // The requests of a source that was not paced were not measured either.
     if (!this.active || (this.busy === null && !this.covers(sources[0])))
@@ -83,9 +87,15 @@ export class RequestPacer {
     if (step === this.lastStep) return;
     this.lastStep = step;
     cycle.count++;
+    this.refusedShare -= this.refusedShare / TOLERATED.answers;
     if (busy === null) this.speedUp(step);
     if (busy === null || step < busy.step) return;
     const waitedMs = nowMs - busy.sinceMs;
+    const harmless = this.refusedShare < TOLERATED.share && busy.refusals <= SURE_REQUESTS;
+    if (harmless && intervalMs <= FIRST_INTERVAL_MS) {
+      this.beginCycle(nowMs, intervalMs, cycle.byChance);
+      return;
+    }
     // The second term leaves out the time in which there was nothing to send.
     const tookMs = Math.min(nowMs - cycle.sinceMs, cycle.count * cycle.intervalMs + waitedMs);
     const early = busy.refusals === 1 && waitedMs < intervalMs + STEP_MS;

@@ -23,6 +23,13 @@ test.each([
   }),
 );
 
+test('a remote that is busy for one message in ten still gets 1,000 a second', () =>
+  holds({
+    ...{ kind: 'mqtt', roundTripMs: 2, graceMs: 60_000, streams: [{ topic: 't', count: 2000 }] },
+    troubles: [{ by: 'chance', percent: 10, fault: 'refuses', code: 0x97 }],
+    most: { worstDelayMs: 2000, sendsPerGood: 1.2 },
+  }));
+
 test.each([1, 50])('one broken server of two makes no dead letter of the events of %i clients', (topics) =>
   holds({
     ...{ kind: 'webhook', graceMs: 600_000, streams: [{ topic: 't', topics, count: 1000 }] },
