@@ -18,7 +18,8 @@
 //    Receive Maximum, ends all delays with Journal.hurry().
 //
 // Invariant (test/model/publishers): a burst, in which a publisher sends as soon as it is acknowledged, ends at most
-// one ack_delay later than it would without delays. A publisher that takes time between its messages is tried again.
+// one ack_delay later than it would without delays. A publisher that takes time between its messages is tried again,
+// and on a long line a full window of such messages can pass for a stream.
 import type { Clock, Timer } from '../base/clock.ts';
 import { TokenBucket } from '../base/token-bucket.ts';
 import type { Hold } from './message.ts';
@@ -53,6 +54,9 @@ export class AckDelay {
   private readonly shared: SharedAckDelay | null;
   private count = 0;
   private chargedMs = 0;
+  /** A silence with this many in flight suggests a full window. The messages that refill it restore nothing. */
+  private mostInFlight = 2;
+  private refill = 0;
   /** When the latest message arrived, how many were unacknowledged with it, and whether `shared` chose its delay. */
   private heardMs = 0;
   private inFlight = 0;
@@ -86,6 +90,7 @@ export class AckDelay {
     this.heardMs = nowMs;
     this.answeredMs = -1;
     this.inFlight = unanswered + 1;
+    this.mostInFlight = Math.max(this.mostInFlight, this.inFlight);
     const { window, shared } = this;
     const isNew = this.count <= FIRST_MESSAGES && Number.isFinite(this.firstWindowLeftMs);
     // Even with a long ack_delay, a device that reports now and then has its answer well before its next report.
@@ -96,7 +101,8 @@ export class AckDelay {
     if (window === null) this.delayMs = allowanceMs;
     else if (shared !== null && this.isShared) this.delayMs = Math.min(allowanceMs, shared.delayMs);
     else {
-      const delayMs = Math.min(allowanceMs, untilFullMs(window, this.inFlight));
+      // The acknowledgement must be back before the window is full.
+      const delayMs = Math.min(allowanceMs, Math.max(0, untilFullMs(window, this.inFlight) - this.roundTripMs));
       if (delayMs === 0 && this.delayMs > 0 && unanswered > 0) this.parts.journal.hurry();
       this.delayMs = delayMs;
     }
@@ -150,12 +156,17 @@ export class AckDelay {
     // A publisher that waits would be later than its period by the silence, and come a round trip after the answer.
     const toleranceMs = Math.min(silentMs, gapMs, Math.abs(gapMs - roundTripMs)) / 4;
     const onTime = Math.abs(silentMs + gapMs - this.periodMs) < toleranceMs;
-    const streams = silentMs <= 2 * lead.intervalMs && (overlaps || idleMs > 0);
+    const full = inFlight >= this.mostInFlight && silentMs > Math.max(gapMs, 1.25 * lead.intervalMs);
+    const fullAgain = full && this.refill > 0;
+    const streams = !full && silentMs <= 2 * lead.intervalMs && (overlaps || idleMs > 0);
     // A stream that turns into a burst has more and more in flight.
-    if (onTime || (streams && inFlight <= 1.25 * lead.count + 1)) this.chargedMs = 0;
-    else this.chargedMs += overlaps && !streams ? silentMs + gapMs : silentMs;
+    const keepsSending = onTime || (streams && inFlight <= 1.25 * lead.count + 1);
+    if (!keepsSending) this.chargedMs += overlaps && !streams ? silentMs + gapMs : silentMs;
+    else if (--this.refill <= 0) this.chargedMs = 0;
+    if (full) this.refill = inFlight;
+    else if (this.refill > 0 && idleMs >= this.chargedMs) this.chargedMs = this.refill = 0;
     // A delay that is too short to fill the window again would make a publisher that has stopped look like a stream.
-    const stopped = !onTime && inFlight > 1 && silentMs > 4 * Math.max(lead.intervalMs, idleMs);
+    const stopped = !onTime && inFlight > 1 && (fullAgain || silentMs > 4 * Math.max(lead.intervalMs, idleMs));
     const neededMs = stopped ? (inFlight + 1) * lead.intervalMs : 0;
     if (this.chargedMs + neededMs < 0.9 * this.parts.journal.ackDelayMs) return;
     const noFasterMs = Math.max(gapMs, roundTripMs) + Math.max(JITTER_MS, 0.75 * silentMs);

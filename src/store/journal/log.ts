@@ -370,9 +370,9 @@ export class OpenLog {
   private mark({ serial, postedMs }: Batch): void {
     const messages = this.events.filter(({ place, kind }) => place === OPEN && kind === QUEUED);
     // Late receivers share their commits: otherwise each of them would cause its own.
-    const late = messages.some(({ online, bornMs, waitMs }) => online && waitMs > 0 && postedMs - bornMs >= waitMs);
+    const late = messages.some(({ online, bornMs, waitMs }) => online && waitMs > 0 && postedMs >= bornMs + waitMs);
     for (const { slot, online, bornMs, waitMs } of messages) {
-      if (slot === null || (online && postedMs - bornMs < (late ? waitMs / 2 : waitMs))) continue;
+      if (slot === null || (online && postedMs < bornMs + (late ? waitMs / 2 : waitMs))) continue;
       slot.mark = serial;
       if (online && waitMs >= QUICK_MS) slot.misses++;
     }

@@ -30,6 +30,21 @@ describe.each([AWAY, ONLINE])('with a receiver that answers after $answerMs ms',
   });
 });
 
+test.each([20, 60])('a receiver that takes %i ms does not set the pace of a small window', async (answerMs) => {
+  const before = [{ count: 5, window: 1, everyMs: () => 1000, restMs: 0 }];
+  for (const window of [2, 5, 20])
+    for (const thinkMs of [1, 3, 10]) {
+      const lateMs = await latenessMs({
+        answerMs,
+        roundTripMs: 1,
+        qos: 1,
+        before,
+        burst: { count: 600, window, thinkMs },
+      });
+      expect.soft(lateMs, `window ${window}, ${thinkMs} ms a message`).toBeLessThanOrEqual(DELAY_MS);
+    }
+});
+
 test('drawn bursts end at most one delay late, whatever the publisher did before', async () => {
   const first = Number(process.env.SEED ?? 1);
   for (let seed = first; seed < first + Number(process.env.BURSTS ?? 150); seed++)
