@@ -59,7 +59,8 @@ const LOADS: readonly Load[] = [
   { name: 'webhook', ...AT_200, goal: 1, to: 'webhook' },
   { name: 'stored session', ...AT_200, goal: 1, to: 'session' },
   { name: 'acknowledged work, results to the uplink', ...AT_200, goal: 25, to: 'work' },
-  { name: 'QoS 2, from stored sessions to the uplink', ...AT_200, goal: 45, to: 'uplink', qos: 2 },
+  // The window around QoS 2 grows to 19 at most, and each message takes two round trips.
+  { name: 'QoS 2, from stored sessions to the uplink', ...AT_200, goal: 45, to: 'uplink', qos: 2, slowedTo: 120 },
   { name: 'the same with `max_inflight = 200`', ...AT_200, goal: 25, to: 'uplink', qos: 2, maxInflight: 200 },
   { name: 'retained values, to the uplink', ...AT_200, goal: 25, to: 'uplink', retain: true },
   ...atBothRates('a poll over half of each second', [1, 1], { habit: 'poll' }),
@@ -202,7 +203,13 @@ async function measure(root: string, load: Load, seconds: number, workers: NngPe
     const [day, deviceDay] = counters().map((bytes, i) => (((bytes - before[i]) / seconds) * 86_400) / 1e9);
     const p99Ms = waits.sort((a, b) => a - b)[Math.floor(waits.length * 0.99)];
     const reached = Math.min(waits.length, to === 'nowhere' ? waits.length : arrived) / seconds;
-    return { day, deviceDay, p99Ms, met: day <= load.goal && p99Ms <= MOST_P99_MS && reached >= 0.95 * slowedTo };
+    return {
+      day,
+      deviceDay,
+      p99Ms,
+      reached,
+      met: day <= load.goal && p99Ms <= MOST_P99_MS && reached >= 0.95 * slowedTo,
+    };
   } finally {
     ending.abort();
     await playing;
@@ -225,10 +232,10 @@ export async function wearLines(root: string, seconds = 60, words: readonly stri
       const { name, rate, to } = load;
       if (words.length > 0 && !words.some((word) => `${name} ${rate}/s`.includes(word))) continue;
       if (to === 'work' && workers.missing !== null) continue;
-      const { day, deviceDay, p99Ms, met } = await measure(root, load, seconds, workers);
+      const { day, deviceDay, p99Ms, reached, met } = await measure(root, load, seconds, workers);
       const cells = [
         name,
-        rate.toLocaleString('en'),
+        load.slowedTo === undefined ? rate.toLocaleString('en') : `${Math.round(reached)} of ${rate}`,
         day.toFixed(1),
         deviceDay.toFixed(1),
         p99Ms === 0 ? '-' : `${p99Ms.toFixed(0)} ms`,

@@ -145,7 +145,8 @@ export class RemoteSender implements DispatchTarget {
   private lastId: number;
   /** Pending exchanges of QoS 2 whose commit waits for a disk that fails. Other messages pass them. */
   private readonly stalled: Exchange[] = [];
-  private committing: Exchange[] = [];
+  private readonly committing: Exchange[] = [];
+  private gathering: Timer | null = null;
   private pacing: Timer | null = null;
   private trusting: Timer | null = null;
 
@@ -252,6 +253,7 @@ export class RemoteSender implements DispatchTarget {
   /** Returns what is not acknowledged to the queue. */
   close(): void {
     this.held = true;
+    this.gathering?.cancel();
     this.trust(0);
     this.dispatcher.lost(this.disconnect());
     this.dispatcher.stop();
@@ -658,13 +660,25 @@ export class RemoteSender implements DispatchTarget {
   private commit(exchange: Exchange): void {
     if (!this.queue.durable) return;
     exchange.commits++;
-    if (this.committing.push(exchange) > 1) return;
-    queueMicrotask(() => {
-      const exchanges = this.committing;
-      this.committing = [];
-      this.queue.whenStored(() => this.committed(exchanges));
-      this.queue.whenStored(() => this.queue.diskFails && this.committed([]), true);
-    });
+    const { gatherMs } = this.window;
+    const isFirst = this.committing.push(exchange) === 1;
+    if (gatherMs > 0 && this.queue.length > 0 && this.awaitsPubrec)
+      this.gathering ??= this.clock.after(gatherMs, () => this.startCommit());
+    else if (isFirst || this.gathering !== null) queueMicrotask(() => this.startCommit());
+  }
+
+  private get awaitsPubrec(): boolean {
+    for (const { state, unreleased } of this.exchanges.values()) if (state === 'sent' && unreleased) return true;
+    return false;
+  }
+
+  private startCommit(): void {
+    const exchanges = this.committing.splice(0);
+    this.gathering?.cancel();
+    this.gathering = null;
+    if (exchanges.length === 0) return;
+    this.queue.whenStored(() => this.committed(exchanges));
+    this.queue.whenStored(() => this.queue.diskFails && this.committed([]), true);
   }
 
   private committed(exchanges: readonly Exchange[]): void {

@@ -42,6 +42,7 @@ const SHORT_MS = 1000;
 const GROWING_MS = { memory: 2000, durable: 10_000 } as const;
 const LONG_MS = 5000;
 const GOOD_PROGRESS = 50;
+const MOST_GATHER_MS = 100;
 /** Acknowledgements needed to grow a halved window by one; doubles with each such close. */
 const GROWTH_STEP = 500;
 const MOST_GROWTH_STEP = 64_000;
@@ -190,6 +191,15 @@ export class SendWindow {
     this.timedMs = this.clock.mono();
     this.timedCount = inflight;
     this.timedLeft = inflight;
+  }
+
+  /**
+   * How long a commit for QoS 2 may wait for the PUBRECs that are still to come. The few exchanges of the window then
+   * move in step and share their commits, so the wait does not repeat.
+   */
+  get gatherMs(): number {
+    const applies = this.known === 0 && this.roundTripMs >= SHORT_LINE_MS && Number.isFinite(this.roundTripMs);
+    return applies ? Math.min(MOST_GATHER_MS, this.roundTripMs) : 0;
   }
 
   /** PUBREC has come. */
