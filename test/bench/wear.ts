@@ -14,6 +14,7 @@ import { type Habit, playHabit } from './habits.ts';
 
 const ROUND_TRIP_MS = 60;
 const WARM_UP_MS = 10_000;
+const SECONDS = 30;
 const PAYLOAD_BYTES = 200;
 const MOST_P99_MS = 300;
 
@@ -33,6 +34,7 @@ interface Load {
   readonly settings?: string;
   /** The messages a second that it must reach, if that is less than `rate`. */
   readonly slowedTo?: number;
+  readonly warmUpMs?: number;
 }
 
 const AT_200 = { devices: 500, rate: 200 };
@@ -59,8 +61,16 @@ const LOADS: readonly Load[] = [
   { name: 'webhook', ...AT_200, goal: 1, to: 'webhook' },
   { name: 'stored session', ...AT_200, goal: 1, to: 'session' },
   { name: 'acknowledged work, results to the uplink', ...AT_200, goal: 25, to: 'work' },
-  // The window around QoS 2 grows to 19 at most, and each message takes two round trips.
-  { name: 'QoS 2, from stored sessions to the uplink', ...AT_200, goal: 45, to: 'uplink', qos: 2, slowedTo: 120 },
+  // The window around QoS 2 takes half a minute to grow to its limit of 19, and each message takes two round trips.
+  {
+    name: 'QoS 2, from stored sessions to the uplink',
+    ...AT_200,
+    goal: 45,
+    to: 'uplink',
+    qos: 2,
+    slowedTo: 140,
+    warmUpMs: 30_000,
+  },
   { name: 'the same with `max_inflight = 200`', ...AT_200, goal: 25, to: 'uplink', qos: 2, maxInflight: 200 },
   { name: 'retained values, to the uplink', ...AT_200, goal: 25, to: 'uplink', retain: true },
   ...atBothRates('a poll over half of each second', [1, 1], { habit: 'poll' }),
@@ -192,7 +202,7 @@ async function measure(root: string, load: Load, seconds: number, workers: NngPe
     }
     for (let number = 0; habit === undefined && number < devices; number++)
       timers[number] = setTimeout(device, (Math.random() * 1000 * devices) / rate, number);
-    await sleep(WARM_UP_MS);
+    await sleep(load.warmUpMs ?? WARM_UP_MS);
     const counters = (): number[] => [
       Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${gateway.pid}/io`, 'utf8'))?.[1]),
       deviceBytes(gateway.folder),
@@ -221,7 +231,7 @@ async function measure(root: string, load: Load, seconds: number, workers: NngPe
   }
 }
 
-export async function wearLines(root: string, seconds = 60, words: readonly string[] = []): Promise<string[]> {
+export async function wearLines(root: string, seconds = SECONDS, words: readonly string[] = []): Promise<string[]> {
   const workers = new NngPeers('rep-worker.c');
   const lines = [
     '| load | messages a second | GB a day | with the file system | PUBACK p99 |',
@@ -251,6 +261,6 @@ export async function wearLines(root: string, seconds = 60, words: readonly stri
 }
 
 if (process.argv[1] === import.meta.filename) {
-  const [seconds = 60, ...words] = process.argv.slice(2);
+  const [seconds = SECONDS, ...words] = process.argv.slice(2);
   console.log((await wearLines(path.join(import.meta.dirname, '../..'), Number(seconds), words)).join('\n'));
 }
