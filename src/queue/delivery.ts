@@ -65,7 +65,7 @@ export interface DeliveryHistory {
   readonly failures: number;
   readonly busyAnswers: number;
   readonly strikes: number;
-  /** Its attempts are used up, and it becomes a dead letter unless the messages behind it show an overload. */
+  /** Its attempts are used up, but the receiver may have been overloaded at the last one. */
   readonly condemned: boolean;
   /** With a strike: the monotonic time of its next attempt. */
   readonly dueMs: number;

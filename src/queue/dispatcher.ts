@@ -6,8 +6,8 @@
 //      probes go until one passes. Then the deferred messages go first, in order.
 //   3. A busy receiver also sets the pace (retry/pacer.ts). Neither busy nor away ever makes a dead letter.
 //   4. A message that fails both before and after another has passed gets a *strike* (retry/evidence.ts). It loses its
-//      place, has a backoff of its own, and becomes a dead letter when its attempts are used up and the messages
-//      behind it have not shown that the receiver is overloaded.
+//      place, has a backoff of its own, and becomes a dead letter when its attempts are used up. With a backlog,
+//      the last attempt counts only if several messages in a row have passed before it.
 //   5. While the receiver singles out messages like that, such failures do not open the breaker. Retries then spend
 //      from a budget, which deliveries and time refill; without budget, the untried messages go first.
 // FailureHints has the exceptions to 4. Source: docs/concepts/queues.md.
@@ -143,6 +143,9 @@ export class Dispatcher implements QueueConsumer {
     const nowMs = this.clock.mono();
     const { certain = false, up = false } = hints;
     const explained = hints.explained === true && !evidence.flapping && (this.breaker?.round ?? 0) === 0;
+    // A further timeout would hold up the others for too long.
+    const overloaded = failure !== 'silent' && this.mayBeOverloaded();
+    const repeated = evidence.isCondemned(delivery.history);
     evidence.failed(delivery, failure, reason, explained);
     const { strikes } = delivery.history;
     const usedUp = failure !== 'busy' && evidence.isUsedUp(delivery.history);
@@ -155,11 +158,13 @@ export class Dispatcher implements QueueConsumer {
       this.openBreaker().failed(delivery, failure, reason, this.pacer.isPatient(nowMs));
     if (strikes > 0 && isCostly(failure)) budget.take(budget.available(nowMs));
     if (strikes === 1 && failure === 'busy') this.target.deferred?.(delivery);
+    // Attempts that lead to no verdict leave room for the deliveries that can.
+    if (overloaded && repeated) budget.take(budget.available(nowMs) + CONFIRMING);
     const trusted = certain || this.isFinal(failure);
     const needed = evidence.failuresLike(delivery.entry) === 1 || this.breaker?.retrying === delivery;
     if (usedUp && (strikes > 0 ? trusted : certain && this.isLastToTry()))
       delivery.history = { ...delivery.history, condemned: true };
-    if (delivery.history.condemned && (certain || !this.mayBeOverloaded())) this.giveUp(delivery);
+    if (delivery.history.condemned && (certain || !overloaded)) this.giveUp(delivery);
     else this.deliveries.defer(delivery, needed);
   }
 
@@ -299,8 +304,10 @@ export class Dispatcher implements QueueConsumer {
 
   private isDue(item: DeferredItem, idle: boolean): boolean {
     if (this.isConfirmed(item)) return true;
-    // While the messages behind it pass, its verdict needs no further attempt.
-    if (!idle && this.evidence.isCondemned(item.history) && this.evidence.passedInARow > 0) return false;
+    const { evidence } = this;
+    // While the messages behind it pass, it waits until its next attempt will count.
+    if (!idle && evidence.isCondemned(item.history) && evidence.passedInARow > 0 && this.mayBeOverloaded())
+      return false;
     return !this.wakeUp.waitsUntil(item.history.dueMs) && this.mayRetry(item, idle);
   }
 
@@ -426,8 +433,11 @@ export class Dispatcher implements QueueConsumer {
     return this.evidence.passedInARow < CONFIRMING && this.deliveries.hasBacklog(CONFIRMING);
   }
 
+  /** The backlog has failed as this message did, and none of it has recovered. That spares it another attempt. */
   private isConfirmed({ history }: DeferredItem): boolean {
-    return this.evidence.isCondemned(history) && this.isFinal(history.failure) && !this.mayBeOverloaded();
+    const { evidence } = this;
+    if (!evidence.isCondemned(history) || evidence.passedInARow > 0) return false;
+    return this.isFinal(history.failure) && !this.mayBeOverloaded();
   }
 
   /** Whether no other message could be a witness. In strict order, bad ones may hold up all that could. */

@@ -33,7 +33,7 @@ const UNSTABLE_MS = 120_000;
 const MOST_KINDS = 4096;
 
 export class Evidence {
-  /** Deliveries since the latest failure. */
+  /** Deliveries since the latest failure other than busy. */
   passedInARow = 0;
   /** Since the latest delivery, a connection has ended with no message to blame. */
   flapping = false;
@@ -126,7 +126,7 @@ export class Evidence {
       dueMs: struck ? this.clock.mono() + pauseMs(strikes) : 0,
     };
     this.lastFailure = failure;
-    this.passedInARow = 0;
+    if (!busy) this.passedInARow = 0;
     if (failure === 'closed' && !explained) this.unexplainedStep = step;
     if (failure === 'failed') this.noteError();
     this.contested ||= !busy && delivery.step < this.witnessStep;

@@ -282,6 +282,16 @@ describe('a message on which the remote closes the connection', () => {
     expect([texts().sort(), await b.deadLetters()]).toEqual([numbers(3), []]);
   });
 
+  test('is no dead letter at the head of a backlog, whichever of the first attempts an overload hits', async () => {
+    for (let hits = 0; hits < 2 ** 8; hits++) {
+      let attempt = 0;
+      const { b, texts } = uplink({}, { publish: () => (attempt < 8 && (hits >> attempt++) & 1 ? 'close' : 0) });
+      for (const text of numbers(30)) b.publish('up/a', text, 1);
+      for (let i = 0; i < 60 && b.spool.entries.length > 0; i++) await b.run(1000, 250);
+      expect([new Set(texts()).size, await b.deadLetters()], hits.toString(2)).toEqual([30, []]);
+    }
+  });
+
   test('is not blamed for its RETAIN if the remote breaks the protocol', async () => {
     let faults = 2;
     const publish = ({ retain }: { retain: boolean }): number => {
