@@ -369,9 +369,10 @@ export class Dispatcher implements QueueConsumer {
 
   private passed(delivery: Delivery): void {
     const recovered = delivery.history.failure !== null;
+    const anyFailed = this.deliveries.anyDeferred || (this.breaker?.retrying ?? delivery) !== delivery;
     if (this.pacer.active) this.pace([delivery], null);
     if (this.breaker !== null && this.clock.mono() >= this.breaker.notBeforeMs) this.closeBreaker();
-    this.evidence.delivered(delivery, this.deliveries.anyDeferred);
+    this.evidence.delivered(delivery, anyFailed);
     // A retry that passes gets its own token back as well.
     this.budget.take(recovered ? -2 : -1);
   }

@@ -209,3 +209,8 @@ test(`${SCRIPTS} seeded scripts keep the contract`, async () => {
   const first = Number(process.env.SEED ?? 1);
   for (let seed = first; seed < first + SCRIPTS; seed++) expect(await playScript(seed)).toBeNull();
 });
+
+test.each([
+  ['a message that passes while a bad one is retried counts as its witness', 337],
+  ['the timeout of a ping starts again once a batch is acknowledged', 648],
+])('%s', async (_name, seed) => expect(await playScript(seed)).toBeNull());

@@ -144,6 +144,7 @@ export class BatchSender implements DispatchTarget {
     if (type !== PUBACK || batch === undefined || connection === null) return;
     connection.confirm(batch.position);
     this.timeouts = 0;
+    connection.scaleTimeout(0);
     if (reasonCode >= 0x80) {
       window.failed();
       batch.refusal = reasonCode;
