@@ -14,7 +14,9 @@
 //    publisher pauses, or turns out to be no faster for it.
 // 6. Nothing is known about a new connection. Its first messages, and the CONNACK of a stored session, get their
 //    commits at once from a small budget. Beyond the budget, all new connections together count as one publisher.
-// 7. A listener with `delay_acks = always` skips steps 3 to 6. A publisher that one of our own limits stops, such as
+// 7. Jitter makes a device that reports on a timer look as if it waited now and then, and in a fleet one always does.
+//    Such doubts have a budget too. Beyond it, roughly keeping its period is enough for step 4.
+// 8. A listener with `delay_acks = always` skips steps 3 to 7. A publisher that one of our own limits stops, such as
 //    Receive Maximum, ends all delays with Journal.hurry().
 //
 // Invariant (test/model/publishers): a burst, in which a publisher sends as soon as it is acknowledged, ends at most
@@ -23,6 +25,7 @@
 import type { Clock, Timer } from '../base/clock.ts';
 import { TokenBucket } from '../base/token-bucket.ts';
 import type { Hold } from './message.ts';
+import { ReportPeriod } from './report-period.ts';
 
 /** A publisher that is silent this long with everything acknowledged has ended its burst. */
 const PAUSE_MS = 500;
@@ -39,6 +42,8 @@ const FIRST_MESSAGES = 10;
 /** The budget of step 6. Its rate costs about 3 GB a day. */
 const BUDGET_COMMITS = 64;
 const BUDGET_COMMITS_A_SECOND = 2;
+/** The budget of step 7. It does not cover a message that follows an acknowledgement as closely as a reaction does. */
+const DOUBTS = { burst: 16, aSecond: 0.1, apartMs: 3000, reactionMs: 5 } as const;
 
 export interface AckDelayParts {
   readonly clock: Clock;
@@ -70,6 +75,8 @@ export class AckDelay {
    * can have influenced: how many messages, and the longest time between two of them.
    */
   private readonly lead = { answersLeft: 1, count: 0, intervalMs: 0 };
+  private readonly period = new ReportPeriod();
+  private doubtedMs = Number.NEGATIVE_INFINITY;
   /** null while there is allowance left. */
   private window: PublisherWindow | null = newWindow(1, PAUSE_MS);
   private firstWindowLeftMs = FIRST_WINDOW_LASTS_MS;
@@ -134,6 +141,12 @@ export class AckDelay {
       // With room in its window it was not waiting, although Nagle's algorithm makes its messages follow our answers.
       window.idleMs += idleMs + (this.inFlight < commitAt(window) ? intervalMs - gapMs : 0);
     }
+    this.period.add(intervalMs, this.delayMs > 0);
+    const cutShort = window === null ? this.chargedMs > 0 : idleMs > 0 && !Number.isFinite(this.firstWindowLeftMs);
+    if (cutShort && this.period.kept && this.heardMs >= this.doubtedMs + DOUBTS.apartMs) {
+      this.doubtedMs = this.heardMs;
+      this.shared?.doubted();
+    }
     const paused = unanswered === 0 && idleMs > 0 && gapMs >= PAUSE_MS;
     const ended = window !== null && (gapMs >= window.noFasterMs || window.idleMs >= WINDOW_LASTS_MS);
     this.firstWindowLeftMs -= intervalMs;
@@ -155,8 +168,9 @@ export class AckDelay {
     const { lead, inFlight, roundTripMs } = this;
     // A publisher that waits would be later than its period by the silence, and come a round trip after the answer.
     const toleranceMs = Math.min(silentMs, gapMs, Math.abs(gapMs - roundTripMs)) / 4;
-    const onTime = Math.abs(silentMs + gapMs - this.periodMs) < toleranceMs;
-    const full = inFlight >= this.mostInFlight && silentMs > Math.max(gapMs, 1.25 * lead.intervalMs);
+    const trusted = this.period.kept && (overlaps || gapMs > DOUBTS.reactionMs) && this.shared?.trusting === true;
+    const onTime = trusted || Math.abs(silentMs + gapMs - this.periodMs) < toleranceMs;
+    const full = !trusted && inFlight >= this.mostInFlight && silentMs > Math.max(gapMs, 1.25 * lead.intervalMs);
     const fullAgain = full && this.refill > 0;
     const streams = !full && silentMs <= 2 * lead.intervalMs && (overlaps || idleMs > 0);
     // A stream that turns into a burst has more and more in flight.
@@ -208,7 +222,7 @@ function untilFullMs(window: PublisherWindow, inFlight: number): number {
 }
 
 /**
- * Step 6. A fleet whose devices connect whenever they like is one publisher that does not wait, and shares commits. A
+ * Steps 6 and 7. A fleet whose devices connect whenever they like is one publisher that does not wait, and shares commits. A
  * script that makes one connection after the other is one that waits, and stays quick.
  */
 export class SharedAckDelay {
@@ -216,6 +230,7 @@ export class SharedAckDelay {
   delayMs = 0;
   private readonly parts: AckDelayParts;
   private readonly budget: TokenBucket;
+  private readonly doubts: TokenBucket;
   private readonly all: AckDelay;
   private unanswered = 0;
   private recovery: Timer | null = null;
@@ -223,7 +238,18 @@ export class SharedAckDelay {
   constructor(parts: AckDelayParts) {
     this.parts = parts;
     this.budget = new TokenBucket(BUDGET_COMMITS_A_SECOND, parts.clock.mono(), BUDGET_COMMITS);
+    this.doubts = new TokenBucket(DOUBTS.aSecond, parts.clock.mono(), DOUBTS.burst);
     this.all = new AckDelay(parts);
+  }
+
+  /** Whether the budget of step 7 is spent. */
+  get trusting(): boolean {
+    return this.doubts.available(this.parts.clock.mono()) < 1;
+  }
+
+  /** A publisher has had its delay cut short, although it keeps its period. */
+  doubted(): void {
+    if (this.doubts.available(this.parts.clock.mono()) > -DOUBTS.burst) this.doubts.take(1);
   }
 
   /** Counts a hold that was made with `delayMs`. */

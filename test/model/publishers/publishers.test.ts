@@ -1,6 +1,7 @@
 // What ack_delay costs publishers of every habit, and what they cost the disk. BURSTS=2000 makes it a long run.
 import { describe, expect, test } from 'vitest';
 import { sleep } from '../../../src/base/clock.ts';
+import { Random } from '../../harness/random.ts';
 import { DELAY_MS, latenessMs, playBurst, poisson } from './burst.ts';
 import { Plant } from './plant.ts';
 
@@ -67,6 +68,24 @@ describe('commits a second', () => {
     const rate = await Plant.with(site, async (plant) => {
       void (await plant.connect('device', 1)).send({ count: 1e6, window, everyMs });
       return plant.commitRate(5000, 20_000);
+    });
+    expect(rate).toBeLessThanOrEqual(most);
+  });
+
+  test.each([
+    { site: ONLINE, periodMs: 250, most: 0.5 },
+    { site: ONLINE, periodMs: 500, most: 0.5 },
+    { site: AWAY, periodMs: 500, most: 4.5 },
+  ])('are at most $most for a fleet that reports every $periodMs ms with jitter', async ({ site, periodMs, most }) => {
+    const random = new Random(1);
+    const rate = await Plant.with(site, async (plant) => {
+      for (let i = 0; i < 30; i++) {
+        const device = await plant.connect(`device ${i}`, 1);
+        const lateMs = Array.from({ length: 201 }, () => random.below(30));
+        const everyMs = (n: number): number => periodMs + lateMs[n + 1] - lateMs[n];
+        void sleep(plant.clock, random.below(periodMs)).then(() => device.send({ count: 200, window: 1000, everyMs }));
+      }
+      return plant.commitRate(20_000, 45_000);
     });
     expect(rate).toBeLessThanOrEqual(most);
   });
