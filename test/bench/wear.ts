@@ -14,7 +14,7 @@ import { type Habit, playHabit } from './habits.ts';
 
 const ROUND_TRIP_MS = 60;
 const WARM_UP_MS = 10_000;
-const SECONDS = 30;
+const SECONDS = 60;
 const PAYLOAD_BYTES = 200;
 const MOST_P99_MS = 300;
 
@@ -79,7 +79,8 @@ const LOADS: readonly Load[] = [
   ...atBothRates('devices that publish and leave', [3, 3], { habit: 'visits' }),
   ...atBothRates('the same with stored sessions and wills', [15, 25], { habit: 'stored visits' }),
   ...atBothRates('with a recording', [4, 13], { settings: 'record.topics = ["plant/#"]' }),
-  ...atBothRates('a poller that waits', [25, 250], { habit: 'waits' }),
+  // One commit for each message, of about 15 KB.
+  ...atBothRates('a poller that waits', [25, 260], { habit: 'waits' }),
   ...atBothRates('a poller that waits, `delay_acks = always`', [1, 1], {
     habit: 'waits',
     settings: 'listeners.tcp.delay_acks = always',
