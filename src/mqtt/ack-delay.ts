@@ -222,8 +222,8 @@ function untilFullMs(window: PublisherWindow, inFlight: number): number {
 }
 
 /**
- * Steps 6 and 7. A fleet whose devices connect whenever they like is one publisher that does not wait, and shares commits. A
- * script that makes one connection after the other is one that waits, and stays quick.
+ * Steps 6 and 7. A fleet whose devices connect whenever they like is one publisher that does not wait, and shares
+ * commits. A script that makes one connection after the other is one that waits, and stays quick.
  */
 export class SharedAckDelay {
   /** The Hold.delayMs for the next hold. */

@@ -15,7 +15,7 @@ const FIRST_INTERVAL_MS = 1;
 /** A retry waits for a part of the time that the receiver has been busy, so that little of a new quota goes unused. */
 const RETRY = { part: 1 / 3, leastMs: 5, mostMs: 1000 } as const;
 const FEW_SOURCES = 8;
-/** Refusals that clear at once are no reason to slow down while they are below this share of so many answers. */
+/** Refusals that clear at once are no reason to slow down while they are below this share of the last answers. */
 const TOLERATED = { share: 0.2, answers: 32 } as const;
 
 export class RequestPacer {
