@@ -1,5 +1,5 @@
 // Records messages published on the topics of `record`. A broker receiver that passes batches to the archive every
-// five seconds. Never applies back-pressure: if the archive falls behind, messages are
+// ten seconds. Never applies back-pressure: if the archive falls behind, messages are
 // buffered up to a byte limit; beyond it they are counted as missed and logged.
 import { type Clock, type Timer, within } from '../../base/clock.ts';
 import type { Ledger } from '../../base/ledger.ts';
@@ -11,7 +11,7 @@ import type { Publication } from '../../mqtt/message.ts';
 import type { Archive, RecordBatch } from './protocol.ts';
 
 /** Each write wears flash memory by several pages of every index, however few messages it has. */
-const FLUSH_MS = 5000;
+const FLUSH_MS = 10_000;
 /** A batch this large is flushed immediately. */
 const BATCH_BYTES = 1 << 20;
 const BATCH_MESSAGES = 5000;

@@ -67,7 +67,7 @@ test('a message that matches several filters is recorded once, others are not', 
   await publish('a/1/x', 'one');
   await publish('b', 'two');
   await publish('c', 'three');
-  room.clock.advance(5000);
+  room.clock.advance(10_000);
   await settled();
   expect(archive.topics).toEqual(['a/1/x', 'b']);
   expect(archive.payloads).toEqual(['one', 'two']);
@@ -85,13 +85,13 @@ test('messages the archive refuses are written later, in order; their memory is 
   archive.broken = true;
   for (const payload of ['1', '2', '3']) {
     await publish('t', payload);
-    room.clock.advance(5000);
+    room.clock.advance(10_000);
     await settled();
   }
   expect(archive.payloads).toEqual([]);
   expect(ledger.of('recording')).toBeGreaterThan(600);
   archive.broken = false;
-  room.clock.advance(5000);
+  room.clock.advance(10_000);
   await settled();
   expect(archive.payloads).toEqual(['1', '2', '3']);
   expect(ledger.of('recording')).toBe(0);
@@ -109,7 +109,7 @@ test('beyond the bound in bytes messages are counted as missed, with a log line,
   expect(recorder.missedMessages).toBeGreaterThanOrEqual(4);
   expect(messages).toContain('REC-MISSED');
   archive.broken = false;
-  room.clock.advance(5000);
+  room.clock.advance(10_000);
   await settled(40);
   expect(archive.payloads.length + recorder.missedMessages).toBe(20);
   await recorder.stop(1000);
@@ -122,7 +122,7 @@ test('a message larger than the bound is recorded when nothing else waits', asyn
   await publish('t', 'x'.repeat(17 << 20));
   await settled(40);
   await publish('t', 'after');
-  room.clock.advance(5000);
+  room.clock.advance(10_000);
   await settled(40);
   expect(archive.payloads.map(({ length }) => length)).toEqual([17 << 20, 5]);
   expect(recorder.missedMessages).toBe(0);
