@@ -1,6 +1,6 @@
 // Records messages published on the topics of `record`. A broker receiver that passes batches to the archive every
-// ten seconds. Never applies back-pressure: if the archive falls behind, messages are
-// buffered up to a byte limit; beyond it they are counted as missed and logged.
+// ten seconds. Never applies back-pressure: if the archive falls behind, messages are buffered up to a byte limit;
+// beyond it they are counted as missed and logged.
 import { type Clock, type Timer, within } from '../../base/clock.ts';
 import type { Ledger } from '../../base/ledger.ts';
 import { type Log, limitLog } from '../../base/log.ts';
