@@ -42,6 +42,8 @@ const FIRST_MESSAGES = 10;
 /** The budget of step 6. Its rate costs about 3 GB a day. */
 const BUDGET_COMMITS = 64;
 const BUDGET_COMMITS_A_SECOND = 2;
+/** A script that follows a fleet is delayed this many times at most. */
+const RECENT_HOLDS = 32;
 /** The budget of step 7. It does not cover a message that follows an acknowledgement as closely as a reaction does. */
 const DOUBTS = { burst: 16, aSecond: 0.1, apartMs: 3000, reactionMs: 5 } as const;
 
@@ -54,6 +56,8 @@ export interface AckDelayParts {
 export class AckDelay {
   /** What published() has returned last. */
   delayMs = 0;
+  /** The window is known to be at least this large, so a silence with fewer in flight is no wait. */
+  leastWindow = 0;
   private readonly parts: AckDelayParts;
   private readonly roundTripMs: number;
   private readonly shared: SharedAckDelay | null;
@@ -168,7 +172,8 @@ export class AckDelay {
     const { lead, inFlight, roundTripMs } = this;
     // A publisher that waits would be later than its period by the silence, and come a round trip after the answer.
     const toleranceMs = Math.min(silentMs, gapMs, Math.abs(gapMs - roundTripMs)) / 4;
-    const trusted = this.period.kept && (overlaps || gapMs > DOUBTS.reactionMs) && this.shared?.trusting === true;
+    const periodic = this.period.kept && (overlaps || gapMs > DOUBTS.reactionMs) && this.shared?.trusting === true;
+    const trusted = periodic || inFlight < this.leastWindow;
     const onTime = trusted || Math.abs(silentMs + gapMs - this.periodMs) < toleranceMs;
     const full = !trusted && inFlight >= this.mostInFlight && silentMs > Math.max(gapMs, 1.25 * lead.intervalMs);
     const fullAgain = full && this.refill > 0;
@@ -233,6 +238,8 @@ export class SharedAckDelay {
   private readonly doubts: TokenBucket;
   private readonly all: AckDelay;
   private unanswered = 0;
+  /** How many were unacknowledged when each of the latest holds was added. */
+  private readonly overlaps: number[] = [];
   private recovery: Timer | null = null;
 
   constructor(parts: AckDelayParts) {
@@ -254,12 +261,15 @@ export class SharedAckDelay {
 
   /** Counts a hold that was made with `delayMs`. */
   add(hold: Hold): void {
-    const { budget, all, parts } = this;
+    const { budget, all, overlaps, parts } = this;
     if (parts.journal.ackDelayMs === 0) return;
     const nowMs = parts.clock.mono();
     // The budget goes into debt, so that a fleet that is always beyond it does not get its commits on top.
     if (budget.available(nowMs) >= -BUDGET_COMMITS_A_SECOND) budget.take(1);
     const spentForMs = budget.waitMs(nowMs);
+    if (overlaps.push(this.unanswered) > RECENT_HOLDS) overlaps.shift();
+    // This is one less than were in flight, so that a single device does not make a script beside it a fleet.
+    all.leastWindow = Math.max(...overlaps);
     const delayMs = all.published(this.unanswered++);
     if (delayMs === 0 && hold.delayMs > 0) parts.journal.hurry();
     all.delayMs = Math.min(delayMs, hold.delayMs);

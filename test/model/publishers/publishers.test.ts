@@ -107,6 +107,22 @@ describe('commits a second', () => {
     expect(rate).toBeLessThanOrEqual(most);
   });
 
+  test.each([1, 2, 3, 4, 5, 6])(
+    'are at most 1 for 100 such devices that each keep a moment (seed %i)',
+    async (seed) => {
+      const random = new Random(seed);
+      const rate = await Plant.with(ONLINE, async (plant) => {
+        const measured = plant.commitRate(10_000, 30_000);
+        const moments = Array.from({ length: 100 }, () => random.below(5000));
+        const visitAt = (ms: number, n: number) =>
+          sleep(plant.clock, ms).then(() => visit(plant, `device ${n}`, false));
+        await Promise.all([0, 1, 2, 3, 4, 5].flatMap((round) => moments.map((ms, n) => visitAt(5000 * round + ms, n))));
+        return measured;
+      });
+      expect(rate).toBeLessThanOrEqual(1);
+    },
+  );
+
   test.each([
     { delayAcks: 'auto', rate: 50 },
     { delayAcks: 'always', rate: 0 },
