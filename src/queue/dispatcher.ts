@@ -146,18 +146,21 @@ export class Dispatcher implements QueueConsumer {
     // A further timeout would hold up the others for too long.
     const overloaded = failure !== 'silent' && this.mayBeOverloaded();
     const repeated = evidence.isCondemned(delivery.history);
+    const hadStrike = delivery.history.strikes > 0;
     evidence.failed(delivery, failure, reason, explained);
-    const { strikes } = delivery.history;
+    const { strikes, busyAnswers } = delivery.history;
     const usedUp = failure !== 'busy' && evidence.isUsedUp(delivery.history);
     // A message that is put off on its own says nothing about the rate.
     if (delivery.history.failure !== 'busy' || (strikes === 0 && !evidence.isSelective('busy')))
       this.pace([delivery], failure);
+    else if (strikes === 1 && busyAnswers > evidence.inOrderAttempts('busy')) this.pacer.undoSlowdown(nowMs);
     if (isCostly(failure) && !up) delivery.together = 1;
+    const patient = this.pacer.isPatient(nowMs) && !evidence.putsOffSome;
     const opens = strikes === 0 && !evidence.isSelective(failure) && (usedUp || !up);
     if (opens || this.breaker?.isProbe(delivery) === true)
-      this.openBreaker().failed(delivery, failure, reason, this.pacer.isPatient(nowMs));
+      this.openBreaker().failed(delivery, failure, reason, patient);
     if (strikes > 0 && isCostly(failure)) budget.take(budget.available(nowMs));
-    if (strikes === 1 && failure === 'busy') this.target.deferred?.(delivery);
+    if (strikes > 0 && !hadStrike && failure === 'busy') this.target.deferred?.(delivery);
     // Attempts that lead to no verdict leave room for the deliveries that can.
     if (overloaded && repeated) budget.take(budget.available(nowMs) + CONFIRMING);
     const trusted = certain || this.isFinal(failure);
@@ -381,6 +384,7 @@ export class Dispatcher implements QueueConsumer {
   private pace(request: readonly Delivery[], failure: DeliveryFailure | null): void {
     const { pacer, clock } = this;
     const [{ entry, step }] = request;
+    if (this.deliveries.deferred.undecided.length === 0) pacer.forgetSources();
     if (failure === 'busy')
       pacer.refused(
         clock.mono(),

@@ -149,7 +149,8 @@ export class Breaker {
   private get roundSize(): number {
     const failure = this.cause?.failure ?? null;
     if (failure === null) return 0;
-    if (failure === 'busy') return 1;
+    // The second probe keeps the scouts from taking every turn.
+    if (failure === 'busy') return this.parts.evidence.putsOffSome ? FEW_PROBES : this.round > 1 ? 2 : 1;
     if (!isCostly(failure)) return 2 * 3 ** this.round;
     return this.round < FEW_PROBES || this.parts.evidence.wary ? FEW_PROBES : 1;
   }

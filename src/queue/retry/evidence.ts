@@ -56,11 +56,14 @@ export class Evidence {
   private readonly errors = { lastMs: Number.NEGATIVE_INFINITY, finalMs: 0 };
   private unstableUntilMs = 0;
   private waryUntilMs = 0;
+  private putsOffUntilMs = 0;
   private readonly selectiveUntilMs = new Map<DeliveryFailure, number>();
   private readonly flakyUntilMs = new Map<DeliveryFailure, number>();
   private readonly recoveredStep = new Map<DeliveryFailure | null, number>();
   /** By kindOf(): the failures since a message of that kind last passed. */
   private readonly failingKinds = new Map<string, number>();
+  /** Since when a busy receiver has singled a kind out. The recovery of another kind says nothing about it. */
+  private readonly busyKinds = new Map<string, number>();
 
   constructor(clock: Clock, target: DispatchTarget) {
     this.clock = clock;
@@ -84,6 +87,7 @@ export class Evidence {
     latest.sequence = entry.sequence;
     if (anyDeferred || failure !== null) latest.atMs = this.clock.mono();
     if (this.failingKinds.size > 0) this.failingKinds.delete(kindOf(entry));
+    if (this.busyKinds.size > 0) this.busyKinds.delete(kindOf(entry));
     if (failure === null) {
       this.contested = anyDeferred && this.lastFailure !== 'busy';
       this.witnessStep = Math.max(this.witnessStep, step);
@@ -107,11 +111,14 @@ export class Evidence {
     // What a receiver puts off says nothing about what it refuses, so the two are counted apart.
     const [failures, busyAnswers] = busy ? [before.failures, before.busyAnswers + 1] : [before.failures + 1, 0];
     // A quota lets some messages pass between its refusals.
-    const patient = busy && busyAnswers <= ATTEMPTS.busy.inOrder && !this.isSelective(failure);
+    const known = busy && this.isBusyFor(entry);
+    const patient = busy && busyAnswers <= this.patience && !known && !this.isSelective(failure);
     const last = patient && failures > 0 ? before : { failure, reason, explained };
     const fresh = (before.failure === 'busy') !== (last.failure === 'busy');
-    const struck = !fresh && (before.strikes > 0 || (!patient && this.hasWitness(delivery)));
-    const strikes = struck ? before.strikes + 1 : 0;
+    const struck = known || (!fresh && (before.strikes > 0 || (!patient && this.hasWitness(delivery))));
+    // Fewer strikes are retried first, and a message that was only unlucky must not wait behind a whole busy topic.
+    const inherited = known && before.strikes === 0 ? this.strikesLike(entry) : 0;
+    const strikes = struck ? Math.max(inherited, before.strikes) + 1 : 0;
     delivery.history = {
       failure: last.failure,
       reason: last.reason,
@@ -132,7 +139,16 @@ export class Evidence {
     this.contested ||= !busy && delivery.step < this.witnessStep;
     if (this.failingKinds.size >= MOST_KINDS) this.failingKinds.clear();
     this.failingKinds.set(kindOf(entry), this.failuresLike(entry) + 1);
-    if (struck && !patient) this.singledOut(failure);
+    if (!struck || patient) return;
+    if (busy) this.putOff(entry);
+    if (!busy || !(known || this.busyByChance)) this.singledOut(failure);
+  }
+
+  private putOff(entry: Entry): void {
+    const [kinds, kind] = [this.busyKinds, kindOf(entry)];
+    if (kinds.size >= MOST_KINDS) kinds.clear();
+    if (!kinds.has(kind)) kinds.set(kind, this.clock.mono());
+    this.putsOffUntilMs = this.latest.atMs + FLAKY_MS;
   }
 
   singledOut(failure: DeliveryFailure): void {
@@ -169,6 +185,7 @@ export class Evidence {
   /** The settings have changed, and may have removed the cause. */
   forget(): void {
     this.failingKinds.clear();
+    this.busyKinds.clear();
     this.selectiveUntilMs.clear();
     this.waryUntilMs = 0;
   }
@@ -183,6 +200,11 @@ export class Evidence {
   /** Until when it is known to refuse some messages while it takes others. */
   get selectiveMs(): number {
     return Math.max(0, ...this.selectiveUntilMs.values());
+  }
+
+  /** Whether it keeps putting off some messages while it takes others. */
+  get putsOffSome(): boolean {
+    return this.clock.mono() < this.putsOffUntilMs;
   }
 
   /** Whether a single message has cost a connection or a timeout not long ago. */
@@ -259,6 +281,25 @@ export class Evidence {
     if (failure === 'closed' || (blamed && target.joins !== undefined)) return true;
     if ((wary || (known?.losses ?? 0) > 0) && target.isUnproven?.(entry) === true) return true;
     return wary && this.failuresLike(entry) > 0 && this.selectiveUntilMs.has('closed');
+  }
+
+  private isBusyFor(entry: Entry): boolean {
+    return this.busyKinds.has(kindOf(entry)) && this.clock.mono() < this.latest.atMs + SELECTIVE_MS;
+  }
+
+  /** One for each second in which its kind has been put off, up to a few. */
+  private strikesLike(entry: Entry): number {
+    const forMs = this.clock.mono() - (this.busyKinds.get(kindOf(entry)) ?? 0);
+    return Math.min(ATTEMPTS.busy.inOrder, Math.floor(forMs / 1000));
+  }
+
+  /** The busy answers that a message gets before it can lose its place: more while others pass on their retries. */
+  private get patience(): number {
+    return ATTEMPTS.busy.inOrder * (this.busyByChance && !this.putsOffSome ? 3 : 1);
+  }
+
+  private get busyByChance(): boolean {
+    return this.clock.mono() < (this.flakyUntilMs.get('busy') ?? 0);
   }
 
   /** After a recovery, only the latest delivery counts, and only for the messages that it has overtaken. */

@@ -1,35 +1,38 @@
-// Paces the requests to a receiver that says it is busy. After a refusal they go a little below the rate that the
-// receiver has really accepted, and each answer raises that rate, until the next refusal or until no limit is left.
-// Under a quota several requests then pass in a row. If they do not, and quick retries pass, the receiver refuses by
-// chance: slowing down does not help, and the pacing begins again from full speed. A quota may also apply to each
-// *source*, which is a client or a topic. So while only a few sources have been refused, the others are not paced.
+// Paces the requests to a receiver that says it is busy.
+//   1. Refusals spend from a budget, which accepted requests refill. Within it, only the retry waits.
+//   2. Beyond it, requests go a little below the rate that the receiver has really accepted. Each answer raises that
+//      rate, until the next refusal or until no limit is left.
+//   3. Under a quota, several requests then pass in a row. If they keep failing to, the receiver refuses by chance and
+//      slowing down does not help. The pacing ends, and for a while the budget refills faster.
+// A quota may also apply to each *source*, which is a client or a topic. So while only a few sources have been
+// refused, the others are not paced.
 
+/** In refusals. The ordinary refill keeps a message below two sends. */
+const BUDGET = { size: 24, refill: 0.7, byChanceRefill: 4 } as const;
 /** The interval begins this far above the measured one, and shrinks by this factor with each answer. */
-const INTERVAL = { margin: 1.08, factor: 0.985, roundTripFactor: 0.8 } as const;
-/** The requests that pass within that margin, at the least. */
-const SURE_REQUESTS = 3;
+const INTERVAL = { margin: 1.08, factor: 0.985, roundTripFactor: 0.8, leastMs: 0.02 } as const;
+/** A refusal within `requests` of a slowdown is a sign of chance. This many signs end the pacing. */
+const CHANCE = { requests: 3, signs: 4, lastsMs: 60_000 } as const;
 /** A long outage says little about the rate, so one refusal at most doubles the interval and adds this. */
 const STEP_MS = 10;
-/** Pacing begins with this interval, and ends far below it. */
-const FIRST_INTERVAL_MS = 1;
 /** A retry waits for a part of the time that the receiver has been busy, so that little of a new quota goes unused. */
 const RETRY = { part: 1 / 3, leastMs: 5, mostMs: 1000 } as const;
 const FEW_SOURCES = 8;
-/** Refusals that clear at once are no reason to slow down while they are below this share of the last answers. */
-const TOLERATED = { share: 0.2, answers: 32 } as const;
 
 export class RequestPacer {
   /** Monotonic time at which the next request may go. */
   nextMs = 0;
-  /** 0 = no pacing. */
+  /** 0 = full speed. */
   private intervalMs = 0;
+  /** The interval before the last slowdown. */
+  private earlierMs = 0;
+  private spent = 0;
   /** When the current refusals began, by the clock and by the dispatcher's steps. */
   private busy: { readonly sinceMs: number; readonly step: number; refusals: number } | null = null;
-  /** Since the previous refusals ended: the accepted requests, the interval then, and whether it looked like chance. */
-  private cycle = { sinceMs: 0, count: 0, intervalMs: 0, byChance: false };
-  /** The interval that the previous refusals gave up as useless; 0 = they did not. */
-  private abandonedMs = 0;
-  private refusedShare = 0;
+  /** Since the previous refusals ended: the accepted requests, the interval then, and whether no cap cut it. */
+  private cycle = { sinceMs: 0, count: 0, intervalMs: 0, measured: false };
+  /** The signs of chance, the shortest interval since the first, and until when the budget refills faster. */
+  private readonly chance = { signs: 0, fastestMs: 0, untilMs: 0 };
   private lastStep = 0;
   /** The interval when the current round trip began, and the last request that had been sent by then. */
   private tried = { intervalMs: 0, step: 0 };
@@ -37,7 +40,7 @@ export class RequestPacer {
   private readonly sources = new Set<string>();
 
   get active(): boolean {
-    return this.intervalMs > 0;
+    return this.intervalMs > 0 || this.spent > 0 || this.busy !== null;
   }
 
   /** Whether some sources are paced and others are not. */
@@ -51,7 +54,7 @@ export class RequestPacer {
 
   /** Whether the refusals are too recent to suspect a message of them. */
   isPatient(nowMs: number): boolean {
-    return nowMs - (this.busy?.sinceMs ?? nowMs) < 2 * RETRY.mostMs;
+    return this.busy !== null && nowMs - this.busy.sinceMs < 2 * RETRY.mostMs;
   }
 
   sent(nowMs: number, step: number): void {
@@ -67,49 +70,61 @@ export class RequestPacer {
     this.nextMs -= this.intervalMs;
   }
 
-  refused(nowMs: number, step: number, sources: readonly string[]): void {
-    this.refusedShare += (1 - this.refusedShare) / TOLERATED.answers;
+  /** No message waits for a retry, so none can be overtaken if its source is no longer paced. */
+  forgetSources(): void {
     if (!this.active) this.sources.clear();
+  }
+
+  /** The last refusals were about one message, and say nothing about the rate. */
+  undoSlowdown(nowMs: number): void {
+    this.spent = this.nextMs = 0;
+    this.beginCycle(nowMs, Math.min(this.earlierMs, this.intervalMs), false);
+  }
+
+  refused(nowMs: number, step: number, sources: readonly string[]): void {
     // The requests of a source that was not paced were not measured either.
-    if (!this.active || (this.busy === null && !this.covers(sources[0])))
-      this.beginCycle(nowMs, FIRST_INTERVAL_MS, false);
+    if (!this.active || (this.busy === null && !this.covers(sources[0]))) this.beginCycle(nowMs, 0, false);
+    this.spent = Math.min(BUDGET.size, this.spent + 1);
     for (const source of sources) if (this.partial) this.sources.add(source);
     this.busy ??= { sinceMs: nowMs, step, refusals: 0 };
-    const quick = ++this.busy.refusals <= SURE_REQUESTS && this.cycle.count < SURE_REQUESTS;
+    // A refusal by chance needs no long wait, and a long wait would lower the rate.
+    const quick = ++this.busy.refusals <= CHANCE.requests && this.cycle.measured && this.cycle.count < CHANCE.requests;
     const waitMs = RETRY.part * Math.max(nowMs - this.busy.sinceMs, quick ? 0 : this.intervalMs / 2);
     this.nextMs = nowMs + Math.min(RETRY.mostMs, Math.max(RETRY.leastMs, waitMs));
   }
 
   /** A request that was sent at `step` has got an answer other than busy. */
   admitted(nowMs: number, step: number): void {
-    const { busy, cycle, intervalMs } = this;
+    const { busy, intervalMs } = this;
     // The messages of a batch are one request.
     if (step === this.lastStep) return;
     this.lastStep = step;
-    cycle.count++;
-    this.refusedShare -= this.refusedShare / TOLERATED.answers;
+    this.cycle.count++;
+    const inBudget = intervalMs === 0 && this.spent < BUDGET.size;
+    const refill = nowMs < this.chance.untilMs ? BUDGET.byChanceRefill : BUDGET.refill;
+    if (busy === null || inBudget) this.spent = Math.max(0, this.spent - refill);
     if (busy === null) this.speedUp(step);
-    if (busy === null || step < busy.step) return;
-    const waitedMs = nowMs - busy.sinceMs;
-    const harmless = this.refusedShare < TOLERATED.share && busy.refusals <= SURE_REQUESTS;
-    if (harmless && intervalMs <= FIRST_INTERVAL_MS) {
-      this.beginCycle(nowMs, intervalMs, cycle.byChance);
-      return;
-    }
+    else if (inBudget) this.beginCycle(nowMs, 0, false);
+    else if (step >= busy.step) this.slowDown(nowMs, nowMs - busy.sinceMs, busy.refusals);
+  }
+
+  /** The receiver takes requests again, after `refusals` in `waitedMs`. */
+  private slowDown(nowMs: number, waitedMs: number, refusals: number): void {
+    const { cycle, chance, intervalMs } = this;
+    this.earlierMs = intervalMs;
+    const soon = cycle.count <= CHANCE.requests;
     // The second term leaves out the time in which there was nothing to send.
     const tookMs = Math.min(nowMs - cycle.sinceMs, cycle.count * cycle.intervalMs + waitedMs);
-    const early = busy.refusals === 1 && waitedMs < intervalMs + STEP_MS;
-    const byChance = cycle.count <= SURE_REQUESTS && (early || waitedMs < intervalMs * (INTERVAL.margin - 1));
-    const mostMs =
-      early && !byChance ? Math.min(cycle.intervalMs, INTERVAL.margin * intervalMs) : 2 * intervalMs + STEP_MS;
-    const measuredMs = Math.min(mostMs, (INTERVAL.margin * tookMs) / cycle.count);
-    const restarts = byChance && cycle.byChance;
-    // The suspicion lasts until a refusal needs a real wait.
-    const suspected = byChance || (cycle.byChance && waitedMs < intervalMs);
-    // If full speed only leads to as long a wait, it was a quota after all.
-    const leastMs = waitedMs > this.abandonedMs / 2 ? INTERVAL.margin * this.abandonedMs : 0;
-    this.abandonedMs = restarts ? measuredMs : 0;
-    this.beginCycle(nowMs, restarts ? FIRST_INTERVAL_MS : Math.max(leastMs, measuredMs), suspected);
+    const measuredMs = (INTERVAL.margin * tookMs) / cycle.count;
+    const justTooFast = !soon && refusals === 1 && waitedMs < intervalMs + STEP_MS;
+    const mostMs = justTooFast ? Math.min(cycle.intervalMs, INTERVAL.margin * intervalMs) : 2 * intervalMs + STEP_MS;
+    if (cycle.measured) chance.signs = Math.max(0, chance.signs + (soon ? 1 : -0.25));
+    chance.fastestMs = chance.signs <= 1 ? intervalMs : Math.min(chance.fastestMs, intervalMs);
+    // A sliding window gives such signs too, but only near its own rate.
+    const byChance = soon && chance.signs >= CHANCE.signs && intervalMs > 2 * chance.fastestMs;
+    if (byChance) this.spent = chance.signs = 0;
+    chance.untilMs = byChance ? nowMs + CHANCE.lastsMs : 0;
+    this.beginCycle(nowMs, byChance ? 0 : Math.min(mostMs, measuredMs), justTooFast || measuredMs <= mostMs);
     this.nextMs += this.intervalMs - intervalMs;
   }
 
@@ -117,13 +132,13 @@ export class RequestPacer {
   private speedUp(step: number): void {
     const { intervalMs } = this;
     if (step > this.tried.step) this.tried = { intervalMs, step: this.sentStep };
-    if (intervalMs < FIRST_INTERVAL_MS / 50) this.intervalMs = 0;
+    if (intervalMs < INTERVAL.leastMs) this.intervalMs = 0;
     else if (intervalMs > this.tried.intervalMs * INTERVAL.roundTripFactor) this.intervalMs *= INTERVAL.factor;
   }
 
-  private beginCycle(sinceMs: number, intervalMs: number, byChance: boolean): void {
+  private beginCycle(sinceMs: number, intervalMs: number, measured: boolean): void {
     this.intervalMs = intervalMs;
     this.busy = null;
-    this.cycle = { sinceMs, count: 0, intervalMs, byChance };
+    this.cycle = { sinceMs, count: 0, intervalMs, measured };
   }
 }

@@ -38,6 +38,7 @@ class Script {
   private hadNoWitness = false;
   private wasMistyped = false;
   private wasFull = false;
+  private wasPutOff = false;
 
   constructor(world: World, random: Random, bytes: number) {
     this.bytes = bytes;
@@ -91,6 +92,8 @@ class Script {
     else if (draw < 13) {
       const behaviour = draw === 8 ? WELL : this.behaviour(random.pick(['all', 'all', 'marked']));
       this.note('behave', behaviour);
+      this.wasPutOff ||=
+        behaviour.on === 'marked' && behaviour.fault === 'refuses' && BUSY.includes(behaviour.code ?? 0);
       await world.behave(behaviour);
     } else if (draw < 15) {
       const { generation, mistyped, secondRule } = world.settings;
@@ -159,6 +162,8 @@ class Script {
     // Bad messages alone may fill a small queue, which then takes no witness.
     if (world.queue.fullBy !== null) return;
     world.store.accepting = true;
+    // A message that was only put off must meet the fault before the witness passes, or an outage could explain it.
+    if (this.wasPutOff) await this.wait(6000);
     const last = world.publish('job/a/last');
     const stays = fault === 'refuses' && BUSY.includes(code) && (world.kind === 'webhook' || world.kind === 'mqtt');
     await until('left', (number) => !stays || number === last);

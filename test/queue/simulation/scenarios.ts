@@ -222,7 +222,39 @@ function twoAtOnce(draw: Draw): Trial {
   };
 }
 
-const FAMILIES = { quota, chance, outage, alarm, run, scattered, closing, busyTopic, twoAtOnce, ownQuota, overloaded };
+/** Some topics are busy for good, and the receiver is busy for the others now and then. */
+function busyTwice(draw: Draw): Trial {
+  const { streams, troubles, ...rest } = busyTopic(draw);
+  const when = draw.pick<Condition>(
+    { by: 'chance', percent: draw.pick(2, 20) },
+    { by: 'quota', perSecond: draw.pick(20, 100), limiter: draw.pick('bucket', 'second', 'sliding') },
+  );
+  return {
+    ...rest,
+    streams: streams.map((stream) => ({ ...stream, topics: draw.pick(1, 5, 20) })),
+    troubles: [{ ...when, ...draw.refusal('busy') }, ...troubles],
+    graceMs: 10 * MINUTE,
+    most: { worstDelayMs: MINUTE, sendsPerGood: 3, sendsPerBad: 20 },
+  };
+}
+
+/** Slowing down does not help against chance, so a backlog must drain as fast as one attempt after the other would. */
+function chanceBacklog(draw: Draw): Trial {
+  const [backlog, percent] = [draw.backlog('t'), draw.pick(5, 15, 30, 50)];
+  const attempts = backlog.count / (1 - percent / 100);
+  return {
+    ...draw.receiver,
+    streams: [backlog],
+    troubles: [{ by: 'chance', percent, ...draw.refusal('busy') }],
+    graceMs: 60 * MINUTE,
+    most: { worstDelayMs: 10_000 + attempts * (draw.roundTripMs + 5), sendsPerGood: 3 },
+  };
+}
+
+const FAMILIES = {
+  ...{ quota, chance, outage, alarm, run, scattered, closing, busyTopic, twoAtOnce, ownQuota, overloaded },
+  ...{ busyTwice, chanceBacklog },
+};
 
 export function drawTrial(seed: number): Trial & { readonly family: string; readonly large: boolean } {
   const all = Object.entries(FAMILIES);

@@ -30,6 +30,30 @@ test('a remote that is busy for one message in ten still gets 1,000 a second', (
     most: { worstDelayMs: 2000, sendsPerGood: 1.2 },
   }));
 
+test.each([
+  ['webhook', 503, 15, 6000],
+  ['webhook', 503, 50, 50_000],
+  ['mqtt', 0x97, 30, 1000],
+] as const)('%s: answers %i to %i in 100 requests do not slow a long line down', (kind, code, percent, worstDelayMs) =>
+  holds({
+    ...{ kind, roundTripMs: 50, settings: { poolSize: 32 }, streams: [{ topic: 't', topics: 20, count: 1000 }] },
+    troubles: [{ by: 'chance', percent, fault: 'refuses', code }],
+    ...{ graceMs: 600_000, most: { worstDelayMs, ...(kind === 'webhook' ? { overtakers: 0 } : {}) } },
+  }),
+);
+
+test('an outage makes no dead letter of the messages of a busy topic', async () => {
+  const { figures } = await judge({
+    ...{ kind: 'mqtt', streams: [steady('t', 200, 100), { ...steady('full', 200, 50), badEvery: 1 }] },
+    troubles: [
+      { by: 'time', fromMs: 21_000, forMs: 120_000, fault: 'closes' },
+      { by: 'message', fault: 'refuses', code: 0x97 },
+    ],
+    ...{ graceMs: 180_000, most: {} },
+  });
+  expect(figures).toMatchObject({ stuck: 0, undecided: 50 });
+});
+
 test.each([1, 50])('one broken server of two makes no dead letter of the events of %i clients', (topics) =>
   holds({
     ...{ kind: 'webhook', graceMs: 600_000, streams: [{ topic: 't', topics, count: 1000 }] },
