@@ -58,8 +58,9 @@ check: setup ## types, lint, layers, generated files
 	  echo "check: $$step"; npx --no-install $$step || failed=1; \
 	done; exit $$failed
 
+test: export SHARE_PROCESSES = 1
 test: setup peers build ## the quick tests, or TESTS="files"; names those that this machine cannot run
-	$(call vitest,$(or $(TESTS),--project quick))
+	$(call vitest,$(or $(TESTS),--project quick --project alone))
 	@$(if $(TESTS),,echo "The long suites (test/long.ts) were left out: make test-all runs them too.")
 
 test-all: setup peers build ## all tests, with floods, faults, models, browsers and installs

@@ -591,7 +591,8 @@ describe('retained messages', () => {
     await publisher.published('t/q1', 'x', 1, { retain: true });
     const slow = await client('slow', KEEP);
     slow.connection.pause();
-    void slow.subscribe('#', 1);
+    // The loop below takes the SUBACK, so this wait can only time out.
+    slow.subscribe('#', 1).catch(() => {});
     await settled();
     slow.connection.resume();
     const topics = new Set<string>();
