@@ -64,7 +64,7 @@ export class AckDelay {
   private count = 0;
   private chargedMs = 0;
   /** A silence with this many in flight suggests a full window. The messages that refill it restore nothing. */
-  private mostInFlight = 2;
+  private mostInFlight = 1;
   private refill = 0;
   /** When the latest message arrived, how many were unacknowledged with it, and whether `shared` chose its delay. */
   private heardMs = 0;
@@ -79,6 +79,8 @@ export class AckDelay {
    * can have influenced: how many messages, and the longest time between two of them.
    */
   private readonly lead = { answersLeft: 1, count: 0, intervalMs: 0 };
+  /** The longest silence that was charged, which shows best whether the publisher is faster without delays. */
+  private readonly longest = { silentMs: 0, noFasterMs: 0 };
   private readonly period = new ReportPeriod();
   private doubtedMs = Number.NEGATIVE_INFINITY;
   /** null while there is allowance left. */
@@ -90,6 +92,8 @@ export class AckDelay {
     this.parts = parts;
     this.roundTripMs = roundTripMs <= LONGEST_ROUND_TRIP_MS ? roundTripMs : 0;
     this.shared = shared;
+    // A device that sets a timer at CONNACK shows its period with its first message.
+    if (this.roundTripMs > JITTER_MS) this.period.add(this.roundTripMs, false);
   }
 
   /** A message has arrived while `unanswered` earlier ones are unacknowledged. Returns its Hold.delayMs. */
@@ -142,6 +146,8 @@ export class AckDelay {
     const idleMs = gapMs < 0.8 * roundTripMs ? gapMs : Math.max(0, gapMs - 1.2 * roundTripMs);
     if (window !== null) {
       window.messages++;
+      // A timer whose period is close to the round trip must not keep a window for good.
+      if (idleMs === 0 && unanswered === 0 && this.inFlight === 1) window.idleMs += Math.abs(gapMs - roundTripMs);
       // With room in its window it was not waiting, although Nagle's algorithm makes its messages follow our answers.
       window.idleMs += idleMs + (this.inFlight < commitAt(window) ? intervalMs - gapMs : 0);
     }
@@ -169,13 +175,15 @@ export class AckDelay {
 
   /** @param overlaps earlier messages are still unacknowledged */
   private charge(silentMs: number, gapMs: number, idleMs: number, overlaps: boolean): void {
-    const { lead, inFlight, roundTripMs } = this;
+    const { lead, longest, inFlight, roundTripMs } = this;
+    if (this.chargedMs === 0) longest.silentMs = 0;
     // A publisher that waits would be later than its period by the silence, and come a round trip after the answer.
     const toleranceMs = Math.min(silentMs, gapMs, Math.abs(gapMs - roundTripMs)) / 4;
     const periodic = this.period.kept && (overlaps || gapMs > DOUBTS.reactionMs) && this.shared?.trusting === true;
     const trusted = periodic || inFlight < this.leastWindow;
     const onTime = trusted || Math.abs(silentMs + gapMs - this.periodMs) < toleranceMs;
-    const full = !trusted && inFlight >= this.mostInFlight && silentMs > Math.max(gapMs, 1.25 * lead.intervalMs);
+    const atMost = inFlight > 1 && inFlight >= this.mostInFlight;
+    const full = !trusted && atMost && silentMs > Math.max(gapMs, 1.25 * lead.intervalMs);
     const fullAgain = full && this.refill > 0;
     const streams = !full && silentMs <= 2 * lead.intervalMs && (overlaps || idleMs > 0);
     // A stream that turns into a burst has more and more in flight.
@@ -187,9 +195,15 @@ export class AckDelay {
     // A delay that is too short to fill the window again would make a publisher that has stopped look like a stream.
     const stopped = !onTime && inFlight > 1 && (fullAgain || silentMs > 4 * Math.max(lead.intervalMs, idleMs));
     const neededMs = stopped ? (inFlight + 1) * lead.intervalMs : 0;
+    // What passes for the round trip of a device that sends singly may be the period of a timer set at CONNACK.
+    const single = this.mostInFlight === 1;
+    if (!single || silentMs >= longest.silentMs) {
+      const marginMs = Math.max(single && gapMs >= 5 * JITTER_MS ? 0 : JITTER_MS, 0.75 * silentMs);
+      longest.silentMs = silentMs;
+      longest.noFasterMs = (single ? gapMs : Math.max(gapMs, roundTripMs)) + marginMs;
+    }
     if (this.chargedMs + neededMs < 0.9 * this.parts.journal.ackDelayMs) return;
-    const noFasterMs = Math.max(gapMs, roundTripMs) + Math.max(JITTER_MS, 0.75 * silentMs);
-    this.setWindow(newWindow(streams ? 2 * inFlight : inFlight, noFasterMs));
+    this.setWindow(newWindow(streams ? 2 * inFlight : inFlight, longest.noFasterMs));
   }
 
   private setWindow(window: PublisherWindow | null): void {

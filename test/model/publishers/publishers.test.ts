@@ -91,6 +91,27 @@ describe('commits a second', () => {
   });
 
   test.each([
+    { site: AWAY, periodMs: 490, most: 4.5 },
+    { site: AWAY, periodMs: 1000, most: 4.5 },
+    { site: ONLINE, periodMs: 300, most: 0.5 },
+    { site: ONLINE, periodMs: 490, most: 0.5 },
+  ])('are at most $most for 300 devices that set a timer of $periodMs ms at CONNACK', async (fleet) => {
+    const { site, periodMs, most } = fleet;
+    const random = new Random(1);
+    const rate = await Plant.with(site, (plant) => {
+      const run = async (clientId: string): Promise<void> => {
+        await sleep(plant.clock, random.below(periodMs));
+        const device = await plant.connect(clientId, 1);
+        await sleep(plant.clock, periodMs + random.below(40));
+        await device.send({ count: 200, window: 1000, everyMs: () => periodMs });
+      };
+      for (let i = 0; i < 300; i++) void run(`device ${i}`);
+      return plant.commitRate(10_000, 20_000);
+    });
+    expect(rate).toBeLessThanOrEqual(most);
+  });
+
+  test.each([
     { stored: false, most: 4 },
     { stored: true, most: 10 },
   ])('are at most $most for 20 devices a second that publish and leave (stored: $stored)', async ({ stored, most }) => {
