@@ -42,10 +42,10 @@ async function start(maxSize: string) {
   };
 }
 
-function queueJobs(device: MqttClient, count: number, bytes: number): Promise<unknown> {
-  return Promise.all(
-    Array.from({ length: count }, () => device.publishAsync('sensor/a', 'x'.repeat(bytes), { qos: 1 })),
-  );
+/** Sends 500 at a time. mqtt.js ignores Receive Maximum, and is disconnected if it gets ahead of the commits. */
+async function queueJobs(device: MqttClient, count: number, bytes: number): Promise<void> {
+  const publish = (): Promise<unknown> => device.publishAsync('sensor/a', 'x'.repeat(bytes), { qos: 1 });
+  for (let left = count; left > 0; left -= 500) await Promise.all(Array.from({ length: Math.min(500, left) }, publish));
 }
 
 test('a stored subscriber that is away gets all results', async () => {
