@@ -11,7 +11,8 @@
 //    trip, or it keeps sending as it did before any acknowledgement was delayed.
 // 5. When the allowance is used up, the number of unacknowledged messages is taken for the publisher's window. From
 //    then on the commit starts before the window is full, which for a window of one means at once. This ends when the
-//    publisher pauses, or turns out to be no faster for it.
+//    publisher pauses, or turns out to be no faster for it. If it has just had more in flight, it may only have had a
+//    lull, and this also ends when its next messages follow their acknowledgements irregularly.
 // 6. Nothing is known about a new connection. Its first messages, and the CONNACK of a stored session, get their
 //    commits at once from a small budget. Beyond the budget, all new connections together count as one publisher.
 // 7. Jitter makes a device that reports on a timer look as if it waited now and then, and in a fleet one always does.
@@ -66,6 +67,8 @@ export class AckDelay {
   /** A silence with this many in flight suggests a full window. The messages that refill it restore nothing. */
   private mostInFlight = 1;
   private refill = 0;
+  /** The most in flight, lowered whenever the allowance is used up. */
+  private latelyInFlight = 0;
   /** When the latest message arrived, how many were unacknowledged with it, and whether `shared` chose its delay. */
   private heardMs = 0;
   private inFlight = 0;
@@ -106,6 +109,7 @@ export class AckDelay {
     this.answeredMs = -1;
     this.inFlight = unanswered + 1;
     this.mostInFlight = Math.max(this.mostInFlight, this.inFlight);
+    this.latelyInFlight = Math.max(this.latelyInFlight, this.inFlight);
     const { window, shared } = this;
     const isNew = this.count <= FIRST_MESSAGES && Number.isFinite(this.firstWindowLeftMs);
     // Even with a long ack_delay, a device that reports now and then has its answer well before its next report.
@@ -158,7 +162,8 @@ export class AckDelay {
       this.shared?.doubted();
     }
     const paused = unanswered === 0 && idleMs > 0 && gapMs >= PAUSE_MS;
-    const ended = window !== null && (gapMs >= window.noFasterMs || window.idleMs >= WINDOW_LASTS_MS);
+    const erratic = window !== null && idleMs > 0 && deviationMs(window, gapMs) > JITTER_MS + roundTripMs / 2;
+    const ended = window !== null && (erratic || gapMs >= window.noFasterMs || window.idleMs >= WINDOW_LASTS_MS);
     this.firstWindowLeftMs -= intervalMs;
     const restored = paused || ended || this.firstWindowLeftMs <= 0;
     if (restored) this.setWindow(null);
@@ -203,7 +208,10 @@ export class AckDelay {
       longest.noFasterMs = (single ? gapMs : Math.max(gapMs, roundTripMs)) + marginMs;
     }
     if (this.chargedMs + neededMs < 0.9 * this.parts.journal.ackDelayMs) return;
-    this.setWindow(newWindow(streams ? 2 * inFlight : inFlight, longest.noFasterMs));
+    const size = streams ? 2 * inFlight : inFlight;
+    this.setWindow(newWindow(size, longest.noFasterMs, size < this.latelyInFlight ? gapMs : null));
+    // Two lulls can follow each other. A third window in a row is believed.
+    this.latelyInFlight = Math.min(this.latelyInFlight - 1, size + 1);
   }
 
   private setWindow(window: PublisherWindow | null): void {
@@ -219,13 +227,20 @@ interface PublisherWindow {
   readonly size: number;
   /** A gap this long after an acknowledgement shows that the publisher is no faster than it was with delays. */
   readonly noFasterMs: number;
+  /** If it has lately had more than `size` in flight: its gap after an acknowledgement, which one that waits keeps. */
+  readonly doubtfulGapMs: number | null;
   /** Its messages so far, and the time between them that it did not spend waiting for us. */
   messages: number;
   idleMs: number;
 }
 
-function newWindow(size: number, noFasterMs: number): PublisherWindow {
-  return { size, noFasterMs, messages: 0, idleMs: 0 };
+function newWindow(size: number, noFasterMs: number, doubtfulGapMs: number | null = null): PublisherWindow {
+  return { size, noFasterMs, doubtfulGapMs, messages: 0, idleMs: 0 };
+}
+
+/** Only the first messages count, so that a hiccup in a long burst does not cost another ack_delay. */
+function deviationMs({ doubtfulGapMs, messages }: PublisherWindow, gapMs: number): number {
+  return doubtfulGapMs !== null && messages <= FIRST_MESSAGES ? Math.abs(gapMs - doubtfulGapMs) : 0;
 }
 
 /** The unacknowledged messages at which a commit starts. The rest of the window keeps the publisher going meanwhile. */

@@ -72,6 +72,19 @@ describe('commits a second', () => {
     expect(rate).toBeLessThanOrEqual(most);
   });
 
+  test('are at most 4.5 for a bridge, whatever lulls the timers of its 100 devices leave', async () => {
+    for (let seed = 1; seed <= 15; seed++) {
+      const random = new Random(seed);
+      const moments = Array.from({ length: 100 }, () => random.below(5000)).sort((a, b) => a - b);
+      const everyMs = (n: number): number => (5000 + moments[(n + 1) % 100] - moments[n % 100]) % 5000;
+      const rate = await Plant.with(AWAY, async (plant) => {
+        void (await plant.connect('bridge', 1)).send({ count: 1e6, window: 20, everyMs });
+        return plant.commitRate(10_000, 30_000);
+      });
+      expect(rate, `seed ${seed}`).toBeLessThanOrEqual(4.5);
+    }
+  });
+
   test.each([
     { site: ONLINE, periodMs: 250, most: 0.5 },
     { site: ONLINE, periodMs: 500, most: 0.5 },
