@@ -262,11 +262,11 @@ export class Dispatcher implements QueueConsumer {
 
   /** Whether the paced sources must wait now, so that the cursor looks for the messages of others. */
   private skipsPaced(untried: Entry): boolean {
-    const { pacer, target } = this;
-    if (!pacer.partial || this.deliveries.strict || target.joins?.(untried, Number.POSITIVE_INFINITY) === true)
-      return false;
-    const [oldest] = this.deliveries.deferred.undecided;
-    return this.wakeUp.waitsUntil(pacer.nextMs) || (oldest !== undefined && this.deliveries.isBehind(oldest));
+    const { pacer, target, deliveries } = this;
+    if (!pacer.partial || deliveries.strict || target.joins?.(untried, Number.POSITIVE_INFINITY) === true) return false;
+    const [oldest] = deliveries.deferred.undecided;
+    const blocked = deliveries.congested || (oldest !== undefined && deliveries.isBehind(oldest));
+    return this.wakeUp.waitsUntil(pacer.nextMs) || blocked;
   }
 
   /** Defers the entry at the cursor without an attempt. */

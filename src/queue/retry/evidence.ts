@@ -99,7 +99,7 @@ export class Evidence {
     // The end of an outage is only a weak sign of a receiver that fails by chance.
     const untilMs = latest.atMs + (history.step > this.resumedStep ? FLAKY_MS : SELECTIVE_MS);
     // Every strike that has proved wrong prolongs the doubt.
-    const earlierMs = (this.flakyUntilMs.get(failure) ?? 0) + (history.strikes > 0 ? SELECTIVE_MS : 0);
+    const earlierMs = (this.flakyUntilMs.get(failure) ?? 0) + (history.strikes > 0 ? FLAKY_MS : 0);
     this.flakyUntilMs.set(failure, Math.min(latest.atMs + WARY_MS, Math.max(untilMs, earlierMs)));
   }
 

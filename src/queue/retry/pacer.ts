@@ -39,7 +39,12 @@ export class RequestPacer {
   private sentStep = 0;
   private readonly sources = new Set<string>();
 
+  /** True from a refusal until forgetSources() finds that no limit is left. */
   get active(): boolean {
+    return this.sources.size > 0;
+  }
+
+  private get limited(): boolean {
     return this.intervalMs > 0 || this.spent > 0 || this.busy !== null;
   }
 
@@ -61,8 +66,10 @@ export class RequestPacer {
     this.sentStep = step;
     // A rate that goes unused is forgotten, or several short outages would add up to a low one.
     if (this.busy === null && nowMs - this.nextMs > RETRY.mostMs) this.intervalMs /= 2;
+    // Other sources keep the breaker closed, and the retries must not all go at once while no rate is known.
+    const overBudget = this.partial && this.busy !== null && this.spent >= BUDGET.size;
     // Timers fire late, which must not lower the rate.
-    this.nextMs = Math.max(this.nextMs, nowMs - RETRY.leastMs) + this.intervalMs;
+    this.nextMs = Math.max(this.nextMs, nowMs - RETRY.leastMs) + (this.intervalMs || (overBudget ? STEP_MS : 0));
   }
 
   /** The last request asked for no answer. It could not be refused, so it takes no turn. */
@@ -72,7 +79,7 @@ export class RequestPacer {
 
   /** No message waits for a retry, so none can be overtaken if its source is no longer paced. */
   forgetSources(): void {
-    if (!this.active) this.sources.clear();
+    if (!this.limited) this.sources.clear();
   }
 
   /** The last refusals were about one message, and say nothing about the rate. */
@@ -83,9 +90,9 @@ export class RequestPacer {
 
   refused(nowMs: number, step: number, sources: readonly string[]): void {
     // The requests of a source that was not paced were not measured either.
-    if (!this.active || (this.busy === null && !this.covers(sources[0]))) this.beginCycle(nowMs, 0, false);
+    if (!this.limited || (this.busy === null && !this.covers(sources[0]))) this.beginCycle(nowMs, 0, false);
     this.spent = Math.min(BUDGET.size, this.spent + 1);
-    for (const source of sources) if (this.partial) this.sources.add(source);
+    for (const source of sources) if (this.sources.size <= FEW_SOURCES) this.sources.add(source);
     this.busy ??= { sinceMs: nowMs, step, refusals: 0 };
     // A refusal by chance needs no long wait, and a long wait would lower the rate.
     const quick = ++this.busy.refusals <= CHANCE.requests && this.cycle.measured && this.cycle.count < CHANCE.requests;
@@ -106,6 +113,7 @@ export class RequestPacer {
     if (busy === null) this.speedUp(step);
     else if (inBudget) this.beginCycle(nowMs, 0, false);
     else if (step >= busy.step) this.slowDown(nowMs, nowMs - busy.sinceMs, busy.refusals);
+    if (!this.limited) this.nextMs = 0;
   }
 
   /** The receiver takes requests again, after `refusals` in `waitedMs`. */

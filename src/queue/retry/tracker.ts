@@ -41,6 +41,11 @@ export class DeliveryTracker {
     return this.bytes.deferred + this.deferred.shelvedRuns > 0;
   }
 
+  /** Whether the messages that wait for their keys take memory that the cursor needs for reading ahead. */
+  get congested(): boolean {
+    return this.bytes.behind > DEFERRED_BYTES;
+  }
+
   /** Whether more than `count` messages are untried, in flight, or have failed without a strike. */
   hasBacklog(count: number): boolean {
     const { queue, deferred } = this;

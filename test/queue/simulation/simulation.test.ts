@@ -113,6 +113,22 @@ test.each([
   }),
 );
 
+test.each([
+  ['webhook', 429, 30_000, 1, 'bucket'],
+  ['mqtt', 0x97, 300, 60, 'second'],
+] as const)(
+  '%s: a backlog with a quota of its own does not hold up live messages',
+  (kind, code, count, roundTripMs, limiter) =>
+    holds({
+      ...{ kind, roundTripMs, graceMs: 600_000 },
+      streams: [{ topic: 'limited', count, bytes: 1000 }, steady('t', 14, 400)],
+      troubles: [
+        { by: 'quota', topic: 'limited', perSecond: Math.max(100, count / 100), limiter, fault: 'refuses', code },
+      ],
+      most: { liveDelayMs: 5000, sendsPerGood: 2 },
+    }),
+);
+
 const first = Number(process.env.SEED ?? 1);
 const seeds = Array.from({ length: RUNS }, (_, i) => first + i).filter((seed) => !drawTrial(seed).large);
 test.each(seeds)('the scenario of seed %i keeps its bounds', async (seed) => {
