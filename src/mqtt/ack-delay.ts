@@ -64,6 +64,8 @@ export class AckDelay {
   private readonly shared: SharedAckDelay | null;
   private count = 0;
   private chargedMs = 0;
+  /** How many were in flight in the latest charged silence, and how much more often that has changed than stayed. */
+  private readonly stops = { inFlight: 0, changes: 0 };
   /** A silence with this many in flight suggests a full window. The messages that refill it restore nothing. */
   private mostInFlight = 1;
   private refill = 0;
@@ -121,7 +123,7 @@ export class AckDelay {
     else if (shared !== null && this.isShared) this.delayMs = Math.min(allowanceMs, shared.delayMs);
     else {
       // The acknowledgement must be back before the window is full.
-      const delayMs = Math.min(allowanceMs, Math.max(0, untilFullMs(window, this.inFlight) - this.roundTripMs));
+      const delayMs = Math.min(allowanceMs, Math.max(0, untilFullMs(window, this.inFlight) - window.roundTripMs));
       if (delayMs === 0 && this.delayMs > 0 && unanswered > 0) this.parts.journal.hurry();
       this.delayMs = delayMs;
     }
@@ -153,7 +155,8 @@ export class AckDelay {
       // A timer whose period is close to the round trip must not keep a window for good.
       if (idleMs === 0 && unanswered === 0 && this.inFlight === 1) window.idleMs += Math.abs(gapMs - roundTripMs);
       // With room in its window it was not waiting, although Nagle's algorithm makes its messages follow our answers.
-      window.idleMs += idleMs + (this.inFlight < commitAt(window) ? intervalMs - gapMs : 0);
+      const hadRoom = this.inFlight < commitAt(window);
+      window.idleMs += hadRoom ? intervalMs - Math.min(gapMs - idleMs, 1.2 * window.roundTripMs) : idleMs;
     }
     this.period.add(intervalMs, this.delayMs > 0);
     const cutShort = window === null ? this.chargedMs > 0 : idleMs > 0 && !Number.isFinite(this.firstWindowLeftMs);
@@ -180,8 +183,10 @@ export class AckDelay {
 
   /** @param overlaps earlier messages are still unacknowledged */
   private charge(silentMs: number, gapMs: number, idleMs: number, overlaps: boolean): void {
-    const { lead, longest, inFlight, roundTripMs } = this;
-    if (this.chargedMs === 0) longest.silentMs = 0;
+    const { lead, longest, stops, inFlight, roundTripMs } = this;
+    if (this.chargedMs === 0) longest.silentMs = stops.changes = 0;
+    else stops.changes += inFlight === stops.inFlight ? -1 : 1;
+    stops.inFlight = inFlight;
     // A publisher that waits would be later than its period by the silence, and come a round trip after the answer.
     const toleranceMs = Math.min(silentMs, gapMs, Math.abs(gapMs - roundTripMs)) / 4;
     const periodic = this.period.kept && (overlaps || gapMs > DOUBTS.reactionMs) && this.shared?.trusting === true;
@@ -208,8 +213,17 @@ export class AckDelay {
       longest.noFasterMs = (single ? gapMs : Math.max(gapMs, roundTripMs)) + marginMs;
     }
     if (this.chargedMs + neededMs < 0.9 * this.parts.journal.ackDelayMs) return;
+    // Nagle's algorithm also stops a publisher until it is answered, but at a different number each time.
+    if (this.window !== null && inFlight < this.window.size && stops.changes > 1) {
+      this.chargedMs = 0;
+      return;
+    }
     const size = streams ? 2 * inFlight : inFlight;
-    this.setWindow(newWindow(size, longest.noFasterMs, size < this.latelyInFlight ? gapMs : null));
+    this.setWindow({
+      ...newWindow(size, longest.noFasterMs),
+      doubtfulGapMs: size < this.latelyInFlight ? gapMs : null,
+      roundTripMs: overlaps ? roundTripMs : Math.min(roundTripMs, gapMs),
+    });
     // Two lulls can follow each other. A third window in a row is believed.
     this.latelyInFlight = Math.min(this.latelyInFlight - 1, size + 1);
   }
@@ -229,13 +243,15 @@ interface PublisherWindow {
   readonly noFasterMs: number;
   /** If it has lately had more than `size` in flight: its gap after an acknowledgement, which one that waits keeps. */
   readonly doubtfulGapMs: number | null;
+  /** Measured again at the full window, since the time after CONNACK includes any wait for something to send. */
+  readonly roundTripMs: number;
   /** Its messages so far, and the time between them that it did not spend waiting for us. */
   messages: number;
   idleMs: number;
 }
 
-function newWindow(size: number, noFasterMs: number, doubtfulGapMs: number | null = null): PublisherWindow {
-  return { size, noFasterMs, doubtfulGapMs, messages: 0, idleMs: 0 };
+function newWindow(size: number, noFasterMs: number): PublisherWindow {
+  return { size, noFasterMs, doubtfulGapMs: null, roundTripMs: 0, messages: 0, idleMs: 0 };
 }
 
 /** Only the first messages count, so that a hiccup in a long burst does not cost another ack_delay. */

@@ -1,7 +1,7 @@
 // Publishers of every habit against a broker with the real journal, on the fake clock. A commit takes no time here, so
 // whatever a publisher loses is lost to ack_delay.
 import { setImmediate as turn } from 'node:timers/promises';
-import { sleep } from '../../../src/base/clock.ts';
+import { sleep, type Timer } from '../../../src/base/clock.ts';
 import { PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL } from '../../../src/mqtt/packet-type.ts';
 import { Room, type RoomClient, type RoomOptions } from '../../broker/room.ts';
 import { FakeClock } from '../../harness/clock.ts';
@@ -89,9 +89,13 @@ export class Plant {
 /** Its whole round trip lies on the way back, which makes no difference to the broker. */
 export class Publisher {
   readonly client: RoomClient;
+  /** After a segment it holds its messages back until an answer comes, or TCP's delayed ACK after 40 ms. */
+  nagle = false;
   private readonly clock: FakeClock;
   private readonly qos: 1 | 2;
   private inFlight = 0;
+  private unsent = 0;
+  private delayedAck: Timer | null = null;
   private wake = (): void => {};
 
   constructor(client: RoomClient, clock: FakeClock, roundTripMs: number, qos: 1 | 2) {
@@ -110,10 +114,17 @@ export class Publisher {
       await this.below(window);
       if (thinkMs > 0) await sleep(clock, thinkMs);
       this.inFlight++;
-      this.client.publish('t', 'reading', this.qos);
+      this.unsent++;
+      if (this.delayedAck === null) this.flush();
     }
     await this.below(1);
     return clock.mono() - startMs;
+  }
+
+  private flush(): void {
+    this.delayedAck?.cancel();
+    this.delayedAck = this.nagle && this.unsent > 0 ? this.clock.after(40, () => this.flush()) : null;
+    for (; this.unsent > 0; this.unsent--) this.client.publish('t', 'reading', this.qos);
   }
 
   private async below(count: number): Promise<void> {
@@ -125,7 +136,9 @@ export class Publisher {
     for (let came = await client.next(); came !== null; came = await client.next()) {
       if (came.type !== PUBACK && came.type !== PUBREC && came.type !== PUBCOMP) continue;
       const { type, packetId } = came;
+      const { delayedAck } = this;
       clock.after(roundTripMs, () => {
+        if (delayedAck === this.delayedAck) this.flush();
         if (type === PUBREC) client.ack(PUBREL, packetId);
         else this.inFlight--;
         this.wake();

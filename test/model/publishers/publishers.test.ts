@@ -85,6 +85,17 @@ describe('commits a second', () => {
     }
   });
 
+  test.each([1, 35, 500])("are at most 25 for a bridge under Nagle's algorithm that starts after %i ms", async (ms) => {
+    const rate = await Plant.with(AWAY, async (plant) => {
+      const bridge = await plant.connect('bridge', 1);
+      bridge.nagle = true;
+      await sleep(plant.clock, ms);
+      void bridge.send({ count: 1e6, window: 20, everyMs: poisson(ms, 5) });
+      return plant.commitRate(5000, 40_000);
+    });
+    expect(rate).toBeLessThanOrEqual(25);
+  });
+
   test.each([
     { site: ONLINE, periodMs: 250, most: 0.5 },
     { site: ONLINE, periodMs: 500, most: 0.5 },
