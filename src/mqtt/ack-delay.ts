@@ -64,8 +64,8 @@ export class AckDelay {
   private readonly shared: SharedAckDelay | null;
   private count = 0;
   private chargedMs = 0;
-  /** How many were in flight in the latest charged silence, and how much more often that has changed than stayed. */
-  private readonly stops = { inFlight: 0, changes: 0 };
+  /** The number in flight in the charged silences: the latest, the most, and its changes less its repeats. */
+  private readonly stops = { inFlight: 0, most: 0, changes: 0 };
   /** A silence with this many in flight suggests a full window. The messages that refill it restore nothing. */
   private mostInFlight = 1;
   private refill = 0;
@@ -152,6 +152,8 @@ export class AckDelay {
     const idleMs = gapMs < 0.8 * roundTripMs ? gapMs : Math.max(0, gapMs - 1.2 * roundTripMs);
     if (window !== null) {
       window.messages++;
+      // More in flight proves that the last silence did not show the window.
+      if (unanswered >= window.size) window.size = window.fallbackSize;
       // A timer whose period is close to the round trip must not keep a window for good.
       if (idleMs === 0 && unanswered === 0 && this.inFlight === 1) window.idleMs += Math.abs(gapMs - roundTripMs);
       // With room in its window it was not waiting, although Nagle's algorithm makes its messages follow our answers.
@@ -184,9 +186,10 @@ export class AckDelay {
   /** @param overlaps earlier messages are still unacknowledged */
   private charge(silentMs: number, gapMs: number, idleMs: number, overlaps: boolean): void {
     const { lead, longest, stops, inFlight, roundTripMs } = this;
-    if (this.chargedMs === 0) longest.silentMs = stops.changes = 0;
+    if (this.chargedMs === 0) longest.silentMs = stops.changes = stops.most = 0;
     else stops.changes += inFlight === stops.inFlight ? -1 : 1;
     stops.inFlight = inFlight;
+    stops.most = Math.max(stops.most, inFlight);
     // A publisher that waits would be later than its period by the silence, and come a round trip after the answer.
     const toleranceMs = Math.min(silentMs, gapMs, Math.abs(gapMs - roundTripMs)) / 4;
     const periodic = this.period.kept && (overlaps || gapMs > DOUBTS.reactionMs) && this.shared?.trusting === true;
@@ -221,6 +224,8 @@ export class AckDelay {
     const size = streams ? 2 * inFlight : inFlight;
     this.setWindow({
       ...newWindow(size, longest.noFasterMs),
+      // On a long line, a part of the window is under way, and the number in flight varies.
+      fallbackSize: gapMs < JITTER_MS && stops.most > FIRST_MESSAGES ? Math.max(size, stops.most) : size,
       doubtfulGapMs: size < this.latelyInFlight ? gapMs : null,
       roundTripMs: overlaps ? roundTripMs : Math.min(roundTripMs, gapMs),
     });
@@ -238,7 +243,9 @@ export class AckDelay {
 /** What is known about a publisher that has used up its allowance. */
 interface PublisherWindow {
   /** The unacknowledged messages at which it stops sending. */
-  readonly size: number;
+  size: number;
+  /** What `size` becomes if the publisher exceeds it. */
+  readonly fallbackSize: number;
   /** A gap this long after an acknowledgement shows that the publisher is no faster than it was with delays. */
   readonly noFasterMs: number;
   /** If it has lately had more than `size` in flight: its gap after an acknowledgement, which one that waits keeps. */
@@ -251,7 +258,7 @@ interface PublisherWindow {
 }
 
 function newWindow(size: number, noFasterMs: number): PublisherWindow {
-  return { size, noFasterMs, doubtfulGapMs: null, roundTripMs: 0, messages: 0, idleMs: 0 };
+  return { size, fallbackSize: size, noFasterMs, doubtfulGapMs: null, roundTripMs: 0, messages: 0, idleMs: 0 };
 }
 
 /** Only the first messages count, so that a hiccup in a long burst does not cost another ack_delay. */
