@@ -79,8 +79,8 @@ const LOADS: readonly Load[] = [
   ...atBothRates('devices that publish and leave', [3, 3], { habit: 'visits' }),
   ...atBothRates('the same with stored sessions and wills', [15, 25], { habit: 'stored visits' }),
   ...atBothRates('with a recording', [4, 13], { settings: 'record.topics = ["plant/#"]' }),
-  // One commit for each message, of about 15 KB.
-  ...atBothRates('a poller that waits', [25, 260], { habit: 'waits' }),
+  // One commit for each message, of 14 to 16 KB. Only `delay_acks` can lower that; the bound catches a second commit.
+  ...atBothRates('a poller that waits', [25, 300], { habit: 'waits' }),
   ...atBothRates('a poller that waits, `delay_acks = always`', [1, 1], {
     habit: 'waits',
     settings: 'listeners.tcp.delay_acks = always',
