@@ -47,6 +47,8 @@ interface Verdict {
 
 /** A load that looks slower is measured for up to this many times the rounds; all of them count. */
 const MOST_BATCHES = 4;
+/** A process compiles its hot path again when the load changes, which would hide a part of a difference. */
+const WARM_UP_SECONDS = 0.5;
 
 /** Medians of the ratios within each round, because the machine's speed drifts between rounds. */
 function compare(now: readonly Sample[], before: readonly Sample[]): Verdict {
@@ -60,15 +62,21 @@ function isSlower({ rate, cost }: Verdict, least: number): boolean {
   return Math.max(rate, cost) < least;
 }
 
+/**
+ * Each round of a batch has its own pair of processes. Two processes of one build can differ by a fifth for as long as
+ * they run, which more rounds on the same pair would only confirm.
+ */
 async function rounds(
-  servers: readonly Server[],
+  pairs: readonly Server[][],
   scenario: Scenario,
-  count: number,
   seconds: number,
   least: number,
 ): Promise<Verdict> {
-  const samples: Sample[][] = servers.map(() => []);
+  const count = pairs.length;
+  const samples: Sample[][] = [[], []];
   for (let round = 1; ; round++) {
+    const servers = pairs[round % count];
+    if (round <= count) await Promise.all(servers.map((server) => measure(server, scenario, WARM_UP_SECONDS)));
     // Alternate the order: the second run gets warmer caches and a busier machine.
     for (const n of round % 2 === 1 ? [0, 1] : [1, 0]) samples[n].push(await measure(servers[n], scenario, seconds));
     if (round % count !== 0) continue;
@@ -122,19 +130,21 @@ async function main(): Promise<void> {
       return found;
     });
   const older = checkout(commit);
-  const servers: Server[] = [];
+  const pairs: Server[][] = Array.from({ length: Number(values.rounds) }, () => []);
   const slower: string[] = [];
   try {
-    for (const folder of [root, older.folder]) {
-      const server = await Server.gateway(folder, []);
-      servers.push(server);
-      await server.start();
+    for (const pair of pairs) {
+      for (const folder of [root, older.folder]) {
+        const server = await Server.gateway(folder, []);
+        pair.push(server);
+        await server.start();
+      }
     }
     console.log(
       `${'load'.padEnd(10)} throughput  processor time  rounds   (ratios to ${commit}; above 1 = better now)`,
     );
     for (const scenario of scenarios) {
-      const verdict = await rounds(servers, scenario, Number(values.rounds), Number(values.seconds), least);
+      const verdict = await rounds(pairs, scenario, Number(values.seconds), least);
       const bad = isSlower(verdict, least) || verdict.wrong > 0;
       if (bad) slower.push(scenario.name);
       const lost = verdict.wrong > 0 ? `  ${verdict.wrong} lost or out of order` : '';
@@ -158,7 +168,7 @@ async function main(): Promise<void> {
       console.log(`${load.name.padEnd(14)} ${text}${bad ? '   WORSE' : ''}`);
     }
   } finally {
-    for (const server of servers.reverse()) await server.stop();
+    for (const server of pairs.flat()) await server.stop();
     older.remove();
   }
   if (slower.length > 0) {
