@@ -71,6 +71,18 @@ test.each([
   for (let seed = 1; seed <= 20; seed++) expect((await judge(trial, seed)).breaches, `seed ${seed}`).toEqual([]);
 });
 
+test('an overloaded remote makes no dead letter when its recoveries lie far apart', async () => {
+  const trial: Trial = {
+    ...{ kind: 'mqtt', roundTripMs: 60, settings: { session: false }, graceMs: 1_200_000, most: {} },
+    streams: [
+      { topic: 't', count: 300, topics: 1 },
+      { ...steady('t', 1000, 20), fromMs: 599 },
+    ],
+    troubles: [{ by: 'time', fromMs: 0, forMs: 60_000, sparedPercent: 5, fault: 'refuses', code: 0x87 }],
+  };
+  for (let seed = 1; seed <= 20; seed++) expect((await judge(trial, seed)).breaches, `seed ${seed}`).toEqual([]);
+});
+
 test.each([5000, 300_000])('an alarm that meets a busy remote after %i ms of refused traffic is retried', (fromMs) =>
   holds({
     kind: 'mqtt',
