@@ -11,6 +11,8 @@ const WORDS: ReadonlyMap<string, string> = new Map([
   ['ELOOP', 'too many levels of symbolic links'],
   ['ENOSPC', 'the disk is full'],
   ['EROFS', 'the file system is read-only'],
+  ['EBADMSG', 'the file system is damaged'],
+  ['EUCLEAN', 'the file system is damaged'],
   ['ECONNREFUSED', 'connection refused'],
   ['ECONNRESET', 'the connection was reset'],
   ['EPIPE', 'the other side has closed the connection'],
@@ -22,6 +24,12 @@ const WORDS: ReadonlyMap<string, string> = new Map([
   ['EAI_AGAIN', 'the name cannot be resolved now'],
 ]);
 
+/** How ext4 reports a wrong checksum (EBADMSG) and a damaged structure (EUCLEAN). Node.js has no names for them. */
+const DAMAGE: ReadonlyMap<string, string> = new Map([
+  ['Unknown system error -74', 'EBADMSG'],
+  ['Unknown system error -117', 'EUCLEAN'],
+]);
+
 /** Overrides for errors from listening on an address or socket file. */
 const LISTENING: ReadonlyMap<string, string> = new Map([
   ['EADDRINUSE', 'address already in use'],
@@ -29,11 +37,11 @@ const LISTENING: ReadonlyMap<string, string> = new Map([
   ['ENOENT', 'no such folder'],
 ]);
 
-export const DISK_ERRORS: readonly string[] = ['EROFS', 'ENOSPC', 'EDQUOT', 'EIO'];
+export const DISK_ERRORS: readonly string[] = ['EROFS', 'ENOSPC', 'EDQUOT', 'EIO', ...[...DAMAGE].flat()];
 
 function describe(error: unknown, special: ReadonlyMap<string, string> | null): string {
   const first: unknown = error instanceof AggregateError ? (error.errors[0] ?? error) : error;
-  const code = errorCode(first);
+  const code = DAMAGE.get(errorCode(first)) ?? errorCode(first);
   const words = special?.get(code) ?? WORDS.get(code);
   return words === undefined ? errorText(first) || code : `${words} (${code})`;
 }
@@ -48,7 +56,12 @@ export function systemErrorText(error: unknown): string {
   return describe(error, null);
 }
 
-/** Whether a file could not be written because of its disk, as opposed to its path or its permissions. */
+/** Whether the file system reports damage. The file then looks as if it did not exist. */
+export function isDamageError(error: unknown): boolean {
+  return [...DAMAGE].flat().includes(errorCode(error));
+}
+
+/** Whether a file could not be used because of its disk, as opposed to its path or its permissions. */
 export function isDiskError(error: unknown): boolean {
   return DISK_ERRORS.includes(errorCode(error));
 }

@@ -151,6 +151,37 @@ describe.skipIf(!canMount())('a disk that fails (needs root and loop devices)', 
     expect(readdirSync(data).join()).toContain('t.db.bad-');
   });
 
+  it.for([
+    ['data/t.db', 'checksum', '1', 'calc', 'EBADMSG'],
+    ['data/t.db-wal', 'links_count', '0', '1', 'EUCLEAN'],
+    ['data', 'checksum', '1', 'calc', 'EBADMSG'],
+  ])(
+    'serves with a damaged inode of %s, and has its store again after the repair',
+    async ([file, field, bad, good, code]) => {
+      const site = await begin();
+      site.leave('uplink');
+      expect(await burst(site, 'up', 50)).toEqual([0]);
+      await site.gateway.kill();
+      site.disk.setInode(file, field, bad);
+      site.away.clear();
+      await site.start();
+      await site.flows('up');
+      expect(await textOf(site, 'nodes')).toContain(`the file system is damaged (${code})`);
+      await site.gateway.stop();
+      site.disk.setInode(file, field, good);
+      await site.start();
+      await allArrive(site);
+    },
+  );
+
+  it.for(['run'])('serves with a damaged inode of the folder %s', async (file) => {
+    const site = await begin((folder) => `listeners.unix.path = "${folder}/run/mqtt.sock"`);
+    await site.gateway.kill();
+    site.disk.setInode(file, 'checksum', '1');
+    await site.start();
+    await site.flows('all');
+  });
+
   it('does not start with a store that it has no permission to write', async () => {
     const site = await begin();
     await site.gateway.kill();

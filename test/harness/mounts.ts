@@ -13,8 +13,10 @@ export class TestDisk {
   private readonly home = mkdtempSync(join(tmpdir(), 'disk-'));
   readonly folder = join(this.home, 'mounted');
 
+  private readonly image = join(this.home, 'image');
+
   constructor(megabytes = 96) {
-    const image = join(this.home, 'image');
+    const { image } = this;
     writeFileSync(image, '');
     truncateSync(image, megabytes << 20);
     mkdirSync(this.folder);
@@ -37,6 +39,15 @@ export class TestDisk {
   readOnly(): void {
     this.restore();
     execFileSync('mount', ['-o', 'remount,ro', this.folder]);
+  }
+
+  /** Sets a field of a file's inode, as debugfs names it. No file may be open. */
+  setInode(file: string, field: string, value: string): void {
+    execFileSync('umount', [this.folder]);
+    execFileSync('debugfs', ['-w', '-n', '-R', `set_inode_field ${file} ${field} ${value}`, this.image], {
+      stdio: 'ignore',
+    });
+    execFileSync('mount', ['-o', 'loop,nobarrier', this.image, this.folder]);
   }
 
   restore(): void {

@@ -68,6 +68,8 @@ export interface Space {
 export type FromWriter =
   | { readonly kind: 'opened'; readonly driver: string; readonly migratedFrom?: number }
   | { readonly kind: 'refused'; readonly text: string; readonly damaged: boolean; readonly full: boolean }
+  /** The store may be intact, but its disk does not let it be read. */
+  | { readonly kind: 'unreadable'; readonly text: string }
   | { readonly kind: 'pack'; readonly pack: Pack }
   | { readonly kind: 'loaded'; readonly steadyMs: number; readonly skipped: number }
   | { readonly kind: 'page'; readonly serial: number; readonly page: BlockPage }

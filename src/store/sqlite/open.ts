@@ -67,6 +67,8 @@ export class OpenError extends Error {
   }
 }
 
+class UnreadableError extends Error {}
+
 /** Opens a store; an older format is left as it is. Throws OpenError. */
 export function openStore(options: OpenOptions): OpenDatabase {
   const path = resolve(options.path);
@@ -92,18 +94,45 @@ export function diskFaultAt(path: string): string | null {
   }
 }
 
+/** Why the disk keeps a store from being read, after opening it has failed with `error`; null = it is not the disk. */
+export function readFaultAt(path: string, error: unknown): string | null {
+  if (error instanceof UnreadableError) return error.message;
+  for (const file of [path, `${path}-wal`]) {
+    try {
+      headerDamage(file);
+    } catch (cause) {
+      if (isDiskError(cause)) return `${file} cannot be read: ${systemErrorText(cause)}`;
+    }
+  }
+  return null;
+}
+
 /**
  * Reading a write-ahead log without a -shm file takes an exclusive lock, which a read-only file cannot give, so locks
  * are turned off. If there is no log, `immutable` keeps SQLite from creating one. Source: sqlite.org/uri.html.
  */
 function openForReading(path: string, options: OpenOptions, fault: string): OpenDatabase {
+  accessSync(path, constants.R_OK);
   checkFile(path);
   const way = existsSync(`${path}-wal`) ? 'vfs=unix-none' : 'immutable=1';
-  const db = openDatabase(`${pathToFileURL(path)}?mode=ro&${way}`, options.driver);
+  const db = openByUri(`${pathToFileURL(path)}?mode=ro&${way}`, [options.driver, 'libsql']);
+  if (db === null) throw new UnreadableError(`${fault}, and this version of Node.js cannot read ${path} there`);
   db.exec('PRAGMA locking_mode = EXCLUSIVE; PRAGMA cell_size_check = ON');
   const version = identify(db, path);
   if (version < FORMAT_VERSION) throw new OpenError(`${path} has to be migrated, but ${fault}`);
   return { db, pageBytes: number(db, 'page_size'), version, readOnly: fault };
+}
+
+/** node:sqlite takes no URI in Node.js 22.13, where libsql may be installed too. null = no driver can open it. */
+function openByUri(uri: string, drivers: readonly OpenOptions['driver'][]): Database | null {
+  for (const driver of drivers) {
+    try {
+      return openDatabase(uri, driver);
+    } catch (error) {
+      if (!(error instanceof SqliteError) || (error.code !== SQLITE_CANTOPEN && error.code !== 0)) throw error;
+    }
+  }
+  return null;
 }
 
 function openForWriting(path: string, options: OpenOptions): OpenDatabase {

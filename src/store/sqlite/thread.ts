@@ -18,8 +18,11 @@ export class WriterThread implements StoreWriter {
   /** null while there is no thread. */
   link: Link | null = null;
   private opening: Opening | null = null;
-  /** The file is damaged, and has to be set aside as soon as its disk allows that. */
-  private condemned = false;
+  /**
+   * Why the gateway runs without the file's contents. A damaged file is set aside as soon as its disk allows that. An
+   * unreadable one may be intact, so it is left alone until the next start.
+   */
+  private unloaded: 'damaged' | 'unreadable' | null = null;
   private options: JournalOptions;
   private readonly complain: Log;
   private readonly user: ThreadUser;
@@ -38,7 +41,7 @@ export class WriterThread implements StoreWriter {
     let found = (await this.open(true, false)) ?? (await this.open(true, this.options.onCorrupt === 'start'));
     const fault = found === null ? diskFaultAt(this.options.path) : null;
     if (fault !== null) {
-      this.condemned = true;
+      this.unloaded = 'damaged';
       this.user.message({ kind: 'unwritten', text: `${this.options.path} is damaged, and ${fault}` });
       return { restorer: new Restorer(), steadyMs: null };
     }
@@ -89,9 +92,10 @@ export class WriterThread implements StoreWriter {
   }
 
   start(load: boolean, salvage = false): void {
+    if (this.unloaded === 'unreadable') return;
     try {
-      if (this.condemned) this.replaceDamaged();
-      this.condemned = false;
+      if (this.unloaded === 'damaged') this.replaceDamaged();
+      this.unloaded = null;
     } catch {
       this.user.refused();
       return;
@@ -127,9 +131,22 @@ export class WriterThread implements StoreWriter {
       case 'refused':
         this.refused(message.text, message.damaged, message.full);
         return;
+      case 'unreadable':
+        this.unreadable(message.text);
+        return;
       default:
         this.user.message(message);
     }
+  }
+
+  private unreadable(text: string): void {
+    if (this.options.onCorrupt !== 'start') {
+      this.opening?.fail(new GatewayError('STORE-OPEN', `${text}, and on_corrupt is stop`));
+      return;
+    }
+    this.unloaded = 'unreadable';
+    this.user.message({ kind: 'unwritten', text: `${text}; restart the gateway when the disk is repaired` });
+    this.opening?.nothing();
   }
 
   private refused(text: string, damaged: boolean, full: boolean): void {

@@ -11,7 +11,7 @@ import { BackupSource, refuseBackup } from './backup-source.ts';
 import { Converter } from './convert.ts';
 import { rollBack, SQLITE_CORRUPT, SQLITE_FULL, SQLITE_IOERR, SqliteError } from './driver.ts';
 import { readNote, writeNote } from './note.ts';
-import { checkPages, diskFaultAt, type OpenDatabase, OpenError, openStore, refusal } from './open.ts';
+import { checkPages, diskFaultAt, type OpenDatabase, OpenError, openStore, readFaultAt, refusal } from './open.ts';
 import { Place } from './place.ts';
 import { readPacks, sweep } from './restore.ts';
 import { salvage } from './salvage.ts';
@@ -69,11 +69,18 @@ class Writer {
       this.send({ kind: 'space', space: this.keeper.space() });
       if (this.options.load) this.send({ kind: 'loaded', steadyMs, skipped: this.skipped });
     } catch (error) {
-      // Damage that quick_check does not see shows when the rows are read.
-      const { message, damaged, full } = refusal(resolve(this.options.path), error);
-      if (damaged && this.options.salvage) this.trySalvage();
-      this.send({ kind: 'refused', text: message, damaged, full });
+      this.send(this.unopened(error));
     }
+  }
+
+  private unopened(error: unknown): FromWriter {
+    const path = resolve(this.options.path);
+    const fault = this.options.load ? readFaultAt(path, error) : null;
+    if (fault !== null) return { kind: 'unreadable', text: fault };
+    // Damage that quick_check does not see shows when the rows are read.
+    const { message, damaged, full } = refusal(path, error);
+    if (damaged && this.options.salvage) this.trySalvage();
+    return { kind: 'refused', text: message, damaged, full };
   }
 
   /**
