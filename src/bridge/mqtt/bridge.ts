@@ -455,7 +455,8 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     const unexplained = kind === 'closed' && doubt?.certain !== true;
     const passing = unexplained || kind === 'abandoned' || (kind === 'version' && bridgeBit);
     const advice = unexplained ? willAdvice(connectPacket(options, this.clientId, 0, bridgeBit)) : '';
-    if (doubt !== null || isLockout(reasonCode) || (kind === 'version' && !bridgeBit)) reconnector.lockedOut();
+    const certain = doubt?.certain === true || isLockout(reasonCode) || (kind === 'version' && !bridgeBit);
+    if (certain || (doubt !== null && options.tls?.cert)) reconnector.lockedOut(certain);
     const text = unansweredText(end, options.protoVer, bridgeBit, doubt) + advice;
     this.failed(passing ? 'retrying' : 'error', text, kind, false);
   }

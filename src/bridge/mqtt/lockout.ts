@@ -37,14 +37,15 @@ export interface CertificateDoubt {
 /** What the client certificate has to do with a connection that ended for `reason` before CONNACK; null = nothing. */
 export function certificateDoubt(target: DialTarget | null, reason: string, nowMs: number): CertificateDoubt | null {
   const tls = target !== null && 'tls' in target ? target.tls : null;
-  if (!tls) return null;
+  if (!tls || tls.psk) return null;
   const certain = CERTIFICATE_ALERT.test(reason);
+  const perhaps = certain ? '' : 'perhaps ';
   if (tls.cert === null)
-    return certain ? { text: 'it requires a client certificate: set ssl.certfile and ssl.keyfile', certain } : null;
+    return { text: `${perhaps}it requires a client certificate: set ssl.certfile and ssl.keyfile`, certain };
   const name = `the client certificate ${isPemText(tls.cert) ? 'in ssl.certfile' : tls.cert}`;
   const invalidity = invalidityOf(tls.cert, nowMs);
   if (invalidity !== null) return { text: `${name} ${invalidity}`, certain: true };
-  return { text: `${certain ? '' : 'perhaps '}it does not accept ${name}`, certain };
+  return { text: `${perhaps}it does not accept ${name}`, certain };
 }
 
 function invalidityOf(cert: string, nowMs: number): string | null {

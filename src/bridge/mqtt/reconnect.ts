@@ -20,6 +20,8 @@ import type { MqttBridgeOptions, MqttParts } from './options.ts';
 /** A connection that ends sooner than this does not reset the backoff. */
 const STABLE_MS = 10_000;
 const LOCKOUT = { firstMs: 100, maxMs: 60_000, jitter: 0.2 } as const;
+/** A load balancer without a backend looks like a server that refuses a certificate, but rarely for this long. */
+const DOUBT_MS = 600_000;
 /** How often the TLS files are compared during a lockout. */
 const FILES_MS = 1000;
 
@@ -67,6 +69,8 @@ interface RemoteServer {
   readonly lockouts: Backoff;
   /** Monotonic time before which it is not dialled. */
   lockedUntilMs: number;
+  /** Since when every attempt has ended in what may be a refusal; null after a connection or an outage. */
+  doubtedSinceMs: number | null;
 }
 
 export class Reconnector {
@@ -97,6 +101,7 @@ export class Reconnector {
       bit: new BridgeBit(wantsBridgeBit(options)),
       lockouts: new Backoff({ ...LOCKOUT, random: parts.random }),
       lockedUntilMs: 0,
+      doubtedSinceMs: null,
     }));
     this.files = tlsFiles(options.tls ?? {});
     this.backoff = new Backoff({ firstMs: 100, maxMs: options.backoffMaxMs, jitter: 0.5, random: parts.random });
@@ -139,25 +144,35 @@ export class Reconnector {
 
   private undialled(target: DialTarget, error: unknown): void {
     if (!(error instanceof GatewayError) || error.code !== 'TRANSPORT-TLS') {
+      this.servers[this.index].doubtedSinceMs = null;
       this.events.undialled('retrying', errorText(error));
       return;
     }
     const doubt = certificateDoubt(target, errorCode(error.cause), this.parts.clock.now());
     const text = `${isUntrusted(error) ? 'tls_verify_failed: ' : ''}${errorText(error)}`;
-    this.lockedOut();
-    this.events.undialled('error', doubt?.certain === true ? `${text}; ${doubt.text}` : text);
+    const certain = doubt?.certain === true;
+    // Before TLS 1.3, this alert is how a server misses the client's certificate.
+    const likely = certain || errorCode(error.cause).endsWith('ALERT_HANDSHAKE_FAILURE');
+    this.lockedOut(certain || isUntrusted(error));
+    this.events.undialled('error', doubt !== null && likely ? `${text}; ${doubt.text}` : text);
   }
 
-  /** The current server has refused the bridge in a way that needs a person. Call before again(). */
-  lockedOut(): void {
+  /**
+   * The current server has refused the bridge in a way that needs a person. Call before again().
+   * @param certain false if an outage could look the same
+   */
+  lockedOut(certain: boolean): void {
     const server = this.servers[this.index];
-    server.lockedUntilMs = this.parts.clock.mono() + server.lockouts.next();
+    const nowMs = this.parts.clock.mono();
+    server.doubtedSinceMs ??= nowMs;
+    if (certain || nowMs - server.doubtedSinceMs >= DOUBT_MS) server.lockedUntilMs = nowMs + server.lockouts.next();
   }
 
   opened(): void {
     this.openedMs = this.parts.clock.mono();
     this.servers[this.index].bit.opened();
     this.servers[this.index].lockouts.reset();
+    this.servers[this.index].doubtedSinceMs = null;
   }
 
   /**

@@ -1,15 +1,20 @@
 // A bridge that is idle or locked out stays quiet, and both ends say which certificate is refused.
-import { copyFileSync } from 'node:fs';
+import { once } from 'node:events';
+import { copyFileSync, readFileSync } from 'node:fs';
+import type { AddressInfo } from 'node:net';
+import { createServer } from 'node:tls';
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
 import { StreamConnection } from '../../../src/transport/stream.ts';
 import { Authority, clientTls, hasOpenssl } from '../../harness/certificates.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
+import { Mosquitto, programPath } from '../../harness/mosquitto.ts';
 import { MqttBench, type RemoteCall } from '../../harness/mqtt-remote.ts';
 
 /** A bridge whose remote has answered every attempt in this way for five minutes. */
 async function refused(options: Partial<MqttBridgeOptions>, answer: (call: RemoteCall) => void): Promise<MqttBench> {
   const bench = new MqttBench(options);
+  bench.clock.setWall(Date.now());
   bench.onCall = answer;
   bench.bridge.take();
   await bench.bridge.start();
@@ -85,6 +90,22 @@ describe.skipIf(!hasOpenssl())('a client certificate (needs openssl)', () => {
     expect(bench.bridge.status().state).toBe('connected');
   });
 
+  it('is not blamed for an outage behind a load balancer, unless that lasts for ten minutes', async () => {
+    const ca = authority('Fleet');
+    const tls = clientTls(ca.ca, ca.issue({ name: 'box' }));
+    const options = { server: 'tls+mqtt-tcp://remote.test:8883', tls, backoffMaxMs: 2000 };
+    const bench = await refused(options, (call) => call.drop());
+    while (bench.targets.length === 0) await bench.run(100, 100);
+    bench.onCall = (call) => call.accept();
+    await bench.run(2100, 100);
+    expect(bench.bridge.status().state).toBe('connected');
+    const lasting = await refused(options, (call) => call.drop());
+    await lasting.run(600_000, 500);
+    lasting.targets.length = 0;
+    await lasting.run(120_000, 500);
+    expect(lasting.targets).toHaveLength(2);
+  });
+
   it.each(['tls-expired', 'tls-unknown-ca'])('is named at both ends: %s', async (reason) => {
     const expired = reason === 'tls-expired';
     const ca = authority('Fleet');
@@ -100,5 +121,34 @@ describe.skipIf(!hasOpenssl())('a client certificate (needs openssl)', () => {
     await expect
       .poll(() => box.messages.find(({ id }) => id === 'MQB-STATE')?.fields?.error, { timeout: 20_000 })
       .toMatch(expired ? /certificate \S+ expired on 2020-01-02\S+$/ : `not accept the client certificate ${own.cert}`);
+  });
+
+  it.for(['mosquitto', 'TLSv1.2', 'gateway'])('is named if the bridge has none: %s', async (remote, { skip }) => {
+    if (remote === 'mosquitto' && programPath('mosquitto') === null) skip('needs mosquitto');
+    const ca = authority('Fleet');
+    const { cert, key } = ca.issue({ name: 'hub', alt: ['IP:127.0.0.1'] });
+    let port: number;
+    if (remote === 'mosquitto') {
+      const lines = [`cafile ${ca.ca}`, `certfile ${cert}`, `keyfile ${key}`, 'require_certificate true'];
+      const mosquitto = await Mosquitto.start(lines);
+      onTestFinished(() => mosquitto.stop());
+      port = mosquitto.port;
+    } else if (remote === 'TLSv1.2') {
+      const files = { cert: readFileSync(cert), key: readFileSync(key) };
+      const server = createServer({ ...files, requestCert: true, maxVersion: remote });
+      await once(server.listen(0, '127.0.0.1'), 'listening');
+      onTestFinished(() => void server.close());
+      port = (server.address() as AddressInfo).port;
+    } else {
+      const hub = await gateway(`listeners.ssl { bind = "127.0.0.1:0", verify_peer = true, fail_if_no_peer_cert = true
+        cacertfile = "${ca.ca}", certfile = "${cert}", keyfile = "${key}" }`);
+      port = hub.gateway.bound[1].port;
+    }
+    const box = await gateway(
+      `bridges.mqtt.up { server = "tls+mqtt-tcp://127.0.0.1:${port}", ssl.cacertfile = "${ca.ca}" }`,
+    );
+    await expect
+      .poll(() => box.messages.find(({ id }) => id === 'MQB-STATE')?.fields?.error, { timeout: 20_000 })
+      .toContain('it requires a client certificate: set ssl.certfile');
   });
 });
