@@ -6,6 +6,7 @@ import {
   CONNACK,
   DISCONNECT,
   PINGREQ,
+  PINGRESP,
   PUBACK,
   PUBCOMP,
   PUBLISH,
@@ -72,23 +73,36 @@ describe('Receive Maximum of the broker', () => {
     expect(await again.packet(PUBREC)).toMatchObject({ packetId: 4 });
   });
 
-  it('pauses a pre-5.0 client until its publishes are acknowledged, instead of closing it', async () => {
+  it.each([4, 5] as const)(
+    'pauses a client of version %i with too many of QoS 1, instead of closing it',
+    async (version) => {
+      const diary = new Diary();
+      await begin({ journal: diary, limits: { maxAwaitingRel: 4 } });
+      const keeper = await room.client('keeper', KEEP);
+      await keeper.subscribe('t', 1);
+      await keeper.drop();
+      const c = await room.client('c', { version });
+      diary.mode = 'held';
+      for (let n = 0; n < 50; n++) c.publish('t', `${n}`, 1);
+      await settled();
+      expect(room.broker.client('keeper')?.queued).toBeLessThan(10);
+      for (let n = 1; n <= 50; ) {
+        diary.commit();
+        const puback = await c.packet(PUBACK);
+        expect(puback.packetId).toBe(n++);
+      }
+      expect(room.broker.client('keeper')?.queued).toBe(50);
+    },
+  );
+
+  it('goes on reading a client that has filled its window exactly', async () => {
     const diary = new Diary();
     await begin({ journal: diary, limits: { maxAwaitingRel: 4 } });
-    const keeper = await room.client('keeper', KEEP);
-    await keeper.subscribe('t', 1);
-    await keeper.drop();
-    const c = await room.client('c', { version: 4 });
+    const c = await room.client('c', KEEP);
     diary.mode = 'held';
-    for (let n = 0; n < 50; n++) c.publish('t', `${n}`, 1);
-    await settled();
-    expect(room.broker.client('keeper')?.queued).toBeLessThan(10);
-    for (let n = 1; n <= 50; ) {
-      diary.commit();
-      const puback = await c.packet(PUBACK);
-      expect(puback.packetId).toBe(n++);
-    }
-    expect(room.broker.client('keeper')?.queued).toBe(50);
+    for (let n = 0; n < 4; n++) c.publish('t', `${n}`, 1, { retain: true });
+    c.send({ type: PINGREQ });
+    await c.packet(PINGRESP);
   });
 });
 

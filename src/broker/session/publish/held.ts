@@ -18,9 +18,10 @@ export class Held {
 }
 
 /**
- * Limit on one client's pending publishes; clients before 5.0 have no Receive Maximum and would keep sending. A
- * `maxAwaitingRel` of 0 means no limit.
+ * The number of pending publishes at which a client is paused. A 5.0 client that obeys the Receive Maximum stays just
+ * below it, so its acknowledgements and pings are still read. A `maxAwaitingRel` of 0 means no limit.
  */
 export function heldCount(version: 3 | 4 | 5, maxAwaitingRel: number): number {
-  return version === 5 || maxAwaitingRel === 0 ? 65_535 : maxAwaitingRel;
+  if (maxAwaitingRel === 0) return 65_535;
+  return version === 5 ? maxAwaitingRel + 1 : maxAwaitingRel;
 }

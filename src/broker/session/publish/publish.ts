@@ -183,7 +183,7 @@ export class Inbound {
   /** Resolves when the acknowledgement backlog has halved, or the store has caught up; null = no need to pause. */
   crowd(): Promise<void> | null {
     if (this.acks.unanswered > 0) {
-      const mostHeld = heldCount(this.version, this.core.limits.maxAwaitingRel);
+      const mostHeld = heldCount(this.version, (this.granted ?? this.core.limits).maxAwaitingRel);
       if (this.acks.crowded(mostHeld)) return this.acks.calmed(mostHeld);
     }
     return this.publication.stored ? this.core.journal.lag() : null;
@@ -226,7 +226,6 @@ export class Inbound {
   // ---- QoS
 
   private atLeastOnce(publication: Publication, topic: KnownTopic): void {
-    this.checkQuota();
     const outcome = this.submit(publication, topic);
     const bytes = publication.payloadEnd - publication.payloadStart;
     this.acks.answer(PUBACK, publication.packetId, this.reasonCodeOf(outcome), publication.held, bytes);
@@ -269,16 +268,17 @@ export class Inbound {
   }
 
   private get windowFull(): boolean {
-    // Clients before 5.0 have no Receive Maximum; they are paused instead (reader.ts).
+    // Clients before 5.0 have no Receive Maximum.
     const maximum = this.granted?.maxAwaitingRel ?? 0;
     // QoS 2 publishes are in `exchanges.open` from the PUBLISH on, whether their PUBREC waits or not.
     return maximum > 0 && this.acks.unacknowledged + this.exchanges.open >= maximum;
   }
 
+  /** Too many of QoS 1 only pause the client (crowd()). That cannot limit QoS 2, whose PUBREL has yet to be read. */
   private checkQuota(): void {
-    if (!this.windowFull) return;
-    const maximum = this.core.limits.maxAwaitingRel;
-    // [MQTT-3.3.4-7]
+    const maximum = this.granted?.maxAwaitingRel ?? 0;
+    if (maximum === 0 || this.exchanges.open < maximum) return;
+    // ~[MQTT-3.3.4-7]
     throw new ProtocolError(RECEIVE_MAXIMUM_EXCEEDED, `more than ${maximum} publishes without acknowledgement`);
   }
 
