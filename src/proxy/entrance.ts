@@ -126,6 +126,12 @@ export class Entrance implements ProxyHome {
     for (const relay of relays) relay.destroy();
   }
 
+  /** Ends the oldest session. */
+  endOne(): void {
+    const [oldest] = this.relays;
+    void oldest?.stop();
+  }
+
   pool(name: string): Pool | undefined {
     return this.context.pool(name);
   }

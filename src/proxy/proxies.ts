@@ -121,6 +121,12 @@ export class Proxies {
     return [...this.pools.values()].map((pool) => pool.view());
   }
 
+  /** Ends one session of a proxy, so that its client connects again under the present rules. */
+  endOne(proxy: string): void {
+    const entrance = this.entrances.get(proxy);
+    if (entrance instanceof Entrance) entrance.endOne();
+  }
+
   /** Stops or resumes new connections to a pool's server. False if there is no such pool or server. */
   drain(upstream: string, server: string, on: boolean): boolean {
     return this.pools.get(upstream)?.drain(server, on) ?? false;

@@ -24,14 +24,20 @@ export interface ChannelTopics {
   readonly online: string;
   readonly request: string;
   readonly reply: string;
+  /** Retained: the mark of the process that has connected last under this name. */
+  readonly instance?: string;
 }
 
 /** The sending end of a side channel. */
 export interface ChannelLink {
   readonly isOpen: boolean;
   readonly maxPacketBytes: number;
+  /** The remote has granted the subscription to requests on this connection. */
+  readonly isSubscribed?: boolean;
   /** The message is lost unless the channel is open. */
   send(topic: string, payload: Uint8Array, retain: boolean): void;
+  /** Publishes on the `instance` topic, if the remote allows that. */
+  sendMark?(mark: string): void;
 }
 
 export interface ChannelUser {
@@ -39,6 +45,8 @@ export interface ChannelUser {
   opened(link: ChannelLink): void;
   /** The payload is valid only during the call. */
   receive(payload: Uint8Array): void;
+  /** A message on the `instance` topic. */
+  receiveMark?(mark: string): void;
 }
 
 export interface MqttBridgeOptions

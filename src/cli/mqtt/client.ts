@@ -2,11 +2,11 @@
 // so that every failure has one clear message. Reconnects only on request.
 
 import net from 'node:net';
-import type { Duplex } from 'node:stream';
 import tls from 'node:tls';
 import type { IClientOptions, MqttClient } from 'mqtt';
 import { GatewayError } from '../../base/errors.ts';
 import { systemErrorText } from '../../base/system-error.ts';
+import { urlHost } from '../../base/url.ts';
 import type { Io } from '../command.ts';
 import type { ClientSettings } from './options.ts';
 
@@ -27,6 +27,11 @@ function openStream(settings: ClientSettings): net.Socket {
   if (secure === null) return net.connect(address);
   const servername = net.isIP(host) === 0 ? host : undefined;
   return tls.connect({ ...address, ...secure, servername });
+}
+
+function webSocketOptions({ tls: secure, host, port, webSocket }: ClientSettings): IClientOptions {
+  const wsOptions = { ...secure, ...TCP } as IClientOptions['wsOptions'];
+  return { protocol: secure === null ? 'ws' : 'wss', hostname: urlHost(host), port, path: webSocket, wsOptions };
 }
 
 function clientOptions(settings: ClientSettings, reconnect: boolean): IClientOptions {
@@ -81,17 +86,18 @@ export async function openClient(
   io: Io,
   prepare: (client: MqttClient) => void = () => {},
 ): Promise<OpenClient> {
-  const { MqttClient } = (await import('mqtt')).default;
+  const { MqttClient, connect } = (await import('mqtt')).default;
   let why = 'the connection was closed';
   let state: 'connecting' | 'connected' | 'closing' = 'connecting';
-  const build = (): Duplex => {
-    const stream = openStream(settings);
-    stream.on('error', (error) => {
-      why = systemErrorText(error);
-    });
-    return stream;
+  const failed = (error: Error): void => {
+    why = systemErrorText(error);
   };
-  const client = new MqttClient(build, clientOptions(settings, reconnect));
+  const options = clientOptions(settings, reconnect);
+  const client =
+    settings.webSocket === undefined
+      ? new MqttClient(() => openStream(settings).on('error', failed), options)
+      : connect({ ...options, ...webSocketOptions(settings) });
+  if (settings.webSocket !== undefined) client.stream.on('error', failed);
   if (settings.debug) showPackets(client, settings, io);
   prepare(client);
   const failure = (): GatewayError => new GatewayError('CLI-FAILED', `${place(settings)}: ${why}`);

@@ -55,6 +55,8 @@ export interface ClientSettings {
   readonly unix: string | null;
   readonly bind: string | undefined;
   readonly tls: ConnectionOptions | null;
+  /** The path and query of a WebSocket request; absent = no WebSocket. */
+  readonly webSocket?: string;
   readonly protocol: 3 | 4 | 5;
   readonly clientId: string;
   readonly username: string | undefined;
