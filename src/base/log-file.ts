@@ -5,7 +5,7 @@ import path from 'node:path';
 import { errorText } from './errors.ts';
 import { LineWriter, MAX_WAITING_CHARS } from './line-writer.ts';
 import type { Cell } from './metrics.ts';
-import { isDiskError } from './system-error.ts';
+import { isDamageError, isDiskError } from './system-error.ts';
 
 /** Group-readable but not world-readable: logs contain addresses and client ids. */
 const FILE_MODE = 0o640;
@@ -45,7 +45,7 @@ export class LogFile {
     try {
       this.openFile();
     } catch (error) {
-      if (!isDiskError(error) || !existsSync(path.dirname(this.file))) throw error;
+      if (!isDiskError(error) || (!isDamageError(error) && !existsSync(path.dirname(this.file)))) throw error;
       this.diskFault = `cannot open: ${errorText(error)}`;
       this.report(this.diskFault);
     }

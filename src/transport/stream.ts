@@ -343,6 +343,8 @@ export class StreamConnection implements Connection {
     if (this.by === 'us') return;
     this.by = 'error';
     this.failure = errorName(error);
+    // Node.js keeps the socket after a TLS alert, and the end that follows would pass for an orderly one.
+    this.socket.destroy();
   }
 
   private closed(): void {

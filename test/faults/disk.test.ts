@@ -174,7 +174,7 @@ describe.skipIf(!canMount())('a disk that fails (needs root and loop devices)', 
     },
   );
 
-  it.for(['run'])('serves with a damaged inode of the folder %s', async (file) => {
+  it.for(['log', 'run'])('serves with a damaged inode of the folder %s', async (file) => {
     const site = await begin((folder) => `listeners.unix.path = "${folder}/run/mqtt.sock"`);
     await site.gateway.kill();
     site.disk.setInode(file, 'checksum', '1');

@@ -149,6 +149,6 @@ describe.skipIf(!hasOpenssl())('a client certificate (needs openssl)', () => {
     );
     await expect
       .poll(() => box.messages.find(({ id }) => id === 'MQB-STATE')?.fields?.error, { timeout: 20_000 })
-      .toContain('it requires a client certificate: set ssl.certfile');
+      .toContain(`; ${remote === 'TLSv1.2' ? 'perhaps ' : ''}it requires a client certificate: set ssl.certfile`);
   });
 });
