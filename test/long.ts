@@ -22,7 +22,7 @@ export const LONG: readonly string[] = [
   'test/model/{model,mosquitto}.test.ts',
   'test/model/{chains/chains,publishers/publishers}.test.ts',
   'test/proxy/crowd.test.ts',
-  'test/sites/{commands,hub,nat,reports}.test.ts',
+  'test/sites/{brokers,commands,hub,mixes,nat,patches,reports,starts,strand,trials}.test.ts',
   'test/scripts/reproduce.test.ts',
   'test/upgrade/{backlog,stored}.test.ts',
   'test/store/{ack-delay,libpq,postgres}.test.ts',

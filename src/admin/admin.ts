@@ -11,6 +11,7 @@
 //   queue-control.ts   Queues as REST and console see and operate them
 // access/
 //   access.ts         Authenticates and authorizes HTTP callers
+//   audit-file.ts     Keeps the audit trail of a site over restarts, as lines of JSON beside its store
 //   audit.ts          Audit trail of the HTTP API: one log line per action, plus recent entries for the console
 //   jwt.ts            Verifies externally issued bearer tokens for http_server.auth_type = jwt with a public key
 //   limiter.ts        Locks out an address temporarily after repeated failed logins
@@ -93,6 +94,7 @@
 //   responder.ts  Answers the requests that reach a site through its broker (protocol.ts)
 //   roster.ts     The list of sites, built from their retained messages and sorted worst first
 //   tickets.ts    Proves that a request is new, without a wall clock and without a disk
+//   twins.ts      Finds out whether another gateway uses the name of this site, as after a card has been cloned
 
 import type { RuleSample, RuleStatus, RuleTrial } from '../addons/rules/rules.ts';
 import type { SparkplugAccess } from '../addons/sparkplug/sparkplug.ts';
@@ -106,10 +108,10 @@ import type { AuthConfig, HttpServerConfig, ListenerConfig, MqttConfig, Persiste
 import type { StoreBackup } from '../store/store.ts';
 import type { CertificateFacts, HttpsContext, TlsServerOptions } from '../transport/transport.ts';
 import type { BridgeControl } from './bridge-control.ts';
-import type { ApiProblem, Caution, ChangeResult, Json, JsonObject } from './document.ts';
+import type { ApiProblem, Author, Caution, ChangeResult, Json, JsonObject } from './document.ts';
 import type { PastControl } from './past-control.ts';
 import type { QueueControl } from './queue-control.ts';
-import type { SiteReport, SiteRow } from './sites/report.ts';
+import type { SiteReport, SiteRow, TrialStatus } from './sites/report.ts';
 
 export type {
   BridgeControl,
@@ -122,7 +124,7 @@ export type {
   Trial,
   TrialResult,
 } from './bridge-control.ts';
-export type { ApiProblem, Caution, ChangeResult, Json, JsonObject } from './document.ts';
+export type { ApiProblem, Author, Caution, ChangeResult, Json, JsonObject } from './document.ts';
 export type { PastControl, RecordingControl } from './past-control.ts';
 export type { QueueControl, QueueMove, QueueView } from './queue-control.ts';
 
@@ -239,17 +241,21 @@ export interface ConfigControl {
    * Sets single keys ("mqtt.max_packet_size") until the next restart, or with `keep` in tidegate.d too; all or nothing.
    */
   set(values: ReadonlyMap<string, string | number | boolean>, keep?: boolean, caution?: Caution): Promise<ChangeResult>;
-  /** Lays a part of a configuration over the kept changes, and applies it; absent if unsupported. */
-  patch?(patch: JsonObject, caution: Caution): Promise<ChangeResult>;
-  /** Keeps, or takes back, the changes that wait for a confirmation; absent if unsupported. */
-  confirm?(): Promise<ChangeResult>;
-  revert?(): Promise<ChangeResult>;
-  /** The time left to confirm them; null if none are waiting. */
-  confirmInMs?(): number | null;
+  /**
+   * Hands the keys of `unset` back to the files, lays a part of a configuration over the kept changes, and applies the
+   * result; absent if unsupported.
+   */
+  patch?(patch: JsonObject, unset: readonly string[], caution: Caution): Promise<ChangeResult>;
+  /** Ends the process, so that its supervisor starts it again; absent if unsupported. */
+  restart?(caution: Caution): Promise<ChangeResult>;
+  /** Keeps, or takes back, the changes that are on trial; absent if unsupported. */
+  confirm?(caution: Caution): Promise<ChangeResult>;
+  revert?(caution: Caution): Promise<ChangeResult>;
+  trialStatus?(): TrialStatus;
   /** The file that kept changes are written to; null or absent where nothing can be kept. */
   keptFile?(): string | null;
   /** Validates values like set() without applying them; absent if unsupported. */
-  check?(values: ReadonlyMap<string, string | number | boolean>): ChangeResult | Promise<ChangeResult>;
+  check?(values: ReadonlyMap<string, string | number | boolean>, by?: Author): ChangeResult | Promise<ChangeResult>;
   /** All keys; absent if the schema is not available. */
   keys?(): readonly ConfigKey[];
 }

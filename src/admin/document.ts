@@ -12,12 +12,26 @@ export interface ApiProblem {
   readonly message: string;
 }
 
+/** Who has sent a request. */
+export interface Author {
+  readonly name: string;
+  readonly role: string;
+  /** socket: root or the user of the gateway, on its own machine. */
+  readonly via: 'uplink' | 'http' | 'socket';
+}
+
 /** How to go about a change of the configuration. */
 export interface Caution {
   /** Only report what it would do. */
   readonly dryRun?: boolean;
   /** A duration such as "2m": the previous configuration returns after it, unless the change is confirmed. */
   readonly confirmWithin?: string;
+  /** The id of a trial. A trial that is begun with one takes only the requests that carry it. */
+  readonly trial?: string;
+  /** The trial does not fail for devices and peers that cannot work as before. */
+  readonly allowLockout?: boolean;
+  /** Absent for a signal and for the embedding program. */
+  readonly by?: Author;
 }
 
 export type ChangeResult =
@@ -27,4 +41,6 @@ export type ChangeResult =
   | { readonly ok: false; readonly why: 'exists' }
   /** The request was valid but could not be carried out, e.g. because of a disk error. */
   | { readonly ok: false; readonly why: 'unavailable'; readonly message: string }
+  /** It was applied on trial, and the trial has failed. */
+  | { readonly ok: false; readonly why: 'reverted'; readonly message: string }
   | { readonly ok: false; readonly why: 'invalid'; readonly problems: readonly ApiProblem[] };

@@ -109,6 +109,14 @@ export const PHRASES = {
   untestedInproc: 'not tested: inside this process',
   untestedAbstract: 'not tested: an abstract name',
   untestedWebSocket: 'not tested: over WebSocket a peer would take the test for a new peer',
+
+  // Changes and their trials
+  notThere: '{name} does not exist',
+  notChanged: '{name} has not been changed at run time',
+  cannotUnset: 'this version of the gateway cannot hand a key back; set it to the value of its file',
+  notConfirmed: 'it was not confirmed in time',
+  takenBack: 'an admin has taken it back',
+  twin: 'another gateway uses the name of this site',
 } as const;
 
 export type PhraseId = keyof typeof PHRASES;

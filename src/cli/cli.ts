@@ -34,7 +34,7 @@
 //   bridge.ts        `tidegate ctl bridge`: adds, changes, shows, toggles and removes bridges at run time
 //   client.ts        The REST client of `tidegate ctl`: resolves address and credentials, makes the calls
 //   cluster.ts       `tidegate ctl cluster`: who owns the broker, and the hand-over
-//   config.ts        `tidegate ctl config`, `set`, `log`, `audit`, `subscriptions` and `access`
+//   config.ts        `tidegate ctl config`, `set`, `unset`, `log`, `audit`, `subscriptions` and `access`
 //   ctl.ts           `tidegate ctl`: inspects and controls a running gateway through its REST API
 //   event-stream.ts  Reads a stream of server-sent events from the gateway
 //   events.ts        `tidegate ctl events`: a gateway's event history across restarts
@@ -43,7 +43,7 @@
 //   probe.ts         `tidegate ctl bridge connect`: tests the connection of a bridge or bridge document
 //   queue.ts         `tidegate ctl queue`: lists queues; shows, exports, purges, retries and moves their messages
 //   recording.ts     `tidegate ctl recording`: shows status; lists, exports and replays recorded messages
-//   reload.ts        `tidegate ctl reload`, `confirm` and `revert`, and the report that `ctl set` shares with them
+//   reload.ts        `tidegate ctl reload`, `restart`
 //   rule.ts          `tidegate ctl rule`: lists, shows, puts, removes and tests rules at run time
 //   sparkplug.ts     `tidegate ctl sparkplug`: edge nodes, devices, metrics and host applications
 //   store.ts         `tidegate ctl store`: the state of the store, and a backup of it while the gateway runs
@@ -80,13 +80,14 @@
 //   request.ts  `tidegate nng req`, `rep`, `survey` and `respond`: sends and answers SP requests
 //   station.ts  A station: one SP socket for the command line, with peer count, wake-ups and a timeout
 // sites/
-//   call.ts     One call to a site, as a connection from which node:http reads the response
-//   change.ts   The change of a roll-out, as the patch for each site: files, single keys and certificates
-//   desk.ts     The operator's connection to the central broker: reads the reports of the sites
-//   options.ts  How `tidegate sites` and `ctl --site` reach the central broker and sign
-//   rollout.ts  `tidegate sites rollout`: a dry run on all sites, a trial on one, then waves
-//   sites.ts    `tidegate sites`: lists the gateways that report to a broker
-//   trial.ts    A change on one site: its dry run, and its trial
+//   call.ts      One call to a site, as a connection from which node:http reads the response
+//   change.ts    The change of a roll-out, as the patch for each site: files, single keys and certificates
+//   desk.ts      The operator's connection to the central broker: reads the reports of the sites
+//   options.ts   How `tidegate sites` and `ctl --site` reach the central broker and sign
+//   outcomes.ts  The outcomes of a roll-out as text: sites with equal outcomes share their lines
+//   rollout.ts   `tidegate sites rollout`: a dry run on all sites, a trial on one, then waves
+//   sites.ts     `tidegate sites`: lists the gateways that report to a broker
+//   trial.ts     A change on one site: its dry run, and its trial
 // store/
 //   left-behind.ts   Warns of a SQLite store that still has contents although the gateway now uses PostgreSQL
 //   lines.ts         The JSON lines format of `tidegate store export` and `import`

@@ -105,6 +105,8 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     'tidegate ctl explain pump-7 publish plant/line1/temperature',
     'tidegate ctl explain new-pump connect --username pump --listener tcp',
   ],
+  'ctl unset': ['tidegate ctl unset log.level'],
+  'ctl restart': ['tidegate ctl --site plant-7 restart'],
   'ctl confirm': ['tidegate ctl confirm'],
   'ctl revert': ['tidegate ctl revert'],
   'ctl drops': ['tidegate ctl drops', 'tidegate ctl drops --search plant/line1 --limit 10'],
@@ -129,6 +131,7 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   ],
   'sites rollout': [
     'tidegate sites rollout change.conf --dry-run',
+    'tidegate sites rollout --set persistence.sync=interval --restart',
     'tidegate sites rollout --certificates renewed --signing-key anna.key',
   ],
   'sites forget': ['tidegate sites forget plant-7'],

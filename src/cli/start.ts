@@ -4,6 +4,7 @@
 // StartParts, so tests can replace them.
 
 import type { EventEmitter } from 'node:events';
+import { existsSync } from 'node:fs';
 import path from 'node:path';
 import type { Command } from 'commander';
 import { systemClock } from '../base/clock.ts';
@@ -19,14 +20,20 @@ import { systemErrorText } from '../base/system-error.ts';
 import type { Loaded, LogConfig } from '../config/config.ts';
 import { loadConfig } from '../config/load.ts';
 import { formatProblem } from '../config/problem.ts';
+import { TRUE } from '../config/schema/keys.ts';
+import type { Fallback, StartAttempt } from '../gateway/changes/fallback.ts';
 import type { GatewayParts } from '../gateway/gateway.ts';
-import { startsWith } from '../gateway/probation.ts';
+import { keptPath, type LoadKept, savedPath } from '../gateway/kept.ts';
+import { logPath } from '../gateway/options.ts';
 import type { Context, Io } from './command.ts';
 import { nanomqOptions } from './nanomq-options.ts';
 import { collect, usage } from './usage.ts';
 
 /** How long a clean stop may take before connections are cut. */
 const STOP_DEADLINE_MS = 5000;
+
+/** EX_TEMPFAIL of sysexits(3): `ctl restart` wants the supervisor to start the gateway again. */
+const RESTART = 75;
 
 /** Above this database size, enable the optimiser before loading it. */
 const MUCH_BYTES = 1024 * 1024;
@@ -76,7 +83,7 @@ export interface StartOptions {
 
 function logFile(log: LogConfig, cwd: string): string | null {
   if (!log.to.includes('file')) return null;
-  return path.resolve(cwd, log.dir, log.file);
+  return path.resolve(cwd, logPath(log));
 }
 
 function readConfig(options: StartOptions, parts: StartParts, kept?: string, from?: Loaded): Loaded {
@@ -84,66 +91,67 @@ function readConfig(options: StartOptions, parts: StartParts, kept?: string, fro
   return loadConfig({ file, set, nanomqDefaults, env: parts.env, cwd: parts.cwd, kept, snapshot: from?.snapshot });
 }
 
-/** Handlers for process signals and uncaught errors. */
+/** Handlers for process signals and uncaught errors. They last over all attempts to start. */
 class Signals {
-  private readonly source: EventEmitter;
-  private readonly log: Log;
-  private readonly die: (code: number) => void;
+  /** Of the present attempt. */
+  logger: Logger | null = null;
   /** Set once there is a gateway. */
   survives: (error: unknown) => boolean = () => false;
-  private readonly handlers: [string, (...args: unknown[]) => void][] = [];
-
-  constructor(parts: StartParts, logger: Logger) {
-    this.source = parts.signals;
-    this.log = logger.log;
-    this.die = (code) => {
-      logger.flush();
-      parts.die(code);
-    };
-  }
-
   /** Resolves at the first SIGTERM or SIGINT; the second one ends the process. */
-  untilStop(): Promise<string> {
-    return new Promise((resolve) => {
+  readonly stopped: Promise<void>;
+  private readonly parts: StartParts;
+  private readonly handlers: [string, (...args: unknown[]) => void][] = [];
+  private reload: (() => void) | null = null;
+  private missedHangup = false;
+
+  constructor(parts: StartParts) {
+    this.parts = parts;
+    this.stopped = new Promise((resolve) => {
       let asked = false;
-      const stop = (name: string) => (): void => {
-        if (asked) this.die(1);
-        asked = true;
-        resolve(name);
-      };
-      this.on('SIGTERM', stop('SIGTERM'));
-      this.on('SIGINT', stop('SIGINT'));
+      for (const signal of ['SIGTERM', 'SIGINT'])
+        this.on(signal, () => {
+          if (asked) this.die();
+          asked = true;
+          resolve();
+        });
     });
+    this.on('SIGHUP', () => {
+      this.missedHangup = this.reload === null;
+      this.reload?.();
+    });
+    // Scripts written for mosquitto send these, to have it save its database or print its subscriptions.
+    for (const signal of ['SIGUSR1', 'SIGUSR2'])
+      this.on(signal, () => this.logger?.log('warn', 'GW-SIGNAL', { signal }));
+    for (const name of ['uncaughtException', 'unhandledRejection'])
+      this.on(name, (error) => {
+        if (!this.survives(error)) this.force(error);
+      });
   }
 
-  /** Scripts written for mosquitto send these, to have it save its database or print its subscriptions. */
-  onUserSignals(): void {
-    for (const signal of ['SIGUSR1', 'SIGUSR2']) this.on(signal, () => this.log('warn', 'GW-SIGNAL', { signal }));
-  }
-
-  onInternalError(): void {
-    const fail = (error: unknown): void => {
-      if (this.survives(error)) return;
-      this.log('fatal', 'GW-INTERNAL', { error });
-      this.die(1);
-    };
-    this.on('uncaughtException', fail);
-    this.on('unhandledRejection', fail);
+  /** A SIGHUP that comes after the files were read but before the gateway is ready counts once it is. */
+  onHangup(reload: (() => void) | null): void {
+    this.reload = reload;
+    if (this.missedHangup) reload?.();
   }
 
   /** Exits without completing the shutdown. */
-  force(why: string): void {
-    this.log('fatal', 'GW-INTERNAL', { error: why });
-    this.die(1);
+  force(error: unknown): void {
+    this.logger?.log('fatal', 'GW-INTERNAL', { error });
+    this.die();
   }
 
   off(): void {
-    for (const [name, handler] of this.handlers) this.source.off(name, handler);
+    for (const [name, handler] of this.handlers) this.parts.signals.off(name, handler);
   }
 
   private on(name: string, handler: (...args: unknown[]) => void): void {
     this.handlers.push([name, handler]);
-    this.source.on(name, handler);
+    this.parts.signals.on(name, handler);
+  }
+
+  private die(): void {
+    this.logger?.flush();
+    this.parts.die(1);
   }
 }
 
@@ -169,51 +177,62 @@ async function openLogger(config: LogConfig, io: Io, parts: StartParts): Promise
 
 /** Runs a gateway until signalled; returns the exit code. Throws GatewayError if it cannot start. */
 export async function start(options: StartOptions, io: Io, parts: StartParts): Promise<number> {
-  const hangups = new Hangups();
-  parts.signals.on('SIGHUP', hangups.received);
-  try {
-    const loaded = await startsWith(readConfig(options, parts));
+  const signals = new Signals(parts);
+  const load: LoadKept = (set = [], kept, from) =>
+    readConfig({ ...options, set: [...(options.set ?? []), ...set] }, parts, kept, from);
+  const attempt: StartAttempt<number> = async (loaded, fallback) => {
     const logger = await openLogger(loaded.config.log, io, parts);
-    const signals = new Signals(parts, logger);
+    signals.logger = logger;
     try {
-      await run(loaded, options, parts, { logger, signals, hangups });
-      return 0;
+      return await run(loaded, parts, { logger, signals, load, fallback });
     } finally {
-      signals.off();
+      signals.onHangup(null);
       logger.flush();
     }
-  } finally {
-    parts.signals.off('SIGHUP', hangups.received);
-  }
-}
-
-/** A SIGHUP that comes after the files were read but before the gateway is ready counts once it is. */
-class Hangups {
-  private reload: (() => void) | null = null;
-  private missed = false;
-
-  readonly received = (): void => {
-    this.missed = this.reload === null;
-    this.reload?.();
   };
-
-  handle(reload: () => void): void {
-    this.reload = reload;
-    if (this.missed) reload();
+  try {
+    const { kept, files } = firstLook(options, parts, load);
+    if (kept === null || ![kept, savedPath(kept)].some(existsSync)) return await attempt(files ?? load());
+    const { startLastGood } = await import('../gateway/changes/fallback.ts');
+    return await startLastGood(kept, load, attempt);
+  } finally {
+    signals.off();
   }
 }
+
+/** Finds the file of kept changes, even if they make the configuration invalid. */
+function firstLook({ config }: StartOptions, { cwd }: StartParts, load: LoadKept) {
+  for (const kept of [undefined, '']) {
+    try {
+      const files = load([], kept);
+      return { kept: keptPath(files), files: kept === undefined ? files : null };
+    } catch {
+      // The attempt to start reports it.
+    }
+  }
+  return {
+    kept: config === undefined ? null : keptPath({ file: config, files: [path.resolve(cwd, config)] }),
+    files: null,
+  };
+}
+
+/** An exit code, or why the trial of the start has failed. */
+type Ending = number | Error;
 
 interface Running {
   readonly logger: Logger;
   readonly signals: Signals;
-  readonly hangups: Hangups;
+  readonly load: LoadKept;
+  readonly fallback: Fallback | undefined;
 }
 
-async function run(loaded: Loaded, options: StartOptions, parts: StartParts, running: Running): Promise<void> {
-  const { logger, signals, hangups } = running;
-  signals.onInternalError();
-  signals.onUserSignals();
-  const stopped = signals.untilStop();
+/** Returns the exit code. Throws if the gateway cannot start, or if the trial of its start fails. */
+async function run(loaded: Loaded, parts: StartParts, { logger, signals, load, fallback }: Running): Promise<number> {
+  let end: (how: Ending) => void = () => {};
+  const ended = new Promise<Ending>((resolve) => {
+    end = resolve;
+    void signals.stopped.then(() => resolve(0));
+  });
   const small = loaded.config.broker.profile === 'small';
   if (small) parts.thrift?.();
   const shared = loaded.config.persistence.url !== '';
@@ -232,8 +251,13 @@ async function run(loaded: Loaded, options: StartOptions, parts: StartParts, run
     log: logger.log,
     clock: systemClock,
     loop: processLoop(),
-    load: (set = [], kept, from) =>
-      readConfig({ ...options, set: [...(options.set ?? []), ...set] }, parts, kept, from),
+    load,
+    fallback,
+    host: {
+      isSupervised: TRUE.has(parts.env.TIDEGATE_SUPERVISED ?? ''),
+      restart: () => end(RESTART),
+      fail: (reason) => end(new Error(reason)),
+    },
     relog: (log) => logger.setLevel(log.level),
     logProblem: () => logger.problem?.() ?? null,
     controlFolder: parts.uid === undefined ? null : runFolder(parts.env, parts.uid),
@@ -241,16 +265,18 @@ async function run(loaded: Loaded, options: StartOptions, parts: StartParts, run
   made = gateway;
   signals.survives = (error) => gateway.survives?.(error) ?? false;
   // Force an exit if the start or the stop hangs: a supervisor is waiting for this process.
-  const late = stopped.then(() => setTimeout(() => signals.force('stopping took too long'), 2 * STOP_DEADLINE_MS));
+  const late = ended.then(() => setTimeout(() => signals.force('stopping took too long'), 2 * STOP_DEADLINE_MS));
   try {
     await begin(gateway);
-    hangups.handle(() => {
+    signals.onHangup(() => {
       logger.reopen();
       gateway.reload().catch((error: unknown) => logger.log('error', 'GW-RELOAD-FAILED', { error }));
     });
     if (!hasMuch) fullSpeed();
-    await runUntil(stopped, gateway, parts, logger.log);
+    const how = await runUntil(ended, gateway, parts, logger.log);
     await gateway.stop(STOP_DEADLINE_MS);
+    if (how instanceof Error) throw how;
+    return how;
   } finally {
     void late.then(clearTimeout);
   }
@@ -272,23 +298,24 @@ async function begin(gateway: RunnableGateway): Promise<void> {
   }
 }
 
-/** Waits for the stop signal, which may already have arrived during startup. */
+/** Waits for the end, which may already have arrived during startup. */
 async function runUntil(
-  stopped: Promise<string>,
+  ended: Promise<Ending>,
   gateway: RunnableGateway,
   parts: StartParts,
   log: Log,
-): Promise<void> {
+): Promise<Ending> {
   const { tidy, env } = parts;
   const systemd = env.NOTIFY_SOCKET ? new (await import('./systemd.ts')).Systemd(env, systemClock, log) : null;
   systemd?.ready();
   // Keep the process alive: all other timers and listeners may be unreferenced.
   const alive = setInterval(() => {}, 0x7fffffff);
   tidy?.start(() => gateway.ledger?.total ?? 0);
-  await stopped;
-  systemd?.stopping();
+  const how = await ended;
+  systemd?.stop(!(how instanceof Error));
   tidy?.stop();
   clearInterval(alive);
+  return how;
 }
 
 /** `-c FILE` and `--set key=value`, shared by the commands that read a configuration. */

@@ -39,9 +39,10 @@ export class Systemd {
     this.timer = this.clock.every(periodMs / PINGS, () => this.send('WATCHDOG=1'));
   }
 
-  stopping(): void {
+  /** @param isExit false if this process will start another gateway */
+  stop(isExit: boolean): void {
     this.timer?.cancel();
-    this.send('STOPPING=1');
+    this.send(isExit ? 'STOPPING=1' : 'WATCHDOG=1');
     this.relay?.stdin.end();
   }
 

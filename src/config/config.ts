@@ -97,7 +97,7 @@
 //   remote.ts        The keys of bridges.mqtt (remote MQTT brokers), with type, default and description
 //   rules.ts         The keys of rules.<name> and NanoMQ's `rules` blocks, with type, default and description
 //   schema.ts        The whole schema: every key with its type, default, unit, description and restart flag
-//   sites.ts         The keys of site (this gateway is managed from afar) and of sites
+//   sites.ts         The keys of site (this gateway is managed from afar), of sites
 //   sparkplug.ts     The keys of sparkplug, with type, default and description
 //   substitution.ts  Finds a substitution that stays literal text
 //   template.ts      The variables allowed in proxy templates
@@ -132,7 +132,7 @@ import type { METRICS } from './schema/metrics.ts';
 import type { MQTT } from './schema/mqtt.ts';
 import type { PERSISTENCE } from './schema/persistence.ts';
 import type { RECORD } from './schema/record.ts';
-import type { SITE, SITES } from './schema/sites.ts';
+import type { REMOTE_CHANGES, SITE, SITES } from './schema/sites.ts';
 import type { SPARKPLUG } from './schema/sparkplug.ts';
 import type { TRACING } from './schema/tracing.ts';
 import type { WEBHOOK } from './schema/webhook.ts';
@@ -244,6 +244,7 @@ export interface Config {
   readonly upstreams: readonly UpstreamConfig[];
   readonly site: SiteConfig | null;
   readonly sites: Effective<ValueOf<typeof SITES>>;
+  readonly remoteChanges: Effective<ValueOf<typeof REMOTE_CHANGES>>;
   readonly httpServer: HttpServerConfig | null;
   readonly metrics: MetricsConfig | null;
   readonly webhook: WebhookConfig | null;
@@ -289,7 +290,7 @@ export interface Loaded {
   readonly tree: Tree;
   /** The same with secrets as "***": for `check --print`, REST and logs. */
   readonly masked: Tree;
-  /** The unconfirmed files that this configuration takes the place of; see gateway/probation.ts. */
+  /** The unconfirmed files that this configuration takes the place of; see gateway/changes/saved.ts. */
   readonly insteadOf?: Loaded;
   readonly snapshot?: DiskSnapshot;
 }

@@ -22,16 +22,17 @@ export function keptText(tree: BlockNode): string {
 /**
  * The file's tree, empty if it does not exist. Throws ConfigError and CFG-READ; also throws if rewriting the file would
  * lose something.
+ * @param text takes the place of the file
  */
-export function readKept(path: string): BlockNode {
-  if (!existsSync(path)) return blockNode(PLACE);
+export function readKept(path: string, text?: string): BlockNode {
+  if (text === undefined && !existsSync(path)) return blockNode(PLACE);
   const files: string[] = [];
   let refers = false;
   const lookup = (): undefined => {
     refers = true;
   };
-  const tree = treeOf(path, '/', lookup, files, []);
-  if (files.length === 1 && !refers) return tree;
+  const tree = treeOf(text === undefined ? path : { text, dialect: 'hocon' }, '/', lookup, files, []);
+  if (files.length <= 1 && !refers) return tree;
   // Includes and references would be lost, or replaced by their values, which may be secrets.
   const message = 'a file that the gateway writes cannot contain includes or outside references';
   throw syntaxError({ file: path, line: 1, column: 1 }, message);

@@ -3,8 +3,8 @@ import { NNG_TYPES, type NngBridgeType } from './bridges.ts';
 import type { Config, Loaded } from './config.ts';
 import type { ListenerConfig } from './listeners.ts';
 import type { Key } from './schema/key.ts';
-import { ROOT_FIELDS } from './schema/schema.ts';
-import { isTree, type TreeValue } from './tree.ts';
+import { ROOT, type ROOT_FIELDS } from './schema/schema.ts';
+import { isTree, type Tree } from './tree.ts';
 
 export type ChangeKind = 'added' | 'removed' | 'changed';
 
@@ -35,6 +35,7 @@ const WHOLE = [
   ['http_server', 'httpServer'],
   ['site', 'site'],
   ['sites', 'sites'],
+  ['remote_changes', 'remoteChanges'],
   ['metrics', 'metrics'],
   ['webhook', 'webhook'],
   ['tracing', 'tracing'],
@@ -55,7 +56,7 @@ export function diffConfig({ config: before, tree: was }: Side, { config: after,
   for (const [part, key] of WHOLE) {
     const kind = kindOf(before[key], after[key]);
     if (kind === null) continue;
-    const restart = needsRestart(ROOT_FIELDS[part], was[part], is[part]);
+    const restart = needsRestart(part, was, is);
     changes.push({ part, name: null, kind, restart, rebind: false });
   }
   return [
@@ -67,30 +68,52 @@ export function diffConfig({ config: before, tree: was }: Side, { config: after,
 }
 
 /** Whether any changed key of the section requires a restart. */
-function needsRestart(section: Key<unknown>, before: TreeValue | undefined, after: TreeValue | undefined): boolean {
-  const keys = [...changedKeys(section, before, after)];
+function needsRestart(section: string, before: Tree, after: Tree): boolean {
+  const keys = [...keysBelow([section], ROOT, before, after)];
   // If no key differs, the change came from another section (sqlite for persistence): assume all changed.
-  const meant = keys.length > 0 ? keys : [...changedKeys(section, undefined, null)];
-  return meant.some((key) => key.doc.restart === true);
+  return keys.length > 0 ? keys.some(({ restart }) => restart) : hasRestartKey(memberKey(ROOT, section));
 }
 
 /** Fields that hold source positions. */
 const PLACES: ReadonlySet<string> = new Set(['source', 'places']);
 
-/** The leaf keys under `key` whose values differ; all keys of a block that exists on one side only. */
-function* changedKeys(
-  key: Key<unknown>,
-  before: TreeValue | undefined,
-  after: TreeValue | undefined,
-): Generator<Key<unknown>> {
-  if (same(before, after)) return;
-  if (key.inside?.kind !== 'fields') yield key;
-  else {
-    const both = isTree(before) && isTree(after);
-    for (const [name, inner] of Object.entries(key.inside.fields))
-      if (both) yield* changedKeys(inner, before[name], after[name]);
-      else yield* changedKeys(inner, undefined, null);
-  }
+/** A key whose value differs between two trees. A list is one key, and so is a block that only one of them has. */
+export interface KeyChange {
+  readonly path: readonly string[];
+  /** Undefined inside a map of texts. */
+  readonly key: Key<unknown> | undefined;
+  readonly restart: boolean;
+}
+
+export function changedKeys(before: Tree, after: Tree): KeyChange[] {
+  return namesIn(before, after).flatMap((name) => [...keysBelow([name], ROOT, before, after)]);
+}
+
+/** @param parent the key of the block that `before` and `after` are values of */
+function* keysBelow(path: readonly string[], parent: Key<unknown>, before: Tree, after: Tree): Generator<KeyChange> {
+  const name = path[path.length - 1];
+  const [was, is] = [before, after].map((tree) => (Object.hasOwn(tree, name) ? tree[name] : undefined));
+  const key = memberKey(parent, name);
+  if (key !== undefined && isTree(was) && isTree(is))
+    for (const inner of namesIn(was, is)) yield* keysBelow([...path, inner], key, was, is);
+  // NanoMQ's sqlite block stands for persistence.
+  else if (!same(was, is)) yield { path, key, restart: path[0] === 'sqlite' || hasRestartKey(key ?? parent) };
+}
+
+function namesIn(before: Tree, after: Tree): string[] {
+  return [...new Set([...Object.keys(before), ...Object.keys(after)])];
+}
+
+function hasRestartKey(key: Key<unknown> | undefined): boolean {
+  return key?.inside?.kind === 'fields' ? Object.values(key.inside.fields).some(hasRestartKey) : !!key?.doc.restart;
+}
+
+/** The key of a member of a block; undefined if the schema has none. */
+export function memberKey({ inside }: Key<unknown>, name: string): Key<unknown> | undefined {
+  if (inside === null || inside.kind === 'list') return undefined;
+  if (inside.kind === 'fields') return Object.hasOwn(inside.fields, name) ? inside.fields[name] : undefined;
+  // A group holds the keys of its unnamed block alongside the named blocks.
+  return (inside.group ? memberKey(inside.item, name) : undefined) ?? inside.item;
 }
 
 /** Listener settings that are read at every CONNECT and need no new socket. */

@@ -1,4 +1,4 @@
-// Wires up the history: recorded messages, metrics and events. Loaded only if recording or the console is configured.
+// Wires up the history: recorded messages, metrics and events. Loaded only for recording, the console or a site.
 // Without a configured file, the last hour and the last thousand events are kept in memory.
 
 import type { ReplayRequest, ReplayView } from '../addons/archive/archive.ts';

@@ -1,6 +1,6 @@
 // Bridge management for REST, console and `ctl`: validates documents, returns masked views. A change becomes an edit of
 // the running configuration (running.ts), and has no effect if it is invalid or cannot be applied. A change to be kept
-// is written to tidegate.d (kept.ts) before it takes effect.
+// is also written to tidegate.d.
 import type {
   BridgeControl,
   BridgeRef,

@@ -3,6 +3,7 @@
 // authorization decisions.
 import { hostname } from 'node:os';
 import type { SparkplugAccess } from '../addons/sparkplug/sparkplug.ts';
+import type { AuditFile } from '../admin/access/audit-file.ts';
 import type {
   BridgeControl,
   CertificateView,
@@ -30,7 +31,7 @@ import type { ArchiveWiring } from './archive.ts';
 import { explainer } from './explain.ts';
 import type { Common, Degradation, Prepared, Transition } from './lifecycle.ts';
 import type { LogTail } from './log-tail.ts';
-import { httpSettings, loginsPath, metricsSettings, sessionLimits } from './options.ts';
+import { auditPath, httpSettings, loginsPath, metricsSettings, sessionLimits } from './options.ts';
 import type { RunningConfig } from './running.ts';
 
 export interface WebParts extends Common {
@@ -103,6 +104,7 @@ export class Web {
   /** The servers whose address does not exist yet, and the error. */
   private readonly waiting = new Map<string, string>();
   private isSampled = false;
+  private auditFile: AuditFile | null = null;
 
   constructor(first: Config, parts: WebParts) {
     this.parts = parts;
@@ -141,11 +143,22 @@ export class Web {
   async stop(deadlineMs: number): Promise<void> {
     await this.metricsServer?.stop(deadlineMs);
     await this.consoleServer?.stop(deadlineMs);
+    await this.auditFile?.stop();
     await this.process?.stop();
   }
 
-  /** The REST API for the requests of a site, whether or not it listens anywhere. */
-  async api(): Promise<HttpServer> {
+  /** The REST API for the requests of a site, whether or not it listens anywhere. A site keeps its audit trail. */
+  async siteApi(): Promise<HttpServer> {
+    const server = await this.api();
+    const file = auditPath(this.first);
+    if (file === null || this.auditFile !== null) return server;
+    const { AuditFile } = await import('../admin/access/audit-file.ts');
+    this.auditFile = new AuditFile(file, server.audit);
+    this.auditFile.start();
+    return server;
+  }
+
+  private async api(): Promise<HttpServer> {
     this.process ??= await this.measure();
     this.consoleServer ??= await this.console(this.first.httpServer, this.process);
     return this.consoleServer;

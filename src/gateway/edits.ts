@@ -5,7 +5,7 @@ import type { Caution, ChangeResult } from '../admin/admin.ts';
 import type { Config, Loaded, Tree } from '../config/config.ts';
 import { withValue } from '../config/keep.ts';
 import type { BlockNode } from '../config/text/node.ts';
-import type { LoadKept, Plan } from './kept.ts';
+import type { LoadKept } from './kept.ts';
 
 /** One block in each of its forms. */
 export interface EditedBlock<Value = unknown> {
@@ -22,19 +22,40 @@ export interface Edit {
   readonly block: EditedBlock | null;
   /** Leaves the other sections the same objects, so that their parts are passed by. */
   readonly config: (config: Config) => Config;
+  /** How it would be written, if it has not been kept. */
+  readonly plan?: EditRequest['plan'];
+}
+
+/** A configuration, and what it is made of. */
+export interface Revision {
+  /** The files with `set`. */
+  readonly files: Loaded;
+  /** Keys set through REST; they override the files until the next restart. */
+  readonly set: ReadonlyMap<string, string>;
+  /** At most one for each path. */
+  readonly edits: readonly Edit[];
+  /** Takes the place of 50-console.conf while that file lags behind: on trial, or on a full disk. */
+  readonly kept?: string;
+  /** `files` with `edits`. */
+  readonly loaded: Loaded;
 }
 
 /** How an edit is written to tidegate.d. */
-export interface EditPlan extends Omit<Plan, 'apply'> {
+export interface EditPlan {
+  /** The new contents of 50-console.conf. */
+  readonly tree: BlockNode;
+  /** Whether the resulting configuration contains the requested change. */
+  readonly holds: (next: Loaded) => boolean;
+  /** A note for the user if the change is saved in an unexpected form. */
+  readonly note?: string;
   /** The edit to make instead, if the files cannot express the one that was asked for. */
   readonly edit?: (files: Loaded) => Edit;
 }
 
 export interface EditRequest {
   readonly edit: Edit;
-  /** Called only if the edit is to be kept. */
   readonly plan: (kept: BlockNode, load: LoadKept) => EditPlan;
-  /** What cannot be undone. Called once the edit is in force and, on probation, confirmed. */
+  /** What cannot be undone. Called once the edit is in force and, on trial, confirmed. */
   readonly finish?: () => void;
 }
 
@@ -48,6 +69,11 @@ export interface Editor {
   edit(what: string, keep: boolean, caution: Caution, request: EditRequester): Promise<ChangeResult>;
   /** The document of the edit at this path; null if there is none. */
   documentAt(path: readonly string[]): BlockNode | null;
+}
+
+/** As `--set` takes them. */
+export function overridesOf(set: Revision['set']): string[] {
+  return [...set].map(([name, value]) => `${name}=${value}`);
 }
 
 export function edited(loaded: Loaded, { path, block, config }: Edit): Loaded {

@@ -16,7 +16,7 @@
 //   explain.ts            Explains why a client's action is allowed or denied, for `ctl explain` and the console
 //   fetch-keys.ts         Fetches token keys for auth/: one bounded GET by the one HTTP client
 //   history.ts            The part that keeps the history: recorded messages, metrics and events
-//   kept.ts               Persists run-time changes atomically to tidegate.d/50-console.conf, next to the main file
+//   kept.ts               The files that the gateway writes to tidegate.d, next to the main file
 //   key-schema.ts         JSON Schemas of bridge and rule documents, for the OpenAPI description
 //   keys.ts               The configuration schema as a flat list of keys, for the console
 //   lifecycle.ts          The one way in which a gateway changes: a transaction over an ordered list of parts
@@ -25,9 +25,7 @@
 //   options.ts            Maps the configuration to each stage's options; the only place that knows both
 //   packages.ts           Finds the optional npm packages that a configuration needs and this installation lacks
 //   parts.ts              The parts of a gateway, wired to each other
-//   patch.ts              A patch: a part of a configuration that is laid over the kept changes
 //   policies.ts           Builds the topic, payload and quota policies (policy/) from the configuration
-//   probation.ts          What a change that must be confirmed leaves on disk
 //   program-transport.ts  Custom SP transports: program://name runs over streams from the embedding program
 //   proxies.ts            The part that runs the proxies and their pools
 //   queues.ts             The part that watches and operates the queues: their metrics
@@ -41,6 +39,18 @@
 //   watched-files.ts      Server list files of the proxy: change detection, reading and parsing
 //   web-hash.ts           Verifies hashed http_server passwords for admin/, which knows no hash formats
 //   webhook.ts            The part that runs the webhook
+// changes/
+//   changes.ts    The way of every request that changes the configuration, after the model of A/B updates
+//   fallback.ts   A start that goes back: if the gateway cannot run with the changes that it has kept itself
+//   last-good.ts  Keeps the disk ready for a start at any moment
+//   limits.ts     What a change over REST or from a desk may not do
+//   patch.ts      A patch: a part of a configuration that is laid over the kept changes
+//   preflight.ts  Tries out what only a start would find, for the keys that wait for one: files that cannot be written
+//   preview.ts    The keys that a dry run would change, each with its old and its new value as a file would have them
+//   proposals.ts  Turns a request into the revision that it asks for: keys that are set
+//   saved.ts      tidegate.d/.previous.json: what a start needs in order to go back to the last good configuration
+//   trial.ts      One trial: whose it is, and whether it has passed, has failed or goes on
+//   trials.ts     Runs the one trial of a gateway: begins it
 // cluster/
 //   comparison.ts  What the gateways of a broker must agree on
 //   files.ts       The files that move with the owner: kept changes, run-time accounts
@@ -56,14 +66,18 @@
 //   own-error.ts   Attributes an uncaught error to a file by its top stack frame
 //   plugins.ts     Plugins (`plugins = ["./mine.mjs"]`): modules that export hooks
 //   trust.ts       Verifies that only root and the process user can modify a plugin's code
+//   try-out.ts     Finds out whether a start could load the plugins of a configuration, without running their hooks
 // probe/
 //   nng.ts    "Test connection" for an NNG bridge: connect, TLS and peer greeting for each URL
 //   probe.ts  "Test connection" for a bridge: name lookup, connect, TLS and the remote's responses
 //   texts.ts  Texts for connection test results: certificate errors, CONNACK, SUBACK and PUBACK codes
 // sites/
-//   agent.ts  A gateway as a site: joins its reporter and its responder to the side channel of its uplink
-//   facts.ts  Gathers the report of a site from the running gateway
-//   part.ts   The part that runs `site` and `sites`
+//   agent.ts   A gateway as a site: joins its reporter and its responder to the side channel of its uplink
+//   doors.ts   Whether the clients that are connected could connect again under another configuration
+//   facts.ts   Gathers the report of a site from the running gateway
+//   health.ts  How a site normally works: which clients it admits, what it drops, how much it forwards
+//   part.ts    The part that runs `site` and `sites`
+//   watch.ts   Whether a site still works during a trial: its desk can reach it
 import { Happenings } from '../addons/archive/happenings.ts';
 import type { Caution, ChangeResult } from '../admin/admin.ts';
 import type { AccessControl } from '../auth/chain.ts';
@@ -88,6 +102,7 @@ import type { Bound, Connection } from '../transport/transport.ts';
 import type { AccountsService } from './accounts.ts';
 import { Addresses } from './addresses.ts';
 import { namesByType } from './bridging.ts';
+import type { ChangesParts } from './changes/trials.ts';
 import type { ClusterRole, MovingState } from './cluster/role.ts';
 import type { LoadKept } from './kept.ts';
 import { type Common, type Degradation, faultOf, Lifecycle, type Part, started } from './lifecycle.ts';
@@ -104,7 +119,7 @@ import { spTransports } from './transports.ts';
 /** For an embedding program's connections; same as the listener default. */
 const CONNECT_TIMEOUT_MS = 10_000;
 
-export interface GatewayParts {
+export interface GatewayParts extends Pick<ChangesParts, 'fallback' | 'host'> {
   readonly log: Log;
   readonly clock: Clock;
   readonly load: LoadKept;
@@ -159,7 +174,15 @@ export class Gateway implements Service {
     const { ports } = addresses;
     const transports = spTransports(this.network, parts.transports);
     this.common = common;
-    this.current = new RunningConfig(loaded, { ...common, load: parts.load, lifecycle: () => this.lifecycle, ready });
+    this.current = new RunningConfig(loaded, {
+      ...common,
+      load: parts.load,
+      fallback: parts.fallback,
+      host: parts.host,
+      lifecycle: () => this.lifecycle,
+      health: () => this.list.sites.health,
+      ready,
+    });
     this.extensions = new Extensions(parts.hooks ?? null, common);
     this.native = nativeDriver({
       ...common,

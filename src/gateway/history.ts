@@ -1,5 +1,5 @@
-// The part that keeps the history: recorded messages, metrics and events. Loads archive.ts once recording or the
-// console is configured.
+// The part that keeps the history: recorded messages, metrics and events. Loads archive.ts once recording, the
+// console or a site is configured.
 import type { Happenings } from '../addons/archive/happenings.ts';
 import type { Engine } from '../broker/broker.ts';
 import type { ArchiveWiring } from './archive.ts';
@@ -32,7 +32,7 @@ export class HistoryPart implements Part {
     const { past, parts } = this;
     if (past !== null) return touches(transition, 'record') ? { commit: () => past.apply(config.record) } : {};
     const hasConsole = transition.before === null && config.httpServer !== null;
-    if (!hasConsole && config.record.topics.length === 0) return {};
+    if (!hasConsole && config.site === null && config.record.topics.length === 0) return {};
     const { ArchiveWiring } = await import('./archive.ts');
     const made = new ArchiveWiring(config, {
       ...parts,

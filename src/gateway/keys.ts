@@ -7,7 +7,8 @@ import { presetDefaults } from '../config/schema/preset.ts';
 import { SECTIONS } from '../config/schema/schema.ts';
 import { DEFAULTS, Sink } from '../config/sink.ts';
 
-function shownDefault(key: Key<unknown>): Json | undefined {
+/** Undefined if the key has no default. */
+export function shownDefault(key: Key<unknown>): Json | undefined {
   const sink = new Sink();
   const value = key.missing(DEFAULTS, '', sink);
   if (value === undefined || sink.problems.length > 0) return undefined;

@@ -92,6 +92,8 @@ export interface ChangeOptions {
   readonly dryRun?: boolean;
 }
 
+export type Decided = () => Promise<void> | void;
+
 /** Time a part gets beyond the deadline, to close what it has given up on. */
 const GRACE_MS = 2000;
 
@@ -108,8 +110,11 @@ export class Lifecycle {
     this.common = common;
   }
 
-  /** Takes every part to `next`, or none: throws what a part has thrown. Calls `decided` before the first commit. */
-  change(next: Loaded, options: ChangeOptions, decided = (): void => {}): Promise<Effects> {
+  /**
+   * Takes every part to `next`, or none: throws what a part has thrown. Calls `decided` once all have prepared; it can
+   * still refuse the change by throwing.
+   */
+  change(next: Loaded, options: ChangeOptions, decided: Decided = () => {}): Promise<Effects> {
     const changing = this.transact(next, options, decided);
     this.changing = changing;
     return changing;
@@ -135,17 +140,19 @@ export class Lifecycle {
       if (this.running.delete(part)) await this.stopPart(part, Math.max(0, endMs - clock.mono()));
   }
 
-  private async transact(whole: Loaded, options: ChangeOptions, decided: () => void): Promise<Effects> {
+  private async transact(whole: Loaded, options: ChangeOptions, decided: Decided): Promise<Effects> {
     const { cluster } = this.common;
     if (cluster !== undefined && options.reread && this.running.size > 0) await cluster.admit(whole);
     const next = cluster?.inForce(whole) ?? whole;
     const effects = new Effects();
     const prepared = await this.prepare(next, options, effects);
-    if (options.dryRun === true) await this.abort(prepared);
-    else {
-      decided();
-      await this.commit(prepared, next);
+    try {
+      if (options.dryRun !== true) await decided();
+    } catch (error) {
+      await this.abort(prepared);
+      throw error;
     }
+    await (options.dryRun === true ? this.abort(prepared) : this.commit(prepared, next));
     return effects;
   }
 

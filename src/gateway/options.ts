@@ -1,7 +1,7 @@
 // Maps the configuration to each stage's options; the only place that knows both. Each part calls it for its own. Pure:
 // opens nothing. Secrets pass through and are never shown.
 import { totalmem } from 'node:os';
-import { dirname, join, resolve } from 'node:path';
+import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
 import type { HttpSettings, MetricsSettings, WebUser } from '../admin/admin.ts';
 import type { AuthOptions, ListenerAuthOptions } from '../auth/options.ts';
@@ -108,6 +108,16 @@ function accountsPath({ auth, persistence }: Config, folder: string | null): str
   if (persistence.enable) return resolve(dirname(persistence.path), ACCOUNTS_FILE);
   if (folder !== null) return join(folder, ACCOUNTS_FILE);
   throw new GatewayError('CFG-INVALID', 'auth.dynamic_security.file: required when persistence is off');
+}
+
+/** The log file, whether or not it is used; it may be relative to the working directory. */
+export function logPath({ dir, file }: Config['log']): string {
+  return isAbsolute(file) ? file : join(dir, file);
+}
+
+/** The file for the audit trail of a site; null = none. */
+export function auditPath(config: Config): string | null {
+  return besideStore(config, '-audit.jsonl');
 }
 
 /** The file for console logins; null = none. */

@@ -111,7 +111,9 @@ export class PartList {
       ready: around.ready,
       faults: around.faults,
       certificates: () => this.certificates.watch.list(),
-      api: () => started(this.web).api(),
+      api: () => started(this.web).siteApi(),
+      bridges: () => this.bridges.supervisor?.list() ?? [],
+      proxies: () => this.proxies.proxies,
     });
     this.bridges = new BridgesPart({ ...common, broker, taps, native, channelUser: this.sites });
     this.certificates = new CertificatesPart({ ...common, tree: () => current.loaded.tree, cwd: process.cwd() });

@@ -117,7 +117,7 @@ async function breakUplink(sites: readonly Started[]): Promise<void> {
   assert.deepEqual(
     [counts('CFG-KEPT'), counts('GW-CONFIRMED')],
     [
-      [2, 0, 0],
+      [0, 0, 0],
       [0, 0, 0],
     ],
   );

@@ -16,9 +16,13 @@ export type EventKind = (typeof EVENT_KINDS)[number];
 /** Log lines to keep, with their kind. Lines caused by unknown clients appear only as totals. */
 const KINDS: ReadonlyMap<MsgId, EventKind> = new Map<MsgId, EventKind>([
   ['GW-READY', 'gateway'],
+  ['GW-RESTART', 'gateway'],
   ['GW-STOP', 'gateway'],
   ['GW-RELOAD', 'configuration'],
   ['GW-RELOAD-FAILED', 'configuration'],
+  ['GW-UNCONFIRMED', 'configuration'],
+  ['GW-CONFIRMED', 'configuration'],
+  ['GW-REVERTED', 'configuration'],
   ['CFG-KEPT', 'configuration'],
   ['WEB-CHANGE', 'configuration'],
   ['AUTH-CHANGE', 'configuration'],
@@ -35,6 +39,7 @@ const KINDS: ReadonlyMap<MsgId, EventKind> = new Map<MsgId, EventKind>([
   ['WEB-LOGIN', 'login'],
   ['WEB-LOCKED', 'login'],
   ['AUTH-LOCKED', 'login'],
+  ['SITE-DUPLICATE', 'alarm'],
   ['GW-BUDGET', 'alarm'],
   ['LSN-FAILED', 'alarm'],
   ['LSN-FULL', 'alarm'],

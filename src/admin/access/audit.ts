@@ -24,9 +24,16 @@ export const UPLINK = 'uplink';
  * setup: what admins change. use: messages, clients, switches, logins. signed: all other requests of a site's
  * operators. refused: what a site did not let through to its API.
  */
-export type AuditKind = 'setup' | 'use' | 'signed' | 'refused';
+export const AUDIT_KINDS = ['setup', 'use', 'signed', 'refused'] as const;
+export type AuditKind = (typeof AUDIT_KINDS)[number];
+
+export interface KeptEntry {
+  readonly kind: AuditKind;
+  readonly entry: AuditEntry;
+}
 
 export class Audit {
+  onEntry: ((kept: KeptEntry) => void) | null = null;
   private readonly clock: Clock;
   private readonly log: Log;
   private readonly entries: Record<AuditKind, AuditEntry[]> = { setup: [], use: [], signed: [], refused: [] };
@@ -65,9 +72,16 @@ export class Audit {
   /** Stores an entry without logging it. */
   keep(kind: AuditKind, user: string, remote: string, method: string, path: string, status: number) {
     const entry = { time: this.clock.now(), user, remote, method, path: path.slice(0, PATH_CHARACTERS), status };
-    const list = this.entries[kind];
-    list.push(entry);
-    if (list.length > KEPT) list.shift();
+    this.restore([{ kind, entry }]);
+    this.onEntry?.({ kind, entry });
     return entry;
+  }
+
+  all(): KeptEntry[] {
+    return AUDIT_KINDS.flatMap((kind) => this.entries[kind].map((entry) => ({ kind, entry })));
+  }
+
+  restore(entries: readonly KeptEntry[]): void {
+    for (const { kind, entry } of entries) if (this.entries[kind].push(entry) > KEPT) this.entries[kind].shift();
   }
 }

@@ -147,8 +147,8 @@ export function bridgeRoutes(kind: BridgeRef['kind']) {
       text,
       role: 'operator',
       ...change,
-      handle: async ({ query, found: view }, { bridges }) =>
-        changed(await bridges.switch(view, verb === 'enable', ...caution(query)), 'bridge'),
+      handle: async ({ query, caller, found: view }, { bridges }) =>
+        changed(await bridges.switch(view, verb === 'enable', ...caution({ query, caller })), 'bridge'),
     });
   return [
     route(`GET /${kind}/bridges`, {
@@ -163,12 +163,16 @@ export function bridgeRoutes(kind: BridgeRef['kind']) {
       ...CHANGE,
       body: annotated(document, { required: ['name'] }),
       creates: 'always',
-      handle: async ({ query, body }, { bridges }) => {
+      handle: async ({ query, caller, body }, { bridges }) => {
         const named = check<Schema<unknown, { name: string; type?: NngDirection }>>(identity, body);
         if ('id' in named) return refusal(named);
         const ref = { kind, direction: named.value.type ?? null, name: named.value.name };
         // In a file, a missing `enable` may mean off; a bridge created through the API is meant to run.
-        return changed(await bridges.add(ref, wantedBlock(body, true, null), ...caution(query)), 'unavailable', 201);
+        return changed(
+          await bridges.add(ref, wantedBlock(body, true, null), ...caution({ query, caller })),
+          'unavailable',
+          201,
+        );
       },
     }),
     route(`GET /${kind}/bridges/{name}`, {
@@ -183,19 +187,22 @@ export function bridgeRoutes(kind: BridgeRef['kind']) {
       role: 'admin',
       ...change,
       body: document,
-      handle: async ({ query, body, found: view }, { bridges }) => {
+      handle: async ({ query, caller, body, found: view }, { bridges }) => {
         if (body.name !== undefined && body.name !== view.name) return fail('value', 'name cannot change', '/name');
         if (body.type !== undefined && body.type !== view.direction)
           return fail('value', 'type cannot change', '/type');
-        return changed(await bridges.change(view, wantedBlock(body, view.enabled, view), ...caution(query)), 'bridge');
+        return changed(
+          await bridges.change(view, wantedBlock(body, view.enabled, view), ...caution({ query, caller })),
+          'bridge',
+        );
       },
     }),
     route(`DELETE /${kind}/bridges/{name}`, {
       text: 'stops and removes a bridge',
       role: 'admin',
       ...change,
-      handle: async ({ query, found: view }, { bridges }) =>
-        changed(await bridges.remove(view, ...caution(query)), 'bridge'),
+      handle: async ({ query, caller, found: view }, { bridges }) =>
+        changed(await bridges.remove(view, ...caution({ query, caller })), 'bridge'),
     }),
     turn('enable', 'starts it'),
     turn('disable', 'stops a bridge and keeps its configuration'),

@@ -23,7 +23,7 @@ import {
   type TypeOf,
   whole,
 } from '../http/schema.ts';
-import { CHANGE_QUERY, caution } from './keeping.ts';
+import { CHANGE_QUERY, caution, cautionOf, DIFFERENCE, TRIAL_QUERY } from './keeping.ts';
 import { bridgeNodes } from './mqtt-bridges.ts';
 
 /** The placeholder for a secret. */
@@ -226,7 +226,12 @@ export const RELOAD_REPORT = component(
     dry_run: v.optional(FLAG),
     /** For the dry run of a patch: it is in force and kept already. */
     up_to_date: v.optional(FLAG),
+    /** For a patch: the keys that it would remove or hand back, and that are not there. */
+    missing: v.optional(arrayOf(TEXT)),
+    differences: v.optional(arrayOf(DIFFERENCE)),
     confirm_in_ms: v.optional(INT),
+    /** The id of the trial that it is part of. */
+    trial: v.optional(TEXT),
     usersAdded: v.optional(formerly('users_added', INT)),
     usersRemoved: v.optional(formerly('users_removed', INT)),
     usersChanged: v.optional(formerly('users_changed', INT)),
@@ -295,8 +300,8 @@ export const CONFIGURATION_ROUTES = [
     pointer: (found) => found || '/data',
     reply: { data: v.optional(RELOAD_REPORT) },
     errors: ['partly'],
-    handle: async ({ query, body }, { config }) => {
-      const [keep, care] = caution(query);
+    handle: async ({ query, caller, body }, { config }) => {
+      const [keep, care] = caution({ query, caller });
       if (body === null) return reloaded(await config.reload(care));
       const { max_packet_size: size, client_max_packet_size: other = size } = body.data;
       if (size !== undefined && size !== other)
@@ -305,13 +310,24 @@ export const CONFIGURATION_ROUTES = [
     },
   }),
   route('POST /reload/confirm', {
-    text: 'keeps the changes that were made with confirm_within',
+    text: "keeps the changes that you have made with confirm_within; another user's trial needs its id",
     role: 'admin',
-    handle: async (_, { config }) => changed((await config.confirm?.()) ?? UNSUPPORTED, 'unavailable'),
+    query: { trial: TRIAL_QUERY.trial },
+    handle: async (call, { config }) =>
+      changed((await config.confirm?.(cautionOf(call))) ?? UNSUPPORTED, 'unavailable'),
   }),
   route('POST /reload/revert', {
-    text: 'takes back at once the changes that were made with confirm_within',
+    text: 'takes back at once the changes that are on trial',
     role: 'admin',
-    handle: async (_, { config }) => changed((await config.revert?.()) ?? UNSUPPORTED, 'unavailable'),
+    query: { trial: TRIAL_QUERY.trial },
+    handle: async (call, { config }) => changed((await config.revert?.(cautionOf(call))) ?? UNSUPPORTED, 'unavailable'),
+  }),
+  route('POST /restart', {
+    text: 'ends the process for its service manager to start it again; refused unless TIDEGATE_SUPERVISED is set',
+    role: 'admin',
+    query: TRIAL_QUERY,
+    reply: { data: v.optional(RELOAD_REPORT) },
+    handle: async (call, { config }) =>
+      changed((await config.restart?.(cautionOf(call))) ?? UNSUPPORTED, 'unavailable'),
   }),
 ];

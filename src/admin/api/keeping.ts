@@ -1,14 +1,21 @@
 // The query of a change. `keep=true`: it is written to tidegate.d, which requires the admin role even where an operator
-// may make it. `dry_run` and `confirm_within`: see Caution.
+// may make it. For the other parameters, see Caution.
 
 import * as v from 'valibot';
 import type { Caution } from '../admin.ts';
-import { forAdmins } from '../http/route.ts';
+import { type Caller, forAdmins } from '../http/route.ts';
 import { arrayOf, component, FLAG, INT, open, parameter, TEXT, type TypeOf, type ValuesOf } from '../http/schema.ts';
 
 export const KEEP = forAdmins(
   parameter('written to tidegate.d too, so that it survives a restart (admin)', FLAG, false),
 );
+
+/** One key that a dry run would change, with its values as in a file; null = there is no such key. */
+export const DIFFERENCE = component(
+  'Difference',
+  v.object({ key: TEXT, before: v.nullable(TEXT), after: v.nullable(TEXT) }),
+);
+export type DifferenceJson = TypeOf<typeof DIFFERENCE>;
 
 /** Where a change was written, if it was kept; what a dry run found; the time left to confirm it. */
 export const KEPT = component(
@@ -17,29 +24,56 @@ export const KEPT = component(
     kept: v.optional(TEXT),
     note: v.optional(TEXT),
     dry_run: v.optional(FLAG),
+    differences: v.optional(arrayOf(DIFFERENCE)),
     restarts: v.optional(arrayOf(TEXT)),
     confirm_in_ms: v.optional(INT),
+    /** The id of the trial that it is part of. */
+    trial: v.optional(TEXT),
     warnings: v.optional(arrayOf(TEXT)),
   }),
 );
 export type KeptJson = TypeOf<typeof KEPT>;
 
-export const CHANGE_QUERY = {
-  keep: KEEP,
-  dry_run: parameter('only says what would restart and who would be disconnected', FLAG, false),
-  // The return would also take back what admins change in the meantime.
+/** The query of a change that is always kept, and of a restart. */
+export const TRIAL_QUERY = {
+  dry_run: parameter('only says what would change, what would restart and who would be disconnected', FLAG, false),
+  // A trial keeps everyone else from making changes for that long.
   confirm_within: forAdmins(
     parameter(
       'a duration such as 2m: the previous configuration returns after it, unless POST /reload/confirm comes first',
       TEXT,
     ),
   ),
+  trial: forAdmins(
+    parameter(
+      'an id of your choice: only requests with the same id can add to the trial or confirm it',
+      v.pipe(TEXT, v.regex(/^[\w-]{1,40}$/, 'up to 40 letters, digits, _ and -')),
+    ),
+  ),
+  allow_lockout: parameter(
+    'over the uplink of a site: keep it even if devices or NNG peers cannot return',
+    FLAG,
+    false,
+  ),
 };
+
+export const CHANGE_QUERY = { keep: KEEP, ...TRIAL_QUERY };
 
 /** The query and response of a route whose change can be kept and tried. */
 export const CHANGE = { query: CHANGE_QUERY, reply: { data: v.optional(KEPT) } };
 
+interface ChangeCall {
+  readonly query: Partial<ValuesOf<typeof CHANGE_QUERY>>;
+  readonly caller: Caller;
+}
+
+export function cautionOf({ query, caller }: ChangeCall): Caution {
+  const { dry_run: dryRun, confirm_within: confirmWithin, trial, allow_lockout: allowLockout } = query;
+  const via = caller.via === 'key' ? 'uplink' : caller.via === 'socket' ? 'socket' : 'http';
+  return { dryRun, confirmWithin, trial, allowLockout, by: { name: caller.username, role: caller.role, via } };
+}
+
 /** The last arguments of a change. */
-export function caution(query: ValuesOf<typeof CHANGE_QUERY>): [keep: boolean, caution: Caution] {
-  return [query.keep, { dryRun: query.dry_run, confirmWithin: query.confirm_within }];
+export function caution(call: ChangeCall): [keep: boolean, caution: Caution] {
+  return [call.query.keep === true, cautionOf(call)];
 }

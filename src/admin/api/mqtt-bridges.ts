@@ -108,33 +108,38 @@ export const MQTT_BRIDGE_ROUTES = [
     ...ON_BRIDGE,
     body: NAMED_BLOCK,
     creates: 'always',
-    handle: async ({ query, body }, { bridges }) => {
+    handle: async ({ query, caller, body }, { bridges }) => {
       const [name = 'name'] = Object.keys(body);
       const found = blockIn(body, name);
       if ('status' in found) return found;
       const named = check(NAME, name, 'name');
       if ('id' in named) return refusal({ ...named, pointer: pointerTo(name) });
       const block = wantedBlock(found.document, true, null);
-      return changed(await bridges.add(reference(name), block, ...caution(query)), 'bridge', 201, pointerTo(name));
+      return changed(
+        await bridges.add(reference(name), block, ...caution({ query, caller })),
+        'bridge',
+        201,
+        pointerTo(name),
+      );
     },
   }),
   route('DELETE /bridges/{name}', {
     text: 'stops and removes a bridge',
     ...ON_BRIDGE,
-    handle: async ({ params, query }, { bridges }) =>
-      changed(await bridges.remove(reference(params.name), ...caution(query)), 'bridge'),
+    handle: async ({ params, query, caller }, { bridges }) =>
+      changed(await bridges.remove(reference(params.name), ...caution({ query, caller })), 'bridge'),
   }),
   route('PUT /bridges/{name}', {
     text: 'replaces the configuration of a bridge',
     ...ON_BRIDGE,
     body: NAMED_BLOCK,
-    handle: async ({ params: { name }, query, body }, { bridges }) => {
+    handle: async ({ params: { name }, query, caller, body }, { bridges }) => {
       const found = blockIn(body, name);
       if ('status' in found) return found;
       const view = bridges.get(reference(name));
       if (view === undefined) return fail('bridge');
       const block = wantedBlock(found.document, view.enabled, view);
-      return changed(await bridges.change(view, block, ...caution(query)), 'bridge', 200, pointerTo(name));
+      return changed(await bridges.change(view, block, ...caution({ query, caller })), 'bridge', 200, pointerTo(name));
     },
   }),
   route('POST /bridges/switch/{name}', {
@@ -143,8 +148,11 @@ export const MQTT_BRIDGE_ROUTES = [
     role: 'operator',
     body: v.object({ data: v.object({ bridge_switch: FLAG }) }),
     pointer: () => '/data/bridge_switch',
-    handle: async ({ params, query, body }, { bridges }) =>
-      changed(await bridges.switch(reference(params.name), body.data.bridge_switch, ...caution(query)), 'bridge'),
+    handle: async ({ params, query, caller, body }, { bridges }) =>
+      changed(
+        await bridges.switch(reference(params.name), body.data.bridge_switch, ...caution({ query, caller })),
+        'bridge',
+      ),
   }),
   route('POST /bridges/sub/{name}', {
     text: 'adds subscriptions at the remote broker',
@@ -152,9 +160,9 @@ export const MQTT_BRIDGE_ROUTES = [
     ...ofBridge('mqtt'),
     body: v.object({ data: v.object({ subscription: v.array(checkedElsewhere(REMOTE_RULE)) }) }),
     pointer: () => '/data/subscription',
-    handle: async ({ query, body, found: view }, { bridges }) =>
+    handle: async ({ query, caller, body, found: view }, { bridges }) =>
       changed(
-        await bridges.change(view, resubscribed(view, body.data.subscription, true), ...caution(query)),
+        await bridges.change(view, resubscribed(view, body.data.subscription, true), ...caution({ query, caller })),
         'bridge',
       ),
   }),
@@ -164,9 +172,9 @@ export const MQTT_BRIDGE_ROUTES = [
     ...ofBridge('mqtt'),
     body: v.object({ data: v.object({ unsubscription: v.array(checkedElsewhere(v.object({ topic: TEXT }))) }) }),
     pointer: () => '/data/unsubscription',
-    handle: async ({ query, body, found: view }, { bridges }) =>
+    handle: async ({ query, caller, body, found: view }, { bridges }) =>
       changed(
-        await bridges.change(view, resubscribed(view, body.data.unsubscription, false), ...caution(query)),
+        await bridges.change(view, resubscribed(view, body.data.unsubscription, false), ...caution({ query, caller })),
         'bridge',
       ),
   }),

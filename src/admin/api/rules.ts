@@ -174,11 +174,11 @@ export const RULE_ROUTES = [
     ...CHANGE,
     body: DOCUMENT,
     creates: 'if-missing',
-    handle: async ({ params: { name }, query, body, found: rules }) => {
+    handle: async ({ params: { name }, query, caller, body, found: rules }) => {
       const named = check(NAME, name, 'name');
       if ('id' in named) return refusal(named);
       const isNew = rules.list().every((rule) => rule.name !== name);
-      return changed(await rules.put(name, wanted(body), ...caution(query)), 'rule', isNew ? 201 : 200);
+      return changed(await rules.put(name, wanted(body), ...caution({ query, caller })), 'rule', isNew ? 201 : 200);
     },
   }),
   route('DELETE /rules/{name}', {
@@ -186,7 +186,7 @@ export const RULE_ROUTES = [
     role: 'admin',
     ...OF_RULES,
     ...CHANGE,
-    handle: async ({ params, query, found: rules }) =>
-      changed(await rules.remove(params.name, ...caution(query)), 'rule'),
+    handle: async ({ params, query, caller, found: rules }) =>
+      changed(await rules.remove(params.name, ...caution({ query, caller })), 'rule'),
   }),
 ];

@@ -21,7 +21,7 @@ import {
   type TypeOf,
 } from '../http/schema.ts';
 import { RELOAD_REPORT, UNSUPPORTED } from './configuration.ts';
-import { CHANGE_QUERY, caution } from './keeping.ts';
+import { CHANGE_QUERY, caution, cautionOf, TRIAL_QUERY } from './keeping.ts';
 
 /** Maximum keys per call, and characters per value. */
 const MAX_KEYS = 256;
@@ -84,20 +84,21 @@ export const SETTING_ROUTES = [
       example: { values: { 'log.level': 'debug' } },
     }),
     reply: { data: v.optional(RELOAD_REPORT) },
-    handle: async ({ query, body }, { config }) => {
-      if (!body.check) return changed(await config.set(body.values, ...caution(query)), 'unavailable');
-      return config.check === undefined ? done() : changed(await config.check(body.values), 'unavailable');
+    handle: async ({ query, caller, body }, { config }) => {
+      if (!body.check) return changed(await config.set(body.values, ...caution({ query, caller })), 'unavailable');
+      const { by } = cautionOf({ query, caller });
+      return config.check === undefined ? done() : changed(await config.check(body.values, by), 'unavailable');
     },
   }),
   route('POST /config/patch', {
-    text: 'lays a part of a configuration, which may hold lists, over the present one and keeps it',
+    text: 'keeps a part of a configuration, which may hold lists; `unset` hands keys back to the configuration file',
     role: 'admin',
-    query: { dry_run: CHANGE_QUERY.dry_run, confirm_within: CHANGE_QUERY.confirm_within },
-    body: annotated(v.object({ patch: ANY_OBJECT }), { example: { patch: { log: { level: 'info' } } } }),
+    query: TRIAL_QUERY,
+    body: annotated(v.object({ patch: v.optional(ANY_OBJECT, {}), unset: v.optional(arrayOf(TEXT), []) }), {
+      example: { patch: { log: { level: 'info' } } },
+    }),
     reply: { data: v.optional(RELOAD_REPORT) },
-    handle: async ({ query, body }, { config }) => {
-      const care = { dryRun: query.dry_run, confirmWithin: query.confirm_within };
-      return changed((await config.patch?.(body.patch, care)) ?? UNSUPPORTED, 'unavailable');
-    },
+    handle: async (call, { config }) =>
+      changed((await config.patch?.(call.body.patch, call.body.unset, cautionOf(call))) ?? UNSUPPORTED, 'unavailable'),
   }),
 ];

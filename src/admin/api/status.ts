@@ -9,6 +9,7 @@ import { type ApiRoute, type RouteParts, route } from '../http/route.ts';
 import { ANY_OBJECT, arrayOf, FLAG, INT, NUMBER, TEXT, type TypeOf } from '../http/schema.ts';
 import { residentBytes } from '../metrics/process.ts';
 import { PROMETHEUS_TYPE, renderMetrics, total } from '../metrics/prometheus.ts';
+import { TRIAL_STATUS } from '../sites/report.ts';
 import { walk } from './paging.ts';
 import { dateText, uptimeText } from './text.ts';
 
@@ -27,7 +28,7 @@ const NODE = v.object({
   ready: FLAG,
   role: v.optional(TEXT),
   degraded: arrayOf(v.object({ part: TEXT, problem: TEXT })),
-  confirm_in_ms: v.nullable(INT),
+  ...TRIAL_STATUS.entries,
   node_version: TEXT,
   memory: INT,
   cpu: NUMBER,
@@ -44,7 +45,7 @@ function nodeRow({ metrics, version, nodeName, ready, degraded, config, process,
     ready: ready(),
     ...(cluster && { role: cluster.role }),
     degraded: (degraded?.() ?? []).map(({ part, problem }) => ({ part, problem })),
-    confirm_in_ms: config.confirmInMs?.() ?? null,
+    ...(config.trialStatus?.() ?? { confirm_in_ms: null }),
     node_version: nodeVersion,
     memory: residentBytes(),
     cpu: process.cpuPercent() / 100,

@@ -7,7 +7,7 @@ import { type ConsoleOptions, ROLES, type Role } from '../admin.ts';
 import { changed, fail } from '../http/answer.ts';
 import { type RawCall, type RouteParts, route } from '../http/route.ts';
 import { arrayOf, component, FLAG, given, TEXT, type TypeOf } from '../http/schema.ts';
-import { CHANGE, KEEP } from './keeping.ts';
+import { CHANGE, caution, KEEP } from './keeping.ts';
 
 /** A name that can be a key of the configuration. */
 const NAME = /^[A-Za-z0-9_-]{1,64}$/;
@@ -59,7 +59,7 @@ export const USER_ROUTES = [
     ...ON_USER,
     body: given(v.strictObject({ role: v.optional(v.picklist(ROLES)), password: v.optional(PASSWORD) })),
     creates: 'if-missing',
-    handle: async ({ params: { name }, query, body, found: user }, parts) => {
+    handle: async ({ params: { name }, query, caller, body, found: user }, parts) => {
       const { role = user?.role ?? 'viewer', password } = body;
       if (user === undefined && password === undefined) return fail('missing', 'password', '/password');
       if (!leavesAdmin(parts, name, role)) return fail('value', 'there would be no admin', '/role');
@@ -72,18 +72,22 @@ export const USER_ROUTES = [
         if (parts.makeHash === undefined) return fail('unavailable', 'passwords cannot be hashed here');
         values.set(`${key}.password`, await parts.makeHash(password));
       }
-      return changed(await parts.config.set(values, query.keep), 'user', user === undefined ? 201 : 200);
+      return changed(
+        await parts.config.set(values, ...caution({ query, caller })),
+        'user',
+        user === undefined ? 201 : 200,
+      );
     },
   }),
   route('DELETE /users/{name}', {
     text: 'removes a user',
     ...ON_USER,
-    handle: async ({ params: { name }, query, found: user }, parts) => {
+    handle: async ({ params: { name }, query, caller, found: user }, parts) => {
       if (user === undefined) return fail('user');
       if (!leavesAdmin(parts, name, null)) return fail('value', 'there would be no admin');
       // An overlay file cannot delete, so the user is disabled instead.
       return changed(
-        await parts.config.set(new Map([[`http_server.users.${name}.enable`, false]]), query.keep),
+        await parts.config.set(new Map([[`http_server.users.${name}.enable`, false]]), ...caution({ query, caller })),
         'user',
       );
     },

@@ -27,6 +27,7 @@ function errorsOf({ errors = [], role, query, body, creates }: ApiRoute): readon
   if (role !== 'public') found.push('anonymous', 'credentials', 'token', 'role', 'origin', 'tooMany');
   if (query !== undefined) found.push('query');
   if (body !== undefined) found.push('json', 'missing', 'value', 'slow', 'tooLarge');
+  if (query !== undefined && 'trial' in query) found.push('reverted');
   if (creates === 'always') found.push('exists');
   return [...new Set(found)].filter((id) => CODES[id].status >= 400);
 }

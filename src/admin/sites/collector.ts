@@ -55,7 +55,7 @@ export interface CollectorParts {
   readonly clock: Clock;
   readonly log: Log;
   readonly metrics: Metrics;
-  readonly broker: Pick<Broker, 'attach' | 'retained'>;
+  readonly broker: Pick<Broker, 'attach' | 'retained' | 'client'>;
 }
 
 export class SiteCollector {
@@ -74,8 +74,12 @@ export class SiteCollector {
 
   start(): void {
     const { broker } = this.parts;
-    const receive = ({ topic, buffer, payloadStart, payloadEnd }: Publication): void =>
-      this.take(topic, buffer.subarray(payloadStart, payloadEnd), true);
+    const receive = ({ topic, origin, buffer, payloadStart, payloadEnd }: Publication): void => {
+      // Only a report from the site's own connection is known to be new: a bridge also passes on retained ones.
+      const will = origin.kind === 'client' ? broker.client(origin.clientId)?.willTopic : null;
+      const isLive = will?.endsWith(topic.replace(/report$/, 'online')) === true;
+      this.take(topic, buffer.subarray(payloadStart, payloadEnd), isLive);
+    };
     this.client = broker.attach({ clientId: 'sites', username: null, kind: 'server', bridge: null, trusted: true });
     const { online, report } = siteTopics(this.roster.prefix, '+');
     for (const topicFilter of [online, report]) {

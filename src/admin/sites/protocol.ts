@@ -7,7 +7,8 @@
 //   4. The desk asks for each further part with a signed `poll`, which it repeats while it waits.
 //
 // Any message may be lost. Each reply says how many parts have been sent, so the desk notices a lost part and asks for
-// it again. A call is never sent twice: the broker could fake the reply that claims it has not arrived.
+// it again; the site then sends a shorter one, since the broker may limit the size of a message without saying so. A
+// call is never sent twice: the broker could fake the reply that claims it has not arrived.
 //
 // A reply is one line of JSON, followed by the deflated bytes of the part if it has one. Replies are not signed.
 import { createPublicKey, type KeyObject } from 'node:crypto';
@@ -21,6 +22,8 @@ export const REQUEST_TYPE = 'tidegate-request';
 export const MAX_REQUEST_BYTES = 1024 * 1024;
 /** A part delays the site's other messages, so it must not take long on a slow line. */
 export const PART_BYTES = 32 * 1024;
+/** The smallest part that is worth sending. */
+export const LEAST_PART_BYTES = 256;
 /** How long a ticket is valid, and thus how long a broker can hold a request back. */
 export const TICKET_MS = 30_000;
 

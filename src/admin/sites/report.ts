@@ -14,6 +14,17 @@ const COUNT = whole(0, Number.MAX_SAFE_INTEGER);
 /** Milliseconds since the epoch, within the range of a Date. */
 const TIME = whole(-8e15, 8e15);
 
+/** Version 0.4.0 has only the first member. */
+export const TRIAL_STATUS = v.object({
+  /** The time left to confirm a change; null if none is on trial. */
+  confirm_in_ms: v.nullable(COUNT),
+  /** `problem`: what keeps it from being confirmed now. */
+  trial: v.optional(v.nullable(v.object({ id: TEXT, by: TEXT, problem: v.nullable(TEXT) }))),
+  /** The latest trial, if it was taken back. */
+  reverted: v.optional(v.object({ id: TEXT, reason: TEXT })),
+});
+export type TrialStatus = TypeOf<typeof TRIAL_STATUS>;
+
 export const SITE_REPORT = component(
   'SiteReport',
   v.object({
@@ -22,8 +33,9 @@ export const SITE_REPORT = component(
     time: TIME,
     uptime_ms: COUNT,
     config_digest: TEXT,
-    /** The time left to confirm a change; null if none is waiting. */
-    confirm_in_ms: v.nullable(COUNT),
+    ...TRIAL_STATUS.entries,
+    /** Another gateway uses the same name. */
+    duplicate: v.optional(FLAG),
     /** The bridge that carries the report. */
     bridge: TEXT,
     degraded: arrayOf(v.object({ part: TEXT, problem: TEXT })),
@@ -54,7 +66,7 @@ export type SiteReport = TypeOf<typeof SITE_REPORT>;
 
 /** Worst first. silent: it is said to be online, but has no recent report that can be read. */
 export const SITE_STATES = ['offline', 'silent', 'degraded', 'warning', 'ok'] as const;
-const SITE_WARNINGS = ['unconfirmed', 'certificate', 'dead-letters', 'backlog', 'wear'] as const;
+const SITE_WARNINGS = ['duplicate', 'unconfirmed', 'certificate', 'dead-letters', 'backlog', 'wear'] as const;
 
 export const SITE_ROW = component(
   'Site',

@@ -62,6 +62,7 @@ function stateOf(report: SiteReport): string {
   return JSON.stringify([
     report.config_digest,
     report.confirm_in_ms === null,
+    report.duplicate,
     report.degraded.map(({ part }) => part),
     magnitude(report.dropped),
     magnitude(report.dead_letters),

@@ -16,6 +16,7 @@ import { SiteExchange } from './exchange.ts';
 import { type SiteOperator, verifyRequest } from './operators.ts';
 import {
   encodeReply,
+  LEAST_PART_BYTES,
   MAX_REQUEST_BYTES,
   PART_BYTES,
   RANDOM_ID,
@@ -25,7 +26,7 @@ import {
   type SiteRequest,
   TICKET_MS,
 } from './protocol.ts';
-import { Tickets } from './tickets.ts';
+import { issueTime, Tickets } from './tickets.ts';
 
 /** Messages that are examined, where each 4 KB count as one more. This bounds the work that a stranger can cause. */
 const MESSAGES = { perSecond: 200, burst: 1000, unitBytes: 4096 };
@@ -33,9 +34,8 @@ const MESSAGES = { perSecond: 200, burst: 1000, unitBytes: 4096 };
 const UNPROVEN = { perSecond: 5, burst: 100 };
 const CALLS = { perSecond: 10, burst: 100 };
 const MOST_RUNNING = 16;
-/** Room in a packet for the topic and the head of a reply, and the smallest part that is worth sending. */
+/** Room in a packet for the topic and the head of a reply. */
 const HEAD_BYTES = 1024;
-const LEAST_PART_BYTES = 256;
 
 /** The gateway's HTTP server. */
 export interface SignedApi {
@@ -70,6 +70,8 @@ export class SiteResponder {
   /** Signatures are verified asynchronously, and a poll must not overtake its call. */
   private readonly inOrder = new Mutex();
   private readonly exchanges = new Map<string, OpenExchange>();
+  /** For each operator, the role and the newest ticket of its requests. */
+  private readonly answers = new Map<string, { readonly role: string; readonly ticketMs: number }>();
   private isStopped = false;
 
   constructor(parts: ResponderParts) {
@@ -97,6 +99,17 @@ export class SiteResponder {
     }
   }
 
+  /** Whether a request of this operator has come with a ticket from this time or later: both ways work. */
+  hasAnswered(name: string, role: string, sinceMs: number): boolean {
+    const answer = this.answers.get(name);
+    return answer?.role === role && answer.ticketMs >= Math.floor(sinceMs);
+  }
+
+  /** Makes each desk that waits for a response send a request. */
+  prompt(): void {
+    for (const { exchange } of this.exchanges.values()) exchange.prompt();
+  }
+
   /** Ends the exchanges that their desk has left. Called periodically. */
   sweep(): void {
     const nowMs = this.parts.clock.mono();
@@ -121,21 +134,23 @@ export class SiteResponder {
     if (refusal !== null) this.refuse(refusal, request, signer.name);
   }
 
-  private obey({ exchange: id, action }: SiteRequest, operator: SiteOperator): SiteRefusal | null {
+  private obey({ exchange: id, action, ticket }: SiteRequest, operator: SiteOperator): SiteRefusal | null {
     const { clock, api, changed } = this.parts;
     const open = this.exchanges.get(id);
+    const ticketMs = issueTime(ticket);
+    this.answers.set(operator.name, { role: operator.role, ticketMs });
     if (action.kind !== 'call') {
       // A stream ends when its operator's role changes, as it does over HTTP.
       if (open?.operator.kid !== operator.kid || open.operator.role !== operator.role) return 'lost';
       open.polledMs = clock.mono();
-      if (action.kind === 'poll') open.exchange.poll(action.part, action.again);
+      if (action.kind === 'poll') open.exchange.poll(action.part, action.again, ticketMs);
       else this.end(id);
       return null;
     }
     if (open !== undefined) return 'repeated';
     const running = [...this.exchanges.values()].filter(({ exchange }) => !exchange.isComplete);
     if (running.length >= MOST_RUNNING || !this.calls.tryTake(clock.mono())) return 'busy';
-    const exchange = new SiteExchange(action, this.partBytes(), (progress) => {
+    const exchange = new SiteExchange(action, this.partBytes(), clock, (progress) => {
       if (progress.last === true && action.method !== 'GET') changed();
       this.reply({ exchange: id, ...progress });
     });

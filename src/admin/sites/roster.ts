@@ -45,6 +45,11 @@ export class SiteRoster {
     return this.entries.has(name);
   }
 
+  /** The sites of which only one of the two topics has been read. */
+  incomplete(): string[] {
+    return [...this.entries].flatMap(([name, { online, report }]) => (online === null || report === null ? name : []));
+  }
+
   /** The site that an `online` or `report` topic belongs to; null for any other topic. */
   nameIn(topic: string): string | null {
     const name = topic.split('/').at(-2) ?? '';
@@ -63,8 +68,11 @@ export class SiteRoster {
     const entry = this.entries.get(name) ?? { online: null, report: null, readMs: 0, ageMs: null };
     if (topic.endsWith('/online')) entry.online = payload.length === 0 ? null : String.fromCharCode(payload[0]) === '1';
     else {
-      entry.report = payload.length > MAX_REPORT_BYTES ? null : readJson(SITE_REPORT, payload);
-      const time = entry.report?.time ?? 0;
+      const report = payload.length > MAX_REPORT_BYTES ? null : readJson(SITE_REPORT, payload);
+      const time = report?.time ?? 0;
+      // A bridge gets the retained report again with each connection, and that makes it no younger.
+      if (!isLive && time === entry.report?.time && report?.uptime_ms === entry.report.uptime_ms) return;
+      entry.report = report;
       entry.readMs = clock.mono();
       entry.ageMs = isLive ? 0 : time < EARLIEST_TIME ? null : Math.max(0, clock.now() - time);
     }
@@ -106,6 +114,7 @@ export class SiteRoster {
 
 function warningsOf(report: SiteReport): SiteRow['warnings'] {
   const warnings: SiteRow['warnings'][number][] = [];
+  if (report.duplicate === true) warnings.push('duplicate');
   if (report.confirm_in_ms !== null) warnings.push('unconfirmed');
   if (report.certificates.some(({ days_left }) => days_left < EXPIRY_DAYS)) warnings.push('certificate');
   if (report.dead_letters > 0) warnings.push('dead-letters');

@@ -6,6 +6,11 @@ import type { Clock } from '../../base/clock.ts';
 import { sameText } from '../access/login.ts';
 import { TICKET_MS } from './protocol.ts';
 
+/** When a valid ticket was issued, in whole monotonic milliseconds. */
+export function issueTime(ticket: string): number {
+  return Number.parseInt(ticket, 10);
+}
+
 export class Tickets {
   private readonly clock: Clock;
   private readonly secret = randomBytes(32);
@@ -27,7 +32,7 @@ export class Tickets {
       if (nowMs - seenMs <= TICKET_MS) break;
       this.seenMs.delete(id);
     }
-    const issuedMs = Number.parseInt(ticket, 10);
+    const issuedMs = issueTime(ticket);
     if (!sameText(ticket, this.ticketAt(issuedMs)) || nowMs - issuedMs > TICKET_MS) return 'late';
     if (this.seenMs.has(requestId)) return 'repeated';
     this.seenMs.set(requestId, nowMs);

@@ -1,15 +1,18 @@
-// `tidegate ctl config`, `set`, `log`, `audit`, `subscriptions` and `access`. Each uses the REST API, which enforces
-// permissions.
+// `tidegate ctl config`, `set`, `unset`, `log`, `audit`, `subscriptions` and `access`. Each uses the REST API, which
+// enforces permissions.
 import type { Command } from 'commander';
 import type { AuditEntry } from '../../admin/access/audit.ts';
 import type { SubscriptionJson } from '../../admin/api/clients.ts';
+import type { ReloadReportJson } from '../../admin/api/configuration.ts';
 import type { LogLineJson } from '../../admin/api/inspect.ts';
 import type { ListenerJson } from '../../admin/api/security.ts';
 import { GatewayError } from '../../base/errors.ts';
+import { PHRASES, phrase } from '../../base/phrases.ts';
 import { reloadText } from './reload.ts';
 import { type Column, column, facts, fieldsText, timeColumn } from './table.ts';
 import {
   type Adder,
+  type CautionOptions,
   cautionOptions,
   changeQuery,
   KEEP_OPTION,
@@ -60,11 +63,21 @@ async function setKeys(work: Work, { check, ...options }: SetOptions, pairs: rea
     values[pair.slice(0, at)] = pair.slice(at + 1);
   }
   const reply = await work.call('POST /config', { ...changeQuery(options), body: { values, check: check === true } });
-  const { data: report } = reply;
+  say(work, reply.data ?? reply, check === true ? 'valid\n' : keysText('set', reply.data));
+}
+
+async function unsetKeys(work: Work, options: CautionOptions, unset: readonly string[]): Promise<void> {
+  if ((await work.call('GET /nodes')).data[0].trial === undefined)
+    throw new GatewayError('CLI-FAILED', PHRASES.cannotUnset);
+  const reply = await work.call('POST /config/patch', { ...changeQuery(options), body: { unset: [...unset] } });
+  const missing = (reply.data?.missing ?? []).map((name) => `warning: ${phrase('notChanged', { name })}\n`).join('');
+  say(work, reply.data ?? reply, keysText('unset', reply.data) + missing);
+}
+
+function keysText(word: string, report: ReloadReportJson | undefined): string {
   const needRestart = report?.need_restart ?? [];
   const waits = needRestart.length > 0 ? `, needs a restart: ${needRestart.join(' ')}` : '';
-  if (check === true) say(work, report ?? reply, 'valid\n');
-  else say(work, report ?? reply, options.dryRun === true ? reloadText(report) : outcome(`set${waits}`, report));
+  return report?.dry_run === true ? reloadText(report) : outcome(`${word}${waits}`, report);
 }
 
 const LOG_COLUMNS: readonly Column<LogLineJson>[] = [
@@ -110,6 +123,7 @@ export function addConfigCommands(ctl: Command, add: Adder): void {
   cautionOptions(add<SetOptions>(ctl, 'set <key=value...>', 'set keys until the next start; all or nothing', setKeys))
     .option('--check', 'only validate them')
     .option(...KEEP_OPTION);
+  cautionOptions(add(ctl, 'unset <key...>', 'hand keys or blocks back to the configuration file', unsetKeys));
   add<ListOptions>(ctl, 'log', 'the last log lines, the newest last', (work, { limit }) =>
     showList(work, work.call('GET /log', { limit }), LOG_COLUMNS),
   ).option('--limit <lines>', 'maximum number of lines', wholeNumber, 200);

@@ -58,7 +58,8 @@ async function status(work: Work): Promise<void> {
     ['processor', `${(node.cpu * 100).toFixed(1)} %`],
     ['NNG bridges', `${nng.length}, with errors: ${broken.length === 0 ? 'none' : broken.join(' ')}`],
     ...(node.degraded ?? []).map(({ part, problem }) => ['degraded', `${part}: ${problem}`] as const),
-    ...confirmFacts(node.confirm_in_ms),
+    ...confirmFacts(node.confirm_in_ms, node.trial?.id),
+    ...(node.reverted === undefined ? [] : [['taken back', node.reverted.reason] as const]),
   ]);
   say(work, { ...node, nng_bridges: nng.length, nng_bridges_with_errors: broken }, text);
 }
@@ -246,10 +247,10 @@ async function withClient(
   { io }: Context,
   work: (client: CtlClient) => Promise<void>,
 ): Promise<void> {
-  const { site, broker, cert, key, signingKey, topicPrefix, url, config, token, set } = options;
+  const { site, broker, cert, key, signingKey, topicPrefix, clientId, tlsAlpn, url, config, token, set } = options;
   if (site === undefined) {
-    if ((broker ?? cert ?? key ?? signingKey ?? topicPrefix) !== undefined)
-      throw usage('--broker, --cert, --key, --signing-key and --topic-prefix need --site');
+    if ((broker ?? cert ?? key ?? signingKey ?? topicPrefix ?? clientId ?? tlsAlpn) !== undefined)
+      throw usage('--broker, --cert, --key, --signing-key, --topic-prefix, --client-id and --tls-alpn need --site');
     return work(await CtlClient.open(options, env));
   }
   if ((url ?? config ?? token ?? set?.[0]) !== undefined) throw usage('--site excludes --url, -c, --set and --token');

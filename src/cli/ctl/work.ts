@@ -4,7 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { type Command, InvalidArgumentError, type OptionValues } from 'commander';
-import type { KeptJson } from '../../admin/api/keeping.ts';
+import type { DifferenceJson, KeptJson } from '../../admin/api/keeping.ts';
 import type { PageJson } from '../../admin/api/paging.ts';
 import type { ApiCall, InputOf } from '../../admin/client.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
@@ -18,6 +18,7 @@ import { type Column, printableLines, type TableRow, table } from './table.ts';
 
 /** Rows per request; longer lists are paged. */
 const PAGE_ROWS = 1000;
+const SHORT_LINE = 110;
 
 /** The context of a subcommand. */
 export interface Work {
@@ -106,19 +107,32 @@ export async function documentOf<Document = TableRow>(file: string, io: Io): Pro
 export interface CautionOptions {
   readonly dryRun?: boolean;
   readonly confirmWithin?: string;
+  readonly trial?: string;
+  readonly allowLockout?: boolean;
 }
 
 export function cautionOptions(command: Command): Command {
   return command
-    .option('--dry-run', 'only say what would restart and who would be disconnected')
-    .option('--confirm-within <duration>', 'return to the previous configuration unless `ctl confirm` follows in time');
+    .option('--dry-run', 'only say what would change, what would restart and who would be disconnected')
+    .option('--confirm-within <duration>', 'return to the previous configuration unless `ctl confirm` follows in time')
+    .option('--trial <id>', 'name the trial, so that only commands with this id can add to it or confirm it')
+    .option(...LOCKOUT_OPTION);
 }
 
 /** What to do about changes that wait for a confirmation; nothing if there are none. */
-export function confirmFacts(leftMs: number | null | undefined): [string, string][] {
+export function confirmFacts(leftMs: number | null | undefined, trial?: string): [string, string][] {
   if (leftMs === null || leftMs === undefined) return [];
   const left = formatDuration(Math.ceil(leftMs / 1000) * 1000);
-  return [['unconfirmed', `the previous configuration returns in ${left}, unless you run \`tidegate ctl confirm\``]];
+  const command = `tidegate ctl confirm${trial === undefined ? '' : ` --trial ${trial}`}`;
+  return [['unconfirmed', `the previous configuration returns in ${left}, unless you run \`${command}\``]];
+}
+
+/** Each key with its old and its new value; long values get lines of their own. */
+export function differenceLines(differences: readonly DifferenceJson[]): string[] {
+  return differences.flatMap(({ key, before, after }) => {
+    const line = `${key}: ${before ?? '(none)'} -> ${after ?? '(none)'}`;
+    return line.length <= SHORT_LINE ? line : [`${key}:`, `  - ${before ?? '(none)'}`, `  + ${after ?? '(none)'}`];
+  });
 }
 
 export interface KeepOptions extends CautionOptions {
@@ -126,20 +140,31 @@ export interface KeepOptions extends CautionOptions {
 }
 
 /** The query of a change: the options that were given. */
-export function changeQuery({ keep, dryRun, confirmWithin }: KeepOptions): Omit<InputOf<'POST /reload'>, 'body'> {
-  return { keep, dry_run: dryRun, confirm_within: confirmWithin };
+export function changeQuery({
+  keep,
+  dryRun,
+  confirmWithin,
+  trial,
+  allowLockout,
+}: KeepOptions): Omit<InputOf<'POST /reload'>, 'body'> {
+  return { keep, dry_run: dryRun, confirm_within: confirmWithin, trial, allow_lockout: allowLockout };
 }
 
 /** A result such as "created", plus where the change was saved and whether it must be confirmed. */
 export function outcome(word: string, data: KeptJson = {}): string {
-  const { kept, note, dry_run: isDry, restarts = [], warnings = [], confirm_in_ms: leftMs } = data;
+  const { kept, note, differences = [], dry_run: isDry, restarts = [], warnings = [], confirm_in_ms: leftMs } = data;
   const warned = warnings.map((warning) => `warning: ${warning}`);
   const lines = isDry
-    ? [`not ${word}, this was a dry run`, `would restart: ${restarts.join(' ') || '-'}`, ...warned]
+    ? [
+        `not ${word}, this was a dry run`,
+        `would restart: ${restarts.join(' ') || '-'}`,
+        ...differenceLines(differences),
+        ...warned,
+      ]
     : [
-        kept === undefined ? word : `${word}, kept in ${kept}`,
+        kept === undefined ? word : `${word}, kept in ${kept}${leftMs === undefined ? '' : ' once it is confirmed'}`,
         ...(note === undefined ? [] : [note]),
-        ...confirmFacts(leftMs).flatMap(([, text]) => [...warned, text]),
+        ...confirmFacts(leftMs, data.trial).flatMap(([, text]) => [...warned, text]),
       ];
   return `${lines.join('\n')}\n`;
 }
@@ -170,6 +195,10 @@ export type Adder = <Options extends OptionValues>(
 ) => Command;
 
 export const KEEP_OPTION = ['--keep', 'write it to tidegate.d, so that it survives a restart'] as const;
+export const LOCKOUT_OPTION = [
+  '--allow-lockout',
+  'on a site: keep it even if devices or NNG peers cannot return',
+] as const;
 export const LIMIT_OPTION = ['--limit <rows>', 'maximum number of rows', wholeNumber] as const;
 export const SEARCH_OPTION = ['--search <text>', 'part of the name'] as const;
 

@@ -13,6 +13,8 @@ const REUSE_MS = 5000;
 const ABSENT_MS = 3000;
 /** The limit for the start of a response from a site that does answer polls. */
 const RESPONSE_MS = 120_000;
+/** How often one part is asked for again. That is enough for a site to halve it down to the smallest size. */
+const MOST_REPEATS = 12;
 
 /** The way to one site, shared by its calls. */
 export interface SiteLine {
@@ -41,6 +43,7 @@ export class SiteCall extends Duplex {
   private received = 0;
   /** The part that has been asked for. It stays behind `received` while the reader has no room. */
   private wanted = 0;
+  private repeats = 0;
   private readonly startedMs = performance.now();
   private heardMs = this.startedMs;
   private timer: NodeJS.Timeout | undefined;
@@ -67,8 +70,9 @@ export class SiteCall extends Duplex {
     else if (refused !== undefined)
       this.fail(new GatewayError('CLI-FAILED', `site ${this.line.name} refuses: ${REFUSALS[refused].text}`));
     else if (sent === this.received + 1) {
-      if (part === undefined) this.poll(true);
-      else this.accept(part, last === true);
+      if (part !== undefined) this.accept(part, last === true);
+      else if (++this.repeats <= MOST_REPEATS) this.poll(true);
+      else this.giveUp('answers, but its larger messages do not arrive: raise the limit of the broker to 33 KB');
     }
   }
 
@@ -102,6 +106,7 @@ export class SiteCall extends Duplex {
 
   private accept(part: Buffer, isLast: boolean): void {
     this.received++;
+    this.repeats = 0;
     if (isLast) this.state = 'over';
     this.push(part);
     if (isLast) this.push(null);

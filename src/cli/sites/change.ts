@@ -1,5 +1,6 @@
 // The change of a roll-out, as the patch for each site: files, single keys and certificates. References are resolved
-// here at the desk, so a patch cannot make a site read its environment or include its files.
+// here at the desk, so a patch cannot make a site read its environment or include its files. Only ${site.name} is left
+// to the site, so that the change stays right on a card that is cloned.
 import { X509Certificate } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import path from 'node:path';
@@ -12,6 +13,7 @@ import { applyOverrides } from '../../config/overrides.ts';
 import { ConfigError, type Problem } from '../../config/problem.ts';
 import { DEFAULTS } from '../../config/sink.ts';
 import { type BlockNode, blockNode, formatPath, type Node } from '../../config/text/node.ts';
+import { SITE_NAME } from '../../mqtt/site-topics.ts';
 import { cannotRead, usage } from '../usage.ts';
 import { bytesIn } from './options.ts';
 
@@ -22,6 +24,7 @@ export interface ChangeSources {
   /** A part of a configuration, in HOCON or TOML. */
   readonly file?: string;
   readonly set: readonly string[];
+  readonly unset: readonly string[];
   /** A folder with NAME.pem for each site, and the key to put it in if not the uplink's. */
   readonly certificates?: string;
   readonly certificateFor?: string;
@@ -42,8 +45,8 @@ export class SiteChange {
     const { certificates: folder, certificateFor } = sources;
     if (folder === undefined && certificateFor !== undefined) throw usage('--certificate-for needs --certificates');
     const change = new SiteChange(sources, folder === undefined ? null : certificateFiles(folder));
-    if (change.treeFor('name', [], warnings).fields.size === 0 && folder === undefined)
-      throw usage('there is nothing to change: give a file with keys, --set or --certificates');
+    if (change.treeWith([], warnings).fields.size + sources.unset.length === 0 && folder === undefined)
+      throw usage('there is nothing to change: give a file with keys, --set, --unset or --certificates');
     return change;
   }
 
@@ -52,16 +55,23 @@ export class SiteChange {
     return this.certificates?.has(site) ?? true;
   }
 
-  /** @param bridge the name of the site's uplink */
-  patchFor(site: string, bridge: string): JsonObject {
-    const file = this.certificates?.get(site);
-    const key = this.sources.certificateFor ?? formatPath(['bridges', 'mqtt', bridge, 'ssl', 'certfile']);
-    return jsonOf(this.treeFor(site, file === undefined ? [] : [`${key}=${certificateIn(file)}`], [])) as JsonObject;
+  get unset(): readonly string[] {
+    return this.sources.unset;
   }
 
-  private treeFor(site: string, more: readonly string[], warnings: Problem[]): BlockNode {
+  /**
+   * @param bridge the name of the site's uplink
+   * @param name what ${site.name} becomes
+   */
+  patchFor(site: string, bridge: string, name = SITE_NAME): JsonObject {
+    const file = this.certificates?.get(site);
+    const key = this.sources.certificateFor ?? formatPath(['bridges', 'mqtt', bridge, 'ssl', 'certfile']);
+    return jsonOf(this.treeWith(file === undefined ? [] : [`${key}=${certificateIn(file)}`], []), name) as JsonObject;
+  }
+
+  private treeWith(more: readonly string[], warnings: Problem[]): BlockNode {
     const { file, set } = this.sources;
-    const written = file === undefined ? blockNode(DEFAULTS) : readPatch(file, site, warnings);
+    const written = file === undefined ? blockNode(DEFAULTS) : readPatch(file, warnings);
     const problems: Problem[] = [];
     const tree = applyOverrides(written, {}, [...set, ...more], process.cwd(), problems);
     if (problems.length > 0) throw new ConfigError(problems);
@@ -70,9 +80,9 @@ export class SiteChange {
 }
 
 /** The desk knows no value of a site but its name. A list with += would silently replace the site's list. */
-function readPatch(file: string, site: string, warnings: Problem[]): BlockNode {
+function readPatch(file: string, warnings: Problem[]): BlockNode {
   const lookup = (name: string): string => {
-    if (name === 'site.name') return site;
+    if (name === 'site.name') return SITE_NAME;
     throw new GatewayError('CFG-INVALID', `${file}: \${${name}} is not known in a roll-out; only \${site.name} is`);
   };
   const files: string[] = [];
@@ -106,10 +116,11 @@ function certificateIn(file: string): string {
   return `${chain.join('\n')}\n`;
 }
 
-function jsonOf(node: Node): Json {
-  if (node.kind === 'list') return node.items.map(jsonOf);
+function jsonOf(node: Node, name: string): Json {
+  if (node.kind === 'list') return node.items.map((item) => jsonOf(item, name));
   if (node.kind === 'block')
-    return Object.fromEntries([...node.fields].map(([key, { value }]) => [key, jsonOf(value)]));
+    return Object.fromEntries([...node.fields].map(([key, { value }]) => [key, jsonOf(value, name)]));
+  if (typeof node.value === 'string') return node.value.replaceAll(SITE_NAME, name);
   // As a number, a password such as 0123 would lose its spelling.
   return typeof node.value === 'number' && String(node.value) !== node.text ? node.text : node.value;
 }

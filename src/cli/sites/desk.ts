@@ -28,6 +28,11 @@ import { brokerSettings, type DeskOptions, privateKeyOf, topicPrefixOf } from '.
 
 /** MQTT does not mark the end of the retained messages, so a pause this long is taken for it. */
 const QUIET_MS = 200;
+const ANSWER_MS = 5000;
+/** Each takes two subscriptions, and AWS IoT allows a connection 50. */
+const NAMES_AT_ONCE = 20;
+/** No known broker drops any of this many messages; mosquitto lets 1,000 wait. */
+const SAFE_MESSAGES = 100;
 
 export class Desk {
   private readonly broker: OpenClient;
@@ -70,23 +75,29 @@ export class Desk {
    * messages to a subscription with a wildcard.
    */
   async list(wanted: readonly string[]): Promise<SiteRow[]> {
-    const names = wanted.length > 0 && wanted.every((name) => siteNameProblem(name) === null) ? wanted : ['+'];
-    // One kind at a time, because a broker limits the messages that may wait for a client.
-    for (const leaf of ['online', 'report'] as const)
-      await Promise.all(names.map((name) => this.subscribe([siteTopics(this.prefix, name)[leaf]])));
-    for (let before = -1; before !== this.retainedCount; ) {
-      before = this.retainedCount;
-      await pause(QUIET_MS);
-      // A round trip: on a slow line, the answer comes after what the broker has sent already.
-      await this.broker.client.unsubscribeAsync(siteTopics(this.prefix, '+').request);
+    const { roster } = this;
+    if (wanted.length > 0 && wanted.every((name) => siteNameProblem(name) === null)) await this.readEach(wanted);
+    else {
+      // A broker limits the messages that may wait for a client, and drops the others. So the short kind is read until
+      // it brings no more names, and what is still missing then is read by name.
+      const { online, report } = siteTopics(this.prefix, '+');
+      for (let before = -1; roster.size > before && (before < 0 || roster.size >= SAFE_MESSAGES); ) {
+        before = roster.size;
+        await this.read([online]);
+      }
+      await this.read([report]);
+      if (roster.size >= SAFE_MESSAGES) await this.readEach(roster.incomplete());
     }
-    return this.roster.rows();
+    return roster.rows();
   }
 
   /** Clears the retained messages of a site. */
   async forget(name: string): Promise<void> {
-    const { online, report } = siteTopics(this.prefix, name);
-    for (const topic of [online, report]) await this.broker.client.publishAsync(topic, '', { qos: 1, retain: true });
+    const { online, report, instance } = siteTopics(this.prefix, name);
+    for (const topic of [online, report, instance]) {
+      await this.broker.client.publishAsync(topic, '', { qos: 1, retain: true });
+      this.roster.take(topic, Buffer.alloc(0), true);
+    }
   }
 
   /** Subscribes to the replies of one site, or with "+" of all. Returns a function that makes a site's client. */
@@ -125,6 +136,35 @@ export class Desk {
           broker.client.publish(topics.request, jws);
         }),
     };
+  }
+
+  private async readEach(names: readonly string[]): Promise<void> {
+    for (let at = 0; at < names.length; at += NAMES_AT_ONCE) {
+      const topics = names.slice(at, at + NAMES_AT_ONCE).map((name) => siteTopics(this.prefix, name));
+      await this.read(
+        topics.flatMap(({ online, report }) => [online, report]),
+        2 * topics.length,
+      );
+    }
+  }
+
+  /** Takes the retained messages of these filters, and leaves no subscription behind. */
+  private async read(filters: readonly string[], most = Number.POSITIVE_INFINITY): Promise<void> {
+    const { client } = this.broker;
+    const enough = this.retainedCount + most;
+    await Promise.all(filters.map((filter) => this.subscribe([filter])));
+    for (let before = -1; before !== this.retainedCount; ) {
+      before = this.retainedCount;
+      // A round trip: on a slow line, the answer comes after what the broker has sent already. A broker that is
+      // dropping messages may drop that answer too.
+      await Promise.race([
+        client.unsubscribeAsync(siteTopics(this.prefix, '+').request),
+        pause(ANSWER_MS, null, { ref: false }),
+      ]);
+      if (this.retainedCount >= enough) break;
+      await pause(QUIET_MS);
+    }
+    await Promise.all(filters.map((filter) => client.unsubscribeAsync(filter)));
   }
 
   private async subscribe(filters: string[]): Promise<void> {

@@ -4,6 +4,7 @@ import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
+import { portOf } from '../../base/url.ts';
 import { decodeSecret, decodeText } from '../../base/user-text.ts';
 import { SITE_PREFIX, sitePrefixProblem } from '../../mqtt/site-topics.ts';
 import type { Env } from '../ctl/local.ts';
@@ -20,12 +21,16 @@ export interface DeskOptions {
   readonly passwordFile?: string;
   readonly signingKey?: string;
   readonly topicPrefix?: string;
+  readonly clientId?: string;
+  readonly tlsAlpn?: string;
 }
 
 /** Adds the options except --user, --password-file and --cafile, which `ctl` has already. */
 export function deskOptions(command: Command): Command {
   return command
-    .option('--broker <url>', 'broker of the sites: mqtt(s)://[user@]host[:port] (TIDEGATE_BROKER)')
+    .option('--broker <url>', 'broker of the sites: mqtt(s)://[user@]host[:port] or ws(s)://.../path (TIDEGATE_BROKER)')
+    .option('--client-id <id>', 'client id at the broker; default: a random one (TIDEGATE_BROKER_CLIENT_ID)')
+    .option('--tls-alpn <protocol>', 'ALPN protocol, such as x-amzn-mqtt-ca (TIDEGATE_BROKER_ALPN)')
     .option('--cert <file>', 'client certificate for the broker (TIDEGATE_BROKER_CERT)')
     .option('--key <file>', 'key of the client certificate (TIDEGATE_BROKER_KEY)')
     .option('--signing-key <file>', 'your private key, which signs requests to sites (TIDEGATE_SIGNING_KEY)')
@@ -37,9 +42,11 @@ export function brokerSettings(options: DeskOptions, env: Env): ClientSettings {
   const given = options.broker ?? env.TIDEGATE_BROKER;
   if (given === undefined) throw usage('name the broker of the sites with --broker or TIDEGATE_BROKER');
   // The address may have been copied from a bridge.
-  const url = given.replace(/^tls\+mqtt-tcp:/, 'mqtts:').replace(/^mqtt-tcp:/, 'mqtt:');
-  if (!/^mqtts?:\/\/[^/]+\/?$/.test(url) || !URL.canParse(url))
-    throw usage('--broker expects mqtt://host:port or mqtts://host:port');
+  const address = given.replace(/^tls\+mqtt-tcp:/, 'mqtts:').replace(/^mqtt-tcp:/, 'mqtt:');
+  if (!/^(?:mqtts?:\/\/[^/]+\/?|wss?:\/\/.+)$/.test(address) || !URL.canParse(address))
+    throw usage('--broker expects mqtt://host:port, mqtts://host:port, ws://host:port/path or wss://host:port/path');
+  const web = address.startsWith('ws') ? new URL(address) : null;
+  const url = address.replace(/^ws(s?:\/\/[^/?]*).*/, 'mqtt$1');
   const file = options.passwordFile ?? env.TIDEGATE_BROKER_PASSWORD_FILE;
   const login = {
     username: options.user ?? env.TIDEGATE_BROKER_USER,
@@ -47,8 +54,13 @@ export function brokerSettings(options: DeskOptions, env: Env): ClientSettings {
     cafile: options.cafile ?? env.TIDEGATE_BROKER_CAFILE,
     cert: options.cert ?? env.TIDEGATE_BROKER_CERT,
     key: options.key ?? env.TIDEGATE_BROKER_KEY,
+    id: options.clientId ?? env.TIDEGATE_BROKER_CLIENT_ID,
+    tlsAlpn: options.tlsAlpn ?? env.TIDEGATE_BROKER_ALPN,
+    port: web === null ? undefined : portOf(web),
   };
-  return clientSettings({ ...login, url, keepalive: 30, protocol: 4, qos: 0, property: [] }, 'desk');
+  const settings = clientSettings({ ...login, url, keepalive: 30, protocol: 4, qos: 0, property: [] }, 'desk');
+  if (login.tlsAlpn !== undefined && settings.tls === null) throw usage('--tls-alpn needs mqtts:// or wss://');
+  return web === null ? settings : { ...settings, webSocket: web.pathname + web.search };
 }
 
 export function topicPrefixOf(options: DeskOptions, env: Env): string {

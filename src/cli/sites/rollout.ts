@@ -1,18 +1,17 @@
 // `tidegate sites rollout`: a dry run on all sites, a trial on one, then waves; the first failure stops it. It keeps no
 // state: a site that has the change says so in the dry run, so the same command finishes an earlier one.
+import { setTimeout as pause } from 'node:timers/promises';
 import { SITE_STATES, type SiteRow } from '../../admin/sites/report.ts';
 import { printable } from '../ctl/table.ts';
-import type { SiteChange } from './change.ts';
+import { outcomeLines } from './outcomes.ts';
 import type { SiteOutcome, SiteTrial, TrialTerms } from './trial.ts';
 
-const DRY_RUNS_AT_ONCE = 50;
-/** Sites with the same harmless outcome share a line, which names this many. */
-const NAMED_SITES = 10;
+/** A site that has not finished its dry run after this time makes room for the next, and goes on beside it. */
+const DRY_RUNS = { atOnce: 50, ms: 500 };
 /** EX_TEMPFAIL of sysexits(3): nothing has failed, but some sites are offline. */
 const UNFINISHED = 75;
 
 export interface RolloutPlan extends TrialTerms {
-  readonly change: SiteChange;
   readonly waveSize: number;
   readonly dryRun: boolean;
   readonly print: (line: string) => void;
@@ -29,17 +28,30 @@ export async function rollOut(trials: readonly SiteTrial[], plan: RolloutPlan): 
   const having = (result: SiteOutcome['result']): SiteTrial[] => trials.filter((one) => one.outcome.result === result);
   print(`dry run on ${sitesText(trials.length)}`);
   const waiting = trials.values();
+  const begun: Promise<void>[] = [];
   const rehearse = async (): Promise<void> => {
-    for (const trial of waiting) if (goesOn()) await trial.rehearse(plan.change);
+    for (const trial of waiting) {
+      if (!goesOn()) return;
+      begun.push(trial.rehearse(plan));
+      await Promise.race([begun.at(-1), pause(DRY_RUNS.ms)]);
+    }
   };
-  await Promise.all(Array.from({ length: DRY_RUNS_AT_ONCE }, rehearse));
-  printOutcomes(trials, print);
+  await Promise.all(Array.from({ length: DRY_RUNS.atOnce }, rehearse));
+  await Promise.all(begun);
+  printOutcomes(trials, plan);
+  const unknown = unknownEverywhere(trials, plan);
+  if (unknown !== undefined) {
+    print(printable(`nothing was changed: ${unknown} does not exist on any site that has answered`));
+    return 1;
+  }
   for (let number = 1; !plan.dryRun && goesOn() && having('failed').length === 0; number++) {
-    const wave = having('pending').slice(0, having('changed').length === 0 ? 1 : plan.waveSize);
+    // The sites that can check their devices go first.
+    const pending = having('pending').sort((a, b) => Number(a.isOld) - Number(b.isOld));
+    const wave = pending.slice(0, having('changed').length === 0 ? 1 : plan.waveSize);
     if (wave.length === 0) break;
     print(`wave ${number}: ${wave.map(({ site }) => site).join(' ')}`);
     await Promise.all(wave.map((trial) => trial.apply(plan)));
-    printOutcomes(wave, print);
+    printOutcomes(wave, plan);
   }
   const results = ['changed', 'up-to-date', 'failed', 'pending', 'offline'] as const;
   const counts = results.flatMap((result) => (having(result).length > 0 ? `${having(result).length} ${result}` : []));
@@ -56,16 +68,13 @@ export function sitesText(count: number): string {
   return count === 1 ? '1 site' : `${count} sites`;
 }
 
-function printOutcomes(trials: readonly SiteTrial[], print: RolloutPlan['print']): void {
-  const groups = new Map<string, SiteTrial[]>();
-  for (const trial of trials) {
-    const { result, detail } = trial.outcome;
-    const text = result === 'pending' ? detail : detail === '' ? result : `${result}: ${detail}`;
-    groups.set(text, [...(groups.get(text) ?? []), trial]);
-  }
-  for (const [text, group] of groups) {
-    const named = ['failed', 'offline'].includes(group[0].outcome.result) ? group : group.slice(0, NAMED_SITES);
-    const more = named.length < group.length ? ` and ${group.length - named.length} more` : '';
-    print(printable(`  ${named.map(({ site }) => site).join(' ')}${more}: ${text.replaceAll('\n', '; ')}`));
-  }
+/** A name that no site has is a mistake. A key that no site has to hand back is what a second run finds. */
+function unknownEverywhere(trials: readonly SiteTrial[], { change }: RolloutPlan): string | undefined {
+  const answered = trials.map(({ outcome }) => outcome).filter(({ result }) => result !== 'offline');
+  const isUnknown = (key: string): boolean => answered.every(({ missing }) => missing?.includes(key));
+  return answered[0]?.missing?.find((key) => !change.unset.includes(key) && isUnknown(key));
+}
+
+function printOutcomes(trials: readonly SiteTrial[], { change, print }: RolloutPlan): void {
+  for (const line of outcomeLines(trials, change.unset)) print(printable(`  ${line}`));
 }

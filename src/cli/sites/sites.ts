@@ -25,6 +25,8 @@ interface SitesOptions extends DeskOptions {
 
 interface RolloutOptions extends SitesOptions, ChangeSources {
   readonly dryRun?: boolean;
+  readonly allowLockout?: boolean;
+  readonly restart?: boolean;
   readonly wave: number;
   readonly settle: number;
   readonly confirmWithin: number;
@@ -112,6 +114,7 @@ function forget(name: string, options: SitesOptions, env: Env, io: Io): Promise<
 function rollout(options: RolloutOptions, env: Env, context: Context): Promise<void> {
   const { io } = context;
   const { confirmWithin: confirmMs, settle: settleMs, wave: waveSize, dryRun = false, json = false } = options;
+  const { allowLockout = false, restart = false } = options;
   if (confirmMs <= 2 * settleMs) throw usage('--confirm-within must be more than twice as long as --settle');
   const warnings: Problem[] = [];
   const change = SiteChange.read(options, warnings);
@@ -120,15 +123,17 @@ function rollout(options: RolloutOptions, env: Env, context: Context): Promise<v
   return Desk.use(options, env, io, async (desk) => {
     const goesOn = (): boolean => desk.isOpen;
     const print = (line: string): unknown => goesOn() && (json ? io.stderr : io.stdout).write(`${line}\n`);
-    const names = inRolloutOrder(chosen(await desk.list(options.only), options)).map(({ name }) => name);
+    const rows = inRolloutOrder(chosen(await desk.list(options.only), options));
     const clientOf = await desk.clients('+', key);
-    const trials = names
-      .filter((name) => change.concerns(name))
-      .map((name) => new SiteTrial(name, clientOf(name).call));
-    if (trials.length < names.length)
-      print(`${options.certificates} has no certificate for ${sitesText(names.length - trials.length)}`);
+    const trials = rows
+      .filter(({ name }) => change.concerns(name))
+      .map((row) => new SiteTrial(row, clientOf(row.name).call));
+    if (trials.length < rows.length)
+      print(`${options.certificates} has no certificate for ${sitesText(rows.length - trials.length)}`);
     if (trials.length === 0) throw new GatewayError('CLI-FAILED', 'there is no site to change');
-    context.exit(await rollOut(trials, { change, confirmMs, settleMs, waveSize, dryRun, goesOn, print }));
+    context.exit(
+      await rollOut(trials, { change, confirmMs, settleMs, allowLockout, restart, waveSize, dryRun, goesOn, print }),
+    );
     if (json)
       printJson(
         io,
@@ -164,9 +169,12 @@ export function registerSites(program: Command, context: Context, env: Env = pro
     .argument('[file]', 'the keys to change, in HOCON or TOML')
     .configureHelp({ ...program.configureHelp(), showGlobalOptions: true })
     .option('--set <key=value>', 'change one key, literally; may be repeated', collect, [])
+    .option('--unset <key>', "hand a key or block back to the site's own file; may be repeated", collect, [])
     .option('--certificates <folder>', 'send each site NAME.pem, a renewed certificate for the key that it has')
     .option('--certificate-for <key>', "the key that takes the certificate (default: the uplink's ssl.certfile)")
     .option('--dry-run', 'only say what would change')
+    .option('--restart', 'restart each site whose change needs that, as a part of its trial')
+    .option('--allow-lockout', 'keep the change even if devices or NNG peers cannot return')
     .option('--wave <sites>', 'sites that are changed at a time, after the first', whole(1, 1000), 10)
     .addOption(durationOption('--settle <duration>', 'how long a site must be healthy before it is confirmed', '20s'))
     .addOption(durationOption('--confirm-within <duration>', 'after this, an unconfirmed site goes back', '2m'))

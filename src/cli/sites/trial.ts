@@ -1,14 +1,15 @@
-// A change on one site: its dry run, and its trial. The site applies the change on probation. The desk confirms it once
+// A change on one site: its dry run, and its trial. The site applies the change on trial. The desk confirms it once
 // the site has answered, with nothing newly degraded, for the whole settling time. Whatever else happens, to the line
 // or to this process, the site's own timer takes the change back.
 import { setTimeout as pause } from 'node:timers/promises';
-import type { JsonObject } from '../../admin/admin.ts';
 import type { ReloadReportJson } from '../../admin/api/configuration.ts';
-import { type ApiCall, ApiError } from '../../admin/client.ts';
-import type { SiteReport } from '../../admin/sites/report.ts';
+import type { DifferenceJson } from '../../admin/api/keeping.ts';
+import { type ApiCall, ApiError, type InputOf } from '../../admin/client.ts';
+import type { SiteReport, SiteRow } from '../../admin/sites/report.ts';
 import { errorText } from '../../base/errors.ts';
+import { PHRASES } from '../../base/phrases.ts';
 import { durationText } from '../ctl/table.ts';
-import { SiteUnreachable } from './call.ts';
+import { randomId, SiteUnreachable } from './call.ts';
 import type { SiteChange } from './change.ts';
 
 const LOOK_MS = 1000;
@@ -17,8 +18,12 @@ const RETURN_MS = 60_000;
 const SILENT = 'it stopped answering';
 
 export interface TrialTerms {
+  readonly change: SiteChange;
   readonly confirmMs: number;
   readonly settleMs: number;
+  readonly allowLockout: boolean;
+  /** A site is restarted if the change needs that. */
+  readonly restart: boolean;
   /** False once the desk has lost its broker. */
   readonly goesOn: () => boolean;
 }
@@ -27,42 +32,54 @@ export interface TrialTerms {
 export interface SiteOutcome {
   readonly result: 'changed' | 'up-to-date' | 'pending' | 'offline' | 'failed';
   readonly detail: string;
+  /** These three are what the dry run has found. */
+  readonly differences?: readonly DifferenceJson[];
+  readonly warnings?: readonly string[];
+  /** What the change would remove, and the site does not have. */
+  readonly missing?: readonly string[];
 }
 
 export class SiteTrial {
   readonly site: string;
   outcome: SiteOutcome = { result: 'offline', detail: '' };
+  /** Version 0.4.0 knows nothing of named trials, restarts and the health of devices. */
+  isOld = false;
+  private readonly row: SiteRow;
   private readonly call: ApiCall;
-  private patch: JsonObject = {};
+  private readonly id = randomId().slice(0, 12).replaceAll('-', '_');
+  private body: InputOf<'POST /config/patch'>['body'] = {};
 
-  constructor(site: string, call: ApiCall) {
-    this.site = site;
+  constructor(row: SiteRow, call: ApiCall) {
+    this.site = row.name;
+    this.row = row;
     this.call = call;
   }
 
   /** Changes nothing. Never rejects. */
-  rehearse(change: SiteChange): Promise<void> {
+  rehearse({ change, restart, allowLockout }: TrialTerms): Promise<void> {
     return this.decide(async () => {
-      this.patch = change.patchFor(this.site, (await this.reportAtRest()).bridge);
-      const {
-        up_to_date,
-        changed = [],
-        need_restart = [],
-        restarts = [],
-        warnings = [],
-        clients_dropped,
-      } = await this.dryRun();
-      if (up_to_date === true) return { result: 'up-to-date', detail: '' };
+      const { site } = this;
+      const { bridge, trial } = await this.reportAtRest();
+      this.isOld = trial === undefined;
+      if (this.isOld && change.unset.length > 0) throw new Error(PHRASES.cannotUnset);
+      this.body = { patch: change.patchFor(site, bridge, site), unset: [...change.unset] };
+      const found = await this.dryRun();
+      const { changed = [], need_restart = [], restarts = [], clients_dropped, differences, missing } = found;
+      const restartsSite = restart && need_restart.length > 0;
+      if (found.up_to_date === true && !restartsSite) return { result: 'up-to-date', detail: '', missing };
       const untried = changed.filter((part) => need_restart.includes(part));
-      if (untried.length > 0)
-        throw new Error(`the change of ${untried.join(' ')} needs a restart, so it cannot be tried`);
-      const effects = [
-        `would change ${changed.join(' ') || 'only its files'}`,
-        ...(restarts.length > 0 ? [`would restart ${restarts.join(' ')}`] : []),
-        ...(clients_dropped ? [`would disconnect ${clients_dropped} of its clients`] : []),
-        ...warnings.map((warning) => `warning: ${warning}`),
+      if (restartsSite && this.isOld) throw new Error('it needs a restart, and its version has no command for that');
+      if (restartsSite) await this.call('POST /restart', { dry_run: true });
+      else if (untried.length > 0) throw new Error(`the change of ${untried.join(' ')} needs a restart; add --restart`);
+      const restarted = restartsSite ? 'the gateway' : restarts.join(' ');
+      const changes = `would change ${changed.join(' ') || 'only its files'}`;
+      const detail = restarted === '' ? changes : `${changes}; would restart ${restarted}`;
+      const warnings = [
+        ...(clients_dropped ? [`it would disconnect ${clients_dropped} of its clients`] : []),
+        ...(found.warnings ?? []),
+        ...(this.isOld && !allowLockout ? ['its version cannot check that its devices return'] : []),
       ];
-      return { result: 'pending', detail: effects.join('; ') };
+      return { result: 'pending', detail, differences, warnings, missing };
     });
   }
 
@@ -72,7 +89,7 @@ export class SiteTrial {
       const before = await this.reportAtRest();
       const startMs = performance.now();
       try {
-        await this.call('POST /config/patch', { confirm_within: `${terms.confirmMs}ms`, body: { patch: this.patch } });
+        await this.call('POST /config/patch', { ...this.queryOf(terms), body: this.body });
       } catch (error) {
         // The answer to a change of the uplink may be lost although the change works.
         if (!(error instanceof SiteUnreachable)) throw error;
@@ -83,26 +100,26 @@ export class SiteTrial {
   }
 
   /** Returns once the change is confirmed; throws otherwise. */
-  private async watch(before: SiteReport, startMs: number, { confirmMs, settleMs, goesOn }: TrialTerms): Promise<void> {
-    let problem = SILENT;
+  private async watch(before: SiteReport, changedMs: number, terms: TrialTerms): Promise<void> {
+    const { confirmMs, settleMs, goesOn } = terms;
+    const { trial } = this.queryOf(terms);
+    let [problem, startMs] = [SILENT, changedMs];
     let healthyMs: number | null = null;
     while (goesOn() && performance.now() - startMs < confirmMs + RETURN_MS) {
       try {
         const report = await this.report();
         const nowMs = performance.now();
-        if (report.confirm_in_ms === null) {
-          // The answer to the confirmation may have been lost.
-          if ((await this.dryRun()).up_to_date === true) return;
-          throw new TakenBack(`${problem}; it runs its previous configuration again`);
-        }
+        if (report.confirm_in_ms === null || report.trial?.id !== trial) return await this.explainEnd(report, problem);
         const fault = newFault(before, report);
         healthyMs = fault === null ? (healthyMs ?? nowMs) : null;
         problem = fault ?? SILENT;
         // A bridge that is still connecting is degraded too, so a fault gets half of the time to pass.
-        if (healthyMs === null && nowMs - startMs >= confirmMs / 2) await this.call('POST /reload/revert');
+        if (healthyMs === null && nowMs - startMs >= confirmMs / 2) await this.call('POST /reload/revert', { trial });
         if (healthyMs !== null && nowMs - healthyMs >= settleMs) {
-          await this.call('POST /reload/confirm');
-          return;
+          if (!terms.restart || !(await this.dryRun()).need_restart?.length)
+            return void (await this.call('POST /reload/confirm', { trial }));
+          [healthyMs, startMs] = [null, nowMs];
+          await this.call('POST /restart', this.queryOf(terms));
         }
       } catch (error) {
         if (error instanceof TakenBack) throw error;
@@ -114,8 +131,22 @@ export class SiteTrial {
     throw new Error(`${problem}, and has not been heard since; it takes an unconfirmed change back by itself`);
   }
 
+  /** Returns if the trial has ended with a confirmation whose answer was lost. */
+  private async explainEnd({ reverted }: SiteReport, seen: string): Promise<void> {
+    const reason = reverted?.id === this.id ? reverted.reason : null;
+    if (reason === null && (await this.dryRun()).up_to_date === true) return;
+    // The site does not know why the desk has given up or stayed away.
+    const isVague = reason === null || reason === PHRASES.notConfirmed || reason === PHRASES.takenBack;
+    throw new TakenBack(`${isVague ? seen : reason}; it runs its previous configuration again`);
+  }
+
+  private queryOf({ confirmMs, allowLockout }: TrialTerms): Omit<InputOf<'POST /restart'>, 'dry_run'> {
+    const query = { confirm_within: `${confirmMs}ms` };
+    return this.isOld ? query : { ...query, trial: this.id, allow_lockout: allowLockout };
+  }
+
   private async dryRun(): Promise<Partial<ReloadReportJson>> {
-    return (await this.call('POST /config/patch', { dry_run: true, body: { patch: this.patch } })).data ?? {};
+    return (await this.call('POST /config/patch', { dry_run: true, body: this.body })).data ?? {};
   }
 
   private async report(): Promise<SiteReport> {
@@ -124,7 +155,7 @@ export class SiteTrial {
     return data;
   }
 
-  /** Throws if another change is on probation, which a confirmation would keep too. */
+  /** Throws if another change is on trial: a confirmation would make a site of version 0.4.0 keep that too. */
   private async reportAtRest(): Promise<SiteReport> {
     const report = await this.report();
     if (report.confirm_in_ms === null) return report;
@@ -136,10 +167,10 @@ export class SiteTrial {
     try {
       this.outcome = await step();
     } catch (error) {
-      this.outcome =
-        error instanceof SiteUnreachable
-          ? { result: 'offline', detail: '' }
-          : { result: 'failed', detail: reasonOf(error) };
+      // Twins take each other's connection, and refuse each other's tickets.
+      const unreached = this.row.warnings.includes('duplicate') ? PHRASES.twin : '';
+      const detail = error instanceof SiteUnreachable ? unreached : reasonOf(error);
+      this.outcome = { result: detail === '' ? 'offline' : 'failed', detail };
     }
   }
 }
@@ -148,10 +179,13 @@ class TakenBack extends Error {}
 
 /** A site's refusal in its own words. */
 function reasonOf(error: unknown): string {
-  return errorText(error instanceof Error && error.cause instanceof ApiError ? error.cause : error);
+  const refusal = error instanceof Error && error.cause instanceof ApiError ? error.cause : null;
+  return refusal?.detail ?? errorText(refusal ?? error);
 }
 
 function newFault(before: SiteReport, now: SiteReport): string | null {
+  if (now.trial?.problem) return now.trial.problem;
+  if (now.duplicate === true) return PHRASES.twin;
   const fault = now.degraded.find(({ part }) => !before.degraded.some((old) => old.part === part));
   if (fault !== undefined) return `${fault.part} became degraded: ${fault.problem}`;
   // A queue that loses only one topic to the broker's rights is not degraded.

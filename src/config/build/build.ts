@@ -13,7 +13,7 @@ import type { ProxyConfig } from '../proxy.ts';
 import { effective } from '../schema/effective.ts';
 import { MQTT } from '../schema/mqtt.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
-import { SITE, SITES } from '../schema/sites.ts';
+import { REMOTE_CHANGES, SITE, SITES } from '../schema/sites.ts';
 import { SPARKPLUG } from '../schema/sparkplug.ts';
 import type { Sink } from '../sink.ts';
 import { buildAuth } from './auth.ts';
@@ -59,6 +59,7 @@ export function buildConfig(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): Conf
     httpServer: buildHttpServer(root, sink),
     site: effective(SITE, root.site),
     sites: effective(SITES, root.sites),
+    remoteChanges: effective(REMOTE_CHANGES, root.remote_changes),
     metrics: buildMetrics(root, sink),
     webhook: buildWebhook(root, sink),
     tracing: buildTracing(root, sink),

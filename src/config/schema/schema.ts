@@ -19,7 +19,7 @@ import { PROXY } from './proxy.ts';
 import { QUOTAS } from './quotas.ts';
 import { RECORD } from './record.ts';
 import { RULES } from './rules.ts';
-import { SITE, SITES } from './sites.ts';
+import { REMOTE_CHANGES, SITE, SITES } from './sites.ts';
 import { SPARKPLUG } from './sparkplug.ts';
 import { TOPICS, VALIDATION } from './topics.ts';
 import { TRACING } from './tracing.ts';
@@ -54,6 +54,7 @@ export const SECTIONS = {
   http_server: HTTP_SERVER,
   site: SITE,
   sites: SITES,
+  remote_changes: REMOTE_CHANGES,
   metrics: METRICS,
   webhook: WEBHOOK,
   tracing: TRACING,

@@ -1,8 +1,9 @@
-// The keys of site (this gateway is managed from afar) and of sites (it collects the reports of others), with type,
-// default and description. Data for schema.ts; to add a key, add a row here, then run `make docs`.
+// The keys of site (this gateway is managed from afar), of sites (it collects the reports of others) and of
+// remote_changes, with type, default and description. Data for schema.ts; to add a key, add a row here, then run
+// `make docs`.
 import { SITE_PREFIX, siteNameProblem, sitePrefixProblem } from '../../mqtt/site-topics.ts';
-import { block, named, optional } from './blocks.ts';
-import { flag, int, text, word } from './keys.ts';
+import { block, list, named, optional } from './blocks.ts';
+import { duration, flag, int, text, word } from './keys.ts';
 
 const TOPIC_PREFIX = text({
   default: SITE_PREFIX,
@@ -44,4 +45,26 @@ export const SITES = block(
     max_sites: int({ default: 10_000, min: 1, text: 'Maximum number of sites; reports of further ones are ignored.' }),
   },
   { unknown: 'warn', text: 'The reports that other gateways send to this one: docs/guides/sites.md.' },
+);
+
+export const REMOTE_CHANGES = block(
+  {
+    locked: list(text({ text: 'A key or a block; * stands for any name.' }), {
+      single: true,
+      text: 'Keys that cannot be changed over REST or from a desk. This block itself is always locked.',
+      example: ['plugins'],
+    }),
+    folders: list(text({ text: 'Path of a folder.' }), {
+      single: true,
+      text: "Folders in which such a change may place a log, a store or another file, besides the gateway's own.",
+      example: ['/mnt/ssd/tidegate'],
+    }),
+    confirm_within: duration({
+      default: '1m',
+      min: 1000,
+      max: 86_400_000,
+      text: 'How long a site tries a change or a start before it goes back, if the request names no time.',
+    }),
+  },
+  { unknown: 'error', text: 'Limits on changes over REST and from a desk: docs/guides/changes.md.' },
 );

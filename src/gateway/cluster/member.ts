@@ -18,9 +18,9 @@ import { memoryJournal } from '../../store/memory.ts';
 import { PostgresConnection, PostgresError } from '../../store/postgres/connection.ts';
 import { type BrokerStatus, Lease, type NodeStatus } from '../../store/postgres/lease.ts';
 import { addressKeys } from '../addresses.ts';
+import { startsWith } from '../changes/saved.ts';
 import { Gateway, type GatewayParts } from '../gateway.ts';
 import { keptPath } from '../kept.ts';
-import { startsWith } from '../probation.ts';
 import { digestOf, problemsOf, sectionsOf } from './comparison.ts';
 import type { MovingFiles } from './files.ts';
 import { CLUSTER_METRICS } from './metrics.ts';
@@ -67,11 +67,14 @@ export class ClusterMember implements Service {
   /** After a take-over has failed, others get their turn until then. */
   private claimAtMs = 0;
   private standbyRetry: Timer | null = null;
+  /** Only the first gateway of the process stands in for a start that has failed. */
+  private fallback: GatewayParts['fallback'];
 
   constructor(loaded: Loaded, parts: GatewayParts) {
     const { clock, log } = parts;
     this.loaded = loaded;
     this.parts = parts;
+    this.fallback = parts.fallback;
     this.settings = clusterSettings(loaded.config);
     this.tickMs = Math.min(TICK_MS, this.settings.leaseMs / 5);
     this.db = new PostgresConnection({ ...this.settings, clock });
@@ -272,7 +275,8 @@ export class ClusterMember implements Service {
   private async run(loaded: Loaded, ownership: Ownership | null): Promise<void> {
     // For the files that lie beside a database file. Whatever needs the folder reports that it is missing.
     await mkdir(dirname(loaded.config.persistence.path), { recursive: true, mode: 0o750 }).catch(() => {});
-    this.gateway = new Gateway(loaded, { ...this.parts, cluster: this.roleOf(ownership) });
+    this.gateway = new Gateway(loaded, { ...this.parts, fallback: this.fallback, cluster: this.roleOf(ownership) });
+    this.fallback = undefined;
     this.measure(this.gateway.metrics);
     await this.gateway.start();
   }

@@ -2,13 +2,9 @@
 // the owner's kept changes, aborted before anything is served or stored. That is repeated whenever the configuration, a
 // file that it names or one of the owner's changes. Addresses and a new connection to the database can fail without
 // any such sign, so they are tried once a lease.
-import { once } from 'node:events';
 import { hostname } from 'node:os';
-import path from 'node:path';
-import { pathToFileURL } from 'node:url';
-import { Worker } from 'node:worker_threads';
 import { ResumedClock } from '../../base/clock.ts';
-import { errorText, GatewayError } from '../../base/errors.ts';
+import { errorText } from '../../base/errors.ts';
 import { nullLog } from '../../base/log.ts';
 import { stampOf } from '../../base/tls-source.ts';
 import type { Loaded, TreeValue } from '../../config/config.ts';
@@ -19,7 +15,7 @@ import { Addresses } from '../addresses.ts';
 import { Gateway, type GatewayParts } from '../gateway.ts';
 import { Lifecycle, type Part } from '../lifecycle.ts';
 import { missingPackages } from '../packages.ts';
-import { trusted } from '../plugins/trust.ts';
+import { pluginFiles, tryPlugins } from '../plugins/try-out.ts';
 import { checkFiles, movingPaths, type StoredFiles } from './files.ts';
 
 type RehearsalResult = Pick<NodeReport, 'problem' | 'warnings' | 'nominated'>;
@@ -34,7 +30,6 @@ export interface RehearsalParts extends GatewayParts {
 export const NOT_REHEARSED: RehearsalResult = { problem: 'it has not rehearsed yet', warnings: [], nominated: false };
 /** In leases: the time until an address or a login that has failed is tried again. */
 const RETRY = 0.2;
-const PLUGIN_MS = 10_000;
 /** Keys that may name a file. A wrong guess costs one stat(). */
 const FILE_KEY = /file|cert|key|^ca$|^plugins$/;
 
@@ -113,7 +108,7 @@ export class Rehearsal {
   /** Returns what would not work although the take-over succeeds. */
   private async prepare(loaded: Loaded): Promise<string[]> {
     const { config } = loaded;
-    for (const file of pluginFiles(loaded)) await tryPlugin(trusted(file));
+    await tryPlugins(loaded);
     // The owner's accounts are not in a file yet; checkFiles() reads them.
     const file = this.stored.has('accounts') ? null : movingPaths(loaded).accounts;
     const auth = {
@@ -135,10 +130,6 @@ export class Rehearsal {
   }
 }
 
-function pluginFiles({ config, file }: Loaded): string[] {
-  return config.plugins.map((plugin) => path.resolve(path.dirname(file ?? '.'), plugin));
-}
-
 /** The log is left out, since it changes all the time. */
 function namedFiles(loaded: Loaded): string[] {
   const walk = (value: TreeValue, key: string): string[] => {
@@ -148,23 +139,4 @@ function namedFiles(loaded: Loaded): string[] {
   };
   const moving = Object.values(movingPaths(loaded)).filter((file) => file !== null);
   return [...walk(loaded.tree, ''), ...pluginFiles(loaded), ...moving];
-}
-
-/** Imports it in a thread, since a process never forgets a module. Its function is called on the owner only. */
-async function tryPlugin(file: string): Promise<void> {
-  const script = `const { parentPort, workerData } = require('node:worker_threads');
-    import(workerData).then((module) => parentPort.postMessage(module.default !== undefined));`;
-  const worker = new Worker(script, { eval: true, workerData: pathToFileURL(file).href, stdout: true, stderr: true });
-  try {
-    const [hasDefault] = await once(
-      worker.on('error', () => {}),
-      'message',
-      { signal: AbortSignal.timeout(PLUGIN_MS) },
-    );
-    if (!hasDefault) throw new Error('it has no default export');
-  } catch (error) {
-    throw new GatewayError('CFG-INVALID', `plugins: ${file}: ${errorText(error)}`, error);
-  } finally {
-    void worker.terminate();
-  }
 }

@@ -20,7 +20,7 @@ export interface ClusterRole extends ClusterControl {
 
 /** The state of a running gateway that lives in files and must move with the owner. */
 export interface MovingState {
-  /** null while the files are not in force for good: on probation, or taken back. */
+  /** null while the files are not in force for good: on trial, or taken back. */
   readonly confirmed: Loaded | null;
   readonly accounts: Accounts | null;
 }

@@ -32,9 +32,11 @@ type QueueFacts = SiteReport['queues'][number];
 export class SiteFacts {
   private readonly name: string;
   private readonly sources: SiteSources;
+  private readonly hasTwin: () => boolean;
   private cached: SlowFacts | null = null;
 
-  constructor(name: string, sources: SiteSources) {
+  constructor(name: string, sources: SiteSources, hasTwin: () => boolean) {
+    this.hasTwin = hasTwin;
     this.name = name;
     this.sources = sources;
   }
@@ -50,7 +52,8 @@ export class SiteFacts {
       time,
       uptime_ms: Math.round(process.uptime() * 1000),
       config_digest: digest,
-      confirm_in_ms: current.confirmInMs(),
+      ...current.trialStatus(),
+      duplicate: this.hasTwin() || undefined,
       bridge: current.config.site?.bridge ?? '',
       degraded: faults().map(({ part, problem }) => ({ part, problem })),
       dropped: metrics.drops.lost,

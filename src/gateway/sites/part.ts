@@ -1,21 +1,22 @@
 // The part that runs `site` and `sites`. The code of either is loaded only when it is configured.
 import type { SiteCollector } from '../../admin/sites/collector.ts';
 import type { ChannelLink, ChannelUser } from '../../bridge/bridge.ts';
-import type { Engine } from '../../broker/broker.ts';
 import { uplinkProblem } from '../../config/build/site.ts';
 import { type Part, type Prepared, type Transition, touches } from '../lifecycle.ts';
 import type { AgentParts, SiteAgent } from './agent.ts';
+import type { SiteHealth } from './health.ts';
+import type { HealthParts } from './watch.ts';
 
 type Commit = () => Promise<void> | void;
 
-export interface SitesParts extends AgentParts {
-  readonly broker: () => Engine;
-}
+export type SitesParts = AgentParts & Omit<HealthParts, 'config' | 'uplink'>;
 
 export class SitesPart implements Part, ChannelUser {
   readonly name = 'sites';
   readonly reads = ['site', 'sites', 'bridges'] as const;
   agent: SiteAgent | null = null;
+  /** It outlives the agent, since a trial may remove that and must then fail. */
+  health: SiteHealth | null = null;
   collector: SiteCollector | null = null;
   private readonly parts: SitesParts;
 
@@ -35,6 +36,8 @@ export class SitesPart implements Part, ChannelUser {
   stop(): void {
     this.stopAgent();
     this.stopCollector();
+    this.health?.stop();
+    this.health = null;
   }
 
   opened(link: ChannelLink): void {
@@ -43,6 +46,10 @@ export class SitesPart implements Part, ChannelUser {
 
   receive(payload: Uint8Array): void {
     this.agent?.receive(payload);
+  }
+
+  receiveMark(mark: string): void {
+    this.agent?.receiveMark(mark);
   }
 
   private async prepareAgent(transition: Transition): Promise<Commit | null> {
@@ -54,6 +61,7 @@ export class SitesPart implements Part, ChannelUser {
     if (!transition.reread && !touches(transition, 'site')) return null;
     const { readOperators } = await import('../../admin/sites/operators.ts');
     const { SiteAgent } = await import('./agent.ts');
+    const { SiteHealth } = await import('./health.ts');
     const operators = await readOperators(site.operators);
     return async () => {
       if (this.agent?.hasTopicsOf(site) !== true) {
@@ -62,6 +70,13 @@ export class SitesPart implements Part, ChannelUser {
         this.agent.start();
       }
       this.agent.operators = operators;
+      if (this.health !== null) return;
+      this.health = new SiteHealth({
+        ...this.parts,
+        config: () => this.parts.current.config,
+        uplink: () => this.agent,
+      });
+      this.health.start();
     };
   }
 

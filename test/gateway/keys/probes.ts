@@ -40,7 +40,7 @@ export const UNPROBED: readonly (readonly [RegExp, string])[] = [
   [/^proxy\.\*\.(?!limit_|max_connections|enable)/, 'the rules are built again for the next client; only counts stay'],
   [/^upstreams\.\*\.(?!servers\.\[\]\.(addr|down|max_conns))/, 'needs several servers: see test/proxy/upstream'],
   [/^webhook\.(pool_size|cancel_timeout|queue|proxy_url|batch\.interval)/, 'replaces the webhook, as url does'],
-  [/^sites?\./, 'needs a broker and a desk: test/sites reloads it'],
+  [/^(sites?|remote_changes)\./, 'needs a broker and a desk: test/sites reloads it'],
   [/^(record|sparkplug|http_server)\./, 'shows only through REST: see test/addons and test/admin'],
 ];
 

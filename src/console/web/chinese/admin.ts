@@ -109,6 +109,7 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   'stands by': '备用',
   'can take over': '可以接管',
   'cannot take over': '无法接管',
+  'A change by {n} is on trial.': '{n} 的变更正在试运行。',
   'The previous configuration returns in {n}.': '{n} 后将恢复之前的配置。',
   Confirm: '确认',
   'Confirmed.': '已确认。',

@@ -6,6 +6,7 @@ export const ERRORS: Readonly<Record<ErrorId, string>> = {
   internal: '网关内部出错，调用失败',
   section: '没有这个配置段',
   unavailable: '当前无法执行',
+  reverted: '变更未通过试运行，已撤回',
   path: '没有这个路径',
   method: '该路径不支持此方法',
   credentials: '用户名或密码错误',

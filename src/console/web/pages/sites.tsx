@@ -31,6 +31,7 @@ function stateText(state: string): string {
 
 function problemsOf({ report, warnings }: SiteRow): string[] {
   const texts = {
+    duplicate: t('Another gateway uses this name'),
     unconfirmed: t('A change is not confirmed yet'),
     certificate: t('A certificate needs renewal'),
     'dead-letters': t('There are dead letters'),

@@ -30,12 +30,14 @@ export function problemsText(error: unknown): string {
 /** What a change would do. */
 export function Preview({ report }: { readonly report: ChangeReport }) {
   const { changed, restarts, need_restart: pending, disconnects = [], clients_dropped: count = 0 } = report;
+  const { differences = [] } = report;
   const list = (names: readonly string[] = []): string => (names.length > 0 ? names.join(', ') : '–');
   const clients = disconnects.slice(0, NAMED_CLIENTS).map(({ client_id }) => client_id);
   return (
     <Facts
       rows={[
         [t('Would change'), list(changed)],
+        ...differences.map(({ key, before, after }): [string, string] => [key, `${before ?? '–'} → ${after ?? '–'}`]),
         [t('Would restart'), list(restarts)],
         [t('Would disconnect'), count > clients.length ? `${list(clients)} … (${count})` : list(clients)],
         [t('Waits for a restart'), list(pending)],
@@ -85,9 +87,9 @@ export function SwitchOn({ label, values, onDone, children }: SwitchOnProps) {
 /** Renders nothing while all is well. `onReverted` is called when changes have been taken back from here. */
 export function GatewayAlarms({ onReverted }: { readonly onReverted?: () => void }) {
   const nodes = useData('GET /nodes', {}, LOOK_MS);
-  const { degraded = [], confirm_in_ms: leftMs = null } = nodes.value?.[0] ?? {};
+  const { degraded = [], confirm_in_ms: leftMs = null, trial } = nodes.value?.[0] ?? {};
   const decide = (what: 'confirm' | 'revert', done: string): void =>
-    void attempt(() => call(`POST /reload/${what}`), done).then(() => {
+    void attempt(() => call(`POST /reload/${what}`, { trial: trial?.id }), done).then(() => {
       nodes.reload();
       if (what === 'revert') onReverted?.();
     });
@@ -98,6 +100,7 @@ export function GatewayAlarms({ onReverted }: { readonly onReverted?: () => void
         <li>
           <Badge state="warn" text={t('unconfirmed')} />
           <span>
+            {trial?.by && `${t('A change by {n} is on trial.', { n: trial.by })} `}
             {t('The previous configuration returns in {n}.', { n: duration(Math.ceil(leftMs / 1000) * 1000) })}
           </span>
           {can('admin') && (

@@ -45,6 +45,12 @@ export const ADDON_KEYS: Readonly<Record<string, string>> = {
     '报告、请求和响应使用“此前缀/站点名称”之下的主题。',
   'Public key that verifies the requests, as a PEM file or PEM text: Ed25519, P-256 or RSA.':
     '用于验证请求的公钥，PEM 文件或 PEM 文本：Ed25519、P-256 或 RSA。',
+  'Keys that cannot be changed over REST or from a desk. This block itself is always locked.':
+    '不能通过 REST 或运维端更改的配置项。本配置块自身始终锁定。',
+  "Folders in which such a change may place a log, a store or another file, besides the gateway's own.":
+    '除网关自己的目录外，此类更改还可以在其中放置日志、存储或其他文件的目录。',
+  'How long a site tries a change or a start before it goes back, if the request names no time.':
+    '请求未指定时间时，站点试运行一次更改或启动的时长，超时则回退。',
   'Name of this gateway among all sites.': '本网关在所有站点中的名称。',
   'Name of the MQTT bridge that carries reports and requests.': '用于传输报告和请求的 MQTT 桥接的名称。',
   'Show the reports of sites in the console and as metrics.': '在控制台和指标中显示各站点的报告。',

@@ -1,0 +1,38 @@
+// What a change over REST or from a desk may not do: touch the keys that the configuration file has locked.
+import type { Loaded, Tree, TreeValue } from '../../config/config.ts';
+import { same, valueAt } from '../../config/keep.ts';
+import { changedKeys } from '../../config/reload.ts';
+import { parsePath } from '../../config/text/hocon.ts';
+import { formatPath } from '../../config/text/node.ts';
+import { isTree } from '../../config/tree.ts';
+import type { LoadKept } from '../kept.ts';
+
+type Path = readonly string[];
+
+/**
+ * Throws if the change from `before` to `after` is not allowed.
+ * @param named the keys that the request sets, whether or not their values change
+ */
+export function checkLimits(before: Loaded, after: Loaded, named: readonly Path[], _load: LoadKept): void {
+  const changed = changedKeys(before.tree, after.tree).flatMap(({ path }) => leavesAt(path, before.tree, after.tree));
+  // NanoMQ's sqlite block stands for persistence.
+  const paths = [...named, ...changed].map((path) => (path[0] === 'sqlite' ? ['persistence'] : path));
+  for (const pattern of ['remote_changes', ...before.config.remoteChanges.locked]) {
+    const lock = parsePath(pattern) ?? pattern.split('.');
+    const covers = (path: Path): boolean =>
+      (path.length >= lock.length || path[0] === 'persistence') &&
+      lock.every((name, i) => i >= path.length || name === '*' || name === path[i]);
+    const path = paths.find(covers);
+    if (path !== undefined)
+      throw new Error(`${formatPath(path)} is locked (remote_changes.locked); change it in the configuration file`);
+  }
+}
+
+/** The keys at or below a path whose values differ, also inside a block that is added or removed. */
+function leavesAt(path: Path, before: Tree, after: Tree): Path[] {
+  const [was, is] = [before, after].map((tree) => valueAt(tree, path));
+  const names = (value: TreeValue | undefined): string[] => (isTree(value) ? Object.keys(value) : []);
+  const inner = [...new Set([...names(was), ...names(is)])];
+  if (inner.length > 0) return inner.flatMap((name) => leavesAt([...path, name], before, after));
+  return same(was ?? null, is ?? null) ? [] : [path];
+}

@@ -1,0 +1,105 @@
+// A patch: a part of a configuration that is laid over the kept changes. As between files, blocks are merged, a value
+// or a list replaces the old one, and null restores a default or removes a named block. Keys can also be taken out of
+// the kept changes, which hands them back to the files.
+import { setImmediate } from 'node:timers/promises';
+import type { Tree } from '../../config/config.ts';
+import { toNode } from '../../config/documents.ts';
+import { keptText, valueAt, withoutNode } from '../../config/keep.ts';
+import { ConfigError } from '../../config/problem.ts';
+import { Sink } from '../../config/sink.ts';
+import { parsePath } from '../../config/text/hocon.ts';
+import { type BlockNode, blockAt, formatPath, isNull, type Node, nodeAt, withNode } from '../../config/text/node.ts';
+import type { Revision } from '../edits.ts';
+import type { LoadKept } from '../kept.ts';
+
+/** The configuration is loaded once for each key. */
+const MAX_KEYS = 256;
+const NO_EFFECT = 'it is unknown, or the environment, --set or a later file of tidegate.d overrides it';
+
+type Path = readonly string[];
+
+interface Leaf {
+  readonly path: Path;
+  readonly node: Node;
+}
+
+export interface PatchedTree {
+  readonly tree: BlockNode;
+  /** The keys that it sets or hands back. */
+  readonly paths: readonly Path[];
+  /** The keys that it would remove or hand back, and that are not there. */
+  readonly missing: readonly string[];
+}
+
+/** Throws if the result is not a valid configuration, or if a key of the patch would have no effect. */
+export async function patched(
+  kept: BlockNode,
+  running: Revision,
+  patch: Tree,
+  unset: readonly string[],
+  load: LoadKept,
+): Promise<PatchedTree> {
+  const sink = new Sink();
+  const asked = leavesOf(toNode(patch, '', 0, sink), []).filter(({ path }) => path.length > 0);
+  if (sink.problems.length > 0) throw new ConfigError(sink.problems);
+  const count = asked.length + unset.length;
+  if (count === 0 || count > MAX_KEYS) throw new Error(`a patch must set 1 to ${MAX_KEYS} keys`);
+  const [paths, missing]: [Path[], string[]] = [[], []];
+  let tree = kept;
+  for (const key of unset) {
+    const path = pathOf(key);
+    if (isChanged(path, kept, running)) paths.push(path);
+    else missing.push(key);
+    tree = withoutNode(tree, path);
+  }
+  const trees = [running.loaded.tree, load([], keptText(kept)).tree];
+  const leaves = asked.filter(({ path, node }) => {
+    if (!isNull(node) || nodeAt(kept, path) || trees.some((one) => valueAt(one, path) !== undefined)) return true;
+    // In a block that is switched off, every key has its default.
+    if (!path.some((_, i) => valueAt(running.loaded.tree, path.slice(0, i)) === null)) missing.push(formatPath(path));
+    return false;
+  });
+  for (const { path, node } of leaves) {
+    if (node.kind === 'scalar' && node.value === '***') throw new Error(`${formatPath(path)}: *** is a masked secret`);
+    if (node.kind !== 'block' || blockAt(tree, ...path) === null) tree = withNode(tree, path, node);
+  }
+  const result = load([], keptText(tree)).tree;
+  for (const { path, node } of leaves) {
+    await setImmediate();
+    const isRemoved = isNull(node) && valueAt(result, path) === undefined;
+    if (!isRemoved && !isRead(tree, path, load))
+      throw new Error(`${formatPath(path)} would have no effect: ${NO_EFFECT}`);
+  }
+  return { tree, paths: [...paths, ...leaves.map(({ path }) => path)], missing };
+}
+
+/** Whether one key is the other, or lies inside it. */
+export function overlap(a: Path, b: Path): boolean {
+  return a.every((name, i) => i >= b.length || name === b[i]);
+}
+
+function pathOf(key: string): Path {
+  const path = parsePath(key);
+  if (path === null) throw new Error(`${key}: a key of the configuration expected`);
+  return path;
+}
+
+function isChanged(path: Path, kept: BlockNode, { set, edits }: Revision): boolean {
+  const unkept = [...[...set.keys()].map((name) => name.split('.')), ...edits.map((edit) => edit.path)];
+  return nodeAt(kept, path) !== undefined || unkept.some((other) => overlap(path, other));
+}
+
+function leavesOf(node: Node, path: Path): Leaf[] {
+  if (node.kind !== 'block' || node.fields.size === 0) return [{ path, node }];
+  return [...node.fields].flatMap(([key, { value }]) => leavesOf(value, [...path, key]));
+}
+
+/** No key takes a list of lists. If the configuration loads with one at this path, nothing reads that value. */
+function isRead(tree: BlockNode, path: Path, load: LoadKept): boolean {
+  try {
+    load([], keptText(withNode(tree, path, toNode([[[]]], '', 0, new Sink()))));
+    return false;
+  } catch {
+    return true;
+  }
+}

@@ -1,0 +1,68 @@
+// Tries out what only a start would find, for the keys that wait for one: files that cannot be written, plugins that
+// do not load, packages that are missing, addresses that are taken. Leaves nothing behind. What it misses, the
+// fallback of the start catches.
+import { accessSync, constants, existsSync, mkdtempSync, rmdirSync, statSync } from 'node:fs';
+import path from 'node:path';
+import { errorText } from '../../base/errors.ts';
+import { systemErrorText } from '../../base/system-error.ts';
+import type { Config, Loaded } from '../../config/config.ts';
+import { same } from '../../config/keep.ts';
+import { Port } from '../../transport/ports.ts';
+import { existingParent } from '../kept.ts';
+import { archivePath, logPath } from '../options.ts';
+import { missingPackages } from '../packages.ts';
+import { tryPlugins } from '../plugins/try-out.ts';
+
+/** Throws for what would stop a start on `next`, except where `before` or the present start has the same values. */
+export async function checkStart(started: Loaded, before: Loaded, next: Loaded): Promise<void> {
+  const fresh = <T>(of: (config: Config) => readonly (readonly [string, T])[]): (readonly [string, T])[] => {
+    const known = [started, before].flatMap(({ config }) => of(config).map(([, value]) => JSON.stringify(value)));
+    return of(next.config).filter(([, value]) => !known.includes(JSON.stringify(value)));
+  };
+  for (const [key, message] of fresh(packagesOf)) throw new Error(`${key}: ${message}`);
+  for (const [key, file] of fresh(filesOf)) {
+    try {
+      tryFile(path.resolve(file));
+    } catch (error) {
+      throw new Error(`${key}: ${file} cannot be written: ${systemErrorText(error)}`, { cause: error });
+    }
+  }
+  const taken = serversOf(started.config).map(([, { port }]) => port);
+  for (const [key, address] of fresh(serversOf)) {
+    if (taken.includes(address.port)) continue;
+    const port = new Port(address);
+    await port.open().catch((error: unknown) => Promise.reject(new Error(`${key}: ${errorText(error)}`)));
+    port.close();
+  }
+  if (!same(before.config.plugins, next.config.plugins)) await tryPlugins(next);
+}
+
+/** A bridge that lacks its package only fails itself. */
+function packagesOf(config: Config): [string, string][] {
+  const missing = config.broker.engine === 'native' ? [] : missingPackages(config);
+  return missing.flatMap(({ key, message }) => (key.startsWith('broker.') ? [[key, message]] : []));
+}
+
+function filesOf(config: Config): [string, string][] {
+  const { persistence } = config;
+  const files: [string, string][] = [
+    ['log.dir and log.file', config.log.to.includes('file') ? logPath(config.log) : ''],
+    ['persistence.path', persistence.enable ? persistence.path : ''],
+    ['record.path', archivePath(config)],
+  ];
+  return files.filter(([, file]) => file !== '');
+}
+
+function serversOf({ httpServer, metrics }: Config): [string, { host: string; port: number }][] {
+  const servers: ReturnType<typeof serversOf> = [];
+  if (httpServer !== null) servers.push(['http_server', { host: httpServer.ipAddr, port: httpServer.port }]);
+  if (metrics !== null) servers.push(['metrics.bind', { host: metrics.host, port: metrics.port }]);
+  return servers;
+}
+
+/** Permissions do not say whether a folder takes new files: /proc does not, even for root. */
+function tryFile(file: string): void {
+  if (!existsSync(file)) rmdirSync(mkdtempSync(path.join(existingParent(file), '.tidegate-')));
+  else if (statSync(file).isDirectory()) throw new Error('this is a folder');
+  else accessSync(file, constants.W_OK);
+}

@@ -1,0 +1,64 @@
+// Boxes and desks of 0.4.0 together with those of today.
+
+import { afterAll, beforeAll, describe, test } from 'vitest';
+import { checkOut, hasCommit } from '../upgrade/checkout.ts';
+import { MAIN } from './boxes.ts';
+import { given, hubFor, keptBy, ROLLOUT, running, SLOW, valueAt } from './given.ts';
+
+const RELEASE = '459f771d';
+
+describe.skipIf(!hasCommit(RELEASE))('0.4.0 (needs the history)', SLOW, () => {
+  let old: Awaited<ReturnType<typeof checkOut>>;
+  beforeAll(async () => {
+    old = await checkOut(RELEASE);
+  }, SLOW.timeout);
+  afterAll(() => old.remove());
+
+  test('at the desk lists and changes a new box, which still protects its devices', async (context) => {
+    const { hub, box, expect } = await given(context);
+    const run = (words: string) => hub.run(words, 'anna', old.main);
+    expect((await run('sites')).text).toMatch(/^a +ok /m);
+    expect((await run(`${ROLLOUT} --set mqtt.max_qos=1`)).text).toContain('done: 1 changed');
+    expect(await run('ctl --site a set --keep bridges.mqtt.up.proto_ver=4')).toMatchObject({ code: 0 });
+    for (const words of [
+      'set log.level=info --confirm-within 1m',
+      'set log.level=error --confirm-within 1m',
+      'confirm',
+    ])
+      expect(await run(`ctl --site a ${words}`)).toMatchObject({ code: 0 });
+    const { code, text } = await run(`${ROLLOUT} --set auth.allow_anonymous=false`);
+    expect([code, text]).toEqual([1, expect.stringContaining('it runs its previous configuration again')]);
+    expect([await box.carries(), await valueAt(box, 'log.level')]).toEqual([true, 'error']);
+  });
+
+  test('in a box takes a roll-out, after a new box has tried it', async (context) => {
+    const { hub, box, expect } = await given(context);
+    const early = await running((await hub.box('0', old.main)).configure());
+    box.write('change', `bridges.mqtt.up.username = "of-"\${site.name}`);
+    expect((await hub.run(`${ROLLOUT} ${box.folder}/change`)).text).toMatch(
+      /cannot check.*wave 1: a.*wave 2: 0.*done/s,
+    );
+    expect([await valueAt(early, 'bridges.mqtt.up.username'), await valueAt(box, 'bridges.mqtt.up.username')]).toEqual([
+      'of-0',
+      'of-a',
+    ]);
+    for (const words of ['set log.level=info --confirm-within 1m', 'confirm', 'status'])
+      expect(await early.ctl(words)).toMatchObject({ code: 0 });
+    expect((await hub.run(`${ROLLOUT} --unset log.level`)).text).toMatch(/0: failed: .*cannot hand a key back/);
+    expect((await hub.run(`${ROLLOUT} --restart --set log.format=json`)).text).toMatch(/0: failed: .*no command for/);
+  });
+
+  test.for([
+    ['a kept change', 'set --keep log.level=info'],
+    ['a reload', 'reload'],
+  ])('that ends during the trial of %s is upgraded to its previous configuration', async ([, words], context) => {
+    const hub = await hubFor(context);
+    const box = await running((await hub.box('a', old.main)).configure());
+    if (words === 'reload') box.configure('log.level = info');
+    await box.ctl(`${words} --confirm-within 1h`);
+    await box.stop('SIGKILL');
+    box.main = MAIN;
+    await running(box);
+    context.expect([await valueAt(box, 'log.level'), keptBy(box)]).toEqual(['warn', '']);
+  });
+});

@@ -1,0 +1,173 @@
+// Keys that need a restart: what is refused at once, the start with the last good configuration, and `ctl restart`.
+import { appendFileSync, existsSync, readFileSync, rmSync } from 'node:fs';
+import { describe, test } from 'vitest';
+import { type Box, comes } from './boxes.ts';
+import { given, hubFor, keptBy, ROLLOUT, running, SLOW, valueAt } from './given.ts';
+
+const FAILS = "export default () => { throw new Error('no licence'); };";
+const REFUSES = 'export default { authenticate: () => false };';
+const isProven = ({ folder }: Box): boolean => !existsSync(`${folder}/tidegate.d/.previous.json`);
+
+describe('a kept change that would stop the next start', SLOW, () => {
+  test('is refused if that can be seen', async (context) => {
+    const { box, expect } = await given(context);
+    box.write('data/file', '');
+    box.write('broken.mjs', 'export default {');
+    for (const [settings, why] of [
+      ['log.to=file log.dir=data/file/below', /log.dir.*cannot be written/],
+      ['persistence.path=data/file/site.db', /persistence.path.*cannot be written/],
+      ['plugins=missing.mjs', /missing.mjs is not loaded/],
+      ['plugins=broken.mjs', /plugins: .*broken.mjs/],
+      [`metrics.bind=127.0.0.1:${box.ports.line}`, /in use/],
+    ] as const)
+      expect(await box.ctl(`set --keep ${settings}`)).toEqual({ code: 1, text: expect.stringMatching(why) });
+    expect(keptBy(box)).toBe('');
+  });
+
+  test('is left out of that start, which says why and has the other changes', async (context) => {
+    const { box, expect } = await given(context);
+    box.write('fails.mjs', FAILS);
+    for (const setting of ['plugins=fails.mjs', 'log.level=info']) await box.ctl(`set --keep ${setting}`);
+    await box.stop();
+    await running(box);
+    expect((await box.ctl('status')).text).toMatch(/degraded +configuration: .*last good configuration: .*no licence/);
+    expect([await box.carries(), await valueAt(box, 'log.level')]).toEqual([true, 'info']);
+    expect(keptBy(box)).not.toContain('fails.mjs');
+    expect(readFileSync(`${box.folder}/tidegate.d/50-console.conf.failed`, 'utf8')).toContain('fails.mjs');
+  });
+
+  test('is left out even if it has worked until then', async (context) => {
+    const { box, expect } = await given(context);
+    box.write('acl', 'topic readwrite #');
+    expect((await box.ctl('set --keep auth.acl_file=acl')).code).toBe(0);
+    rmSync(`${box.folder}/acl`);
+    expect([await box.reboot(), await box.carries(), await comes(() => keptBy(box) === '')]).toEqual([
+      true,
+      true,
+      true,
+    ]);
+  });
+
+  test.for([
+    ['locks out the devices', 'plugins=code.mjs', REFUSES],
+    ['ends the process', 'plugins=code.mjs', 'export default () => process.exit(1);'],
+    ['makes it wait for a database', 'persistence.url=postgres://u@127.0.0.1:1/d', ''],
+  ])('is left out if it %s', async ([, setting, code], context) => {
+    const { box, expect } = await given(context, '', '12s');
+    box.write('code.mjs', code);
+    expect((await box.ctl(`set --keep ${setting}`)).code).toBe(0);
+    await box.reboot();
+    expect([await comes(() => !keptBy(box).includes('=')), await box.carries(), await box.answers()]).toEqual([
+      true,
+      true,
+      true,
+    ]);
+  });
+
+  test.for(['site.conf', 'tidegate.d/50-console.conf'])('by a person in %s still stops it', async (file, context) => {
+    const { box, expect } = await given(context);
+    await box.ctl('set --keep log.level=info');
+    await box.stop();
+    appendFileSync(`${box.folder}/${file}`, '\nplugins = ["missing.mjs"]');
+    expect([await box.start(), box.exitCode, keptBy(box)]).toEqual([false, 78, expect.stringContaining('info')]);
+  });
+});
+
+describe('a start without the broker', SLOW, () => {
+  test('keeps the changes, which count as good once the broker answers', async (context) => {
+    const { box, expect } = await given(context, '', '9s');
+    await box.ctl('set --keep persistence.sync=off bridges.mqtt.up.keepalive=20s');
+    box.cut(true);
+    await box.reboot();
+    expect(await comes(() => box.output.includes('GW-REVERTED') || isProven(box), 11_000)).toBe(false);
+    box.cut(false);
+    expect([await comes(() => isProven(box)), await valueAt(box, 'persistence.sync')]).toEqual([true, 'off']);
+  });
+
+  test('goes back if the uplink has worked only with a change that was not kept', async (context) => {
+    const { hub, box, expect } = await given(context, '', '9s');
+    await box.ctl(`set bridges.mqtt.up.server=mqtt-tcp://127.0.0.1:${hub.port}`);
+    box.cut(true);
+    expect((await box.ctl('set --keep log.level=info')).code).toBe(0);
+    await box.reboot();
+    expect([await box.carries(), await valueAt(box, 'log.level')]).toEqual([true, 'info']);
+  });
+});
+
+describe('ctl restart', SLOW, () => {
+  test('is refused if nothing would start the gateway again, or its files are invalid', async (context) => {
+    const hub = await hubFor(context);
+    const [alone, edited] = [await hub.box('a'), await hub.box('b')];
+    alone.env = {};
+    await Promise.all([alone, edited].map((box) => running(box.configure())));
+    appendFileSync(`${edited.folder}/site.conf`, '\nmqtt.max_qos = 9');
+    context.expect((await alone.ctl('restart')).text).toContain('nothing would start the gateway again');
+    context.expect((await edited.ctl('restart')).text).toContain('max_qos');
+    const { text } = await hub.run(`${ROLLOUT} --only a --set log.format=json --restart`);
+    context.expect(text).toMatch(/a: failed: nothing would start/);
+  });
+
+  test('applies what waits for it, and takes back what fails', async (context) => {
+    const { box, expect } = await given(context);
+    await box.ctl('set --keep persistence.sync=off');
+    expect(await box.ctl('restart')).toEqual({ code: 0, text: 'restarted\n' });
+    expect([isProven(box), (await box.ctl('reload --dry-run')).text]).toEqual([
+      true,
+      expect.stringMatching(/need a restart +-/),
+    ]);
+    box.write('code.mjs', REFUSES);
+    await box.ctl('set --keep plugins=code.mjs');
+    expect(await box.ctl('restart')).toEqual({ code: 1, text: expect.stringContaining('client device is refused') });
+    expect([await box.carries(), await valueAt(box, 'persistence.sync')]).toEqual([true, 'off']);
+  });
+
+  test("goes back from a person's files that cut the uplink", async (context) => {
+    const { box, expect } = await given(context, '', '8s');
+    appendFileSync(`${box.folder}/site.conf`, '\nbridges.mqtt.up.server = "mqtt-tcp://127.0.0.1:1"');
+    expect((await box.ctl('restart')).text).toContain('the uplink did not answer');
+    await box.reboot();
+    expect([await box.carries(), (await box.ctl('status')).text]).toEqual([
+      true,
+      expect.stringContaining('not confirmed'),
+    ]);
+  });
+
+  test('on trial goes back at the next start, unless it is confirmed', async (context) => {
+    const { box, expect } = await given(context);
+    await box.ctl('set --keep persistence.sync=off --confirm-within 1h');
+    expect((await box.ctl('restart --confirm-within 1h')).text).toMatch(/^restarted\n.*returns in/);
+    expect(await valueAt(box, 'persistence.sync')).toBe('off');
+    await box.stop();
+    await running(box);
+    expect([await valueAt(box, 'persistence.sync'), keptBy(box)]).toEqual(['ack', '']);
+  });
+
+  test('lets a roll-out try keys that need a restart', async (context) => {
+    const { hub, box, expect } = await given(context);
+    box.write('fails.mjs', FAILS);
+    const failed = await hub.run(`${ROLLOUT} --restart --set plugins=fails.mjs --set log.level=info`);
+    expect(failed.text).toMatch(/a: failed: .*no licence; it runs its previous configuration again/);
+    expect([keptBy(box), await box.carries()]).toEqual(['', true]);
+    const words = `${ROLLOUT} --restart --set sparkplug.enable=true`;
+    expect((await hub.run(words)).text).toMatch(/would restart the gateway.*done: 1 changed/s);
+    expect([(await box.ctl('sparkplug nodes')).code, (await hub.run(words)).text]).toEqual([
+      0,
+      expect.stringContaining('1 up-to-date'),
+    ]);
+  });
+});
+
+describe('a site without http_server', SLOW, () => {
+  test('keeps its events and its audit trail over a restart and a power cut', async (context) => {
+    const { box, expect } = await given(context);
+    await box.ctl('set log.level=info', 'bob');
+    await box.ctl('restart');
+    await box.ctl('bridges', 'vic');
+    await box.reboot();
+    await box.answers();
+    expect((await box.ctl('events')).text).toMatch(/gateway .*ends, so that.*user=bob/s);
+    expect((await box.ctl('audit')).text).toMatch(
+      /vic +uplink +200 +GET \S+bridges.*bob +uplink +200 +POST \S+config/s,
+    );
+  });
+});

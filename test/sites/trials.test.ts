@@ -1,0 +1,166 @@
+// Changes from the desk that would lock out devices, peers or the desk itself, and whose a trial is.
+import { describe, test } from 'vitest';
+import { canMount, TestDisk } from '../harness/mounts.ts';
+import { comes, Device } from './boxes.ts';
+import { given, hubFor, keptBy, ROLLOUT, running, SLOW, valueAt } from './given.ts';
+
+describe('a roll-out that locks out devices', SLOW, () => {
+  test.for([
+    ['auth.allow_anonymous=false', /client device is refused \(anonymous\)/],
+    ['listeners.tcp.enable=false', /nothing listens at the address of listeners.tcp/],
+  ] as const)('with %s stops at the first box, which goes back', async ([setting, why], context) => {
+    const { hub, box, expect } = await given(context);
+    const other = await running((await hub.box('b')).configure());
+    const { code, text } = await hub.run(`${ROLLOUT} --set ${setting}`);
+    expect(text).toMatch(why);
+    expect([code, text]).toEqual([1, expect.stringContaining('configuration again\nstopped: 1 failed, 1 pending')]);
+    expect([await box.carries(), keptBy(box), keptBy(other)]).toEqual([true, '', '']);
+    expect((await hub.run(`${ROLLOUT} --set ${setting} --allow-lockout`)).text).toContain('done: 2 changed');
+  });
+});
+
+describe('a change over the uplink', SLOW, () => {
+  test('is taken back if a connected device could not work as before', async (context) => {
+    const { box, expect } = await given(context);
+    box.device({ clientId: 'second' });
+    for (const [setting, why] of [
+      ['mqtt.clientid_prefix=x', 'lacks the required prefix'],
+      ['listeners.tcp.max_connections=1', 'max_connections'],
+      ['mqtt.max_qos=0', 'is disconnected'],
+      ['mqtt.max_payload_size=1', 'messages on s/x are dropped'],
+      ['mqtt.max_packet_size=700', 'no request fits'],
+    ]) {
+      expect(await box.ctl(`set --keep ${setting}`)).toEqual({ code: 1, text: expect.stringContaining(why) });
+      expect(await box.carries()).toBe(true);
+    }
+    expect(keptBy(box)).toBe('');
+  });
+
+  test('is taken back if a device keeps its limits only until it connects again', async (context) => {
+    const box = await running((await (await hubFor(context)).box('a')).configure());
+    box.device({ protocolVersion: 5 });
+    await box.carries();
+    context.expect((await box.ctl('set mqtt.max_qos=0')).text).toContain('above the new limits');
+  });
+
+  test('is taken back if a device, a peer or their messages stay away', async (context) => {
+    const { box, expect } = await given(context, '', '8s');
+    const peer = box.peer();
+    await comes(() => peer.isConnected);
+    for (const [words, why] of [
+      ['set listeners.tcp.proxy_protocol=true', 'client device did not return'],
+      ['bridge disable out', 'the peers of bridges.nng.pub.out did not return'],
+      ['set listeners.tcp.mount_point=elsewhere/', 'no bridge forwards'],
+    ]) {
+      expect(await box.ctl(words)).toEqual({ code: 1, text: expect.stringContaining(why) });
+      expect([await box.carries(), await comes(() => peer.isConnected)]).toEqual([true, true]);
+    }
+  });
+
+  test('is taken back if the clients of a proxy cannot return', async (context) => {
+    const hub = await hubFor(context);
+    const box = await hub.box('a');
+    const upstream = `upstreams.u.servers = [{ addr = "127.0.0.1:${hub.port}" }]`;
+    await running(box.configure(`${upstream}\nproxy.p { bind = "127.0.0.1:${box.ports.spare}", default = u }`));
+    const device = new Device(box.ports.spare, box.folder);
+    context.onTestFinished(() => device.stop());
+    await box.carries();
+    box.write('change', 'upstreams.u.servers = [{ addr = "127.0.0.1:1" }]');
+    const { text } = await hub.run(`${ROLLOUT} ${box.folder}/change --confirm-within 12s`);
+    context.expect([text, await box.carries()]).toEqual([context.expect.stringContaining('of proxy.p did not'), true]);
+  });
+
+  test('that does no harm is kept when its command ends, and leaves the devices connected', async (context) => {
+    const { box, device, expect } = await given(context, 'auth { allow_anonymous = true, password.u = right }');
+    // A client that was refused before says nothing about the change.
+    box.device({ clientId: 'stranger', username: 'u', password: 'wrong' });
+    let closes = 0;
+    device.client.on('close', () => closes++);
+    const settings = 'mqtt.max_qos=1 listeners.tcp.max_connections=50 bridges.mqtt.up.keepalive=20s';
+    expect(await box.ctl(`set --keep ${settings}`)).toEqual({
+      code: 0,
+      text: expect.stringMatching(/^set, kept in \S+\n$/),
+    });
+    expect(closes).toBe(0);
+    // Only a new connection shows whether this one does harm.
+    expect((await box.ctl('set listeners.tcp.connect_timeout=20s')).code).toBe(0);
+    expect(closes).toBe(1);
+    await box.reboot();
+    await box.answers();
+    expect(await valueAt(box, 'mqtt.max_qos')).toBe(1);
+  });
+
+  test('by the role operator that disables the uplink is taken back', async (context) => {
+    const { box, expect } = await given(context);
+    const { text } = await box.ctl('bridge disable up --allow-lockout', 'otto');
+    expect([text, await box.carries()]).toEqual([expect.stringContaining('switches off the uplink'), true]);
+  });
+
+  test.for(['site.operators.anna.role=viewer', 'site.name=other', 'bridges.mqtt.up.server=mqtt-tcp://127.0.0.1:1'])(
+    'that cuts off its author, as %s does, is taken back',
+    async (setting, context) => {
+      const { box, expect } = await given(context, '', '4s');
+      await box.ctl(`set --keep ${setting}`);
+      expect(await comes(async () => (await box.ctl('audit')).code === 0)).toBe(true);
+      expect([keptBy(box), (await box.ctl('status')).text]).toEqual(['', expect.stringContaining('did not answer')]);
+    },
+  );
+
+  test('to another broker is kept once that broker has taken the site', async (context) => {
+    const { hub, box, expect } = await given(context);
+    const other = await hubFor(context);
+    await hub.run(
+      `ctl --site a set --keep bridges.mqtt.up.server=mqtt-tcp://127.0.0.1:${other.port}`,
+      'anna',
+      undefined,
+      100,
+    );
+    expect(await comes(() => keptBy(box).includes(String(other.port)))).toBe(true);
+  });
+});
+
+describe('a trial', SLOW, () => {
+  test('belongs to the request that began it', async (context) => {
+    const { box, expect } = await given(context);
+    expect((await box.ctl('set --keep mqtt.max_mqueue_len=1 --confirm-within 1h')).code).toBe(0);
+    for (const words of ['set --keep mqtt.max_mqueue_len=2 --confirm-within 1h', 'bridge disable out', 'confirm'])
+      expect(await box.ctl(words, 'bob')).toEqual({ code: 1, text: expect.stringContaining('by anna is on trial') });
+    expect((await box.ctl('set --keep mqtt.max_qos=1')).text).toContain('once it is confirmed');
+    expect([await box.ctl('revert', 'bob'), keptBy(box)]).toEqual([{ code: 0, text: 'reverted\n' }, '']);
+    await box.ctl('set --keep mqtt.max_mqueue_len=3 --confirm-within 1h --trial mine');
+    expect([(await box.ctl('confirm')).code, (await box.ctl('confirm --trial mine', 'bob')).code]).toEqual([1, 0]);
+    expect(keptBy(box)).toMatch(/^mqtt {\n +max_mqueue_len = "3"\n}/m);
+  });
+
+  test('that fails cannot be confirmed', async (context) => {
+    const { box, expect } = await given(context);
+    await box.ctl('set --keep auth.allow_anonymous=false --confirm-within 1h');
+    expect([(await box.ctl('confirm')).code, await box.carries(), keptBy(box)]).toEqual([1, true, '']);
+  });
+
+  test.skipIf(!canMount())('leaves no bad change in the file when the disk fills (needs root)', async (context) => {
+    const { expect } = context;
+    const disk = new TestDisk(24);
+    context.onTestFinished(() => disk.remove());
+    const hub = await hubFor(context);
+    const box = await running((await hub.box('a', undefined, disk.folder)).configure());
+    await box.ctl('set --keep log.level=info');
+    const before = keptBy(box);
+    void box.ctl('set --keep bridges.mqtt.up.server=mqtt-tcp://127.0.0.1:1 --confirm-within 6s');
+    await comes(() => box.output.includes('GW-UNCONFIRMED'));
+    disk.fill();
+    expect(await comes(() => box.output.includes('GW-REVERTED'))).toBe(true);
+    disk.restore();
+    await box.answers();
+    expect([keptBy(box), (await box.ctl('reload')).code]).toEqual([before, 0]);
+    // The same for a start that has to go back.
+    box.write('fails.mjs', "export default () => { throw new Error('no'); };");
+    await box.ctl('set --keep plugins=fails.mjs');
+    await box.stop();
+    disk.fill();
+    await running(box);
+    expect([keptBy(box), (await box.ctl('reload')).code]).toEqual([expect.stringContaining('fails.mjs'), 0]);
+    disk.restore();
+    expect(await comes(() => keptBy(box) === before)).toBe(true);
+  });
+});
