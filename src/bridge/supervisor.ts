@@ -79,12 +79,24 @@ export class Supervisor implements Service {
 
   /** Sends a message through the named NNG bridge; returns false if no such sending bridge is running. */
   inject(name: string, publication: Publication, qos: Qos): boolean {
+    const out = this.senderOf(name);
+    out?.inject(publication, qos);
+    return out !== null;
+  }
+
+  /** Whether that bridge has a spool without room in the store. */
+  lacksStore(name: string): boolean {
+    const out = this.senderOf(name);
+    return out?.stores === true && !out.accepting;
+  }
+
+  private senderOf(name: string): NngBridge['sender'] {
     for (const type of ['pub', 'push', 'pair'] as const) {
       const entry = this.entries.get(`${type}:${name}`);
       const instance = entry?.successor ?? entry?.instance;
-      if (instance instanceof NngBridge && instance.inject(publication, qos)) return true;
+      if (instance instanceof NngBridge && instance.sender !== null) return instance.sender;
     }
-    return false;
+    return null;
   }
 
   /** Deletes the queue of a bridge that was removed on purpose. One that is only missing from the file keeps it. */

@@ -103,8 +103,8 @@ export interface LocalReceiver {
   readonly stores?: boolean;
   /** Whether it has room for more in its share of the store; absent = as the store. */
   readonly accepting?: boolean;
-  /** While the store takes no messages: whether one of this QoS can pass through to it; absent = no. */
-  passes?(qos: Qos): boolean;
+  /** While it or the store is not `accepting`: whether the message can pass through to it; absent = no. */
+  passes?(qos: Qos, publication: Publication): boolean;
   /**
    * Asked before a message of QoS 1 or 2 goes to any receiver. A reason makes the publisher try later, with nothing
    * delivered. Only for conditions that pass: a message that can never be taken is dropped in receive().
@@ -175,6 +175,8 @@ export interface LocalClient {
     count?: number,
     stride?: number,
   ): PublishOutcome;
+  /** Whether publish() would find no room in the store for this message. */
+  lacksStore?(topic: string, payload: Uint8Array, qos: Qos, retain: boolean, properties: Properties | null): boolean;
   /** False if publishSoon() would deliver a message of this size at once instead. */
   batches?(topic: string, bytes: number): boolean;
   /** A topic denied to this client within the last minute, or null. */

@@ -31,8 +31,8 @@ export class LocalTarget implements Receiver {
     return this.subscription.receiver.accepting !== false;
   }
 
-  passes(qos: Qos): boolean {
-    return this.subscription.receiver.passes?.(qos) === true;
+  passes(qos: Qos, publication: Publication): boolean {
+    return this.subscription.receiver.passes?.(qos, publication) === true;
   }
 
   get costly(): boolean {

@@ -136,7 +136,8 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
     const { clearance } = known;
     if (this.recourse === 'tells' && this.options.kind === 'api') this.core.stats.receivedApi++;
     this.flush();
-    const publication = this.read(known, bytes, start, end, qos, retain, properties);
+    const publication = this.routing ? new Publication(this.publication.origin) : this.publication;
+    this.read(publication, known, bytes, start, end, qos, retain, properties);
     publication.delayMs = delayMs;
     publication.promised = promised;
     if (clearance instanceof Promise)
@@ -151,7 +152,15 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
     }
   }
 
+  lacksStore(topic: string, payload: Uint8Array, qos: Qos, retain: boolean, properties: Properties | null): boolean {
+    const known = this.find(topic, qos, retain);
+    const publication = new Publication(this.publication.origin);
+    this.read(publication, known, payload, 0, payload.length, qos, retain, properties);
+    return !(known.clearance instanceof Promise) && this.core.admission.lacksStore(publication, known.clearance);
+  }
+
   private read(
+    publication: Publication,
     known: LocalTopic,
     bytes: Uint8Array,
     start: number,
@@ -159,9 +168,8 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
     qos: Qos,
     retain: boolean,
     properties: Properties | null,
-  ): Publication {
+  ): void {
     const { core } = this;
-    const publication = this.routing ? new Publication(this.publication.origin) : this.publication;
     publication.reset();
     publication.topic = known.name;
     publication.topicUtf8 = known.utf8;
@@ -173,7 +181,6 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
     publication.buffer = bytes;
     publication.payloadStart = start;
     publication.payloadEnd = end;
-    return publication;
   }
 
   publishSoon(topic: string, bytes: Uint8Array, start: number, end: number, count = 1, stride = 0): PublishOutcome {

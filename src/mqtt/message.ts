@@ -145,6 +145,13 @@ export class Hold {
     this.settled(reasonCode);
   }
 
+  /** Adds a wait that ends as `other` does. */
+  follow(other: Hold): void {
+    this.add();
+    this.refused ||= other.refused;
+    other.whenDone((reasonCode) => (other.refused ? this.done(reasonCode) : this.unstored(reasonCode)));
+  }
+
   private settled(reasonCode: number): void {
     if (reasonCode > this.reasonCode) this.reasonCode = reasonCode;
     if (--this.waits === 0 && this.settle !== null) {

@@ -2,7 +2,7 @@
 // broker/admission/; each source translates it into its own protocol. Unless it is accepted, nothing was delivered.
 import { DISK_REASON, DROP_REASONS, type DropCause } from '../base/drops.ts';
 import type { Hold } from './message.ts';
-import { QUOTA_EXCEEDED } from './reason.ts';
+import { PAYLOAD_FORMAT_INVALID, QUOTA_EXCEEDED } from './reason.ts';
 
 export interface Admitted {
   readonly kind: 'accepted';
@@ -53,6 +53,7 @@ export function failureLabel({ reason }: Rejected | Deferred): 'denied' | 'inval
   return reason === 'denied' || reason === 'invalid-topic' ? reason : 'refused';
 }
 
+export const BAD_BATCH: Rejected = { kind: 'rejected', reason: 'bad-batch', reasonCode: PAYLOAD_FORMAT_INVALID };
 export const DISK_FULL: Deferred = { ...deferred('store-full'), disk: true };
 
 /** The reason as a clause for an error message, with the key that changes it. */

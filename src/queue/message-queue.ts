@@ -20,6 +20,7 @@ import type {
   QueueConsumer,
   QueueDrop,
   QueueLimits,
+  QueueSet,
   QueueTotals,
   QueueUser,
   SessionQueue,
@@ -53,6 +54,7 @@ export interface QueueParts {
   readonly log: Log;
   readonly drops: Drops;
   readonly pager: Pager;
+  readonly set: Pick<QueueSet, 'onGrown'>;
   /** The byte limit of a queue that has neither a store nor a limit of its own. */
   memoryBytes(queue: MessageQueue): number;
   /** Calls sweep() of this queue from time to time, until that returns false. */
@@ -284,6 +286,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     }
     if (this.evictTo >= 0) this.evict();
     if (!this.watched && (message.expiresAt > 0 || this.current.maxAgeMs > 0)) this.watch();
+    this.parts.set.onGrown?.(this);
     return 'queued';
   }
 
@@ -457,6 +460,10 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     if (kept) this.countedDead++;
     this.finish(entry, kept);
     this.dropped('dead-letter', 1, message, entry);
+  }
+
+  isCommitted({ priority, sequence }: Entry): boolean {
+    return this.store === null || this.store.isCommitted?.(this.lane(priority).key, sequence) === true;
   }
 
   whenStored(then: () => void, orFailed?: boolean): void {

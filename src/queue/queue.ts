@@ -292,6 +292,8 @@ export interface Queue {
   releasePublishers(): void;
   /** Moves a taken entry to the dead letters, and logs it. */
   deadLetter(entry: Entry, reason: string): void;
+  /** Whether a crash cannot lose an entry of QoS 1 or 2 any more. Always true without a store. */
+  isCommitted(entry: Entry): boolean;
   /**
    * Calls `then` once all changes so far are durable, however long the store fails; at once if they are.
    * @param orFailed the wait also ends once writes have failed for a few seconds
@@ -333,6 +335,8 @@ export interface SessionQueue extends Queue {
 /** A gateway's queues. */
 export interface QueueSet {
   readonly durable: boolean;
+  /** While it is set, it is called for each message that has to wait in a queue. */
+  onGrown: ((queue: Queue) => void) | null;
   /** The queue of this name, with what an earlier run or worker left in it. It stays until remove(). */
   open(name: string, limits: QueueLimits): Queue;
   find(name: string): Queue | null;

@@ -27,6 +27,7 @@ export interface QueuesOptions {
 export class QueueRegistry implements QueueSet, QueueAccount {
   /** Memory of the messages in named queues. */
   memoryBytes = 0;
+  onGrown: QueueSet['onGrown'] = null;
   private readonly options: QueuesOptions;
   private readonly parts: QueueParts;
   private readonly named = new Map<string, MessageQueue>();
@@ -43,6 +44,7 @@ export class QueueRegistry implements QueueSet, QueueAccount {
       // The queues of sessions share one limit, which their outboxes check.
       memoryBytes: (queue) => (queue.account === this ? budget() / 4 : Number.POSITIVE_INFINITY),
       drops,
+      set: this,
       watch: (queue) => this.watch(queue),
       deadLettersOf: (queue) => this.deadLettersOf(queue),
     };

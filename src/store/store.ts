@@ -177,6 +177,8 @@ export interface QueueStore {
    * @param orFailed the wait also ends once writes have failed for a few seconds
    */
   whenDurable(then: () => void, shared?: boolean, orFailed?: boolean): void;
+  /** Whether the message that was queued with this sequence is durable. */
+  isCommitted?(key: string, sequence: number): boolean;
   /** What is wrong with the disk, if that is why the store is not `accepting`. */
   readonly diskFault?: string | null;
   /** During a disk fault, whether there is memory for more messages to connected receivers (journal/passage.ts). */

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { QUOTA_EXCEEDED } from '../../src/mqtt/reason.ts';
+import { openStore } from '../../src/store/sqlite/open.ts';
 import { DISK_FAULTS, DiskChaos } from '../harness/chaos-disk.ts';
 import { gatewayProgram, type Program } from '../harness/kill-gateway.ts';
 import { canMount } from '../harness/mounts.ts';
@@ -180,6 +181,16 @@ describe.skipIf(!canMount())('a disk that fails (needs root and loop devices)', 
     site.disk.setInode(file, 'checksum', '1');
     await site.start();
     await site.flows('all');
+  });
+
+  it('reads a read-only store with libsql where node:sqlite cannot, as in Node.js 22.13', async () => {
+    const site = await begin();
+    await site.gateway.stop();
+    site.disk.readOnly();
+    const path = join(site.disk.folder, 'data/t.db');
+    const { db, readOnly } = openStore({ path, synchronous: 'full', checkpointBytes: 0, driver: 'node:sqlite' });
+    db.close();
+    expect(readOnly).toContain('EROFS');
   });
 
   it('does not start with a store that it has no permission to write', async () => {

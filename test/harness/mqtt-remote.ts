@@ -184,6 +184,7 @@ export type Spooled = StoredMessage & { readonly key: string };
 export class StoreStub implements QueueStore {
   durable = true;
   accepting = true;
+  writing = true;
   freeBytes = 1 << 30;
   readonly ackDelayMs = 0;
   readonly hurry = () => {};

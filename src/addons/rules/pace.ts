@@ -41,13 +41,16 @@ export class Changes {
     return this.last.size * TOPIC_BYTES;
   }
 
-  /** Whether a topic's value differs enough from the last one that passed. */
-  differs(topic: string, { text, number }: ChangedValue): boolean {
+  /**
+   * Whether a topic's value differs enough from the last one that passed.
+   * @param passes false to only ask
+   */
+  differs(topic: string, { text, number }: ChangedValue, passes = true): boolean {
     const key = shortened(topic);
     const value = { text: shortened(text), number };
     const before = this.last.get(key);
     if (before !== undefined && !this.far(before, value)) return false;
-    remember(this.last, key, value, MOST_TOPICS);
+    if (passes) remember(this.last, key, value, MOST_TOPICS);
     return true;
   }
 
@@ -84,6 +87,11 @@ export class TopicThrottle<T extends { readonly bytes: number }> {
 
   get bytes(): number {
     return this.waits.size * TOPIC_BYTES + this.keptBytes;
+  }
+
+  /** Whether the topic's interval is running. */
+  holds(topic: string): boolean {
+    return this.waits.has(shortened(topic));
   }
 
   /** Whether a message on this topic may be sent now; if not, call keep() to send it later. */

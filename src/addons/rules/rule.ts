@@ -1,5 +1,6 @@
 // A running rule: one broker receiver per filter, plus counters, topic state and target. A QoS 1 or 2 publisher is
-// acknowledged only once the rule's output is accepted too.
+// acknowledged only once the rule's output is accepted too. While the disk is short of room or fails, the rule works
+// out its output before the input goes to anybody, so that an input which has to come again is refused undelivered.
 
 import type { Clock } from '../../base/clock.ts';
 import type { DropCause } from '../../base/drops.ts';
@@ -30,6 +31,8 @@ export interface RuleTargets {
   nng(name: string, output: Publication): boolean;
   /** Sends to the webhook; false if there is none. */
   webhook(output: Publication): boolean;
+  /** Whether the named NNG bridge, or the webhook, has no room in the store for a message of QoS 1 or 2. */
+  lackStore?(nng: string, webhook: boolean): boolean;
   /** Makes `hold` wait until what has just been queued is stored. */
   barrier(hold: Hold): void;
   /** Calls `taker` for each message that an NNG bridge receives; returns a function that removes it. */
@@ -130,6 +133,11 @@ export class RunningRule implements Flushable {
       }
       const receiver: LocalReceiver = {
         costly: true,
+        stores: true,
+        get accepting() {
+          return !parts.metrics.drops.diskScarce;
+        },
+        passes: (qos, publication) => !parts.metrics.drops.diskScarce || !this.lacksStore(source, publication, qos),
         receive: (publication, qos) => this.receive(source, publication, qos),
       };
       const subscription: LocalSubscription = { topicFilter: source.filter, qos: 2, receiver, retainHandling: 2 };
@@ -175,11 +183,40 @@ export class RunningRule implements Flushable {
 
   private receive(source: RuleSource, publication: Publication, qos: Qos): void {
     const { origin } = publication;
-    if (this.rule.sources.length > 1 && this.rule.sources.find((one) => one.takes(publication.topic)) !== source)
-      return;
+    if (!this.isFirst(source, publication.topic)) return;
     const chain = this.chainOf(origin, publication.topic);
     if (chain === null) return;
     this.take(source, publication, qos, origin, chain, publication);
+  }
+
+  private isFirst(source: RuleSource, topic: string): boolean {
+    const { sources } = this.rule;
+    return sources.length === 1 || sources.find((one) => one.takes(topic)) === source;
+  }
+
+  /** Whether the message would lead to an output for which the store has no room. Counts and changes nothing. */
+  private lacksStore(source: RuleSource, input: Publication, qos: Qos): boolean {
+    const { chains, targets } = this.parts;
+    const { name, toNng, toWebhook, to, retain } = this.options;
+    const { origin } = input;
+    const chain = chains.extend(chains.passedBy(origin) ?? [], name);
+    if (chain === null || !this.isFirst(source, input.topic) || this.throttle?.holds(input.topic)) return false;
+    if (this.sending) this.replaceTransform();
+    const { transform, changes } = this;
+    if (transform.run(source, input, qos, origin.clientId, origin.username) !== 'passed') return false;
+    const value = changes && transform.changedValue();
+    if (changes !== null && (value === null || !changes.differs(input.topic, value, false))) return false;
+    const outQos = this.options.qos ?? qos;
+    if (outQos > 0 && targets.lackStore?.(toNng, toWebhook)) return true;
+    if (toNng !== '' || (toWebhook && to === '')) return false;
+    const { topic, bytes, start, end } = transform;
+    const payload = bytes.subarray(start, end);
+    return chain.client.lacksStore?.(topic, payload, outQos, retain, this.propertiesOf(input)) === true;
+  }
+
+  /** Whether even a full store must take the output, because its input was accepted on the word of lacksStore(). */
+  private isPromised(input: Publication | null, qos: Qos): boolean {
+    return input !== null && (input.promised || (this.parts.metrics.drops.diskScarce && input.qos > 0 && qos > 0));
   }
 
   private tapped(
@@ -323,7 +360,7 @@ export class RunningRule implements Flushable {
     // Copy: the input and the `set` buffer are reused before the turn ends.
     const payload = Uint8Array.from(bytes.subarray(start, end));
     const origin = publication?.origin ?? NOBODY;
-    const promised = publication?.promised === true;
+    const promised = this.isPromised(publication, qos);
     this.pending.push({ from, chain, topic, payload, qos, properties, hold, expiresAt, origin, promised });
     if (publication !== null && hold !== null) (publication.derivers ??= []).push(this);
     this.parts.turn.touch(this);
@@ -346,8 +383,7 @@ export class RunningRule implements Flushable {
     if (this.options.toWebhook && outcome.kind !== 'rejected') this.copyToWebhook(result, delayMs);
     if (outcome.kind !== 'accepted') {
       this.lose(from, failureLabel(outcome));
-      // With a disk that takes nothing, the input must come again, or every result would be lost.
-      hold?.done('disk' in outcome ? outcome.reasonCode : 0);
+      hold?.done();
       return;
     }
     this.passed.value++;
@@ -400,7 +436,7 @@ export class RunningRule implements Flushable {
     const { toNng, toWebhook } = this.options;
     const { output } = this;
     const { targets } = this.parts;
-    output.promised = publication?.promised === true;
+    output.promised = this.isPromised(publication, output.qos);
     if (toWebhook && !targets.webhook(output)) this.drop('no-webhook', from, publication?.origin ?? NOBODY);
     if (toNng !== '' && !targets.nng(toNng, output)) {
       this.changes?.forget(from);

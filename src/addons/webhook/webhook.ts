@@ -154,18 +154,14 @@ export class Webhook implements LocalReceiver {
     if (this.running === null) return;
     const { queue } = this.running;
     const { topic, qos, expiresAt, origin } = publication;
-    if (qos > 0 && !publication.promised && this.refusal() !== null) {
-      // The router asks first, but a rule does not.
-      publication.hold().add();
-      publication.hold().done(QUOTA_EXCEEDED);
-      return;
-    }
-    const stored = qos > 0 && queue.durable && queue.accepting;
+    // Its publisher was told that there is room, and is acknowledged once the event is safe.
+    const promised = qos > 0 && publication.promised && queue.diskFails;
+    const stored = qos > 0 && queue.durable && (queue.accepting || promised);
     const body = publishBody(publication, this.settings.body.encoding, this.parts.clock.now());
     const hold = qos > 0 && queue.limits.overflow === 'block' ? publication.hold() : null;
     // A bridge may get a new client id at each start, and its events must stay in order across a restart.
     const source = origin.bridge ?? origin.clientId;
-    const outcome = this.append(new Message(topic, body, qos, false, null, expiresAt, origin), source, hold);
+    const outcome = this.append(new Message(topic, body, qos, false, null, expiresAt, origin), source, hold, promised);
     if (outcome === 'refused') {
       hold?.add();
       hold?.done(QUOTA_EXCEEDED);
@@ -223,14 +219,14 @@ export class Webhook implements LocalReceiver {
     });
   }
 
-  private append(message: Message, clientId: string, hold: Hold | null): Appended {
+  private append(message: Message, clientId: string, hold: Hold | null, promised = false): Appended {
     if (this.running === null) return 'dropped';
     const { queue, sender } = this.running;
     const { envelope } = this;
     // A full store must not keep events from a service that is up: at QoS 0 they pass through memory.
-    envelope.qos = queue.accepting ? 1 : 0;
+    envelope.qos = queue.accepting || promised ? 1 : 0;
     envelope.label = clientId;
-    const outcome = queue.append(message, envelope, hold);
+    const outcome = queue.append(message, envelope, hold, promised);
     sender.pump();
     return outcome;
   }

@@ -9,7 +9,7 @@ import { Fifo } from '../../base/queue.ts';
 import type { Turn } from '../../base/turn.ts';
 import { AckDelay } from '../../mqtt/ack-delay.ts';
 import { type Hold, type Message, Publication } from '../../mqtt/message.ts';
-import type { Deferred } from '../../mqtt/outcome.ts';
+import { type Deferred, DISK_FULL } from '../../mqtt/outcome.ts';
 import type { AckPacket } from '../../mqtt/packet.ts';
 import { PUBACK, PUBCOMP, PUBREC } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
@@ -193,6 +193,8 @@ export class RemoteReceiver {
       if (qos > 0) this.answer(qos === 1 ? PUBACK : PUBREC, packetId, refusal, null);
       return null;
     }
+    // A restart would forget its packet id, and the remote's repeat would be published as a new message.
+    if (qos === 2 && !this.options.cleanStart && !session.journal.writing) return DISK_FULL;
     // One journal unit, however many rules match: a message of QoS 2 is never stored without its packet id.
     if (qos === 2) session.gather(true);
     try {

@@ -12,6 +12,7 @@ export type SessionJournal = Pick<
   | 'ackDelayMs'
   | 'hurry'
   | 'diskFault'
+  | 'writing'
   | 'gather'
   | 'barrier'
   | 'barrierAll'

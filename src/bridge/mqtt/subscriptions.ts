@@ -288,11 +288,8 @@ export class Subscriptions implements LocalSide, ReturnPath {
     this.hold = hold ?? before;
     if (hold === null || before === null) return;
     const both = new Hold(hold.delayMs);
-    both.refused = before.refused || hold.refused;
-    for (const one of [before, hold]) {
-      both.add();
-      one.whenDone((code) => (one.refused ? both.done(code) : both.unstored(code)));
-    }
+    both.follow(before);
+    both.follow(hold);
     this.hold = both;
   }
 

@@ -8,8 +8,6 @@
 //   rep          peer requests -> answer.ts -> retained messages, publishes
 import { randomBytes } from 'node:crypto';
 import type { LocalClient } from '../../broker/broker.ts';
-import type { Publication } from '../../mqtt/message.ts';
-import type { Qos } from '../../mqtt/packet.ts';
 import {
   type BridgeInstance,
   type BridgeOptions,
@@ -148,11 +146,9 @@ export class NngBridge implements BridgeInstance {
     };
   }
 
-  /** Sends a message routed here by a gateway rule; returns false if this bridge does not send. */
-  inject(publication: Publication, qos: Qos): boolean {
-    if (this.out === null || this.client === null) return false;
-    this.out.inject(publication, qos);
-    return true;
+  /** What sends the messages that a gateway rule routes here; null if this bridge does not send. */
+  get sender(): NngOut | null {
+    return this.client === null ? null : this.out;
   }
 
   private showRules(): void {

@@ -9,7 +9,7 @@ import { type Log, limitLog } from '../../base/log.ts';
 import type { Flushable } from '../../base/turn.ts';
 import type { LocalClient } from '../../broker/broker.ts';
 import { type Publication, UNHURRIED } from '../../mqtt/message.ts';
-import { DISK_FULL, failureText, type PublishOutcome, UNHEARD } from '../../mqtt/outcome.ts';
+import { failureText, type PublishOutcome, UNHEARD } from '../../mqtt/outcome.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Delivery, DispatchTarget } from '../../queue/delivery.ts';
 import { Dispatcher } from '../../queue/dispatcher.ts';
@@ -298,9 +298,6 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     const properties = correlationData === undefined ? null : { correlationData };
     const delayMs = this.heldCount < MOST_HELD / 2 ? UNHURRIED : 0;
     const outcome = client.publish(topic, reply, 0, reply.length, resultQos, resultRetain, properties, delayMs);
-    // A rule's output has found no room, so the job has to stay.
-    if (outcome.kind === 'accepted' && outcome.hold?.refused === true && this.parts.metrics.drops.diskLimits)
-      return DISK_FULL;
     if (outcome.kind !== 'later' || outcome.reason !== 'store-full') {
       this.overdraftBytes = 0;
       return outcome;

@@ -3,11 +3,14 @@
 // with it. Contract: admit() never throws, reports its own drops, and delivers nothing unless it returns `accepted`.
 //
 // Map (made by `make docs`):
-//   batch-reader.ts  Decodes a batch and clears the topics of its messages: the steps of unpacking that may take time
+//   backpressure.ts  Keeps a batch from overflowing the queue of a receiver that is connected and quick
+//   batch-reader.ts  Decodes a batch and clears the topics of its messages
 //   follow.ts        Follows live messages through admission and to each receiver
 //   pipeline.ts      The admission pipeline: every check between a source and the router, in order
+//   resumption.ts    Keeps the order of a box whose batches were refused because of the disk
 //   serials.ts       Remembers which messages of each box have been unpacked, to tell repeats and gaps
-//   unpacker.ts      Publishes the messages of a batch in its place, each with the rights of the batch's publisher
+//   unpacker.ts      Takes the batches on the topics of topics.unpack from their sources
+//   unpacking.ts     Publishes the messages of one batch in its place, each with the rights of the batch's publisher
 
 import type { Access, Identity } from '../../auth/auth.ts';
 import type { DropCause } from '../../base/drops.ts';
@@ -99,11 +102,11 @@ export interface PathWatch {
 
 export interface BatchUnpacker {
   /**
-   * For a source that cannot submit a message again after `later`. Returns a promise for when to call once more, or
-   * null if admit() need not wait.
+   * Unpacks a batch ahead of admit(), for a source that must have its outcome at once. Returns a promise for when to
+   * call once more, or null if admit() can follow.
    */
-  prepare(batch: Publication, submitter: Submitter): Promise<void> | null;
-  /** Called by admit(). Unlike a message, a batch that is not accepted may have been published in part. */
+  prepare(batch: Publication, submitter: Submitter, recourse: Recourse): Promise<void> | null;
+  /** Called by admit(). A batch that is not accepted may have been published in part, which its repeat leaves out. */
   unpack(batch: Publication, submitter: Submitter, recourse: Recourse): PublishOutcome;
   boxes(): BoxView[];
 }
@@ -130,6 +133,8 @@ export interface Admitter {
   admit(publication: Publication, clearance: Clearance, recourse: Recourse, slot: RouteSlot | null): PublishOutcome;
   /** Why admit() would fail now, or null. Delivers and reports nothing, but runs the checks of the payload. */
   check(publication: Publication, clearance: Clearance, recourse: Recourse): Rejected | Deferred | null;
+  /** Whether admit() would find no room for the message. Runs no checks of the payload. */
+  lacksStore(publication: Publication, clearance: Clearance): boolean;
   /** Reports paths to `watch` until the returned function is called. */
   follow(watch: PathWatch): () => void;
   /** Counts and reports a failure of `count` messages (default 1) that do not reach admit(). */

@@ -9,9 +9,11 @@ import { brief } from '../../base/brief.ts';
 import type { Clock } from '../../base/clock.ts';
 import { partyOf } from '../../base/drops.ts';
 import { type Log, limitLog } from '../../base/log.ts';
+import { isBatch } from '../../mqtt/codec/batch.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import {
   accepted,
+  BAD_BATCH,
   type Deferred,
   DISK_FULL,
   deferred,
@@ -60,10 +62,18 @@ const SHOWN = 256;
 type Step = (core: Core, publication: Publication, plan: TopicPlan | null, recourse: Recourse) => PublishOutcome | null;
 
 /** They run only for a message that has a plan, RETAIN or a payload over the limit: see isPlain(). */
-const MESSAGE_STEPS: readonly Step[] = [payloadSize, retainAvailable, payloadChecks, delay, retainedRoom];
+const MESSAGE_STEPS: readonly Step[] = [payloadSize, packedBatch, retainAvailable, payloadChecks, delay, retainedRoom];
 
 function payloadSize({ limits }: Core, { payloadStart, payloadEnd }: Publication): Rejected | null {
   return limits.maxPayloadSize > 0 && payloadEnd - payloadStart > limits.maxPayloadSize ? TOO_LARGE : null;
+}
+
+/**
+ * A batch that is nested or delayed is not unpacked here. If it went on as a message, the next hub would unpack it with
+ * the rights of a bridge.
+ */
+function packedBatch(_: Core, publication: Publication, plan: TopicPlan | null): Rejected | null {
+  return plan?.unpack === true && isBatch(publication.payload()) ? BAD_BATCH : null;
 }
 
 /** An empty payload passes: it removes a value that was stored before retaining was turned off. */
@@ -105,7 +115,10 @@ function commit({ journal }: Core, publication: Publication, heard: boolean): Pu
 
 /** If this step passes a message for which there is no room, the router delivers it without retaining it. */
 function retainedRoom(core: Core, publication: Publication, _: unknown, recourse: Recourse): PublishOutcome | null {
-  if (!keepsValue(publication) || publication.promised) return null;
+  if (!publication.retain || publication.promised) return null;
+  // Its acknowledgement would wait for a commit that is known to fail.
+  if (publication.qos > 0 && !core.journal.writing) return STORE_FULL;
+  if (!keepsValue(publication)) return null;
   const tells = recourse === 'tells';
   if ((tells || publication.qos > 0) && core.router.retainNeedsStore(publication)) return STORE_FULL;
   return tells && !core.router.mayKeep(publication) ? RETAINED_FULL : null;
@@ -175,13 +188,18 @@ export class Pipeline implements Admitter {
     if (rejection !== null) return rejection;
     for (const step of MESSAGE_STEPS) {
       // This step would take the message.
-      if (step === delay && plan !== null && plan.delaySeconds > 0) return null;
+      if (step === delay && plan !== null && plan.delaySeconds > 0) return core.journal.accepting ? null : STORE_FULL;
       const outcome = step(core, publication, plan, recourse);
       if (outcome !== null && outcome.kind !== 'accepted') return outcome;
     }
     const { router } = core;
     const refusal = publication.qos === 0 ? null : router.refusal(publication, router.route(publication.topic));
     return refusal === null ? null : deferred(refusal);
+  }
+
+  lacksStore(publication: Publication, clearance: Clearance): boolean {
+    const plan = clearance.plan && { ...clearance.plan, checks: null };
+    return this.check(publication, { ...clearance, plan }, 'none')?.reason === 'store-full';
   }
 
   follow(watch: PathWatch): () => void {
@@ -253,7 +271,8 @@ export class Pipeline implements Admitter {
 
   private clearance(may: boolean, plan: TopicPlan | null, asked: string, submitter: Submitter): Clearance {
     if (plan === null) return may ? this.allowed : this.denied;
-    return { rejection: may ? null : DENIED, plan, asked, batchOf: may && plan.unpack ? submitter : undefined };
+    const unpacks = may && plan.unpack === true && plan.delaySeconds === 0;
+    return { rejection: may ? null : DENIED, plan, asked, batchOf: unpacks ? submitter : undefined };
   }
 
   /** Apart from clear(), which would otherwise allocate this closure's context on every call. */

@@ -49,8 +49,8 @@ export interface Receiver {
   readonly stores: boolean;
   /** Whether a receiver that `stores` has room for more in its share of the store; absent = as the store. */
   readonly accepting?: boolean;
-  /** While the store takes no messages: whether one of this QoS can pass through to it; absent = no. */
-  passes?(qos: Qos): boolean;
+  /** While it or the store is not `accepting`: whether the message can pass through to it; absent = no. */
+  passes?(qos: Qos, publication: Publication): boolean;
   /** For a local client: its bridge ("nng:<name>") or client id. Absent for an MQTT session. */
   readonly local?: string;
   /** Handles commands: only such receivers get messages below $CONTROL/. */

@@ -161,7 +161,7 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
 
   async loadUnpacker(): Promise<void> {
     const { Unpacker } = await import('../admission/unpacker.ts');
-    this.core.admission.unpacker ??= new Unpacker(this.core, this.tables, this.options.metrics);
+    this.core.admission.unpacker ??= new Unpacker(this.core, this.tables, this.queues, this.options.metrics);
   }
 
   boxes(): BoxView[] {

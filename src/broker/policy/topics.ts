@@ -70,7 +70,7 @@ export class TopicPolicies implements Policies {
     if (topic !== raw && (named === '' || !isTopicName(topic))) return refused(raw, TOPIC_NAME_INVALID);
     const checks = this.payloads?.of(topic) ?? null;
     const delaySeconds = parsed?.seconds ?? 0;
-    const unpack = !delayed && this.options.unpack?.filters.some((filter) => matches(filter, topic));
+    const unpack = this.options.unpack?.filters.some((filter) => matches(filter, topic));
     if (topic === raw && checks === null && !unpack) return null;
     return { topic, refusal: 0, delaySeconds, checks, rewritten: named !== asked, unpack };
   }

@@ -418,7 +418,8 @@ function refusalOf(target: Target | null, publication: Publication, closed: bool
   if (target === null || target.qos === 0) return null;
   const { receiver } = target;
   const qos = publication.qos < target.qos ? publication.qos : target.qos;
-  if (receiver.stores && (closed ? receiver.passes?.(qos) !== true : receiver.accepting === false)) return 'store-full';
+  const hasNoRoom = receiver.stores && (closed || receiver.accepting === false);
+  if (hasNoRoom && receiver.passes?.(qos, publication) !== true) return 'store-full';
   return receiver.refusal?.(publication, qos) ?? null;
 }
 

@@ -163,8 +163,8 @@ export function decodeBatch(
 type Schedule = (work: () => Promise<DecodedBatch>) => Promise<DecodedBatch>;
 
 /** Whether a payload begins like a batch. */
-export function isBatch(payload: Buffer): boolean {
-  return payload.toString('latin1', 0, MAGIC.length) === MAGIC;
+export function isBatch(payload: Uint8Array): boolean {
+  return String.fromCharCode(...payload.subarray(0, MAGIC.length)) === MAGIC;
 }
 
 export function isChained(batch: Uint8Array): boolean {

@@ -51,6 +51,8 @@ const EARLY_BYTES = 8 * 1024 * 1024;
 const LAG_BYTES = 2 * EARLY_BYTES;
 /** With more uncommitted bytes than this, the store is behind and accepts no new messages. */
 const BEHIND_BYTES = 128 * 1024 * 1024;
+/** While the store holds less than this many times its free room, no queue has used its share (queue/). */
+const SCARCE = 3;
 /** After a failed write. */
 const RETRY = { firstMs: 250, maxMs: 4000 } as const;
 /** After this many, which take a few seconds, a fault is more than a hiccup. */
@@ -638,8 +640,10 @@ export class Committer {
       this.state === 'running' && this.stats.space.diskFull === true ? 'the disk is nearly full' : null;
     this.diskFault = this.state === 'failing' ? (this.failure ?? 'its writer has failed') : nearlyFull;
     this.passing = this.diskFault !== null && this.pendingBytes < PASSAGE_BYTES;
-    this.options.metrics.drops.diskLimits = this.diskFault !== null || this.stats.space.diskLimits === true;
     const accepting = this.state === 'running' && !this.full && this.pendingBytes <= BEHIND_BYTES;
+    const { drops } = this.options.metrics;
+    drops.diskLimits = this.diskFault !== null || this.stats.space.diskLimits === true;
+    drops.diskScarce = drops.diskLimits && (!accepting || this.stats.usedBytes > SCARCE * this.freeBytes);
     if (accepting === this.accepting) return;
     this.accepting = accepting;
     this.stats.ok.value = accepting ? 1 : 0;

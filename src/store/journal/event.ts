@@ -54,7 +54,7 @@ export class Event {
   group = 0;
   /** Waits for this one message to be durable or done. */
   hold: Hold | null = null;
-  /** No barrier waits for it: a removal, a new queue's name, or a retained value of QoS 0. */
+  /** No barrier waits for it: a removal, a new queue's name, a row of a table, or a retained value of QoS 0. */
   unawaited = false;
   /** QUEUED: its receiver is connected, and so may be done with it before it has to be written. */
   online = false;

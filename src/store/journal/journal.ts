@@ -1,7 +1,7 @@
 // The durable Journal: turns changes into events and elides those undone before writing. Its writer is SQLite's thread
 // or PostgreSQL's. Never blocks or throws after load(): a change that cannot be written fails its hold
 // (unstored(0x97)), stays in memory and is retried (commit.ts). Architecture: docs/concepts/store.md.
-import { NAMED_QUEUE } from '../../mqtt/client-id.ts';
+import { NAMED_QUEUE, TABLE_SESSION } from '../../mqtt/client-id.ts';
 import type { Hold, Message } from '../../mqtt/message.ts';
 import { type BlockPage, PageDecoder } from '../format/block.ts';
 import type {
@@ -118,7 +118,7 @@ export class DurableJournal implements Journal {
   // ---- events
 
   sessionPut(session: SparseSession): void {
-    this.add(SESSION_PUT, this.slot(session.clientId), 0, session);
+    this.addRow(SESSION_PUT, session.clientId, session);
   }
 
   sessionDelete(clientId: string, handedOver = false): void {
@@ -140,11 +140,11 @@ export class DurableJournal implements Journal {
   }
 
   subscriptionPut(clientId: string, subscription: StoredSubscription): void {
-    this.add(SUBSCRIPTION_PUT, this.slot(clientId), 0, subscription);
+    this.addRow(SUBSCRIPTION_PUT, clientId, subscription);
   }
 
   subscriptionDelete(clientId: string, topicFilter: string): void {
-    this.add(SUBSCRIPTION_DELETE, this.slot(clientId), 0, topicFilter);
+    this.addRow(SUBSCRIPTION_DELETE, clientId, topicFilter);
   }
 
   messageQueued(key: string, entry: StoredMessage, online = entry.state !== 'queued'): void {
@@ -211,6 +211,10 @@ export class DurableJournal implements Journal {
       }
     }
     this.add(DONE_RANGE, slot, from, to);
+  }
+
+  isCommitted(key: string, sequence: number): boolean {
+    return this.known(key)?.find(sequence) === null;
   }
 
   receiverLeft(key: string): void {
@@ -363,9 +367,16 @@ export class DurableJournal implements Journal {
     return event;
   }
 
+  /** The row of a table (broker/tables.ts) is no part of a message, which must not be refused for it. */
+  private addRow(kind: number, clientId: string, body: Body): void {
+    const event = new Event(kind, this.slot(clientId), 0, body);
+    event.unawaited = clientId.startsWith(TABLE_SESSION);
+    this.committer.add(event);
+  }
+
   private remove(kind: typeof DONE | typeof SESSION_DELETE, slot: Slot, sequence: number, handsOver: boolean): void {
     const event = new Event(kind, slot, sequence, null);
-    event.unawaited = kind === DONE;
+    event.unawaited = kind === DONE || slot.name.startsWith(TABLE_SESSION);
     event.handsOver = handsOver;
     slot.removal = event;
     this.committer.add(event);

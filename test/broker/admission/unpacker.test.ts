@@ -9,7 +9,8 @@ import mqtt, { type IPublishPacket, type MqttClient } from 'mqtt';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { unpacked } from '../../../src/cli/mqtt/unpack.ts';
 import type { BatchedMessage } from '../../../src/mqtt/codec/batch.ts';
-import { batched, batchOf } from '../../harness/batches.ts';
+import { withLosses } from '../../../src/mqtt/codec/loss-report.ts';
+import { batched, batchOf, STREAM } from '../../harness/batches.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 
 const folder = mkdtempSync(path.join(os.tmpdir(), 'unpack-'));
@@ -138,11 +139,43 @@ test('a batch that reaches a limit halfway repeats nothing when it comes again',
   expect([await hub.send([batched(1), batched(2, late), batched(4)]), await hub.got()]).toEqual([0, ['1', '4']]);
 });
 
-test('a batch inside a batch stays packed', async () => {
-  const hub = await hubWith();
+test('a batch is never published packed on a topic that is unpacked', async () => {
+  const hub = await hubWith('topics.delayed.enable = true');
   const payload = await batchOf(numbered(5));
-  await hub.send([batched(1, { topic: 'batches/b', payload })]);
-  expect(await hub.got()).toEqual([String(payload)]);
+  expect(await hub.send(withOne({ topic: 'batches/b', payload }))).toBe(0x99);
+  expect(await hub.send(withOne({ topic: '$delayed/1/batches/b', payload }))).toBe(0x99);
+  expect(await hub.send(payload, '$delayed/1/batches/b')).toBe(0x99);
+  expect([await hub.send([batched(1, { payload })]), await hub.got()]).toEqual([0, [String(payload)]]);
+});
+
+test('a report of losses counts only in the stream that it names first, and subscribers do not get it', async () => {
+  const hub = await hubWith();
+  const report = (stream: string, last: number): Partial<BatchedMessage> => ({
+    properties: withLosses(null, stream, [{ stream: STREAM, first: 1, last }]),
+  });
+  await hub.send([batched(31, report(STREAM, 30)), batched(32, report('ff'.repeat(8), 99))]);
+  await expect
+    .poll(() => hub.packets.map(({ properties }) => 'userProperties' in (properties ?? {})), POLL)
+    .toEqual([false, true]);
+  expect(hub.gateway.broker.boxes?.()).toEqual([{ topic: 'batches/a', missing: 30 }]);
+});
+
+test('a batch from the library or REST is accepted at once by a hub with a store', async () => {
+  const hub = await hubWith(`persistence { enable = true, path = "${folder}/local.db" }`);
+  const options = {
+    clientId: 'api',
+    username: null,
+    kind: 'api',
+    bridge: null,
+    trusted: true,
+    recourse: 'tells',
+  } as const;
+  const payload = await batchOf(withOne({ payload: Buffer.alloc(100_000, '2') }));
+  const outcome = hub.gateway.broker.attach(options).publish('batches/a', payload, 0, payload.length, 1, false);
+  expect(
+    await new Promise((resolve) => (outcome.kind === 'accepted' ? outcome.hold?.whenDone(resolve) : resolve(outcome))),
+  ).toBe(0);
+  expect((await hub.got()).map((text) => text[0])).toEqual(['1', '2', '3']);
 });
 
 test('large and small batches keep their order while a service decides on their topics', async () => {

@@ -12,6 +12,9 @@ import { PACKET_IDENTIFIER_NOT_FOUND, reasonText, SUCCESS } from '../../../mqtt/
 import type { Core } from '../session.ts';
 import { CLIENT_HELD_BYTES, type Held } from './held.ts';
 
+/** Acknowledgements leave in order, so one that waits for a failing disk holds up all later ones. */
+const RECOVERY_MS = 30_000;
+
 interface Waiting extends Settled {
   readonly type: AckPacket['type'];
   readonly packetId: number;
@@ -130,26 +133,21 @@ export class Acks {
    * @param bytes memory charged for the message while it is pending
    */
   answer(type: AckPacket['type'], packetId: number, reasonCode: number, hold: Hold | null, bytes = 0): void {
-    if (this.waiting.length === 0 && (hold === null || !hold.open)) {
-      // A completed hold may have failed.
-      const code = hold === null ? reasonCode : Math.max(reasonCode, hold.outcome);
-      this.write(type, packetId, code, hold === null || hold.refused);
+    if (this.waiting.length === 0 && (hold === null || (!hold.open && hold.outcome === SUCCESS))) {
+      this.write(type, packetId, reasonCode, true);
       return;
     }
     const entry: Waiting = { type, packetId, bytes, reasonCode, refused: true, settled: hold === null };
     this.waiting.push(entry);
     this.bytes += bytes;
     if (type === PUBACK) this.pubacks++;
-    this.failing ||= fatal(type, Math.max(reasonCode, hold?.outcome ?? 0), this.version);
+    const heldCode = hold === null || this.isRecoverable(type, hold) ? SUCCESS : hold.outcome;
+    this.failing ||= fatal(type, Math.max(reasonCode, heldCode), this.version);
     if (hold === null) return;
     this.held.bytes += bytes;
     hold.whenDone((held) => {
-      this.held.bytes -= bytes;
-      if (held > entry.reasonCode) entry.reasonCode = held;
-      entry.refused = hold.refused;
-      this.user.settled(type, packetId, hold);
-      this.waiting.settle(entry);
-      if (this.calm !== null) this.tellCalm();
+      if (this.isRecoverable(type, hold)) this.awaitStore(entry, hold);
+      else this.settle(entry, hold, held);
     });
   }
 
@@ -159,6 +157,32 @@ export class Acks {
     const { calm } = this;
     this.calm = null;
     calm?.();
+  }
+
+  private settle(entry: Waiting, hold: Hold, reasonCode: number): void {
+    this.held.bytes -= entry.bytes;
+    if (reasonCode > entry.reasonCode) entry.reasonCode = reasonCode;
+    entry.refused = hold.refused;
+    this.user.settled(entry.type, entry.packetId, hold);
+    this.waiting.settle(entry);
+    if (this.calm !== null) this.tellCalm();
+  }
+
+  /**
+   * Whether the write of a QoS 2 message has failed after its delivery, and the client has no session. It could only
+   * publish the message as a new one, so its PUBREC waits for the store to recover.
+   */
+  private isRecoverable(type: AckPacket['type'], hold: Hold): boolean {
+    return hold.outcome >= 0x80 && type === PUBREC && !hold.refused && !this.user.resumable;
+  }
+
+  private awaitStore(entry: Waiting, hold: Hold): void {
+    const settle = (reasonCode: number): void => {
+      timer.cancel();
+      if (!entry.settled) this.settle(entry, hold, reasonCode);
+    };
+    const timer = this.parts.clock.after(RECOVERY_MS, () => settle(hold.outcome));
+    this.parts.journal.whenDurable(() => settle(SUCCESS));
   }
 
   private leave(entry: Waiting): void {

@@ -78,7 +78,7 @@ export class Delayed {
     const { clientId } = publication.origin;
     const bytes = weightOf(publication, publication.payloadEnd - publication.payloadStart);
     const full = !this.hasRoom(publication.origin, bytes) || ledger.isFull(bytes);
-    if (full || (journal.durable && !journal.accepting)) {
+    if (full || (!journal.accepting && !publication.promised)) {
       counts.refused++;
       caps.refused(full ? 'delayed' : 'store', clientId, publication.topic);
       return full ? 'delayed-full' : 'store-full';
@@ -107,8 +107,9 @@ export class Delayed {
 
   /** Restores messages from the journal; overdue ones are published shortly. */
   restore(sessions: readonly RestoredSession[]): void {
-    // Overdue timers fire in the order they were set.
-    const byDueTime = [...sessions].sort((a, b) => (a.will?.dueAt ?? 0) - (b.will?.dueAt ?? 0));
+    // Overdue timers fire in the order they were set. The messages of a burst are due in the same millisecond.
+    const idOf = ({ session }: RestoredSession): number => parseKey(session.clientId).id;
+    const byDueTime = sessions.toSorted((a, b) => (a.will?.dueAt ?? 0) - (b.will?.dueAt ?? 0) || idOf(a) - idOf(b));
     for (const { session, will } of byDueTime) {
       const { version, id } = parseKey(session.clientId);
       // It waits for the later version that wrote it.

@@ -25,6 +25,7 @@ import {
   TOPIC_ALIAS_INVALID,
 } from '../../../mqtt/reason.ts';
 import { isTopicName } from '../../../mqtt/topic.ts';
+import type { Recourse } from '../../admission/admission.ts';
 import type { KnownTopic } from '../../router/router.ts';
 import type { SessionLimits } from '../limits.ts';
 import type { Core } from '../session.ts';
@@ -52,6 +53,11 @@ export interface InboundOptions {
   readonly alwaysDelays: boolean;
   /** As in Served. */
   readonly granted: SessionLimits | null;
+}
+
+/** A refused batch closes a connection before 5.0, so every version can tell. */
+function recourseOf(batch: Publication): Recourse {
+  return batch.qos > 0 ? 'tells' : 'none';
 }
 
 export class Inbound {
@@ -205,12 +211,12 @@ export class Inbound {
     return this.names.clearance.plan?.unpack === true;
   }
 
-  /** Whether the message is a batch that is still being read. */
+  /** Whether the message is a batch that is still being unpacked. */
   private awaitsBatch(publication: Publication): boolean {
     const { names } = this;
     const isDuplicate = publication.qos === 2 && this.exchanges.has(publication.packetId);
     if (names.clearance.batchOf === undefined || isDuplicate) return false;
-    names.waiting = this.core.admission.unpacker?.prepare(publication, names) ?? null;
+    names.waiting = this.core.admission.unpacker?.prepare(publication, names, recourseOf(publication)) ?? null;
     return names.waiting !== null;
   }
 
@@ -218,7 +224,7 @@ export class Inbound {
   private submitBatch(publication: Publication): PublishOutcome {
     const { admission, stats } = this.core;
     const { received } = stats;
-    const outcome = admission.admit(publication, this.names.clearance, publication.qos > 0 ? 'tells' : 'none', null);
+    const outcome = admission.admit(publication, this.names.clearance, recourseOf(publication), null);
     this.session.messagesIn += stats.received - received;
     return outcome;
   }
