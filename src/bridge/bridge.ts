@@ -8,10 +8,11 @@
 //   supervisor.ts  Owns all NNG and MQTT bridges: starts, stops, adds, changes and removes them at run time
 //   trace.ts       Adds and strips the trace header that eKuiper and Neuron put before a payload
 // mqtt/
-//   batch-sender.ts    Takes the place of sender.ts for a bridge with `batch`: gathers what the dispatcher hands it
+//   batch-sender.ts    The sender of a bridge with `batch`: gathers what the dispatcher hands it
 //   batch-window.ts    Which batches may be on the line together
 //   batch.ts           One batch of batch-sender.ts: what it has room for, when it is due, and its payload
 //   boot-clock.ts      Times of messages that stay right when the wall clock is set later
+//   bridge-sender.ts   What a bridge asks of its sender, and what its two senders share
 //   bridge.ts          A bridge to a remote MQTT broker: stays connected and relays messages both ways by rule
 //   bridges.ts         Creates MQTT bridge instances for the supervisor, loading their code on first use
 //   bursts.ts          Paces messages of QoS 0 on a bridge that has a side channel
@@ -23,6 +24,7 @@
 //   keep-alive.ts      Decides when to send PINGREQ and when a connection is dead
 //   lockout.ts         Recognizes the refusals that last until a person acts
 //   loops.ts           Keeps messages from circling between brokers
+//   losses.ts          The numbered messages that a batching bridge has given up
 //   notifications.ts   The state of a bridge (1 or 0) as a retained message at QoS 1, locally and at the remote broker
 //   options.ts         Options and dependencies of an MQTT bridge
 //   presets.ts         What the presets of MQTT bridges do beyond their defaults (config/schema/preset.ts)

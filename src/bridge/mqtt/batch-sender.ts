@@ -1,4 +1,4 @@
-// Takes the place of sender.ts for a bridge with `batch`: gathers what the dispatcher hands it, publishes each batch as
+// The sender of a bridge with `batch`: gathers what the dispatcher hands it, publishes each batch as
 // one message at QoS 1, and reports the outcome for all its messages. Source: docs/guides/metered-lines.md.
 //
 //   open -> sealed (it is compressed, and its QoS 2 messages are committed) -> sent -> answered
@@ -11,20 +11,18 @@ import { backoffMs } from '../../base/backoff.ts';
 import { errorText } from '../../base/errors.ts';
 import { WakeUp } from '../../base/wake-up.ts';
 import { chain, recordRoom } from '../../mqtt/codec/batch.ts';
+import { type LostSpan, REPORT_BYTES } from '../../mqtt/codec/loss-report.ts';
 import { PUBACK, PUBREL } from '../../mqtt/packet-type.ts';
 import { reasonText } from '../../mqtt/reason.ts';
-import type { Delivery, DeliveryFailure, DispatchTarget } from '../../queue/delivery.ts';
-import { Dispatcher } from '../../queue/dispatcher.ts';
-import type { Entry, Queue } from '../../queue/queue.ts';
+import type { Delivery, DeliveryFailure } from '../../queue/delivery.ts';
+import type { Entry } from '../../queue/queue.ts';
 import { OutgoingBatch } from './batch.ts';
 import { BatchWindow } from './batch-window.ts';
+import { BridgeSender, type BridgeSenderParts, FAILURES, TOO_LARGE } from './bridge-sender.ts';
 import { type ConnectionEnd, newRemoteMessage, PUBLISH_IDS, type RemoteConnection } from './connection.ts';
-import type { MqttBridgeOptions, MqttParts } from './options.ts';
-import type { Requests } from './requests.ts';
-import { RetainedOrder } from './retained-order.ts';
-import { FAILURES, giveUp, type SenderEvents, TOO_LARGE } from './sender.ts';
+import type { UnreportedLosses } from './losses.ts';
+import type { MqttBridgeOptions } from './options.ts';
 import type { Stamper } from './stamps.ts';
-import { SendWindow } from './window.ts';
 
 /** A PUBLISH without its topic and payload. */
 const HEADER_BYTES = 10;
@@ -34,70 +32,32 @@ const MOST_TIMEOUTS = 8;
 /** The `batch` block, with its topic as the remote takes it. */
 export interface Batching extends NonNullable<MqttBridgeOptions['batch']> {
   readonly stamper: Stamper;
+  readonly losses: UnreportedLosses;
 }
 
-export class BatchSender implements DispatchTarget {
-  /** Messages that the remote has acknowledged. */
-  acknowledgedCount = 0;
-  readonly dispatcher: Dispatcher;
-  private readonly queue: Queue;
-  private readonly parts: Pick<MqttParts, 'clock' | 'turn'>;
-  private readonly requests: Pick<Requests, 'isolating' | 'publishing'>;
-  private readonly events: SenderEvents;
+export class BatchSender extends BridgeSender {
   private readonly batching: Batching;
-  private readonly window: SendWindow;
   private readonly line = new BatchWindow();
-  private readonly retained: RetainedOrder;
-  private options: MqttBridgeOptions;
-  private connection: RemoteConnection | null = null;
   /** held: no further batch leaves. hurried: no batch waits for more messages. */
   private state: 'sending' | 'held' | 'hurried' = 'sending';
   private open: OutgoingBatch | null = null;
   /** The sealed batches, oldest first. A refused one stays until those behind it are answered. */
   private sealed: OutgoingBatch[] = [];
+  /** Messages of QoS 2 that wait for a disk that fails. Other messages pass them. */
+  private stalled: Delivery[] = [];
   private timeouts = 0;
   private lastId = 0;
-  private readonly wakeUp: WakeUp;
+  private readonly wakeUp = new WakeUp(this.clock, () => this.woken());
 
-  constructor(
-    options: MqttBridgeOptions,
-    queue: Queue,
-    parts: Pick<MqttParts, 'clock' | 'turn'>,
-    requests: Pick<Requests, 'isolating' | 'publishing'>,
-    events: SenderEvents,
-    batching: Batching,
-  ) {
-    this.options = options;
-    this.queue = queue;
-    this.parts = parts;
-    this.requests = requests;
-    this.events = events;
+  constructor(options: MqttBridgeOptions, parts: BridgeSenderParts, batching: Batching) {
+    super(options, parts);
     this.batching = batching;
-    this.dispatcher = new Dispatcher(queue, this, parts.clock);
-    this.wakeUp = new WakeUp(parts.clock, () => this.woken());
-    this.retained = new RetainedOrder(queue);
-    this.window = new SendWindow(parts.clock, queue.durable);
-    this.window.configure(options);
   }
 
-  // ---- for the bridge, as in sender.ts
-
-  get length(): number {
-    return this.queue.depth;
-  }
-
-  get bytes(): number {
-    return this.queue.depthBytes;
-  }
+  // ---- for the bridge
 
   get inflight(): number {
     return this.unanswered.reduce((sum, { items }) => sum + items.length, 0);
-  }
-
-  configure(options: MqttBridgeOptions): void {
-    this.options = options;
-    this.window.configure(options);
-    this.dispatcher.retryNow(true);
   }
 
   attach(connection: RemoteConnection): void {
@@ -109,12 +69,19 @@ export class BatchSender implements DispatchTarget {
   }
 
   detach({ kind, reason, reasonCode }: ConnectionEnd, blameless: boolean): boolean {
-    const blamed = blameless ? undefined : this.unanswered.find(({ alone }) => alone);
+    const involved = blameless ? [] : this.unanswered;
+    const blamed = involved.find(({ alone }) => alone);
     const failure = FAILURES.get(reasonCode) === 'busy' ? 'busy' : kind === 'abandoned' ? 'silent' : 'closed';
+    const why = reason + (failure === 'closed' ? this.versionAdvice : '');
     this.connection = null;
     this.queue.online = false;
-    this.recall(blamed, blamed === undefined ? 'closed' : failure);
-    if (blamed !== undefined) this.fail(blamed, failure, `whenever it is sent in ${this.describe(blamed)}, ${reason}`);
+    this.recall(involved, blamed === undefined ? 'closed' : failure);
+    if (blamed !== undefined) this.fail(blamed, failure, `whenever it is sent in ${this.describe(blamed)}, ${why}`);
+    else if (involved.length > 0)
+      this.dispatcher.interrupted(
+        involved.flatMap(({ deliveries }) => deliveries),
+        true,
+      );
     this.dispatcher.pump();
     return blamed !== undefined;
   }
@@ -135,6 +102,8 @@ export class BatchSender implements DispatchTarget {
   }
 
   pump(): void {
+    const [first] = this.stalled;
+    if (first !== undefined && !this.awaitsDisk(first.entry)) this.dispatcher.lost(this.stalled.splice(0));
     this.dispatcher.pump();
   }
 
@@ -149,7 +118,7 @@ export class BatchSender implements DispatchTarget {
       window.failed();
       batch.refusal = reasonCode;
     } else {
-      this.line.timed(this.parts.clock.mono() - batch.sentMs - connection.roundTripMs, this.sealed.length);
+      this.line.timed(this.clock.mono() - batch.sentMs - connection.roundTripMs, this.sealed.length);
       window.done();
       this.deliver(batch, true);
     }
@@ -157,7 +126,7 @@ export class BatchSender implements DispatchTarget {
     if (refused === undefined || (refused.items.length > 1 && this.unanswered.length > 0)) return;
     const failure = FAILURES.get(refused.refusal) ?? 'failed';
     const reason = `the remote broker refuses it in ${this.describe(refused)}: ${reasonText(refused.refusal)}`;
-    if (refused.items.length > 1) this.recall(refused, failure);
+    if (refused.items.length > 1) this.recall([refused], failure);
     else this.remove(refused);
     this.fail(refused, failure, reason);
   }
@@ -194,23 +163,27 @@ export class BatchSender implements DispatchTarget {
 
   send(delivery: Delivery, together: number): boolean {
     const { entry, history } = delivery;
-    const { batching, parts } = this;
+    const { batching } = this;
     if (entry.state !== 'queued' && this.endExchange(delivery)) return true;
+    if (this.awaitsDisk(entry)) return this.stalled.push(delivery) > 0;
     const message = newRemoteMessage();
     const obstacle = this.events.shape(entry, message);
     if (obstacle !== null) {
-      giveUp(this.queue, this.events, entry, obstacle);
+      this.drop(entry, obstacle);
       return true;
     }
     if (this.open !== null && !this.joins(entry, together)) this.seal(this.open);
-    const packetBytes = (this.connection?.maximumPacketSize ?? 0) - HEADER_BYTES - Buffer.byteLength(batching.topic);
     const lineBytes = this.options.channel === undefined ? batching.maxSize : this.line.promptBytes;
-    this.open ??= new OutgoingBatch(Math.min(batching.maxSize, lineBytes, recordRoom(packetBytes)));
-    const nowMs = parts.clock.steady();
+    const open = (this.open ??= new OutgoingBatch(Math.min(batching.maxSize, lineBytes, this.roomBytes)));
+    const nowMs = this.clock.steady();
     const waits = entry.priority === 0 && history.failures === 0 && !Number.isFinite(together);
-    this.open.leaveBy(waits ? Math.min(entry.queuedAt, nowMs) + batching.maxDelayMs : nowMs);
+    open.leaveBy(waits ? Math.min(entry.queuedAt, nowMs) + batching.maxDelayMs : nowMs);
     message.retain &&= !this.retained.isSuperseded(message.topic, entry);
-    return this.open.add(delivery, message, batching.stamper.read(entry), this.line.groupOf(entry, together), nowMs);
+    // Not only once it is acknowledged: a hub may have it without that, and then drops its repeat.
+    if (message.retain && this.retained.passed(message.topic, entry, this.stalled.length > 0)) open.awaitsCommit = true;
+    if (this.isUnstored(entry)) open.awaitsCommit = true;
+    const stamp = { ...batching.stamper.read(entry), losses: this.lossesWith(entry) };
+    return open.add(delivery, message, stamp, this.line.groupOf(entry, together), nowMs);
   }
 
   /** Even a batch that is due waits for a timer, so that the messages of one turn leave together. */
@@ -225,15 +198,8 @@ export class BatchSender implements DispatchTarget {
   cancel(): void {
     this.open = null;
     this.sealed = [];
+    this.stalled = [];
     this.window.failed();
-  }
-
-  givenUp({ entry }: Delivery): void {
-    this.events.dropped(entry, 'refused-by-remote', true);
-  }
-
-  deferred({ entry, history }: Delivery): void {
-    this.events.deferred(entry.message.topic, history.reason);
   }
 
   // ---- sealing and sending
@@ -266,11 +232,11 @@ export class BatchSender implements DispatchTarget {
     if (queue.inLine > 0) return this.sealed.length > 0 ? Number.POSITIVE_INFINITY : 0;
     // The batch counts towards the limits of the queue, and must not make it overflow.
     if (this.state === 'hurried' || queue.roomBytes <= queue.depthBytes) return 0;
-    return Math.max(0, open.dueMs - this.parts.clock.steady());
+    return Math.max(0, open.dueMs - this.clock.steady());
   }
 
   private wakeAfter(delayMs: number): void {
-    if (Number.isFinite(delayMs)) this.wakeUp.waitsUntil(this.parts.clock.mono() + Math.max(1, delayMs));
+    if (Number.isFinite(delayMs)) this.wakeUp.waitsUntil(this.clock.mono() + Math.max(1, delayMs));
   }
 
   private woken(): void {
@@ -279,10 +245,26 @@ export class BatchSender implements DispatchTarget {
     this.resume();
   }
 
-  private resume(): void {
-    this.parts.turn.enter();
-    this.pump();
-    this.parts.turn.leave();
+  /** The size of the records for which a packet has room. */
+  private get roomBytes(): number {
+    return recordRoom(
+      (this.connection?.maximumPacketSize ?? 0) - HEADER_BYTES - Buffer.byteLength(this.batching.topic),
+    );
+  }
+
+  /** QoS 2 is stored before it leaves: after a crash its publisher would repeat it, and it would get a new stamp. */
+  private isUnstored(entry: Entry): boolean {
+    return entry.qos === 2 && !this.queue.isCommitted(entry);
+  }
+
+  private awaitsDisk(entry: Entry): boolean {
+    return this.queue.diskFails && this.isUnstored(entry);
+  }
+
+  /** Losses are reported with the last message of a backlog. Before that, the hub would miss those that still wait. */
+  private lossesWith(entry: Entry): readonly LostSpan[] {
+    if (this.queue.length > 0 || entry.size + REPORT_BYTES > this.roomBytes) return [];
+    return [this.open, ...this.sealed].some((one) => one?.losses.length) ? [] : this.batching.losses.next();
   }
 
   private seal(batch: OutgoingBatch): void {
@@ -290,9 +272,15 @@ export class BatchSender implements DispatchTarget {
     this.sealed.push(batch);
     batch.alone = this.line.isAlone(batch);
     batch.seal(this.queue).then(
-      () => this.resume(),
+      () => this.resume(() => this.recallIfStalled(batch)),
       (error: unknown) => this.connection?.abandon(`a batch could not be compressed: ${errorText(error)}`),
     );
+  }
+
+  /** The disk has failed under one of its messages, so the others are packed again. */
+  private recallIfStalled(batch: OutgoingBatch): void {
+    const stalls = this.sealed.includes(batch) && batch.deliveries.some(({ entry }) => this.awaitsDisk(entry));
+    if (stalls) this.recall([], 'busy');
   }
 
   private transmit(): void {
@@ -307,12 +295,12 @@ export class BatchSender implements DispatchTarget {
       batch.packetId = this.lastId = (this.lastId % PUBLISH_IDS) + 1;
       const size = connection.publish(message, batch.packetId, false);
       batch.position = connection.written;
-      batch.sentMs = this.parts.clock.mono();
+      batch.sentMs = this.clock.mono();
       if (window.paced) window.spend(size);
       if (size === 0) {
         // Only a batch of one message can be too large.
         this.remove(batch);
-        for (const { entry } of batch.deliveries) giveUp(this.queue, events, entry, TOO_LARGE);
+        for (const { entry } of batch.deliveries) this.drop(entry, TOO_LARGE);
         continue;
       }
       events.sent(message);
@@ -345,8 +333,9 @@ export class BatchSender implements DispatchTarget {
     const overtakes = batch !== this.sealed[0];
     this.remove(batch);
     this.acknowledgedCount += batch.items.length;
+    this.batching.losses.reported(batch.losses);
     for (const { delivery, payloadBytes, retainedTopic } of batch.items) {
-      if (retainedTopic !== null) this.retained.delivered(retainedTopic, delivery.entry, overtakes);
+      if (retainedTopic !== null) this.retained.passed(retainedTopic, delivery.entry, overtakes);
       this.line.delivered(delivery.entry);
       this.events.forwarded(delivery.entry, payloadBytes);
       this.dispatcher.delivered(delivery, confirmed);
@@ -358,13 +347,13 @@ export class BatchSender implements DispatchTarget {
     this.dispatcher.batchFailed(batch.deliveries, failure, reason);
   }
 
-  /** Returns the messages of all batches but one to the queue. */
-  private recall(except: OutgoingBatch | undefined, failure: DeliveryFailure): void {
-    const { sealed, open } = this;
-    const sent = sealed.reduce((sum, { packetId, items }) => sum + (packetId > 0 ? items.length : 0), 0);
-    this.line.recalled(sent, failure);
+  /** Forgets all batches, and returns the messages of those that are not in `reported` to the queue. */
+  private recall(reported: readonly OutgoingBatch[], failure: DeliveryFailure): void {
+    const { sealed, open, stalled } = this;
+    const others = [...sealed, open].flatMap((one) => (one === null || reported.includes(one) ? [] : one.deliveries));
+    this.line.recalled(failure);
     this.cancel();
-    this.dispatcher.lost([...sealed, open].flatMap((one) => (one === null || one === except ? [] : one.deliveries)));
+    this.dispatcher.lost([...others, ...stalled]);
   }
 
   private describe({ payload }: OutgoingBatch): string {

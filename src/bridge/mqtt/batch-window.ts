@@ -1,7 +1,7 @@
 // Which batches may be on the line together.
 //
 // While all is well, that is as many as keep the line busy without queueing up on it, where an alarm could not pass.
-// After a failure, the messages that were in flight are suspects until they have been delivered:
+// The dispatcher knows which messages have shared a failure, and how many of them may go together:
 //   - After a lost connection they go one batch at a time, so that the next loss has a known cause.
 //   - After a refusal nothing follows a batch of several, since a hub would refuse that too. Batches of one message
 //     have no such effect and go side by side, so that bad messages do not cost a round trip each.
@@ -23,7 +23,6 @@ export class BatchWindow {
   /** The size of a batch, before compression, if the bridge has a side channel. */
   promptBytes: number = 2 * PROMPT.leastBytes;
   private depth: number = DEPTH.least;
-  private suspects = 0;
   /** The latest one. */
   private failure: DeliveryFailure = 'closed';
   /** Local topics whose last message has failed on its own. */
@@ -36,15 +35,15 @@ export class BatchWindow {
   }
 
   /** Whether no other batch may be in flight with this one. */
-  isAlone({ together }: OutgoingBatch): boolean {
-    return isCostly(this.failure) && (this.suspects > 0 || Number.isFinite(together));
+  isAlone({ suspect }: OutgoingBatch): boolean {
+    return suspect && isCostly(this.failure);
   }
 
   admits(batch: OutgoingBatch, ahead: readonly OutgoingBatch[], urgent: boolean): boolean {
     const last = ahead.at(-1);
     if (last === undefined) return true;
     if (last.alone || this.isAlone(batch) || ahead.length >= MOST_BATCHES) return false;
-    if (this.suspects > 0 && last.items.length > 1) return false;
+    if (last.suspect && last.items.length > 1) return false;
     return ahead.filter(({ together }) => together > 1).length < this.depth + (urgent ? DEPTH.least : 0);
   }
 
@@ -63,7 +62,6 @@ export class BatchWindow {
   }
 
   delivered({ message }: Entry): void {
-    this.suspects = Math.max(0, this.suspects - 1);
     this.failing.delete(message.topic);
   }
 
@@ -74,9 +72,8 @@ export class BatchWindow {
     this.failure = failure;
   }
 
-  /** This many messages were in flight, and have to be sent again. */
-  recalled(count: number, failure: DeliveryFailure): void {
-    this.suspects = Math.max(this.suspects, count);
+  /** The batches in flight have to be sent again. */
+  recalled(failure: DeliveryFailure): void {
     this.depth = DEPTH.least;
     this.failure = failure;
   }

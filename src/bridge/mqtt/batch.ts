@@ -1,5 +1,6 @@
 // One batch of batch-sender.ts: what it has room for, when it is due, and its payload.
 import { BatchEncoder, MOST_BATCH_MESSAGES } from '../../mqtt/codec/batch.ts';
+import { type LostSpan, withLosses } from '../../mqtt/codec/loss-report.ts';
 import type { Delivery } from '../../queue/delivery.ts';
 import type { Entry, Queue } from '../../queue/queue.ts';
 import type { RemoteMessage } from './connection.ts';
@@ -12,6 +13,10 @@ interface BatchItem {
   readonly retainedTopic: string | null;
 }
 
+interface ReportingStamp extends MessageStamp {
+  readonly losses: readonly LostSpan[];
+}
+
 export class OutgoingBatch {
   readonly items: BatchItem[] = [];
   /** Steady time at which it stops waiting for more messages. */
@@ -20,8 +25,14 @@ export class OutgoingBatch {
   urgent = false;
   /** The most messages that it may have because of failures. */
   together = Number.POSITIVE_INFINITY;
+  /** One of its messages has shared a failure. */
+  suspect = false;
   /** No other batch may be in flight with it. */
   alone = false;
+  /** It leaves only after the next commit. */
+  awaitsCommit = false;
+  /** What it reports to the hub. */
+  losses: readonly LostSpan[] = [];
   /** Set once it can be sent. */
   payload: Buffer | null = null;
   /** 0 until it is sent. */
@@ -58,7 +69,7 @@ export class OutgoingBatch {
   }
 
   /** Returns false if the message does not fit, and is then full. */
-  add(delivery: Delivery, message: RemoteMessage, stamp: MessageStamp, together: number, nowMs: number): boolean {
+  add(delivery: Delivery, message: RemoteMessage, stamp: ReportingStamp, together: number, nowMs: number): boolean {
     const { entry } = delivery;
     const { topic, qos, retain, expiresAt } = message;
     let { properties } = message;
@@ -68,6 +79,7 @@ export class OutgoingBatch {
       const leftMs = expiresAt - Math.max(nowMs, this.dueMs);
       properties = { ...properties, messageExpiryInterval: Math.max(1, Math.ceil(leftMs / 1000)) }; // [MQTT-3.3.2-6]
     }
+    if (stamp.losses.length > 0) properties = withLosses(properties, stamp.stream, stamp.losses);
     const view = message.payload.subarray(message.payloadStart, message.payloadEnd);
     // A rule that changes payloads uses its buffer again for the next one.
     const payload = message.payload === entry.message.buffer ? view : Buffer.from(view);
@@ -77,17 +89,15 @@ export class OutgoingBatch {
     }
     this.items.push({ delivery, payloadBytes: payload.length, retainedTopic: retain ? topic : null });
     this.together = Math.min(this.together, together);
+    if (stamp.losses.length > 0) this.losses = stamp.losses;
+    this.suspect ||= delivery.losses > 0 || Number.isFinite(together);
     this.urgent ||= entry.priority > 0;
     return true;
   }
 
-  /**
-   * Makes the payload. A message of QoS 2 has to be stored first: otherwise its publisher would send it again after a
-   * crash, and it would get a second stamp. A disk that fails ends the wait, or it would hold up all other messages.
-   */
+  /** Makes the payload. A disk that fails ends the wait for the commit, or it would hold up all other messages. */
   async seal(queue: Queue): Promise<void> {
-    const exact = this.items.some(({ delivery }) => delivery.entry.qos === 2);
-    const stored = exact ? new Promise<void>((resolve) => queue.whenStored(resolve, true)) : null;
+    const stored = this.awaitsCommit ? new Promise<void>((resolve) => queue.whenStored(resolve, true)) : null;
     [this.payload] = await Promise.all([this.encoder.finish(), stored]);
   }
 }

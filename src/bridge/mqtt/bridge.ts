@@ -31,6 +31,7 @@ import {
 } from '../bridge.ts';
 import { BRIDGE_METRICS } from '../counters.ts';
 import { BatchSender } from './batch-sender.ts';
+import type { BridgeSender, SenderEvents } from './bridge-sender.ts';
 import { SideChannel } from './channel.ts';
 import {
   connectPacket,
@@ -52,13 +53,15 @@ import {
 import { Forwards, type ForwardsHost } from './forwards.ts';
 import { certificateDoubt, isLockout } from './lockout.ts';
 import { BridgeTrail } from './loops.ts';
+import { UnreportedLosses } from './losses.ts';
 import { notifyLocally, remoteNotification } from './notifications.ts';
 import type { MqttForward, MqttParts, MqttSubscription } from './options.ts';
 import { credentialsOf, dialectOf } from './presets.ts';
 import { RemoteReceiver } from './receiver.ts';
 import { type DialEvents, Reconnector } from './reconnect.ts';
 import { outcomeText, Requests } from './requests.ts';
-import { RemoteSender, type SenderEvents } from './sender.ts';
+import { RetainedOrder } from './retained-order.ts';
+import { RemoteSender } from './sender.ts';
 import type { RemoteSession } from './session.ts';
 import { Stamper } from './stamps.ts';
 import { Subscriptions } from './subscriptions.ts';
@@ -102,9 +105,10 @@ export function queueLimits(options: MqttBridgeOptions, durable: boolean, draini
 export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents, ForwardsHost {
   options: MqttBridgeOptions;
   readonly clientId: string;
-  readonly sender: RemoteSender | BatchSender;
+  readonly sender: BridgeSender;
   readonly direct: RemoteSender | null = null;
   readonly stamper: Stamper | null;
+  readonly losses: UnreportedLosses | null = null;
   readonly subscriptions: Subscriptions;
   /** The connection, once the remote has accepted it. */
   link: RemoteConnection | null = null;
@@ -123,6 +127,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   private readonly reconnector: Reconnector;
   private readonly requests: Requests;
   private readonly forwards: Forwards;
+  private readonly retained: RetainedOrder;
   private readonly queueUser: QueueUser;
   private client: LocalClient | null = null;
   private connection: RemoteConnection | null = null;
@@ -172,13 +177,17 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
       deferred: (topic, reason) => warn('warn', 'MQB-DEFERRED', { ...labels, topic, reason }),
     };
     const { batch, timestamps } = options;
+    const { tables } = parts.broker;
+    this.retained = new RetainedOrder(queue, tables);
+    const sending = { queue, clock, turn: parts.turn, requests: this.requests, retained: this.retained, events };
     if (batch) {
-      this.stamper = new Stamper(clock, parts.broker.tables, true);
-      const batching = { ...batch, topic: dialectOf(options).topic(batch.topic, this.clientId), stamper: this.stamper };
-      this.sender = new BatchSender(options, queue, parts, this.requests, events, batching);
+      this.stamper = new Stamper(clock, tables, true);
+      this.losses = new UnreportedLosses(tables, queue.name);
+      const topic = dialectOf(options).topic(batch.topic, this.clientId);
+      this.sender = new BatchSender(options, sending, { ...batch, topic, stamper: this.stamper, losses: this.losses });
     } else {
-      this.stamper = timestamps ? new Stamper(clock, parts.broker.tables, false) : null;
-      this.sender = this.direct = new RemoteSender(options, queue, parts, this.requests, events);
+      this.stamper = timestamps ? new Stamper(clock, tables, false) : null;
+      this.sender = this.direct = new RemoteSender(options, sending);
     }
     this.queueUser = {
       readable: () => this.writable(),
@@ -202,6 +211,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
       recourse: 'resends',
     });
     this.queue.user = this.queueUser;
+    this.retained.restore();
     this.takeRules();
     this.expectReturn();
     this.subscriptions.start(this.client);
@@ -359,6 +369,8 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   }
 
   undialled(state: 'retrying' | 'error', reason: string): void {
+    // A hub that comes back has forgotten what it refused (admission/resumption.ts), so no probe may come first.
+    if (this.direct === null) this.sender.dispatcher.retryNow(false);
     this.failed(state, reason, null, false);
   }
 

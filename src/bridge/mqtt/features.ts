@@ -18,7 +18,10 @@ export class ProvenFeatures {
   }
 
   /** Names the keys that would avoid the unproven features of a message; null if it has none. */
-  adviceOn({ retain, qos, payloadStart, payloadEnd }: RemoteMessage, options: MqttBridgeOptions): string | null {
+  adviceOn(
+    { retain, qos, payloadStart, payloadEnd }: RemoteMessage,
+    options: Pick<MqttBridgeOptions, 'maxQos' | 'retainAvailable'>,
+  ): string | null {
     const advice: string[] = [];
     if (retain && options.retainAvailable && !this.retain)
       advice.push('if it does not support RETAIN, set retain_available = false');

@@ -13,6 +13,7 @@ import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
 import { withTime } from '../../mqtt/time-property.ts';
 import { matches } from '../../mqtt/topic.ts';
 import {
+  type Appended,
   type Entry,
   type Envelope,
   type EnvelopeDraft,
@@ -23,12 +24,14 @@ import {
 } from '../../queue/queue.ts';
 import { BRIDGE_METRICS, DROPS, type DropReason, RuleCounters } from '../counters.ts';
 import { Traced } from '../trace.ts';
+import type { BridgeSender, Obstacle } from './bridge-sender.ts';
 import { newRemoteMessage, type RemoteMessage } from './connection.ts';
 import { type BridgeTrail, type GuardUser, type HeldForward, LOOP_PAUSE_MS, LoopGuard } from './loops.ts';
+import type { UnreportedLosses } from './losses.ts';
 import type { MqttBridgeOptions, MqttForward, MqttParts } from './options.ts';
 import { dialectOf, type RemoteDialect } from './presets.ts';
 import { forResponder, type ReturnPath } from './responses.ts';
-import type { Obstacle, RemoteSender } from './sender.ts';
+import type { RemoteSender } from './sender.ts';
 import { type Stamper, stampIn, withoutStamp } from './stamps.ts';
 import { TopicMapper } from './topic.ts';
 
@@ -69,11 +72,13 @@ const QUEUE_DROPS: Readonly<Record<QueueDrop, DropReason | null>> = {
 /** The rest of the bridge, as its rules see it. */
 export interface ForwardsHost {
   readonly clientId: string;
-  readonly sender: Pick<RemoteSender, 'pump' | 'length' | 'bytes'>;
+  readonly sender: Pick<BridgeSender, 'pump' | 'length' | 'bytes'>;
   /** The way past the queue; null if messages wait for their batch. */
   readonly direct: Pick<RemoteSender, 'passable' | 'pass' | 'ready' | 'sendNow'> | null;
   /** null unless the bridge has `batch` or `timestamps`. */
   readonly stamper: Stamper | null;
+  /** null unless it has `batch`. */
+  readonly losses: UnreportedLosses | null;
   readonly subscriptions: ReturnPath;
   /** null while there is no open connection. */
   readonly link: { readonly room: boolean } | null;
@@ -179,6 +184,7 @@ export class Forwards implements GuardUser, ReturnPath {
   /** For the messages of removed rules; created when there is one. */
   private orphans: RuleCounters | null = null;
   private restoring = false;
+  private hasCircled = false;
   /** Reused for every QoS 0 message that is not queued. */
   private readonly passing = newRemoteMessage();
 
@@ -248,6 +254,7 @@ export class Forwards implements GuardUser, ReturnPath {
     if (this.firstMatch && this.shadowed(rule, topic)) return;
     const returns = origin.bridge === queue.name && !this.restoring;
     if (returns || (this.options.loopGuard && this.trail.crossed(publication.properties))) {
+      if (!returns) this.circled(topic);
       this.drop(rule, 'loop', topic, origin);
       return;
     }
@@ -275,8 +282,10 @@ export class Forwards implements GuardUser, ReturnPath {
       return;
     }
     const outcome = queue.offer(publication, this.envelopeOf(rule, qos));
-    if (outcome === 'refused') host.stamper?.undo(rule.envelope.priority);
-    if (outcome !== 'queued') return;
+    if (outcome !== 'queued') {
+      this.turnedAway(rule, outcome);
+      return;
+    }
     publication.trail?.note('queued');
     host.sender.pump();
   }
@@ -292,6 +301,12 @@ export class Forwards implements GuardUser, ReturnPath {
     envelope.qos = qos;
     if (stamper !== null) envelope.label = stamper.next(envelope.priority) + label;
     return envelope;
+  }
+
+  /** The queue has not taken the message that was just stamped. */
+  private turnedAway({ envelope }: ForwardRule, outcome: Appended): void {
+    if (outcome === 'refused') this.host.stamper?.undo(envelope.priority);
+    else this.host.losses?.add(envelope.label);
   }
 
   /** Whether an earlier rule matches the topic. */
@@ -380,6 +395,7 @@ export class Forwards implements GuardUser, ReturnPath {
     const mapping = this.mappingOf(entry);
     if (reported) mapping.counters.drop(reason);
     else this.drop(mapping, reason, entry.message.topic, entry.message.origin);
+    if (!reported) this.host.losses?.add(entry.label);
     // A dead letter names the rule under which it failed, for retryEdited().
     if (mapping instanceof ForwardRule)
       Object.assign(entry, { tag: mapping.index, label: stampIn(entry.label) + mapping.label });
@@ -401,6 +417,8 @@ export class Forwards implements GuardUser, ReturnPath {
 
   /** Counts messages that the queue has given up. */
   dropped(cause: QueueDrop, count: number, envelope: Envelope | null): void {
+    // Only an entry has a sequence; a message that never became one may have been refused.
+    if (envelope !== null && 'sequence' in envelope) this.host.losses?.add(envelope.label);
     const reason = QUEUE_DROPS[cause];
     if (reason === null) return;
     (envelope === null ? this.orphanCounters() : this.mappingOf(envelope).counters).drop(reason, count);
@@ -431,7 +449,9 @@ export class Forwards implements GuardUser, ReturnPath {
       out.properties = traced.properties;
     }
     out.properties = forResponder(out.properties, this.host.subscriptions);
-    if (this.options.loopGuard && this.options.protoVer === 5) out.properties = this.trail.marked(out.properties);
+    // A batch carries properties in every version.
+    const carriesMarks = this.options.protoVer === 5 || this.host.direct === null;
+    if (this.options.loopGuard && carriesMarks) out.properties = this.trail.marked(out.properties);
     return null;
   }
 
@@ -485,6 +505,12 @@ export class Forwards implements GuardUser, ReturnPath {
     this.warn('warn', 'MQB-LOOP', { ...this.labels, topic });
   }
 
+  /** A message has come back with this bridge's mark. Its subscribers have had it twice, which is said once. */
+  private circled(topic: string): void {
+    if (!this.hasCircled) this.warn('warn', 'MQB-LOOP', { ...this.labels, topic });
+    this.hasCircled = true;
+  }
+
   letGo({ message, rule: index, hold }: HeldForward): void {
     const { queue, host, parts } = this;
     const rule = this.rules[index];
@@ -494,7 +520,7 @@ export class Forwards implements GuardUser, ReturnPath {
     const away = this.away(qos);
     if (away) this.drop(rule, 'away', message.topic, message.origin);
     const outcome = away ? 'dropped' : queue.append(message, this.envelopeOf(rule, qos), hold);
-    if (outcome === 'refused') host.stamper?.undo(rule.envelope.priority);
+    if (!away && outcome !== 'queued') this.turnedAway(rule, outcome);
     host.sender.pump();
     parts.turn.leave();
     if (hold === null) return;

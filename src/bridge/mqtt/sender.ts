@@ -8,36 +8,20 @@
 // next connection continues as it would after a restart. In a session that the remote keeps, QoS 2 waits for a commit
 // twice: PUBLISH for the packet id, PUBREL for "received". QoS 1 is sent at once.
 
-import type { Clock, Timer } from '../../base/clock.ts';
+import type { Timer } from '../../base/clock.ts';
 import { Fifo } from '../../base/queue.ts';
-import type { Turn } from '../../base/turn.ts';
 import type { Message } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
-import * as codes from '../../mqtt/reason.ts';
-import { Delivery, type DeliveryFailure, type DispatchTarget } from '../../queue/delivery.ts';
-import { Dispatcher } from '../../queue/dispatcher.ts';
-import type { Entry, Envelope, Queue } from '../../queue/queue.ts';
-import type { DropReason } from '../counters.ts';
+import { reasonText } from '../../mqtt/reason.ts';
+import { Delivery } from '../../queue/delivery.ts';
+import type { Entry, Envelope } from '../../queue/queue.ts';
+import { BridgeSender, FAILURES, type Obstacle, TOO_LARGE } from './bridge-sender.ts';
 import { Bursts } from './bursts.ts';
 import { type ConnectionEnd, PUBLISH_IDS, type RemoteConnection, type RemoteMessage } from './connection.ts';
 import { ProvenFeatures } from './features.ts';
-import type { MqttBridgeOptions } from './options.ts';
-import type { Requests } from './requests.ts';
-import { RetainedOrder } from './retained-order.ts';
-import { SendWindow } from './window.ts';
 
-/** What the reason code of an acknowledgement or a DISCONNECT says of a message, where it says anything. */
-export const FAILURES: ReadonlyMap<number, DeliveryFailure> = new Map([
-  [codes.NOT_AUTHORIZED, 'rejected'],
-  [codes.TOPIC_NAME_INVALID, 'rejected'],
-  [codes.PACKET_TOO_LARGE, 'rejected'],
-  [codes.PAYLOAD_FORMAT_INVALID, 'rejected'],
-  [codes.RETAIN_NOT_SUPPORTED, 'rejected'],
-  [codes.QOS_NOT_SUPPORTED, 'rejected'],
-  [codes.QUOTA_EXCEEDED, 'busy'],
-]);
 /** Limit on the size of the messages in flight. */
 const INFLIGHT_BYTES = 8 * 1024 * 1024;
 /** Nothing is accepted while this much is unsent, so that a message of higher priority waits behind little. */
@@ -52,28 +36,7 @@ const LEAST_RESEND_MS = 1000;
 const MOST_DOUBLINGS = 3;
 const TOPIC_CHARACTERS = 200;
 
-/** Why a message is not sent; `text` is set if it should become a dead letter. */
-export interface Obstacle {
-  readonly reason: DropReason;
-  readonly text: string | null;
-}
-
-export interface SenderEvents {
-  /** Fills `out` with the entry as the current rules and options send it. */
-  shape(entry: Entry, out: RemoteMessage): Obstacle | null;
-  /** Called for every PUBLISH. */
-  sent(message: RemoteMessage): void;
-  forwarded(entry: Entry, payloadBytes: number): void;
-  /** `reported`: the queue reports the drop, as it does for a dead letter. */
-  dropped(entry: Entry, reason: DropReason, reported: boolean): void;
-  deferred(topic: string, reason: string): void;
-}
-
 const NOTHING = new Uint8Array(0);
-export const TOO_LARGE: Obstacle = {
-  reason: 'too-large',
-  text: 'larger than the remote broker or max_packet_size allows',
-};
 const EXPIRED: Obstacle = { reason: 'expired', text: null };
 
 /** One message on one connection. */
@@ -107,20 +70,8 @@ class Exchange implements RemoteMessage {
   }
 }
 
-export class RemoteSender implements DispatchTarget {
-  /** Unacknowledged messages on the current connection. */
+export class RemoteSender extends BridgeSender {
   inflight = 0;
-  /** Messages that the remote has acknowledged. */
-  acknowledgedCount = 0;
-  readonly dispatcher: Dispatcher;
-  private readonly queue: Queue;
-  private readonly clock: Clock;
-  private readonly turn: Turn;
-  private readonly requests: Pick<Requests, 'isolating' | 'publishing'>;
-  private readonly events: SenderEvents;
-  private readonly window: SendWindow;
-  private options: MqttBridgeOptions;
-  private connection: RemoteConnection | null = null;
   private bursts: Bursts | null = null;
   private held = false;
   /** By packet id, oldest first. */
@@ -138,11 +89,11 @@ export class RemoteSender implements DispatchTarget {
   private readonly interrupted = new Map<number, Entry>();
   /** Whether the remote still has the session in which an earlier instance left entries. */
   private inherited = true;
-  private readonly retained: RetainedOrder;
   private readonly features = new ProvenFeatures();
   /** How often a message was the oldest in flight when time ran out. */
   private readonly timeouts = new WeakMap<Entry, number>();
-  private lastId: number;
+  /** Unlikely to be an id that an earlier instance has left open. */
+  private lastId = this.clock.now() % PUBLISH_IDS;
   /** Pending exchanges of QoS 2 whose commit waits for a disk that fails. Other messages pass them. */
   private readonly stalled: Exchange[] = [];
   private readonly committing: Exchange[] = [];
@@ -150,49 +101,12 @@ export class RemoteSender implements DispatchTarget {
   private pacing: Timer | null = null;
   private trusting: Timer | null = null;
 
-  constructor(
-    options: MqttBridgeOptions,
-    queue: Queue,
-    { clock, turn }: { readonly clock: Clock; readonly turn: Turn },
-    requests: Pick<Requests, 'isolating' | 'publishing'>,
-    events: SenderEvents,
-  ) {
-    this.options = options;
-    this.queue = queue;
-    this.clock = clock;
-    this.turn = turn;
-    this.requests = requests;
-    this.events = events;
-    this.dispatcher = new Dispatcher(queue, this, clock);
-    this.retained = new RetainedOrder(queue);
-    this.window = new SendWindow(clock, queue.durable);
-    this.window.configure(options);
-    // Unlikely to be an id that an earlier instance has left open.
-    this.lastId = clock.now() % PUBLISH_IDS;
-  }
-
-  /** Messages that the remote has not acknowledged, waiting or in flight. */
-  get length(): number {
+  override get length(): number {
     return this.queue.depth - this.provisional.size;
-  }
-
-  get bytes(): number {
-    return this.queue.depthBytes;
-  }
-
-  /** Applies new options and rules. They may have removed the cause of a failure. */
-  configure(options: MqttBridgeOptions): void {
-    this.options = options;
-    this.window.configure(options);
-    this.dispatcher.retryNow(true);
   }
 
   // ---- the connection
 
-  /**
-   * @param resumed the remote still has the session, so messages are resent with their packet ids [MQTT-4.4.0-1]
-   * @param discards as for SendWindow.open()
-   */
   attach(connection: RemoteConnection, resumed: boolean, discards: boolean): void {
     this.connection = connection;
     this.held = false;
@@ -208,10 +122,6 @@ export class RemoteSender implements DispatchTarget {
     this.pump();
   }
 
-  /**
-   * Called when an open connection has ended. Returns whether a message has failed with it.
-   * @param blameless something other than a message may have ended it
-   */
   detach({ kind, reason, reasonCode }: ConnectionEnd, blameless: boolean): boolean {
     const { alone, window, dispatcher } = this;
     const doubtful = window.doubtful(this.unreleased);
@@ -232,7 +142,8 @@ export class RemoteSender implements DispatchTarget {
     }
     // A message at QoS 1 starts again, and is subject to limits and expiry meanwhile.
     if (blamed.qos < 2) this.forget(blamed.delivery.entry);
-    const text = `whenever it is sent${renamed(blamed)}, ${reason}${advice === null ? '' : `; ${advice}`}`;
+    const hint = advice !== null ? `; ${advice}` : failure === 'closed' ? this.versionAdvice : '';
+    const text = `whenever it is sent${renamed(blamed)}, ${reason}${hint}`;
     dispatcher.failed(blamed.delivery, failure === 'rejected' ? 'closed' : failure, text, {
       explained: advice !== null,
     });
@@ -240,17 +151,15 @@ export class RemoteSender implements DispatchTarget {
     return true;
   }
 
-  /** Stops sending on this connection; messages in flight can still be acknowledged. */
   hold(): void {
     this.held = true;
   }
 
-  /** Called during a stop. A queue in memory would be lost, which outweighs the caution of the window. */
+  /** A queue in memory would be lost, which outweighs the caution of the window. */
   hurry(leftMs: number): void {
     if (!this.queue.durable) this.window.hurry(this.length, leftMs);
   }
 
-  /** Returns what is not acknowledged to the queue. */
   close(): void {
     this.held = true;
     this.gathering?.cancel();
@@ -316,7 +225,6 @@ export class RemoteSender implements DispatchTarget {
 
   // ---- from the dispatcher
 
-  /** Sends as much as possible. Called when there are new messages, or the window or the connection has room. */
   pump(): void {
     this.flush();
     this.dispatcher.pump();
@@ -383,13 +291,9 @@ export class RemoteSender implements DispatchTarget {
     return this.events.shape(entry, shaped) === null && this.adviceOn(shaped) !== null;
   }
 
-  givenUp({ entry }: Delivery): void {
-    this.events.dropped(entry, 'refused-by-remote', true);
-    this.forget(entry);
-  }
-
-  deferred({ entry, history: { reason } }: Delivery): void {
-    this.events.deferred(entry.message.topic, reason);
+  override givenUp(delivery: Delivery): void {
+    super.givenUp(delivery);
+    this.forget(delivery.entry);
   }
 
   // ---- sending
@@ -404,8 +308,14 @@ export class RemoteSender implements DispatchTarget {
     return queue.depthBytes - queue.bytes < INFLIGHT_BYTES && this.exchanges.size + this.interrupted.size < PUBLISH_IDS;
   }
 
+  /** A feature that the remote has said it lacks is not used, so it explains nothing. */
   private adviceOn(message: RemoteMessage): string | null {
-    return this.features.adviceOn(message, this.options);
+    const { connection, options } = this;
+    const [maxQos, retainAvailable] = [
+      connection?.maximumQos ?? options.maxQos,
+      (connection ?? options).retainAvailable,
+    ];
+    return this.features.adviceOn(message, { maxQos, retainAvailable });
   }
 
   private admits(qos: Qos): boolean {
@@ -419,9 +329,7 @@ export class RemoteSender implements DispatchTarget {
     if (delayMs <= 0) return false;
     this.pacing ??= this.clock.after(Math.ceil(delayMs), () => {
       this.pacing = null;
-      this.turn.enter();
-      this.pump();
-      this.turn.leave();
+      this.resume();
     });
     return true;
   }
@@ -482,7 +390,6 @@ export class RemoteSender implements DispatchTarget {
 
   // ---- answers
 
-  /** Handles PUBACK, PUBREC or PUBCOMP. */
   acknowledged(type: number, packetId: number, reasonCode: number): void {
     // A SUBACK or UNSUBACK that carries a message's id says nothing about the message.
     if (type !== PUBACK && type !== PUBREC && type !== PUBCOMP) return;
@@ -524,7 +431,7 @@ export class RemoteSender implements DispatchTarget {
   private supersede(exchange: Exchange): void {
     if (!exchange.retain) return;
     const [oldest] = this.exchanges.values();
-    this.retained.delivered(exchange.topic, exchange.delivery.entry, oldest !== exchange);
+    this.retained.passed(exchange.topic, exchange.delivery.entry, oldest !== exchange);
   }
 
   private complete(exchange: Exchange, provisionally: boolean): void {
@@ -565,7 +472,7 @@ export class RemoteSender implements DispatchTarget {
 
   /** A refusal ends the exchange [MQTT-4.4.0-2]: what follows is a new PUBLISH. */
   private refused(exchange: Exchange, reasonCode: number): void {
-    const reason = `the remote broker refuses it${renamed(exchange)}: ${codes.reasonText(reasonCode)}`;
+    const reason = `the remote broker refuses it${renamed(exchange)}: ${reasonText(reasonCode)}`;
     this.window.failed();
     this.end(exchange);
     this.forget(exchange.delivery.entry);
@@ -574,7 +481,6 @@ export class RemoteSender implements DispatchTarget {
 
   // ---- deadlines
 
-  /** Called periodically while connected. May abandon the connection. Returns which answer is overdue, if any. */
   tick(nowMs: number): string | null {
     const { connection, options } = this;
     if (connection === null) return null;
@@ -682,13 +588,12 @@ export class RemoteSender implements DispatchTarget {
   }
 
   private committed(exchanges: readonly Exchange[]): void {
-    this.turn.enter();
-    for (const exchange of exchanges) {
-      exchange.commits--;
-      if (exchange.state === 'received') this.release(exchange);
-    }
-    this.pump();
-    this.turn.leave();
+    this.resume(() => {
+      for (const exchange of exchanges) {
+        exchange.commits--;
+        if (exchange.state === 'received') this.release(exchange);
+      }
+    });
   }
 
   private setUnreleased(exchange: Exchange, unreleased: boolean): void {
@@ -729,16 +634,8 @@ export class RemoteSender implements DispatchTarget {
 
   private giveUp(exchange: Exchange, obstacle: Obstacle): void {
     this.abandon(exchange);
-    giveUp(this.queue, this.events, exchange.delivery.entry, obstacle);
+    this.drop(exchange.delivery.entry, obstacle);
   }
-}
-
-/** Removes a taken entry that cannot be sent. */
-export function giveUp(queue: Queue, events: SenderEvents, entry: Entry, { reason, text }: Obstacle): void {
-  const dead = text !== null && entry.qos > 0;
-  events.dropped(entry, reason, dead);
-  if (dead) queue.deadLetter(entry, text);
-  else queue.discard(entry);
 }
 
 /** 5.0 allows a retransmission only on a new connection [MQTT-4.4.0-1]; some brokers close on one at QoS 2. */

@@ -40,6 +40,12 @@ function fieldsOf(label: string | null): string[] {
   return stampIn(label).slice(MARK.length, -1).split('.');
 }
 
+/** The stream and serial in a label; null if its message has not been numbered. */
+export function serialIn(label: string | null): Omit<MessageStamp, 'timeMs'> | null {
+  const [, , stream, serial] = fieldsOf(label);
+  return serial === undefined ? null : { stream, serial: Number.parseInt(serial, RADIX) };
+}
+
 export class Stamper {
   private readonly clock: Clock;
   private readonly times: BootClock;
@@ -89,8 +95,9 @@ export class Stamper {
 
   /** An entry without a serial gets one now, which lasts while the entry is in memory. */
   read(entry: Entry): MessageStamp {
-    const [boot, sinceMs = '', stream, serial] = fieldsOf(entry.label);
-    if (serial !== undefined) return { stream, serial: Number.parseInt(serial, RADIX), timeMs: this.timeOf(entry) };
+    const known = serialIn(entry.label);
+    if (known !== null) return { stream: known.stream, serial: known.serial, timeMs: this.timeOf(entry) };
+    const [boot, sinceMs = ''] = fieldsOf(entry.label);
     const label = `${MARK}${boot}.${sinceMs}${this.nextSerial(UNSTAMPED)} ${withoutStamp(entry.label) ?? ''}`;
     return this.read(Object.assign(entry, { label }));
   }

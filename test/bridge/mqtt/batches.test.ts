@@ -104,6 +104,7 @@ test.each([4, 5])(
     await expect.poll(() => hub.got.length, POLL).toBe(2998);
     expect(numbers(hub)).toEqual(upTo(3000).filter((n) => !isBad(n)));
     await expect.poll(() => logged(box, 'QUE-DEAD-LETTER')[0], POLL).toMatchObject({ topic: 'other/a' });
+    expect(JSON.stringify(logged(box, 'QUE-DEAD-LETTER')).includes('proto_ver = 5')).toBe(version === 4);
     expect(logged(hub, 'BAT-GAP').at(-1)).toMatchObject({ missing: 2 });
   },
 );
@@ -159,6 +160,52 @@ test.each([
   await expect.poll(() => numbers(hub), POLL).toEqual(upTo(50).slice(30));
   expect(hub.got.map(timeOf).filter((ms) => (timed ? ms >= fromMs && ms <= toMs : Number.isNaN(ms)))).toHaveLength(20);
   expect(logged(hub, 'BAT-GAP')).toEqual(name === 'batches' ? [{ box: 'batches/a', messages: 30, missing: 30 }] : []);
+});
+
+test.each([false, true])(
+  'a quick reader loses nothing of a backlog, beside one that is stuck (store: %s)',
+  async (stored) => {
+    const offline = await boxWith(null, batch('0'), `backlog-${stored}`);
+    for (let n = 0; n < 8000; n += 1000)
+      await Promise.all(upTo(1000).map((i) => offline.client.publishAsync('site/a', String(n + i), { qos: 1 })));
+    await offline.stop();
+    const hub = await gateway(`${UNPACK}, persistence { enable = ${stored}, path = "${folder}/backlog-hub" }`);
+    const stuck = await mqtt.connectAsync(`mqtt://127.0.0.1:${hub.port}`, { reconnectPeriod: 0 });
+    onTestFinished(() => void stuck.end(true));
+    for (const client of [hub.client, stuck]) await client.subscribeAsync('#', { qos: 1 });
+    stuck.handleMessage = () => {};
+    await boxWith(hub, batch('0'), `backlog-${stored}`);
+    await expect.poll(() => numbers(hub).at(-1), POLL).toBe(7999);
+    expect(numbers(hub)).toEqual(upTo(8000));
+  },
+);
+
+test('a hub without a store reports no gap after its restart', async () => {
+  const conf = `${UNPACK}, listeners.tcp.bind = "127.0.0.1:${await freePort()}"`;
+  const first = await hubWith(conf);
+  const box = await boxWith(first, batch('0'));
+  await publish(box, 1000);
+  await expect.poll(() => box.gateway.broker.queues?.find('mqtt:up')?.depth, POLL).toBe(0);
+  await first.stop();
+  const second = await hubWith(conf);
+  await publish(box, 1);
+  await expect.poll(() => second.gateway.broker.boxes?.(), POLL).toEqual([{ topic: 'batches/a', missing: 0 }]);
+  expect(logged(second, 'BAT-GAP')).toEqual([]);
+});
+
+test('a message does not circle between two gateways that batch to each other over 3.1.1', async () => {
+  const ports = [await freePort(), await freePort()];
+  const [one, other] = await Promise.all(
+    [0, 1].map((i) =>
+      hubWith(`${UNPACK}, listeners.tcp.bind = "127.0.0.1:${ports[i]}"
+        bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${ports[1 - i]}", backoff_max = 100ms, ${batch('50ms')}
+          forwards = [{ local_topic = "site/#" }] }`),
+    ),
+  );
+  await publish(one, 1);
+  await expect.poll(() => logged(one, 'MQB-LOOP'), POLL).toMatchObject([{ topic: 'site/a' }]);
+  await expect.poll(() => [numbers(one), numbers(other)], POLL).toEqual([[0, 0], [0]]);
+  expect(one.gateway.broker.queues?.find('mqtt:up')?.totals.offered).toBe(1);
 });
 
 test('timestamps are also on messages that do not wait in the queue', async () => {

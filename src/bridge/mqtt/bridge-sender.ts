@@ -1,0 +1,172 @@
+// What a bridge asks of its sender, and what its two senders share. sender.ts publishes each message on its own, and
+// batch-sender.ts many as one. A sender only sends and reports: the dispatcher decides what is sent again, and when.
+import type { Clock } from '../../base/clock.ts';
+import type { Turn } from '../../base/turn.ts';
+import * as codes from '../../mqtt/reason.ts';
+import type { Delivery, DeliveryFailure, DispatchTarget } from '../../queue/delivery.ts';
+import { Dispatcher } from '../../queue/dispatcher.ts';
+import type { Entry, Queue } from '../../queue/queue.ts';
+import type { DropReason } from '../counters.ts';
+import type { ConnectionEnd, RemoteConnection, RemoteMessage } from './connection.ts';
+import type { MqttBridgeOptions } from './options.ts';
+import type { Requests } from './requests.ts';
+import type { RetainedOrder } from './retained-order.ts';
+import { SendWindow } from './window.ts';
+
+/** What the reason code of an acknowledgement or a DISCONNECT says of a message, where it says anything. */
+export const FAILURES: ReadonlyMap<number, DeliveryFailure> = new Map([
+  [codes.NOT_AUTHORIZED, 'rejected'],
+  [codes.TOPIC_NAME_INVALID, 'rejected'],
+  [codes.PACKET_TOO_LARGE, 'rejected'],
+  [codes.PAYLOAD_FORMAT_INVALID, 'rejected'],
+  [codes.RETAIN_NOT_SUPPORTED, 'rejected'],
+  [codes.QOS_NOT_SUPPORTED, 'rejected'],
+  [codes.QUOTA_EXCEEDED, 'busy'],
+]);
+
+/** Why a message is not sent; `text` is set if it should become a dead letter. */
+export interface Obstacle {
+  readonly reason: DropReason;
+  readonly text: string | null;
+}
+
+export interface SenderEvents {
+  /** Fills `out` with the entry as the current rules and options send it. */
+  shape(entry: Entry, out: RemoteMessage): Obstacle | null;
+  /** Called for every PUBLISH. */
+  sent(message: RemoteMessage): void;
+  forwarded(entry: Entry, payloadBytes: number): void;
+  /** `reported`: the queue reports the drop, as it does for a dead letter. */
+  dropped(entry: Entry, reason: DropReason, reported: boolean): void;
+  deferred(topic: string, reason: string): void;
+}
+
+export const TOO_LARGE: Obstacle = {
+  reason: 'too-large',
+  text: 'larger than the remote broker or max_packet_size allows',
+};
+
+export interface BridgeSenderParts {
+  readonly queue: Queue;
+  readonly clock: Clock;
+  readonly turn: Turn;
+  readonly requests: Pick<Requests, 'isolating' | 'publishing'>;
+  readonly retained: RetainedOrder;
+  readonly events: SenderEvents;
+}
+
+export abstract class BridgeSender implements DispatchTarget {
+  /** Messages that the remote has acknowledged. */
+  acknowledgedCount = 0;
+  readonly dispatcher: Dispatcher;
+  protected readonly queue: Queue;
+  protected readonly clock: Clock;
+  protected readonly requests: BridgeSenderParts['requests'];
+  protected readonly retained: RetainedOrder;
+  protected readonly events: SenderEvents;
+  protected readonly window: SendWindow;
+  protected options: MqttBridgeOptions;
+  protected connection: RemoteConnection | null = null;
+  private readonly turn: Turn;
+
+  constructor(options: MqttBridgeOptions, { queue, clock, turn, requests, retained, events }: BridgeSenderParts) {
+    this.options = options;
+    this.queue = queue;
+    this.clock = clock;
+    this.turn = turn;
+    this.requests = requests;
+    this.retained = retained;
+    this.events = events;
+    this.dispatcher = new Dispatcher(queue, this, clock);
+    this.window = new SendWindow(clock, queue.durable);
+    this.window.configure(options);
+  }
+
+  // ---- for the bridge
+
+  /** Unacknowledged messages on the current connection. */
+  abstract readonly inflight: number;
+
+  /** Messages that the remote has not acknowledged, waiting or in flight. */
+  get length(): number {
+    return this.queue.depth;
+  }
+
+  get bytes(): number {
+    return this.queue.depthBytes;
+  }
+
+  /** Applies new options and rules. They may have removed the cause of a failure. */
+  configure(options: MqttBridgeOptions): void {
+    this.options = options;
+    this.window.configure(options);
+    this.dispatcher.retryNow(true);
+  }
+
+  /**
+   * @param resumed the remote still has the session, so messages are resent with their packet ids [MQTT-4.4.0-1]
+   * @param discards as for SendWindow.open()
+   */
+  abstract attach(connection: RemoteConnection, resumed: boolean, discards: boolean): void;
+
+  /**
+   * Called when an open connection has ended. Returns whether a message has failed with it.
+   * @param blameless something other than a message may have ended it
+   */
+  abstract detach(end: ConnectionEnd, blameless: boolean): boolean;
+
+  /** Sends as much as possible. Called when there are new messages, or the window or the connection has room. */
+  abstract pump(): void;
+
+  /** Handles PUBACK, PUBREC or PUBCOMP. */
+  abstract acknowledged(type: number, packetId: number, reasonCode: number): void;
+
+  /** Called periodically while connected. May abandon the connection. Returns which answer is overdue, if any. */
+  abstract tick(nowMs: number): string | null;
+
+  /** Stops sending on this connection; messages in flight can still be acknowledged. */
+  abstract hold(): void;
+
+  /** Called during a stop, which has this much time left. */
+  abstract hurry(leftMs: number): void;
+
+  /** Returns what is not acknowledged to the queue. */
+  abstract close(): void;
+
+  // ---- for the dispatcher
+
+  abstract accepts(entry: Entry, together: number): boolean;
+  abstract send(delivery: Delivery, together: number): boolean;
+  abstract cancel(): void;
+
+  givenUp({ entry }: Delivery): void {
+    this.events.dropped(entry, 'refused-by-remote', true);
+  }
+
+  deferred({ entry, history }: Delivery): void {
+    this.events.deferred(entry.message.topic, history.reason);
+  }
+
+  // ---- for both senders
+
+  /** Removes a taken entry that cannot be sent. */
+  protected drop(entry: Entry, { reason, text }: Obstacle): void {
+    const dead = text !== null && entry.qos > 0;
+    this.events.dropped(entry, reason, dead);
+    if (dead) this.queue.deadLetter(entry, text);
+    else this.queue.discard(entry);
+  }
+
+  /** Pumps from a timer or a promise, after `first`. */
+  protected resume(first?: () => void): void {
+    this.turn.enter();
+    first?.();
+    this.pump();
+    this.turn.leave();
+  }
+
+  /** For the reason of a message on which the remote closes the connection. It may only be busy for that topic. */
+  protected get versionAdvice(): string {
+    return this.options.protoVer === 5 ? '' : '; with proto_ver = 5 it could say why';
+  }
+}
