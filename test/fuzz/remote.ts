@@ -2,7 +2,8 @@
 // wrong packet or for ids it never got, refuses, closes at any point, and comes back with other limits or a session
 // that it does not have. Invariants: the limits of each CONNACK are kept; once the remote behaves, every message has
 // been acknowledged by it or is counted as dropped, and the spool is empty. The only exceptions are messages
-// that were written at QoS 0 to a connection that then closed.
+// that were written at QoS 0 to a connection that then closed. A message is dropped only if it is too large, was
+// refused, or has ended as many connections on its own as docs/concepts/queues.md allows for a dead letter.
 import assert from 'node:assert/strict';
 import { parser } from 'mqtt-packet';
 import type { AckPacket } from '../../src/mqtt/packet.ts';
@@ -18,6 +19,7 @@ import { ACKS, publish, someOf } from './mqtt.ts';
 
 const MOST_STEPS = 50;
 const TOO_LARGE = 200;
+const ATTEMPTS = { closed: 3, silent: 2 } as const;
 const LIMITS: Properties = { receiveMaximum: 2, maximumPacketSize: 150, retainAvailable: false };
 
 /** The remote's records across all its connections. */
@@ -25,12 +27,18 @@ interface Memory {
   readonly payloadsById: Map<number, string>;
   /** Payloads that it has acknowledged, or that were written to it at QoS 0. */
   readonly taken: Set<string>;
-  readonly refused: Set<string>;
+  /** Payloads that it has refused, or that have used up their attempts. */
+  readonly blamed: Set<string>;
+  readonly proven: Set<'qos 2' | 'retain'>;
+  /** By payload: the attempts that have ended with the connection, while no other message was unanswered. */
+  readonly attempts: Map<string, number>;
 }
 
 /** The remote's side of one connection. */
 class Liar {
   readonly call: RemoteCall;
+  /** Its last step was to let time pass, so an end of the connection is a timeout. */
+  silent = false;
   /** Unanswered messages and PUBREL ids. */
   private open: Received[] = [];
   private readonly released: number[] = [];
@@ -71,10 +79,26 @@ class Liar {
   ack(type: AckPacket['type'], packetId: number, reasonCode = 0): void {
     const payload = this.memory.payloadsById.get(packetId);
     if (payload !== undefined && (type === PUBACK || type === PUBREC)) {
+      const message = reasonCode < 0x80 ? this.open.find((one) => one.packetId === packetId) : undefined;
+      if (message?.qos === 2) this.memory.proven.add('qos 2');
+      if (message?.retain) this.memory.proven.add('retain');
       this.open = this.open.filter((message) => message.packetId !== packetId);
-      this.memory[reasonCode < 0x80 ? 'taken' : 'refused'].add(payload);
+      this.memory[reasonCode < 0x80 ? 'taken' : 'blamed'].add(payload);
     }
     this.call.ack(type, packetId, reasonCode);
+  }
+
+  /** Call once, when the connection has ended. */
+  ended(): void {
+    const { open, memory } = this;
+    if (open.length !== 1) return;
+    const [{ payload, qos, retain }] = open;
+    // One attempt is enough for a feature that the remote has not accepted yet.
+    const isUnproven = (qos === 2 && !memory.proven.has('qos 2')) || (retain && !memory.proven.has('retain'));
+    const attempts = (memory.attempts.get(payload) ?? 0) + 1;
+    memory.attempts.set(payload, attempts);
+    if (this.silent ? attempts >= ATTEMPTS.silent : isUnproven || attempts >= ATTEMPTS.closed)
+      memory.blamed.add(payload);
   }
 
   behave(): void {
@@ -123,9 +147,16 @@ export const target: FuzzTarget = {
       true,
     );
     const taken = new Set<string>();
-    const memory = { taken, refused: new Set<string>(), payloadsById: new Map<number, string>() };
+    const memory: Memory = {
+      taken,
+      blamed: new Set(),
+      proven: new Set(),
+      attempts: new Map(),
+      payloadsById: new Map(),
+    };
     bench.onDial = (connection) => noteQos0(connection, protoVer, taken);
-    const answer = async (honest: boolean): Promise<Liar> => {
+    const answer = async (honest: boolean, before?: Liar): Promise<Liar> => {
+      before?.ended();
       await bench.clock.advanceAsync(1000);
       const limits = honest ? null : someOf(protoVer, random, { ...LIMITS, maximumQos: random.below(2) });
       const liar = new Liar(await bench.call(), limits, memory);
@@ -138,7 +169,7 @@ export const target: FuzzTarget = {
     let liar = await answer(false);
     const sent: string[] = [];
     for (let step = 0, kind = 1; kind !== 0 && step < MOST_STEPS; step++, kind = random.below(40)) {
-      if (liar.call.closed) liar = await answer(false);
+      if (liar.call.closed) liar = await answer(false, liar);
       else if (kind < 16) {
         const payload = `${sent.length}`.padEnd(random.pick([1, 1, TOO_LARGE]));
         sent.push(payload);
@@ -146,10 +177,11 @@ export const target: FuzzTarget = {
       } else if (kind < 32) liar.lie(random);
       else if (kind < 37) liar.behave();
       else await bench.clock.advanceAsync(random.pick([1100, 6000]));
+      liar.silent = kind >= 37;
       await liar.listen();
     }
     for (let turn = 0; turn < 4 * MOST_STEPS && bench.spool.entries.length > 0; turn++) {
-      if (liar.call.closed) liar = await answer(true);
+      if (liar.call.closed) liar = await answer(true, liar);
       liar.behave();
       await bench.clock.advanceAsync(500);
       await liar.listen();
@@ -158,8 +190,8 @@ export const target: FuzzTarget = {
     const dropped = bench.dropped('refused-by-remote') + bench.dropped('too-large');
     const missing = sent.filter((payload) => !taken.has(payload));
     assert(missing.length <= dropped, `${missing.length} are missing, ${dropped} counted as dropped`);
-    const lost = missing.filter((payload) => !memory.refused.has(payload) && payload.length < TOO_LARGE);
-    assert.deepEqual(lost, [], 'dropped, though neither refused nor too large');
+    const lost = missing.filter((payload) => !memory.blamed.has(payload) && payload.length < TOO_LARGE);
+    assert.deepEqual(lost, [], 'dropped, though neither refused, nor closed on, nor too large');
     await Promise.all([bench.bridge.stop(0, false), bench.clock.advanceAsync(10)]);
   },
 };
