@@ -85,6 +85,8 @@ export class Disk {
   readonly db = spare.pop() ?? newDatabase();
   state: DiskState = 'ok';
   roomBytes = 2 ** 40;
+  /** Whether `full` means the disk, and not persistence.max_size. */
+  fillsDisk = false;
   private writer: Writer | null = null;
 
   close(): void {
@@ -103,6 +105,8 @@ export class Disk {
       writtenBytes: 0,
       checkpoints: 0,
       full: this.state === 'full',
+      diskFull: this.state === 'full' && this.fillsDisk,
+      diskLimits: this.state === 'full' && this.fillsDisk,
     };
   }
 

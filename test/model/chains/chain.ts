@@ -1,9 +1,11 @@
-// A chain of features that a message passes, drawn from a seed, and the configuration that builds it. The source
-// publishes on `0/<name>`. Each work bridge and each rule passes the message on to the next number.
+// A chain of features that a message passes, drawn from a seed, and the configurations that build it. The source
+// publishes on `0/<name>`. Each link but a delay passes the message on to the next number. A `bridge` or `batch` link
+// leads to the next gateway.
 import type { Random } from '../../harness/random.ts';
 
-export type ChainLink = 'work' | 'rule' | 'delay';
-export type ChainEnd = 'session' | 'shared' | 'retained' | 'uplink' | 'webhook';
+export type ChainLink = 'work' | 'rule' | 'delay' | 'bridge' | 'batch';
+/** live: a subscriber without a stored session. */
+export type ChainEnd = 'session' | 'shared' | 'live' | 'retained' | 'uplink' | 'webhook' | 'spool';
 
 export interface CrashChain {
   /** downlink: a remote broker, through the subscription of an MQTT bridge. */
@@ -11,23 +13,62 @@ export interface CrashChain {
   readonly links: readonly ChainLink[];
   readonly ends: readonly ChainEnd[];
   readonly qos: 1 | 2;
+  /** Of the bridges between gateways; 5 if absent. */
+  readonly version?: 4 | 5;
+  /** The gateway whose store is PostgreSQL. */
+  readonly postgres?: number;
+  /** The queue of the one batching bridge is so short that an outage makes it drop messages. */
+  readonly overflow?: 'drop_oldest' | 'drop_newest';
 }
 
-const LINKS: readonly ChainLink[] = ['work', 'work', 'rule', 'rule', 'delay'];
-const ENDS: readonly ChainEnd[] = ['session', 'shared', 'retained', 'uplink', 'webhook'];
+/** Where the gateways of a chain find their files and peers. */
+export interface ChainPlaces {
+  readonly folder: string;
+  readonly up: number;
+  readonly down: number;
+  /** The port of each gateway. */
+  readonly gateways: readonly number[];
+}
+
+/** The client `intruder` may publish batches, and nothing on `secret/#`. */
+export const ACL =
+  'topic read #\ntopic write batches/#\nuser trusted\ntopic #\nuser mqtt_bridge\ntopic #\nuser nngproxy_bridge\ntopic #\n';
+
+const LINKS: readonly ChainLink[] = ['work', 'work', 'rule', 'rule', 'delay', 'bridge', 'batch', 'batch'];
+const ENDS: readonly ChainEnd[] = ['session', 'shared', 'live', 'retained', 'uplink', 'webhook', 'spool'];
+const SHORT_QUEUE = 8;
 
 export function drawChain(random: Random): CrashChain {
+  const rest = {
+    version: random.pick([4, 5] as const),
+    postgres: random.below(10) === 0 ? random.below(2) : undefined,
+  };
+  const source = random.pick(['client', 'client', 'downlink'] as const);
+  if (random.below(10) === 0) {
+    const overflow = random.pick(['drop_oldest', 'drop_newest'] as const);
+    return { source, links: ['batch'], ends: ['session'], qos: 2, overflow, ...rest };
+  }
   const links = Array.from({ length: random.below(4) }, () => random.pick(LINKS));
   return {
-    source: random.pick(['client', 'client', 'downlink']),
+    source,
     // A topic can ask for only one delay.
     links: links.filter((link, i) => link !== 'delay' || links[i - 1] !== 'delay'),
-    ends: [...new Set(Array.from({ length: 1 + random.below(2) }, () => random.pick(ENDS)))],
-    qos: random.pick([1, 1, 2]),
+    ends: [...new Set(Array.from({ length: 1 + random.below(3) }, () => random.pick(ENDS)))],
+    qos: random.pick([1, 2]),
+    ...rest,
   };
 }
 
-/** The first topic level of the messages that have passed `count` links. */
+export function isHop(link: ChainLink): boolean {
+  return link === 'bridge' || link === 'batch';
+}
+
+/** The number of the gateway that has the messages which have passed `count` links. */
+export function gatewayAfter({ links }: CrashChain, count = links.length): number {
+  return links.slice(0, count).filter(isHop).length;
+}
+
+/** The first topic level of those messages. */
 export function levelAfter({ links }: CrashChain, count = links.length): number {
   return links.slice(0, count).filter((link) => link !== 'delay').length;
 }
@@ -37,34 +78,57 @@ export function prefixAfter(chain: CrashChain, count: number): string {
   return `${chain.links[count] === 'delay' ? '$delayed/1/' : ''}${levelAfter(chain, count)}`;
 }
 
-export function configurationOf(chain: CrashChain, folder: string, ports: { up: number; down: number }): string {
-  const { source, links, ends, qos } = chain;
-  const retain = ends.includes('retained');
+function bridgeTo(port: number, version = 5): object {
+  const session = { clientid: 'b', username: 'trusted', clean_start: false, keepalive: 3600 };
+  const kept = version === 5 ? { conn_properties: { session_expiry_interval: 86_400 } } : {};
+  return { server: `mqtt-tcp://127.0.0.1:${port}`, proto_ver: version, backoff_max: '1s', ...session, ...kept };
+}
+
+export function configurationOf(chain: CrashChain, gateway: number, places: ChainPlaces): string {
+  const { source, links, qos, overflow } = chain;
+  const ends = gateway === gatewayAfter(chain) ? chain.ends : [];
+  const retain = chain.ends.includes('retained');
   const last = `${levelAfter(chain)}/#`;
+  // Otherwise a result that is refused for a while can replace a newer one.
+  const order = retain ? { order: 'topic' } : {};
   const rules: Record<string, object> = {};
   const req: Record<string, object> = {};
-  for (const [i, link] of links.entries()) {
-    const from = `${levelAfter(chain, i)}/#`;
-    const to = `${prefixAfter(chain, i + 1)}/{1}`;
-    const work = [{ local_topic: from, result_topic: to, result_qos: qos, result_retain: retain }];
-    if (link === 'rule') rules[`r${i}`] = { from, to, retain };
-    if (link === 'work') req[`w${i}`] = { enable: true, req_url: `inproc://w${i}`, mode: 'listen', work };
-  }
-  const bridge = (port: number): object => {
-    return { server: `mqtt-tcp://127.0.0.1:${port}`, proto_ver: 5, clientid: 'b', clean_start: false, keepalive: 3600 };
-  };
   const mqtt: Record<string, object> = {};
+  for (const [i, link] of links.entries()) {
+    if (gatewayAfter(chain, i) !== gateway) continue;
+    const from = `${levelAfter(chain, i)}/#`;
+    const to = prefixAfter(chain, i + 1);
+    const work = [{ local_topic: from, result_topic: `${to}/{1}`, result_qos: qos, result_retain: retain }];
+    if (link === 'rule') rules[`r${i}`] = { from, to: `${to}/{1}`, retain };
+    if (link === 'work') req[`w${i}`] = { enable: true, req_url: `inproc://w${i}`, mode: 'listen', work, ...order };
+    if (!isHop(link)) continue;
+    mqtt.next = {
+      ...bridgeTo(places.gateways[gateway + 1], chain.version),
+      forwards: [
+        { local_topic: from, remote_topic: `${to}/#` },
+        { local_topic: 'batches/#' },
+        { local_topic: 'secret/#' },
+      ],
+      batch: link === 'batch' ? { topic: `batches/${gateway}`, max_delay: '50ms' } : undefined,
+      queue: overflow && { max_count: SHORT_QUEUE, overflow },
+    };
+  }
   const subscription = [{ remote_topic: 'far/#', local_topic: `${prefixAfter(chain, 0)}/#`, qos, retain }];
-  if (source === 'downlink') mqtt.down = { ...bridge(ports.down), subscription };
-  if (ends.includes('uplink')) mqtt.up = { ...bridge(ports.up), forwards: [{ local_topic: last, qos }] };
+  if (source === 'downlink' && gateway === 0) mqtt.down = { ...bridgeTo(places.down), subscription };
+  if (ends.includes('uplink')) mqtt.up = { ...bridgeTo(places.up), forwards: [{ local_topic: last, qos }] };
   const webhook = { url: 'http://127.0.0.1:1/', events: [{ event: 'on_message_publish', topic: last }] };
+  const spool = { enable: true, push_url: 'inproc://spool', mode: 'listen', spool: '1MB' };
   return JSON.stringify({
     listeners: { tcp: { bind: '127.0.0.1:0' } },
+    auth: { acl_file: `${places.folder}/acl` },
     mqtt: { sys_interval: 0 },
-    persistence: { path: `${folder}/store.db` },
-    topics: { delayed: { enable: true } },
+    persistence: { path: `${places.folder}/${gateway}.db` },
+    topics: { delayed: { enable: true }, unpack: ['batches/+'] },
     rules,
-    bridges: { nng: { req }, mqtt },
+    bridges: {
+      nng: { req, push: ends.includes('spool') ? { s: { ...spool, forwards: [{ local_topic: last, qos }] } } : {} },
+      mqtt,
+    },
     webhook: ends.includes('webhook') ? webhook : undefined,
   });
 }

@@ -1,6 +1,7 @@
 // Kills along chains of features. `make chaos-chains` plays more seeds.
 import { expect, test } from 'vitest';
 import type { CrashChain } from './chain.ts';
+import { ChainJudge } from './judge.ts';
 import { playChain } from './play.ts';
 import { ChainSite } from './site.ts';
 
@@ -11,7 +12,7 @@ async function killAtEveryStep(chain: CrashChain, traffic: (site: ChainSite) => 
       await traffic(site);
       taken = await site.run(600, steps);
       await site.crash();
-      expect(await site.breaches(), `killed after ${steps} steps`).toEqual([]);
+      expect(await new ChainJudge(site).breaches(), `killed after ${steps} steps`).toEqual([]);
     }
   });
 }
@@ -39,7 +40,7 @@ test.each(['session', 'uplink', 'webhook'] as const)('repeats to the %s never en
   });
 });
 
-test('drawn chains lose nothing, repeat no message of QoS 2, and end on the newest message', async () => {
+test('drawn chains keep the invariants of judge.ts', async () => {
   const first = Number(process.env.SEED ?? 1);
   for (let seed = first; seed < first + 100; seed++) expect(await playChain(seed)).toBeNull();
 }, 300_000);

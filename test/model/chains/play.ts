@@ -1,43 +1,169 @@
-// One seeded run of the crash tests: a chain, traffic whose acknowledgements wait, and kills at drawn steps. After each
-// kill, nothing may be lost, QoS 2 must have arrived once, and each receiver's last message on a topic is its newest.
+// One seeded run of the crash tests: a chain, traffic whose acknowledgements wait, disks that fail or are full,
+// outages, and kills at drawn steps. judge.ts has the invariants, which must hold after each round.
+import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
+import { batched, batchOf } from '../../harness/batches.ts';
 import { Random } from '../../harness/random.ts';
-import { drawChain } from './chain.ts';
-import { ChainSite } from './site.ts';
+import { drawChain, isHop } from './chain.ts';
+import { ChainJudge } from './judge.ts';
+import type { ChainNode } from './node.ts';
+import { ChainSite, type ChainWorld } from './site.ts';
 
-const KILLS = 3;
+const ROUNDS = 3;
 /** Faster than a commit, within ack_delay, and too late for it. */
 const ANSWER_MS = [1, 20, 60, 60, 200, 400];
+/** A message that arrived this long ago is stored, if the disk works. */
+const COMMIT_MS = 600;
 
-/** Returns the first breach, or null. */
-export function playChain(seed: number): Promise<string | null> {
+/** Returns the breaches of the first round that has any, one of each kind, or null. */
+export function playChain(seed: number, world?: ChainWorld): Promise<string | null> {
   const random = new Random(seed);
   const chain = drawChain(random);
-  return ChainSite.with(chain, async (site) => {
-    const publish = (answerMs = random.pick(ANSWER_MS)): void => {
-      site.answerMs = answerMs;
-      site.workMs = random.pick([1, 1, ...ANSWER_MS]);
-      for (let count = random.pick([1, 1, 1, 3]); count > 0; count--) site.publish(random.pick(['a', 'a', 'b']));
-    };
-    for (let kills = 0; kills < KILLS; kills++) {
-      // A quiet store commits everything at once, so some runs keep it busy first.
-      for (let count = random.pick([2, 4, 25]); count > 0; count--) {
-        const gapMs = random.pick(count > 4 ? [10, 30] : [30, 100, 450, 900, 900]);
-        // A line that stalls holds an answer back until after the next message, and then delivers both together.
-        publish(random.below(2) === 0 ? gapMs + 100 : undefined);
-        await site.run(gapMs);
-      }
-      publish();
-      // The moment after an acknowledgement is the most dangerous, since the publisher will not repeat the message.
-      if (random.below(2) === 0) await site.run(2500, random.below(80));
-      else for (let steps = 0; steps < 500 && site.sent.at(-1)?.answer === undefined; steps++) await site.run(50, 1);
-      await site.crash();
-      if (random.below(5) === 0) {
-        await site.run(2500, random.below(60));
-        await site.crash();
-      }
-      const [breach] = await site.breaches();
-      if (breach !== undefined) return `${breach} (seed ${seed}, ${JSON.stringify(chain)})`;
+  const play = async (site: ChainSite): Promise<string | null> => {
+    const player = new Player(site, random);
+    for (let round = 0; round < ROUNDS; round++) {
+      const story = await player.round();
+      const kinds = new Map((await player.judge.breaches()).map((breach) => [breach.replace(/\d+/g, ''), breach]));
+      if (kinds.size > 0) return `${[...kinds.values()].join('; ')} (seed ${seed}, ${story}, ${JSON.stringify(chain)})`;
     }
     return null;
-  });
+  };
+  return ChainSite.with(chain, play, world);
+}
+
+class Player {
+  readonly judge: ChainJudge;
+  private readonly site: ChainSite;
+  private readonly random: Random;
+  /** How many copies `live` had at certain times. */
+  private readonly marks: { readonly atMs: number; readonly count: number }[] = [];
+  /** The first message of this round. */
+  private first = 0;
+
+  constructor(site: ChainSite, random: Random) {
+    this.site = site;
+    this.random = random;
+    this.judge = new ChainJudge(site);
+  }
+
+  /** Returns what has happened. */
+  async round(): Promise<string> {
+    const { site, random } = this;
+    const node = random.pick(site.nodes);
+    const fault = site.chain.overflow ? 'outage' : random.pick(['none', 'none', 'failing', 'failing', 'full'] as const);
+    this.first = site.sent.length;
+    if (random.below(8) === 0) await intrude(site, Buffer.from(random.bytes(8)).toString('hex'));
+    // A quiet store commits everything at once, so some runs keep it busy first.
+    await this.traffic(random.pick([2, 4, 25]));
+    if (fault === 'outage') await this.outage();
+    const healed = fault === 'failing' || fault === 'full' ? await this.diskFault(node, fault) : false;
+    const victim = random.below(4) === 0 ? random.pick(site.nodes) : node;
+    await this.kill(victim);
+    if (random.below(5) === 0) {
+      await site.run(2500, random.below(60));
+      await this.crash(victim);
+    }
+    if (node.disk.state !== 'ok') await this.traffic(random.below(4));
+    node.disk.set('ok');
+    site.comeBack();
+    const [at, killed] = [node, victim].map((one) => site.nodes.indexOf(one));
+    return `${fault} at ${at}${healed ? ' and healed' : ''}, kill of ${killed}`;
+  }
+
+  private publish(answerMs = this.random.pick(ANSWER_MS)): void {
+    const { site, random } = this;
+    site.answerMs = answerMs;
+    site.workMs = random.pick([1, 1, ...ANSWER_MS]);
+    this.marks.push({ atMs: site.clock.mono(), count: site.copiesAt('live').length });
+    for (let count = random.pick([1, 1, 1, 3]); count > 0; count--) site.publish(random.pick(['a', 'a', 'b']));
+  }
+
+  private async traffic(messages: number): Promise<void> {
+    const { site, random } = this;
+    for (let count = messages; count > 0; count--) {
+      const gapMs = random.pick(count > 4 ? [10, 30] : [30, 100, 450, 900, 900]);
+      // A line that stalls holds an answer back until after the next message, and then delivers both together.
+      this.publish(random.below(2) === 0 ? gapMs + 100 : undefined);
+      await site.run(gapMs);
+    }
+  }
+
+  /** The queue of the box overflows, also across a restart. */
+  private async outage(): Promise<void> {
+    const { site, random } = this;
+    site.leave('line');
+    await this.traffic(random.pick([4, 12]));
+    await this.crash(site.nodes[0]);
+    await this.traffic(random.pick([0, 4, 12]));
+  }
+
+  /** Returns whether the disk has recovered before the kill. */
+  private async diskFault(node: ChainNode, state: 'failing' | 'full'): Promise<boolean> {
+    const { site, random, judge } = this;
+    const entrance = site.chain.links.filter(isHop)[site.nodes.indexOf(node) - 1];
+    const heals = random.below(2) === 0;
+    if (random.below(2) === 0) await site.settle();
+    if (random.below(4) === 0) site.leave('session');
+    node.disk.set(state);
+    // Only a hub makes sure of its disk before it delivers. Other messages are how a gateway learns of the fault.
+    while (entrance !== 'batch' && !node.degraded && site.sent.length < this.first + 60) await this.traffic(1);
+    if (node === site.last) this.excuseLatest();
+    for (let seconds = random.pick([0, 3, 15]); seconds > 0; seconds -= 3) await this.traffic(4);
+    await this.traffic(random.pick([1, 5, 20]));
+    judge.ordered &&= !site.chain.links.includes('work');
+    judge.ordered &&= heals && entrance === 'batch' && (state === 'failing' || node.postgres !== null);
+    if (!heals) return false;
+    node.disk.set('ok');
+    site.comeBack();
+    await site.settle();
+    return true;
+  }
+
+  private async kill(node: ChainNode): Promise<void> {
+    const { site, random } = this;
+    this.publish();
+    // The moment after an acknowledgement is the most dangerous, since the publisher will not repeat the message.
+    if (random.below(2) === 0) await site.run(2500, random.below(80));
+    else for (let steps = 0; steps < 500 && site.sent.at(-1)?.answer === undefined; steps++) await site.run(50, 1);
+    await this.crash(node);
+  }
+
+  private async crash(node: ChainNode): Promise<void> {
+    const { site, judge } = this;
+    const unsettled = site.sent.slice(this.first).map(({ payload }) => payload);
+    for (const { payload, answer } of site.sent) if (answer === undefined) judge.interrupted.add(payload);
+    // The source repeats QoS 1 as a new message.
+    if (node !== site.last && site.chain.qos === 1) for (const payload of unsettled) judge.liveMayRepeat.add(payload);
+    if (node === site.last) for (const payload of unsettled) judge.liveMayMiss.add(payload);
+    if (node === site.last && (node.disk.state !== 'failing' || !node.degraded)) this.excuseLatest();
+    await site.crash(node);
+    // After a start, the gateway has to learn of the fault again.
+    if (node === site.last && node.disk.state !== 'ok' && site.chain.links.filter(isHop).at(-1) !== 'batch')
+      for (let n = this.first; n < site.sent.length + 12; n++) judge.liveMayRepeat.add(String(n));
+  }
+
+  /** The latest deliveries may not have been recorded. */
+  private excuseLatest(): void {
+    const { site, marks } = this;
+    const from = marks.findLast(({ atMs }) => atMs <= site.clock.mono() - COMMIT_MS)?.count ?? 0;
+    for (const { payload } of site.copiesAt('live').slice(from)) this.judge.liveMayRepeat.add(payload);
+  }
+}
+
+/** Tries to get a batch past the first gateway still packed, so that the next unpacks it with a bridge's rights. */
+export async function intrude(site: ChainSite, stream: string): Promise<void> {
+  const hiding = (name: string, serial: number): Buffer =>
+    batchOf([batched(serial, { stream, topic: `secret/${name}` })]) as Buffer;
+  const nested = await batchOf([batched(1, { stream, topic: 'batches/inner', payload: hiding('nested', 2) })]);
+  const content = { qos: 1, retain: false, properties: null } as const;
+  const packets = [
+    encodePublish(5, { ...content, topic: 'batches/outer', payload: nested, dup: false, packetId: 1 }),
+    encodePublish(5, {
+      ...content,
+      topic: '$delayed/1/batches/late',
+      payload: hiding('delayed', 3),
+      dup: false,
+      packetId: 2,
+    }),
+  ];
+  await site.intrude(packets, { ...content, topicName: 'batches/will', payload: hiding('will', 4), delayInterval: 0 });
 }
