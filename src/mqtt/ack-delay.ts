@@ -64,30 +64,15 @@ export class AckDelay {
   private readonly shared: SharedAckDelay | null;
   private count = 0;
   private chargedMs = 0;
-  /** The number in flight in the charged silences: the latest, the most, and its changes less its repeats. */
-  private readonly stops = { inFlight: 0, most: 0, changes: 0 };
-  /** A silence with this many in flight suggests a full window. The messages that refill it restore nothing. */
-  private mostInFlight = 1;
-  private refill = 0;
-  /** The most in flight, lowered whenever the allowance is used up. */
-  private latelyInFlight = 0;
   /** When the latest message arrived, how many were unacknowledged with it, and whether `shared` chose its delay. */
   private heardMs = 0;
   private inFlight = 0;
   private isShared = false;
   /** When the last acknowledgement since that message was sent; -1 = none was. */
   private answeredMs = -1;
-  /** The time from one message to the next when the first was acknowledged without a delay. */
-  private periodMs = Number.POSITIVE_INFINITY;
-  /**
-   * What the publisher sent from a moment with nothing delayed until the first of that was acknowledged, which no delay
-   * can have influenced: how many messages, and the longest time between two of them.
-   */
-  private readonly lead = { answersLeft: 1, count: 0, intervalMs: 0 };
-  /** The longest silence that was charged, which shows best whether the publisher is faster without delays. */
-  private readonly longest = { silentMs: 0, noFasterMs: 0 };
-  private readonly period = new ReportPeriod();
-  private doubtedMs = Number.NEGATIVE_INFINITY;
+  private readonly period = new PeriodEvidence();
+  private readonly stream = new StreamEvidence();
+  private readonly stops = new WindowEvidence();
   /** null while there is allowance left. */
   private window: PublisherWindow | null = newWindow(1, PAUSE_MS);
   private firstWindowLeftMs = FIRST_WINDOW_LASTS_MS;
@@ -98,7 +83,7 @@ export class AckDelay {
     this.roundTripMs = roundTripMs <= LONGEST_ROUND_TRIP_MS ? roundTripMs : 0;
     this.shared = shared;
     // A device that sets a timer at CONNACK shows its period with its first message.
-    if (this.roundTripMs > JITTER_MS) this.period.add(this.roundTripMs, false);
+    if (this.roundTripMs > JITTER_MS) this.period.reports.add(this.roundTripMs, false);
   }
 
   /** A message has arrived while `unanswered` earlier ones are unacknowledged. Returns its Hold.delayMs. */
@@ -110,8 +95,8 @@ export class AckDelay {
     this.heardMs = nowMs;
     this.answeredMs = -1;
     this.inFlight = unanswered + 1;
-    this.mostInFlight = Math.max(this.mostInFlight, this.inFlight);
-    this.latelyInFlight = Math.max(this.latelyInFlight, this.inFlight);
+    this.stream.sent(this.inFlight);
+    this.stops.sent(this.inFlight);
     const { window, shared } = this;
     const isNew = this.count <= FIRST_MESSAGES && Number.isFinite(this.firstWindowLeftMs);
     // Even with a long ack_delay, a device that reports now and then has its answer well before its next report.
@@ -138,7 +123,7 @@ export class AckDelay {
   /** An acknowledgement that had to wait has been sent. */
   answered(): void {
     this.answeredMs = this.parts.clock.mono();
-    if (this.lead.answersLeft > 0) this.lead.answersLeft--;
+    this.stream.answered();
   }
 
   /**
@@ -146,7 +131,7 @@ export class AckDelay {
    * @param gapMs the part of it after the last acknowledgement
    */
   private account(intervalMs: number, gapMs: number, unanswered: number): void {
-    const { lead, window, roundTripMs } = this;
+    const { period, window, roundTripMs, inFlight } = this;
     const silentMs = this.delayMs > 0 ? intervalMs - gapMs : 0;
     // A message that comes sooner than a round trip after an acknowledgement is no reaction to it.
     const idleMs = gapMs < 0.8 * roundTripMs ? gapMs : Math.max(0, gapMs - 1.2 * roundTripMs);
@@ -155,27 +140,119 @@ export class AckDelay {
       // More in flight proves that the last silence did not show the window.
       if (unanswered >= window.size) window.size = window.fallbackSize;
       // A timer whose period is close to the round trip must not keep a window for good.
-      if (idleMs === 0 && unanswered === 0 && this.inFlight === 1) window.idleMs += Math.abs(gapMs - roundTripMs);
+      if (idleMs === 0 && unanswered === 0 && inFlight === 1) window.idleMs += Math.abs(gapMs - roundTripMs);
       // With room in its window it was not waiting, although Nagle's algorithm makes its messages follow our answers.
-      const hadRoom = this.inFlight < commitAt(window);
+      const hadRoom = inFlight < commitAt(window);
       window.idleMs += hadRoom ? intervalMs - Math.min(gapMs - idleMs, 1.2 * window.roundTripMs) : idleMs;
     }
-    this.period.add(intervalMs, this.delayMs > 0);
+    period.reports.add(intervalMs, this.delayMs > 0);
     const cutShort = window === null ? this.chargedMs > 0 : idleMs > 0 && !Number.isFinite(this.firstWindowLeftMs);
-    if (cutShort && this.period.kept && this.heardMs >= this.doubtedMs + DOUBTS.apartMs) {
-      this.doubtedMs = this.heardMs;
-      this.shared?.doubted();
-    }
+    if (cutShort && period.doubt(this.heardMs)) this.shared?.doubted();
     const paused = unanswered === 0 && idleMs > 0 && gapMs >= PAUSE_MS;
     const erratic = window !== null && idleMs > 0 && deviationMs(window, gapMs) > JITTER_MS + roundTripMs / 2;
     const ended = window !== null && (erratic || gapMs >= window.noFasterMs || window.idleMs >= WINDOW_LASTS_MS);
     this.firstWindowLeftMs -= intervalMs;
     const restored = paused || ended || this.firstWindowLeftMs <= 0;
     if (restored) this.setWindow(null);
-    else if (silentMs > 0) this.charge(silentMs, gapMs, idleMs, unanswered > 0);
-    if (unanswered === 0 && silentMs === 0) this.periodMs = intervalMs;
+    else if (silentMs > 0) this.charge({ silentMs, gapMs, idleMs, inFlight, overlaps: unanswered > 0, roundTripMs });
+    period.add(intervalMs, unanswered === 0 && silentMs === 0);
+    this.stream.add(intervalMs, unanswered, restored);
+  }
+
+  /** Steps 3 to 5: charges a silence unless the period or the stream explains it, and sets a window if none is left. */
+  private charge(silence: Silence): void {
+    const { period, stream, stops, window } = this;
+    const trusted = (period.isKept(silence) && this.shared?.trusting === true) || silence.inFlight < this.leastWindow;
+    const onTime = trusted || period.explains(silence);
+    const shape = stream.shapeOf(silence, trusted);
+    const neededMs = onTime ? 0 : stream.refillMs(silence, shape);
+    stops.add(silence, this.chargedMs === 0, stream.single);
+    this.chargedMs = stream.charge(this.chargedMs, silence, shape, onTime);
+    if (this.chargedMs + neededMs < 0.9 * this.parts.journal.ackDelayMs) return;
+    if (window !== null && stops.vary(window)) this.chargedMs = 0;
+    else this.setWindow(stops.conclude(silence, shape));
+  }
+
+  private setWindow(window: PublisherWindow | null): void {
+    this.window = window;
+    this.chargedMs = 0;
+    this.firstWindowLeftMs = Number.POSITIVE_INFINITY;
+  }
+}
+
+/** The time between two messages of a publisher, during which an acknowledgement was delayed. */
+interface Silence {
+  /** Its part until the last acknowledgement, the part after that, and what a round trip leaves of the latter. */
+  readonly silentMs: number;
+  readonly gapMs: number;
+  readonly idleMs: number;
+  /** The unacknowledged messages when it began, and whether any is left at its end. */
+  readonly inFlight: number;
+  readonly overlaps: boolean;
+  readonly roundTripMs: number;
+}
+
+/** Whether a publisher is silent because it reports on a timer. */
+class PeriodEvidence {
+  readonly reports = new ReportPeriod();
+  /** The time from one message to the next when the first was acknowledged without a delay. */
+  private periodMs = Number.POSITIVE_INFINITY;
+  private doubtedMs = Number.NEGATIVE_INFINITY;
+
+  add(intervalMs: number, undelayed: boolean): void {
+    if (undelayed) this.periodMs = intervalMs;
     // A period that the publisher has given up could match a later burst by chance.
     else if (intervalMs > 2 * this.periodMs) this.periodMs = Number.POSITIVE_INFINITY;
+  }
+
+  /** Its delay was cut short. Returns whether that counts towards the budget of step 7. */
+  doubt(nowMs: number): boolean {
+    const counts = this.reports.kept && nowMs >= this.doubtedMs + DOUBTS.apartMs;
+    if (counts) this.doubtedMs = nowMs;
+    return counts;
+  }
+
+  /** Whether it roughly keeps its period, and has not just reacted to an acknowledgement. */
+  isKept({ overlaps, gapMs }: Silence): boolean {
+    return this.reports.kept && (overlaps || gapMs > DOUBTS.reactionMs);
+  }
+
+  /** A publisher that waits would be later than its period by the silence, and come a round trip after the answer. */
+  explains({ silentMs, gapMs, roundTripMs }: Silence): boolean {
+    const toleranceMs = Math.min(silentMs, gapMs, Math.abs(gapMs - roundTripMs)) / 4;
+    return Math.abs(silentMs + gapMs - this.periodMs) < toleranceMs;
+  }
+}
+
+/** What a silence looks like: a full window, a usual interval of a stream, or any other wait. */
+type SilenceShape = 'full' | 'stream' | 'wait';
+
+/** Whether a publisher keeps sending as it did before any acknowledgement was delayed. */
+class StreamEvidence {
+  /**
+   * What the publisher sent from a moment with nothing delayed until the first of that was acknowledged, which no delay
+   * can have influenced: how many messages, and the longest time between two of them.
+   */
+  private readonly lead = { answersLeft: 1, count: 0, intervalMs: 0 };
+  /** A silence with this many in flight suggests a full window. The messages that refill it restore nothing. */
+  private mostInFlight = 1;
+  private refill = 0;
+
+  /** It has never had two messages in flight. */
+  get single(): boolean {
+    return this.mostInFlight === 1;
+  }
+
+  sent(inFlight: number): void {
+    this.mostInFlight = Math.max(this.mostInFlight, inFlight);
+  }
+
+  answered(): void {
+    if (this.lead.answersLeft > 0) this.lead.answersLeft--;
+  }
+
+  add(intervalMs: number, unanswered: number, restored: boolean): void {
+    const { lead } = this;
     if (unanswered === 0 || restored) {
       lead.answersLeft = unanswered + 1;
       lead.intervalMs = 0;
@@ -183,60 +260,81 @@ export class AckDelay {
     if (lead.answersLeft > 0) lead.count = unanswered + 1;
   }
 
-  /** @param overlaps earlier messages are still unacknowledged */
-  private charge(silentMs: number, gapMs: number, idleMs: number, overlaps: boolean): void {
-    const { lead, longest, stops, inFlight, roundTripMs } = this;
-    if (this.chargedMs === 0) longest.silentMs = stops.changes = stops.most = 0;
-    else stops.changes += inFlight === stops.inFlight ? -1 : 1;
-    stops.inFlight = inFlight;
-    stops.most = Math.max(stops.most, inFlight);
-    // A publisher that waits would be later than its period by the silence, and come a round trip after the answer.
-    const toleranceMs = Math.min(silentMs, gapMs, Math.abs(gapMs - roundTripMs)) / 4;
-    const periodic = this.period.kept && (overlaps || gapMs > DOUBTS.reactionMs) && this.shared?.trusting === true;
-    const trusted = periodic || inFlight < this.leastWindow;
-    const onTime = trusted || Math.abs(silentMs + gapMs - this.periodMs) < toleranceMs;
+  shapeOf({ silentMs, gapMs, idleMs, inFlight, overlaps }: Silence, trusted: boolean): SilenceShape {
+    const { intervalMs } = this.lead;
     const atMost = inFlight > 1 && inFlight >= this.mostInFlight;
-    const full = !trusted && atMost && silentMs > Math.max(gapMs, 1.25 * lead.intervalMs);
-    const fullAgain = full && this.refill > 0;
-    const streams = !full && silentMs <= 2 * lead.intervalMs && (overlaps || idleMs > 0);
-    // A stream that turns into a burst has more and more in flight.
-    const keepsSending = onTime || (streams && inFlight <= 1.25 * lead.count + 1);
-    if (!keepsSending) this.chargedMs += overlaps && !streams ? silentMs + gapMs : silentMs;
-    else if (--this.refill <= 0) this.chargedMs = 0;
-    if (full) this.refill = inFlight;
-    else if (this.refill > 0 && idleMs >= this.chargedMs) this.chargedMs = this.refill = 0;
-    // A delay that is too short to fill the window again would make a publisher that has stopped look like a stream.
-    const stopped = !onTime && inFlight > 1 && (fullAgain || silentMs > 4 * Math.max(lead.intervalMs, idleMs));
-    const neededMs = stopped ? (inFlight + 1) * lead.intervalMs : 0;
-    // What passes for the round trip of a device that sends singly may be the period of a timer set at CONNACK.
-    const single = this.mostInFlight === 1;
-    if (!single || silentMs >= longest.silentMs) {
-      const marginMs = Math.max(single && gapMs >= 5 * JITTER_MS ? 0 : JITTER_MS, 0.75 * silentMs);
-      longest.silentMs = silentMs;
-      longest.noFasterMs = (single ? gapMs : Math.max(gapMs, roundTripMs)) + marginMs;
-    }
-    if (this.chargedMs + neededMs < 0.9 * this.parts.journal.ackDelayMs) return;
-    // Nagle's algorithm also stops a publisher until it is answered, but at a different number each time.
-    if (this.window !== null && inFlight < this.window.size && stops.changes > 1) {
-      this.chargedMs = 0;
-      return;
-    }
-    const size = streams ? 2 * inFlight : inFlight;
-    this.setWindow({
-      ...newWindow(size, longest.noFasterMs),
-      // On a long line, a part of the window is under way, and the number in flight varies.
-      fallbackSize: gapMs < JITTER_MS && stops.most > FIRST_MESSAGES ? Math.max(size, stops.most) : size,
-      doubtfulGapMs: size < this.latelyInFlight ? gapMs : null,
-      roundTripMs: overlaps ? roundTripMs : Math.min(roundTripMs, gapMs),
-    });
-    // Two lulls can follow each other. A third window in a row is believed.
-    this.latelyInFlight = Math.min(this.latelyInFlight - 1, size + 1);
+    if (!trusted && atMost && silentMs > Math.max(gapMs, 1.25 * intervalMs)) return 'full';
+    return silentMs <= 2 * intervalMs && (overlaps || idleMs > 0) ? 'stream' : 'wait';
   }
 
-  private setWindow(window: PublisherWindow | null): void {
-    this.window = window;
-    this.chargedMs = 0;
-    this.firstWindowLeftMs = Number.POSITIVE_INFINITY;
+  /** A delay that is too short to fill the window again would make a publisher that has stopped look like a stream. */
+  refillMs({ silentMs, idleMs, inFlight }: Silence, shape: SilenceShape): number {
+    const { intervalMs } = this.lead;
+    const fullAgain = shape === 'full' && this.refill > 0;
+    return inFlight > 1 && (fullAgain || silentMs > 4 * Math.max(intervalMs, idleMs)) ? (inFlight + 1) * intervalMs : 0;
+  }
+
+  /** Returns what is charged after this silence. */
+  charge(beforeMs: number, silence: Silence, shape: SilenceShape, onTime: boolean): number {
+    const { silentMs, gapMs, idleMs, inFlight, overlaps } = silence;
+    // A stream that turns into a burst has more and more in flight.
+    const keepsSending = onTime || (shape === 'stream' && inFlight <= 1.25 * this.lead.count + 1);
+    let chargedMs = beforeMs;
+    if (!keepsSending) chargedMs += overlaps && shape !== 'stream' ? silentMs + gapMs : silentMs;
+    else if (--this.refill <= 0) chargedMs = 0;
+    if (shape === 'full') this.refill = inFlight;
+    else if (this.refill > 0 && idleMs >= chargedMs) chargedMs = this.refill = 0;
+    return chargedMs;
+  }
+}
+
+/** What the charged silences say of a publisher's window. */
+class WindowEvidence {
+  /** The number in flight in them: the latest, the most, and its changes less its repeats. */
+  private inFlight = 0;
+  private most = 0;
+  private changes = 0;
+  /** The longest of them, which shows best whether the publisher is faster without delays. */
+  private readonly longest = { silentMs: 0, noFasterMs: 0 };
+  /** The most in flight, lowered whenever the allowance is used up. */
+  private latelyInFlight = 0;
+
+  sent(inFlight: number): void {
+    this.latelyInFlight = Math.max(this.latelyInFlight, inFlight);
+  }
+
+  /** @param first nothing was charged before it */
+  add({ silentMs, gapMs, inFlight, roundTripMs }: Silence, first: boolean, single: boolean): void {
+    const { longest } = this;
+    if (first) longest.silentMs = this.changes = this.most = 0;
+    else this.changes += inFlight === this.inFlight ? -1 : 1;
+    this.inFlight = inFlight;
+    this.most = Math.max(this.most, inFlight);
+    if (single && silentMs < longest.silentMs) return;
+    // What passes for the round trip of a device that sends singly may be the period of a timer set at CONNACK.
+    const marginMs = Math.max(single && gapMs >= 5 * JITTER_MS ? 0 : JITTER_MS, 0.75 * silentMs);
+    longest.silentMs = silentMs;
+    longest.noFasterMs = (single ? gapMs : Math.max(gapMs, roundTripMs)) + marginMs;
+  }
+
+  /** Nagle's algorithm also stops a publisher until it is answered, but at a different number each time. */
+  vary({ size }: PublisherWindow): boolean {
+    return this.inFlight < size && this.changes > 1;
+  }
+
+  /** The window of a publisher whose allowance this silence has used up. */
+  conclude({ gapMs, inFlight, overlaps, roundTripMs }: Silence, shape: SilenceShape): PublisherWindow {
+    const size = shape === 'stream' ? 2 * inFlight : inFlight;
+    const doubtfulGapMs = size < this.latelyInFlight ? gapMs : null;
+    // Two lulls can follow each other. A third window in a row is believed.
+    this.latelyInFlight = Math.min(this.latelyInFlight - 1, size + 1);
+    return {
+      ...newWindow(size, this.longest.noFasterMs),
+      // On a long line, a part of the window is under way, and the number in flight varies.
+      fallbackSize: gapMs < JITTER_MS && this.most > FIRST_MESSAGES ? Math.max(size, this.most) : size,
+      doubtfulGapMs,
+      roundTripMs: overlaps ? roundTripMs : Math.min(roundTripMs, gapMs),
+    };
   }
 }
 
