@@ -37,7 +37,7 @@ export interface Batching extends NonNullable<MqttBridgeOptions['batch']> {
 
 export class BatchSender extends BridgeSender {
   private readonly batching: Batching;
-  private readonly line = new BatchWindow();
+  private readonly line = new BatchWindow(this.mostQueueingMs);
   /** held: no further batch leaves. hurried: no batch waits for more messages. */
   private state: 'sending' | 'held' | 'hurried' = 'sending';
   private open: OutgoingBatch | null = null;
@@ -173,8 +173,7 @@ export class BatchSender extends BridgeSender {
       return true;
     }
     if (this.open !== null && !this.joins(entry, together)) this.seal(this.open);
-    const lineBytes = this.options.channel === undefined ? batching.maxSize : this.line.promptBytes;
-    const open = (this.open ??= new OutgoingBatch(Math.min(batching.maxSize, lineBytes, this.roomBytes)));
+    const open = (this.open ??= new OutgoingBatch(Math.min(batching.maxSize, this.line.mostBytes, this.roomBytes)));
     const nowMs = this.clock.steady();
     const waits = entry.priority === 0 && history.failures === 0 && !Number.isFinite(together);
     open.leaveBy(waits ? Math.min(entry.queuedAt, nowMs) + batching.maxDelayMs : nowMs);

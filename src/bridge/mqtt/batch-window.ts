@@ -12,21 +12,27 @@ import type { OutgoingBatch } from './batch.ts';
 
 /** Two batches keep a slow line busy; more are allowed while each waits on it for less than this. */
 const DEPTH = { least: 2, most: 32, queueingMs: 500 } as const;
-/** A reply of a side channel waits for the batches on the line, so these are kept small enough to pass in this time. */
-const PROMPT = { leastBytes: 8192, mostBytes: 1024 * 1024, queueingMs: 1000 } as const;
+/** The size of batches under a limit on queueing. Small ones compress badly, so they may take a multiple of it. */
+const PROMPT = { leastBytes: 8192, mostBytes: 1024 * 1024, multiple: 2.5 } as const;
 const MOST_BATCHES = 256;
 /** A refused group is halved down to this size. Its messages then go singly, which takes one round trip. */
 const LEAST_GROUP = 32;
 const MOST_TOPICS = 4096;
 
 export class BatchWindow {
-  /** The size of a batch, before compression, if the bridge has a side channel. */
-  promptBytes: number = 2 * PROMPT.leastBytes;
+  /** The largest batch that the line allows, before compression. */
+  mostBytes: number;
+  private readonly mostQueueingMs: number | null;
   private depth: number = DEPTH.least;
   /** The latest one. */
   private failure: DeliveryFailure = 'closed';
   /** Local topics whose last message has failed on its own. */
   private readonly failing = new Set<string>();
+
+  constructor(mostQueueingMs: number | null) {
+    this.mostQueueingMs = mostQueueingMs;
+    this.mostBytes = mostQueueingMs === null ? Number.POSITIVE_INFINITY : 2 * PROMPT.leastBytes;
+  }
 
   /** The most messages in this entry's batch. @param together what the dispatcher allows */
   groupOf({ message }: Entry, together: number): number {
@@ -56,9 +62,10 @@ export class BatchWindow {
 
   /** Only a batch that had others behind it shows that the line could take more. */
   private resize(queueingMs: number, inflight: number): void {
-    if (queueingMs > PROMPT.queueingMs) this.promptBytes = Math.max(PROMPT.leastBytes, this.promptBytes / 2);
-    else if (inflight > 1 && queueingMs < PROMPT.queueingMs / 4)
-      this.promptBytes = Math.min(PROMPT.mostBytes, this.promptBytes * 2);
+    if (this.mostQueueingMs === null) return;
+    const mostMs = PROMPT.multiple * this.mostQueueingMs;
+    if (queueingMs > mostMs) this.mostBytes = Math.max(PROMPT.leastBytes, this.mostBytes / 2);
+    else if (inflight > 1 && queueingMs < mostMs / 4) this.mostBytes = Math.min(PROMPT.mostBytes, this.mostBytes * 2);
   }
 
   delivered({ message }: Entry): void {

@@ -53,6 +53,8 @@ export interface BridgeSenderParts {
   readonly requests: Pick<Requests, 'isolating' | 'publishing'>;
   readonly retained: RetainedOrder;
   readonly events: SenderEvents;
+  /** How long a packet may wait on the line behind messages; null = no limit. */
+  readonly mostQueueingMs: number | null;
 }
 
 export abstract class BridgeSender implements DispatchTarget {
@@ -65,11 +67,14 @@ export abstract class BridgeSender implements DispatchTarget {
   protected readonly retained: RetainedOrder;
   protected readonly events: SenderEvents;
   protected readonly window: SendWindow;
+  protected readonly mostQueueingMs: number | null;
   protected options: MqttBridgeOptions;
   protected connection: RemoteConnection | null = null;
   private readonly turn: Turn;
 
-  constructor(options: MqttBridgeOptions, { queue, clock, turn, requests, retained, events }: BridgeSenderParts) {
+  constructor(options: MqttBridgeOptions, parts: BridgeSenderParts) {
+    const { queue, clock, turn, requests, retained, events, mostQueueingMs } = parts;
+    this.mostQueueingMs = mostQueueingMs;
     this.options = options;
     this.queue = queue;
     this.clock = clock;
@@ -78,7 +83,7 @@ export abstract class BridgeSender implements DispatchTarget {
     this.retained = retained;
     this.events = events;
     this.dispatcher = new Dispatcher(queue, this, clock);
-    this.window = new SendWindow(clock, queue.durable);
+    this.window = new SendWindow(clock, queue.durable, mostQueueingMs);
     this.window.configure(options);
   }
 

@@ -79,6 +79,8 @@ const STALL_MS = 15_000;
 const SILENT_MS = 30_000;
 /** Time for messages in flight to be acknowledged before the connection is replaced for new credentials. */
 const RENEW_DRAIN_MS = 5000;
+/** The replies of a side channel cannot pass the messages on the line, so only this much may queue up there. */
+const CHANNEL_QUEUEING_MS = 400;
 /** NanoMQ's max_send_queue_len, which applies to a queue in memory that has no other limit. */
 const MEMORY_QUEUE_LENGTH = 1024;
 /** Local publishes are authorized as this user, with the bridge's client id. */
@@ -179,7 +181,16 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     const { batch, timestamps } = options;
     const { tables } = parts.broker;
     this.retained = new RetainedOrder(queue, tables);
-    const sending = { queue, clock, turn: parts.turn, requests: this.requests, retained: this.retained, events };
+    const mostQueueingMs = options.channel ? CHANNEL_QUEUEING_MS : null;
+    const sending = {
+      queue,
+      clock,
+      turn: parts.turn,
+      requests: this.requests,
+      retained: this.retained,
+      events,
+      mostQueueingMs,
+    };
     if (batch) {
       this.stamper = new Stamper(clock, tables, true);
       this.losses = new UnreportedLosses(tables, queue.name);

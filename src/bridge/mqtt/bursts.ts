@@ -1,23 +1,24 @@
-// Paces messages of QoS 0 on a bridge that has a side channel. No acknowledgement holds such messages back, so they
-// would fill megabytes of buffers, and a reply would wait behind them. They go in bursts instead, each followed by a
-// ping. The next burst is twice or half as large, depending on how soon that ping is answered.
+// Paces messages of QoS 0 on a line whose queueing is limited. No acknowledgement holds such messages back, so they
+// would fill megabytes of buffers, and any other packet would wait behind them. They go in bursts instead, each
+// followed by a ping. The next burst is twice or half as large, depending on how soon that ping is answered.
 import type { RemoteConnection } from './connection.ts';
 
 const LEAST_BYTES = 4096;
 const MOST_BYTES = 4 * 1024 * 1024;
-/** How long a burst may take, beyond two round trips. */
-const BURST_MS = 400;
 
 export class Bursts {
   private readonly connection: RemoteConnection;
+  private readonly mostQueueingMs: number;
   private bytes = LEAST_BYTES;
   /** When the last burst began. */
   private beganMs = 0;
   /** When the last burst ended; null while one is being sent. */
   private endedMs: number | null = null;
 
-  constructor(connection: RemoteConnection) {
+  /** @param mostQueueingMs how long a burst may take, beyond two round trips */
+  constructor(connection: RemoteConnection, mostQueueingMs: number) {
     this.connection = connection;
+    this.mostQueueingMs = mostQueueingMs;
   }
 
   /** Whether the current burst has room. */
@@ -34,7 +35,7 @@ export class Bursts {
       return false;
     }
     if (endedMs === null) return true;
-    const allowedMs = BURST_MS + 2 * connection.roundTripMs;
+    const allowedMs = this.mostQueueingMs + 2 * connection.roundTripMs;
     if (nowMs - endedMs >= allowedMs) this.bytes = Math.max(LEAST_BYTES, this.bytes / 2);
     // A burst that has trickled out proves nothing about the line.
     else if (nowMs - this.beganMs < allowedMs) this.bytes = Math.min(MOST_BYTES, this.bytes * 2);

@@ -111,7 +111,7 @@ export class RemoteSender extends BridgeSender {
     this.connection = connection;
     this.held = false;
     this.queue.online = true;
-    this.bursts = this.options.channel === undefined ? null : new Bursts(connection);
+    this.bursts = this.mostQueueingMs === null ? null : new Bursts(connection, this.mostQueueingMs);
     this.window.open(connection.receiveMaximum, connection.roundTripMs, discards);
     if (!resumed) {
       // After a crash, "received" would cause a PUBREL for a message that the remote does not have.

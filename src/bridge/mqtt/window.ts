@@ -3,8 +3,8 @@
 //
 // A 5.0 remote announces its Receive Maximum. Before 5.0 the limit is unknown: the window starts small and doubles
 // with each round trip, as TCP's does, until it fills the line. With or without a limit it shrinks when messages queue
-// up on the line, where one of a higher priority cannot pass them. Nor can the replies of a side channel, so a bridge
-// that has one always starts small, grows only a window that is used, and lets less queue up.
+// up on the line, where one of a higher priority cannot pass them. With a limit on that queueing, the window always
+// starts small, and grows only while it is used.
 //
 // Exceeding an unknown limit can be silent: while mosquitto holds its maximum of QoS 2 messages, it acknowledges and
 // discards all that follows. So the window around QoS 2 starts at one, and grows only if that is too slow. If such a
@@ -27,8 +27,8 @@ const SIZE_PER_MS = 5;
 const MOST_SIZE = 4096;
 /** How long messages may queue up on the line, beyond the two round trips that TCP may hold them back. */
 const QUEUEING_MS = 1000;
-/** With a side channel: that time, and the first and smallest window. */
-const PROMPT = { queueingMs: 400, size: 2 } as const;
+/** The first and smallest window if that time is limited. */
+const PROMPT_SIZE = 2;
 /** Under a message rate: how much of it a hiccup of the line may bunch up. */
 const BUNCH_MS = 100;
 /**
@@ -65,7 +65,6 @@ export interface WindowLimits {
   readonly maxInflight: number;
   readonly maxMessageRate: number;
   readonly maxByteRate: number;
-  readonly channel?: object;
 }
 
 export class SendWindow {
@@ -74,6 +73,7 @@ export class SendWindow {
   /** Whether a rate applies; if not, delayMs() and spend() need not be called. */
   paced = false;
   private readonly clock: Clock;
+  private readonly mostQueueingMs: number | null;
   private readonly growingMs: number;
   private limits: WindowLimits = { maxInflight: 0, maxMessageRate: 0, maxByteRate: 0 };
   /** The limit of the remote or of the options; 0 = unknown. */
@@ -118,9 +118,13 @@ export class SendWindow {
   private thisSecond = 0;
   private lastSecond = 0;
 
-  /** @param durable whether the queue survives a stop */
-  constructor(clock: Clock, durable: boolean) {
+  /**
+   * @param durable whether the queue survives a stop
+   * @param mostQueueingMs how long a packet may wait on the line, beyond a round trip; null = as long as is usual
+   */
+  constructor(clock: Clock, durable: boolean, mostQueueingMs: number | null) {
     this.clock = clock;
+    this.mostQueueingMs = mostQueueingMs;
     this.growingMs = durable ? GROWING_MS.durable : GROWING_MS.memory;
   }
 
@@ -145,7 +149,11 @@ export class SendWindow {
     if (this.announced || known !== this.known) this.ceiling = known || MOST_SIZE;
     this.known = known;
     const initial = Math.min(MOST_INITIAL_SIZE, INITIAL_SIZE + Math.floor(roundTripMs / INITIAL_STEP_MS));
-    this.size = Math.min(this.ceiling, this.isPrompt ? PROMPT.size : known || initial, this.sizeForRate(roundTripMs));
+    this.size = Math.min(
+      this.ceiling,
+      this.promptMs !== null ? PROMPT_SIZE : known || initial,
+      this.sizeForRate(roundTripMs),
+    );
     this.congested = false;
     this.target = this.size;
     if (maxInflight === 0) this.size = Math.min(this.size, SLOW_START_SIZE);
@@ -300,23 +308,24 @@ export class SendWindow {
     const tookMs = this.clock.mono() - this.timedMs;
     this.latestMs = tookMs;
     if (tookMs < this.leastMs) this.leastMs = tookMs;
-    const { leastMs, isPrompt } = this;
-    const queueingMs = isPrompt ? PROMPT.queueingMs + leastMs : QUEUEING_MS + 2 * leastMs;
+    const { leastMs, promptMs } = this;
+    const queueingMs = promptMs !== null ? promptMs + leastMs : QUEUEING_MS + 2 * leastMs;
     this.congested = tookMs - leastMs > queueingMs / 2 && this.limits.maxInflight === 0;
     const carried = Math.max(
-      isPrompt ? PROMPT.size : INITIAL_SIZE,
+      promptMs !== null ? PROMPT_SIZE : INITIAL_SIZE,
       (this.timedCount * (leastMs + queueingMs)) / tookMs,
     );
     const useful = this.known || SHORT_LINE_SIZE + SIZE_PER_MS * leastMs;
     const fitting = Math.floor(this.congested ? Math.min(useful, carried) : useful);
     this.target = Math.min(this.ceiling, fitting, this.sizeForRate(leastMs));
-    if (isPrompt) this.target = Math.min(this.target, Math.max(this.size, 2 * this.peak));
+    if (promptMs !== null) this.target = Math.min(this.target, Math.max(this.size, 2 * this.peak));
     this.peak = 0;
     if (this.size > this.target) this.size = this.target;
   }
 
-  private get isPrompt(): boolean {
-    return this.limits.channel !== undefined && this.limits.maxInflight === 0;
+  /** The limit on queueing, unless the operator has set the window. */
+  private get promptMs(): number | null {
+    return this.limits.maxInflight === 0 ? this.mostQueueingMs : null;
   }
 
   /** The window that max_message_rate needs. With a larger one, a line that halts delivers too many in one second. */

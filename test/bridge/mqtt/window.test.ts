@@ -170,10 +170,10 @@ describe('with a side channel, a backlog', () => {
   });
 
   test('goes in batches that grow on a fast line and shrink on a slow one', () => {
-    const window = new BatchWindow();
+    const window = new BatchWindow(400);
     const settled = (bytesPerMs: number): number => {
-      for (let i = 0; i < 20; i++) window.timed((2 * window.promptBytes) / bytesPerMs, 2);
-      return window.promptBytes;
+      for (let i = 0; i < 20; i++) window.timed((2 * window.mostBytes) / bytesPerMs, 2);
+      return window.mostBytes;
     };
     expect([settled(100_000), settled(40)]).toEqual([1024 * 1024, 16_384]);
   });
