@@ -15,7 +15,7 @@
 //   bridge-sender.ts   What a bridge asks of its sender, and what its two senders share
 //   bridge.ts          A bridge to a remote MQTT broker: stays connected and relays messages both ways by rule
 //   bridges.ts         Creates MQTT bridge instances for the supervisor, loading their code on first use
-//   bursts.ts          Paces messages of QoS 0 on a bridge that has a side channel
+//   bursts.ts          Paces messages of QoS 0 on a line whose queueing is limited
 //   channel.ts         The side channel of an MQTT bridge: the gateway's own messages to and from the remote broker
 //   connect.ts         Builds an MQTT bridge's dial target and its CONNECT and SUBSCRIBE packets
 //   connection.ts      One connection to a remote broker: the client side of MQTT over an open Connection

@@ -36,9 +36,9 @@ const BLOCKED_BYTES = 256 * 1024 * 1024;
 /** With more parked entries than this, an eviction takes the first for the oldest. */
 const MOST_COMPARED = 4096;
 /** How much a queue may grow during a disk fault, so that a slow receiver leaves memory for the others. */
-const PASSING_BYTES = 8 * 1024 * 1024;
+const PASS_THROUGH_BYTES = 8 * 1024 * 1024;
 /** The memory of such an entry and of its waiting acknowledgement, beyond its size. */
-const PASSING_ENTRY_BYTES = 512;
+const PASS_THROUGH_ENTRY_BYTES = 512;
 /** Entries moved to another queue between two commits. */
 const MOVE_COUNT = 1000;
 const MOVE_BYTES = 4 * 1024 * 1024;
@@ -167,7 +167,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     const { store } = this;
     if (store === null) return true;
     if (store.accepting) return this.current.atShare !== 'refuse' || !this.pastShare;
-    return store.passing === true && this.connected && this.weight - this.soundWeight < PASSING_BYTES;
+    return store.canPassThrough === true && this.connected && this.weight - this.soundWeight < PASS_THROUGH_BYTES;
   }
 
   get diskFails(): boolean {
@@ -664,7 +664,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   }
 
   private get weight(): number {
-    return this.depthBytes + this.depth * PASSING_ENTRY_BYTES;
+    return this.depthBytes + this.depth * PASS_THROUGH_ENTRY_BYTES;
   }
 
   /** A disk that another program has filled leaves no share, but that must not cost a queue its messages. */

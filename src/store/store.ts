@@ -18,21 +18,21 @@
 //   records.ts        The fields of stored sessions, subscriptions and wills
 //   values.ts         The kinds of stored values, and their checks when a row is read back
 // journal/
-//   batch.ts     What the events of a frame mean, whichever database carries them out
-//   commit.ts    Commits the open log to disk: decides when, sends batches to the writer
-//   compact.ts   Compacts the open log while writes fail, keeping only the latest event per row
-//   encode.ts    Encodes events for the writer thread, where sqlite/apply.ts decodes them
-//   event.ts     Journal events waiting for their batch, and per-session bookkeeping (Slot)
-//   journal.ts   The durable Journal: turns changes into events and elides those undone before writing
-//   log.ts       The open batch: events not yet sent to the writer, the holds that wait for them, and when they are due
-//   options.ts   Options of the durable journal
-//   passage.ts   Pass-through: what becomes of acknowledgements while the store cannot write
-//   protocol.ts  Messages between the main thread (sqlite/link.ts) and the writer thread (sqlite/worker.ts)
-//   reads.ts     Reads of stored queues that wait for the writer thread
-//   stats.ts     Metrics of the durable store, shown in /metrics, REST, the console and `ctl store`
-//   time.ts      Continues the expiry clock across restarts by estimating the downtime
-//   wear.ts      How many bytes a day the gateway writes at its recent rate
-//   writer.ts    What the journal needs of a back end
+//   batch.ts         What the events of a frame mean, whichever database carries them out
+//   commit.ts        Commits the open log to disk: decides when, sends batches to the writer
+//   compact.ts       Compacts the open log while writes fail, keeping only the latest event per row
+//   encode.ts        Encodes events for the writer thread, where sqlite/apply.ts decodes them
+//   event.ts         Journal events waiting for their batch, and per-session bookkeeping (Slot)
+//   journal.ts       The durable Journal: turns changes into events and elides those undone before writing
+//   log.ts           The open batch: events not yet sent to the writer
+//   options.ts       Options of the durable journal
+//   pass-through.ts  Pass-through: what becomes of acknowledgements while the store cannot write
+//   protocol.ts      Messages between the main thread (sqlite/link.ts) and the writer thread (sqlite/worker.ts)
+//   reads.ts         Reads of stored queues that wait for the writer thread
+//   stats.ts         Metrics of the durable store, shown in /metrics, REST, the console and `ctl store`
+//   time.ts          Continues the expiry clock across restarts by estimating the downtime
+//   wear.ts          How many bytes a day the gateway writes at its recent rate
+//   writer.ts        What the journal needs of a back end
 // postgres/
 //   changes.ts     The net effect of one batch on the tables of PostgreSQL, as the arguments of one call of `apply`
 //   connection.ts  One connection to the primary among a URL's hosts, made again whenever it is lost
@@ -181,8 +181,8 @@ export interface QueueStore {
   isCommitted?(key: string, sequence: number): boolean;
   /** What is wrong with the disk, if that is why the store is not `accepting`. */
   readonly diskFault?: string | null;
-  /** During a disk fault, whether there is memory for more messages to connected receivers (journal/passage.ts). */
-  readonly passing?: boolean;
+  /** During a disk fault, whether there is memory for more messages to connected receivers (journal/pass-through.ts). */
+  readonly canPassThrough?: boolean;
   /** The receiver of a queue has disconnected, so only a commit can make its messages safe. */
   receiverLeft?(key: string): void;
   /** False while QoS>0 messages for durable queues have to be refused: disk full, max_size reached. */

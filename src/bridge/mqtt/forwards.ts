@@ -186,7 +186,7 @@ export class Forwards implements GuardUser, ReturnPath {
   private restoring = false;
   private hasCircled = false;
   /** Reused for every QoS 0 message that is not queued. */
-  private readonly passing = newRemoteMessage();
+  private readonly unqueued = newRemoteMessage();
 
   constructor(
     options: MqttBridgeOptions,
@@ -336,7 +336,7 @@ export class Forwards implements GuardUser, ReturnPath {
   }
 
   private pass(rule: ForwardRule, publication: Publication): void {
-    const out = this.passing;
+    const out = this.unqueued;
     out.topic = publication.topic;
     out.payload = publication.buffer;
     out.payloadStart = publication.payloadStart;

@@ -142,7 +142,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
 
   /** Each step of QoS 2 needs a commit. */
   passes(qos: Qos): boolean {
-    return qos < 2 && this.online && this.journal.passing === true && this.accepting;
+    return qos < 2 && this.online && this.journal.canPassThrough === true && this.accepting;
   }
 
   get books(): DeliveryBooks {

@@ -24,7 +24,7 @@ import { compact, isDeletion } from './compact.ts';
 import { type Event, GONE, POSTED, release, type Slot, STATE, sizeOf } from './event.ts';
 import { awaitRegardless, Batch, OpenLog } from './log.ts';
 import type { JournalOptions } from './options.ts';
-import { PASSAGE_BYTES, PassThrough, refuse } from './passage.ts';
+import { PASS_THROUGH_BYTES, PassThrough, refuse } from './pass-through.ts';
 import type { FromWriter, Space } from './protocol.ts';
 import { Reads } from './reads.ts';
 import { StoreStats } from './stats.ts';
@@ -66,7 +66,7 @@ const CLOSE_MS = 15_000;
 export class Committer {
   /** Read for every publish: kept up to date instead of computed. */
   accepting = false;
-  passing = false;
+  canPassThrough = false;
   diskFault: string | null = null;
   pendingBytes = 0;
   readonly log = new OpenLog();
@@ -95,7 +95,7 @@ export class Committer {
   private retryTimer: Timer | null = null;
   private readonly backoff = new Backoff(RETRY);
   private compactAt = 0;
-  private readonly passage = new PassThrough();
+  private readonly passThrough = new PassThrough();
   /** Why the last write failed; null once one has succeeded. */
   private failure: string | null = null;
   private full = false;
@@ -174,7 +174,7 @@ export class Committer {
     const failing = this.state === 'failing';
     this.state = 'closing';
     this.accepting = false;
-    this.passing = false;
+    this.canPassThrough = false;
     this.timer?.cancel();
     this.retryTimer?.cancel();
     this.noteTimer?.cancel();
@@ -544,7 +544,7 @@ export class Committer {
 
   /** A message has left a queue. */
   progressed(slot: Slot, sequence: number): void {
-    if (this.state === 'failing') this.passage.done(slot, sequence);
+    if (this.state === 'failing') this.passThrough.done(slot, sequence);
   }
 
   /** QueueStore.receiverLeft(). */
@@ -559,7 +559,7 @@ export class Committer {
   }
 
   private review(): void {
-    this.passage.review(this.log.held(), this.options.clock.mono());
+    this.passThrough.review(this.log.held(), this.options.clock.mono());
   }
 
   private failed(code: number, text: string): void {
@@ -632,14 +632,14 @@ export class Committer {
     for (const { call, orFailed } of this.stalled.splice(0)) this.whenDurable(call, false, orFailed);
   }
 
-  /** Updates `accepting`, `passing` and `diskFault`. */
+  /** Updates `accepting`, `canPassThrough` and `diskFault`. */
   private judge(): void {
     if (this.state === 'opening') return;
     this.endLag();
     const nearlyFull =
       this.state === 'running' && this.stats.space.diskFull === true ? 'the disk is nearly full' : null;
     this.diskFault = this.state === 'failing' ? (this.failure ?? 'its writer has failed') : nearlyFull;
-    this.passing = this.diskFault !== null && this.pendingBytes < PASSAGE_BYTES;
+    this.canPassThrough = this.diskFault !== null && this.pendingBytes < PASS_THROUGH_BYTES;
     const accepting = this.state === 'running' && !this.full && this.pendingBytes <= BEHIND_BYTES;
     const { drops } = this.options.metrics;
     drops.diskLimits = this.diskFault !== null || this.stats.space.diskLimits === true;

@@ -69,8 +69,8 @@ export class DurableJournal implements Journal {
     return this.committer.accepting;
   }
 
-  get passing(): boolean {
-    return this.committer.passing;
+  get canPassThrough(): boolean {
+    return this.committer.canPassThrough;
   }
 
   get diskFault(): string | null {

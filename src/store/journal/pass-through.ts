@@ -9,7 +9,7 @@ import type { StoredMessage } from '../store.ts';
 import { type Event, type Slot, WAITING } from './event.ts';
 
 /** Messages pass through only while the open log holds fewer bytes than this. */
-export const PASSAGE_BYTES = 32 * 1024 * 1024;
+export const PASS_THROUGH_BYTES = 32 * 1024 * 1024;
 /** Acknowledgements leave in order, so one that waits holds up all later ones of its publisher. */
 const PATIENCE_MS = 30_000;
 

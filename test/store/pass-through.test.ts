@@ -6,7 +6,7 @@ import { Hold } from '../../src/mqtt/message.ts';
 import { QUOTA_EXCEEDED } from '../../src/mqtt/reason.ts';
 import { compact } from '../../src/store/journal/compact.ts';
 import { DONE, Event, QUEUED, Slot } from '../../src/store/journal/event.ts';
-import { PassThrough } from '../../src/store/journal/passage.ts';
+import { PassThrough } from '../../src/store/journal/pass-through.ts';
 import { SQLITE_FULL } from '../../src/store/sqlite/driver.ts';
 import { faultyWriter, message, queued, settled, storePath, testJournal } from '../harness/journal.ts';
 
@@ -29,12 +29,12 @@ describe('while writes fail', () => {
     ['older messages leave its queue', 99, 0],
     ['only newer messages leave', 101, QUOTA_EXCEEDED],
   ] as const)('an acknowledgement waits for an hour only with progress: %s', ([, sequence, outcome]) => {
-    const [passage, slot, hold] = [new PassThrough(), new Slot(1, 'c', 0), new Hold()];
+    const [passThrough, slot, hold] = [new PassThrough(), new Slot(1, 'c', 0), new Hold()];
     const event = Object.assign(new Event(QUEUED, slot, 100, null), { hold, online: true });
     hold.add();
     for (let nowMs = 0; nowMs < 3_600_000; nowMs += 4000) {
-      passage.done(slot, sequence);
-      passage.review([event], nowMs);
+      passThrough.done(slot, sequence);
+      passThrough.review([event], nowMs);
     }
     expect([hold.outcome, hold.open]).toEqual([outcome, outcome === 0]);
   });
