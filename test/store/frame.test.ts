@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Origin } from '../../src/mqtt/message.ts';
-import { FrameReader, FrameWriter, unpackOrigin } from '../../src/store/format/frame.ts';
+import { FrameReader, FrameWriter, ORIGIN_KINDS, unpackOrigin } from '../../src/store/format/frame.ts';
 import { message } from '../harness/journal.ts';
 
 const TEXT = fc.string({ unit: 'grapheme', maxLength: 200 });
@@ -74,10 +74,27 @@ test('an origin that is cut off anywhere names nobody', () => {
   for (let length = 0; length < whole.length; length++) expect(unpackOrigin(whole.subarray(0, length))).toEqual(nobody);
 });
 
-test('random bytes are read as an origin without an exception', () => {
+test('a damaged origin is read as far as its lengths fit, and otherwise names nobody', () => {
+  const nobody = { kind: 'client', clientId: '', username: null, bridge: null };
+  const lengthOf = (bytes: number): Buffer => Buffer.from(Uint32Array.of(bytes).buffer);
+  // Wholly random bytes would never get past the first length.
+  const texts = fc.array(fc.uint8Array({ maxLength: 12 }), { minLength: 3, maxLength: 3 });
   fc.assert(
-    fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
-      expect(['client', 'bridge', 'api', 'server']).toContain(unpackOrigin(bytes).kind);
-    }),
+    fc.property(
+      fc.nat(255),
+      texts,
+      fc.nat(2),
+      fc.integer({ min: 50, max: 0xffff_fffe }),
+      (kind, fields, at, length) => {
+        const pack = (wrongAt: number): Buffer =>
+          Buffer.concat([
+            Buffer.of(kind),
+            ...fields.flatMap((one, i) => [lengthOf(i === wrongAt ? length : one.length), one]),
+          ]);
+        const [clientId, username, bridge] = fields.map((one) => Buffer.from(one).toString());
+        expect(unpackOrigin(pack(-1))).toEqual({ kind: ORIGIN_KINDS[kind] ?? 'client', clientId, username, bridge });
+        expect(unpackOrigin(pack(at))).toEqual(nobody);
+      },
+    ),
   );
 });

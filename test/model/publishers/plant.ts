@@ -1,5 +1,6 @@
 // Publishers of every habit against a broker with the real journal, on the fake clock. A commit takes no time here, so
 // whatever a publisher loses is lost to ack_delay.
+import assert from 'node:assert/strict';
 import { setImmediate as turn } from 'node:timers/promises';
 import { sleep, type Timer } from '../../../src/base/clock.ts';
 import { PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL } from '../../../src/mqtt/packet-type.ts';
@@ -27,6 +28,7 @@ export interface Traffic {
 export class Plant {
   readonly clock = new FakeClock();
   readonly room: Room;
+  private readonly publishers: Publisher[] = [];
   private readonly store: ReturnType<typeof testJournal>;
 
   /** Runs the clock until `play` has ended. */
@@ -55,19 +57,28 @@ export class Plant {
     this.room = new Room({ clock, rules, limits, journal: this.store.journal });
   }
 
-  /** The commits a second from `fromMs` to `toMs` after now. */
-  async commitRate(fromMs: number, toMs: number): Promise<number> {
+  /**
+   * The commits a second from `fromMs` to `toMs` after now. Throws unless the publishers get nine tenths of
+   * `messagesASecond` acknowledged meanwhile, since one that stalls causes few commits too.
+   */
+  async commitRate(fromMs: number, toMs: number, messagesASecond: number): Promise<number> {
     const commits = (): number => this.store.metrics.value('tidegate_store_batches_total') ?? 0;
+    const messages = (): number => this.publishers.reduce((sum, { acknowledged }) => sum + acknowledged, 0);
     await sleep(this.clock, fromMs);
-    const before = commits();
+    const before = { commits: commits(), messages: messages() };
     await sleep(this.clock, toMs - fromMs);
-    return ((commits() - before) * 1000) / (toMs - fromMs);
+    const seconds = (toMs - fromMs) / 1000;
+    const rate = (messages() - before.messages) / seconds;
+    assert(rate >= 0.9 * messagesASecond, `${rate} messages a second were acknowledged, not ${messagesASecond}`);
+    return (commits() - before.commits) / seconds;
   }
 
   async connect(clientId: string, roundTripMs: number, stored = false, qos: 1 | 2 = 1): Promise<Publisher> {
     const client = await this.room.client(clientId, stored ? { expiry: 3600 } : {});
     await sleep(this.clock, roundTripMs);
-    return new Publisher(client, this.clock, roundTripMs, qos);
+    const publisher = new Publisher(client, this.clock, roundTripMs, qos);
+    this.publishers.push(publisher);
+    return publisher;
   }
 
   private async receive({ answerMs, serial }: PlantReceiver): Promise<void> {
@@ -91,6 +102,7 @@ export class Publisher {
   readonly client: RoomClient;
   /** After a segment it holds its messages back until an answer comes, or TCP's delayed ACK after 40 ms. */
   nagle = false;
+  acknowledged = 0;
   private readonly clock: FakeClock;
   private readonly qos: 1 | 2;
   private inFlight = 0;
@@ -137,6 +149,7 @@ export class Publisher {
       if (came.type !== PUBACK && came.type !== PUBREC && came.type !== PUBCOMP) continue;
       const { type, packetId } = came;
       const { delayedAck } = this;
+      if (type !== PUBREC && came.reasonCode === 0) this.acknowledged++;
       clock.after(roundTripMs, () => {
         if (delayedAck === this.delayedAck) this.flush();
         if (type === PUBREC) client.ack(PUBREL, packetId);

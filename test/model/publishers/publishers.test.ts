@@ -60,14 +60,21 @@ async function visit(plant: Plant, clientId: string, stored: boolean, roundTripM
 
 describe('commits a second', () => {
   test.each([
-    { what: 'a poll', site: ONLINE, window: 1000, everyMs: (n: number) => (n % 20 === 19 ? 525 : 25), most: 0 },
-    { what: 'a slow bridge', site: AWAY, window: 20, everyMs: poisson(1, 50), most: 5 },
-    { what: 'a fast bridge', site: AWAY, window: 20, everyMs: poisson(1, 5), most: 20 },
-    { what: 'a fast bridge, online', site: ONLINE, window: 20, everyMs: () => 5, most: 0 },
-  ])('are at most $most for $what', async ({ site, window, everyMs, most }) => {
+    {
+      what: 'a poll',
+      site: ONLINE,
+      window: 1000,
+      everyMs: (n: number) => (n % 20 === 19 ? 525 : 25),
+      messages: 20,
+      most: 0,
+    },
+    { what: 'a slow bridge', site: AWAY, window: 20, everyMs: poisson(1, 50), messages: 20, most: 5 },
+    { what: 'a fast bridge', site: AWAY, window: 20, everyMs: poisson(1, 5), messages: 200, most: 20 },
+    { what: 'a fast bridge, online', site: ONLINE, window: 20, everyMs: () => 5, messages: 200, most: 0 },
+  ])('are at most $most for $what', async ({ site, window, everyMs, messages, most }) => {
     const rate = await Plant.with(site, async (plant) => {
       void (await plant.connect('device', 1)).send({ count: 1e6, window, everyMs });
-      return plant.commitRate(5000, 20_000);
+      return plant.commitRate(5000, 20_000, messages);
     });
     expect(rate).toBeLessThanOrEqual(most);
   });
@@ -79,7 +86,7 @@ describe('commits a second', () => {
       const everyMs = (n: number): number => (5000 + moments[(n + 1) % 100] - moments[n % 100]) % 5000;
       const rate = await Plant.with(AWAY, async (plant) => {
         void (await plant.connect('bridge', 1)).send({ count: 1e6, window: 20, everyMs });
-        return plant.commitRate(10_000, 30_000);
+        return plant.commitRate(10_000, 30_000, 20);
       });
       expect(rate, `seed ${seed}`).toBeLessThanOrEqual(4.5);
     }
@@ -91,7 +98,7 @@ describe('commits a second', () => {
       bridge.nagle = true;
       await sleep(plant.clock, ms);
       void bridge.send({ count: 1e6, window: 20, everyMs: poisson(ms, 5) });
-      return plant.commitRate(5000, 40_000);
+      return plant.commitRate(5000, 40_000, 200);
     });
     expect(rate).toBeLessThanOrEqual(25);
   });
@@ -109,7 +116,7 @@ describe('commits a second', () => {
         const everyMs = (n: number): number => periodMs + lateMs[n + 1] - lateMs[n];
         void sleep(plant.clock, random.below(periodMs)).then(() => device.send({ count: 200, window: 1000, everyMs }));
       }
-      return plant.commitRate(20_000, 45_000);
+      return plant.commitRate(20_000, 45_000, 30_000 / periodMs);
     });
     expect(rate).toBeLessThanOrEqual(most);
   });
@@ -130,7 +137,7 @@ describe('commits a second', () => {
         await device.send({ count: 200, window: 1000, everyMs: () => periodMs });
       };
       for (let i = 0; i < 300; i++) void run(`device ${i}`);
-      return plant.commitRate(10_000, 20_000);
+      return plant.commitRate(10_000, 20_000, 300_000 / periodMs);
     });
     expect(rate).toBeLessThanOrEqual(most);
   });
@@ -140,7 +147,7 @@ describe('commits a second', () => {
     { stored: true, most: 10 },
   ])('are at most $most for 20 devices a second that publish and leave (stored: $stored)', async ({ stored, most }) => {
     const rate = await Plant.with(ONLINE, async (plant) => {
-      const measured = plant.commitRate(10_000, 70_000);
+      const measured = plant.commitRate(10_000, 70_000, 20);
       const visits: Promise<void>[] = [];
       for (let n = 0; plant.clock.mono() < 71_000; n++) {
         visits.push(visit(plant, `device ${n % 100}`, stored));
@@ -157,7 +164,7 @@ describe('commits a second', () => {
     async (seed) => {
       const random = new Random(seed);
       const rate = await Plant.with(ONLINE, async (plant) => {
-        const measured = plant.commitRate(10_000, 30_000);
+        const measured = plant.commitRate(10_000, 30_000, 20);
         const moments = Array.from({ length: 100 }, () => random.below(5000));
         const visitAt = (ms: number, n: number) =>
           sleep(plant.clock, ms).then(() => visit(plant, `device ${n}`, false));
@@ -169,14 +176,17 @@ describe('commits a second', () => {
   );
 
   test.each([
-    { delayAcks: 'auto', rate: 50 },
-    { delayAcks: 'always', rate: 0 },
-  ] as const)('are $rate for a poller that waits, with delay_acks = $delayAcks', async ({ delayAcks, rate }) => {
-    const ids = { allowEmptyClientId: true, autoClientIdPrefix: '', useUsernameAsClientId: false };
-    const measured = await Plant.with({ ...ONLINE, rules: { maxQos: 2, delayAcks, ...ids } }, async (plant) => {
-      void (await plant.connect('poller', 20)).send({ count: 1e6, window: 1 });
-      return plant.commitRate(3000, 5000);
-    });
-    expect(measured).toBeCloseTo(rate, -0.5);
-  });
+    { delayAcks: 'auto', rate: 50, messages: 50 },
+    { delayAcks: 'always', rate: 0, messages: 1000 / (ONLINE.answerMs + 20) },
+  ] as const)(
+    'are $rate for a poller that waits, with delay_acks = $delayAcks',
+    async ({ delayAcks, rate, messages }) => {
+      const ids = { allowEmptyClientId: true, autoClientIdPrefix: '', useUsernameAsClientId: false };
+      const measured = await Plant.with({ ...ONLINE, rules: { maxQos: 2, delayAcks, ...ids } }, async (plant) => {
+        void (await plant.connect('poller', 20)).send({ count: 1e6, window: 1 });
+        return plant.commitRate(3000, 5000, messages);
+      });
+      expect(measured).toBeCloseTo(rate, -0.5);
+    },
+  );
 });

@@ -31,15 +31,25 @@ test('a remote that is busy for one message in ten still gets 1,000 a second', (
   }));
 
 test.each([
-  ['webhook', 503, 15, 6000],
-  ['webhook', 503, 50, 50_000],
-  ['mqtt', 0x97, 30, 1000],
-] as const)('%s: answers %i to %i in 100 requests do not slow a long line down', (kind, code, percent, worstDelayMs) =>
-  holds({
-    ...{ kind, roundTripMs: 50, settings: { poolSize: 32 }, streams: [{ topic: 't', topics: 20, count: 1000 }] },
-    troubles: [{ by: 'chance', percent, fault: 'refuses', code }],
-    ...{ graceMs: 600_000, most: { worstDelayMs, ...(kind === 'webhook' ? { overtakers: 0 } : {}) } },
-  }),
+  ['webhook', 503, 15, 2],
+  ['webhook', 503, 50, 10],
+  ['mqtt', 0x97, 30, 2.5],
+] as const)(
+  '%s: answers %i to %i in 100 requests make a long line at most %d times slower',
+  async (kind, code, percent, times) => {
+    const line = {
+      kind,
+      roundTripMs: 50,
+      settings: { poolSize: 32 },
+      streams: [{ topic: 't', topics: 20, count: 1000 }],
+    };
+    const { figures } = await judge({ ...line, troubles: [], graceMs: 600_000, most: {} });
+    const most = { worstDelayMs: times * figures.worstDelayMs, sendsPerGood: 110 / (100 - percent) };
+    await holds({
+      ...{ ...line, troubles: [{ by: 'chance', percent, fault: 'refuses', code }] },
+      ...{ graceMs: 600_000, most: kind === 'webhook' ? { ...most, overtakers: 0 } : most },
+    });
+  },
 );
 
 test('an outage makes no dead letter of the messages of a busy topic', async () => {
