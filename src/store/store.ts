@@ -181,7 +181,7 @@ export interface QueueStore {
   isCommitted?(key: string, sequence: number): boolean;
   /** What is wrong with the disk, if that is why the store is not `accepting`. */
   readonly diskFault?: string | null;
-  /** During a disk fault, whether there is memory for more messages to connected receivers (journal/pass-through.ts). */
+  /** During a disk fault, whether memory allows more messages to connected receivers (journal/pass-through.ts). */
   readonly canPassThrough?: boolean;
   /** The receiver of a queue has disconnected, so only a commit can make its messages safe. */
   receiverLeft?(key: string): void;
