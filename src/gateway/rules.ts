@@ -158,6 +158,8 @@ export class RulesControl implements RuleControl, Part {
         hook?.receive(output);
         return hook !== null;
       },
+      lackStore: (nng, toWebhook) =>
+        bridges()?.lacksStore(nng) === true || (toWebhook && Boolean(webhook()?.refusal())),
       barrier: (hold) => broker.journal.barrier(hold),
       tap: (name, taker) => taps.add(name, taker),
     };

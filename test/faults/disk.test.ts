@@ -82,6 +82,24 @@ describe.skipIf(!canMount())('a disk that fails (needs root and loop devices)', 
     await storesAgain(site);
   });
 
+  it.for([
+    ['webhook', 'to_webhook = true'],
+    ['spool', 'to_nng = spool'],
+  ] as const)("refuses a rule's input undelivered while the %s is away", async ([receiver, target]) => {
+    const site = await begin(
+      () => `rules.aside { from = [local], ${target} }, bridges.nng.push.spool.overflow = drop_oldest`,
+    );
+    site.disk.fail();
+    await noticed(site);
+    site.leave(receiver);
+    await expect.poll(() => site.publish(receiver === 'spool' ? 'spool' : 'hook')).toBe(QUOTA_EXCEEDED);
+    expect(await site.publish('local')).toBe(QUOTA_EXCEEDED);
+    const refused = site.sent;
+    site.away.clear();
+    await site.flows('local');
+    expect(site.arrived('session')).not.toContain(refused);
+  });
+
   it('sends an old backlog first, and gives none of it up for room', async () => {
     const site = await begin(() => 'mqtt.memory_budget = 4MB');
     site.leave('uplink');

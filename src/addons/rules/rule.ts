@@ -32,7 +32,7 @@ export interface RuleTargets {
   /** Sends to the webhook; false if there is none. */
   webhook(output: Publication): boolean;
   /** Whether the named NNG bridge, or the webhook, has no room in the store for a message of QoS 1 or 2. */
-  lackStore?(nng: string, webhook: boolean): boolean;
+  lackStore(nng: string, webhook: boolean): boolean;
   /** Makes `hold` wait until what has just been queued is stored. */
   barrier(hold: Hold): void;
   /** Calls `taker` for each message that an NNG bridge receives; returns a function that removes it. */
@@ -207,7 +207,7 @@ export class RunningRule implements Flushable {
     const value = changes && transform.changedValue();
     if (changes !== null && (value === null || !changes.differs(input.topic, value, false))) return false;
     const outQos = this.options.qos ?? qos;
-    if (outQos > 0 && targets.lackStore?.(toNng, toWebhook)) return true;
+    if (outQos > 0 && targets.lackStore(toNng, toWebhook)) return true;
     if (toNng !== '' || (toWebhook && to === '')) return false;
     const { topic, bytes, start, end } = transform;
     const payload = bytes.subarray(start, end);
@@ -438,6 +438,8 @@ export class RunningRule implements Flushable {
     const { targets } = this.parts;
     output.promised = this.isPromised(publication, output.qos);
     if (toWebhook && !targets.webhook(output)) this.drop('no-webhook', from, publication?.origin ?? NOBODY);
+    // A spool with `block` keeps the publisher waiting instead, which a promise would bypass.
+    output.promised = publication?.promised === true;
     if (toNng !== '' && !targets.nng(toNng, output)) {
       this.changes?.forget(from);
       this.drop('no-bridge', from, publication?.origin ?? NOBODY);
