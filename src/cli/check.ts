@@ -9,8 +9,7 @@ import { loadConfig } from '../config/load.ts';
 import { fileError, formatProblem, type Problem } from '../config/problem.ts';
 import { ROOT } from '../config/schema/schema.ts';
 import { withUnits } from '../config/schema/units.ts';
-import { bridgeRights } from '../gateway/bridge-rights.ts';
-import { missingPackages } from '../gateway/packages.ts';
+import { installationWarnings } from '../gateway/installation.ts';
 import { checkPolicies } from '../gateway/policies.ts';
 import { checkRules } from '../gateway/rules.ts';
 import type { Context, Io } from './command.ts';
@@ -39,8 +38,7 @@ export async function check(
   const warnings = [
     ...loaded.warnings,
     ...unreadable(loaded, place.cwd),
-    ...missingPackages(loaded.config),
-    ...(await bridgeRights(loaded.config)),
+    ...(await installationWarnings(loaded.config)),
   ];
   for (const warning of warnings) io.stderr.write(`${formatProblem(warning)} (warning)\n`);
   if (options.print) io.stdout.write(`${JSON.stringify(withUnits(ROOT, loaded.masked, true), null, 2)}\n`);

@@ -63,6 +63,7 @@
 // nanomq/
 //   bridges.ts      Rewrites NanoMQ's bridges.aws and the cache of its bridges as keys of bridges.mqtt
 //   choices.ts      Intentional differences between NanoMQ and this gateway, regardless of configuration
+//   commas.ts       Decides whether a space may stand for a comma: it may in a file for NanoMQ
 //   environment.ts  Applies NanoMQ's environment variables (NANOMQ_*) to a tree
 //   keyvalue.ts     Reads NanoMQ's pre-0.14 format: one key=value per line, # for comments
 //   nanomq.ts       Rewrites NanoMQ's notation before the schema reads the tree
@@ -110,6 +111,7 @@
 //   grow.ts      Helpers for building a tree: intermediate blocks, values as nodes
 //   hocon.ts     Parses HOCON text into an unresolved tree; resolve.ts does the rest
 //   node.ts      The parse tree shared by all dialects: scalars, lists and blocks with source positions
+//   pasted.ts    Names the cause of a syntax error in text that was copied from a web page, a chat or a word processor
 //   raw.ts       Unresolved HOCON values, and how repeated assignments to a key are merged
 //   resolve.ts   Resolves references (${a.b}, ${?a.b}), concatenates values and merges blocks
 //   rule-sql.ts  Translates NanoMQ's rule SQL into a rule

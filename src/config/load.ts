@@ -12,6 +12,7 @@ import { buildConfig } from './build/build.ts';
 import type { Config, Loaded, LoadOptions, Tree } from './config.ts';
 import { dropInNames, FOLDER, KEPT_NAME, layOver, rawOf, withoutOrphans } from './drop-ins.ts';
 import { refuseForeign } from './foreign.ts';
+import { type Pass, withOrWithoutCommas } from './nanomq/commas.ts';
 import { applyNanomqEnvironment, nanomqFile, type Variables } from './nanomq/environment.ts';
 import { adaptNanomq } from './nanomq/nanomq.ts';
 import { applyOverrides } from './overrides.ts';
@@ -41,8 +42,8 @@ export function loadConfig(options: LoadOptions): Loaded {
     (nanomqDefaults ? nanomqFile(env) : undefined) ??
     snapshot.once('main', () => findFile(cwd));
   const main = typeof source === 'string' ? source : null;
-  const written =
-    source === null ? blockNode(DEFAULTS) : readMain(source, cwd, env, files, sink.warnings, options.kept, snapshot);
+  const how = { ...options, cwd, env, snapshot, nanomqDefaults };
+  const written = source === null ? blockNode(DEFAULTS) : readMain(source, how, { files, warnings: sink.warnings });
   const withVariables = applyNanomqEnvironment(written, env, nanomqDefaults, sink);
   const tree = adaptNanomq(applyOverrides(withVariables, env, set, cwd, sink.problems, snapshot), sink, nanomqDefaults);
   const { root, config } = checkTree(tree, env, sink);
@@ -69,45 +70,44 @@ export function checkTree(tree: BlockNode, env: Variables, sink: Sink): { root: 
   return { root, config };
 }
 
+type Source = string | { readonly text: string; readonly dialect: 'hocon' | 'toml' };
+
+type ReadOptions = LoadOptions & Required<Pick<LoadOptions, 'cwd' | 'env' | 'snapshot' | 'nanomqDefaults'>>;
+
 /** Earlier warnings are reported with the first error: a value cut short by a comment is often the cause. */
-function readMain(
-  main: Parameters<typeof treeOf>[0],
-  cwd: string,
-  env: Variables,
-  files: string[],
-  warnings: Problem[],
-  kept: string | undefined,
-  snapshot: DiskSnapshot,
-): BlockNode {
+function readMain(main: Source, options: ReadOptions, into: Omit<Pass, 'commas'>): BlockNode {
+  const { cwd, env, kept, snapshot, nanomqDefaults } = options;
   const lookup: EnvLookup = (name) => own(env, name);
   try {
-    return typeof main === 'string'
-      ? wholeTree(main, cwd, lookup, files, warnings, kept, snapshot)
-      : treeOf(main, cwd, lookup, files, warnings);
+    return withOrWithoutCommas(nameOf(main), nanomqDefaults, into, (pass) =>
+      typeof main === 'string' ? wholeTree(main, cwd, lookup, pass, kept, snapshot) : oneTree(main, cwd, lookup, pass),
+    );
   } catch (error) {
-    if (error instanceof ConfigError) throw new ConfigError([...error.problems, ...warnings]);
+    if (error instanceof ConfigError) throw new ConfigError([...error.problems, ...into.warnings]);
     throw error;
   }
+}
+
+function nameOf(source: Source): string {
+  return typeof source === 'string' ? source : 'text';
 }
 
 /**
  * The tree of a file, or of a text without includes, with references resolved but no defaults or overrides. `files`
  * collects the paths read. Throws ConfigError, and CFG-READ when the file cannot be read.
  */
-export function treeOf(
-  source: string | { readonly text: string; readonly dialect: 'hocon' | 'toml' },
-  cwd: string,
-  env: EnvLookup,
-  files: string[],
-  warnings: Problem[],
-): BlockNode {
-  const file = typeof source === 'string' ? source : 'text';
+export function treeOf(source: Source, cwd: string, env: EnvLookup, files: string[], warnings: Problem[]): BlockNode {
+  return withOrWithoutCommas(nameOf(source), false, { files, warnings }, (pass) => oneTree(source, cwd, env, pass));
+}
+
+function oneTree(source: Source, cwd: string, env: EnvLookup, { files, warnings, commas }: Pass): BlockNode {
+  const file = nameOf(source);
   const path = resolve(cwd, file);
   const reader = new Reader(path, file, files);
   const text = typeof source === 'string' ? decodeText(reader.main()) : plainLines(source.text);
   const dialect = typeof source === 'string' ? extname(path).toLowerCase().slice(1) : source.dialect;
   if (dialect === 'toml') return parseToml(text, file);
-  return resolveTree(parseHocon(text, path, reader, warnings), env);
+  return resolveTree(parseHocon(text, path, reader, warnings, commas), env);
 }
 
 /**
@@ -118,8 +118,7 @@ function wholeTree(
   file: string,
   cwd: string,
   env: EnvLookup,
-  files: string[],
-  warnings: Problem[],
+  { files, warnings, commas }: Pass,
   kept: string | undefined,
   snapshot: DiskSnapshot,
 ): BlockNode {
@@ -131,7 +130,7 @@ function wholeTree(
   const folder = join(dirname(path), FOLDER);
   const names = dropInNames(folder, kept, snapshot);
   if (isToml && names.length === 0) return parseToml(text, file);
-  const root = isToml ? rawOf(parseToml(text, file)) : parseHocon(text, path, reader, warnings);
+  const root = isToml ? rawOf(parseToml(text, file)) : parseHocon(text, path, reader, warnings, commas);
   for (const name of names) {
     const dropIn = join(folder, name);
     const written = name === KEPT_NAME && kept !== undefined ? reader.given(dropIn, kept) : reader.dropIn(dropIn);

@@ -21,9 +21,9 @@ export interface Problem {
 export function formatProblem(problem: Problem): string {
   const { file, line, column } = problem.at;
   const place = line > 0 ? `${file}:${line}:${column}` : file;
-  // Names come from the file: escape them so that no control sequence reaches a terminal.
+  // Names come from the file: escape them so that no control sequence reaches a terminal, and nothing is invisible.
   return `${place}: ${problem.key}: ${problem.message}`.replace(
-    /[\p{Cc}\u2028\u2029]/gu,
+    /[\p{Cc}\u00a0\u00ad\u200b\u200e\u200f\u2028-\u202e\u2060\u2066-\u2069\ufeff]/gu,
     (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
 }

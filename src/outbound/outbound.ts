@@ -8,6 +8,7 @@
 //
 // Map (made by `make docs`):
 //   attempt.ts        One attempt to connect
+//   device.ts         Sockets that send through one network interface, whatever the routes prefer
 //   http.ts           The HTTP client of webhooks, OTLP, HTTP authentication, token keys and discovery: Node's own
 //   lookup-helper.ts  The process that calls getaddrinfo(3) for lookup.ts
 //   lookup.ts         Resolves host names with the system's resolver

@@ -2,10 +2,11 @@
 // one fails, and earlier ones keep trying. Node's own autoSelectFamily abandons each after 250 ms, so it never connects
 // on a line with a longer round trip unless the last address works. Addresses that the lookup finds late join the race,
 // and so do the name's last addresses once it has taken half of the attempt's time. Source: RFC 8305 sections 3 to 6.
-import { connect, isIP, type Socket } from 'node:net';
+import { isIP, Socket } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { systemClock, type Timer } from '../base/clock.ts';
 import type { Attempt } from './attempt.ts';
+import type { DeviceSockets } from './device.ts';
 import { lastAddresses, lookupHost } from './lookup.ts';
 import type { Destination } from './outbound.ts';
 
@@ -17,8 +18,11 @@ const UNUSABLE: readonly string[] = ['ENETUNREACH', 'EADDRNOTAVAIL', 'EAFNOSUPPO
 const LOOPBACK: readonly string[] = ['127.0.0.1', '::1'];
 
 /** Connects without a proxy. The socket allows half-open and ignores errors until its user listens for them. */
-export function connectDirect(destination: Destination, attempt: Attempt): Promise<Socket> {
-  const race = new Race(destination, attempt);
+export async function connectDirect(destination: Destination, attempt: Attempt): Promise<Socket> {
+  const isDevice = destination.interface !== undefined && isIP(destination.interface) === 0;
+  const devices = isDevice ? await (await import('./device.ts')).deviceSockets() : null;
+  // Without them the interface's address is only the source address; `check` gives the routing rule for that case.
+  const race = new Race(destination, attempt, typeof devices === 'function' ? devices : null);
   return attempt.within(race, race.run(), () => (race.state === 'resolving' ? ' from the name servers' : ''));
 }
 
@@ -26,6 +30,7 @@ class Race {
   state: 'resolving' | 'connecting' | 'over' = 'resolving';
   private readonly destination: Destination;
   private readonly attempt: Attempt;
+  private readonly devices: DeviceSockets | null;
   private readonly untried: string[] = [];
   private readonly connecting = new Set<Socket>();
   private readonly known = new Set<string>();
@@ -38,7 +43,8 @@ class Race {
   private win: (socket: Socket) => void = ignore;
   private lose: (error: unknown) => void = ignore;
 
-  constructor(destination: Destination, attempt: Attempt) {
+  constructor(destination: Destination, attempt: Attempt, devices: DeviceSockets | null) {
+    this.devices = devices;
     this.destination = destination;
     this.attempt = attempt;
   }
@@ -107,15 +113,15 @@ class Race {
 
   private open(address: string): void {
     const { port, interface: local } = this.destination;
-    const socket = connect({
-      host: address,
-      port,
-      localAddress: local === undefined ? undefined : interfaceAddress(local, isIP(address)),
+    const localAddress = local === undefined ? undefined : interfaceAddress(local, isIP(address));
+    const options = {
       allowHalfOpen: true,
       noDelay: true,
       keepAlive: true,
       keepAliveInitialDelay: this.attempt.options.keepAliveDelayMs ?? KEEP_ALIVE_DELAY_MS,
-    });
+    };
+    const socket = this.devices?.(local ?? '', isIP(address), options) ?? new Socket(options);
+    socket.connect({ host: address, port, localAddress });
     this.connecting.add(socket);
     const onError = (error: Error): void => {
       if (this.connecting.delete(socket)) this.failed(error);

@@ -477,7 +477,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     const doubt = kind === 'closed' ? certificateDoubt(remoteTarget(url, options), reason, parts.clock.now()) : null;
     const unexplained = kind === 'closed' && doubt?.certain !== true;
     const transient = unexplained || kind === 'abandoned' || (kind === 'version' && bridgeBit);
-    const advice = unexplained ? willAdvice(connectPacket(options, this.clientId, 0, bridgeBit)) : '';
+    const advice = unexplained ? willAdvice(connectPacket(options, this.clientId, 0, bridgeBit), options) : '';
     const certain = doubt?.certain === true || isLockout(reasonCode) || (kind === 'version' && !bridgeBit);
     if (certain || (doubt !== null && options.tls?.cert)) reconnector.lockedOut(certain);
     const text = unansweredText(end, options.protoVer, bridgeBit, doubt) + advice;

@@ -37,10 +37,10 @@ export function remoteTarget(
   const url = parseBrokerUrl(server);
   if (typeof url === 'string' || url.kind === 'quic') return null;
   const { kind, host, port } = url;
-  const proxy = options.proxyUrl ?? undefined;
-  if (kind === 'ws') return { kind, url: server, subprotocol: 'mqtt', proxy };
-  if (kind === 'wss') return { kind, url: server, subprotocol: 'mqtt', tls, proxy };
-  const place = { host, port, proxy, interface: options.tcp.bindInterface ?? undefined };
+  const way = { proxy: options.proxyUrl ?? undefined, interface: options.tcp.bindInterface ?? undefined };
+  if (kind === 'ws') return { kind, url: server, subprotocol: 'mqtt', ...way };
+  if (kind === 'wss') return { kind, url: server, subprotocol: 'mqtt', tls, ...way };
+  const place = { host, port, ...way };
   return kind === 'tcp' ? { kind, ...place } : { kind, ...place, tls, alpn };
 }
 
@@ -189,7 +189,10 @@ export function unansweredText(
 }
 
 /** What to try if the remote closes before CONNACK; "" if the will asks nothing that a broker may lack. */
-export function willAdvice({ will }: ConnectPacket): string {
+export function willAdvice({ will }: ConnectPacket, { channel }: Pick<MqttBridgeOptions, 'channel'>): string {
+  // A site cannot do without retained messages, and its will is at QoS 1.
+  if (channel !== undefined)
+    return `; it may not take the will on ${channel.online}: see site.name, site.topic_prefix and the bridge's rights`;
   const keys = [will?.retain ? 'retain_available = false' : '', will?.qos === 2 ? 'max_qos = 1' : ''].filter(Boolean);
   return keys.length === 0 ? '' : `; if it does not take the bridge's will, set ${keys.join(' or ')}`;
 }

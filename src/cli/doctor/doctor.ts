@@ -4,8 +4,7 @@
 import type { Command } from 'commander';
 import { loadConfig } from '../../config/load.ts';
 import { formatProblem } from '../../config/problem.ts';
-import { bridgeRights } from '../../gateway/bridge-rights.ts';
-import { missingPackages } from '../../gateway/packages.ts';
+import { installationWarnings } from '../../gateway/installation.ts';
 import type { CheckPlace } from '../check.ts';
 import type { Context, Io } from '../command.ts';
 import { localGateways } from '../ctl/local.ts';
@@ -34,7 +33,7 @@ export async function doctor(options: DoctorOptions, io: Pick<Io, 'stdout'>, pla
   const gateways = await localGateways(env);
   const pids = gateways.map(({ pid }) => pid);
   const configuration = new Findings('configuration');
-  const warnings = [...loaded.warnings, ...missingPackages(config), ...(await bridgeRights(config))];
+  const warnings = [...loaded.warnings, ...(await installationWarnings(config))];
   for (const warning of warnings) configuration.warn(formatProblem(warning), 'see the file and line in the message');
   if (warnings.length === 0) configuration.ok(loaded.file ?? 'built-in defaults');
   const findings: Finding[] = [

@@ -72,9 +72,13 @@ const OWN_KEYS: readonly (readonly string[])[] = [
   ['bridges', 'aws'],
 ];
 
+export function isNanomqName(file: string): boolean {
+  return /nanomq/i.test(basename(file));
+}
+
 /** By the name of the file, or by a key. */
-function looksLikeNanomq(tree: BlockNode): boolean {
-  return /nanomq/i.test(basename(tree.at.file)) || OWN_KEYS.some((path) => nodeAt(tree, path));
+export function looksLikeNanomq(tree: BlockNode): boolean {
+  return isNanomqName(tree.at.file) || OWN_KEYS.some((path) => nodeAt(tree, path));
 }
 
 /** NanoMQ's more permissive defaults: applied on request, otherwise reported in one warning. */

@@ -48,16 +48,12 @@ function scalar<T, D>(
       if (node.kind !== 'scalar')
         return sink.problem(node.at, path, phrase('expectedNotKind', { what, kind: kindOf(node) }));
       const value = parse(node);
-      const literal = literalSubstitution(node, options);
-      const refuse = (why: string): undefined =>
-        sink.problem(node.at, path, literal === null ? why : `${why}: ${literal}`);
+      const doubts = [oddText(node.text), literalSubstitution(node, options)].filter((doubt) => doubt !== null);
+      const refuse = (why: string): undefined => sink.problem(node.at, path, [why, ...doubts].join(': '));
       if (value === undefined) return refuse(expectedInstead(what, node, secret));
-      const odd = oddCharacterInValue(node.text);
-      if (odd !== null)
-        sink.warn(node.at, path, `the text includes ${odd}, which editors show as a space or not at all`);
       const wrong = check?.(value) ?? null;
       if (wrong !== null) return refuse(wrong);
-      if (literal !== null) sink.warn(node.at, path, literal);
+      for (const doubt of doubts) sink.warn(node.at, path, doubt);
       return value;
     },
     missing: (at, path, sink) => (fallback === undefined ? required(at, path, sink) : fallback),
@@ -66,6 +62,11 @@ function scalar<T, D>(
       return mask && hidden ? '***' : (value as TreeValue);
     },
   };
+}
+
+function oddText(text: string): string | null {
+  const odd = oddCharacterInValue(text);
+  return odd === null ? null : `the text includes ${odd}, which editors show as a space or not at all`;
 }
 
 /** Echoes the input if it is short and safe to show. */

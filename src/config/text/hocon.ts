@@ -7,6 +7,7 @@ import { isAbsolute, resolve as resolvePath } from 'node:path';
 import { betweenQuotes } from '../../base/user-text.ts';
 import { ConfigError, type Position, type Problem } from '../problem.ts';
 import { FORBIDDEN_KEY, formatPath, MAX_DEPTH, MAX_KEY, MAX_NODES, type ScalarNode } from './node.ts';
+import { withPastedMark } from './pasted.ts';
 import { joinText, put, type Raw, type RawBlock, type RawList, type RawReference } from './raw.ts';
 import { Scanner } from './scanner.ts';
 
@@ -23,14 +24,30 @@ const NUMBER = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
 const WHOLE_NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
 /** The colon of an unquoted URL or address is another mistake. */
 const ASSIGNMENT = /\+?=|:(?![/\d])/y;
+/** A key with the sign that its value follows. */
+const NEXT_KEY = /(?:"[^"\n]{0,1000}"|[A-Za-z_][\w.-]{0,1000})[^\S\n]*(?:=|\{|:(?!\/\/))/y;
+const NEXT_ITEM = /["{[\w.-]/y;
 const INCLUDE = /include(?=[\s"])[^\S\n]*(?="|required\s*\(|file\s*\(|url\s*\(|classpath\s*\()/y;
+
+/** NanoMQ takes a space for a comma. In HOCON, values that stand side by side are joined. */
+export interface Commas {
+  readonly optional: boolean;
+  /** Set by the parser if one was left out. */
+  leftOut: boolean;
+}
 
 /**
  * Parses the text of the file at `path` (absolute) and its includes. Throws ConfigError at the first error; suspicious
  * but valid input goes to `warnings`.
  */
-export function parseHocon(text: string, path: string, source: IncludeSource, warnings: Problem[]): RawBlock {
-  return new Parser(text, path, { source, warnings, nodes: 0 }, [], [], 0).parseRoot();
+export function parseHocon(
+  text: string,
+  path: string,
+  source: IncludeSource,
+  warnings: Problem[],
+  commas?: Commas,
+): RawBlock {
+  return new Parser(text, path, { source, warnings, commas, nodes: 0 }, [], [], 0).parseRoot();
 }
 
 /** Parses a key path as in `--set`: `a."b.c".d` -> [a, b.c, d]; null if invalid. */
@@ -49,6 +66,7 @@ export function parsePath(text: string): string[] | null {
 interface Reading {
   readonly source: IncludeSource;
   readonly warnings: Problem[];
+  readonly commas?: Commas;
   /** Values so far. */
   nodes: number;
 }
@@ -62,6 +80,8 @@ class Parser extends Scanner {
   private depth: number;
   /** The current key path from the root of the main file. */
   private readonly keys: string[];
+  /** Where the last value ended without a comma or a new line. */
+  private gapAt = -1;
 
   constructor(
     text: string,
@@ -81,6 +101,14 @@ class Parser extends Scanner {
   }
 
   parseRoot(): RawBlock {
+    try {
+      return this.parseDocument();
+    } catch (error) {
+      throw withPastedMark(error, this.text, this.here().file);
+    }
+  }
+
+  private parseDocument(): RawBlock {
     this.skipBlank();
     const block: RawBlock = { kind: 'block', fields: new Map(), at: this.here() };
     if (this.peek() === '[') this.fail('the file must be a block of keys, not a list');
@@ -153,12 +181,12 @@ class Parser extends Scanner {
     const { line } = this;
     this.skipBlank();
     if (['', '}', ','].includes(this.peek())) this.failWithoutValue(at);
-    if (this.line === line) return this.parseValue();
+    if (this.line === line) return this.parseValue(NEXT_KEY);
     if (this.sees(INCLUDE)) {
       const message = 'has no value on its line, so the include below is taken as its text';
       this.reading.warnings.push({ at, key: formatPath(this.keys), message });
     }
-    const value = this.parseValue();
+    const value = this.parseValue(NEXT_KEY);
     const isNamedBlock =
       value.kind === 'concat' && value.parts[0].kind === 'scalar' && value.parts.at(-1)?.kind === 'block';
     if (isNamedBlock || (value.kind === 'scalar' && this.sees(ASSIGNMENT))) this.failWithoutValue(at);
@@ -228,6 +256,7 @@ class Parser extends Scanner {
 
   /** After a member, expects a newline, one comma or the end of the block. */
   private parseSeparator(end: '}' | ']' | ''): void {
+    if (this.pos === this.gapAt) return;
     const before = this.line;
     this.skipBlank();
     const c = this.peek();
@@ -244,13 +273,15 @@ class Parser extends Scanner {
   // --- values
   // -------------------------------------------------------------------------------------------------------------
 
-  private parseValue(): Raw {
+  /** @param next what the following member looks like */
+  private parseValue(next: RegExp): Raw {
     const at = this.here();
     const from = this.pos;
     const parts: Raw[] = [];
     for (;;) {
       const blanks = this.skipSpaces();
       const partAt = this.here();
+      if (this.endsWithoutComma(parts.at(-1), blanks, next)) break;
       const part = this.parsePart();
       if (part === null) break;
       if (++this.reading.nodes > MAX_NODES) this.failAt(partAt, `more than ${MAX_NODES} values`);
@@ -263,6 +294,22 @@ class Parser extends Scanner {
     const value = parts.length === 1 ? parts[0] : joinText(parts, at);
     if (value?.kind === 'scalar' && this.text[from] !== '"') this.warnOfQuotes(value.text, at);
     return value ?? { kind: 'concat', parts, key: formatPath(this.keys), at };
+  }
+
+  private endsWithoutComma(last: Raw | undefined, blanks: string, next: RegExp): boolean {
+    const { commas, warnings } = this.reading;
+    if (last === undefined || last.kind === 'reference' || (blanks === '' && last.kind === 'scalar')) return false;
+    if (!this.sees(next)) return false;
+    const problem = { at: this.here(), key: formatPath(this.keys) };
+    if (commas?.optional !== true) {
+      if (last.kind === 'scalar' && last.quoted && this.peek() === '"')
+        warnings.push({ ...problem, message: 'without a comma between them, these two texts are joined into one' });
+      return false;
+    }
+    warnings.push({ ...problem, message: 'a comma or a new line is missing here; NanoMQ takes a space for it' });
+    commas.leftOut = true;
+    this.gapAt = this.pos;
+    return true;
   }
 
   /** In HOCON, single and curly quotes are ordinary characters. */
@@ -316,7 +363,7 @@ class Parser extends Scanner {
       if (c === '') this.failAt(at, 'this bracket is never closed');
       if (c === ']') break;
       if (c === ',') this.fail('a comma without a value before it');
-      const value = this.parseValue();
+      const value = this.parseValue(NEXT_ITEM);
       if (value.kind === 'concat' && value.parts.filter((part) => part.kind === 'block').length > 1) {
         // HOCON merges them into one element, NanoMQ sees two: an error is better than silently losing a rule.
         this.failAt(value.at, 'two blocks side by side in a list: put a comma or a new line between them');

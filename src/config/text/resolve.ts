@@ -2,8 +2,9 @@
 // reference not found in the file is looked up in the environment and taken literally. Work is bounded: a tree with
 // more than MAX_NODES nodes or MAX_TEXT characters of joined text is refused, not built.
 
+import { oddCharacter } from '../../base/user-text.ts';
 import { ConfigError, type Position, type Problem, syntaxError } from '../problem.ts';
-import { type BlockNode, MAX_NODES, type Member, type Node, textNode } from './node.ts';
+import { type BlockNode, MAX_NODES, type Member, type Node, textAt, textNode } from './node.ts';
 import { joinText, type Raw, type RawBlock, type RawConcat, type RawField, type RawReference } from './raw.ts';
 
 /** Maximum total characters of joined text; equals the file size limit. */
@@ -197,7 +198,9 @@ class Resolver {
         const size = this.size(result) + this.size(part);
         result = this.sized({ kind: 'list', items: [...result.items, ...part.items], at: result.at }, size);
       } else {
-        const message = 'strings, lists and blocks cannot be joined with each other';
+        const odd = oddCharacter([result, part].map((node) => textAt(node)).join(''));
+        const cause = odd === null ? '' : `; ${odd} stands here, which editors do not show`;
+        const message = `strings, lists and blocks cannot be joined with each other${cause}`;
         throw new ConfigError([{ at: part.at, key: raw.key, message }]);
       }
     }

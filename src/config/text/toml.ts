@@ -4,9 +4,10 @@
 // write the table [constructor] into Object itself. Sources: the package's error has 0-based `line` and `col`; `col`
 // can be up to two past the end of the line.
 import { createRequire } from 'node:module';
-import { NOT_UTF8, oddCharacter, plainLines, undecodableAt } from '../../base/user-text.ts';
+import { NOT_UTF8, plainLines, undecodableAt } from '../../base/user-text.ts';
 import { ConfigError, type Position, syntaxError } from '../problem.ts';
 import { type BlockNode, FORBIDDEN_KEY, MAX_DEPTH, MAX_KEY, MAX_NODES, type Member, type Node } from './node.ts';
+import { withPastedMark } from './pasted.ts';
 
 interface TomlPackage {
   parse(text: string): unknown;
@@ -21,12 +22,17 @@ interface Spot {
 
 /** Throws ConfigError with the position of the first error. */
 export function parseToml(text: string, file: string): BlockNode {
-  const finder = new Finder(plainLines(text), file);
-  const root = finder.find();
-  const value = parse(finder.safeText(), file);
-  const node = finder.finished ? convert(value, root, 0) : null;
-  if (node?.kind === 'block') return node;
-  throw syntaxError(finder.here(), 'not TOML');
+  const lines = plainLines(text);
+  const finder = new Finder(lines, file);
+  try {
+    const root = finder.find();
+    const value = parse(finder.safeText(), file);
+    const node = finder.finished ? convert(value, root, 0) : null;
+    if (node?.kind === 'block') return node;
+    throw syntaxError(finder.here(), 'not TOML');
+  } catch (error) {
+    throw withPastedMark(error, lines, file);
+  }
 }
 
 /** Prefix for names inherited from Object.prototype; a private-use character that no key starts with by chance. */
@@ -53,10 +59,16 @@ function parse(text: string, file: string): unknown {
     const written = text.split('\n')[row] ?? '';
     const column = Math.min(Math.max(0, col ?? 0), written.length) + 1;
     const first = (message ?? 'not TOML').split('\n')[0].replace(/ at row \d+, col \d+, pos \d+:?$/, '');
-    const odd = oddCharacter(written);
-    const why = `TOML: ${first}${odd === null ? '' : `; this line has ${odd}, which TOML does not take for a space`}`;
-    throw syntaxError({ file, line: row + 1, column }, why);
+    throw syntaxError({ file, line: row + 1, column }, `TOML: ${withCharacter(first, written, column)}`);
   }
+}
+
+/** The package gives the number of the character that it stopped at, or nothing. A letter could be part of a secret. */
+function withCharacter(message: string, line: string, column: number): string {
+  const code = /^Unknown character "(\d+)"$/.exec(message)?.[1];
+  if (code !== undefined) return `unexpected character "${String.fromCodePoint(Number(code))}"`;
+  const [found = ''] = line.slice(column - 1, column + 1);
+  return /character/i.test(message) && /[\p{P}\p{S}]/u.test(found) ? `${message}; found "${found}"` : message;
 }
 
 function convert(value: unknown, spot: Spot, depth: number): Node {

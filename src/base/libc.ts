@@ -1,0 +1,48 @@
+// The socket calls of libc, for what Node.js cannot do with a socket. Loads the optional package koffi on first use.
+import { constants } from 'node:os';
+import { errorText } from './errors.ts';
+
+export interface Libc {
+  /** A new stream socket of that address family, which does not block and is not inherited. */
+  streamSocket(family: number): number;
+  bind(fd: number, address: Uint8Array, bytes: number): number;
+  listen(fd: number, backlog: number): number;
+  connect(fd: number, address: Uint8Array, bytes: number): number;
+  setsockopt(fd: number, level: number, name: number, value: Uint8Array, bytes: number): number;
+  /** After a call has failed: closes `fd` and returns an error whose `code` is the name of errno. */
+  failure(call: string, fd: number): Error;
+}
+
+/** SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, the same on every Linux but MIPS. */
+const STREAM = 1 | 0o4000 | 0o2000000;
+
+/** @param needs begins the error if koffi is missing, as in "abstract names need" */
+export async function loadLibc(needs: string): Promise<Libc> {
+  let koffi: typeof import('koffi').default;
+  try {
+    koffi = (await import('koffi')).default;
+  } catch (error) {
+    throw new Error(`${needs} the optional package koffi: ${errorText(error)}`);
+  }
+  const libc = koffi.load(null);
+  const call = (prototype: string): ((...args: unknown[]) => number) => libc.func(prototype);
+  const [socket, close] = [call('int socket(int domain, int type, int protocol)'), call('int close(int fd)')];
+  const failure = (name: string, fd: number): Error => {
+    const errno = koffi.errno();
+    if (fd >= 0) close(fd);
+    const code = Object.entries(constants.errno).find(([, value]) => value === errno)?.[0] ?? `errno ${errno}`;
+    return Object.assign(new Error(`${name} ${code}`), { code });
+  };
+  return {
+    streamSocket: (family) => {
+      const fd = socket(family, STREAM, 0);
+      if (fd < 0) throw failure('socket', fd);
+      return fd;
+    },
+    bind: call('int bind(int fd, const uint8_t *address, uint32_t bytes)'),
+    listen: call('int listen(int fd, int backlog)'),
+    connect: call('int connect(int fd, const uint8_t *address, uint32_t bytes)'),
+    setsockopt: call('int setsockopt(int fd, int level, int name, const uint8_t *value, uint32_t bytes)'),
+    failure,
+  };
+}

@@ -1,0 +1,45 @@
+import { execFile, spawnSync } from 'node:child_process';
+import path from 'node:path';
+import { promisify } from 'node:util';
+import { afterEach, expect, test, vi } from 'vitest';
+import { check } from '../../src/cli/check.ts';
+import { doctor } from '../../src/cli/doctor/doctor.ts';
+import { folder } from '../harness/config-files.ts';
+import { fakeIo } from '../harness/io.ts';
+
+const canRoute = spawnSync('unshare', ['-rnm', 'ip', 'link', 'add', 'type', 'veth']).status === 0;
+
+test.skipIf(!canRoute).each(['mqtt://10.9.0.1', 'ws://10.9.0.1:8083/mqtt', 'mqtt://[fd09::1]'])(
+  'a bridge to %s leaves by its bind_interface, not by the default route (needs network namespaces)',
+  async (server) => {
+    const scene = path.join(import.meta.dirname, 'two-lines.ts');
+    const { stdout } = await promisify(execFile)('unshare', [
+      '-rnm',
+      process.execPath,
+      '--import',
+      'tsx',
+      scene,
+      server,
+    ]);
+    const { lan0, cell0 } = JSON.parse(stdout);
+    expect(cell0).toBeGreaterThan(100_000);
+    expect(lan0).toBeLessThan(10_000);
+  },
+);
+
+afterEach(() => void vi.doUnmock('koffi'));
+
+test.each([
+  ['check', check],
+  ['doctor', doctor],
+])('%s gives the routing rule only where sockets cannot be bound', async (_, command) => {
+  const cwd = folder({ 'a.conf': 'bridges.mqtt.up { server = "mqtt://127.0.0.1:1", tcp.bind_interface = cell0 }' });
+  const said = async () => {
+    const io = fakeIo();
+    await command({ config: 'a.conf', peers: false }, io, { env: {}, cwd });
+    return io.stdout.text() + io.stderr.text();
+  };
+  expect(await said()).not.toContain('ip rule');
+  vi.doMock('koffi', () => Promise.reject(new Error('not installed')));
+  expect(await said()).toMatch(/tcp\.bind_interface: .*koffi.* ip rule add from .* dev cell0 table 100/);
+});
