@@ -79,6 +79,9 @@ newcomer: ## a newcomer's first ten minutes: a fresh clone, make start, the sess
 fuzz: setup ## coverage-guided fuzzing of every decoder: FUZZ="--scale 10 --seed N" searches longer
 	npx tsx test/fuzz/run.ts $(FUZZ)
 
+keys: setup peers ## every key in every mode is read or named, every value works or is named: KEYS="--against COMMIT"
+	npx tsx test/config/effects/run.ts $(KEYS)
+
 model: setup ## random client scripts against a model broker: MODEL="--scripts 2000 --seed N", or "--mosquitto"
 	npx tsx test/model/run.ts $(MODEL)
 

@@ -1,13 +1,16 @@
 // Checks how the folders of src/ depend on each other, in `make check`: values only from lower layers, types of other
 // stages only from their seam file, no cycles, no barrels, no state and no effects at import time, no two exported
 // types of one name. Prints file:line for each violation and exits 1. The table is the architecture in one place; a new
-// folder needs a row here. Also runs the checks of wording.ts, on src/, test/ and scripts/, and of drawings.ts.
+// folder needs a row here. Also runs the checks of wording.ts, on src/, test/ and scripts/, of drawings.ts and
+// of keys.ts.
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { ROOT } from '../src/config/schema/schema.ts';
 import { checkDrawing } from './check/drawings.ts';
 import { checkEffects } from './check/effects.ts';
 import { checkHeads } from './check/heads.ts';
+import { undeclaredKeys } from './check/keys.ts';
 import { importOf, isNode, type Module, read, text } from './check/modules.ts';
 import { checkLines, checkProse } from './check/wording.ts';
 
@@ -280,6 +283,12 @@ if (process.argv[1] !== undefined && import.meta.url === pathToFileURL(process.a
     const file = `docs/drawings/${name}`;
     found.push(...checkDrawing(file, readFileSync(path.join(root, file), 'utf8'), [...sources.keys()]));
   }
+  for (const key of undeclaredKeys(ROOT))
+    found.push({
+      file: 'src/config/schema/when.ts',
+      line: 1,
+      text: `${key} needs a \`when\`: ALWAYS, or its conditions`,
+    });
   for (const { file, line, text: message } of found) console.error(`${file}:${line}: ${message}`);
   if (found.length > 0) process.exitCode = 1;
 }

@@ -4,6 +4,7 @@
 export const LONG: readonly string[] = [
   'test/bridge/mqtt/batches.test.ts',
   'test/churn/churn.test.ts',
+  'test/config/effects/sweep.test.ts',
   'test/config/import-safe.test.ts',
   'test/admin/openapi/openapi.test.ts',
   'test/docs/tours.test.ts',

@@ -1,9 +1,11 @@
 // Turns the configuration schema into its reference: files in HOCON and TOML that load to exactly the defaults, and
 // Markdown tables. Called by scripts/docs.ts and by tests. Pure. In the files "##" starts a description and "#" marks a
 // key that is off or has no default.
+
 import type { TreeValue } from '../../src/config/config.ts';
 import type { BlockKeys, Key } from '../../src/config/schema/key.ts';
 import { SECTIONS } from '../../src/config/schema/schema.ts';
+import { conditionsOf } from '../../src/config/schema/when.ts';
 
 const HEAD = (dialect: string): string[] => [
   `## Every configuration key, in ${dialect}. Loading this file gives exactly the defaults.`,
@@ -20,6 +22,13 @@ function listOfBlocks(key: Key<unknown>): Key<unknown> | null {
   return key.inside?.kind === 'list' && key.inside.item.inside?.kind === 'fields' ? key.inside.item : null;
 }
 
+/** " No effect without mode = dial.", or nothing. */
+function limitsOf({ doc }: Key<unknown>): string {
+  return conditionsOf(doc.when)
+    .map(({ unmet }) => ` No effect ${unmet}.`)
+    .join('');
+}
+
 /** "Text. (size, requires a restart)" */
 function explain(key: Key<unknown>): string {
   const { type, unit, text, restart } = key.doc;
@@ -28,6 +37,7 @@ function explain(key: Key<unknown>): string {
     ...(isScalar ? [type + (unit !== undefined && unit !== 'bytes' ? `, bare numbers in ${unit}` : '')] : []),
     ...(key.doc.default === undefined && isScalar ? ['required'] : []),
     ...(restart ? ['requires a restart'] : []),
+    ...conditionsOf(key.doc.when).map(({ unmet }) => `no effect ${unmet}`),
   ];
   return notes.length === 0 ? text : `${text} (${notes.join('; ')})`;
 }
@@ -197,11 +207,14 @@ function markdownRows(fields: BlockKeys, path: string): string[] {
     if (key.doc.ignored) return [];
     const inner = `${path}${name}`;
     const item = listOfBlocks(key);
-    const row = `| ${code(inner)} | ${cell(item === null ? key.doc.type : 'list of blocks')} | ${defaultCell(key)} | ${cell(key.doc.text)}${key.doc.restart ? ' *Requires a restart.*' : ''} |`;
+    const row = `| ${code(inner)} | ${cell(item === null ? key.doc.type : 'list of blocks')} | ${defaultCell(key)} | ${cell(key.doc.text + limitsOf(key))}${key.doc.restart ? ' *Requires a restart.*' : ''} |`;
     if (item !== null) return [row, ...markdownRows(fieldsOf(item), `${inner}[].`)];
     if (!isBlock(key)) return [row];
     const title = key.inside?.kind === 'named' ? `${inner}.<name>` : inner;
-    return [`| ${code(title)} | block | | ${cell(key.doc.text)} |`, ...markdownRows(fieldsOf(key), `${title}.`)];
+    return [
+      `| ${code(title)} | block | | ${cell(key.doc.text + limitsOf(key))} |`,
+      ...markdownRows(fieldsOf(key), `${title}.`),
+    ];
   });
 }
 
@@ -221,6 +234,7 @@ export function referenceMarkdown(foreign: BlockKeys): string {
     '# Configuration reference',
     'Generated from the schema by `make docs`. HOCON (`.conf`, `.hocon`, `.json`) and TOML (`.toml`) give the same tree. Sizes: `512B 16KB 8MB 1GB`, in multiples of 1024. Durations: `500ms 5s 10m 1h 2d`; a bare number is in seconds unless the table says ms. For limits, 0 means no limit.',
     'Files may be UTF-8 or UTF-16, with or without a byte order mark, with LF, CRLF or CR line ends. This holds for every text file that the gateway reads. Comments may be in any encoding; other bytes that are not UTF-8 are an error with their line.',
+    'Many keys have an effect only in one mode of their block, and the tables say so. If you set such a key where it has none, `tidegate check` and the start warn about it. They also warn about a placeholder that the key does not fill, such as `{1}` in an MQTT bridge, and give the form that works. Warnings about who gets in also appear in `tidegate doctor` and on the Overview of the console.',
     'Later values win: defaults, file, `tidegate.d/*.conf` beside the file, environment (`TIDEGATE__section__key=value`, or `TIDEGATE__section__key_FILE=path` to read the value from a file), `--set section.key=value`. Values from the environment and `--set` are literal.',
     'Files in the folder `tidegate.d` next to the configuration file are read after it, in order of their names, as if they were included at its end. They are HOCON; their names end in `.conf` and do not begin with a dot; at most 100 files are read. The main file, its includes and these files together may have 16 MB. A folder or file that cannot be read is an error. [Kept changes](../guides/rest-api.md#keeping-changes) are stored in `tidegate.d/50-console.conf`; files with higher names override it.',
   ];

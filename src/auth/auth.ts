@@ -138,6 +138,8 @@ export interface Authorizer {
   publish(identity: Identity, topicName: string, qos: number, retain: boolean): Verdict;
   /** Whether the SUBSCRIBE is granted; with mosquitto rules this is mostly true and deliver() filters. */
   subscribe(identity: Identity, topicFilter: string, qos: number): Verdict;
+  /** For a granted subscription: the rule by which no message may ever reach it; null if one may. */
+  whyFutile?(identity: Identity, topicFilter: string): string | null;
   /** Whether the client may unsubscribe; absent: always. */
   unsubscribe?(identity: Identity, topicFilter: string): boolean;
   /** Whether a message on this topic may reach the client. Never a promise: delivery does not wait. */

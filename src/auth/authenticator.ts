@@ -166,10 +166,11 @@ export class ChainAuthenticator implements Authenticator {
   authenticate(credentials: Credentials): AuthResult | Promise<AuthResult> {
     const realm = this.realm();
     const decided = this.decide(credentials, realm);
-    const { enrich, hook } = realm;
-    const last = enrich === null && hook === null;
+    const { enrich, hook, asksAll } = realm;
+    const last = enrich === null && hook === null && !asksAll;
     if (!(decided instanceof Promise) && (last || !decided.accepted)) return this.counters.count(decided);
     return Promise.resolve(decided)
+      .then((result) => (asksAll ? this.askToo(result, credentials, realm) : result))
       .then((result) => withClaims(result, credentials, realm))
       .then((result) => (hook === null ? result : this.confirm(result, credentials, realm, hook)))
       .then(
@@ -203,7 +204,7 @@ export class ChainAuthenticator implements Authenticator {
   private anonymous(credentials: Credentials, realm: Realm): AuthResult | Promise<AuthResult> {
     const token = credentials.password === null ? null : realm.token;
     const sources: UserSource[] = token === null ? [] : [token];
-    if (!realm.allowAnonymous && realm.remote !== null) sources.push(realm.remote);
+    if (!realm.allowAnonymous && realm.remote !== null && !realm.asksAll) sources.push(realm.remote);
     if (!realm.allowAnonymous && realm.hook !== null) sources.push(realm.hook);
     if (sources.length === 0) return unknownClient(credentials, realm);
     if (this.limits.locked(credentials.remoteAddress, null)) return refuse('locked');
@@ -212,7 +213,10 @@ export class ChainAuthenticator implements Authenticator {
 
   private named(credentials: Credentials, username: string, realm: Realm): AuthResult | Promise<AuthResult> {
     if (this.limits.locked(credentials.remoteAddress, username)) return refuse('locked');
-    const { users, token, directory, remote, hook } = realm;
+    const { users, token, directory, hook } = realm;
+    // A service that only confirms cannot admit a name that the other sources do not know, unless strangers may come.
+    const isVouched = realm.asksAll && !realm.allowAnonymous && (users ?? token ?? directory) !== null;
+    const remote = isVouched ? null : realm.remote;
     const { password, remoteAddress, gone, clientId } = credentials;
     const asker = { key: remoteAddress, gone };
     // Tokens go first: they are recognized by their format at once, so local users can be the last source.
@@ -225,6 +229,17 @@ export class ChainAuthenticator implements Authenticator {
     if (remote !== null) sources.push(remote);
     if (hook !== null) sources.push(hook);
     return this.conclude(sources, credentials, realm);
+  }
+
+  /** Lets the remote source veto an accepted client, unless it has accepted the client itself. */
+  private async askToo(result: AuthResult, credentials: Credentials, realm: Realm): Promise<AuthResult> {
+    if (!result.accepted || result.identity.via === 'http' || realm.remote === null) return result;
+    const asked = { ...credentials, username: result.identity.username };
+    if (this.limits.locked(asked.remoteAddress, asked.username)) return refuse('locked');
+    const answer = await realm.remote.check(asked);
+    if (answer.kind !== 'accept') return this.result(answer, asked, realm);
+    const now = this.realm();
+    return now !== realm && revoked(realm, now, asked.username, result.identity.via) ? refuse('changed') : result;
   }
 
   /** Lets the embedding program veto an accepted client, unless its hook accepted the client in the first place. */

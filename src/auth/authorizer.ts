@@ -119,6 +119,13 @@ export class ChainAuthorizer implements Authorizer {
     return verdict;
   }
 
+  whyFutile(identity: Identity, topicFilter: string): string | null {
+    const realm = this.realm();
+    const { acl } = realm;
+    if (acl === null || decide(realm, identity, 'deliver', topicFilter) !== 'others') return null;
+    return acl.reaches(identity, topicFilter) ? null : `${acl.path}: granted, but no rule lets it receive a message`;
+  }
+
   unsubscribe(identity: Identity, topicFilter: string): boolean {
     const decision = decide(this.realm(), identity, 'unsubscribe', topicFilter);
     return decision === 'allowed' || decision === 'others';

@@ -382,6 +382,7 @@ const NO_LOGIN = {
   token: null,
   directory: null,
   remote: null,
+  asksAll: false,
   hook: null,
   enhanced: [],
 };

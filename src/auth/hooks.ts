@@ -287,6 +287,10 @@ class HookedAuthorizer implements Authorizer {
     return this.inner.deliver(identity, topicName);
   }
 
+  whyFutile(identity: Identity, topicFilter: string): string | null {
+    return this.inner.whyFutile?.(identity, topicFilter) ?? null;
+  }
+
   explain(identity: Identity, action: Action, topic: string): { allowed: boolean; rule: string } {
     const found = this.inner.explain(identity, action, topic);
     const { authorizePublish, authorizeSubscribe } = this.hooks.given;

@@ -29,6 +29,8 @@ export interface Realm {
   readonly directory: Directory | null;
   /** The last configured source, queried for users that no other knows; null if none. */
   readonly remote: UserSource | null;
+  /** `remote` must also accept every client that another source, or the anonymous rule, has accepted. */
+  readonly asksAll: boolean;
   /** The embedding program's hooks, called for every accepted or unknown client; null without `authenticate`. */
   readonly hook: Hooks | null;
   readonly identity: CertificateField | null;
@@ -64,6 +66,7 @@ export function isUser({ users }: Realm, username: string | null): boolean {
  */
 export function revoked(before: Realm, after: Realm, username: string | null, via?: Via): boolean {
   if (before.identity !== after.identity) return true;
+  if (after.asksAll && !before.asksAll && via !== 'http') return true;
   if (via === 'token' && before.token?.mark !== after.token?.mark) return true;
   if (via === 'http' && after.remote === null) return true;
   if (via === 'ldap') return after.directory === null || after.directory.bars(username) || isUser(after, username);

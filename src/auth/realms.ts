@@ -143,6 +143,7 @@ async function baseRealm(options: AuthOptions, files: Files, tools: Tools, accou
   const http = await httpFor(options, tools);
   const hook = tools.deps.hooks?.given.authenticate === undefined ? null : tools.deps.hooks;
   const scrams = scramFor(options, file, scram, tools);
+  const asksAll = http?.authenticates === true && options.http?.ask === 'all';
   const methods = accounts === null ? scrams : scrams.map((method) => withoutAccounts(method, accounts));
   const users = known ? new Users({ file, passwords: options.passwords, scram }, tools.gate) : null;
   const rights: Rights[] = [];
@@ -158,6 +159,7 @@ async function baseRealm(options: AuthOptions, files: Files, tools: Tools, accou
     token: jwt,
     directory,
     remote: http?.authenticates ? http : null,
+    asksAll,
     hook,
     identity: null,
     useUsernameAsClientId: false,
@@ -165,7 +167,8 @@ async function baseRealm(options: AuthOptions, files: Files, tools: Tools, accou
     aclSubscribe: options.aclSubscribe,
     rules: options.rules === null ? null : new AclRules({ ...options.rules, groupsOf }),
     rights,
-    enhanced: hook === null ? methods : methods.map((method) => hook.guard(method)),
+    // Such a login has no password that the service could check.
+    enhanced: asksAll ? [] : methods.map((method) => hook?.guard(method) ?? method),
     enrich: http?.authorizes ? (credentials) => http.claims(credentials) : null,
     periodMs: periods.length === 0 ? 0 : Math.min(...periods),
     denyAction: options.denyAction,
@@ -239,6 +242,7 @@ function listenerRealm(base: Realm, own: ListenerAuthOptions, files: Files, tool
     realm.token = null;
     realm.directory = null;
     realm.remote = null;
+    realm.asksAll = false;
     realm.enhanced = [];
   }
   if (typeof own.aclFile === 'string') {

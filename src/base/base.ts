@@ -11,6 +11,7 @@
 //   clock.ts           An injectable clock, so that tests control time
 //   coalescer.ts       broker.coalesce: pauses the event loop between rounds of reads
 //   csv.ts             Writes CSV (RFC 4180) that a spreadsheet opens without running any of its text as a formula
+//   denials.ts         Logs denied publishes and subscriptions
 //   disk-room.ts       The room on the file system of a folder, and whether it is a disk at all
 //   drops.ts           The one table of reasons why a message was not delivered, and the one call that reports it
 //   errors.ts          The table of errors: stable code, exit code and message

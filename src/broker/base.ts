@@ -4,6 +4,7 @@
 
 import type { Absentees, Access, Identity, Verdict } from '../auth/auth.ts';
 import { Absence, type Clock, type Timer } from '../base/clock.ts';
+import { Denials } from '../base/denials.ts';
 import { errorText } from '../base/errors.ts';
 import { Ledger } from '../base/ledger.ts';
 import { type Log, limitLog } from '../base/log.ts';
@@ -44,6 +45,7 @@ import { COUNTED_TOPICS, WINDOW_MS } from './router/topics.ts';
 import { Budget } from './session/budget.ts';
 import { Caps } from './session/caps.ts';
 import { Contests } from './session/connect/contest.ts';
+import { deniedPublish } from './session/denials.ts';
 import { IntakeBuffer } from './session/intake.ts';
 import { releasable } from './session/origin.ts';
 import { Pace } from './session/pace.ts';
@@ -357,6 +359,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     ledger.watch('queued', () => delivery.queuedBytes + queues.memoryBytes);
     ledger.watch('caches', () => slab.spare.bytes);
     const caps = new Caps(log, () => clock.mono());
+    const denials = new Denials(log, () => clock.mono());
     const made = router(ledger);
     const { journal, absentees } = options;
     const { drops } = options.metrics;
@@ -394,6 +397,8 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
       held: new Held(),
       newConnections: new SharedAckDelay({ clock, journal }),
       caps,
+      denials,
+      deniedPublish: (origin, topic) => deniedPublish({ denials, absentees }, origin, topic),
       contests: new Contests(),
       policies: options.policies ?? null,
       quotas: options.quotas ?? null,

@@ -12,6 +12,7 @@
 //   counts.ts       Expands counted repetitions in a regular expression: `a{2,3}` becomes `a?aa`
 //   documents.ts    Reads bridges given as JSON documents at run time (REST, `ctl bridge add`)
 //   drop-ins.ts     tidegate.d: drop-in files next to the main file, read after it in name order
+//   effects.ts      Reports every written key that does not do what it says where it stands: its `when` does not hold
 //   engine.ts       Refuses settings that the aedes engine does not support, at their position
 //   foreign.ts      Detects formats that only `tidegate convert` reads: mosquitto.conf, NanoMQ's old key=value
 //   keep.ts         tidegate.d/50-console.conf as a tree: computes what to write to persist a change
@@ -33,16 +34,17 @@
 //   values.ts       Parsers for value syntax: sizes, durations, addresses, URLs, topic filters
 //   web-users.ts    Console and REST API users: http_server.username and http_server.users as one list
 // build/
-//   auth.ts       Builds AuthConfig from the checked tree: users, rights, tokens, limits, anonymous access
-//   bridges.ts    Builds NngConfig and MqttBridgeConfig from the checked tree, with cross-key checks
-//   build.ts      Assembles the sections into a frozen Config and runs the cross-section checks
-//   core.ts       Builds the core sections from the checked tree, with cross-key checks
-//   listeners.ts  Builds the listeners from the checked tree, with cross-key checks
-//   proxy.ts      Builds ProxyConfig and UpstreamConfig from the checked tree, with cross-key checks
-//   rules.ts      Builds the rules from the checked tree: named rules and NanoMQ's repub rules alike
-//   site.ts       Checks that the bridge named by site.bridge can carry a site
-//   topics.ts     Builds topics, payload checks and quotas from the checked tree, with cross-key checks
-//   values.ts     Helpers shared by the builders: addresses, QoS, server-side TLS, PROXY protocol, URLs
+//   auth.ts           Builds AuthConfig from the checked tree: users, rights, tokens, limits, anonymous access
+//   bridges.ts        Builds NngConfig and MqttBridgeConfig from the checked tree, with cross-key checks
+//   build.ts          Assembles the sections into a frozen Config and runs the cross-section checks
+//   core.ts           Builds the core sections from the checked tree, with cross-key checks
+//   listeners.ts      Builds the listeners from the checked tree, with cross-key checks
+//   proxy.ts          Builds ProxyConfig and UpstreamConfig from the checked tree, with cross-key checks
+//   remote-topics.ts  Holds every topic that an MQTT bridge uses at its remote broker against the rules of its preset
+//   rules.ts          Builds the rules from the checked tree: named rules and NanoMQ's repub rules alike
+//   site.ts           Checks that the bridge named by site.bridge can carry a site
+//   topics.ts         Builds topics, payload checks and quotas from the checked tree, with cross-key checks
+//   values.ts         Helpers shared by the builders: addresses, QoS, server-side TLS, PROXY protocol, URLs
 // mosquitto/
 //   bridge.ts     The bridge options of mosquitto.conf
 //   broker.ts     Converts broker-wide settings: limits, sessions, persistence, the log
@@ -61,6 +63,7 @@
 //   security.ts   Converts the authentication and authorization settings of a mosquitto.conf
 //   topics.ts     Converts the topic lines of a mosquitto bridge to the rules of `forwards` and `subscription`
 // nanomq/
+//   auth.ts         Keeps a file for NanoMQ from letting in here what NanoMQ keeps out, or warns where it would
 //   bridges.ts      Rewrites NanoMQ's bridges.aws and the cache of its bridges as keys of bridges.mqtt
 //   choices.ts      Intentional differences between NanoMQ and this gateway, regardless of configuration
 //   commas.ts       Decides whether a space may stand for a comma: it may in a file for NanoMQ
@@ -88,6 +91,7 @@
 //   metrics.ts       The keys of metrics (Prometheus on a separate port), with type, default and description
 //   mqtt.ts          The keys of mqtt (limits and features), with type, default and description
 //   nng.ts           The keys of bridges.nng (Scalability Protocols peers), with type, default and description
+//   notation.ts      The placeholders that blocks fill into their texts
 //   outbound.ts      The key `proxy_url`, which every block with outgoing connections has
 //   persistence.ts   The keys of persistence, with type, default and description
 //   preset.ts        Presets of bridges: alternative defaults for known peers
@@ -107,6 +111,7 @@
 //   units.ts         Adds explicit units to the durations in a tree
 //   upstreams.ts     The keys of upstreams (server pools for proxies), with type, default and description
 //   webhook.ts       The keys of webhook, with type, default and description
+//   when.ts          The conditions under which a key has an effect
 // text/
 //   grow.ts      Helpers for building a tree: intermediate blocks, values as nodes
 //   hocon.ts     Parses HOCON text into an unresolved tree; resolve.ts does the rest

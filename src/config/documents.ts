@@ -23,6 +23,7 @@ import {
 } from './build/bridges.ts';
 import { buildRule } from './build/rules.ts';
 import type { Tree, TreeValue } from './config.ts';
+import { checkEffects } from './effects.ts';
 import type { RuleConfig } from './rules.ts';
 import type { Key } from './schema/key.ts';
 import { NNG_PAIR, NNG_PUB, NNG_PULL, NNG_PUSH, NNG_REP, NNG_REQ, NNG_SUB } from './schema/nng.ts';
@@ -158,6 +159,7 @@ function read<B, T>(key: Key<B>, document: Tree, current: Tree | null, build: (b
       problems: sink.problems.map((p) => ({ pointer: pointer(p.key), message: `${p.key}: ${p.message}` })),
     };
   }
+  checkEffects(key, block, sink);
   const warnings = [...sink.warnings, ...sink.needlessLine()].map((w) => `${w.key}: ${w.message}`);
   const shown = (mask: boolean): Tree => key.show(block, mask) as Tree;
   return { ok: true, value, tree: shown(false), masked: shown(true), warnings, node };

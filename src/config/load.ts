@@ -11,6 +11,7 @@ import { decodeText, hasByteOrderMark, plainLines } from '../base/user-text.ts';
 import { buildConfig } from './build/build.ts';
 import type { Config, Loaded, LoadOptions, Tree } from './config.ts';
 import { dropInNames, FOLDER, KEPT_NAME, layOver, rawOf, withoutOrphans } from './drop-ins.ts';
+import { checkEffects } from './effects.ts';
 import { refuseForeign } from './foreign.ts';
 import { type Pass, withOrWithoutCommas } from './nanomq/commas.ts';
 import { applyNanomqEnvironment, nanomqFile, type Variables } from './nanomq/environment.ts';
@@ -66,6 +67,7 @@ export function checkTree(tree: BlockNode, env: Variables, sink: Sink): { root: 
   const root = ROOT.read(withListeners(tree), '', sink);
   if (sink.problems.length > 0 || root === undefined) throw new ConfigError([...sorted(sink.problems), ...sink.rest()]);
   const config = buildConfig(root, (name) => own(env, name) !== undefined, sink);
+  checkEffects(ROOT, root, sink);
   if (sink.problems.length > 0) throw new ConfigError([...sorted(sink.problems), ...sink.rest()]);
   return { root, config };
 }

@@ -15,6 +15,8 @@ export interface Problem {
   /** Full key path, `bridges.nng.pub.p.forwards[0].qos`; `syntax` where the text could not be read at all. */
   readonly key: string;
   readonly message: string;
+  /** A warning about who gets in, or what they may do. */
+  readonly access?: true;
 }
 
 /** `file:line:column: key: message`; without line and column for the environment and `--set`. */

@@ -2,10 +2,13 @@
 // filled by config/schema/keys.ts, config/schema/blocks.ts and build*.ts.
 
 import type { Position, Problem } from './problem.ts';
-import { type BlockNode, isNull, joinPath } from './text/node.ts';
+import { type BlockNode, isNull, joinPath, type Member } from './text/node.ts';
 
 /** The position of default values. */
 export const DEFAULTS: Position = { file: 'defaults', line: 0, column: 0 };
+
+/** Marks a warning as one about who gets in. */
+export const ACCESS = { access: true } as const;
 
 /** Reporting more would not help, and a file may contain half a million errors. */
 const MAX_TOLD = 200;
@@ -27,8 +30,8 @@ export class Sink {
     return undefined;
   }
 
-  warn(at: Position, key: string, message: string): void {
-    if (this.warnings.length < MAX_TOLD) this.warnings.push({ at, key, message });
+  warn(at: Position, key: string, message: string, kind?: Pick<Problem, 'access'>): void {
+    if (this.warnings.length < MAX_TOLD) this.warnings.push({ at, key, message, ...kind });
     else this.more++;
   }
 
@@ -76,8 +79,19 @@ export class Sink {
   }
 
   written(value: object, key: string): boolean {
-    const member = this.places.get(value)?.node.fields.get(key);
+    const member = this.member(value, key);
     return member !== undefined && !isNull(member.value);
+  }
+
+  /** A key of a checked block as the file has it, also if it is null. */
+  member(value: object, key: string): Member | undefined {
+    return this.places.get(value)?.node.fields.get(key);
+  }
+
+  /** The keys of a checked block that the user has given a value. */
+  chosen(value: object): string[] {
+    const members = [...(this.places.get(value)?.node.fields ?? [])];
+    return members.flatMap(([key, member]) => (member.implied || isNull(member.value) ? [] : [key]));
   }
 
   /** The values of `base`, except for the keys written in `over`. Problems with the result are reported at `over`. */
@@ -95,5 +109,10 @@ export class Sink {
 
   doubt(value: object, key: string, message: string): void {
     this.warn(this.at(value, key), this.path(value, key), message);
+  }
+
+  /** Like doubt(), for a setting that lets in more than its writer may expect. */
+  expose(value: object, key: string, message: string): void {
+    this.warn(this.at(value, key), this.path(value, key), message, ACCESS);
   }
 }

@@ -2,6 +2,7 @@
 // check...() an error message or null. Messages never echo a value, which might be a secret. Pure. Sources: MQTT 5.0
 // section 4.7 (filters); NanoMQ's units (1024, `m` is minutes).
 
+import { isIP } from 'node:net';
 import { networkTest } from '../base/networks.ts';
 import { PHRASES, phrase } from '../base/phrases.ts';
 import { parseSpUrl, spScheme } from '../base/sp-url.ts';
@@ -73,6 +74,27 @@ export function parseAddress(text: string): ConfiguredAddress | string {
   if (port > 65535) return phrase('portRange', { from: 0, to: 65535 });
   const name = found[1] ?? found[2];
   return { host: name === '*' || name === '' ? '0.0.0.0' : name, port, path: found[4] ?? '' };
+}
+
+const HOST_NAME = /^[\p{L}\p{N}_.-]+$/u;
+
+/** Why no resolver will find `host`; null for a plausible name or an address. */
+export function hostProblem(host: string): string | null {
+  if (HOST_NAME.test(host) || isIP(host.replace(/^\[(.*)\]$/, '$1')) !== 0) return null;
+  if (host.includes(';')) return "nng's source address before a semicolon is not supported";
+  return host.includes(',') ? 'one host expected, not a list' : 'a host name or an IP address expected, and no more';
+}
+
+/** Like hostProblem(), for the host in a URL or in host:port that has been parsed already. */
+export function urlHostProblem(text: string): string | null {
+  if (/^(?:ipc|unix|abstract|inproc|program):|^env$|^$/i.test(text)) return null;
+  const [authority] = text.replace(/^[\w+.-]+:\/\//, '').split(/[/?#]/, 1);
+  return hostProblem(authority.slice(authority.lastIndexOf('@') + 1).replace(/:\d*$/, ''));
+}
+
+/** Like urlHostProblem(), where "*" or no host means every address. */
+export function bindHostProblem(text: string): string | null {
+  return urlHostProblem(text.replace(/(?<=^|\/\/)\*?(?=:\d)|(?<=\/\/)\*/, 'any'));
 }
 
 /** Validates an address or network such as 10.0.0.0/8. */

@@ -16,6 +16,7 @@
 //   explain.ts            Explains why a client's action is allowed or denied, for `ctl explain` and the console
 //   fetch-keys.ts         Fetches token keys for auth/: one bounded GET by the one HTTP client
 //   history.ts            The part that keeps the history: recorded messages, metrics and events
+//   installation.ts       What only the machine at hand can tell about a configuration
 //   kept.ts               The files that the gateway writes to tidegate.d, next to the main file
 //   key-schema.ts         JSON Schemas of bridge and rule documents, for the OpenAPI description
 //   keys.ts               The configuration schema as a flat list of keys, for the console

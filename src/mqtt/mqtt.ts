@@ -15,6 +15,7 @@
 //   queued.ts            What queue/ and store/ agree on about queued messages: the keys of queues
 //   reason.ts            MQTT 5.0 reason codes (section 2.4) and their equivalents for older clients
 //   report-period.ts     Whether a device keeps its period of reporting
+//   service-topics.ts    What known remote brokers do with topics that MQTT allows, by the name of their preset
 //   site-topics.ts       The topics of a site at the central broker: <prefix>/<name>/<leaf>
 //   tcp-keep-alive.ts    Makes the TCP keep-alive of a connection follow its MQTT Keep Alive
 //   template.ts          Fills parts of a message into a topic template

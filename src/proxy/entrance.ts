@@ -1,6 +1,8 @@
 // One configured proxy: its listener, rules, limits and connected clients. A reload changes the rules for new clients
 // only; the listener is reopened only if its own settings (address, TLS files, etc.) change. Counts survive both.
+
 import { type Timer, within } from '../base/clock.ts';
+import { Denials } from '../base/denials.ts';
 import type { LogFile } from '../base/log-file.ts';
 import { hintFor } from '../mqtt/codec/hint.ts';
 import type { Bound, Connection, Listener, Occupancy } from '../transport/transport.ts';
@@ -58,7 +60,8 @@ export class Entrance implements ProxyHome {
     this.parts = context.parts;
     this.rules = makeRules(options, context.parts.env);
     const labels = { proxy: options.name };
-    const { metrics } = context.parts;
+    const { metrics, log, clock } = context.parts;
+    const denials = new Denials(log, () => clock.mono());
     for (const status of FAULTS) metrics.cell(M.refused, { ...labels, status: String(status) });
     this.cells = {
       accepted: metrics.cell(M.accepted, labels),
@@ -70,6 +73,8 @@ export class Entrance implements ProxyHome {
         publishDenied: metrics.cell(M.filtered, { ...labels, kind: 'publish-denied' }),
         subscribeDenied: metrics.cell(M.filtered, { ...labels, kind: 'subscribe-denied' }),
         foreign: metrics.cell(M.filtered, { ...labels, kind: 'foreign' }),
+        logDenial: (action, client, topic) =>
+          denials.report(action, client, topic, () => `proxy.${options.name}.filter.${action}`),
       },
       topics: {
         sessions: metrics.cell(M.topicSessions, labels),

@@ -274,6 +274,7 @@ export class ConfigStandIn implements ConfigControl {
       users: [{ username: 'carol', password: 'Carol-Secret-1' }],
       httpAuth: {
         enable: true,
+        ask: null,
         timeoutMs: 5000,
         connectTimeoutMs: 5000,
         poolSize: 32,

@@ -176,7 +176,7 @@ describe('bridges.nng', () => {
       /an earlier rule takes the same frames/,
     ],
     ['a topic that cannot become one', sub('{ remote_topic = "a/#", nng_delimiter = ":" }'), /which cannot contain/],
-    ['match with the delimiter "/"', sub('{ remote_topic = a, match = exact }'), /match: no effect/],
+    ['match with the delimiter "/"', sub('{ remote_topic = a, match = exact }'), /match: has no effect/],
     [
       'an empty remote_topic with compat 0.25.6',
       `bridges.nng.compat = 0.25.6\n${sub('{ nng_delimiter = ":" }')}`,

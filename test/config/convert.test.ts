@@ -54,7 +54,7 @@ describe('convert', () => {
 
   test('reports losses: comments, environment values, keys without effect', () => {
     const { err, out } = run(
-      '# why\nmqtt { retry_interval = 1s, max_qos = 1 }\nlog.dir = ${D}\nplugin { libs = [] }',
+      '# why\nmqtt { retry_interval = 1s, max_qos = 1 }\nlog { to = file, dir = ${D} }\nplugin { libs = [] }',
       'a.conf',
       {},
       { D: '/d' },
@@ -67,7 +67,7 @@ describe('convert', () => {
       'a.conf: comments:',
       '',
     ]);
-    expect(out).toBe('[mqtt]\nmax_qos = 1\n\n[log]\ndir = "/d"\n');
+    expect(out).toBe('[mqtt]\nmax_qos = 1\n\n[log]\nto = "file"\ndir = "/d"\n');
   });
 
   test('writes to a file that only its owner can read', () => {

@@ -100,10 +100,10 @@ describe('frame', () => {
     const text = `bridges.nng.pair.p { enable = true, preset = ekuiper, forwards = [ { local_topic = a, remote_topic = b } ],
       subscription = [ { local_topic = "in/{topic}", remote_topic = c, fallback_topic = d } ] }`;
     expect(warnings(text)).toEqual([
-      'bridges.nng.pair.p.forwards[0].remote_topic: no effect with frame = payload',
-      'bridges.nng.pair.p.subscription[0].fallback_topic: no effect without {json:} in local_topic',
+      'bridges.nng.pair.p.forwards[0].remote_topic: has no effect with frame = payload',
+      'bridges.nng.pair.p.subscription[0].fallback_topic: has no effect without {json:} in local_topic',
       'bridges.nng.pair.p.subscription[0].local_topic: {topic} and {suffix} are empty with frame = payload',
-      'bridges.nng.pair.p.subscription[0].remote_topic: no effect with frame = payload',
+      'bridges.nng.pair.p.subscription[0].remote_topic: has no effect with frame = payload',
     ]);
   });
 });

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { build } from 'esbuild';
+import { type BuildOptions, build } from 'esbuild';
 
 const ROOT = path.resolve(import.meta.dirname, '../..');
 const BANNER =
@@ -21,15 +21,18 @@ export interface Program {
 /**
  * Bundles the command and its writer thread into a folder inside the project, where packages are found.
  * @param root the project root; pass another checkout to compare its gateway
+ * @param more further options of the bundler; its entry points are added
  */
-export async function gatewayProgram(root = ROOT): Promise<Program> {
+export async function gatewayProgram(root = ROOT, more: BuildOptions = {}): Promise<Program> {
   const folder = mkdtempSync(path.join(root, 'node_modules/.gateway-'));
   // Older trees have it elsewhere or not at all.
   const archive = ['addons/archive', 'archive'].map((at) => path.join(root, 'src', at, 'worker.ts')).find(existsSync);
   const store = existsSync(path.join(root, 'src/store/sqlite')) ? 'src/store/sqlite' : 'src/store';
   const remove = (): void => rmSync(folder, { recursive: true, force: true });
   await build({
+    ...more,
     entryPoints: {
+      ...(more.entryPoints as Record<string, string>),
       main: path.join(root, 'src/main.ts'),
       worker: path.join(root, store, 'worker.ts'),
       ...(archive ? { 'archive-worker': archive } : {}),

@@ -12,16 +12,19 @@ export function hasCommit(commit: string): boolean {
   return spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT }).status === 0;
 }
 
-export async function checkOut(commit: string): Promise<Program & { readonly tree: string }> {
+export async function checkOut<P extends Program = Program>(
+  commit: string,
+  bundle: (tree: string) => Promise<P> = gatewayProgram as (tree: string) => Promise<P>,
+): Promise<P & { readonly tree: string }> {
   const tree = mkdtempSync(path.join(os.tmpdir(), 'release-'));
   const files = ['src', 'docs', 'package.json'];
   const input = execFileSync('git', ['archive', commit, ...files], { cwd: ROOT, maxBuffer: 1 << 28 });
   execFileSync('tar', ['x', '-C', tree], { input });
   symlinkSync(path.join(ROOT, 'node_modules'), path.join(tree, 'node_modules'));
-  const program = await gatewayProgram(tree);
+  const program = await bundle(tree);
   const remove = (): void => {
     program.remove();
     rmSync(tree, { recursive: true });
   };
-  return { main: program.main, tree, remove };
+  return { ...program, tree, remove };
 }

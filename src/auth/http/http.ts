@@ -18,7 +18,8 @@ import { SourceHealth } from '../source-health.ts';
 import { TimedCache } from '../timed-cache.ts';
 import { type HttpOutcome, type HttpRequestOptions, type Placeholders, RequestTemplate } from './request.ts';
 
-export type HttpAuthOptions = Omit<HttpAuthConfig, 'enable' | 'proxyUrl'> & {
+export type HttpAuthOptions = Omit<HttpAuthConfig, 'enable' | 'proxyUrl' | 'ask'> & {
+  readonly ask?: HttpAuthConfig['ask'];
   readonly proxyUrl?: string | null;
   /** The TCP port of a listener, for %p; 0 = unknown. */
   readonly portOf?: (listener: string) => number;

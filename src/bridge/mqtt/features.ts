@@ -20,11 +20,13 @@ export class ProvenFeatures {
   /** Names the keys that would avoid the unproven features of a message; null if it has none. */
   adviceOn(
     { retain, qos, payloadStart, payloadEnd }: RemoteMessage,
-    options: Pick<MqttBridgeOptions, 'maxQos' | 'retainAvailable'>,
+    options: Pick<MqttBridgeOptions, 'maxQos' | 'retainAvailable' | 'channel'>,
   ): string | null {
     const advice: string[] = [];
+    // The bridge of a site may not turn it off as a whole.
+    const withoutRetain = options.channel === undefined ? 'retain_available = false' : 'retain = false in its rule';
     if (retain && options.retainAvailable && !this.retain)
-      advice.push('if it does not support RETAIN, set retain_available = false');
+      advice.push(`if it does not support RETAIN, set ${withoutRetain}`);
     if (qos === 2 && options.maxQos === 2 && !this.qos2) advice.push('if it does not support QoS 2, set max_qos = 1');
     if (payloadEnd - payloadStart > Math.max(SMALL_BYTES, 2 * this.largestBytes))
       advice.push('if it limits the size of messages, set max_packet_size');

@@ -3,6 +3,7 @@
 // docs/guides/cloud.md.
 import { createHmac } from 'node:crypto';
 import { parseBrokerUrl } from '../../base/broker-url.ts';
+import { topicObjection } from '../../mqtt/service-topics.ts';
 import type { MqttBridgeOptions } from './options.ts';
 
 type PresetOptions = Pick<MqttBridgeOptions, 'preset'>;
@@ -29,18 +30,6 @@ const STANDARD: RemoteDialect = {
 };
 const PLAIN: RemoteDialect = { ...STANDARD, bridgeBit: false };
 
-const AWS_TOPIC_BYTES = 256;
-const AWS_LEVELS = 8;
-/** Basic Ingest: the prefix does not count against the limits. */
-const AWS_RULE = /^\$aws\/rules\/[^/]+\/?/;
-
-function awsObjection(whole: string): string | null {
-  if (whole.startsWith('$') && !whole.startsWith('$aws/')) return 'AWS IoT Core reserves topics that begin with $';
-  const topic = whole.replace(AWS_RULE, '');
-  if (Buffer.byteLength(topic) > AWS_TOPIC_BYTES) return `AWS IoT Core takes topics of up to ${AWS_TOPIC_BYTES} bytes`;
-  return topic.split('/').length > AWS_LEVELS ? `AWS IoT Core takes topics of up to ${AWS_LEVELS} levels` : null;
-}
-
 /** `device/module` names a module of a device. */
 function hubIdentity(clientId: string): string {
   return `devices/${clientId.replace('/', '/modules/')}`;
@@ -56,11 +45,11 @@ function hubTopic(mapped: string, clientId: string): string {
 
 const DIALECTS: Readonly<Record<MqttBridgeOptions['preset'], RemoteDialect>> = {
   none: STANDARD,
-  'aws-iot': { ...PLAIN, boundId: true, objection: awsObjection },
+  'aws-iot': { ...PLAIN, boundId: true, objection: (topic) => topicObjection('aws-iot', topic) },
   'azure-iot-hub': { ...PLAIN, boundId: true, topic: hubTopic },
   'azure-event-grid': { ...PLAIN, boundId: true, failureCodes: false },
   rabbitmq: PLAIN,
-  nats: { ...PLAIN, objection: (topic) => (/\s/.test(topic) ? 'NATS takes no white space in topics' : null) },
+  nats: { ...PLAIN, objection: (topic) => topicObjection('nats', topic) },
 };
 
 export function dialectOf({ preset }: PresetOptions): RemoteDialect {

@@ -315,7 +315,7 @@ export class RemoteSender extends BridgeSender {
       connection?.maximumQos ?? options.maxQos,
       (connection ?? options).retainAvailable,
     ];
-    return this.features.adviceOn(message, { maxQos, retainAvailable });
+    return this.features.adviceOn(message, { maxQos, retainAvailable, channel: this.options.channel });
   }
 
   private admits(qos: Qos): boolean {

@@ -89,7 +89,8 @@ export class Subscriptions implements LocalSide, ReturnPath {
 
   /** One Subscription Identifier for all rules cannot tell them apart either. */
   get firstMatch(): boolean {
-    return this.options.firstMatch === true || this.options.subProperties.identifier !== null;
+    const { firstMatch, protoVer, subProperties } = this.options;
+    return firstMatch === true || (protoVer === 5 && subProperties.identifier !== null);
   }
 
   start(client: LocalClient): void {

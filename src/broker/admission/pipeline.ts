@@ -263,6 +263,7 @@ export class Pipeline implements Admitter {
     else if (reason === 'invalid-topic' && !publication.promised) stats.misplacedPublish += count;
     if (failure.kind === 'later' && recourse === 'resends') return failure;
     drops.report(reason, topic, origin, '', count);
+    if (origin.kind === 'client' && reason === 'denied') this.core.deniedPublish(origin, topic);
     // Clients can cause this at will, and denied bridges have a message of their own.
     if (origin.kind !== 'client' && reason !== 'denied')
       this.warn('warn', 'MSG-REJECTED', { source: partyOf(origin), topic: brief(topic, SHOWN), reason });

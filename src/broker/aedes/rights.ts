@@ -1,9 +1,11 @@
 // Authorization for the aedes engine. aedes calls it for every PUBLISH, will, SUBSCRIBE and outgoing message. Built by
 // engine.ts. Fails closed: packets wait, in order, for their clearance from admission/. Also checks the protocol's
 // rules for topics, which aedes does not.
+
 import type { Access, Identity } from '../../auth/auth.ts';
 import { exceedsLevels, hasWildcard, isShared, isTopicFilter, isTopicName } from '../../mqtt/topic.ts';
 import type { Clearance } from '../admission/admission.ts';
+import { judgedSubscribe } from '../session/denials.ts';
 import { originOf } from '../session/origin.ts';
 import type { Core } from '../session/session.ts';
 import type { Front } from './front.ts';
@@ -147,7 +149,7 @@ export class AedesRights {
     const front = client.conn as Front;
     const { session, identity } = front;
     const { topic } = subscription;
-    const { limits, stats } = this.core;
+    const { limits } = this.core;
     if (session === null || identity === null) {
       done(new Error('not authenticated'), null);
       return;
@@ -162,8 +164,8 @@ export class AedesRights {
         done(new Error('gone'), null);
         return;
       }
+      judgedSubscribe(this.core, access.authorizer, identity, topic, allowed);
       if (!allowed) {
-        stats.deniedSubscribe++;
         done(access.denyAction === 'disconnect' ? new Error('subscription not allowed') : null, null);
         return;
       }

@@ -9,6 +9,7 @@
 //   caps.ts         Counts and logs refusals caused by global limits
 //   clean-wills.ts  Keeps the wills of sessions that are not stored through a crash
 //   client.ts       One MQTT connection: dispatches each packet to its current phase
+//   denials.ts      Counts and logs what the rights deny a client, with the rule that decided
 //   intake.ts       The read buffer shared by all connections of a broker
 //   limits.ts       The configured limits that sessions obey
 //   origin.ts       The client identity stored with messages and sessions, for offline authorization
@@ -53,6 +54,7 @@
 //   subscriptions.ts  Adds and removes a session's subscriptions
 import type { Absentees, Identity } from '../../auth/auth.ts';
 import type { Clock } from '../../base/clock.ts';
+import type { Denials } from '../../base/denials.ts';
 import type { Drops } from '../../base/drops.ts';
 import type { Ledger } from '../../base/ledger.ts';
 import type { Log } from '../../base/log.ts';
@@ -60,6 +62,7 @@ import type { Slab } from '../../base/slab.ts';
 import type { Turn } from '../../base/turn.ts';
 import type { BlockPool } from '../../base/writer.ts';
 import type { SharedAckDelay } from '../../mqtt/ack-delay.ts';
+import type { Origin } from '../../mqtt/message.ts';
 import type { Journal } from '../../store/store.ts';
 import type { Admitter } from '../admission/admission.ts';
 import type { BrokerEvent } from '../broker.ts';
@@ -165,6 +168,9 @@ export interface Core {
   readonly newConnections: SharedAckDelay;
   /** Counts refusals caused by limits. */
   readonly caps: Caps;
+  readonly denials: Denials;
+  /** Logs it, with the rule. */
+  readonly deniedPublish: (origin: Origin, topic: string) => void;
   /** Client ids that several programs seem to use. */
   readonly contests: Contests;
   /** Topic and payload policies, or null. Replaced on reload. */

@@ -32,11 +32,13 @@ export async function doctor(options: DoctorOptions, io: Pick<Io, 'stdout'>, pla
   const { config } = loaded;
   const gateways = await localGateways(env);
   const pids = gateways.map(({ pid }) => pid);
-  const configuration = new Findings('configuration');
+  const [configuration, access] = [new Findings('configuration'), new Findings('access')];
   const warnings = [...loaded.warnings, ...(await installationWarnings(config))];
-  for (const warning of warnings) configuration.warn(formatProblem(warning), 'see the file and line in the message');
+  for (const warning of warnings)
+    (warning.access ? access : configuration).warn(formatProblem(warning), 'see the file and line in the message');
   if (warnings.length === 0) configuration.ok(loaded.file ?? 'built-in defaults');
   const findings: Finding[] = [
+    ...access.list,
     ...configuration.list,
     ...(await checkRunning(gateways)),
     ...(await checkPorts(config, pids)),

@@ -93,10 +93,13 @@ function readFiles({ listeners, auth, httpServer, persistence }: Config): ReadFi
   return files;
 }
 
-export function checkDisk({ persistence }: Config, cwd: string): Finding[] {
+export function checkDisk({ persistence, broker }: Config, cwd: string): Finding[] {
   const found = new Findings('disk');
   if (!persistence.enable) {
-    found.warn('persistence is off: nothing survives a restart', 'set persistence.path, unless this is intended');
+    // That engine refuses `persistence`.
+    const key = broker.engine === 'aedes' ? 'broker.redis' : 'persistence.path';
+    if (broker.redis !== null) found.ok('sessions are kept in Redis');
+    else found.warn('persistence is off: nothing survives a restart', `set ${key}, unless this is intended`);
     return found.list;
   }
   const folder = existing(resolve(cwd, dirname(persistence.path)));

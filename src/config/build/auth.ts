@@ -9,7 +9,8 @@ import { type ACL_RULE, AUTH, HTTP_AUTH, JWT, REMOTE_KEYS } from '../schema/auth
 import { effective, effectiveFields } from '../schema/effective.ts';
 import type { ValueOf } from '../schema/key.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
-import type { Sink } from '../sink.ts';
+import { ACCESS, type Sink } from '../sink.ts';
+import { checkTopicFilter } from '../values.ts';
 import type { OpenListener } from './listeners.ts';
 import { checkHttpUrl } from './values.ts';
 
@@ -38,9 +39,11 @@ export function buildAuth(
   const hasUsers = hasPasswords || auth.scram_file !== null || listeners.some((l) => l.passwordFile !== null);
   const allowAnonymous = auth.allow_anonymous ?? (!reachable && !hasUsers);
   if (allowAnonymous && auth.allow_anonymous !== null && reachable) {
-    sink.doubt(auth, 'allow_anonymous', 'anybody who reaches a listener that is not on loopback can connect');
+    sink.expose(auth, 'allow_anonymous', 'anybody who reaches a listener that is not on loopback can connect');
   }
   for (const listener of listeners) warnOfExposure(listener, hasPasswords || listener.passwordFile !== null, sink);
+  const isOpen = listeners.some((l) => l.passwordFile === null && (l.anonymous ?? allowAnonymous));
+  if (auth.http_auth !== null && httpAuth?.authReq != null && httpAuth.ask === null) warnOfUnasked(auth, isOpen, sink);
   const identity = listeners.some((l) => l.identity !== null || l.anonymous === true);
   if (!allowAnonymous && !hasUsers && !identity && listeners.length > 0) {
     const why =
@@ -49,10 +52,8 @@ export function buildAuth(
   }
   const acl = auth.acl?.enable ? auth.acl.rules.map((rule) => aclRule(rule, sink)) : null;
   if (acl?.length === 0 && auth.no_match === 'allow' && auth.acl !== null) {
-    sink.doubt(auth.acl, 'rules', 'there are no rules and auth.no_match is allow: everything is allowed');
+    sink.expose(auth.acl, 'rules', 'there are no rules and auth.no_match is allow: everything is allowed');
   }
-  if (acl === null && auth.no_match === 'deny' && auth.acl_file === null && httpAuth?.aclReq == null)
-    sink.doubt(auth, 'no_match', 'has no effect without auth.acl');
   const { password: _, ...own } = effective(AUTH, auth);
   return {
     ...own,
@@ -66,15 +67,31 @@ export function buildAuth(
   };
 }
 
+/** NanoMQ asks auth_req about every client. A file that does not choose may mean that. */
+function warnOfUnasked(auth: CheckedRoot['auth'], admitsAnonymous: boolean, sink: Sink): void {
+  const unasked = [
+    ...(admitsAnonymous ? ['clients without a user name'] : []),
+    ...(auth.password.length > 0 ? ['the users of auth.password'] : []),
+  ];
+  if (unasked.length === 0) return;
+  const choice = 'Set auth.http_auth.ask = all to ask about them too, or ask = unknown if this is meant';
+  sink.expose(auth.http_auth ?? auth, 'auth_req', `is not asked about ${unasked.join(' and ')}, who get in. ${choice}`);
+}
+
 /** Warns of a listener that other machines reach without credentials, or with credentials in clear. */
 function warnOfExposure(listener: OpenListener, hasPasswords: boolean, sink: Sink): void {
   const { name, kind, host, tls, source, anonymous } = listener;
   if (kind === 'unix' || isLoopback(host)) return;
   if (anonymous === true && listener.identity === null)
-    sink.warn(source, `listeners.${name}.allow_anonymous`, 'anybody who reaches this listener can connect');
+    sink.warn(source, `listeners.${name}.allow_anonymous`, 'anybody who reaches this listener can connect', ACCESS);
   if (hasPasswords && tls === null) {
     const safer = kind === 'ws' ? 'listeners.wss' : 'listeners.ssl';
-    sink.warn(source, `listeners.${name}`, `passwords cross the network in clear; TLS (${safer}) or loopback is safer`);
+    sink.warn(
+      source,
+      `listeners.${name}`,
+      `passwords cross the network in clear; TLS (${safer}) or loopback is safer`,
+      ACCESS,
+    );
   }
 }
 
@@ -96,7 +113,7 @@ function buildRemoteKeys(jwt: JwtKeys, sink: Sink): RemoteKeysConfig | null {
   if (!/^https?:\/\/[^\s/]+/.test(address) || !URL.canParse(address)) {
     sink.refuse(jwt, key, PHRASES.httpUrl);
   } else if (address.startsWith('http:') && !isLoopback(hostOf(new URL(address)))) {
-    sink.doubt(jwt, key, 'keys come over http: an attacker on the network can replace them and sign any token');
+    sink.expose(jwt, key, 'keys come over http: an attacker on the network can replace them and sign any token');
   }
   if ((jwt.jwks_certfile === null) !== (jwt.jwks_certkeyfile === null)) {
     sink.problem(sink.at(jwt), sink.path(jwt), 'jwks_certfile and jwks_certkeyfile must be set together');
@@ -113,7 +130,7 @@ function checkLdap({ auth: { ldap } }: CheckedRoot, sink: Sink): void {
   if (ldap.require_groups.length > 0 && ldap.group_base_dn === null) problem('require_groups needs group_base_dn');
   const exposed = (url: string): boolean => url.startsWith('ldap:') && !isLoopback(hostOf(new URL(url)));
   if (!ldap.start_tls && ldap.url.some(exposed))
-    sink.doubt(ldap, 'start_tls', 'passwords are sent unencrypted: anyone on the network path can read them');
+    sink.expose(ldap, 'start_tls', 'passwords are sent unencrypted: anyone on the network path can read them');
 }
 
 /** Without a source of groups, a rule that denies a group would never apply. */
@@ -132,6 +149,10 @@ function aclWho(block: Pick<AclKeys, 'username' | 'clientid' | 'group' | 'ipaddr
 
 function aclRule(block: AclKeys, sink: Sink): AclRule {
   const { permit, action, topics } = block;
+  for (const topic of topics) {
+    const wrong = topic.length > 1 && topic.startsWith('@') ? null : checkTopicFilter(topic.replace(/^@/, ''));
+    if (wrong !== null) sink.refuse(block, 'topics', wrong);
+  }
   const [and, or] = [block.and.map(aclWho), block.or.map(aclWho)];
   for (const who of [...block.and, ...block.or]) {
     const { username, clientId, group, ipaddrs } = aclWho(who);

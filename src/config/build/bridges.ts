@@ -40,6 +40,7 @@ import {
 import { MQTT_BRIDGE } from '../schema/remote.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
 import type { Sink } from '../sink.ts';
+import { checkRemoteTopics } from './remote-topics.ts';
 import { address, tlsClient, tlsServer, tlsVersion } from './values.ts';
 
 type PubKeys = ValueOf<typeof NNG_PUB>;
@@ -93,6 +94,9 @@ function buildCommon(
   const { mode, tls } = block;
   if (mode === 'listen' && secure && tls === null)
     sink.refuse(block, 'tls', `${key} needs TLS, so a tls block with keyfile and certfile`);
+  // An NNG peer has no other login.
+  if (mode === 'listen' && secure && tls?.verify_peer && !tls.fail_if_no_peer_cert)
+    sink.expose(tls, 'verify_peer', 'a peer without a certificate still gets in; set fail_if_no_peer_cert = true');
   if (mode === 'dial') {
     const open = urls.some(
       (url) => /:\/\/(?:\*|0\.0\.0\.0|\[::\])?:\d|:0(?:\/|$)/.test(url) && !LOCAL_SCHEMES.includes(spScheme(url)),
@@ -101,8 +105,8 @@ function buildCommon(
   }
   if (block.proxy_url !== null && block.driver === 'nanomsg')
     sink.refuse(block, 'proxy_url', 'driver = nanomsg does not support proxies');
-  else if (block.proxy_url !== null && mode === 'listen')
-    sink.doubt(block, 'proxy_url', 'no effect with mode = listen');
+  if (block.driver === 'nanomsg' && block.enable === true && block.ipc_group !== null && schemes.includes('ipc'))
+    sink.doubt(block, 'ipc_group', 'needs driver = native; the bridge cannot open its ipc socket');
   const missing = block.driver === 'nanomsg' ? schemes.find((scheme) => !NANOMSG_SCHEMES.includes(scheme)) : undefined;
   if (missing !== undefined) sink.refuse(block, key, `driver = nanomsg does not support ${missing}://`);
   return {
@@ -200,17 +204,12 @@ function sending(block: PubKeys | PushKeys | PairKeys, needed: boolean, sink: Si
       'driver = nanomsg does not report whether a peer is connected, so nothing can be kept for it',
     );
   const holds = block.forwards.some((rule) => rule.enable && rule.qos > 0);
-  if (spools && !holds && block.forwards.length > 0)
-    sink.doubt(block, 'spool', 'no rule has qos 1 or 2, so nothing is kept');
   if (block.overflow === 'block' && !spools && holds && 'enable' in block && block.enable !== false)
     sink.doubt(
       block,
       'overflow',
       'block holds publishers of QoS 1 and 2 for as long as no peer takes the frames; a spool or drop_oldest bounds it',
     );
-  for (const rule of block.forwards)
-    if (rule.frame === 'payload' && rule.remote_topic !== '')
-      sink.doubt(rule, 'remote_topic', 'no effect with frame = payload');
   return block.forwards.map((rule) => sendingRule(effective(FORWARD, rule), sink.at(rule)));
 }
 
@@ -251,18 +250,10 @@ function startOf(rule: SubscriptionKeys): string {
   return rule.frame === 'payload' ? '' : rule.remote_topic;
 }
 
-/** fallback_topic applies only if the topic is built from payload fields. */
-function needsFields(rule: { readonly fallback_topic: string }, key: string, topic: string, sink: Sink): void {
-  if (rule.fallback_topic !== '' && !topic.includes('{json:'))
-    sink.doubt(rule, 'fallback_topic', `no effect without {json:} in ${key}`);
-}
-
 function subscriptionRule(rule: SubscriptionKeys, compat: NngCompat, sink: Sink): SubscriptionRule {
   const { prefix, delimiter } = ruleStart(startOf(rule), rule.nng_delimiter);
-  needsFields(rule, 'local_topic', rule.local_topic, sink);
   if (rule.frame === 'payload') {
     if (rule.local_topic === '') sink.refuse(rule, 'local_topic', 'is required with frame = payload');
-    if (rule.remote_topic !== '') sink.doubt(rule, 'remote_topic', 'no effect with frame = payload');
     if (/\{(?:topic|suffix)\}/.test(rule.local_topic))
       sink.doubt(rule, 'local_topic', '{topic} and {suffix} are empty with frame = payload');
   } else if (prefix === '') {
@@ -274,7 +265,6 @@ function subscriptionRule(rule: SubscriptionKeys, compat: NngCompat, sink: Sink)
   } else if (rule.local_topic === '' && /[#+\0]/.test(prefix)) {
     sink.doubt(rule, 'remote_topic', 'without local_topic this becomes a topic, which cannot contain "#" or "+"');
   }
-  if (delimiter === '/' && rule.match !== 'prefix') sink.doubt(rule, 'match', 'no effect with the delimiter "/"');
   return { ...effective(SUBSCRIPTION, rule), nngDelimiter: delimiter, source: sink.at(rule) };
 }
 
@@ -307,9 +297,7 @@ export function buildMqttBridge(name: string, block: MqttKeys, sink: Sink): Mqtt
     if (typeof parsed === 'string') sink.refuse(block, 'hybrid_servers', `${maskUrl(other)}: ${parsed}`);
     else if (parsed.kind === 'quic') sink.doubt(block, 'hybrid_servers', `${maskUrl(other)}: QUIC is not supported`);
   }
-  for (const rule of block.forwards) needsFields(rule, 'remote_topic', rule.remote_topic, sink);
-  for (const rule of block.subscription) needsFields(rule, 'local_topic', rule.local_topic, sink);
-  if (!block.tcp.nodelay || !block.tcp.keepalive) sink.doubt(block, 'tcp', 'nodelay and keepalive are always on');
+  checkRemoteTopics(block, sink);
   const { will, ssl: _, forwards, subscription, ...own } = effective(MQTT_BRIDGE, block);
   return {
     ...own,
@@ -332,11 +320,7 @@ function mqttWill({ properties, ...will }: WillKeys): NonNullable<MqttBridgeConf
 
 function mqttTls(block: MqttKeys, kind: BrokerUrl['kind'] | null, sink: Sink): TlsClientConfig | null {
   const { ssl } = block;
-  if (kind !== 'tls' && kind !== 'wss') {
-    if (ssl?.enable && kind !== 'quic')
-      sink.doubt(block, 'ssl', 'has no effect: for TLS, the server must begin with tls+mqtt-tcp:// or wss://');
-    return null;
-  }
+  if (kind !== 'tls' && kind !== 'wss') return null;
   if (ssl === null || !ssl.enable) return DEFAULT_TLS;
   const { psk, psk_identity: pskIdentity } = ssl;
   if ((psk === null) !== (pskIdentity === null))

@@ -12,6 +12,7 @@ import type { Position } from '../problem.ts';
 import type { ProxyConfig } from '../proxy.ts';
 import { effective } from '../schema/effective.ts';
 import { MQTT } from '../schema/mqtt.ts';
+import { leadsTo } from '../schema/proxy.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
 import { REMOTE_CHANGES, SITE, SITES } from '../schema/sites.ts';
 import { SPARKPLUG } from '../schema/sparkplug.ts';
@@ -30,9 +31,9 @@ import {
   buildWebhook,
 } from './core.ts';
 import { buildListeners, type OpenListener } from './listeners.ts';
-import { buildProxies, buildUpstreams, type HasEnv, leadsTo } from './proxy.ts';
+import { buildProxies, buildUpstreams, type HasEnv } from './proxy.ts';
 import { buildRules } from './rules.ts';
-import { uplinkProblem } from './site.ts';
+import { uplinkCaveat, uplinkProblem } from './site.ts';
 import { buildQuotas, buildTopics, buildValidation } from './topics.ts';
 import { address } from './values.ts';
 
@@ -70,6 +71,8 @@ export function buildConfig(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): Conf
   checkAddresses(config, sink);
   const uplink = uplinkProblem(config);
   if (root.site !== null && uplink !== null) sink.refuse(root.site, 'bridge', uplink);
+  const caveat = uplinkCaveat(config);
+  if (root.site !== null && caveat !== null) sink.doubt(root.site, ...caveat);
   checkEngine(root, config.persistence.enable, sink);
   warnLoops(config.bridges.nng, sink);
   return freeze(config);

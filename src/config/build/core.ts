@@ -37,8 +37,6 @@ export function buildPersistence(root: CheckedRoot, sink: Sink): PersistenceConf
     const path = `${sqlite.mounted_file_path.replace(/\/+$/, '')}/tidegate.db`;
     return { ...settings, enable: true, path, origin: 'sqlite', source: sink.at(sqlite) };
   }
-  if (given && sqlite?.enable)
-    sink.warn(sink.at(sqlite), sink.path(sqlite), 'no effect when the persistence block is present');
   const enable = persistence.enable ?? named;
   if (enable && !named) sink.refuse(persistence, 'path', 'is missing: the path of the database is required');
   const origin = given ? 'persistence' : 'default';
@@ -86,22 +84,19 @@ export function buildHttpServer(root: CheckedRoot, sink: Sink): HttpServerConfig
   const jwtPublicKeyfile = http.jwt?.public?.keyfile ?? null;
   if (http.auth_type === 'jwt' && jwtPublicKeyfile === null)
     sink.refuse(http, 'jwt', 'auth_type = jwt needs jwt.public.keyfile');
-  if (http.auth_type !== 'basic' && users.length > 0) {
-    const why = http.auth_type === 'jwt' ? 'accepts only tokens' : 'requires no login';
-    sink.doubt(http, 'auth_type', `with ${http.auth_type} ${why}: the users have no effect on console and API`);
-  }
   const guarded = http.auth_type === 'jwt' || (http.auth_type === 'basic' && hasCredentials);
-  const local = isLoopback(http.ip_addr);
+  const host = http.ip_addr === '*' ? '0.0.0.0' : http.ip_addr.replace(/^\[(.*)\]$/, '$1');
+  const local = isLoopback(host);
   if (!guarded && !local) {
     sink.doubt(http, 'ip_addr', 'without username and password the server listens on 127.0.0.1 only');
   }
   if (guarded && !local && http.tls === null) {
-    sink.doubt(http, 'ip_addr', 'passwords cross the network in clear; a tls block or loopback is safer');
+    sink.expose(http, 'ip_addr', 'passwords cross the network in clear; a tls block or loopback is safer');
   }
   const { jwt, ...own } = effective(HTTP_SERVER, http);
   return {
     ...own,
-    ipAddr: guarded || local ? http.ip_addr : '127.0.0.1',
+    ipAddr: guarded || local ? host : '127.0.0.1',
     users,
     jwtPublicKeyfile,
     jwtIssuer: jwt?.issuer ?? null,
@@ -121,7 +116,7 @@ export function buildMetrics(root: CheckedRoot, sink: Sink): MetricsConfig | nul
     sink.refuse(metrics, 'auth', 'basic needs username and password of http_server, or its users');
   }
   if (metrics.auth === 'none' && !isLoopback(host)) {
-    sink.doubt(metrics, 'bind', 'anyone who can reach this address can read the metrics');
+    sink.expose(metrics, 'bind', 'anyone who can reach this address can read the metrics');
   }
   return { bind: metrics.bind, auth: metrics.auth, host, port, source: sink.at(metrics) };
 }
@@ -141,8 +136,6 @@ function checkService(
 ): void {
   const { url, tls } = block;
   checkHttpUrl(block, url, sink);
-  if (tls !== null && !url.startsWith('https:'))
-    sink.doubt(block, 'tls', 'has no effect: for TLS, the url must begin with https://');
   if (tls !== null && tls.cert !== null && tls.key === null) sink.refuse(tls, 'key', 'is required together with cert');
 }
 

@@ -84,8 +84,6 @@ function buildListener({ name, kind, block }: Candidate, root: CheckedRoot, sink
     const from = shared === null ? block : sink.overlay(shared, block);
     tls = from.psk_file === null ? tlsServer(from, sink) : pskServer(from, from.psk_file, sink);
     names = tlsNames(from.certificates);
-    if (from.psk_file === null && from.psk_hint !== null)
-      sink.doubt(from, 'psk_hint', 'has no effect without psk_file');
     checkIdentity(block, from, sink);
   }
   return {
@@ -113,7 +111,11 @@ function proxyCertificate(block: TcpKeys | SslKeys, host: string, sink: Sink): b
   const key = 'proxy_protocol_certificate';
   if (!block.proxy_protocol) sink.refuse(block, key, 'needs proxy_protocol = true');
   if (block.proxy_protocol_from.length === 0 && !isLoopback(host))
-    sink.doubt(block, key, 'anyone who can connect may claim any certificate; name the proxies in proxy_protocol_from');
+    sink.expose(
+      block,
+      key,
+      'anyone who can connect may claim any certificate; name the proxies in proxy_protocol_from',
+    );
   return true;
 }
 

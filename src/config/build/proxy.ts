@@ -3,14 +3,13 @@
 
 import { networkTest } from '../../base/networks.ts';
 import { PHRASES } from '../../base/phrases.ts';
-import type { TlsServerConfig } from '../listeners.ts';
 import { compilePattern } from '../pattern.ts';
 import type { Position } from '../problem.ts';
 import type { MapEntry, ProxyConfig, UpstreamConfig, UpstreamServer } from '../proxy.ts';
 import { type Effective, effective, effectiveFields } from '../schema/effective.ts';
 import type { ValueOf } from '../schema/key.ts';
 import { TLS_SESSIONS } from '../schema/listeners.ts';
-import { PROXY } from '../schema/proxy.ts';
+import { leadsTo, PROXY } from '../schema/proxy.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
 import { needsCertificate } from '../schema/template.ts';
 import { UPSTREAMS } from '../schema/upstreams.ts';
@@ -48,6 +47,7 @@ function buildProxy(name: string, block: ProxyKeys, pools: readonly string[], ha
     );
   }
   const { tls, websocket, routes, map, split, deny, allow, filter, inspect, ...own } = effective(PROXY.item, block);
+  const server = block.tls && tlsServer(block.tls, sink);
   checkShares(block.split, sink);
   for (const route of block.routes) checkShares(route.split, sink);
   return {
@@ -56,7 +56,7 @@ function buildProxy(name: string, block: ProxyKeys, pools: readonly string[], ha
     host,
     port,
     otherBinds: others.map((other) => ({ host: other.host, port: other.port })),
-    tls: block.tls === null ? null : withSessions(tlsServer(block.tls, sink), block.tls, sink),
+    tls: server && block.tls && { ...server, ...effectiveFields(TLS_SESSIONS, block.tls) },
     tlsNames: tlsNames(block.tls?.certificates ?? []),
     web: isWeb(block) ? webOf(websocket) : null,
     useIdentityAsUsername: tls?.useIdentityAsUsername ?? false,
@@ -77,16 +77,6 @@ function buildProxy(name: string, block: ProxyKeys, pools: readonly string[], ha
     filter: inspect ? filter : null,
     source: sink.at(block),
   };
-}
-
-function withSessions(
-  made: TlsServerConfig | null,
-  block: NonNullable<ProxyKeys['tls']>,
-  sink: Sink,
-): ProxyConfig['tls'] {
-  if (!block.session_tickets && block.ticket_keys !== null)
-    sink.refuse(block, 'ticket_keys', 'has no effect with session_tickets = false');
-  return made === null ? null : { ...made, ...effectiveFields(TLS_SESSIONS, block) };
 }
 
 /** Checks that every referenced upstream exists and that clients have a target. */
@@ -170,10 +160,7 @@ function isWeb({ protocol }: ProxyKeys): boolean {
 }
 
 function checkWeb(block: ProxyKeys, sink: Sink): void {
-  if (!isWeb(block)) {
-    if (sink.written(block, 'websocket')) sink.refuse(block, 'websocket', 'has no effect without protocol = ws or wss');
-    return;
-  }
+  if (!isWeb(block)) return;
   if (block.protocol === 'wss' && block.tls === null) sink.refuse(block, 'protocol', 'wss needs tls');
   if (block.protocol === 'ws' && block.tls !== null) sink.refuse(block, 'protocol', 'with tls it is wss');
   if (block.half_close) sink.refuse(block, 'half_close', 'WebSocket connections cannot be half-closed');
@@ -192,10 +179,7 @@ function webOf({ path, origins, maxMessageSize }: WebKeys): NonNullable<ProxyCon
 }
 
 function checkFilter(block: ProxyKeys, sink: Sink): void {
-  if (!block.inspect) {
-    if (sink.written(block, 'filter')) sink.refuse(block, 'filter', 'has no effect without inspect = true');
-    return;
-  }
+  if (!block.inspect) return;
   if (!block.preread) sink.refuse(block, 'inspect', 'preread = false reads no packets');
   if (block.non_mqtt === 'pass')
     sink.refuse(block, 'non_mqtt', 'inspect = true requires non_mqtt = close: only MQTT can be inspected');
@@ -215,10 +199,7 @@ function checkFilter(block: ProxyKeys, sink: Sink): void {
 /** Checks that topic rules lead to pools, with one client id per pool. */
 function checkTopics(block: ProxyKeys, pools: readonly string[], sink: Sink): void {
   const { topics, topic_routing: routing } = block;
-  if (topics.length === 0) {
-    if (sink.written(block, 'topic_routing')) sink.refuse(block, 'topic_routing', 'has no effect without topics');
-    return;
-  }
+  if (topics.length === 0) return;
   const ids = new Map<string, string | null>();
   for (const rule of topics) {
     const { filter, upstream, clientid } = rule;
@@ -241,14 +222,6 @@ function checkTopics(block: ProxyKeys, pools: readonly string[], sink: Sink): vo
     sink.refuse(routing, 'max_held_bytes', 'is less than max_packet_bytes');
   if (ids.size + 1 > routing.max_sessions)
     sink.doubt(routing, 'max_sessions', `fewer than there are upstreams: some topics will be refused`);
-}
-
-/** Every target that the proxy can route a client to. */
-export function leadsTo(block: ProxyKeys): readonly (string | null)[] {
-  const shares = [...block.split, ...block.routes.flatMap((route) => route.split)];
-  const mapped =
-    block.map === null ? [] : [block.map.default, ...[...block.map.values].map(([, upstream]) => upstream)];
-  return [block.default, ...mapped, ...[...shares, ...block.routes].map((one) => one.upstream)];
 }
 
 function noPool(name: string, pools: readonly string[]): string {
@@ -285,13 +258,8 @@ export function buildUpstreams(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): U
 function buildUpstream(name: string, block: UpstreamKeys, hasEnv: HasEnv, sink: Sink): UpstreamConfig {
   if (name === LOCAL)
     sink.problem(sink.at(block), sink.path(block), `${LOCAL} is the built-in broker; use another name`);
-  const hashes = block.balance === 'hash' || block.balance === 'consistent_hash';
-  if (!hashes && sink.written(block, 'hash_key'))
-    sink.doubt(block, 'hash_key', 'only balance = hash and consistent_hash use it');
   if (block.protocol === 'ws' && block.servers.some((server) => server.addr.startsWith('unix:')))
     sink.refuse(block, 'protocol', 'ws needs servers with host and port');
-  if (block.protocol === 'tcp' && sink.written(block, 'path'))
-    sink.refuse(block, 'path', 'has no effect without protocol = ws');
   checkEnv(block, 'hash_key', block.hash_key, hasEnv, sink);
   if (block.sticky !== null) checkEnv(block.sticky, 'key', block.sticky.key, hasEnv, sink);
   if (block.health !== null && block.health.password !== null && block.health.username === null)

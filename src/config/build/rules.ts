@@ -4,10 +4,11 @@ import { parseBrokerUrl } from '../../base/broker-url.ts';
 import { MOST_VALUES } from '../../base/json.ts';
 import { isLoopback } from '../../base/networks.ts';
 import { PHRASES } from '../../base/phrases.ts';
+import { checkEffects } from '../effects.ts';
 import type { RuleConfig } from '../rules.ts';
 import { effective } from '../schema/effective.ts';
 import type { ValueOf } from '../schema/key.ts';
-import { type CheckedRules, RULE } from '../schema/rules.ts';
+import { type CheckedRules, REPUB, RULE } from '../schema/rules.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
 import type { Sink } from '../sink.ts';
 import { readSql } from '../text/rule-sql.ts';
@@ -15,6 +16,7 @@ import { readSql } from '../text/rule-sql.ts';
 export function buildRules(root: CheckedRoot, sink: Sink): RuleConfig[] {
   const rules = [...root.rules.named].map(([name, block]) => buildRule(name, block, sink));
   for (const [index, block] of root.rules.repub.entries()) rules.push(...buildRepub(index, block, sink));
+  for (const block of root.rules.repub) checkEffects(REPUB, block, sink);
   for (const rule of rules) {
     if (rule.toNng !== '' && !isSending(root, rule.toNng))
       sink.warn(rule.source, `rules.${rule.name}.to_nng`, `no NNG bridge named "${rule.toNng}" sends`);
@@ -31,9 +33,6 @@ export function buildRules(root: CheckedRoot, sink: Sink): RuleConfig[] {
 export function buildRule(name: string, block: ValueOf<typeof RULE>, sink: Sink): RuleConfig {
   const rule = effective(RULE, block);
   if (rule.to === '' && rule.toNng === '' && !rule.toWebhook) sink.refuse(block, 'to', PHRASES.needsTarget);
-  if (rule.by > 0 && rule.changed === '') sink.doubt(block, 'by', 'no effect without changed');
-  if (rule.fallbackTopic !== '' && !rule.to.includes('{json:'))
-    sink.doubt(block, 'fallback_topic', 'no effect without {json:} in to');
   const places = Object.fromEntries(
     ['from', 'where', 'set', 'to', 'changed'].map((key) => [key, sink.at(block, key)] as const),
   );

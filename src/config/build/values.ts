@@ -33,13 +33,6 @@ export function tlsServer(block: TlsKeys, sink: Sink): TlsServerConfig | null {
   if (certfile === null) sink.refuse(block, 'certfile', PHRASES.tlsNeedsCertificate);
   if (block.verify_peer && block.cacertfile === null)
     sink.refuse(block, 'cacertfile', 'verify_peer requires trusted certificate authorities');
-  if (block.fail_if_no_peer_cert && !block.verify_peer) {
-    sink.doubt(
-      block,
-      'fail_if_no_peer_cert',
-      'without verify_peer clients are not asked for a certificate; it has no effect',
-    );
-  }
   if (keyfile === null || certfile === null) return null;
   return { ...effectiveFields(TLS_SERVER, block), minVersion: tlsVersion(block.min_version), keyfile, certfile };
 }
@@ -65,9 +58,8 @@ export function proxyProtocolFrom(
   sink: Sink,
 ): readonly string[] {
   const { proxy_protocol: on, proxy_protocol_from: from } = block;
-  if (!on && from.length > 0) sink.doubt(block, 'proxy_protocol_from', 'has no effect without proxy_protocol = true');
   if (on && from.length === 0 && !hosts.every(isLoopback)) {
-    sink.doubt(
+    sink.expose(
       block,
       'proxy_protocol',
       'anyone who can connect may claim any address; proxy_protocol_from names the load balancers to trust',

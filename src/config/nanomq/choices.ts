@@ -7,6 +7,9 @@ export const NANOMQ_CHOICES: readonly string[] = [
     '--nanomq-defaults takes the defaults of NanoMQ.',
   'allow_anonymous = true accepts clients without a username; wrong credentials are refused all the same.',
   'allow_anonymous = false without a source of users refuses every client.',
+  'In a rule of auth.acl, all conditions must match, and ipaddrs and networks work; ' +
+    'check warns where NanoMQ refuses more.',
+  'A space instead of a comma is accepted, with a warning.',
   'max_packet_size also applies to TCP; NanoMQ ignores it there.',
   'A QoS 2 message that is sent twice is delivered once.',
   'A client whose subscriptions overlap gets one copy of a message.',

@@ -7,6 +7,7 @@ import type { Sink } from '../sink.ts';
 import { put } from '../text/grow.ts';
 import { type BlockNode, blockNode, joinPath, type Member, nodeAt, textAt } from '../text/node.ts';
 import { parseSize } from '../values.ts';
+import { withNanomqAuth } from './auth.ts';
 import { withAws, withCache } from './bridges.ts';
 import { change, isOn, withoutEmpty } from './tidy.ts';
 import { adaptFirstForm } from './v014.ts';
@@ -31,7 +32,7 @@ export function adaptNanomq(given: BlockNode, sink: Sink, defaults = false): Blo
   });
   tree = withHttp(tree, sink);
   tree = withCache(dropValues(tree, ['bridges', 'mqtt'], sink), sink);
-  return defaults || isNanomq ? withDefaults(tree, sink, defaults) : tree;
+  return defaults || isNanomq ? withDefaults(withNanomqAuth(tree, sink), sink, defaults) : tree;
 }
 
 /** auth.http is the old name of auth.http_auth; an authentication source must not be ignored silently. */

@@ -6,8 +6,10 @@ import type { Sink } from '../sink.ts';
 import { type BlockNode, isNull, joinPath, type Member, type Node } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
 import { nearest } from '../values.ts';
-import { type BlockKeys, type Checked, type Ignored, type Key, kindOf, required } from './key.ts';
+import { type BlockKeys, type Checked, type Ignored, type Key, type KeyDoc, kindOf, required } from './key.ts';
 import { literalSubstitution } from './substitution.ts';
+import { TEMPLATE } from './template.ts';
+import { conditionsOf, type When } from './when.ts';
 
 /** A list; with `single`, a lone value is accepted as a list of one. */
 export function list<T>(
@@ -19,6 +21,7 @@ export function list<T>(
     readonly default?: readonly T[];
     readonly example?: TreeValue;
     readonly restart?: boolean;
+    readonly when?: When;
   },
 ): Key<readonly T[]> {
   const { min = 0, single = false, default: fallback = [] } = options;
@@ -29,6 +32,7 @@ export function list<T>(
       text: options.text,
       example: options.example,
       restart: options.restart,
+      when: options.when,
     },
     inside: { kind: 'list', item },
     read(node, path, sink) {
@@ -53,8 +57,22 @@ export function needRestart<F extends BlockKeys>(fields: F): F {
   return Object.fromEntries(marked) as F;
 }
 
+/** The key, with one more condition for its effect. */
+export function only<K extends Key<unknown>>(when: When, key: K): K {
+  const { doc, inside } = key;
+  // A value that declares nothing stays without a declaration, for `make check` to find.
+  if (doc.when === undefined && inside?.kind !== 'fields') return key;
+  return { ...key, doc: { ...doc, when: [...conditionsOf(when), ...conditionsOf(doc.when)] } };
+}
+
+/** The keys, each with one more condition for its effect. */
+export function allOnly<F extends BlockKeys>(when: When, fields: F): F {
+  return Object.fromEntries(Object.entries(fields).map(([name, key]) => [name, only(when, key)])) as F;
+}
+
 interface BlockOptions {
   readonly text: string;
+  readonly when?: When;
   /** How to treat unknown keys. */
   readonly unknown: Unknown;
 }
@@ -117,7 +135,7 @@ function showFields(fields: BlockKeys, value: Readonly<Record<string, unknown>>,
 /** A block that always has a value: absent means all defaults. */
 export function block<F extends BlockKeys>(fields: F, options: BlockOptions): Key<Checked<F>> {
   return {
-    doc: { type: 'block', default: null, text: options.text },
+    doc: { type: 'block', default: null, text: options.text, when: options.when },
     inside: { kind: 'fields', fields, optional: false },
     read(node, path, sink) {
       if (isNull(node)) return this.missing(node.at, path, sink);
@@ -148,10 +166,13 @@ export interface Named<T> extends Key<ReadonlyMap<string, T>> {
 }
 
 /** Blocks with user-chosen names, in file order. */
-export function named<T>(item: Key<T>, options: { readonly text: string; readonly example: string }): Named<T> {
+export function named<T>(
+  item: Key<T>,
+  options: Pick<KeyDoc, 'text' | 'when'> & { readonly example: string },
+): Named<T> {
   return {
     item,
-    doc: { type: 'named blocks', default: null, text: options.text },
+    doc: { type: 'named blocks', default: null, text: options.text, when: options.when },
     inside: { kind: 'named', item, example: options.example, group: false },
     read(node, path, sink) {
       if (isNull(node)) return new Map();
@@ -208,13 +229,15 @@ export function group<F extends BlockKeys>(
 }
 
 /** A free-form string map: headers, user properties, users with passwords. */
-export function pairs(options: {
-  readonly text: string;
-  /** Which values are secret: all, none, or those whose name matches. */
-  readonly secret?: boolean | RegExp;
-  readonly example?: TreeValue;
-}): Key<readonly (readonly [string, string])[]> {
+export function pairs(
+  options: Pick<KeyDoc, 'text' | 'when' | 'notation'> & {
+    /** Which values are secret: all, none, or those whose name matches. */
+    readonly secret?: boolean | RegExp;
+    readonly example?: TreeValue;
+  },
+): Key<readonly (readonly [string, string])[]> {
   const { secret = false } = options;
+  const isTemplate = options.notation === TEMPLATE.notation;
   const isSecret = (name: string) => (typeof secret === 'boolean' ? secret : secret.test(name));
   return {
     doc: {
@@ -222,6 +245,8 @@ export function pairs(options: {
       default: null,
       text: options.text,
       secret: secret === true,
+      when: options.when,
+      notation: options.notation,
       example: options.example,
     },
     inside: null,
@@ -233,7 +258,7 @@ export function pairs(options: {
       for (const [key, { value }] of node.fields) {
         if (isNull(value)) continue;
         if (value.kind === 'scalar') {
-          const literal = literalSubstitution(value, { secret: true });
+          const literal = literalSubstitution(value, { secret: true, variables: isTemplate || undefined });
           if (literal !== null) sink.warn(value.at, joinPath(path, key), literal);
           values.push([key, value.text]);
         } else

@@ -2,6 +2,8 @@
 // Data only.
 import { checkTopicFilter, checkTopicName } from '../values.ts';
 import { digit, text, word } from './keys.ts';
+import { OWN_LANGUAGE } from './notation.ts';
+import { ALWAYS, hasFields, isNot } from './when.ts';
 
 export function checkRuleFilter(filter: string): string | null {
   if (filter.startsWith('$share/'))
@@ -9,23 +11,27 @@ export function checkRuleFilter(filter: string): string | null {
   return checkTopicFilter(filter);
 }
 
-export const QOS = (what: string) => digit([0, 1, 2], { default: 0, text: what });
+export const QOS = (what: string) => digit([0, 1, 2], { default: 0, text: what, when: ALWAYS });
 export const DELIMITER = text({
   default: '/',
   strict: true,
   nul: true,
   text: 'Separator between topic and payload, any UTF-8 text; empty = "/". Write a NUL as \\u0000.',
+  notation: OWN_LANGUAGE,
+  when: isNot('frame', 'payload'),
 });
 export const FRAME = word(['topic', 'payload'], {
   default: 'topic',
   text:
     'Content of a frame. topic: topic, delimiter and payload. ' +
     'payload: only the payload, as eKuiper and Neuron use it.',
+  when: ALWAYS,
 });
 export const TRACE = (where: string) =>
   word(['strip', 'keep', 'add'], {
     default: 'keep',
     text: `Trace header (26 bytes) in front of the payload: strip = remove, keep = leave as it is, add = ${where}.`,
+    when: ALWAYS,
   });
 
 export const FALLBACK = (key: string, what: string) =>
@@ -33,4 +39,5 @@ export const FALLBACK = (key: string, what: string) =>
     default: '',
     text: `Topic used when a {json:} field of ${key} is missing. Empty = the ${what} is dropped and counted.`,
     check: (topic) => (topic === '' ? null : checkTopicName(topic)),
+    when: hasFields(key),
   });

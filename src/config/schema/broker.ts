@@ -1,8 +1,11 @@
 // The keys of broker (engine and memory profile), with type, default and description. Data for schema.ts. The wiring
 // uses them: gateway/engine.ts, gateway/options.ts.
+
 import { maskUrl } from '../../base/url.ts';
+import { urlHostProblem } from '../values.ts';
 import { block } from './blocks.ts';
 import { duration, masked, text, word } from './keys.ts';
+import { ALWAYS, NATIVE } from './when.ts';
 
 export const BROKER = block(
   {
@@ -12,6 +15,7 @@ export const BROKER = block(
       text:
         'Broker engine. aedes: MQTT 3.1 and 3.1.1 only and no persistence, ' +
         'but several gateways can form one broker.',
+      when: ALWAYS,
     }),
     profile: word(['normal', 'small'], {
       default: 'normal',
@@ -20,6 +24,7 @@ export const BROKER = block(
         'Memory profile. small: for machines with 512MB or less. The heap grows in smaller steps, ' +
         'the store caches less, mqtt.memory_budget = 0 means an eighth of the memory (16MB to 64MB), ' +
         'max_client_write_buffer is at most 512KB, and a queue that is not stored at most 2MB. Throughput is lower.',
+      when: ALWAYS,
     }),
     coalesce: duration({
       default: null,
@@ -30,6 +35,7 @@ export const BROKER = block(
         'Not spent at low rates, while a client waits for each answer, with engine = aedes, ' +
         'or in an embedding program. Absent = 0, or 2ms with profile = small.',
       example: '2ms',
+      when: NATIVE,
     }),
     redis: masked(
       maskUrl,
@@ -38,6 +44,8 @@ export const BROKER = block(
         restart: true,
         text: 'With engine = aedes: Redis server through which several gateways form one broker.',
         example: 'redis://127.0.0.1:6379',
+        doubt: urlHostProblem,
+        when: ALWAYS,
       }),
     ),
   },

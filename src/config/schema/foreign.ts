@@ -3,20 +3,27 @@
 import { checkTopicFilter } from '../values.ts';
 import { block, ignored, list, named, needless, optional } from './blocks.ts';
 import { digit, flag, int, text } from './keys.ts';
+import { ALWAYS, isUnset } from './when.ts';
 
 const PRESET_SESSION = block(
   {
     clientid: text({
       text: 'Client id. The first client that connects with it without clean start owns the session.',
       example: 'device-1',
+      when: ALWAYS,
     }),
     topic: list(
       block(
         {
-          remote_topic: text({ text: 'Topic filter.', check: checkTopicFilter, example: 'down/device-1/#' }),
-          qos: digit([0, 1, 2], { default: 1, text: 'QoS of the subscription.' }),
-          retain_as_published: flag({ default: false, text: 'Retain As Published (MQTT 5).' }),
-          retain_handling: int({ default: 0, max: 2, text: 'Retain Handling (MQTT 5).' }),
+          remote_topic: text({
+            text: 'Topic filter.',
+            check: checkTopicFilter,
+            example: 'down/device-1/#',
+            when: ALWAYS,
+          }),
+          qos: digit([0, 1, 2], { default: 1, text: 'QoS of the subscription.', when: ALWAYS }),
+          retain_as_published: flag({ default: false, text: 'Retain As Published (MQTT 5).', when: ALWAYS }),
+          retain_handling: int({ default: 0, max: 2, text: 'Retain Handling (MQTT 5).', when: ALWAYS }),
           retain: ignored('retained messages are sent when a client subscribes; no effect', 'number'),
           stream_id: ignored('QUIC streams are not supported', 'number'),
         },
@@ -28,13 +35,18 @@ const PRESET_SESSION = block(
   { unknown: 'warn', text: 'A session that exists from the start of the gateway and is kept for max_session_expiry.' },
 );
 
+const WITHOUT_PERSISTENCE = ['path', 'url', 'enable'].map((key) => ({
+  ...isUnset(`persistence.${key}`),
+  unmet: 'when the persistence block is present',
+}));
+
 /** NanoMQ's blocks, both supported and ignored. */
 export const FOREIGN = {
   system: needless('threads and processes are not configured; no effect', 'block'),
   sqlite: optional(
     {
-      enable: flag({ default: true, text: 'Whether persistence is on.' }),
-      mounted_file_path: text({ default: '.', text: 'Folder of the database.' }),
+      enable: flag({ default: true, text: 'Whether persistence is on.', when: ALWAYS }),
+      mounted_file_path: text({ default: '.', text: 'Folder of the database.', when: ALWAYS }),
       disk_cache_size: needless('the size of the database is persistence.max_size; no effect', 'number'),
       flush_mem_threshold: needless('writes are grouped by time, see persistence.sync; no effect', 'number'),
       resend_interval: needless('messages are resent when a client reconnects; no effect', 'number'),
@@ -42,6 +54,7 @@ export const FOREIGN = {
     {
       unknown: 'warn',
       text: "NanoMQ's block for persistence: the same as persistence.path = <mounted_file_path>/tidegate.db.",
+      when: WITHOUT_PERSISTENCE,
     },
   ),
   preset: optional(

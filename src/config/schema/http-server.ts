@@ -1,9 +1,17 @@
 // The keys of http_server (console and REST API), with type, default and description. Data for schema.ts; to add a key,
 // add a row here and its code name to HttpSettings of admin/, then run `make docs`. Keys shared with NanoMQ keep its
 // names, units and meanings.
-import { block, named, needRestart, optional } from './blocks.ts';
+import { hostProblem } from '../values.ts';
+import { block, named, needRestart, only, optional } from './blocks.ts';
 import { flag, int, size, text, word } from './keys.ts';
 import { TLS_SERVER } from './listeners.ts';
+import { ALWAYS, anyOf, guarding, is, never } from './when.ts';
+
+const ASKS_PASSWORD = guarding(
+  anyOf('without auth_type = basic', [is('auth_type', 'basic'), is('metrics.auth', 'basic')]),
+  'no_auth asks for no login, and jwt accepts only tokens',
+);
+const HTTPS_SERVER = { ...TLS_SERVER, alpn: only(never('here: the server speaks HTTP/1.1'), TLS_SERVER.alpn) };
 
 export const WEB_USER = block(
   {
@@ -11,12 +19,14 @@ export const WEB_USER = block(
       secret: true,
       text: 'Password: plain, or a hash made by tidegate passwd.',
       example: 'change-me',
+      when: ALWAYS,
     }),
     role: word(['viewer', 'operator', 'admin'], {
       default: 'viewer',
       text: 'viewer: read only. operator: also manage clients, messages and switches. admin: everything.',
+      when: ALWAYS,
     }),
-    enable: flag({ default: true, text: 'Whether this user may log in.' }),
+    enable: flag({ default: true, text: 'Whether this user may log in.', when: ALWAYS }),
   },
   { unknown: 'error', text: 'A user of the console and REST API.' },
 );
@@ -27,20 +37,33 @@ export const HTTP_SERVER = optional(
       default: '127.0.0.1',
       restart: true,
       text: 'Address to listen on. Without credentials, always loopback.',
+      doubt: (host) => (host === '*' || host === '' ? null : hostProblem(host)),
+      when: ALWAYS,
     }),
-    port: int({ default: 8081, max: 65535, restart: true, text: 'Port to listen on.' }),
-    username: text({ default: null, text: 'User name for basic authentication.', example: 'admin' }),
+    port: int({ default: 8081, max: 65535, restart: true, text: 'Port to listen on.', when: ALWAYS }),
+    username: text({
+      default: null,
+      text: 'User name for basic authentication.',
+      example: 'admin',
+      when: ASKS_PASSWORD,
+    }),
     password: text({
       default: null,
       secret: true,
       text: 'Password for basic authentication: plain, or a hash made by tidegate passwd.',
       example: 'change-me',
+      when: ASKS_PASSWORD,
     }),
-    users: named(WEB_USER, { example: 'name', text: 'Further users of the console and REST API, each with a role.' }),
+    users: named(WEB_USER, {
+      example: 'name',
+      text: 'Further users of the console and REST API, each with a role.',
+      when: ASKS_PASSWORD,
+    }),
     auth_type: word(['basic', 'no_auth', 'jwt'], {
       default: 'basic',
       restart: true,
       text: 'How requests are authenticated.',
+      when: ALWAYS,
     }),
     jwt: optional(
       {
@@ -50,23 +73,35 @@ export const HTTP_SERVER = optional(
               default: null,
               text: 'Public key for verifying tokens, PEM.',
               example: '/etc/tidegate/jwt.pub',
+              when: ALWAYS,
             }),
           },
           { unknown: 'warn', text: 'The public key.' },
         ),
-        issuer: text({ default: null, text: 'Required value of the claim iss.', example: 'https://id.example.org' }),
-        audience: text({ default: null, text: 'Value that the claim aud must contain.', example: 'tidegate' }),
+        issuer: text({
+          default: null,
+          text: 'Required value of the claim iss.',
+          example: 'https://id.example.org',
+          when: ALWAYS,
+        }),
+        audience: text({
+          default: null,
+          text: 'Value that the claim aud must contain.',
+          example: 'tidegate',
+          when: ALWAYS,
+        }),
       },
-      { unknown: 'warn', text: 'For auth_type = jwt.' },
+      { unknown: 'warn', text: 'For auth_type = jwt.', when: guarding(is('auth_type', 'jwt')) },
     ),
-    limit_conn: int({ default: 32, restart: true, text: 'Maximum number of connections. 0 = no limit.' }),
-    max_body: size({ default: '1MB', restart: true, text: 'Largest request body. 0 = no limit.' }),
+    limit_conn: int({ default: 32, restart: true, text: 'Maximum number of connections. 0 = no limit.', when: ALWAYS }),
+    max_body: size({ default: '1MB', restart: true, text: 'Largest request body. 0 = no limit.', when: ALWAYS }),
     last_values: size({
       default: '16MB',
       text: 'Memory for the last message of each topic, which operators can see. 0 = keep none.',
+      when: ALWAYS,
     }),
-    tls: optional(needRestart(TLS_SERVER), { unknown: 'error', text: 'Serve HTTPS.' }),
-    enable: flag({ default: true, restart: true, text: 'Whether the HTTP server runs.' }),
+    tls: optional(needRestart(HTTPS_SERVER), { unknown: 'error', text: 'Serve HTTPS.' }),
+    enable: flag({ default: true, restart: true, text: 'Whether the HTTP server runs.', when: ALWAYS }),
   },
   { unknown: 'warn', text: 'Web console and REST API. Off without this block.' },
 );

@@ -6,6 +6,8 @@ import type { Position } from '../problem.ts';
 import type { Sink } from '../sink.ts';
 import type { Node } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
+import type { Notation, OWN_LANGUAGE } from './notation.ts';
+import type { When } from './when.ts';
 
 declare const COUNTED: unique symbol;
 /** A number whose name in code ends in its unit. */
@@ -20,6 +22,10 @@ export interface KeyDoc {
   /** As written in a file; null = none (off, absent); undefined = required. */
   readonly default: string | number | boolean | null | undefined;
   readonly text: string;
+  /** When the key has an effect. Every key with a value declares it; a block may. */
+  readonly when?: When;
+  /** The placeholders that are filled into the text; absent = none. */
+  readonly notation?: Notation | typeof OWN_LANGUAGE;
   /** For the reference file, where there is no default. */
   readonly example?: TreeValue;
   /** Unit of a bare number. */

@@ -11,13 +11,15 @@ import { formatDuration, formatSize, parseDuration, parseSize } from '../values.
 import { type Key, type KeyDoc, kindOf, type Quantity, required } from './key.ts';
 import { literalSubstitution, type TextUse } from './substitution.ts';
 
-interface Common<T> extends TextUse {
+interface Common<T> extends TextUse, Pick<KeyDoc, 'when' | 'notation'> {
   readonly text: string;
   readonly restart?: boolean;
   readonly trim?: boolean;
   readonly example?: TreeValue;
   /** Validates a parsed value: an error message, or null. */
   readonly check?: (value: T) => string | null;
+  /** Like `check`, but gives a warning: for a value that cannot work, in a file that starts all the same. */
+  readonly doubt?: (value: T) => string | null;
 }
 
 /** A scalar key; `parse` returns undefined if the text is not of type `what`. */
@@ -26,7 +28,7 @@ function scalar<T, D>(
   parse: (node: ScalarNode) => T | undefined,
   options: Common<T> & { readonly fallback?: T | D; readonly written?: KeyDoc['default'] } & Pick<KeyDoc, 'unit'>,
 ): Key<T | D> {
-  const { fallback, check, text, restart, secret, trim, example, unit, written } = options;
+  const { fallback, check, text, restart, secret, trim, example, unit, written, when, notation } = options;
   const shown = written !== undefined ? written : (fallback as KeyDoc['default']);
   return {
     doc: {
@@ -41,6 +43,8 @@ function scalar<T, D>(
       trim,
       example,
       unit,
+      when,
+      notation,
     },
     inside: null,
     read(node, path, sink) {
@@ -53,7 +57,8 @@ function scalar<T, D>(
       if (value === undefined) return refuse(expectedInstead(what, node, secret));
       const wrong = check?.(value) ?? null;
       if (wrong !== null) return refuse(wrong);
-      for (const doubt of doubts) sink.warn(node.at, path, doubt);
+      for (const doubt of [...doubts, options.doubt?.(value) ?? null])
+        if (doubt !== null) sink.warn(node.at, path, doubt);
       return value;
     },
     missing: (at, path, sink) => (fallback === undefined ? required(at, path, sink) : fallback),

@@ -5,9 +5,25 @@
 
 import { isPemText } from '../../base/pem.ts';
 import { PHRASES } from '../../base/phrases.ts';
-import { checkNetwork, checkTopicName, parseAddress } from '../values.ts';
+import { bindHostProblem, checkNetwork, checkTopicName, parseAddress } from '../values.ts';
 import { block, group, ignored, list } from './blocks.ts';
 import { digit, duration, flag, int, size, text, word } from './keys.ts';
+import {
+  ALWAYS,
+  anyOf,
+  type Condition,
+  guarding,
+  is,
+  isNot,
+  isOn,
+  isSet,
+  isUnset,
+  type KeyScope,
+  strictly,
+  type When,
+  WITH_STORE,
+  where,
+} from './when.ts';
 
 /** An address without a path. */
 export function checkBind(value: string): string | null {
@@ -55,17 +71,36 @@ export function checkMode(value: string): string | null {
 const MAX_PEM = 65_536;
 
 /** A path, or the PEM text itself; a private key in it is never shown. */
-function pem(options: { readonly default: null; readonly text: string; readonly example: string }) {
+function pem(options: { readonly default: null; readonly text: string; readonly example: string }, when: When) {
   const check = (value: string): string | null => {
     if (!isPemText(value)) return /[\r\n]/.test(value) ? PHRASES.pathOrPem : null;
     return value.length <= MAX_PEM ? null : `a PEM text of at most ${MAX_PEM} characters expected`;
   };
-  return text({ ...options, check, trim: true });
+  return text({ ...options, check, trim: true, when });
 }
+
+/** A wss listener without a certificate of its own takes the settings of listeners.ssl. */
+function ownOrShared(key: string, unmet: string): Condition {
+  const shares = (scope: KeyScope): boolean => scope.value('origins') !== undefined && !isOn(scope.value('keyfile'));
+  return { unmet, holds: (scope) => isOn(scope.value(key)) || (shares(scope) && isOn(scope.value(`ssl.own.${key}`))) };
+}
+
+const ASKS_PEER = guarding(
+  ownOrShared('verify_peer', 'without verify_peer = true'),
+  'no peer is asked for a certificate',
+);
+
+const BY_LOGIN: Condition = {
+  unmet: 'where the certificate or key of a client is its login',
+  holds: (scope) =>
+    !scope.value('use_identity_as_username') &&
+    !scope.value('use_subject_as_username') &&
+    scope.value('proxy_protocol_certificate') !== 'username',
+};
 
 /** Minimum TLS strength, for both client and server. */
 const TLS_STRENGTH = {
-  min_version: word(['tlsv1.2', 'tlsv1.3'], { default: 'tlsv1.2', text: 'Lowest TLS version accepted.' }),
+  min_version: word(['tlsv1.2', 'tlsv1.3'], { default: 'tlsv1.2', text: 'Lowest TLS version accepted.', when: ALWAYS }),
   ciphers: text({
     default: null,
     text:
@@ -73,17 +108,25 @@ const TLS_STRENGTH = {
       'Absent = for servers, suites with forward secrecy and authenticated encryption (no RSA key exchange, no CBC); ' +
       'for clients, the defaults of Node.js.',
     example: 'TLS_AES_256_GCM_SHA384:ECDHE-ECDSA-AES256-GCM-SHA384',
+    when: ALWAYS,
   }),
 };
 
 /** Server side of TLS, under the names NanoMQ's listeners.ssl uses. */
 export const TLS_SERVER = {
-  keyfile: text({ default: null, trim: true, text: 'Private key, PEM.', example: '/etc/tidegate/certs/server.key' }),
+  keyfile: text({
+    default: null,
+    trim: true,
+    text: 'Private key, PEM.',
+    example: '/etc/tidegate/certs/server.key',
+    when: ALWAYS,
+  }),
   certfile: text({
     default: null,
     trim: true,
     text: 'Certificate with its chain, PEM.',
     example: '/etc/tidegate/certs/server.pem',
+    when: ALWAYS,
   }),
   cacertfile: text({
     default: null,
@@ -92,26 +135,44 @@ export const TLS_SERVER = {
       'Certificate authorities trusted for client certificates, ' +
       'PEM: a file, or a folder prepared with `openssl rehash`.',
     example: '/etc/tidegate/certs/ca.pem',
+    when: ASKS_PEER,
   }),
   ocsp_file: text({
     default: null,
     trim: true,
     text: 'OCSP response for certfile, DER; stapled until it expires, read again at a reload.',
     example: '/etc/tidegate/certs/server.ocsp',
+    when: ALWAYS,
   }),
   crlfile: text({
     default: null,
     trim: true,
     text: 'Certificate revocation lists, PEM; the issuer of each client certificate needs a current one.',
     example: '/etc/tidegate/certs/ca.crl',
+    when: ASKS_PEER,
   }),
-  key_password: text({ default: null, secret: true, text: 'Password of the private key.', example: 'change-me' }),
-  verify_peer: flag({ default: false, text: 'Request a client certificate and verify it against cacertfile.' }),
-  fail_if_no_peer_cert: flag({ default: false, text: 'With verify_peer: refuse clients that send no certificate.' }),
+  key_password: text({
+    default: null,
+    secret: true,
+    text: 'Password of the private key.',
+    example: 'change-me',
+    when: isUnset('psk_file'),
+  }),
+  verify_peer: flag({
+    default: false,
+    text: 'Request a client certificate and verify it against cacertfile.',
+    when: ALWAYS,
+  }),
+  fail_if_no_peer_cert: flag({
+    default: false,
+    text: 'With verify_peer: refuse clients that send no certificate.',
+    when: ASKS_PEER,
+  }),
   alpn: list(text({ text: 'Protocol name.' }), {
     single: true,
     text: 'ALPN protocol names to offer; empty = no ALPN.',
     example: ['mqtt'],
+    when: ALWAYS,
   }),
   max_record_size: size({
     default: null,
@@ -119,6 +180,7 @@ export const TLS_SERVER = {
     min: 512,
     max: 16_384,
     text: 'Most data in one TLS record sent after the handshake. For devices with small TLS buffers. Absent = 16KB.',
+    when: ALWAYS,
   }),
   ...TLS_STRENGTH,
 };
@@ -129,14 +191,16 @@ export const TLS_SESSIONS = {
     default: null,
     text: 'Groups for the key exchange in OpenSSL notation, preferred first. Absent = the defaults of Node.js.',
     example: 'X25519:P-256',
+    when: ALWAYS,
   }),
-  session_tickets: flag({ default: true, text: 'Whether clients may resume a TLS session.' }),
+  session_tickets: flag({ default: true, text: 'Whether clients may resume a TLS session.', when: ALWAYS }),
   ticket_keys: text({
     default: null,
     text:
       'File of 48 random bytes that encrypt session tickets: sessions outlive a restart, ' +
       'and can be resumed at other gateways with the same file. Absent = new keys at each start and renewal.',
     example: '/etc/tidegate/certs/ticket.key',
+    when: strictly(is('session_tickets', true)),
   }),
 };
 
@@ -148,14 +212,20 @@ export const CERTIFICATES = {
         servername: text({
           text: 'Server name requested by clients (SNI); "*.example.org" matches exactly one level.',
           example: 'mqtt.example.org',
+          when: ALWAYS,
         }),
-        keyfile: text({ text: 'Private key, PEM.', example: '/etc/tidegate/certs/other.key' }),
-        certfile: text({ text: 'Certificate with its chain, PEM.', example: '/etc/tidegate/certs/other.pem' }),
+        keyfile: text({ text: 'Private key, PEM.', example: '/etc/tidegate/certs/other.key', when: ALWAYS }),
+        certfile: text({
+          text: 'Certificate with its chain, PEM.',
+          example: '/etc/tidegate/certs/other.pem',
+          when: ALWAYS,
+        }),
         key_password: text({
           default: null,
           secret: true,
           text: 'Password of the private key.',
           example: 'change-me',
+          when: ALWAYS,
         }),
       },
       { unknown: 'error', text: 'One certificate.' },
@@ -166,93 +236,121 @@ export const CERTIFICATES = {
 
 /** Client-side TLS, for upstreams; the names of listeners.ssl are also accepted. */
 export const TLS_CLIENT = {
-  ca: pem({
+  ca: pem(
+    {
+      default: null,
+      text:
+        'Trusted certificate authorities, PEM: a file, a folder prepared with `openssl rehash`, ' +
+        'or the PEM text itself. Absent = those of the system.',
+      example: '/etc/tidegate/certs/ca.pem',
+    },
+    guarding(is('verify', true)),
+  ),
+  cert: pem(
+    {
+      default: null,
+      text: 'Client certificate, PEM: a file, or the text itself.',
+      example: '/etc/tidegate/certs/client.pem',
+    },
+    ALWAYS,
+  ),
+  key: pem(
+    {
+      default: null,
+      text: 'Private key of the client certificate, PEM: a file, or the text itself, which is then shown as "***".',
+      example: '/etc/tidegate/certs/client.key',
+    },
+    ALWAYS,
+  ),
+  key_password: text({
     default: null,
-    text:
-      'Trusted certificate authorities, PEM: a file, a folder prepared with `openssl rehash`, ' +
-      'or the PEM text itself. Absent = those of the system.',
-    example: '/etc/tidegate/certs/ca.pem',
+    secret: true,
+    text: 'Password of the private key.',
+    example: 'change-me',
+    when: isSet('key'),
   }),
-  cert: pem({
-    default: null,
-    text: 'Client certificate, PEM: a file, or the text itself.',
-    example: '/etc/tidegate/certs/client.pem',
-  }),
-  key: pem({
-    default: null,
-    text: 'Private key of the client certificate, PEM: a file, or the text itself, which is then shown as "***".',
-    example: '/etc/tidegate/certs/client.key',
-  }),
-  key_password: text({ default: null, secret: true, text: 'Password of the private key.', example: 'change-me' }),
-  verify: flag({ default: true, text: 'Verify the certificate and name of the server.' }),
+  verify: flag({ default: true, text: 'Verify the certificate and name of the server.', when: ALWAYS }),
   servername: text({
     default: null,
     trim: true,
     text: 'Server name to request (SNI) and to verify. Absent = the host of the address.',
     example: 'broker.example.org',
+    when: ALWAYS,
   }),
   verify_name: flag({
     default: true,
     text:
       'With verify: whether the certificate must match that name. ' +
       'false = any certificate from a trusted authority is accepted.',
+    when: is('verify', true),
   }),
   ...TLS_STRENGTH,
 };
 
 /** On every kind of listener. */
 export const LISTENER = {
-  enable: flag({ default: true, text: 'Whether the listener is opened.' }),
+  enable: flag({ default: true, text: 'Whether the listener is opened.', when: ALWAYS }),
   max_connections: int({
     default: 0,
     text: 'Maximum number of connections on this listener; further ones are closed. 0 = no limit.',
+    when: ALWAYS,
   }),
   connect_timeout: duration({
     default: '10s',
     min: 100,
     text: 'Time allowed for TLS, WebSocket handshake and CONNECT together.',
+    when: ALWAYS,
   }),
   max_qos: digit([0, 1, 2], {
     default: 2,
     text: 'Highest QoS of publishes and subscriptions on this listener; mqtt.max_qos also applies.',
+    when: ALWAYS,
   }),
   delay_acks: word(['auto', 'always'], {
     default: 'auto',
     text:
       'Which publishers may have their acknowledgements delayed by persistence.ack_delay. auto: those that do not ' +
       'wait for them. always: all, which spares flash memory and slows down a publisher that waits for each.',
+    when: [WITH_STORE, is('persistence.sync', 'ack'), isSet('persistence.ack_delay')],
   }),
   allow_empty_clientid: flag({
     default: true,
     text: 'Accept clients without a client id and assign one.',
+    when: ALWAYS,
   }),
   auto_clientid_prefix: text({
     default: 'auto-',
     text: 'Prefix of assigned client ids.',
     check: (value) => (Buffer.byteLength(value) <= 50 ? null : 'at most 50 bytes expected'),
+    when: [is('allow_empty_clientid', true), isNot('use_username_as_clientid', true)],
   }),
   use_username_as_clientid: flag({
     default: false,
     text: 'Use the username as client id and ignore the one sent. Clients without a username are refused.',
+    when: ALWAYS,
   }),
   proxy_protocol: flag({
     default: false,
     text: 'Expect a PROXY protocol header (version 1 or 2) on every connection.',
+    when: ALWAYS,
   }),
   allow_anonymous: flag({
     default: null,
     text: 'Replaces auth.allow_anonymous on this listener.',
     example: false,
+    when: anyOf(BY_LOGIN.unmet, [BY_LOGIN, is('allow_anonymous', false)]),
   }),
   password_file: text({
     default: null,
     text: 'Replaces auth.password_file and auth.password on this listener.',
     example: '/etc/tidegate/passwd',
+    when: guarding(BY_LOGIN),
   }),
   acl_file: text({
     default: null,
     text: 'Replaces auth.acl_file and auth.acl on this listener.',
     example: '/etc/tidegate/acl',
+    when: ALWAYS,
   }),
   mount_point: text({
     default: '',
@@ -261,6 +359,8 @@ export const LISTENER = {
       'so they see only topics below it; rights are checked against the full topic. %c = client id, %u = username.',
     example: 'tenants/%u/',
     check: checkMountPoint,
+    notation: { fills: ['%c'] },
+    when: ALWAYS,
   }),
 };
 /** Peers that may identify the client with a PROXY header. Not for Unix sockets, whose peers have no address. */
@@ -271,6 +371,7 @@ export const PROXY_FROM = {
       'Addresses and networks that may connect with that header; ' +
       'other connections are closed before anything is read. Empty = any.',
     example: ['10.0.0.0/8'],
+    when: guarding(is('proxy_protocol', true)),
   }),
 };
 /** For listeners that do not terminate TLS. */
@@ -281,16 +382,19 @@ const PROXY_CERTIFICATE = {
       'Client certificate in the PROXY header (version 2): ' +
       'required = connections whose header does not report a verified one are closed; ' +
       'username = required, its common name is the username, and passwords are not checked.',
+    when: ALWAYS,
   }),
 };
 const IDENTITY = {
   use_identity_as_username: flag({
     default: false,
     text: 'Use the common name of the verified client certificate as username; passwords are not checked.',
+    when: ALWAYS,
   }),
   use_subject_as_username: flag({
     default: false,
     text: 'Use the whole subject of the verified client certificate as username, as in "CN=sensor-1,O=Plant".',
+    when: ALWAYS,
   }),
 };
 const PSK = {
@@ -300,8 +404,14 @@ const PSK = {
       'Pre-shared keys instead of certificates: lines of identity:key, the key in hexadecimal. ' +
       'With use_identity_as_username the identity is the username.',
     example: '/etc/tidegate/psk',
+    when: ALWAYS,
   }),
-  psk_hint: text({ default: null, text: 'With psk_file: hint sent to clients in TLS 1.2.', example: 'plant' }),
+  psk_hint: text({
+    default: null,
+    text: 'With psk_file: hint sent to clients in TLS 1.2.',
+    example: 'plant',
+    when: ownOrShared('psk_file', 'without psk_file'),
+  }),
 };
 export const ORIGINS = {
   origins: list(text({ text: 'Origin.', check: checkOrigin }), {
@@ -310,6 +420,7 @@ export const ORIGINS = {
       'Origins of web pages that may connect. Empty = the same host, any port; "*" = any origin; ' +
       'a bare host = http and https on any port. Non-browser clients send no Origin header and are not checked.',
     example: ['https://panel.example'],
+    when: ALWAYS,
   }),
 };
 export const WS_PATH = {
@@ -321,10 +432,15 @@ export const WS_PATH = {
     example: 'any',
     check: (value) =>
       value === 'any' || /^\/\S{0,1000}$/.test(value) ? null : 'any, or a path such as /mqtt expected',
+    when: ALWAYS,
   }),
 };
 const IPV6_ONLY = {
-  ipv6_only: flag({ default: false, text: 'With an IPv6 address such as [::]: accept no IPv4 connections.' }),
+  ipv6_only: flag({
+    default: false,
+    text: 'With an IPv6 address such as [::]: accept no IPv4 connections.',
+    when: where<string>('bind', 'without an IPv6 address such as [::] in bind', (bind) => /^(?:\*|\[)/.test(bind)),
+  }),
 };
 function bind(fallback: string, path: boolean) {
   return {
@@ -334,6 +450,8 @@ function bind(fallback: string, path: boolean) {
         ? 'Address, port and path to listen on; * or [::] = IPv4 and IPv6.'
         : 'Address and port to listen on; * or [::] = IPv4 and IPv6, port 0 = any free port.',
       check: path ? checkBindPath : checkBind,
+      doubt: bindHostProblem,
+      when: ALWAYS,
     }),
   };
 }
@@ -371,9 +489,14 @@ export const WSS = {
   ...IDENTITY,
 };
 export const UNIX = {
-  path: text({ default: null, text: 'Path of the socket; required.', example: '/run/tidegate/mqtt.sock' }),
-  mode: text({ default: '0660', text: 'Permissions of the socket, octal.', check: checkMode }),
-  group: text({ default: null, text: 'Group of the socket, a name or number.', example: 'tidegate' }),
+  path: text({
+    default: null,
+    text: 'Path of the socket; required.',
+    example: '/run/tidegate/mqtt.sock',
+    when: ALWAYS,
+  }),
+  mode: text({ default: '0660', text: 'Permissions of the socket, octal.', check: checkMode, when: ALWAYS }),
+  group: text({ default: null, text: 'Group of the socket, a name or number.', example: 'tidegate', when: ALWAYS }),
   ...LISTENER,
 };
 const KINDS = {

@@ -3,7 +3,9 @@
 import { isNull, type Node } from '../text/node.ts';
 import { nearest } from '../values.ts';
 import type { Key } from './key.ts';
+import { OWN_LANGUAGE } from './notation.ts';
 import { CLIENT_VARIABLES, VARIABLE } from './template.ts';
+import { ALWAYS } from './when.ts';
 
 /** Fields available when a connection ends. */
 const OWN_FIELDS = [
@@ -45,6 +47,8 @@ export const LOG_FORMAT: Key<string | readonly string[]> = {
     default: 'text',
     text: 'Line format; a list names the keys of a JSON object, a template is escaped like text.',
     example: ['time', 'clientid', 'status'],
+    when: ALWAYS,
+    notation: OWN_LANGUAGE,
   },
   inside: null,
   read(node: Node, path, sink) {

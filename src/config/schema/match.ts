@@ -9,6 +9,8 @@ import { isNull, joinPath, type Node } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
 import { nearest } from '../values.ts';
 import type { Key } from './key.ts';
+import { OWN_LANGUAGE } from './notation.ts';
+import { ALWAYS } from './when.ts';
 
 export type MatchField = (typeof OWN_FIELDS)[number] | TlsVariable;
 export type MatchOp = '==' | '!=' | '=~' | '!~' | '=~*' | '!~*';
@@ -77,6 +79,8 @@ export const MATCH: Key<Match> = {
       'A network such as 10.0.0.0/8 matches every remote_addr in it. Fields: clientid, username, ' +
       'version, sni, listener, remote_addr, cert_cn, tls_version and the ssl_ names of templates.',
     example: { clientid: '~^sensor-' },
+    when: ALWAYS,
+    notation: OWN_LANGUAGE,
   },
   inside: null,
   read(node: Node, path, sink) {

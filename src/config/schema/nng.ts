@@ -1,14 +1,31 @@
 // The keys of bridges.nng (Scalability Protocols peers), with type, default and description. Data for bridges.ts; to
 // add a key, add a row here, use it by its code name in bridge/nng/ (max_frame_rate: maxFrameRate) and run `make docs`.
 // Sources: NanoMQ's bridge documentation, whose names, units and defaults are kept.
-import { checkNngUrl, checkTopicName } from '../values.ts';
-import { block, list, named, optional } from './blocks.ts';
+import { spScheme } from '../../base/sp-url.ts';
+import { bindHostProblem, checkNngUrl, checkTopicName } from '../values.ts';
+import { allOnly, block, list, named, only, optional } from './blocks.ts';
 import { checkRuleFilter, DELIMITER, FALLBACK, FRAME, QOS, TRACE } from './bridge-rule.ts';
+import type { Key } from './key.ts';
 import { digit, duration, flag, int, size, text, word } from './keys.ts';
 import { checkMode, TLS_CLIENT, TLS_SERVER } from './listeners.ts';
+import type { Notation } from './notation.ts';
 import { PROXY_URL } from './outbound.ts';
 import { withPreset } from './preset.ts';
-import { PRIORITY, QUEUE } from './queue.ts';
+import { PRIORITY, QUEUE, queueWith } from './queue.ts';
+import {
+  ALWAYS,
+  anyOf,
+  type Condition,
+  conditionsOf,
+  guarding,
+  is,
+  isNot,
+  isSet,
+  isUnset,
+  type KeyScope,
+  never,
+  where,
+} from './when.ts';
 
 /** local_topic of a subscription: a Topic Name once its placeholders are filled in. */
 function checkTemplate(topic: string): string | null {
@@ -24,14 +41,25 @@ function checkReplyTopic(topic: string): string | null {
   return topic === '' ? null : checkTopicName(topic.replace(/\{(?:topic|[1-9][0-9]{0,2})\}/g, 'x'));
 }
 
+const HAS_TOPIC = isNot('frame', 'payload');
+const DOCUMENTED = is('compat', 'documented');
+const FRAME_TOPIC: Notation = { fills: ['{1}', '{topic}'], filter: 'local_topic', when: DOCUMENTED };
+const REPLY_TOPIC: Notation = { fills: ['{1}', '{topic}'], filter: 'local_topic' };
+
 const FORWARD_KEYS = {
-  enable: flag({ default: true, text: 'Whether the rule is active.' }),
+  enable: flag({ default: true, text: 'Whether the rule is active.', when: ALWAYS }),
   local_topic: text({
     text: 'MQTT topic filter of the messages to send.',
     check: checkRuleFilter,
     example: 'sensor/#',
+    when: ALWAYS,
   }),
-  remote_topic: text({ default: '', text: 'Topic at the start of the frame; empty = the topic of the message.' }),
+  remote_topic: text({
+    default: '',
+    text: 'Topic at the start of the frame; empty = the topic of the message.',
+    notation: FRAME_TOPIC,
+    when: HAS_TOPIC,
+  }),
   nng_delimiter: DELIMITER,
   qos: QOS(
     'Highest QoS used by the rule. ' +
@@ -42,16 +70,19 @@ const FORWARD_KEYS = {
     text:
       'any: also publishes with RETAIN. live: only publishes without RETAIN. ' +
       'retained: as any, and the stored messages to each new peer (push: to the first).',
+    when: ALWAYS,
   }),
   from: word(['any', 'mqtt'], {
     default: 'any',
     text: 'Origin of the messages. mqtt: excludes messages from other bridges.',
+    when: ALWAYS,
   }),
   payload: word(['raw', 'base64', 'json'], {
     default: 'raw',
     text:
       'Encoding of the payload. raw: unchanged. base64: as Base64 text. ' +
       'json: an object with topic, qos, retain and payload.',
+    when: ALWAYS,
   }),
   frame: FRAME,
   trace: TRACE('insert one with the ids of the User Property traceparent, or with new ids'),
@@ -59,6 +90,7 @@ const FORWARD_KEYS = {
     default: 0,
     max: 1_000_000_000,
     text: 'Maximum rate of the rule, messages per second; further ones are dropped and counted. 0 = no limit.',
+    when: ALWAYS,
   }),
   priority: PRIORITY,
 };
@@ -66,8 +98,13 @@ export const FORWARD = block(FORWARD_KEYS, { unknown: 'error', text: 'One rule.'
 
 export const SUBSCRIPTION = block(
   {
-    enable: flag({ default: true, text: 'Whether the rule is active.' }),
-    remote_topic: text({ default: '', text: 'Required start of a frame.' }),
+    enable: flag({ default: true, text: 'Whether the rule is active.', when: ALWAYS }),
+    remote_topic: text({
+      default: '',
+      text: 'Required start of a frame.',
+      notation: { fills: [], filter: 'remote_topic' },
+      when: HAS_TOPIC,
+    }),
     nng_delimiter: DELIMITER,
     local_topic: text({
       default: '',
@@ -75,18 +112,26 @@ export const SUBSCRIPTION = block(
         'MQTT topic to publish to; may contain {topic}, {suffix} and {json:field}. ' +
         'Empty = the topic found in the frame.',
       check: checkTemplate,
+      notation: { fills: ['{topic}', '{suffix}', '{json:}'], when: DOCUMENTED },
+      when: ALWAYS,
     }),
     qos: QOS('QoS of the publish.'),
-    retain: flag({ default: false, text: 'Whether the publish is retained.' }),
+    retain: flag({ default: false, text: 'Whether the publish is retained.', when: ALWAYS }),
     match: word(['prefix', 'level', 'exact'], {
       default: 'prefix',
       text:
         'What may follow remote_topic before the delimiter. ' +
         'prefix: anything. level: further topic levels only. exact: nothing.',
+      when: [
+        HAS_TOPIC,
+        where<string>('nng_delimiter', 'with the delimiter "/"', (text) => text !== '/' && text !== ''),
+        DOCUMENTED,
+      ],
     }),
     payload: word(['raw', 'base64', 'json'], {
       default: 'raw',
       text: 'Encoding of the payload. raw: unchanged. base64: is decoded. json: the member payload of an object.',
+      when: ALWAYS,
     }),
     frame: FRAME,
     trace: TRACE('insert one where there is none. A header removed by strip becomes the User Property traceparent'),
@@ -95,79 +140,177 @@ export const SUBSCRIPTION = block(
       default: 0,
       max: 1_000_000_000,
       text: 'Maximum rate of the rule, messages per second; further ones are dropped and counted. 0 = no limit.',
+      when: ALWAYS,
     }),
   },
   { unknown: 'error', text: 'One rule.' },
 );
+
+function hasScheme(...schemes: readonly string[]): Condition {
+  const urlsOf = (scope: KeyScope): readonly string[] =>
+    ['pub', 'sub', 'push', 'pull', 'pair', 'req', 'rep'].flatMap((type) => scope.value<string[]>(`${type}_url`) ?? []);
+  return {
+    unmet: `without a URL that begins with ${schemes.map((scheme) => `${scheme}://`).join(' or ')}`,
+    holds: (scope) => urlsOf(scope).some((url) => schemes.includes(spScheme(url))),
+  };
+}
+
+const LISTENS_ON_IPC = [isNot('mode', 'dial'), hasScheme('ipc')].map((one) => guarding(one));
+const RECEIVES: Condition = {
+  unmet: 'on a bridge that only sends',
+  holds: (scope) => (scope.value('pub_url') ?? scope.value('push_url')) === undefined,
+};
+const LISTENS = guarding(
+  isNot('mode', 'dial'),
+  'a bridge that dials checks its peer with ca, verify and servername, and shows cert and key',
+);
+const DIALS = guarding(
+  isNot('mode', 'listen'),
+  'a bridge that listens checks its peers with cacertfile, verify_peer = true and fail_if_no_peer_cert = true',
+);
+
+/** A bridge that dials also takes the server's name for a file, unless it has the client's. */
+function eitherName(key: keyof typeof TLS_SERVER, other: string): Key<string | null> {
+  const isListening = is('mode', 'listen');
+  const own = TLS_SERVER[key] as Key<string | null>;
+  const whenListening = conditionsOf(own.doc.when).map((one) => ({
+    ...one,
+    holds: anyOf('', [one, is('mode', 'dial')]).holds,
+  }));
+  return {
+    ...own,
+    doc: {
+      ...own.doc,
+      when: [anyOf(`with mode = dial and ${other}`, [isListening, isUnset(other)]), ...whenListening],
+    },
+  };
+}
+
+const TLS = {
+  ...allOnly(DIALS, TLS_CLIENT),
+  ...allOnly(LISTENS, TLS_SERVER),
+  keyfile: eitherName('keyfile', 'key'),
+  certfile: eitherName('certfile', 'cert'),
+  cacertfile: eitherName('cacertfile', 'ca'),
+  key_password: TLS_SERVER.key_password,
+  min_version: TLS_SERVER.min_version,
+  ciphers: TLS_SERVER.ciphers,
+};
 
 const NNG_COMMON = {
   enable: flag({
     default: null,
     text: 'Whether the bridge runs. Absent = off (with compat 0.25.5 or 0.25.6: on).',
     example: true,
+    when: ALWAYS,
   }),
   preset: word(['none', 'ekuiper', 'neuron', 'nngproxy'], {
     default: 'none',
     text: 'Defaults that suit a known peer: URL, mode, frame, trace, overflow, spool and qos.',
+    when: ALWAYS,
   }),
   mode: word(['listen', 'dial'], {
     default: 'listen',
     text: 'listen: wait for peers. dial: connect to a peer and keep retrying.',
+    when: ALWAYS,
   }),
   clientid: text({
     default: null,
     text: 'Client id used for permissions and loop detection. Absent = a random one.',
     example: 'nng-bridge',
+    when: ALWAYS,
   }),
   driver: word(['native', 'nanomsg'], {
     default: 'native',
     text: 'SP implementation: native, or the C library of the package nanomsg.',
+    when: ALWAYS,
   }),
   recv_max_size: size({
     default: '16MB',
     text: 'Largest frame accepted; a peer that announces a larger one is disconnected. 0 = no limit.',
+    when: RECEIVES,
   }),
   reconnect_max: duration({
     default: '30s',
     min: 10,
     text: 'Longest delay between two attempts to connect or listen.',
+    when: ALWAYS,
   }),
-  proxy_url: PROXY_URL,
-  ipc_mode: text({ default: null, text: 'Permissions of ipc sockets, octal.', check: checkMode, example: '0660' }),
-  ipc_group: text({ default: null, text: 'Group of ipc sockets, a name or number.', example: 'tidegate' }),
-  tls: optional(
-    { ...TLS_CLIENT, ...TLS_SERVER },
-    {
-      unknown: 'error',
-      text:
-        'TLS for tls+tcp and wss URLs. With mode listen: keyfile, certfile, cacertfile, verify_peer. ' +
-        'With mode dial: ca, cert, key, verify, servername.',
-    },
-  ),
+  proxy_url: only([isNot('mode', 'listen'), hasScheme('tcp', 'tls+tcp', 'ws', 'wss')], PROXY_URL),
+  ipc_mode: text({
+    default: null,
+    text: 'Permissions of ipc sockets, octal.',
+    check: checkMode,
+    example: '0660',
+    when: LISTENS_ON_IPC,
+  }),
+  ipc_group: text({
+    default: null,
+    text: 'Group of ipc sockets, a name or number.',
+    example: 'tidegate',
+    when: LISTENS_ON_IPC,
+  }),
+  tls: optional(TLS, {
+    unknown: 'error',
+    text:
+      'TLS for tls+tcp and wss URLs. With mode listen: keyfile, certfile, cacertfile, verify_peer. ' +
+      'With mode dial: ca, cert, key, verify, servername.',
+    when: guarding(hasScheme('tls+tcp', 'wss')),
+  }),
 };
 function urls(direction: string) {
-  return list(text({ text: 'A URL.', check: checkNngUrl }), {
+  return list(text({ text: 'A URL.', doubt: bindHostProblem, check: checkNngUrl }), {
     min: 1,
     single: true,
     text: `URLs on which the ${direction} socket listens or which it dials: one or several.`,
     example: 'tcp://127.0.0.1:9900',
+    when: ALWAYS,
   });
 }
 
+type Rules = readonly { readonly enable: boolean; readonly qos: number; readonly retain: string }[];
+/** Without forwards, a bridge carries only the results of rules, which may have any QoS. */
+const SPOOLED_RULE = where<Rules>(
+  'forwards',
+  'while no rule has qos 1 or 2: nothing is kept',
+  (rules) => rules.length === 0 || rules.some(({ enable, qos }) => enable && qos > 0),
+);
+const HAS_SPOOL = isSet('spool', 'queue.max_size', 'queue.max_count', 'queue.max_age');
+const REPLAYS = anyOf('without a spool or a rule with retain = retained', [
+  HAS_SPOOL,
+  where<Rules>('forwards', '', (rules) => rules.some(({ retain }) => retain === 'retained')),
+]);
+const SPOOL_QUEUE = queueWith({
+  max_size: SPOOLED_RULE,
+  max_count: SPOOLED_RULE,
+  overflow: anyOf('without a spool', [
+    HAS_SPOOL,
+    { unmet: '', holds: (scope) => scope.value('pub_url') === undefined },
+  ]),
+  dead_letters: never('here: only work has dead letters'),
+});
+
 function sending(overflow: 'drop_oldest' | 'block') {
   return {
-    send_buffer: size({ default: '4MB', min: 1, text: 'Maximum size of the send queue of one peer, in bytes.' }),
+    send_buffer: size({
+      default: '4MB',
+      min: 1,
+      text: 'Maximum size of the send queue of one peer, in bytes.',
+      when: ALWAYS,
+    }),
     overflow: word(['drop_oldest', 'drop_newest', 'block'], {
       default: overflow,
       text: 'When the queue of a peer is full: drop messages for that peer, or slow down publishers of QoS 1 and 2.',
+      when: ALWAYS,
     }),
     spool: size({
       default: '0',
       text:
         'Bytes of frames kept while no peer is connected (rules with qos 1 or 2); ' +
         'with persistence also across restarts. 0 = none.',
+      when: SPOOLED_RULE,
     }),
-    queue: QUEUE,
+    queue: SPOOL_QUEUE,
     forwards: list(FORWARD, { text: 'Rules MQTT to NNG. Every rule that matches sends.' }),
   };
 }
@@ -190,6 +333,7 @@ export const NNG_PUB = withPreset(
         text:
           'Messages per second at which a new subscriber gets the spool and retained messages. 0 = no limit. ' +
           'Absent = 1000, or as many as it takes to send the spool in a minute.',
+        when: REPLAYS,
       }),
     },
     { unknown: 'error', text: 'MQTT to NNG: an SP publisher (pub0).' },
@@ -218,7 +362,11 @@ export const NNG_PAIR = withPreset(
     {
       ...NNG_COMMON,
       pair_url: urls('pair'),
-      protocol: word(['pair0', 'pair1'], { default: 'pair0', text: 'SP protocol; the peer must use the same.' }),
+      protocol: word(['pair0', 'pair1'], {
+        default: 'pair0',
+        text: 'SP protocol; the peer must use the same.',
+        when: ALWAYS,
+      }),
       ...sending('block'),
       ...RECEIVING,
     },
@@ -231,10 +379,13 @@ const REQUEST_FRAME = {
   frame: word(['topic', 'payload'], {
     default: 'payload',
     text: 'Content of a frame. payload: only the payload. topic: topic, delimiter and payload.',
+    when: ALWAYS,
   }),
   remote_topic: text({
     default: '',
     text: 'With frame = topic: topic at the start of the frame; empty = the topic of the message.',
+    notation: FRAME_TOPIC,
+    when: HAS_TOPIC,
   }),
   nng_delimiter: DELIMITER,
 };
@@ -254,25 +405,34 @@ export const WORK = block(
         '{1} the level matched by the first wildcard. Empty = replies only acknowledge.',
       check: checkReplyTopic,
       example: 'result/{1}',
+      notation: REPLY_TOPIC,
+      when: ALWAYS,
     }),
     result_qos: digit([0, 1, 2], {
       default: 2,
       text: 'QoS of the result. At 2, a subscriber can get it exactly once.',
+      when: isSet('result_topic'),
     }),
-    result_retain: flag({ default: false, text: 'Whether the result is retained.' }),
+    result_retain: flag({ default: false, text: 'Whether the result is retained.', when: isSet('result_topic') }),
   },
   { unknown: 'error', text: 'One rule.' },
 );
 
 export const REQUEST = block(
   {
-    enable: flag({ default: true, text: 'Whether the rule is active.' }),
-    local_topic: text({ text: 'MQTT topic filter of the requests.', check: checkRuleFilter, example: 'rpc/+/request' }),
+    enable: flag({ default: true, text: 'Whether the rule is active.', when: ALWAYS }),
+    local_topic: text({
+      text: 'MQTT topic filter of the requests.',
+      check: checkRuleFilter,
+      example: 'rpc/+/request',
+      when: ALWAYS,
+    }),
     ...REQUEST_FRAME,
     timeout: duration({
       default: '5s',
       min: 1,
       text: 'Time allowed for the reply; after that, the requester gets an error.',
+      when: ALWAYS,
     }),
     response_topic: text({
       default: '',
@@ -281,6 +441,8 @@ export const REQUEST = block(
         '{1} is the level matched by the first wildcard. Empty = such requests are dropped.',
       check: checkReplyTopic,
       example: 'rpc/{1}/response',
+      notation: REPLY_TOPIC,
+      when: ALWAYS,
     }),
     response_filter: text({
       default: null,
@@ -289,6 +451,7 @@ export const REQUEST = block(
         'If unset, the rights of the requester decide.',
       check: checkRuleFilter,
       example: 'response/#',
+      when: ALWAYS,
     }),
     qos: QOS('QoS of the reply.'),
   },
@@ -299,11 +462,17 @@ export const NNG_REQ = block(
   {
     ...NNG_PLAIN,
     req_url: urls('req'),
-    send_buffer: size({ default: '4MB', min: 1, text: 'Maximum size of the requests awaiting a reply, in bytes.' }),
+    send_buffer: size({
+      default: '4MB',
+      min: 1,
+      text: 'Maximum size of the requests awaiting a reply, in bytes.',
+      when: ALWAYS,
+    }),
     requests: list(REQUEST, { text: 'Rules for MQTT requests answered by a peer.' }),
     resend_after: duration({
       default: '0s',
       text: 'Send an unanswered request of `requests` again after this time. 0 = only if its peer disconnects.',
+      when: isSet('requests'),
     }),
     window: int({
       default: null,
@@ -311,21 +480,25 @@ export const NNG_REQ = block(
       max: 65_535,
       example: 16,
       text: 'Requests that one peer may have open; further ones wait. Absent = 16 for work, no limit for requests.',
+      when: ALWAYS,
     }),
     work: list(WORK, { text: 'Rules for messages that stay in the queue until a peer has replied.' }),
     order: word(['none', 'topic'], {
       default: 'none',
       text: 'topic: the messages of one topic are worked on one at a time, in order.',
+      when: isSet('work'),
     }),
     work_timeout: duration({
       default: '60s',
       text: 'Time that a peer may take for one message before it is given to another. 0 = no limit.',
+      when: isSet('work'),
     }),
     max_attempts: int({
       default: 3,
       text: 'Crashes or timeouts of peers over one message until it becomes a dead letter. 0 = no limit.',
+      when: isSet('work'),
     }),
-    queue: QUEUE,
+    queue: only(isSet('work'), QUEUE),
   },
   { unknown: 'error', text: 'Requests from MQTT clients, answered by a local process (req0).' },
 );
@@ -338,8 +511,9 @@ export const NNG_REP = block(
       single: true,
       text: 'Topics that requests may read or publish to.',
       example: ['state/#'],
+      when: ALWAYS,
     }),
-    publish: flag({ default: false, text: 'Whether requests may publish.' }),
+    publish: flag({ default: false, text: 'Whether requests may publish.', when: ALWAYS }),
   },
   { unknown: 'error', text: 'Requests from local processes (rep0): read retained messages, or publish.' },
 );
@@ -349,6 +523,7 @@ export const NNG = block(
     compat: word(['documented', '0.25.5', '0.25.6'], {
       default: 'documented',
       text: "Which behaviour to follow where they differ: NanoMQ's documentation, or one of its releases.",
+      when: ALWAYS,
     }),
     pub: named(NNG_PUB, { example: 'name', text: 'MQTT to NNG.' }),
     sub: named(NNG_SUB, { example: 'name', text: 'NNG to MQTT.' }),

@@ -4,6 +4,7 @@ import { parsePostgresUrl } from '../../base/postgres-url.ts';
 import { maskUrl } from '../../base/url.ts';
 import { block } from './blocks.ts';
 import { duration, flag, masked, size, text, word } from './keys.ts';
+import { ALWAYS, is, isSet, isUnset, WITH_STORE } from './when.ts';
 
 function checkUrl(url: string): string | null {
   const parsed = url === '' ? null : parsePostgresUrl(url);
@@ -23,11 +24,13 @@ export const PERSISTENCE = block(
       restart: true,
       text: 'Whether persistence is on. Absent = on if path or url is set.',
       example: true,
+      when: ALWAYS,
     }),
     path: text({
       default: '',
       restart: true,
       text: 'Database file; its folder is created. Setting it turns persistence on.',
+      when: ALWAYS,
     }),
     url: masked(
       maskUrl,
@@ -38,6 +41,7 @@ export const PERSISTENCE = block(
         text:
           'PostgreSQL instead of a file, for a standby: postgres://user@host1,host2/database?sslmode=verify-full. ' +
           'Setting it turns persistence on; path then only places the files of this machine.',
+        when: ALWAYS,
       }),
     ),
     password_file: text({
@@ -45,18 +49,21 @@ export const PERSISTENCE = block(
       restart: true,
       text: 'File with the password for url; read for each connection.',
       example: '/etc/tidegate/postgres.password',
+      when: isSet('url'),
     }),
     broker: text({
       default: 'default',
       restart: true,
       check: checkName,
       text: 'Name of the broker in PostgreSQL. Gateways with the same name stand by for each other.',
+      when: isSet('url'),
     }),
     node: text({
       default: '',
       restart: true,
       check: (name) => (name === '' ? null : checkName(name)),
       text: 'Name of this gateway among those of its broker. Empty = the host name.',
+      when: isSet('url'),
     }),
     lease: duration({
       default: '10s',
@@ -64,6 +71,7 @@ export const PERSISTENCE = block(
       min: 1000,
       restart: true,
       text: 'How long a standby waits for a silent owner before it takes over.',
+      when: isSet('url'),
     }),
     sync: word(['ack', 'interval', 'off'], {
       default: 'ack',
@@ -71,6 +79,7 @@ export const PERSISTENCE = block(
       text:
         'When data is synced to disk. ack: before a message is acknowledged. ' +
         'interval: at least once per interval. off: when the operating system decides.',
+      when: ALWAYS,
     }),
     ack_delay: duration({
       default: '250ms',
@@ -80,20 +89,30 @@ export const PERSISTENCE = block(
       text:
         'With sync = ack: the longest that an acknowledgement waits for the receivers or for a shared commit, ' +
         'which spares flash memory. Deliveries and publishers that wait are not delayed. 0 = commit at once.',
+      when: is('sync', 'ack'),
     }),
-    interval: duration({ default: '100ms', unit: 'ms', min: 1, restart: true, text: 'Interval for sync = interval.' }),
+    interval: duration({
+      default: '100ms',
+      unit: 'ms',
+      min: 1,
+      restart: true,
+      text: 'Interval for sync = interval.',
+      when: is('sync', 'interval'),
+    }),
     max_size: size({
       default: '1GB',
       restart: true,
       text:
         'Maximum size of the database; ' +
         'beyond it, QoS 1 and 2 publishes to persistent sessions are refused. 0 = no limit.',
+      when: ALWAYS,
     }),
     on_corrupt: word(['start', 'stop'], {
       default: 'start',
       restart: true,
       text: 'Reaction to a damaged database. start: set it aside and start with an empty one. stop: do not start.',
+      when: isUnset('url'),
     }),
   },
-  { unknown: 'error', text: 'Storage for sessions, queued and retained messages across restarts.' },
+  { unknown: 'error', text: 'Storage for sessions, queued and retained messages across restarts.', when: WITH_STORE },
 );

@@ -162,7 +162,7 @@ function filled(node: BlockNode, preset: Preset, known: object): BlockNode {
 
 /** Applies defaults to the block `name`, which is created if it is missing. */
 function withInner(node: BlockNode, name: string, defaults: Readonly<Record<string, string>>): BlockNode {
-  const inner = node.fields.get(name) ?? { at: node.at, value: { ...node, fields: new Map() } };
+  const inner = node.fields.get(name) ?? { at: node.at, value: { ...node, fields: new Map() }, implied: true };
   return { ...node, fields: new Map(node.fields).set(name, { ...inner, value: withDefaults(inner.value, defaults) }) };
 }
 
@@ -170,6 +170,6 @@ function withDefaults<N extends Node>(node: N, defaults: Readonly<Record<string,
   if (node.kind !== 'block') return node;
   const fields = new Map<string, Member>(node.fields);
   for (const [name, text] of Object.entries(defaults))
-    if (!fields.has(name)) fields.set(name, { at: node.at, value: textNode(text, node.at) });
+    if (!fields.has(name)) fields.set(name, { at: node.at, value: textNode(text, node.at), implied: true });
   return { ...node, fields };
 }

@@ -3,9 +3,13 @@
 import { checkTopicFilter } from '../values.ts';
 import { block, list } from './blocks.ts';
 import { duration, size, text } from './keys.ts';
+import { ALWAYS, anyOf, isSet } from './when.ts';
 
 /** Ten years. */
 const MAX_KEEP_MS = 3650 * 24 * 3_600_000;
+
+/** The console keeps its history in the same file, and shows what was recorded earlier. */
+const RECORDS = anyOf('without record.topics', [isSet('topics'), isSet('http_server.enable')]);
 
 export const RECORD = block(
   {
@@ -13,20 +17,24 @@ export const RECORD = block(
       single: true,
       text: 'Topic filters of the messages that are recorded. Empty = nothing is recorded.',
       example: ['plant/#'],
+      when: ALWAYS,
     }),
     keep: duration({
       default: '7d',
       max: MAX_KEEP_MS,
       text: 'Age at which recorded messages are deleted. 0 = no limit.',
+      when: RECORDS,
     }),
     max_size: size({
       default: '1GB',
       text: 'Maximum size of the file in use; beyond it, the oldest recorded messages are deleted. 0 = no limit.',
+      when: RECORDS,
     }),
     path: text({
       default: '',
       restart: true,
       text: 'File of the recording. Empty = next to the persistence database, with -archive in its name.',
+      when: RECORDS,
     }),
   },
   { unknown: 'error', text: 'Recording of messages for later queries, export and replay: docs/guides/recording.md.' },

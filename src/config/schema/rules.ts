@@ -9,6 +9,8 @@ import { checkTopicFilter, checkTopicName } from '../values.ts';
 import { block, list, pairs } from './blocks.ts';
 import { type Key, kindOf, type ValueOf } from './key.ts';
 import { decimal, digit, duration, flag, int, text, word } from './keys.ts';
+import { OWN_LANGUAGE } from './notation.ts';
+import { ALWAYS, type Condition, hasFields, isSet, never } from './when.ts';
 
 function checkFrom(filter: string): string | null {
   if (filter.startsWith('nng:')) return filter === 'nng:' ? 'the name of a bridge is missing after nng:' : null;
@@ -24,12 +26,13 @@ function checkTo(topic: string): string | null {
 
 export const RULE = block(
   {
-    enable: flag({ default: true, text: 'Whether the rule is active.' }),
+    enable: flag({ default: true, text: 'Whether the rule is active.', when: ALWAYS }),
     from: list(text({ text: 'A topic filter.', check: checkFrom }), {
       min: 1,
       single: true,
       text: 'MQTT topic filters, or nng:<bridge> for messages from that NNG bridge.',
       example: ['sensor/+/data'],
+      when: ALWAYS,
     }),
     where: text({
       default: '',
@@ -37,23 +40,29 @@ export const RULE = block(
         'CEL condition over topic, payload, qos, retain, clientId, username, properties and now. ' +
         'Only messages for which it is true are processed. Empty = all.',
       example: 'payload.temp > 20',
+      notation: OWN_LANGUAGE,
+      when: ALWAYS,
     }),
     set: pairs({
       text:
         'The new JSON payload: each key with a CEL expression; ' +
         '"*" copies all fields of an object. Empty = the payload is unchanged.',
       example: { device: 'topic', temp: 'payload.temp' },
+      notation: OWN_LANGUAGE,
+      when: ALWAYS,
     }),
     payload: word(['auto', 'json', 'text', 'bytes'], {
       default: 'auto',
       text:
         'Type of payload in expressions. auto: JSON if valid, else text, else bytes. ' +
         'json: other messages are dropped and counted.',
+      when: ALWAYS,
     }),
     max_values: int({
       default: MOST_VALUES,
       min: 1,
       text: 'Most values in a JSON payload that the rule reads; more are an error. Limits the time for one message.',
+      when: ALWAYS,
     }),
     to: text({
       default: '',
@@ -62,11 +71,14 @@ export const RULE = block(
         '{topic} the topic, {json:a.b} a field of the payload.',
       check: checkTo,
       example: 'out/{1}',
+      notation: { fills: ['{1}', '{topic}', '{json:}'], filter: 'from' },
+      when: ALWAYS,
     }),
     fallback_topic: text({
       default: '',
       text: 'Topic used when a {json:} field of to is missing. Empty = the message is dropped and counted.',
       check: (topic) => (topic === '' ? null : checkTopicName(topic)),
+      when: hasFields('to'),
     }),
     to_nng: text({
       default: '',
@@ -74,44 +86,66 @@ export const RULE = block(
         'Name of a sending NNG bridge. ' +
         'The result is sent there, in the frame format of its first rule, and not published.',
       example: 'analytics',
+      when: ALWAYS,
     }),
-    to_webhook: flag({ default: false, text: 'Also send the result to the webhook, as on_message_publish.' }),
-    qos: digit([0, 1, 2], { default: null, text: 'QoS of the result. Absent = that of the message.', example: 1 }),
-    retain: flag({ default: false, text: 'RETAIN flag of the result.' }),
+    to_webhook: flag({
+      default: false,
+      text: 'Also send the result to the webhook, as on_message_publish.',
+      when: ALWAYS,
+    }),
+    qos: digit([0, 1, 2], {
+      default: null,
+      text: 'QoS of the result. Absent = that of the message.',
+      example: 1,
+      when: ALWAYS,
+    }),
+    retain: flag({ default: false, text: 'RETAIN flag of the result.', when: ALWAYS }),
     changed: text({
       default: '',
       text:
         'CEL expression. Only messages for which its value differs from that ' +
         'of the previous message on the same topic are processed. Empty = all.',
       example: 'payload.temp',
+      notation: OWN_LANGUAGE,
+      when: ALWAYS,
     }),
     by: decimal({
       default: 0,
       min: 0,
       text: 'Smallest difference that counts for changed, for numbers. 0 = any difference.',
+      when: isSet('changed'),
     }),
     throttle: duration({
       default: '0',
       text: 'At most one message per topic in this time; the last one is kept and sent at its end. 0 = off.',
+      when: ALWAYS,
     }),
   },
   { unknown: 'error', text: 'One rule.' },
 );
 
-const REPUB = block(
+const UNCONNECTED: Condition = { ...never('here: no connection is made'), weight: 'needless' };
+
+export const REPUB = block(
   {
     server: text({
       default: 'mqtt-tcp://localhost:1883',
       text: 'The gateway itself. For another broker use bridges.mqtt.',
+      when: ALWAYS,
     }),
-    topic: text({ text: 'Topic to publish to.', check: checkTopicName, example: 'topic/repub1' }),
-    sql: text({ text: 'SELECT ... FROM "filter" WHERE ...', example: 'SELECT topic, payload FROM "abc"' }),
-    proto_ver: int({ default: 4, text: 'No effect: no connection is made.' }),
-    clientid: text({ default: '', text: 'No effect.' }),
-    keepalive: text({ default: '', text: 'No effect.' }),
-    clean_start: flag({ default: true, text: 'No effect.' }),
-    username: text({ default: '', text: 'No effect.' }),
-    password: text({ default: '', secret: true, text: 'No effect.' }),
+    topic: text({ text: 'Topic to publish to.', check: checkTopicName, example: 'topic/repub1', when: ALWAYS }),
+    sql: text({
+      text: 'SELECT ... FROM "filter" WHERE ...',
+      example: 'SELECT topic, payload FROM "abc"',
+      notation: OWN_LANGUAGE,
+      when: ALWAYS,
+    }),
+    proto_ver: int({ default: 4, text: 'No effect: no connection is made.', when: UNCONNECTED }),
+    clientid: text({ default: '', text: 'No effect.', when: UNCONNECTED }),
+    keepalive: text({ default: '', text: 'No effect.', when: UNCONNECTED }),
+    clean_start: flag({ default: true, text: 'No effect.', when: UNCONNECTED }),
+    username: text({ default: '', text: 'No effect.', when: UNCONNECTED }),
+    password: text({ default: '', secret: true, text: 'No effect.', when: UNCONNECTED }),
   },
   { unknown: 'warn', text: 'One rule of rules.repub.' },
 );

@@ -4,11 +4,13 @@
 import { SITE_PREFIX, siteNameProblem, sitePrefixProblem } from '../../mqtt/site-topics.ts';
 import { block, list, named, optional } from './blocks.ts';
 import { duration, flag, int, text, word } from './keys.ts';
+import { ALWAYS, is } from './when.ts';
 
 const TOPIC_PREFIX = text({
   default: SITE_PREFIX,
   text: 'Reports, requests and replies use the topics below this prefix and the name of the site.',
   check: sitePrefixProblem,
+  when: ALWAYS,
 });
 
 const OPERATOR = block(
@@ -16,10 +18,12 @@ const OPERATOR = block(
     public_key: text({
       text: 'Public key that verifies the requests, as a PEM file or PEM text: Ed25519, P-256 or RSA.',
       example: '/etc/tidegate/anna.pub',
+      when: ALWAYS,
     }),
     role: word(['viewer', 'operator', 'admin'], {
       default: 'viewer',
       text: 'viewer: read only. operator: also manage clients, messages and switches. admin: everything.',
+      when: ALWAYS,
     }),
   },
   { unknown: 'error', text: 'A person or program that may send requests.' },
@@ -27,8 +31,13 @@ const OPERATOR = block(
 
 export const SITE = optional(
   {
-    name: text({ text: 'Name of this gateway among all sites.', example: 'plant-7', check: siteNameProblem }),
-    bridge: text({ text: 'Name of the MQTT bridge that carries reports and requests.', example: 'name' }),
+    name: text({
+      text: 'Name of this gateway among all sites.',
+      example: 'plant-7',
+      check: siteNameProblem,
+      when: ALWAYS,
+    }),
+    bridge: text({ text: 'Name of the MQTT bridge that carries reports and requests.', example: 'name', when: ALWAYS }),
     topic_prefix: TOPIC_PREFIX,
     operators: named(OPERATOR, { example: 'name', text: 'Who may send requests. Without any, the site only reports.' }),
   },
@@ -40,11 +49,20 @@ export const SITE = optional(
 
 export const SITES = block(
   {
-    enable: flag({ default: false, text: 'Show the reports of sites in the console and as metrics.' }),
+    enable: flag({ default: false, text: 'Show the reports of sites in the console and as metrics.', when: ALWAYS }),
     topic_prefix: TOPIC_PREFIX,
-    max_sites: int({ default: 10_000, min: 1, text: 'Maximum number of sites; reports of further ones are ignored.' }),
+    max_sites: int({
+      default: 10_000,
+      min: 1,
+      text: 'Maximum number of sites; reports of further ones are ignored.',
+      when: ALWAYS,
+    }),
   },
-  { unknown: 'warn', text: 'The reports that other gateways send to this one: docs/guides/sites.md.' },
+  {
+    unknown: 'warn',
+    text: 'The reports that other gateways send to this one: docs/guides/sites.md.',
+    when: is('enable', true),
+  },
 );
 
 export const REMOTE_CHANGES = block(
@@ -53,17 +71,20 @@ export const REMOTE_CHANGES = block(
       single: true,
       text: 'Keys that cannot be changed over REST or from a desk. This block itself is always locked.',
       example: ['plugins'],
+      when: ALWAYS,
     }),
     folders: list(text({ text: 'Path of a folder.' }), {
       single: true,
       text: "Folders in which such a change may place a log, a store or another file, besides the gateway's own.",
       example: ['/mnt/ssd/tidegate'],
+      when: ALWAYS,
     }),
     confirm_within: duration({
       default: '1m',
       min: 1000,
       max: 86_400_000,
       text: 'How long a site tries a change or a start before it goes back, if the request names no time.',
+      when: ALWAYS,
     }),
   },
   { unknown: 'error', text: 'Limits on changes over REST and from a desk: docs/guides/changes.md.' },

@@ -6,16 +6,21 @@ const SUBSTITUTION = /\$\{\??([A-Za-z_][\w.-]{0,100})\}/g;
 /** A topic, a path or a name. A URL or a header may hold credentials, so it is not repeated in a warning. */
 const SHOWABLE = /^[\w/+#.?{}$-]{1,100}$/;
 
+/** Placeholders of the gateway or of other brokers, which notation.ts explains. */
+const PLACEHOLDERS: readonly string[] = ['clientid', 'client_id', 'username', 'topic'];
+
 export interface TextUse {
   readonly secret?: boolean;
-  /** The variables that the gateway fills in while it runs; true if the key's own check knows them. */
-  readonly variables?: true | readonly string[];
+  /** The key's own check knows the variables that the gateway fills in while it runs. */
+  readonly variables?: true;
 }
 
 /** The warning about a value from a file, with the form that works; null if there is nothing to warn of. */
-export function literalSubstitution({ text, at }: ScalarNode, { secret, variables = [] }: TextUse): string | null {
+export function literalSubstitution({ text, at }: ScalarNode, { secret, variables }: TextUse): string | null {
   if (variables === true || at.line === 0) return null;
-  const opened = text.replace(SUBSTITUTION, (whole, name: string) => (variables.includes(name) ? whole : `"${whole}"`));
+  const opened = text.replace(SUBSTITUTION, (whole, name: string) =>
+    !secret && PLACEHOLDERS.includes(name) ? whole : `"${whole}"`,
+  );
   if (opened === text) return null;
   if (/\.toml$/i.test(at.file)) return `\${...} is not substituted in TOML; write the value, or give it with --set`;
   const working = secret || !SHOWABLE.test(text) ? `"text"\${NAME}"text"` : `"${opened}"`.replaceAll('""', '');

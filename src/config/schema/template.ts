@@ -24,7 +24,7 @@ const OTHER_VARIABLE = /^(?:env\.[A-Za-z_][A-Za-z0-9_]*|match\.[A-Za-z0-9_]{1,64
 const COMMON_NAMES = ['cert_cn', 'ssl_client_cn'];
 
 /** The options of a text key that is a template. */
-export const TEMPLATE = { check: checkTemplate, variables: true } as const;
+export const TEMPLATE = { check: checkTemplate, variables: true, notation: { fills: [`\${clientid}`] } } as const;
 
 export function checkTemplate(template: string): string | null {
   for (const [, name] of template.matchAll(VARIABLE)) {

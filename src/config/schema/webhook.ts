@@ -2,12 +2,30 @@
 // code name to WebhookSettings of addons/webhook/webhook.ts, then run `make docs`. Keys shared with NanoMQ keep its
 // names, units and meanings; those this gateway does not need are `ignored`.
 import { maskUrl } from '../../base/url.ts';
-import { checkTopicFilter } from '../values.ts';
+import { checkTopicFilter, urlHostProblem } from '../values.ts';
 import { block, ignored, list, optional, pairs } from './blocks.ts';
 import { duration, flag, int, masked, text, word } from './keys.ts';
 import { SECRET_HEADER, TLS_CLIENT } from './listeners.ts';
 import { PROXY_URL } from './outbound.ts';
 import { QUEUE } from './queue.ts';
+import { ALWAYS, anyOf, guarding, HTTPS, is, isNot, where } from './when.ts';
+
+/** NanoMQ, too, accepts more names than it sends. */
+const SENT: readonly string[] = [
+  'on_client_connack',
+  'on_client_connected',
+  'on_client_disconnected',
+  'on_message_publish',
+];
+const IS_SENT = where<string>('event', `here: only ${SENT.join(', ')} are sent`, (event) => SENT.includes(event));
+const HAS_PAYLOADS = anyOf('without the event on_message_publish', [
+  where<readonly { readonly event: string }[]>('events', '', (events) =>
+    events.some(({ event }) => event === 'on_message_publish'),
+  ),
+  where<ReadonlyMap<string, { readonly to_webhook: boolean }>>('rules.named', '', (rules) =>
+    [...rules.values()].some((rule) => rule.to_webhook),
+  ),
+]);
 
 const EVENT = block(
   {
@@ -26,35 +44,48 @@ const EVENT = block(
         'on_message_delivered',
         'on_message_acked',
       ],
-      { text: 'Event to report.', example: 'on_message_publish' },
+      { text: 'Event to report.', example: 'on_message_publish', when: IS_SENT },
     ),
     topic: text({
       default: null,
       text: 'For on_message_publish: topic filter of the messages.',
       check: checkTopicFilter,
       example: 'a/#',
+      when: is('event', 'on_message_publish'),
     }),
   },
   { unknown: 'warn', text: 'One event.' },
 );
 export const WEBHOOK = optional(
   {
-    enable: flag({ default: true, text: 'Whether events are sent.' }),
+    enable: flag({ default: true, text: 'Whether events are sent.', when: ALWAYS }),
     url: masked(
       maskUrl,
-      text({ text: 'URL that receives the events as POST requests.', example: 'http://127.0.0.1:8080/events' }),
+      text({
+        text: 'URL that receives the events as POST requests.',
+        example: 'http://127.0.0.1:8080/events',
+        doubt: urlHostProblem,
+        when: ALWAYS,
+      }),
     ),
     headers: pairs({
       secret: SECRET_HEADER,
       text: 'Headers to send.',
       example: { 'content-type': 'application/json' },
+      when: ALWAYS,
     }),
     body: block(
-      { encoding: word(['plain', 'base64', 'base62'], { default: 'plain', text: 'Encoding of payloads.' }) },
+      {
+        encoding: word(['plain', 'base64', 'base62'], {
+          default: 'plain',
+          text: 'Encoding of payloads.',
+          when: HAS_PAYLOADS,
+        }),
+      },
       { unknown: 'warn', text: 'Format of the request body.' },
     ),
-    pool_size: int({ default: 32, min: 1, max: 1024, text: 'Maximum number of concurrent requests.' }),
-    cancel_timeout: duration({ default: '5s', unit: 'ms', text: 'Time allowed for an answer.' }),
+    pool_size: int({ default: 32, min: 1, max: 1024, text: 'Maximum number of concurrent requests.', when: ALWAYS }),
+    cancel_timeout: duration({ default: '5s', unit: 'ms', text: 'Time allowed for an answer.', when: ALWAYS }),
     batch: block(
       {
         size: int({
@@ -64,11 +95,13 @@ export const WEBHOOK = optional(
           text:
             'Maximum number of events in one request. ' +
             '1 = one event per request, as NanoMQ sends them; more = always a JSON array of events.',
+          when: ALWAYS,
         }),
         interval: duration({
           default: '100ms',
           unit: 'ms',
           text: 'Longest time an event waits for the request to fill.',
+          when: isNot('size', 1),
         }),
       },
       { unknown: 'error', text: 'Sending several events in one request.' },
@@ -76,7 +109,7 @@ export const WEBHOOK = optional(
     events: list(EVENT, { text: 'Events to send.' }),
     queue: QUEUE,
     proxy_url: PROXY_URL,
-    tls: optional(TLS_CLIENT, { unknown: 'error', text: 'TLS settings for https:// URLs.' }),
+    tls: optional(TLS_CLIENT, { unknown: 'error', text: 'TLS settings for https:// URLs.', when: guarding(HTTPS) }),
     ssl: ignored('NanoMQ reads these and does not use them; use the block tls', 'block'),
   },
   { unknown: 'warn', text: 'Events sent to an HTTP service. Off without this block.' },

@@ -20,6 +20,8 @@ export interface Member {
   /** Position of the key. */
   readonly at: Position;
   readonly value: Node;
+  /** Put in by a preset, not written by the user. */
+  readonly implied?: true;
 }
 export interface BlockNode {
   readonly kind: 'block';

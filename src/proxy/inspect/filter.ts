@@ -43,10 +43,14 @@ export class ClientFilter {
    * a separator or wildcard could reach another client's prefix. So could a leading $, as in $delayed/ or $share/.
    */
   readonly sound: boolean;
+  readonly clientId: string;
+  readonly username: string | null;
 
   constructor(compiled: CompiledFilter, facts: Facts) {
     const { publish, subscribe } = compiled.options;
     this.options = compiled.options;
+    this.clientId = facts.clientId;
+    this.username = facts.username;
     this.prefix = compiled.prefix.fill(facts);
     const special = (value: string): boolean => value.startsWith('$') && this.prefix.startsWith(value);
     this.sound = compiled.prefix.values(facts).every((value) => /^[^/+#\0]+$/.test(value) && !special(value));

@@ -3,6 +3,8 @@
 // when a client is connected to its server. Buffers only PUBLISH headers and whole SUBSCRIBE, UNSUBSCRIBE and SUBACK
 // packets (packet-stream.ts). Throws ProtocolError on invalid MQTT; the session must then end. Source: MQTT 5.0
 // sections 3.3, 3.8 to 3.11, 3.3.2.3.4 (Topic Alias), 3.3.2.3.5 (Response Topic); 3.1.1 the same without properties.
+
+import type { DeniedClient } from '../../base/denials.ts';
 import { ProtocolError } from '../../base/errors.ts';
 import type { Cell } from '../../base/metrics.ts';
 import { encodeAck } from '../../mqtt/codec/ack.ts';
@@ -30,6 +32,7 @@ export interface InspectCells {
   readonly subscribeDenied: Cell;
   /** Server messages outside the client's prefix or on topics it may not receive. */
   readonly foreign: Cell;
+  readonly logDenial?: (action: 'publish' | 'subscribe', client: DeniedClient, topic: string) => void;
 }
 
 export class Inspector {
@@ -112,7 +115,7 @@ class ClientStream extends FilteredStream {
     const head = readHead(bytes, frame, end, version, this.decode);
     if (head === null) return 'more';
     this.messages++;
-    if (!this.allowed(bytes, head)) return this.deny(head);
+    if (!this.allowed(bytes, head)) return this.deny(bytes, head);
     const { prefix, prefixBytes, userProperties } = filter;
     const named = head.topicEnd > head.topicStart;
     if ((prefix === '' || !named) && head.properties?.responseTopic === undefined && userProperties.length === 0)
@@ -120,7 +123,7 @@ class ClientStream extends FilteredStream {
     if (head.topicEnd - head.topicStart + prefixBytes.length > TEXT_MAX_BYTES) {
       const alias = head.properties?.topicAlias;
       if (alias !== undefined) this.deniedAliases.add(alias);
-      return this.deny(head);
+      return this.deny(bytes, head);
     }
     const topic = named ? [prefixBytes, bytes.subarray(head.topicStart, head.topicEnd)] : [];
     this.put(newHead(bytes, frame, head, topic, this.newProperties(head), version));
@@ -157,9 +160,10 @@ class ClientStream extends FilteredStream {
     return allowed;
   }
 
-  private deny(head: Head): 'drop' {
+  private deny(bytes: Buffer, head: Head): 'drop' {
     const { version, filter } = this;
     this.cells.publishDenied.value++;
+    this.cells.logDenial?.('publish', filter, bytes.toString('utf8', head.topicStart, head.topicEnd));
     if (filter.options.denied === 'disconnect') throw new ProtocolError(NOT_AUTHORIZED, 'topic is not allowed');
     if (head.qos === 0) return 'drop';
     // Before 5.0 there is no negative acknowledgement: acknowledge and drop [MQTT-3.3.5-2 of 3.1.1].
@@ -175,6 +179,8 @@ class ClientStream extends FilteredStream {
     const refused = denied.filter(Boolean).length;
     if (refused === 0 && filter.prefix === '') return frame.packetStart;
     this.cells.subscribeDenied.value += refused;
+    for (const [i, { topicFilter }] of packet.subscriptions.entries())
+      if (denied[i]) this.cells.logDenial?.('subscribe', filter, topicFilter);
     const kept = packet.subscriptions.filter((_, i) => !denied[i]);
     if (kept.length === 0) {
       const reasonCodes = denied.map(() => refusal(version));

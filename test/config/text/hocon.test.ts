@@ -243,9 +243,9 @@ describe('HOCON bounds', () => {
   }
 
   const long: [string, string][] = [
-    ['a text in quotes', `log.dir = "${'x\t'.repeat(2_000_000)}"`],
-    ['a text in triple quotes', `log.dir = """${'x\n'.repeat(2_000_000)}"""`],
-    ['an unquoted text', `log.dir = ${'x/'.repeat(2_000_000)}`],
+    ['a text in quotes', `log.to = file, log.dir = "${'x\t'.repeat(2_000_000)}"`],
+    ['a text in triple quotes', `log.to = file, log.dir = """${'x\n'.repeat(2_000_000)}"""`],
+    ['an unquoted text', `log.to = file, log.dir = ${'x/'.repeat(2_000_000)}`],
     ['blanks and comments', `${' '.repeat(4_000_000)}#${'x'.repeat(4_000_000)}`],
   ];
   for (const [name, text] of long) {

@@ -31,6 +31,7 @@ import type { Backlog } from '../../delivery/delivery.ts';
 import type { ClientPolicy } from '../../policy/policy.ts';
 import type { Cap } from '../caps.ts';
 import { mostQos } from '../connect/checks.ts';
+import { judgedSubscribe } from '../denials.ts';
 import { noMoreSubscriptions } from '../quotas.ts';
 import type { Core } from '../session.ts';
 import { inSlices } from '../slices.ts';
@@ -249,8 +250,8 @@ class Grant implements Subscribed {
     const { core, session, access } = this;
     if (typeof c === 'number') return this.failure(c);
     const { topicFilter } = c.request;
+    judgedSubscribe(core, access.authorizer, session.identity, c.judged, allowed);
     if (!allowed) {
-      core.stats.deniedSubscribe++;
       if (access.denyAction === 'disconnect')
         throw new ProtocolError(NOT_AUTHORIZED, `subscribing to ${topicFilter} is not allowed`);
       return this.failure(NOT_AUTHORIZED);

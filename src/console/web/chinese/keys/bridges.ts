@@ -157,7 +157,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'ALPN protocol names to request; empty = no ALPN.': '请求的 ALPN 协议名；空 = 不使用 ALPN。',
   'TCP_NODELAY; always on.': 'TCP_NODELAY；始终开启。',
   'TCP keep-alive; always on.': 'TCP 保活；始终开启。',
-  'Local address or interface to connect from.': '发起连接的本地地址或网络接口。',
+  'Interface through which the connection leaves; or a local address to connect from, and the routes decide.':
+    '连接经由的网络接口；或发起连接的本地地址，此时由路由决定出口。',
   'Topic. Absent = $SYS/broker/connection/<clientid>/state.':
     '主题。未设置 = $SYS/broker/connection/<clientid>/state。',
   'Publish the state only locally, not at the remote broker.': '仅在本地发布状态，不在远端代理发布。',

@@ -179,6 +179,8 @@ export const BROKER_KEYS: Readonly<Record<string, string>> = {
     '永不锁定的地址和网络；per_user 对它们仍然适用。',
   'Whether the service is used.': '是否使用该服务。',
   'Time allowed for an answer; without one the client is refused.': '应答允许的时间；没有应答时拒绝客户端。',
+  'Which clients auth_req decides on. unknown: those that no other source of users and no allow_anonymous admits. all: every client, after those checks, as in NanoMQ. Absent = unknown; in a nanomq.conf, all.':
+    '由 auth_req 判定哪些客户端。unknown：其他用户来源和 allow_anonymous 都未接受的客户端。all：通过这些检查之后的每个客户端，与 NanoMQ 相同。未设置 = unknown；在 nanomq.conf 中为 all。',
   'Time allowed to connect to the service.': '连接该服务允许的时间。',
   'Maximum number of concurrent requests.': '同时进行的最大请求数。',
   'How long permission answers are cached. 0 = no cache.': '权限应答的缓存时间。0 = 不缓存。',

@@ -1,0 +1,165 @@
+// What `check` says of keys and values that do not do what they look like. effects/ searches for those that it misses.
+import { readdirSync, readFileSync } from 'node:fs';
+import path from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { undeclaredKeys } from '../../scripts/check/keys.ts';
+import { willAdvice } from '../../src/bridge/mqtt/connect.ts';
+import type { Tree } from '../../src/config/config.ts';
+import { readNngPub } from '../../src/config/documents.ts';
+import { block, only, optional } from '../../src/config/schema/blocks.ts';
+import { flag } from '../../src/config/schema/keys.ts';
+import { ROOT } from '../../src/config/schema/schema.ts';
+import { withUnits } from '../../src/config/schema/units.ts';
+import { ALWAYS, is } from '../../src/config/schema/when.ts';
+import type { ConnectPacket } from '../../src/mqtt/packet.ts';
+import { siteTopics } from '../../src/mqtt/site-topics.ts';
+import { load, problems, warnings } from '../harness/config-files.ts';
+
+const said = (text: string): string[] => warnings(text).map((line) => line.replace(/^\S+ /, ''));
+
+test('a key that does not declare its effect is found, also inside a block that does', () => {
+  const key = (when?: typeof ALWAYS) => flag({ default: false, text: '', when });
+  const fields = { old: key(ALWAYS), fresh: key(), wrapped: only(is('old', true), key()) };
+  const inner = optional(fields, { text: '', unknown: 'error', when: ALWAYS });
+  expect(undeclaredKeys(block({ inner }, { text: '', unknown: 'error' }))).toEqual(['inner.fresh', 'inner.wrapped']);
+  expect(undeclaredKeys(ROOT)).toEqual([]);
+});
+
+describe('a listening NNG bridge', () => {
+  const bridge = (tls: string): string => `bridges.nng.pub.p { enable = true, pub_url = "tls+tcp://127.0.0.1:9900"
+    forwards = [{ local_topic = a }], tls { keyfile = k, certfile = c, ${tls} } }`;
+  const RIGHT = 'cacertfile, verify_peer = true and fail_if_no_peer_cert = true';
+
+  test('with the keys of a client gets the right ones named, as a matter of access', () => {
+    expect(load(bridge('ca = a, verify = true')).warnings).toMatchObject(
+      ['ca', 'verify'].map((key) => ({
+        key: `bridges.nng.pub.p.tls.${key}`,
+        message: expect.stringMatching(new RegExp(`no effect with mode = listen.*${RIGHT}`)),
+        access: true,
+      })),
+    );
+  });
+
+  test('is quiet only when a peer must show a certificate', () => {
+    expect(said(bridge('cacertfile = a'))).toEqual([expect.stringContaining('without verify_peer = true')]);
+    expect(said(bridge('cacertfile = a, verify_peer = true'))).toEqual([expect.stringContaining('still gets in')]);
+    expect(said(bridge('cacertfile = a, verify_peer = true, fail_if_no_peer_cert = true'))).toEqual([]);
+  });
+
+  test('gets the same warning over REST, and none for its own document sent back', () => {
+    const tls = { keyfile: 'k', certfile: 'c' };
+    const document = { enable: true, pub_url: 'tls+tcp://127.0.0.1:9900', forwards: [{ local_topic: 'a' }], tls };
+    const read = (given: Tree) => readNngPub('p', given, 'documented', null);
+    expect(read({ ...document, tls: { ...tls, verify: true } })).toMatchObject({
+      warnings: [expect.stringContaining(RIGHT)],
+    });
+    const { tree } = read(document) as { tree: Tree };
+    expect(read(tree)).toMatchObject({ warnings: [] });
+  });
+});
+
+test.each([
+  ['persistence { sync = ack }', 'persistence: has no effect without persistence.path or persistence.url (sync)'],
+  ['sparkplug.host_id = a', 'sparkplug: has no effect without enable = true (host_id)'],
+  ['broker.engine = aedes, mqtt.max_keepalive = 9', 'mqtt.max_keepalive: has no effect with broker.engine = aedes'],
+  ['bridges.mqtt.b { server = "mqtt://h", proto_ver = 5, clean_start = false }', 'session_expiry_interval'],
+  ['bridges.mqtt.b { server = "mqtts://h", ssl.enable = false }', 'whose scheme decides'],
+  ['bridges.mqtt.b { server = "mqtt://h", hybrid_servers = ["mqtt://i"] }', 'without hybrid_bridging = true'],
+  ['webhook { url = "http://h", events = [{ event = on_client_subscribe }] }', 'are sent'],
+])('%s is named', (text, wanted) => {
+  expect(said(text)).toEqual([expect.stringContaining(wanted)]);
+});
+
+test.each([
+  ['a default', 'auth.no_match = allow'],
+  ['a block that is turned off', 'sparkplug { enable = false, host_id = a }'],
+  ["a preset's value", 'bridges.mqtt.b { server = "mqtts://h", preset = rabbitmq, clientid = a }'],
+  [
+    'a key that wss takes from ssl',
+    'listeners { ssl { bind = "127.0.0.1:1", keyfile = k, certfile = c, cacertfile = a, verify_peer = true }\n' +
+      'wss { fail_if_no_peer_cert = true } }',
+  ],
+])('%s is not', (_, text) => {
+  expect(said(text)).toEqual([]);
+});
+
+const EXAMPLES = path.join(import.meta.dirname, '../../etc/examples');
+
+test.each(readdirSync(EXAMPLES).filter((name) => /\.(conf|toml)$/.test(name)))(
+  '%s has no warning, nor has its printed form',
+  (name) => {
+    const loaded = load(readFileSync(path.join(EXAMPLES, name)), { ext: path.extname(name).slice(1) });
+    expect(loaded.warnings).toEqual([]);
+    const printed = JSON.stringify(withUnits(ROOT, loaded.tree, true));
+    expect(said(printed).filter((line) => line.includes('no effect'))).toEqual([]);
+  },
+);
+
+describe('a placeholder of another block', () => {
+  const mqtt = (rule: string): string => `bridges.mqtt.b { server = "mqtt://h", forwards = [{ ${rule} }] }`;
+  const nng = (rule: string): string =>
+    `bridges.nng.pub.p { enable = true, pub_url = "inproc://p", forwards = [{ ${rule} }] }`;
+
+  test.each([
+    [mqtt('local_topic = "dev/+/#", remote_topic = "fleet/{1}/{2}"'), 'write "fleet/+/#"'],
+    [mqtt('local_topic = "dev/+/+", remote_topic = "fleet/{1}/{2}"'), 'write "fleet/+/+"'],
+    [mqtt('local_topic = "dev/+/#", remote_topic = "fleet/{topic}"'), 'write "fleet/dev/+/#"'],
+    [mqtt('local_topic = "dev/+/+", remote_topic = "fleet/{2}/{1}"'), 'this key takes +, #, {json:field}'],
+    [nng('local_topic = "dev/+/#", remote_topic = "fleet/+/#"'), 'write "fleet/{1}/{2}"'],
+    [nng('local_topic = "dev/+", remote_topic = "fleet/{2}"'), '{2} stays as it is: local_topic has 1 wildcards'],
+    [`bridges.nng.compat = "0.25.5"\n${nng('local_topic = "+", remote_topic = "{1}"')}`, 'without compat = documented'],
+    ['auth.acl.rules = [{ permit = deny, topics = ["dev/%c/#"] }]', `write "dev/\${clientid}/#"`],
+    [`topics.auto_subscribe = [{ topic = "cmd/\${username}" }]`, 'write "cmd/%u"'],
+    ['bridges.mqtt.b { server = "mqtt://h", will.topic = "gone/%c" }', 'this key has no placeholders'],
+  ])('%s', (text, wanted) => {
+    expect(said(text)).toEqual([expect.stringContaining(wanted)]);
+  });
+
+  test('is not seen in an expression, a pattern, an escape or a password', () => {
+    const text = `rules.r { from = a, to = b, where = "topic.matches('a{1}')" }, auth.password.ann = "%u{1}"
+      webhook { url = "http://h/%c3%a4", events = [{ event = on_message_publish }] }`;
+    expect(said(text)).toEqual([]);
+  });
+});
+
+describe("a preset's rules", () => {
+  const site = (preset: string, keys: string): string =>
+    `bridges.mqtt.up { server = "mqtts://h", preset = ${preset} }\nsite { bridge = up, ${keys} }`;
+
+  test.each(['nats', 'rabbitmq'])('of %s hold for the name and the prefix of a site', (preset) => {
+    expect(said(site(preset, 'name = "plant.example"'))).toEqual([expect.stringMatching(/^site\.name: .* dot /)]);
+    expect(said(site(preset, 'name = a, topic_prefix = "v1.0"'))).toEqual([
+      expect.stringMatching(/^site\.topic_prefix: /),
+    ]);
+    expect(said(site(preset, 'name = plant-7'))).toEqual([]);
+  });
+
+  test('of AWS refuse a site whose topics have too many levels', () => {
+    expect(problems(site('aws-iot', 'name = a, topic_prefix = "1/2/3/4/5/6/7"'))).toEqual([
+      expect.stringMatching(/8 levels.*site\.topic_prefix/),
+    ]);
+    expect(said(site('aws-iot', 'name = "a.b", topic_prefix = "1/2/3/4/5/6"'))).toEqual([]);
+  });
+
+  const DEEP = '"1/2/3/4/5/6/7/8/9"';
+  test.each([
+    `will.topic = ${DEEP}`,
+    `notifications.topic = ${DEEP}`,
+    `batch.topic = ${DEEP}`,
+    'forwards = [{ local_topic = "6/7/8/#", prefix = "1/2/3/4/5/" }]',
+    `forwards = [{ local_topic = a, remote_topic = "{json:a}", fallback_topic = ${DEEP} }]`,
+    `subscription = [{ remote_topic = ${DEEP} }]`,
+  ])('hold for %s', (keys) => {
+    const bridge = (preset: string) => said(`bridges.mqtt.b { server = "mqtts://h", preset = ${preset}, ${keys} }`);
+    expect([bridge('aws-iot'), bridge('none')]).toEqual([[expect.stringContaining('up to 8 levels')], []]);
+  });
+
+  test('a refused will of a site is not answered with a key that check refuses', () => {
+    const connect = { will: { retain: true, qos: 1 } } as ConnectPacket;
+    expect(willAdvice(connect, {})).toContain('retain_available = false');
+    expect(problems(`${site('none', 'name = a')}\nbridges.mqtt.up.retain_available = false`)).toHaveLength(1);
+    const advice = willAdvice(connect, { channel: siteTopics('s', 'a.b') });
+    expect(advice).toContain('site.name');
+    expect(advice).not.toContain('retain_available');
+  });
+});

@@ -1,0 +1,28 @@
+// Keys that have an effect in a mode, but are read only at an event that the sweep's traffic does not cause there.
+// Each pattern is matched against "<key> in <mode>".
+export const LATE: readonly (readonly [pattern: RegExp, event: string])[] = [
+  [/^auth\.limits\..* in auth: open$/, 'a failed login, which a plugin can cause without a source of users'],
+  [/\.preset in bridges\.nng\.sub\.x: payloads$/, 'none: the mode sets every key that the preset would'],
+  [/\.requests\.\[\]\.response_filter /, 'a request with a Response Topic'],
+  [/\.fallback_topic in bridges\.nng\.pair\.x: 0\.25\.6$/, 'a frame that this release of NanoMQ would match'],
+  [/^rules\.\*\.max_values in .*: (plain|nng)$/, 'an expression that reads the payload'],
+  [/^mqtt\.max_session_expiry in mqtt: aedes$/, 'the next search for expired sessions'],
+  [/^tracing\.timeout in tracing: aedes$/, 'the next export of metrics'],
+  [/^proxy\.\*\.default in proxy\.x: routing$/, 'a client whose hash falls into no share'],
+  [/\.max_attempts /, 'a worker that crashes'],
+  [/^bridges\.mqtt\..* in bridges\.mqtt\.x: (away|psk)$/, 'a connection, which these two modes never get'],
+  [/^bridges\.mqtt\.\*\.(queue_offline|retry_qos_0) /, 'a message during an outage'],
+  [/^bridges\.mqtt\.\*\.subscription\.\[\]\.stored /, 'a resumed session'],
+  [/^bridges\.mqtt\.\*\.max_recv_queue_len /, 'an incoming message that waits for the store'],
+  [/^proxy\.\*\.(non_mqtt|reject|filter\.denied) /, 'a client or message that is refused'],
+  [/^proxy\.\*\.(udp_timeout|default|limit_conn\.per_ip) in proxy\.x: udp$/, 'a datagram'],
+  [/^proxy\.\*\.next_upstream\.timeout |\.(max_fails|fail_timeout) /, 'a second failure of a server'],
+  [/^proxy\.\*\.(routes\.\[\]\.)?split\.\[\]\./, 'a client whose hash falls into that share'],
+  [/\.health\.passes /, 'a server that recovers'],
+  [/^upstreams\.\*\.(dns_refresh|discover\.(port|weight_label)) in .*: (dns|srv|file|https?|consul)$/, 'a found name'],
+  [/^http_server\.(users\.\*\.role |username in .*tls$)/, 'a login of that user'],
+  [/^remote_changes\./, 'a change over REST'],
+  [/^tracing\.parents /, 'a message with a traceparent'],
+  [/^persistence\.on_corrupt /, 'a damaged file'],
+  [/^sparkplug\.(request_rebirth|export_metrics|max_series) in sparkplug: on$/, 'a valid Sparkplug payload'],
+];
