@@ -95,7 +95,7 @@ function isPage(file: string): boolean {
 }
 
 /** Code that the pages share with the gateway. It imports only types. */
-const FOR_PAGES = ['admin/client.ts', 'base/backoff.ts', 'base/csv.ts', 'base/phrases.ts'];
+const FOR_PAGES = ['admin/client.ts', 'base/backoff.ts', 'base/csv.ts', 'base/frame-tag.ts', 'base/phrases.ts'];
 
 const TYPE_DECLARATIONS = ['ClassDeclaration', 'TSInterfaceDeclaration', 'TSTypeAliasDeclaration'];
 

@@ -15,6 +15,7 @@
 //   disk-room.ts       The room on the file system of a folder, and whether it is a disk at all
 //   drops.ts           The one table of reasons why a message was not delivered, and the one call that reports it
 //   errors.ts          The table of errors: stable code, exit code and message
+//   frame-tag.ts       The notation of a tag, the fixed bytes at the start of an SP frame
 //   http-abort.ts      Ends the connection of an HTTP request together with the requests that were pipelined behind it
 //   in-order.ts        Releases responses in request order, each once it has settled
 //   json.ts            JSON with exact integers

@@ -46,7 +46,7 @@
 //   ask.ts         Relays MQTT requests to a local process (type req)
 //   bridge.ts      One NNG bridge: a socket (link.ts), a broker client, and the halves its type needs
 //   forward.ts     The rules of a bridge that send MQTT messages to NNG, as receivers of the broker
-//   heads.ts       A cache from the head of a frame (topic part and delimiter) to its meaning
+//   heads.ts       A cache from the head of a frame (topic part and delimiter, or tag) to its meaning
 //   in.ts          The receiving half of an NNG bridge: parses frames and publishes them to MQTT
 //   incoming.ts    Computes the topic and payload for a frame that matched a `subscription` rule
 //   link.ts        The SP side of a bridge: its socket and endpoints, with their state, logs and metrics

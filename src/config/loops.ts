@@ -1,6 +1,7 @@
 // Loop detection for NNG bridges. Finds cases where a pub bridge forwards a sub bridge's messages back to that sub
 // bridge's address. Called by config/build/build.ts. Only warns: such loops can be intentional, and a message never
 // goes back through a bridge of the same name.
+import { tagBytes } from '../base/frame-tag.ts';
 import type {
   ForwardRuleConfig,
   NngConfig,
@@ -47,12 +48,14 @@ function meet(pub: NngPubConfig | NngPairConfig, sub: NngSubConfig | NngPairConf
 function comesBack(rule: SubscriptionRule, forward: ForwardRuleConfig): boolean {
   if (!forward.enable || forward.from === 'mqtt') return false;
   if (!filtersMeet(publishedTo(rule), forward.localTopic)) return false;
-  const { prefix } = ruleStart(rule.remoteTopic, rule.nngDelimiter);
-  if (forward.remoteTopic !== '')
-    return forward.remoteTopic.startsWith(prefix) || prefix.startsWith(forward.remoteTopic);
-  const wildcard = forward.localTopic.search(/[#+]/);
-  const start = wildcard < 0 ? forward.localTopic : forward.localTopic.slice(0, wildcard);
-  return start.startsWith(prefix) || prefix.startsWith(start);
+  const taken = frameStart(rule, ruleStart(rule.remoteTopic, rule.nngDelimiter).prefix);
+  const sent = frameStart(forward, forward.remoteTopic || forward.localTopic.split(/[#+]/, 1)[0]);
+  return taken.every((byte, at) => at >= sent.length || sent[at] === byte);
+}
+
+/** The bytes that a rule's frames begin with: its tag, or else `topic`. */
+function frameStart({ frame, tag }: ForwardRuleConfig | SubscriptionRule, topic: string): Uint8Array {
+  return frame === 'tag' ? tagBytes(tag) : Buffer.from(topic);
 }
 
 /** A filter for all topics the rule can publish to. */

@@ -103,7 +103,8 @@ describe('frame', () => {
       'bridges.nng.pair.p.forwards[0].remote_topic: has no effect with frame = payload',
       'bridges.nng.pair.p.subscription[0].fallback_topic: has no effect without {json:} in local_topic',
       'bridges.nng.pair.p.subscription[0].local_topic: {topic} and {suffix} are empty with frame = payload',
-      'bridges.nng.pair.p.subscription[0].remote_topic: has no effect with frame = payload',
+      'bridges.nng.pair.p.subscription[0].remote_topic: has no effect with frame = payload: ' +
+        'for a prefix without a delimiter, use frame = tag',
     ]);
   });
 });

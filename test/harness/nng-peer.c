@@ -1,7 +1,7 @@
 /*
  * An SP peer on libnng for tests, compiled by test/harness/nng-peer.ts.
  *
- *   nngpeer PROTOCOL listen|dial URL [--json] [--trace] [--echo] [--stock]
+ *   nngpeer PROTOCOL listen|dial URL [--json] [--trace] [--echo] [--stock] [--hex] [--subscribe HEX]
  *
  * Each line of standard input is sent as one message; replies to surveys and requests are printed like any message.
  * Each received message is printed as one line: "ok <text>", or with --json "bad <hex>" if it is not a JSON object or
@@ -10,6 +10,8 @@
  * --trace  prepends such a header to each message: trace id 01 01 ..., span id 02 02 ...
  * --echo   (rep, respondent) echoes each message
  * --stock  keeps the library's own queue lengths and size limit
+ * --hex    reads and prints messages as hexadecimal bytes
+ * --subscribe  (sub) takes only the messages that begin with these bytes
  * "up" and "down" report peer changes. Dialling is asynchronous, with 0.1 to 5 s between attempts.
  */
 #include <ctype.h>
@@ -32,7 +34,7 @@
 #include <unistd.h>
 
 static nng_socket sock;
-static int json, trace, echo, stock;
+static int json, trace, echo, stock, in_hex;
 static nng_mtx *out;
 
 static const char *skip(const char *p, const char *end) {
@@ -91,6 +93,15 @@ static void hex(const char *p, size_t size) {
   for (size_t i = 0; i < size; i++) printf("%02x", (unsigned char) p[i]);
 }
 
+/* Replaces hexadecimal digits by their bytes, and returns the number of bytes. */
+static size_t unhex(char *p, size_t digits) {
+  for (size_t i = 0; i < digits / 2; i++) {
+    char pair[] = {p[2 * i], p[2 * i + 1], 0};
+    p[i] = (char) strtol(pair, NULL, 16);
+  }
+  return digits / 2;
+}
+
 static void show(const char *p, size_t size) {
   nng_mtx_lock(out);
   if (json) {
@@ -112,7 +123,8 @@ static void show(const char *p, size_t size) {
     }
   } else {
     printf("ok ");
-    fwrite(p, 1, size, stdout);
+    if (in_hex) hex(p, size);
+    else fwrite(p, 1, size, stdout);
   }
   printf("\n");
   fflush(stdout);
@@ -164,12 +176,15 @@ static void fail(const char *what, int rv) {
 
 int main(int argc, char **argv) {
   int rv;
+  char everything[] = "", *prefix = everything;
   if (argc < 4) return 2;
   for (int i = 4; i < argc; i++) {
     if (strcmp(argv[i], "--json") == 0) json = 1;
     if (strcmp(argv[i], "--trace") == 0) trace = 1;
     if (strcmp(argv[i], "--echo") == 0) echo = 1;
     if (strcmp(argv[i], "--stock") == 0) stock = 1;
+    if (strcmp(argv[i], "--hex") == 0) in_hex = 1;
+    if (strcmp(argv[i], "--subscribe") == 0 && i + 1 < argc) prefix = argv[++i];
   }
   if ((rv = open_socket(argv[1])) != 0) fail("open", rv);
   nng_mtx_alloc(&out);
@@ -182,7 +197,7 @@ int main(int argc, char **argv) {
     nng_setopt_int(sock, NNG_OPT_SENDBUF, 2048);
     nng_setopt_size(sock, NNG_OPT_RECVMAXSZ, 4 << 20);
   }
-  if (strcmp(argv[1], "sub0") == 0) nng_setopt(sock, NNG_OPT_SUB_SUBSCRIBE, "", 0);
+  if (strcmp(argv[1], "sub0") == 0) nng_setopt(sock, NNG_OPT_SUB_SUBSCRIBE, prefix, unhex(prefix, strlen(prefix)));
   if (strcmp(argv[2], "listen") == 0) rv = nng_listen(sock, argv[3], NULL, 0);
   else rv = nng_dial(sock, argv[3], NULL, NNG_FLAG_NONBLOCK);
   if (rv != 0) fail(argv[3], rv);
@@ -195,6 +210,7 @@ int main(int argc, char **argv) {
   char *text = line + 26;
   while (fgets(text, (int) (sizeof line - 26), stdin) != NULL) {
     size_t size = strcspn(text, "\n");
+    if (in_hex) size = unhex(text, size);
     char *from = text;
     if (trace) {
       from -= 26;

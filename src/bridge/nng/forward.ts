@@ -232,9 +232,9 @@ export class ForwardRules {
 export function describe(rule: ForwardOptions): string {
   const from = rule.from === 'mqtt' ? ', from mqtt' : '';
   const retain = rule.retain === 'any' ? '' : `, retain ${rule.retain}`;
-  const { frame, trace = 'keep', remoteTopic, nngDelimiter } = rule;
+  const { frame = 'topic', trace = 'keep', remoteTopic, nngDelimiter } = rule;
   const topic = `${remoteTopic === '' ? '(topic)' : remoteTopic} ${JSON.stringify(nngDelimiter)}`;
-  const to = frame === 'payload' ? '(payload)' : topic;
+  const to = { topic, payload: '(payload)', tag: `tag ${JSON.stringify(rule.tag)}` }[frame];
   const priority = (rule.priority ?? 0) > 0 ? `, priority ${rule.priority}` : '';
   const traced = trace === 'keep' ? '' : `, trace ${trace}`;
   return `${rule.localTopic} -> ${to} qos ${rule.qos}${priority}${from}${retain}${traced}`;

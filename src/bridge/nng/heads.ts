@@ -1,5 +1,5 @@
-// A cache from the head of a frame (topic part and delimiter) to its meaning. Peers send their topics in turns, so each
-// head remembers its successor, which is tried first.
+// A cache from the head of a frame (topic part and delimiter, or tag) to its meaning. Peers send their topics in turns,
+// so each head remembers its successor, which is tried first.
 import { ByteCache, type ByteKeyed, MAX_KEY_BYTES } from '../../base/byte-cache.ts';
 import { wordsOf } from '../../base/words.ts';
 

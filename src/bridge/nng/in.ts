@@ -356,7 +356,11 @@ export function escapeBytes(bytes: Uint8Array, start: number, end: number): stri
 function describe(rule: SubscriptionOptions): string {
   const to = rule.localTopic === '' ? '(topic)' : rule.localTopic;
   const match = rule.match === 'prefix' ? '' : `, match ${rule.match}`;
-  const from = rule.frame === 'payload' ? '(payload)' : `${rule.remoteTopic} ${JSON.stringify(rule.nngDelimiter)}`;
+  const from = {
+    topic: `${rule.remoteTopic} ${JSON.stringify(rule.nngDelimiter)}`,
+    payload: '(payload)',
+    tag: `tag ${JSON.stringify(rule.tag)}${rule.keepTag === true ? ' (kept)' : ''}`,
+  }[rule.frame ?? 'topic'];
   const trace = (rule.trace ?? 'keep') === 'keep' ? '' : `, trace ${rule.trace}`;
   return `${from} -> ${to} qos ${rule.qos}${rule.retain ? ', retain' : ''}${match}${trace}`;
 }

@@ -1,7 +1,8 @@
 // Builds a frame's head and payload from a message under one `forwards` rule. Does not allocate for unchanged payloads.
 // Source: docs/concepts/nng-bridges.md, docs/guides/local-analytics.md.
 //
-//   frame = [topic part + delimiter +] [trace header] + payload
+//   frame = [topic part + delimiter, or tag] + [trace header] + payload
+import { tagBytes } from '../../base/frame-tag.ts';
 import { parseJson } from '../../base/json.ts';
 import { type Message, Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
@@ -17,7 +18,7 @@ const NO_BYTES = new Uint8Array(0);
 /** The rule options that determine the frame format. */
 export type FrameRule = Pick<
   ForwardOptions,
-  'localTopic' | 'remoteTopic' | 'nngDelimiter' | 'payload' | 'frame' | 'trace'
+  'localTopic' | 'remoteTopic' | 'nngDelimiter' | 'payload' | 'frame' | 'tag' | 'trace'
 >;
 
 export class Outgoing {
@@ -30,17 +31,20 @@ export class Outgoing {
   end = 0;
   private readonly rule: FrameRule;
   private readonly topicHead: ForwardHead | null;
+  /** The head of a frame without a topic. */
+  private readonly tag: Uint8Array;
 
   constructor(rule: FrameRule, compat: Compat) {
     this.rule = rule;
     const { frame = 'topic', trace = 'keep', payload = 'raw' } = rule;
-    this.topicHead = frame === 'payload' ? null : new ForwardHead(rule, compat);
+    this.topicHead = frame === 'topic' ? new ForwardHead(rule, compat) : null;
+    this.tag = frame === 'tag' ? Buffer.from(tagBytes(rule.tag ?? '')) : NO_BYTES;
     this.plain = trace === 'keep' && payload === 'raw';
   }
 
   /** The bytes that precede the payload for `topic`, excluding any trace header. */
   headOf(topic: string): Uint8Array {
-    return this.topicHead === null ? NO_BYTES : this.topicHead.of(topic);
+    return this.topicHead === null ? this.tag : this.topicHead.of(topic);
   }
 
   make(publication: Publication): void {
@@ -76,8 +80,8 @@ export type FrameBytes = Readonly<Pick<Outgoing, 'head' | 'bytes' | 'start' | 'e
  */
 export function labelOf(rule: FrameRule, compat: Compat, note?: readonly unknown[]): string {
   const { localTopic, remoteTopic, nngDelimiter, payload = 'raw', frame = 'topic', trace = 'keep' } = rule;
-  const topic = frame === 'payload' ? [] : [localTopic, remoteTopic, nngDelimiter];
-  return JSON.stringify([payload, frame, trace, compat, ...topic, ...(note === undefined ? [] : [note])]);
+  const head = { topic: [localTopic, remoteTopic, nngDelimiter], tag: [rule.tag ?? ''], payload: [] }[frame];
+  return JSON.stringify([payload, frame, trace, compat, ...head, ...(note === undefined ? [] : [note])]);
 }
 
 /** The reverse of labelOf(); null for any other text. */
@@ -85,9 +89,11 @@ function outgoingOf(label: string): Outgoing | null {
   const fields = parseJson(label);
   if (Array.isArray(fields) && Array.isArray(fields.at(-1))) fields.pop();
   if (!Array.isArray(fields) || fields.some((field) => typeof field !== 'string')) return null;
-  const [payload, frame, trace, compat, localTopic = '#', remoteTopic = '', nngDelimiter = '/'] = fields;
-  if (frame !== 'topic' && frame !== 'payload') return null;
-  return new Outgoing({ localTopic, remoteTopic, nngDelimiter, payload, frame, trace }, compat);
+  const [payload, frame, trace, compat, ...head] = fields;
+  if (frame !== 'topic' && frame !== 'payload' && frame !== 'tag') return null;
+  const [localTopic = '#', remoteTopic = '', nngDelimiter = '/'] = frame === 'topic' ? head : [];
+  const tag = frame === 'tag' ? head[0] : '';
+  return new Outgoing({ localTopic, remoteTopic, nngDelimiter, payload, frame, tag, trace }, compat);
 }
 
 /** Distinct labels kept parsed. */

@@ -2,8 +2,9 @@
 // broker. Sources: docs/concepts/nng-bridges.md; fully covered by the truth tables in test/vectors/sp-forward.json and
 // sp-extract.json.
 //
-//   frame = topic part + delimiter + payload, or the payload alone
+//   frame = topic part + delimiter + payload, or tag + payload, or the payload alone
 import { isUtf8 } from 'node:buffer';
+import { tagBytes } from '../../base/frame-tag.ts';
 import { copyBytes } from '../../base/writer.ts';
 import { capturesOf, fillTemplate, parseTemplate, type Template, wildcardCount } from '../../mqtt/template.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
@@ -70,15 +71,18 @@ export const FALLBACK_TOPIC = 'nng';
 interface CompiledRule {
   readonly index: number;
   readonly options: SubscriptionOptions;
-  /** remote_topic without one trailing delimiter. */
+  /** The tag, or remote_topic without one trailing delimiter. */
   readonly prefix: Uint8Array;
+  /** Empty if the frame has no topic. */
   readonly delimiter: Uint8Array;
   /** The delimiter must follow the prefix directly. */
   readonly direct: boolean;
   /** The bytes every matching body starts with. */
   readonly needs: Uint8Array;
-  /** An empty remote_topic with the delimiter "/": matches any body, all of it as payload. */
-  readonly whole: boolean;
+  /** The frame has no topic: the payload follows the prefix, which is a tag or empty. */
+  readonly topicless: boolean;
+  /** The payload begins with the tag instead of after it. */
+  readonly keepsTag: boolean;
   readonly match: SubscriptionOptions['match'];
   readonly template: Template;
 }
@@ -133,13 +137,14 @@ export class Extractor {
       const rule = rules[i];
       const delimiterAt = delimiterOf(rule, bytes, start, end);
       if (delimiterAt < 0) continue;
-      const payloadStart = rule.whole ? start : delimiterAt + rule.delimiter.length;
-      if (payloadStart >= end && this.compat !== 'documented') {
+      const headEnd = delimiterAt + rule.delimiter.length;
+      // NanoMQ has no tags, and a tag alone is often a command.
+      if (headEnd >= end && this.compat !== 'documented' && rule.options.frame !== 'tag') {
         if (this.compat === '0.25.6') continue;
-        this.take(rule, '', payloadStart);
+        this.take(rule, '', headEnd);
         return 'empty-payload';
       }
-      return this.publishTo(rule, bytes, start, delimiterAt, payloadStart);
+      return this.publishTo(rule, bytes, start, rule.topicless ? start : delimiterAt, headEnd);
     }
     return this.compat === '0.25.5' ? this.leftOver(bytes, start, end) : 'unmatched';
   }
@@ -160,23 +165,23 @@ export class Extractor {
     rule: CompiledRule,
     bytes: Uint8Array,
     start: number,
-    delimiterAt: number,
-    payloadStart: number,
+    topicEnd: number,
+    headEnd: number,
   ): Extraction {
     if (rule.template.json) {
-      this.take(rule, '', payloadStart);
-      return this.leaveOpen(rule, bytes, start, rule.whole ? start : delimiterAt);
+      this.take(rule, '', rule.keepsTag ? start : headEnd);
+      return this.leaveOpen(rule, bytes, start, topicEnd);
     }
-    const known = this.heads.find(rule, bytes, start, payloadStart);
+    const known = this.heads.find(rule, bytes, start, headEnd);
     if (known !== null) return this.takeHead(known, start);
-    const topic = makeTopic(rule, bytes.subarray(start, rule.whole ? start : delimiterAt));
-    const head = bytes.subarray(start, payloadStart);
+    const topic = makeTopic(rule, bytes.subarray(start, topicEnd));
+    const head = bytes.subarray(start, headEnd);
     return this.takeHead(this.heads.add(new FrameHead(rule, head, topic, this.decides(rule, head))), start);
   }
 
   private takeHead(head: FrameHead<CompiledRule>, start: number): Extraction {
     this.head = head;
-    this.take(head.scope, head.topic ?? '', start + head.bytes);
+    this.take(head.scope, head.topic ?? '', head.scope.keepsTag ? start : start + head.bytes);
     return head.topic === null ? 'invalid-topic' : 'match';
   }
 
@@ -227,8 +232,9 @@ export class Extractor {
 }
 
 function compile(options: SubscriptionOptions, index: number, compat: Compat): CompiledRule {
-  // frame = payload is equivalent to an empty remote_topic with the delimiter "/".
-  const alone = options.frame === 'payload';
+  const isTagged = options.frame === 'tag';
+  // Apart from the tag, a frame without a topic is equivalent to an empty remote_topic with the delimiter "/".
+  const alone = isTagged || options.frame === 'payload';
   const remoteTopic = alone ? '' : options.remoteTopic;
   const nngDelimiter = alone ? '/' : options.nngDelimiter;
   const trimmed = remoteTopic.endsWith(nngDelimiter) ? remoteTopic.slice(0, -nngDelimiter.length) : remoteTopic;
@@ -236,23 +242,31 @@ function compile(options: SubscriptionOptions, index: number, compat: Compat): C
   const match = documented && nngDelimiter !== '/' ? options.match : 'prefix';
   // 0.25.6 uses remote_topic if local_topic is empty, which is what a direct match extracts.
   const direct = !alone && (compat === '0.25.6' || match === 'exact' || (nngDelimiter === '/' && trimmed !== ''));
+  const topicless = nngDelimiter === '/' && trimmed === '';
+  const prefix = Buffer.from(isTagged ? tagBytes(options.tag ?? '') : Buffer.from(trimmed));
+  const delimiter = Buffer.from(topicless ? '' : nngDelimiter);
   return {
     index,
     options: compat === '0.25.6' && trimmed === '' && !alone ? { ...options, enable: false } : options,
-    prefix: Buffer.from(trimmed),
-    delimiter: Buffer.from(nngDelimiter),
+    prefix,
+    delimiter,
     direct,
-    needs: Buffer.from(direct ? trimmed + nngDelimiter : trimmed),
-    whole: nngDelimiter === '/' && trimmed === '',
+    needs: direct ? Buffer.concat([prefix, delimiter]) : prefix,
+    topicless,
+    keepsTag: isTagged && options.keepTag === true,
     match,
     template: parseTemplate(options.localTopic, 0, documented ? ['topic', 'suffix', 'json'] : ['json']),
   };
 }
 
-/** Longest remote_topic first; then the delimiter "/", which comes first in any body both match; then file order. */
+/**
+ * Longest remote_topic or tag first. Among equals, the delimiter "/" is first, as it comes first in any body both
+ * match, and a tag is last, as it would leave the others nothing. Then file order.
+ */
 function precedence(a: CompiledRule, b: CompiledRule): number {
-  const slash = (rule: CompiledRule): number => (rule.direct && rule.options.nngDelimiter === '/' ? 0 : 1);
-  return b.prefix.length - a.prefix.length || slash(a) - slash(b) || a.index - b.index;
+  const rank = ({ direct, options }: CompiledRule): number =>
+    options.frame === 'tag' ? 2 : direct && options.nngDelimiter === '/' ? 0 : 1;
+  return b.prefix.length - a.prefix.length || rank(a) - rank(b) || a.index - b.index;
 }
 
 /** Offset of the delimiter at which `rule` splits the body; -1 if it does not match. */
@@ -260,7 +274,7 @@ function delimiterOf(rule: CompiledRule, bytes: Uint8Array, start: number, end: 
   const { needs } = rule;
   if (end - start < needs.length || !startsWith(bytes, start, needs)) return -1;
   const from = start + rule.prefix.length;
-  if (rule.whole || rule.direct) return from;
+  if (rule.topicless || rule.direct) return from;
   const at = find(bytes, from, end, rule.delimiter);
   if (at > from && rule.match === 'level' && bytes[from] !== SLASH) return -1;
   return at;

@@ -3,6 +3,7 @@
 // MQTT bridge keys.
 
 import { type BrokerUrl, parseBrokerUrl } from '../../base/broker-url.ts';
+import { hexTag, tagBytes } from '../../base/frame-tag.ts';
 import { PHRASES } from '../../base/phrases.ts';
 import { spScheme } from '../../base/sp-url.ts';
 import { SYSTEM_TLS } from '../../base/system-tls.ts';
@@ -174,6 +175,7 @@ export function buildReq(name: string, block: ReqKeys, compat: NngCompat, sink: 
   if (common.enable && block.requests.length + block.work.length === 0)
     sink.doubt(block, 'requests', 'there are no rules, so no requests are sent');
   needsNative(block, sink);
+  for (const rule of [...block.requests, ...block.work]) needsTag(rule, sink);
   const requests = block.requests.map((rule) => sendingRule(effective(REQUEST, rule), sink.at(rule)));
   const work = block.work.map((rule) => sendingRule(effective(WORK, rule), sink.at(rule)));
   return { ...own, type: 'req', name, ...common, requests, work };
@@ -210,7 +212,12 @@ function sending(block: PubKeys | PushKeys | PairKeys, needed: boolean, sink: Si
       'overflow',
       'block holds publishers of QoS 1 and 2 for as long as no peer takes the frames; a spool or drop_oldest bounds it',
     );
+  for (const rule of block.forwards) needsTag(rule, sink);
   return block.forwards.map((rule) => sendingRule(effective(FORWARD, rule), sink.at(rule)));
+}
+
+function needsTag(rule: Pick<SubscriptionKeys, 'frame' | 'tag'>, sink: Sink): void {
+  if (rule.frame === 'tag' && rule.tag === '') sink.refuse(rule, 'tag', 'is required with frame = tag');
 }
 
 function sendingRule<Rule extends { readonly nngDelimiter: string }>(rule: Rule, source: Position) {
@@ -228,12 +235,20 @@ function receiving(
   const seen = new Set<string>();
   for (const rule of block.subscription) {
     const { prefix, delimiter } = ruleStart(startOf(rule), rule.nng_delimiter);
-    const start = `${prefix}\0${delimiter}`;
-    if (seen.has(start))
-      sink.doubt(rule, 'remote_topic', 'an earlier rule takes the same frames, so this one never publishes');
+    const isTagged = rule.frame === 'tag';
+    const start = isTagged ? hexTag(tagBytes(rule.tag)) : `${prefix}\0${delimiter}`;
+    // Where the first rule wins, a shorter tag takes the frames of a longer one too.
+    const isTaken = isTagged && compat !== 'documented' ? hasPrefixOf(seen, start) : seen.has(start);
+    const key = isTagged ? 'tag' : 'remote_topic';
+    if (isTaken) sink.doubt(rule, key, 'an earlier rule takes the same frames, so this one never publishes');
     if (rule.enable) seen.add(start);
   }
   return block.subscription.map((rule) => subscriptionRule(rule, compat, sink));
+}
+
+function hasPrefixOf(texts: ReadonlySet<string>, text: string): boolean {
+  for (let length = text.length; length > 0; length--) if (texts.has(text.slice(0, length))) return true;
+  return false;
 }
 
 /** remote_topic without one trailing delimiter, and the effective delimiter. */
@@ -252,10 +267,12 @@ function startOf(rule: SubscriptionKeys): string {
 
 function subscriptionRule(rule: SubscriptionKeys, compat: NngCompat, sink: Sink): SubscriptionRule {
   const { prefix, delimiter } = ruleStart(startOf(rule), rule.nng_delimiter);
-  if (rule.frame === 'payload') {
-    if (rule.local_topic === '') sink.refuse(rule, 'local_topic', 'is required with frame = payload');
+  needsTag(rule, sink);
+  if (rule.frame === 'tag' && rule.keep_tag) checkKeptTag(rule, sink);
+  if (rule.frame !== 'topic') {
+    if (rule.local_topic === '') sink.refuse(rule, 'local_topic', `is required with frame = ${rule.frame}`);
     if (/\{(?:topic|suffix)\}/.test(rule.local_topic))
-      sink.doubt(rule, 'local_topic', '{topic} and {suffix} are empty with frame = payload');
+      sink.doubt(rule, 'local_topic', `{topic} and {suffix} are empty with frame = ${rule.frame}`);
   } else if (prefix === '') {
     if (compat === '0.25.6')
       sink.doubt(rule, 'remote_topic', 'with compat 0.25.6 a rule without remote_topic never matches');
@@ -266,6 +283,19 @@ function subscriptionRule(rule: SubscriptionKeys, compat: NngCompat, sink: Sink)
     sink.doubt(rule, 'remote_topic', 'without local_topic this becomes a topic, which cannot contain "#" or "+"');
   }
   return { ...effective(SUBSCRIPTION, rule), nngDelimiter: delimiter, source: sink.at(rule) };
+}
+
+/** A kept tag is part of the payload for every key that reads it. Only a tag such as {"type": can be read with it. */
+function checkKeptTag(rule: SubscriptionKeys, sink: Sink): void {
+  const breaksJson = !/^\s*[{[]/.test(Buffer.from(tagBytes(rule.tag)).toString());
+  const readers = {
+    'payload = base64': rule.payload === 'base64',
+    'payload = json': rule.payload === 'json' && breaksJson,
+    '{json:} in local_topic': rule.local_topic.includes('{json:') && breaksJson,
+    'trace = strip': rule.trace === 'strip',
+  };
+  for (const [reader, isMisled] of Object.entries(readers))
+    if (isMisled) sink.doubt(rule, 'keep_tag', `${reader} would read the tag as part of the payload`);
 }
 
 // --- MQTT bridges

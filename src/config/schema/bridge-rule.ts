@@ -1,9 +1,10 @@
 // Keys shared by the rules of NNG and MQTT bridges: filters, QoS, frames, trace headers. Used by nng.ts and remote.ts.
 // Data only.
+import { tagDoubt, tagProblem } from '../../base/frame-tag.ts';
 import { checkTopicFilter, checkTopicName } from '../values.ts';
 import { digit, text, word } from './keys.ts';
 import { OWN_LANGUAGE } from './notation.ts';
-import { ALWAYS, hasFields, isNot } from './when.ts';
+import { ALWAYS, hasFields, is, isNot, strictly } from './when.ts';
 
 export function checkRuleFilter(filter: string): string | null {
   if (filter.startsWith('$share/'))
@@ -12,20 +13,30 @@ export function checkRuleFilter(filter: string): string | null {
 }
 
 export const QOS = (what: string) => digit([0, 1, 2], { default: 0, text: what, when: ALWAYS });
+export const HAS_TOPIC = [isNot('frame', 'payload'), isNot('frame', 'tag')];
 export const DELIMITER = text({
   default: '/',
   strict: true,
   nul: true,
   text: 'Separator between topic and payload, any UTF-8 text; empty = "/". Write a NUL as \\u0000.',
   notation: OWN_LANGUAGE,
-  when: isNot('frame', 'payload'),
+  when: HAS_TOPIC,
 });
-export const FRAME = word(['topic', 'payload'], {
+export const FRAME = word(['topic', 'payload', 'tag'], {
   default: 'topic',
   text:
     'Content of a frame. topic: topic, delimiter and payload. ' +
-    'payload: only the payload, as eKuiper and Neuron use it.',
+    'payload: only the payload, as eKuiper and Neuron use it. tag: the bytes of `tag`, then the payload.',
   when: ALWAYS,
+});
+export const TAG = text({
+  default: '',
+  strict: true,
+  nul: true,
+  text: 'The bytes that a frame begins with: text such as "TEMP", or hexadecimal bytes such as "0x01ff".',
+  check: tagProblem,
+  doubt: tagDoubt,
+  when: strictly(is('frame', 'tag')),
 });
 export const TRACE = (where: string) =>
   word(['strip', 'keep', 'add'], {

@@ -4,7 +4,7 @@
 import { spScheme } from '../../base/sp-url.ts';
 import { bindHostProblem, checkNngUrl, checkTopicName } from '../values.ts';
 import { allOnly, block, list, named, only, optional } from './blocks.ts';
-import { checkRuleFilter, DELIMITER, FALLBACK, FRAME, QOS, TRACE } from './bridge-rule.ts';
+import { checkRuleFilter, DELIMITER, FALLBACK, FRAME, HAS_TOPIC, QOS, TAG, TRACE } from './bridge-rule.ts';
 import type { Key } from './key.ts';
 import { digit, duration, flag, int, size, text, word } from './keys.ts';
 import { checkMode, TLS_CLIENT, TLS_SERVER } from './listeners.ts';
@@ -41,7 +41,7 @@ function checkReplyTopic(topic: string): string | null {
   return topic === '' ? null : checkTopicName(topic.replace(/\{(?:topic|[1-9][0-9]{0,2})\}/g, 'x'));
 }
 
-const HAS_TOPIC = isNot('frame', 'payload');
+const SORT_BY_TAG = 'for a prefix without a delimiter, use frame = tag';
 const DOCUMENTED = is('compat', 'documented');
 const FRAME_TOPIC: Notation = { fills: ['{1}', '{topic}'], filter: 'local_topic', when: DOCUMENTED };
 const REPLY_TOPIC: Notation = { fills: ['{1}', '{topic}'], filter: 'local_topic' };
@@ -85,6 +85,7 @@ const FORWARD_KEYS = {
     when: ALWAYS,
   }),
   frame: FRAME,
+  tag: TAG,
   trace: TRACE('insert one with the ids of the User Property traceparent, or with new ids'),
   rate_limit: int({
     default: 0,
@@ -103,7 +104,7 @@ export const SUBSCRIPTION = block(
       default: '',
       text: 'Required start of a frame.',
       notation: { fills: [], filter: 'remote_topic' },
-      when: HAS_TOPIC,
+      when: HAS_TOPIC.map((condition) => ({ ...condition, advice: SORT_BY_TAG })),
     }),
     nng_delimiter: DELIMITER,
     local_topic: text({
@@ -123,7 +124,7 @@ export const SUBSCRIPTION = block(
         'What may follow remote_topic before the delimiter. ' +
         'prefix: anything. level: further topic levels only. exact: nothing.',
       when: [
-        HAS_TOPIC,
+        ...HAS_TOPIC,
         where<string>('nng_delimiter', 'with the delimiter "/"', (text) => text !== '/' && text !== ''),
         DOCUMENTED,
       ],
@@ -134,6 +135,12 @@ export const SUBSCRIPTION = block(
       when: ALWAYS,
     }),
     frame: FRAME,
+    tag: TAG,
+    keep_tag: flag({
+      default: false,
+      text: 'Whether the tag stays at the start of the payload.',
+      when: is('frame', 'tag'),
+    }),
     trace: TRACE('insert one where there is none. A header removed by strip becomes the User Property traceparent'),
     fallback_topic: FALLBACK('local_topic', 'frame'),
     rate_limit: int({
@@ -316,7 +323,7 @@ function sending(overflow: 'drop_oldest' | 'block') {
 }
 const RECEIVING = {
   subscription: list(SUBSCRIPTION, {
-    text: 'Rules NNG to MQTT. Of the rules that match, the one with the longest remote_topic publishes.',
+    text: 'Rules NNG to MQTT. Of the rules that match, the one with the longest remote_topic or tag publishes.',
   }),
 };
 
@@ -376,9 +383,11 @@ export const NNG_PAIR = withPreset(
 
 /** The frame of a request, which is the payload alone unless the rule says otherwise. */
 const REQUEST_FRAME = {
-  frame: word(['topic', 'payload'], {
+  frame: word(['topic', 'payload', 'tag'], {
     default: 'payload',
-    text: 'Content of a frame. payload: only the payload. topic: topic, delimiter and payload.',
+    text:
+      'Content of a frame. payload: only the payload. topic: topic, delimiter and payload. ' +
+      'tag: the bytes of `tag`, then the payload.',
     when: ALWAYS,
   }),
   remote_topic: text({
@@ -388,6 +397,7 @@ const REQUEST_FRAME = {
     when: HAS_TOPIC,
   }),
   nng_delimiter: DELIMITER,
+  tag: TAG,
 };
 
 export const WORK = block(

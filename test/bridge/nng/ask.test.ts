@@ -10,6 +10,7 @@ test('a request that finds no room to wait for its permission is counted, and ge
   const rule = {
     ...forward('ask', ''),
     frame: 'payload' as const,
+    tag: '',
     timeoutMs: 1000,
     responseTopic: '',
     responseFilter: null,

@@ -11,6 +11,7 @@ const RULE: WorkOptions = {
   enable: true,
   localTopic: 'job/#',
   frame: 'payload',
+  tag: '',
   remoteTopic: '',
   nngDelimiter: '/',
   payload: 'raw',

@@ -172,6 +172,7 @@ function nngBridge(type: NngType): Mode[] {
   if (type !== 'rep')
     variants.payloads = listening(nngRules(type, { frame: type === 'req' ? 'topic' : 'payload', nng_delimiter: ':' }));
   if (type !== 'rep') variants.delimiter = listening(nngRules(type, { nng_delimiter: ':' }));
+  if (type !== 'rep') variants.tags = listening(nngRules(type, { frame: 'tag', tag: 'r' }));
   if (type === 'req') variants['no work'] = listening({ work: [] });
   if (type === 'req') variants['no requests'] = listening({ requests: [] }, STORE);
   if (!type.startsWith('re')) variants.nanomsg = way('listen', 'ipc://<dir>/bridge', { driver: 'nanomsg' });

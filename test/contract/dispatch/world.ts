@@ -68,7 +68,7 @@ function swapDeflate(deflate: unknown): unknown {
 }
 
 function workRule(localTopic: string, resultTopic: string): WorkOptions {
-  const frame = { frame: 'payload', remoteTopic: '', nngDelimiter: '/', payload: 'raw' } as const;
+  const frame = { frame: 'payload', tag: '', remoteTopic: '', nngDelimiter: '/', payload: 'raw' } as const;
   return {
     ...frame,
     enable: true,

@@ -51,7 +51,7 @@ const ANN = { username: 'ann' } as const;
 /** 3.1.1 has no CONNACK that could bind the gateway to the limits before the change. */
 const OLD = { ...ANN, version: 4, stays: true } as const;
 
-function below(prefix: string, keys: Probe['keys']): Probe['keys'] {
+function below<T>(prefix: string, keys: Readonly<Record<string, T>>): Record<string, T> {
   return Object.fromEntries(Object.entries(keys).map(([key, values]) => [`${prefix}.${key}`, values]));
 }
 
@@ -592,6 +592,16 @@ function nngSocket(type: string): object {
   return { enable: true, mode: 'dial', [`${type}_url`]: NNG_URLS[0], reconnect_max: '1s', ...more };
 }
 
+const UNTAGGED = ['topic', 'payload'];
+const TAGS = ['in:', '0x696e'];
+
+/** The settings with which `tag` and `keep_tag` of this rule have an effect. */
+function tagNeeds(rule: string): Probe['needs'] {
+  const tagged = below(rule, { frame: 'tag', tag: TAGS[0] });
+  const fixed = rule.includes('subscription') ? { ...tagged, [`${rule}.local_topic`]: 'dd/a' } : tagged;
+  return below(rule, { tag: fixed, keep_tag: fixed });
+}
+
 function nngSender(type: string): Probe {
   return {
     name: `${type} bridges that send`,
@@ -606,11 +616,13 @@ function nngSender(type: string): Probe {
         nng_delimiter: ['/', ':'],
         retain: [],
         payload: [],
-        frame: [],
+        frame: UNTAGGED,
+        tag: TAGS,
         trace: TRACE,
         rate_limit: [1, 0],
       }),
     }),
+    needs: tagNeeds(`bridges.nng.${type}.*.forwards.[]`),
     beside: ['$ topics', 'an ACL'],
     before: async (stage) => (await stage.client('old', OLD)).publish('dd/a', 'text'),
     after: async (stage) => (await stage.client('old')).publish('dd/a', 'text', { times: 3, retain: true }),
@@ -635,12 +647,15 @@ function nngReceiver(type: string): Probe {
         retain: [],
         match: [],
         payload: [],
-        frame: [],
+        frame: UNTAGGED,
+        tag: TAGS,
+        keep_tag: [],
         trace: TRACE,
         fallback_topic: ['', 'dd/none'],
         rate_limit: [1, 0],
       }),
     }),
+    needs: tagNeeds(`bridges.nng.${type}.*.subscription.[]`),
     beside: ['$ topics', 'an ACL', '$exclusive', '$share'],
     async before(stage) {
       await stage.watch('dd/#');
@@ -663,7 +678,8 @@ function nngAsker(list: 'requests' | 'work', rule: object, keys: Probe['keys']):
   const common = {
     enable: [],
     local_topic: ['dd/a', 'dd/b'],
-    frame: [],
+    frame: UNTAGGED,
+    tag: TAGS,
     remote_topic: ['', 'there'],
     nng_delimiter: ['/', ':'],
   };
@@ -671,6 +687,7 @@ function nngAsker(list: 'requests' | 'work', rule: object, keys: Probe['keys']):
     name: `req bridges with ${list}`,
     base: { 'bridges.nng.req.*': { ...nngSocket('req'), [list]: [{ local_topic: 'dd/a', frame: 'topic', ...rule }] } },
     keys: below('bridges.nng.req.*', { enable: [], ...below(`${list}.[]`, { ...common, ...keys }) }),
+    needs: tagNeeds(`bridges.nng.req.*.${list}.[]`),
     beside: ['an ACL', '$exclusive', '$share', '$delayed'],
     async before(stage) {
       await stage.watch('dd/reply/#');

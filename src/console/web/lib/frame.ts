@@ -1,7 +1,7 @@
 // Splits a bridge frame into topic, delimiter and payload. Pure; used by the rule tester and its tests. The gateway
 // evaluates the rule; this only finds the boundaries.
 
-export type FramePart = 'topic' | 'delimiter' | 'trace' | 'payload' | 'frame';
+export type FramePart = 'topic' | 'delimiter' | 'tag' | 'trace' | 'payload' | 'frame';
 
 /** A trace header in front of a payload: 0A CE and 24 bytes of ids. */
 const TRACE_BYTES = 26;
@@ -37,11 +37,13 @@ function tracedStart(frame: Uint8Array, payloadStart: number): number {
   return at >= 0 && frame[at] === 0x0a && frame[at + 1] === 0xce ? at : payloadStart;
 }
 
-/** A frame without topic: a trace header, if there is one, and the payload in whatever form. */
-export function cutPayload(frame: Uint8Array): Segment[] {
-  const start = frame.length >= TRACE_BYTES && tracedStart(frame, TRACE_BYTES) === 0 ? TRACE_BYTES : 0;
+/** A frame without topic: a tag and a trace header, if it has them, and the payload in whatever form. */
+export function cutPayload(frame: Uint8Array, tagEnd = 0): Segment[] {
+  const traceEnd = tagEnd + TRACE_BYTES;
+  const start = frame.length >= traceEnd && tracedStart(frame, traceEnd) === tagEnd ? traceEnd : tagEnd;
   return filled([
-    { part: 'trace', start: 0, end: start },
+    { part: 'tag', start: 0, end: tagEnd },
+    { part: 'trace', start: tagEnd, end: start },
     { part: 'payload', start, end: frame.length },
   ]);
 }

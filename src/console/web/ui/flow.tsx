@@ -35,11 +35,16 @@ function Topic({ text, empty }: { readonly text: string | undefined; readonly em
   return text === undefined || text === '' ? <em>{empty}</em> : <code>{text}</code>;
 }
 
+function hasTopic({ frame = 'topic' }: Rule): boolean {
+  return frame === 'topic';
+}
+
 /** What a frame looks like under this rule. */
 function FramePattern({ rule }: { readonly rule: Rule }) {
-  if (rule.frame === 'payload') {
+  if (!hasTopic(rule)) {
     return (
       <code class="pattern">
+        {rule.frame === 'tag' && <span class="part-tag">{rule.tag}</span>}
         {rule.trace === 'add' && <span class="part-trace">{t('trace header')}</span>}
         <span class="part-payload">{t('payload')}</span>
       </code>
@@ -76,7 +81,7 @@ function RuleNode({ bridge, way, rule, index }: RowProps) {
   return (
     <Node kind="rule" label={label}>
       <FramePattern rule={rule} />
-      {way === 'in' && rule.frame !== 'payload' && (
+      {way === 'in' && hasTopic(rule) && (
         <span class="muted">{t('match: {n}', { n: String(rule.match ?? 'prefix') })}</span>
       )}
     </Node>

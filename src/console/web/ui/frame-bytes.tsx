@@ -8,6 +8,7 @@ const SHOWN = 512;
 const NAMES = {
   topic: 'topic',
   delimiter: 'delimiter',
+  tag: 'tag',
   trace: 'trace header',
   payload: 'payload',
   frame: 'frame',

@@ -45,8 +45,11 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Origin of the messages. mqtt: excludes messages from other bridges.': '消息的来源。mqtt：不包括来自其他桥接的消息。',
   'Encoding of the payload. raw: unchanged. base64: as Base64 text. json: an object with topic, qos, retain and payload.':
     '消息内容的编码。raw：不变。base64：Base64 文本。json：包含 topic、qos、retain 和 payload 的对象。',
-  'Content of a frame. topic: topic, delimiter and payload. payload: only the payload, as eKuiper and Neuron use it.':
-    '帧的内容。topic：主题、分隔符和消息内容。payload：仅消息内容，eKuiper 和 Neuron 使用这种形式。',
+  'Content of a frame. topic: topic, delimiter and payload. payload: only the payload, as eKuiper and Neuron use it. tag: the bytes of `tag`, then the payload.':
+    '帧的内容。topic：主题、分隔符和消息内容。payload：仅消息内容，eKuiper 和 Neuron 使用这种形式。tag：`tag` 的字节，随后是消息内容。',
+  'The bytes that a frame begins with: text such as "TEMP", or hexadecimal bytes such as "0x01ff".':
+    '帧开头的字节：文本（如 "TEMP"）或十六进制字节（如 "0x01ff"）。',
+  'Whether the tag stays at the start of the payload.': '标签是否保留在消息内容的开头。',
   'Trace header (26 bytes) in front of the payload: strip = remove, keep = leave as it is, add = insert one with the ids of the User Property traceparent, or with new ids.':
     '消息内容之前的跟踪头（26 字节）：strip = 去除，keep = 保持不变，add = 插入一个，ID 取自 User Property traceparent，没有则新建。',
   'Maximum rate of the rule, messages per second; further ones are dropped and counted. 0 = no limit.':
@@ -76,8 +79,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'URLs on which the req socket listens or which it dials: one or several.': 'req 套接字监听或连接的 URL：一个或多个。',
   'Maximum size of the requests awaiting a reply, in bytes.': '等待应答的请求的最大字节数。',
   'MQTT topic filter of the requests.': '请求的 MQTT 主题过滤器。',
-  'Content of a frame. payload: only the payload. topic: topic, delimiter and payload.':
-    '帧的内容。payload：仅消息内容。topic：主题、分隔符和消息内容。',
+  'Content of a frame. payload: only the payload. topic: topic, delimiter and payload. tag: the bytes of `tag`, then the payload.':
+    '帧的内容。payload：仅消息内容。topic：主题、分隔符和消息内容。tag：`tag` 的字节，随后是消息内容。',
   'With frame = topic: topic at the start of the frame; empty = the topic of the message.':
     'frame = topic 时帧开头的主题；空 = 消息的主题。',
   'Time allowed for the reply; after that, the requester gets an error.': '应答允许的时间；超时后请求者得到错误。',

@@ -23,7 +23,9 @@ function ruleFields(
   rule: FormBlock,
 ): KeyField<KeysOf<typeof schema.FORWARD | typeof schema.SUBSCRIPTION>>[] {
   const out = type === 'pub';
-  const hidden = effective(rule, 'frame') === 'payload';
+  const frame = effective(rule, 'frame');
+  const hidden = frame !== 'topic';
+  const frames = { topic: t('topic, delimiter, payload'), payload: t('payload only'), tag: t('tag, payload') };
   const topics = [
     {
       key: 'local_topic',
@@ -41,7 +43,9 @@ function ruleFields(
   const json = out ? t('JSON with topic, qos, retain and payload') : t('JSON, its member payload');
   return [
     ...(out ? topics : topics.toReversed()),
-    { key: 'frame', label: t('Frame'), words: { topic: t('topic, delimiter, payload'), payload: t('payload only') } },
+    { key: 'frame', label: t('Frame'), words: frames },
+    { key: 'tag', label: t('Tag'), hint: t('Text, or bytes such as 0x01ff'), hidden: frame !== 'tag' },
+    { key: 'keep_tag', label: t('keep the tag in the payload'), hidden: frame !== 'tag' },
     { key: 'payload', label: t('Payload'), words: { raw: t('unchanged'), base64: 'Base64', json } },
     traceField(),
     fallbackField(rule, 'local_topic'),

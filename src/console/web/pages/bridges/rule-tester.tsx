@@ -4,6 +4,7 @@
 import type { NngDirection } from '../../../../admin/admin.ts';
 import type { NngOutcomeJson } from '../../../../admin/api/nng-bridges.ts';
 import type { InputOf } from '../../../../admin/client.ts';
+import { hexTag, tagBytes } from '../../../../base/frame-tag.ts';
 import { textOf } from '../../lib/api.ts';
 import { encodeText, fromBase64, fromHex, toBase64 } from '../../lib/bytes.ts';
 import { useSettled } from '../../lib/delayed.ts';
@@ -49,9 +50,15 @@ function inForce(rule: Rule): string {
   return rule.nng_delimiter || DEFAULT_DELIMITER;
 }
 
+function tagOf(rule: Rule): Uint8Array {
+  return tagBytes(rule.frame === 'tag' ? (rule.tag ?? '') : '');
+}
+
 /** A frame in its parts, given the payload in it. */
 function Split({ frame, payload, rule }: { frame: Uint8Array; payload: Uint8Array; rule: Rule }) {
-  const segments = rule.frame === 'payload' ? cutPayload(frame) : cut(frame, payload, encodeText(inForce(rule)));
+  const tag = tagOf(rule);
+  const hasTopic = (rule.frame ?? 'topic') === 'topic';
+  const segments = hasTopic ? cut(frame, payload, encodeText(inForce(rule))) : cutPayload(frame, tag.length);
   return <FrameBytes frame={frame} segments={segments} />;
 }
 
@@ -100,17 +107,22 @@ function Result({ tried, input, rule }: { tried: Fetched<NngOutcomeJson>; input:
 }
 
 /** An initial sample frame that matches the rule. */
-function sampleFrame(rule: Rule): string {
-  return rule.frame === 'payload' ? '{"temp":21.5}' : `${rule.remote_topic || 'a/b'}${inForce(rule)}21.5`;
+function sampleFrame(rule: Rule): Pick<Trial, 'input' | 'form'> {
+  if (rule.frame === 'payload') return { input: '{"temp":21.5}', form: 'text' };
+  if (rule.frame !== 'tag') return { input: `${rule.remote_topic || 'a/b'}${inForce(rule)}21.5`, form: 'text' };
+  const frame = Uint8Array.of(...tagOf(rule), ...encodeText('21.5'));
+  const isPrintable = frame.every((byte) => byte >= 0x20 && byte < 0x7f);
+  return isPrintable
+    ? { input: String.fromCharCode(...frame), form: 'text' }
+    : { input: hexTag(frame).slice('0x'.length), form: 'hex' };
 }
 
 export function RuleTester(props: TesterProps) {
   const { type, rule } = props;
   const { values: trial, field } = useForm<Trial>({
     topic: sampleTopic(rule.local_topic ?? ''),
-    input: type === 'pub' ? '21.5' : sampleFrame(rule),
     retain: false,
-    form: 'text',
+    ...(type === 'pub' ? { input: '21.5', form: 'text' } : sampleFrame(rule)),
   });
   const input = inputBytes(trial);
   const tried = useData('POST /nng/test', { body: useSettled(bodyOf(props, trial, input ?? new Uint8Array(0))) });
