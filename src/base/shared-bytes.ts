@@ -1,7 +1,13 @@
-// Read-only bytes that several writers send without copying. Created when a large packet is assembled
-// (mqtt/codec/assembler.ts) or copied once for all receivers (mqtt/message.ts); sent by base/writer.ts. The memory is
-// reused once the packet is handled and no reference or view remains, because large buffers are expensive to allocate
-// and add GC pressure.
+// Large read-only buffers that are sent without copying, and the rule for their reuse. They are reused because
+// allocating one costs more than sending it, and the collector has to run for every few of them.
+//
+// The rule. A buffer belongs to the reader that filled it, and is lent to the handlers of its message until they
+// return. A handler that needs the bytes for longer does one of three things:
+//   hold   until a known moment: BlockPool.hold(), then letGo(). Writers and the queues of SP peers do.
+//   keep   for an unknown time: keep(), and the buffer is left to the collector. Publication.message() does, for
+//          queues, spools, windows and retained messages.
+//   copy   everybody else, such as rules, recordings and plugins: as with a small message in a read buffer.
+// The buffer is reused when its owner has called handled(), nobody holds it and nobody has kept it.
 
 /** Smaller pieces are copied, which is cheaper than sending a second buffer (make bench, 16 KB). */
 export const SHARE_BYTES = 16_384;
@@ -19,6 +25,7 @@ export class SpareBuffers {
   /** Low-water mark of free buffers since the last trim(). */
   private unneeded = 0;
   private readonly most: number;
+  private loan: SharedBytes | null = null;
 
   /** @param most maximum bytes in the pool */
   constructor(most = SPARE_MOST_BYTES) {
@@ -47,6 +54,18 @@ export class SpareBuffers {
     this.bytes += buffer.length;
   }
 
+  /** Says whose handlers run now; null = nobody's. Returns the previous loan, to be restored when they return. */
+  lend(message: SharedBytes | null): SharedBytes | null {
+    const { loan } = this;
+    this.loan = message;
+    return loan;
+  }
+
+  /** The loan, if `bytes` is its buffer. So a handler can hold or keep what has reached it as plain bytes. */
+  lent(bytes: Uint8Array): SharedBytes | null {
+    return this.loan?.bytes === bytes ? this.loan : null;
+  }
+
   /** Call periodically to release buffers unused since the last call. */
   trim(): void {
     for (const buffer of this.free.splice(0, this.unneeded)) this.bytes -= buffer.length;
@@ -56,7 +75,7 @@ export class SpareBuffers {
 
 export class SharedBytes {
   readonly bytes: Buffer;
-  /** Reference count of output pieces. Maintained by writer.ts, which accounts for the memory only once. */
+  /** Maintained by BlockPool, which accounts for the memory only once. */
   holders = 0;
   private state: 'used' | 'handled' | 'kept' = 'used';
   private readonly home: SpareBuffers | null;

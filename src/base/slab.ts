@@ -1,6 +1,6 @@
 // A slab allocator for small pieces that outlive their input chunk. Used by mqtt/message.ts for the payloads of
 // kept messages. As with Node's buffer pool, a slab lives as long as any of its pieces.
-import { SharedBytes, SpareBuffers } from './shared-bytes.ts';
+import { SharedBytes, type SpareBuffers } from './shared-bytes.ts';
 import { copyWords, WordView } from './words.ts';
 
 /** Same size as Node's buffer pool; the most memory that one piece can pin. */
@@ -13,7 +13,7 @@ const NOWHERE = -GAP_BYTES - 1;
 
 export class Slab {
   /** For short-lived data too large for a slab. */
-  readonly spare = new SpareBuffers();
+  readonly spare: SpareBuffers;
   /** The slab that holds the latest copy. */
   buffer: Buffer = Buffer.allocUnsafeSlow(SLAB_BYTES);
   private readonly source: WordView;
@@ -27,7 +27,8 @@ export class Slab {
   private shift = 0;
 
   /** `source` is the view of the chunk that is being read (Turn.source). */
-  constructor(source: WordView) {
+  constructor(source: WordView, spare: SpareBuffers) {
+    this.spare = spare;
     this.source = source;
   }
 

@@ -2,7 +2,7 @@
 // come from a pool and return once written. It never drops or refuses data; callers check `queuedBytes` before
 // appending and apply their own policy.
 import type { Requester } from './coalescer.ts';
-import type { SharedBytes } from './shared-bytes.ts';
+import { type SharedBytes, SpareBuffers } from './shared-bytes.ts';
 import type { Flushable, Turn } from './turn.ts';
 import { copyWords, WordView } from './words.ts';
 
@@ -27,7 +27,7 @@ export interface ByteSink {
   readonly offers?: boolean;
 }
 
-const LARGEST_BLOCK = 65_536;
+export const LARGEST_BLOCK = 65_536;
 /**
  * Peers start small and move up a size when they fill a block: idle and slow peers stay cheap, busy ones write 64 KB.
  */
@@ -39,6 +39,8 @@ const KEPT = [1024, 256, 128] as const;
 export class BlockPool {
   /** Bytes of the blocks in use, that is, the pending output of all peers. */
   usedBytes = 0;
+  /** Larger buffers, for input and output. */
+  readonly spare = new SpareBuffers();
   private readonly free: Buffer[][] = BLOCK_SIZES.map(() => []);
 
   take(size: number): Buffer {
@@ -46,10 +48,11 @@ export class BlockPool {
     return this.free[size].pop() ?? Buffer.allocUnsafeSlow(BLOCK_SIZES[size]);
   }
 
-  /** Allocates a dedicated buffer for a piece larger than any block. */
+  /** A buffer for a piece larger than any block. */
   takeLarge(bytes: number): Buffer {
-    this.usedBytes += bytes;
-    return Buffer.allocUnsafeSlow(bytes);
+    const buffer = this.spare.take(bytes);
+    this.usedBytes += buffer.length;
+    return buffer;
   }
 
   /** Adds a reference to shared bytes, which count as used while referenced. */
@@ -64,7 +67,8 @@ export class BlockPool {
   give(block: Buffer): void {
     this.usedBytes -= block.length;
     const size = BLOCK_SIZES.indexOf(block.length as (typeof BLOCK_SIZES)[number]);
-    if (size >= 0 && this.free[size].length < KEPT[size]) this.free[size].push(block);
+    if (size < 0) this.spare.give(block);
+    else if (this.free[size].length < KEPT[size]) this.free[size].push(block);
   }
 }
 
@@ -289,7 +293,6 @@ export class Writer implements Flushable, Requester {
       this.closeBlock();
       if (this.size < BLOCK_SIZES.length - 1) this.size++;
     } else if (this.block !== NO_BLOCK) this.pool.give(this.block);
-    // A piece larger than any block gets a buffer of its own that the pool will not take back.
     while (this.size < BLOCK_SIZES.length - 1 && BLOCK_SIZES[this.size] < bytes) this.size++;
     this.block = bytes > BLOCK_SIZES[this.size] ? this.pool.takeLarge(bytes) : this.pool.take(this.size);
     this.at = 0;

@@ -347,7 +347,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     const { clock, log, pool, turn } = options;
     const delivery = newDeliveryStats();
     const ledger = options.ledger ?? new Ledger();
-    const slab = new Slab(turn.source);
+    const slab = new Slab(turn.source, pool.spare);
     ledger.watch('unsent', () => pool.usedBytes);
     const queues = new QueueRegistry({
       clock,

@@ -179,6 +179,7 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
     const expiry = properties?.messageExpiryInterval;
     if (expiry !== undefined) publication.expiresAt = core.clock.steady() + expiry * 1000;
     publication.buffer = bytes;
+    publication.shared = core.slab.spare.lent(bytes);
     publication.payloadStart = start;
     publication.payloadEnd = end;
   }

@@ -4,6 +4,8 @@
 // test/contract/sp.ts.
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
+import { type Claim, type CommonBuffer, HEAD_BYTES } from '../base/partial-message.ts';
+import type { SharedBytes } from '../base/shared-bytes.ts';
 import { parseSpUrl, SCHEMES, type SpUrl } from '../base/sp-url.ts';
 import type { Turn } from '../base/turn.ts';
 import { WordView } from '../base/words.ts';
@@ -50,7 +52,7 @@ const CHECKS = 8;
 const MISSES = 4;
 
 /** Reserves memory for partial frames; refuses once the total exceeds the limit. */
-function claimOn({ ledger, frameBytes }: NativeParts, largest: number): (bytes: number) => boolean {
+function claimOn({ ledger, frameBytes }: NativeParts, largest: number): Claim {
   if (ledger === undefined) return () => true;
   return (bytes) => {
     // Always allow at least two maximum-size frames.
@@ -63,10 +65,11 @@ function claimOn({ ledger, frameBytes }: NativeParts, largest: number): (bytes: 
 
 /** The driver `native`; always available. */
 export function nativeDriver(parts: NativeParts): SpDriver {
-  const place = Buffer.allocUnsafeSlow(READ_BYTES);
+  const whole = Buffer.allocUnsafeSlow(READ_BYTES);
+  const common = { whole, head: whole.subarray(0, HEAD_BYTES) };
   return {
     name: 'native',
-    open: (protocol, options) => new NativeSocket(protocol, options, parts, place),
+    open: (protocol, options) => new NativeSocket(protocol, options, parts, common),
     supports: (scheme) => SCHEMES.includes(scheme),
   };
 }
@@ -100,7 +103,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
   private runHandler: OnRun | null = null;
   private emptied: (() => void) | null = null;
 
-  constructor(protocol: Protocol, options: SpOptions, parts: NativeParts, place: Buffer) {
+  constructor(protocol: Protocol, options: SpOptions, parts: NativeParts, common: CommonBuffer) {
     super();
     this.protocol = protocol;
     this.options = options;
@@ -116,7 +119,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     this.pattern = row.open(this);
     this.skipsOversize = this.pattern.oversize !== undefined;
     const claim = claimOn(parts, options.recvMaxSize);
-    this.pipeContext = { row, options, clock, turn, pool, owner: this, claim, source: new WordView(), place };
+    this.pipeContext = { row, options, clock, turn, pool, owner: this, claim, source: new WordView(), common };
     this.endpointContext = {
       row,
       options,
@@ -162,8 +165,8 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     await stopped;
   }
 
-  send(head: Uint8Array, body: Uint8Array, start: number, end: number): boolean {
-    return this.pattern.send(head, body, start, end);
+  send(head: Uint8Array, body: Uint8Array, start: number, end: number, shared?: SharedBytes | null): boolean {
+    return this.pattern.send(head, body, start, end, shared);
   }
 
   sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): number {
@@ -174,10 +177,17 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     return this.pattern.ready(bytes);
   }
 
-  sendTo(pipe: PipeView, head: Uint8Array, body: Uint8Array, start: number, end: number): Receipt | null {
+  sendTo(
+    pipe: PipeView,
+    head: Uint8Array,
+    body: Uint8Array,
+    start: number,
+    end: number,
+    shared?: SharedBytes | null,
+  ): Receipt | null {
     const bytes = head.length + end - start;
     if (!this.takes(pipe, bytes)) return null;
-    pipe.send(head, body, start, end);
+    pipe.send(head, body, start, end, shared);
     this.stats.messagesSent++;
     this.stats.bytesSent += bytes;
     return pipe.receipt();

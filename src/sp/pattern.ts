@@ -3,6 +3,7 @@
 // and pipe.ts implements its peers. Sources: the nanomsg RFCs (sp-pubsub, sp-pipeline, sp-pair, sp-reqrep, sp-survey,
 // sp-bus) and nng's protocol table.
 import type { Clock } from '../base/clock.ts';
+import type { SharedBytes } from '../base/shared-bytes.ts';
 
 /** Policy for a new message when a pipe's send queue is full. */
 export type Overflow = 'drop_oldest' | 'drop_newest' | 'block';
@@ -35,8 +36,8 @@ export interface SpPeer extends PipeView {
   hurry(bytes: number): void;
   /** Whether a body of `bytes` would be queued or sent rather than dropped. */
   fits(bytes: number): boolean;
-  /** Sends head + body[start, end), queues it, or drops by the socket's policy. Copies before it returns. */
-  send(head: Uint8Array, body: Uint8Array, start: number, end: number): void;
+  /** Sends head + body[start, end), queues it, or drops by the socket's policy. See SpSocket in sp.ts. */
+  send(head: Uint8Array, body: Uint8Array, start: number, end: number, shared?: SharedBytes | null): void;
   /** Sends messages from index `from` while no queueing is needed; returns the first index not sent. */
   sendReady(head: Uint8Array, source: Uint8Array, spans: Int32Array, from: number, count: number): number;
   /** Closes the peer for invalid input. */
@@ -107,7 +108,7 @@ export interface Pattern {
   /** Whether received bodies go straight to the handler. Read for every message. */
   readonly plain: boolean;
   /** See SpSocket in sp.ts. */
-  send(head: Uint8Array, body: Uint8Array, start: number, end: number): boolean;
+  send(head: Uint8Array, body: Uint8Array, start: number, end: number, shared?: SharedBytes | null): boolean;
   sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): number;
   ready(bytes: number): boolean;
   receipt(): Receipt;

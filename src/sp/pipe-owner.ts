@@ -1,6 +1,7 @@
 // The interface between a pipe and its socket: context and callbacks. Types only. native.ts is the owner; pipe.ts calls
 // it for every message and state change.
 import type { Clock } from '../base/clock.ts';
+import type { Claim, CommonBuffer } from '../base/partial-message.ts';
 import type { Turn } from '../base/turn.ts';
 import type { WordView } from '../base/words.ts';
 import type { BlockPool } from '../base/writer.ts';
@@ -44,9 +45,9 @@ export interface PipeContext {
   readonly pool: BlockPool;
   readonly owner: PipeOwner;
   /** Reserves memory for a partial frame before allocating; a negative number releases it. */
-  readonly claim: (bytes: number) => boolean;
+  readonly claim: Claim;
   /** View of the body being sent, shared by all pipes. */
   readonly source: WordView;
   /** Read buffer shared by all pipes; its contents are handled before the next read. */
-  readonly place: Buffer;
+  readonly common: CommonBuffer;
 }

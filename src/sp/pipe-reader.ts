@@ -37,10 +37,15 @@ export class PipeReader {
       framing === 'ipc',
       recvMaxSize > 0 ? recvMaxSize + row.headerBytes : 0,
       (bytes, start, end) => this.received(bytes, start, end),
-      // No runs with a hop header: it must be checked in each message.
-      row.hops ? null : (bytes, start, length, stride, count) => this.receivedRun(bytes, start, length, stride, count),
-      context.claim,
-      context.owner.skipsOversize ? (word) => context.owner.pipeOversize(pipe, word) : null,
+      {
+        // No runs with a hop header: it must be checked in each message.
+        onRun: row.hops
+          ? null
+          : (bytes, start, length, stride, count) => this.receivedRun(bytes, start, length, stride, count),
+        onSkipped: context.owner.skipsOversize ? (word) => context.owner.pipeOversize(pipe, word) : null,
+        spare: context.pool.spare,
+        claim: context.claim,
+      },
     );
   }
 
@@ -53,9 +58,10 @@ export class PipeReader {
       this.up();
       return;
     }
-    const { place } = context;
-    const take = (buffer: Buffer, bytes: number): void => this.chunk(buffer.subarray(0, bytes));
-    if (connection.fill?.({ place: () => place, take }) !== true) connection.onData((chunk) => this.chunk(chunk));
+    const { body } = this.reader;
+    const take = (buffer: Buffer, bytes: number): void => this.chunk(buffer, bytes);
+    body.direct = connection.fill?.({ place: () => body.place(context.common), take }) === true;
+    if (!body.direct) connection.onData((chunk) => take(chunk, chunk.length));
     this.greetingTimer = context.clock.after(GREETING_TIMEOUT_MS, () => {
       // A paused nng 1.5 listener never accepts again if it finds a Unix connection closed before its greeting.
       if (dialed && connection.kind === 'unix') context.owner.pipeSilent(this.pipe);
@@ -77,11 +83,11 @@ export class PipeReader {
     this.context.owner.pipeUp(this.pipe);
   }
 
-  private chunk(chunk: Buffer): void {
+  private chunk(buffer: Buffer, bytes: number): void {
     let at = 0;
     if (this.pipe.state === 'greeting') {
       const had = this.greeting.have;
-      const result = this.greeting.push(chunk, 0);
+      const result = this.greeting.push(buffer.subarray(0, bytes), 0);
       if (result === 'more') return;
       if (result !== 'ok') {
         this.pipe.refuse(result);
@@ -91,7 +97,7 @@ export class PipeReader {
       this.up();
     }
     if (!this.pipe.receiving) return;
-    const fault = this.deliver(chunk, at);
+    const fault = this.deliver(buffer, at, bytes);
     if (fault !== null) this.fault(fault);
     else {
       this.chunks++;
@@ -118,17 +124,18 @@ export class PipeReader {
       else this.pipe.refuse('too-large', chunk.length);
       return;
     }
-    this.deliver(chunk, 0);
+    this.deliver(chunk, 0, chunk.length);
   }
 
-  /** Hands the messages in chunk[at, ..) to the socket, in one turn. A handler that throws costs only this peer. */
-  private deliver(chunk: Buffer, at: number): FrameFault | null {
+  /** Hands the messages in buffer[at, end) to the socket, in one turn. A handler that throws costs only this peer. */
+  private deliver(buffer: Buffer, at: number, end: number): FrameFault | null {
     const { turn } = this.context;
     const outside = turn.enter();
     let fault: FrameFault | null = null;
     try {
-      if (this.framing === 'message') this.received(chunk, at, chunk.length);
-      else fault = this.reader.push(chunk, at);
+      if (this.framing === 'message') this.received(buffer, at, end);
+      else if (buffer === this.reader.body.region) this.reader.filled(end);
+      else fault = this.reader.push(buffer.subarray(0, end), at);
       turn.leave();
     } catch (error) {
       turn.unwind(outside);

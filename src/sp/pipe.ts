@@ -3,6 +3,7 @@
 // Only while the writer is backed up do messages wait in the queue, where they can still be dropped; a stalled reader
 // therefore finds the newest `sendBuffer` bytes (or the oldest, by policy).
 import type { Timer } from '../base/clock.ts';
+import type { SharedBytes } from '../base/shared-bytes.ts';
 import type { Flushable } from '../base/turn.ts';
 import { copyWords, WordView } from '../base/words.ts';
 import { copyBytes, Writer } from '../base/writer.ts';
@@ -156,8 +157,8 @@ export class Pipe implements SpPeer, Flushable {
     return this.queue.frames === 0 || this.queue.bytes + bytes + this.overhead <= this.context.options.sendBuffer;
   }
 
-  /** Sends or queues head + body[start, end), or drops by the socket's policy. Copies before it returns. */
-  send(head: Uint8Array, body: Uint8Array, start: number, end: number): void {
+  /** Sends or queues head + body[start, end), or drops by the socket's policy. Holds `shared`, or copies. */
+  send(head: Uint8Array, body: Uint8Array, start: number, end: number, shared: SharedBytes | null = null): void {
     const total = this.overhead + head.length + end - start;
     const { writer, messages } = this;
     this.sentBytes += total;
@@ -166,9 +167,11 @@ export class Pipe implements SpPeer, Flushable {
     if (this.queue.frames === 0) {
       if (writer !== null) {
         if (writer.queuedBytes === 0 || this.hasRoom(total, TURN_BYTES)) {
-          writer.reserve(total);
-          this.put(writer.block, writer.at, head, body, start, end);
-          writer.advance(total);
+          const copied = shared === null ? total : total - (end - start);
+          writer.reserve(copied);
+          this.put(writer.block, writer.at, head, shared === null ? body : null, start, end);
+          writer.advance(copied);
+          if (shared !== null) writer.refer(shared, start, end);
           this.messagesSent++;
           return;
         }
@@ -178,7 +181,7 @@ export class Pipe implements SpPeer, Flushable {
         return;
       }
     }
-    this.enqueue(total, head, body, start, end);
+    this.enqueue(total, head, body, start, end, writer === null ? null : shared);
   }
 
   /**
@@ -330,7 +333,7 @@ export class Pipe implements SpPeer, Flushable {
     const { writer } = this;
     if (this.withheld !== null) {
       this.hurry(total);
-      if (this.withheld !== null) this.enqueue(total, head, body, start, end);
+      if (this.withheld !== null) this.enqueue(total, head, body, start, end, null);
       return this.withheld !== null;
     }
     // A peer that is behind would read both parts at once.
@@ -346,15 +349,23 @@ export class Pipe implements SpPeer, Flushable {
     return true;
   }
 
-  private put(target: Buffer, at: number, head: Uint8Array, body: Uint8Array, start: number, end: number): void {
+  /** Writes a frame; without `body`, only what precedes its end - start bytes. */
+  private put(target: Buffer, at: number, head: Uint8Array, body: Uint8Array | null, start: number, end: number): void {
     const bytes = end - start;
     at = writeFrameHeader(target, at, this.hopBytes + head.length + bytes, this.framing === 'ipc');
     if (this.hopBytes > 0) at = target.writeUInt32BE(1, at);
     copyBytes(head, 0, target, at, head.length);
-    copyWords(body, this.context.source, start, target, this.target, at + head.length, bytes);
+    if (body !== null) copyWords(body, this.context.source, start, target, this.target, at + head.length, bytes);
   }
 
-  private enqueue(total: number, head: Uint8Array, body: Uint8Array, start: number, end: number): void {
+  private enqueue(
+    total: number,
+    head: Uint8Array,
+    body: Uint8Array,
+    start: number,
+    end: number,
+    shared: SharedBytes | null,
+  ): void {
     const { queue } = this;
     const { sendBuffer, overflow } = this.context.options;
     if (queue.frames === 0) this.dropping = false;
@@ -372,9 +383,11 @@ export class Pipe implements SpPeer, Flushable {
       this.evictions++;
       this.countDrops(count);
     }
-    queue.reserve(total);
-    if (queue.block !== null) this.put(queue.block, queue.at, head, body, start, end);
-    queue.commit(total);
+    const copied = shared === null ? total : total - (end - start);
+    queue.reserve(copied);
+    if (queue.block !== null) this.put(queue.block, queue.at, head, shared === null ? body : null, start, end);
+    if (shared !== null) queue.hold(shared, start, end);
+    queue.commit(copied);
   }
 
   countDrops(count: number): void {

@@ -38,6 +38,7 @@
 //   silent.ts      Base for receive-only sockets: sends are discarded
 //   sub.ts         sub0: receives messages that start with a subscribed prefix
 //   surveyor.ts    surveyor0: sends a survey to all peers and collects responses until the deadline
+import type { SharedBytes } from '../base/shared-bytes.ts';
 import type { TlsClientOptions, TlsServerOptions } from '../transport/transport.ts';
 import type { OnRequest, Overflow, PipeView, Receipt, ReplyHandler } from './pattern.ts';
 import type { PROTOCOLS } from './protocol.ts';
@@ -156,10 +157,11 @@ export interface SpSocket {
   /**
    * Sends head + body[start, end) as one message: to every pipe (pub0, bus0), the next ready one (push0) or the only
    * peer (pair). req0 and surveyor0: replaces the previous request; replies go to onMessage. rep0 and respondent0:
-   * answers the latest request. Copies before it returns. Returns false if it does not fit and `overflow` is block;
-   * nothing is queued then, and onRoom is called when there is room again.
+   * answers the latest request. Returns false if it does not fit and `overflow` is block; nothing is queued then, and
+   * onRoom is called when there is room again.
+   * @param shared the owner of `body`, which is then held instead of copied
    */
-  send(head: Uint8Array, body: Uint8Array, start: number, end: number): boolean;
+  send(head: Uint8Array, body: Uint8Array, start: number, end: number, shared?: SharedBytes | null): boolean;
   /**
    * Like send() for `count` messages head + source[spans[2i], spans[2i+1]), in order. Stops where send() would return
    * false; returns the number accepted.
@@ -171,7 +173,14 @@ export interface SpSocket {
    */
   ready(bytes: number): boolean;
   /** Sends to one peer, if it takes the message without queueing. If not, returns null and onRoom is called later. */
-  sendTo?(pipe: PipeView, head: Uint8Array, body: Uint8Array, start: number, end: number): Receipt | null;
+  sendTo?(
+    pipe: PipeView,
+    head: Uint8Array,
+    body: Uint8Array,
+    start: number,
+    end: number,
+    shared?: SharedBytes | null,
+  ): Receipt | null;
   /** A receipt for the last message that send() accepted. Allocates: use it only for messages kept until delivery. */
   receipt(): Receipt;
   onRoom(handler: () => void): void;

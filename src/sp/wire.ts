@@ -5,6 +5,8 @@
 //   greeting | 00 | 53 'S' | 50 'P' | 00 version | protocol u16 | 00 00 reserved |
 //   tcp      | length u64, big-endian | body |
 //   ipc      | 01 | length u64, big-endian | body |     (the RFC says type 0; every implementation sends 1)
+import { type Claim, PartialMessage, REFUSED } from '../base/partial-message.ts';
+import { SpareBuffers } from '../base/shared-bytes.ts';
 
 export const GREETING_BYTES = 8;
 export const TCP_HEADER_BYTES = 8;
@@ -80,23 +82,23 @@ export type OnBodies = (bytes: Uint8Array, start: number, length: number, stride
 /** Minimum number of consecutive equal-length frames that form a run. */
 const RUN_FRAMES = 4;
 
-/** Initial buffer size for a partial body. It doubles as data actually arrives. */
-const FIRST_PIECE_BYTES = 65536;
-/** Partial bodies up to this size reuse one buffer per reader: with small frames, most reads end mid-frame. */
-const SMALL_BODY_BYTES = 1024;
-
 /** The largest body that is skipped. A longer one is taken for a broken stream. */
 const SKIPPED_BYTES = 2 ** 32;
 
-/** Returned by fill() when memory for a body was refused. */
-const STARVED = -2;
-
-/** Placeholder, so that a reader between frames holds no body buffer. */
-const NOTHING = Buffer.alloc(0);
+/** What an SpFrameReader does beyond handing over bodies one by one. */
+export interface FrameReading {
+  /** Receives runs of equal-length frames within a chunk. */
+  readonly onRun?: OnBodies | null;
+  /** Gets the first four bytes of a body above the limit, which is then skipped. Without it, that is a fault. */
+  readonly onSkipped?: ((word: number) => void) | null;
+  /** The buffers for partial bodies, and the limit on them. */
+  readonly spare?: SpareBuffers;
+  readonly claim?: Claim;
+}
 
 /**
- * Splits a stream of chunks into bodies. Complete frames are delivered in place, without allocation; only a frame that
- * spans chunks is copied. A length above the limit fails before any memory is allocated.
+ * Splits a stream of chunks into bodies. Complete frames are delivered in place, without allocation; one that spans
+ * chunks is gathered in `body`. A length above the limit fails before any memory is allocated.
  */
 export class SpFrameReader {
   /** Length of the frame that was refused, Infinity when it is beyond 2^53; valid after a fault 'too-large'. */
@@ -104,44 +106,29 @@ export class SpFrameReader {
   /** Count and total size of the bodies delivered. */
   frames = 0;
   bytes = 0;
+  /** The body of a frame that spans chunks. */
+  readonly body: PartialMessage;
   private readonly ipc: boolean;
   private readonly headerBytes: number;
   private readonly maxBytes: number;
   private readonly onFrame: OnFrame;
   private readonly onRun: OnBodies | null;
-  private readonly claim: (bytes: number) => boolean;
+  private readonly spare: SpareBuffers;
   /** A partial header. */
   private readonly header = new Uint8Array(IPC_HEADER_BYTES);
   private headerHave = 0;
-  /** A partial body: `part` holds `partHave` of `partWant` bytes; partWant is -1 if there is none. */
-  private part: Buffer = NOTHING;
-  private partHave = 0;
-  private partWant = -1;
-  /** Reusable buffer for small partial bodies, allocated on first use. */
-  private small: Buffer = NOTHING;
   private readonly onSkipped: ((word: number) => void) | null;
   /** A body being skipped: the bytes still to come, and its first bytes as a number. */
   private skipLeft = 0;
   private word = 0;
   private wordHave = 0;
 
-  /**
-   * @param maxBytes maximum body size, 0 = no limit
-   * @param onRun receives runs of equal-length frames within a chunk; null: they are delivered one by one
-   * @param claim called before memory for a partial body is allocated, and with a negative number on release
-   * @param onSkipped gets the first four bytes of a body above the limit, which is then skipped; null: it is a fault
-   */
-  constructor(
-    ipc: boolean,
-    maxBytes: number,
-    onFrame: OnFrame,
-    onRun: OnBodies | null = null,
-    claim: (bytes: number) => boolean = () => true,
-    onSkipped: ((word: number) => void) | null = null,
-  ) {
-    this.onSkipped = onSkipped;
-    this.onRun = onRun;
-    this.claim = claim;
+  /** @param maxBytes maximum body size, 0 = no limit */
+  constructor(ipc: boolean, maxBytes: number, onFrame: OnFrame, reading: FrameReading = {}) {
+    this.onSkipped = reading.onSkipped ?? null;
+    this.onRun = reading.onRun ?? null;
+    this.spare = reading.spare ?? new SpareBuffers(0);
+    this.body = new PartialMessage(this.spare, reading.claim ?? (() => true));
     this.ipc = ipc;
     this.headerBytes = ipc ? IPC_HEADER_BYTES : TCP_HEADER_BYTES;
     this.maxBytes = maxBytes > 0 ? maxBytes : Number.MAX_SAFE_INTEGER;
@@ -150,17 +137,17 @@ export class SpFrameReader {
 
   /** Whether a frame has begun and not ended. */
   get midFrame(): boolean {
-    return this.headerHave > 0 || this.partWant >= 0 || this.skipLeft > 0;
+    return this.headerHave > 0 || this.body.need > 0 || this.skipLeft > 0;
   }
 
   /** Reads chunk[at, chunk.length). Returns the fault that ends the stream, or null. */
   push(chunk: Uint8Array, at: number): FrameFault | null {
     const end = chunk.length;
     if (this.skipLeft > 0) at = this.skip(chunk, at);
-    if (this.partWant >= 0) {
-      at = this.fill(chunk, at);
-      if (at === STARVED) return 'no-memory';
-      if (at < 0) return null;
+    if (this.body.need > 0) {
+      at = this.body.add(chunk, at, end);
+      if (at === REFUSED) return 'no-memory';
+      if (!this.body.complete || !this.giveBody()) return null;
     }
     if (this.headerHave > 0) {
       const missing = this.headerBytes - this.headerHave;
@@ -176,6 +163,12 @@ export class SpFrameReader {
       at += length;
     }
     return this.whole(chunk, at, end);
+  }
+
+  /** Reports that `bytes` were read into the body's region. */
+  filled(bytes: number): void {
+    this.body.filled(bytes);
+    if (this.body.complete) this.giveBody();
   }
 
   /** The fast path: frames that begin and end in this chunk. */
@@ -258,47 +251,24 @@ export class SpFrameReader {
 
   /** Discards a partial body. Nothing is read after this. */
   close(): void {
-    if (this.part.length > 0) this.claim(-this.part.length);
-    this.part = NOTHING;
-    this.partWant = -1;
+    this.body.clear();
   }
 
   /** Buffers the start of a body that continues in a later chunk. Returns false if memory is refused. */
   private begin(chunk: Uint8Array, at: number, length: number): boolean {
-    const have = chunk.length - at;
-    // Do not trust the announced length: allocate in proportion to the bytes received.
-    const small = length <= SMALL_BODY_BYTES;
-    const bytes = small ? SMALL_BODY_BYTES : Math.min(length, Math.max(FIRST_PIECE_BYTES, have * 2));
-    if (!this.claim(bytes)) return false;
-    if (small && this.small.length === 0) this.small = Buffer.allocUnsafeSlow(SMALL_BODY_BYTES);
-    this.part = small ? this.small : Buffer.allocUnsafeSlow(bytes);
-    this.part.set(at === 0 ? chunk : chunk.subarray(at), 0);
-    this.partHave = have;
-    this.partWant = length;
-    return true;
+    this.body.need = length;
+    return this.body.add(chunk, at, chunk.length) !== REFUSED;
   }
 
-  /**
-   * Appends to the partial body and delivers it once complete. Returns the next offset in the chunk; -1 if the chunk is
-   * exhausted or reading stops; STARVED if memory is refused.
-   */
-  private fill(chunk: Uint8Array, at: number): number {
-    const take = Math.min(this.partWant - this.partHave, chunk.length - at);
-    if (this.part.length < this.partHave + take) {
-      const bytes = Math.min(this.partWant, Math.max(this.part.length * 2, this.partHave + take));
-      if (!this.claim(bytes - this.part.length)) return STARVED;
-      const grown = Buffer.allocUnsafeSlow(bytes);
-      grown.set(this.part.subarray(0, this.partHave), 0);
-      this.part = grown;
+  private giveBody(): boolean {
+    const { spare } = this;
+    const body = this.body.take();
+    const outer = spare.lend(body);
+    try {
+      return this.give(body.bytes, 0, body.bytes.length);
+    } finally {
+      spare.lend(outer);
+      body.handled();
     }
-    this.part.set(chunk.subarray(at, at + take), this.partHave);
-    this.partHave += take;
-    if (this.partHave < this.partWant) return -1;
-    const body = this.part;
-    const length = this.partWant;
-    this.claim(-body.length);
-    this.part = NOTHING;
-    this.partWant = -1;
-    return this.give(body, 0, length) ? at + take : -1;
   }
 }

@@ -1,6 +1,7 @@
 // Slabs: pieces are copies and do not overlap, whether they are copied one by one or many at a time.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { SpareBuffers } from '../../src/base/shared-bytes.ts';
 import { PIECE_BYTES, Slab } from '../../src/base/slab.ts';
 import { WordView } from '../../src/base/words.ts';
 import { Publication } from '../../src/mqtt/message.ts';
@@ -17,7 +18,7 @@ describe('a slab', () => {
     const piece = fc.record({ start: fc.nat(500), bytes: fc.oneof(fc.nat(40), fc.nat(1500)), fill: fc.nat(255) });
     fc.assert(
       fc.property(fc.array(piece, { maxLength: 60 }), (pieces) => {
-        const slab = new Slab(new WordView());
+        const slab = new Slab(new WordView(), new SpareBuffers());
         const chunk = Buffer.alloc(2048);
         const all = pieces.map(({ start, bytes, fill }) => {
           for (let i = 0; i < bytes; i++) chunk[start + i] = fill + i;
@@ -36,7 +37,7 @@ describe('a slab', () => {
     const piece = fc.record({ gap, bytes: fc.oneof(fc.nat(250), fc.nat(PIECE_BYTES)), elsewhere: fc.nat(9) });
     fc.assert(
       fc.property(fc.array(fc.array(piece, { minLength: 20, maxLength: 60 }), { maxLength: 4 }), (reads) => {
-        const slab = new Slab(new WordView());
+        const slab = new Slab(new WordView(), new SpareBuffers());
         const input = Buffer.alloc(80_000);
         const other = Buffer.alloc(input.length, 'other');
         const all = reads.flatMap((pieces, n) => {
@@ -57,13 +58,13 @@ describe('a slab', () => {
   });
 
   it('is not used for a large piece', () => {
-    const slab = new Slab(new WordView());
+    const slab = new Slab(new WordView(), new SpareBuffers());
     const small = kept(slab, Buffer.alloc(10), 0, 10);
     expect(kept(slab, Buffer.alloc(5000), 0, 5000).payload.buffer).not.toBe(small.payload.buffer);
   });
 
   it('is let go by a message that settles', () => {
-    const message = kept(new Slab(new WordView()), Buffer.from('a reading'), 2, 7);
+    const message = kept(new Slab(new WordView(), new SpareBuffers()), Buffer.from('a reading'), 2, 7);
     message.settle();
     expect([Buffer.from(message.payload).toString(), message.payload.buffer.byteLength]).toEqual(['reading', 7]);
   });

@@ -6,10 +6,9 @@
 // is required to acknowledge a message for a durable session without a commit.
 import net from 'node:net';
 import { SHARE_BYTES } from '../../src/base/shared-bytes.ts';
-import { Slab } from '../../src/base/slab.ts';
 import { Turn } from '../../src/base/turn.ts';
 import { BlockPool, Writer } from '../../src/base/writer.ts';
-import { IntakeBuffer, LARGE_BYTES } from '../../src/broker/session/intake.ts';
+import { IntakeBuffer } from '../../src/broker/session/intake.ts';
 import { Assembler } from '../../src/mqtt/codec/assembler.ts';
 import { newFrame } from '../../src/mqtt/codec/codec.ts';
 import { readFrame } from '../../src/mqtt/codec/frame.ts';
@@ -17,7 +16,6 @@ import { peerOf, StreamConnection } from '../../src/transport/stream.ts';
 
 const turn = new Turn();
 const pool = new BlockPool();
-const slab = new Slab(turn.source);
 const intake = new IntakeBuffer();
 const frame = newFrame();
 const subscribers: Peer[] = [];
@@ -30,7 +28,7 @@ const PINGRESP = Buffer.from([0xd0, 0]);
 
 class Peer {
   readonly writer: Writer;
-  private readonly assembler = new Assembler(slab.spare);
+  private readonly assembler = new Assembler(pool.spare);
   private readonly source = turn.newSource();
   private five = 0;
   private packetId = 0;
@@ -42,22 +40,21 @@ class Peer {
       if (at >= 0) subscribers.splice(at, 1);
       this.writer.close();
     });
-    this.assembler.direct = true;
+    this.assembler.packet.direct = true;
     const filled = connection.fill({ place: () => this.place(), take: (buffer, bytes) => this.take(buffer, bytes) });
     if (!filled) throw new Error('this Node.js cannot read to a given place');
   }
 
   private place(): Buffer {
-    const { region, lastBytes } = this.assembler;
-    return region ?? (lastBytes < LARGE_BYTES ? intake.whole : intake.head);
+    return this.assembler.packet.place(intake);
   }
 
   private take(buffer: Buffer, bytes: number): void {
     const { assembler } = this;
     turn.enter();
     let at = 0;
-    if (buffer === assembler.region) {
-      assembler.filled(bytes);
+    if (buffer === assembler.packet.region) {
+      assembler.packet.filled(bytes);
       at = bytes;
     } else if (assembler.active) at = assembler.feed(buffer, 0, bytes, frame, Number.POSITIVE_INFINITY);
     if (assembler.complete) {

@@ -218,7 +218,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     if (
       socket !== null &&
       (!perishable || socket.ready(head.length + end - start)) &&
-      socket.send(head, bytes, start, end)
+      socket.send(head, bytes, start, end, outgoing.shared)
     ) {
       counters.forwarded.value++;
       counters.bytes.value += end - start;

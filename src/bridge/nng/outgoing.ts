@@ -4,6 +4,7 @@
 //   frame = [topic part + delimiter, or tag] + [trace header] + payload
 import { tagBytes } from '../../base/frame-tag.ts';
 import { parseJson } from '../../base/json.ts';
+import type { SharedBytes } from '../../base/shared-bytes.ts';
 import { type Message, Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
@@ -29,6 +30,8 @@ export class Outgoing {
   bytes: Uint8Array = NO_BYTES;
   start = 0;
   end = 0;
+  /** The owner of `bytes`, if they are a large payload that can be sent where it lies. */
+  shared: SharedBytes | null = null;
   private readonly rule: FrameRule;
   private readonly topicHead: ForwardHead | null;
   /** The head of a frame without a topic. */
@@ -52,6 +55,7 @@ export class Outgoing {
     this.bytes = publication.buffer;
     this.start = publication.payloadStart;
     this.end = publication.payloadEnd;
+    this.shared = publication.large;
     if (this.plain) return;
     const { trace = 'keep', payload = 'raw' } = this.rule;
     const traced = trace !== 'keep' && hasTrace(this.bytes, this.start, this.end);
@@ -60,6 +64,7 @@ export class Outgoing {
       this.bytes = encodePayload(payload, publication, skip);
       // An existing header stays in front of the encoded payload.
       if (traced && trace === 'add') this.header(publication.buffer, publication.payloadStart);
+      this.shared = null;
       this.start = 0;
       this.end = this.bytes.length;
     } else if (traced && trace === 'strip') this.start += TRACE_BYTES;
@@ -72,7 +77,7 @@ export class Outgoing {
 }
 
 /** A frame before it is joined: head + bytes[start, end). */
-export type FrameBytes = Readonly<Pick<Outgoing, 'head' | 'bytes' | 'start' | 'end'>>;
+export type FrameBytes = Readonly<Pick<Outgoing, 'head' | 'bytes' | 'start' | 'end' | 'shared'>>;
 
 /**
  * The label of a queue entry: its rule's frame format, so that editing the rules does not change what is queued.

@@ -228,7 +228,7 @@ export class FrameSender implements DispatchTarget {
     if (socket.protocol === 'pub0' || socket.sendTo === undefined) return sendToAny(socket, frame);
     for (const [pipe, upMs] of this.link.peers) {
       if (this.wakeUp.waitsUntil(upMs + PROBATION_MS)) break;
-      const receipt = socket.sendTo(pipe, frame.head, frame.bytes, frame.start, frame.end);
+      const receipt = socket.sendTo(pipe, frame.head, frame.bytes, frame.start, frame.end, frame.shared);
       if (receipt !== null) return receipt;
     }
     return null;
@@ -300,6 +300,6 @@ function sizeOf({ head, start, end }: FrameBytes): number {
   return head.length + end - start;
 }
 
-function sendToAny(socket: SpSocket, { head, bytes, start, end }: FrameBytes): Receipt | null {
-  return socket.send(head, bytes, start, end) ? socket.receipt() : null;
+function sendToAny(socket: SpSocket, { head, bytes, start, end, shared }: FrameBytes): Receipt | null {
+  return socket.send(head, bytes, start, end, shared) ? socket.receipt() : null;
 }

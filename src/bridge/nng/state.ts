@@ -58,8 +58,8 @@ export class CurrentState {
     const topic = remainder.topics[remainder.next];
     for (const message of this.parts.retained?.(topic, this.party) ?? []) {
       if (message.topic !== topic || !rule.wants(message)) continue;
-      const { head, bytes, start, end } = this.frames.make(message, rule.outgoing);
-      if (!socket.sendTo?.(pipe, head, bytes, start, end)) return false;
+      const { head, bytes, start, end, shared } = this.frames.make(message, rule.outgoing);
+      if (!socket.sendTo?.(pipe, head, bytes, start, end, shared)) return false;
       rule.counters.matched.value++;
       rule.counters.forwarded.value++;
       rule.counters.bytes.value += end - start;

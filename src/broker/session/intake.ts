@@ -1,5 +1,6 @@
 // The read buffer shared by all connections of a broker. Each read is handled before the next, so connections need no
 // buffer of their own and reads can be large. Made by the engines, used by reader.ts.
+import { type CommonBuffer, HEAD_BYTES } from '../../base/partial-message.ts';
 
 /** Large enough that a busy sender needs few reads and 16 KB packets are rarely split. */
 const WHOLE_BYTES = 262_144;
@@ -8,10 +9,8 @@ const WHOLE_BYTES = 262_144;
  * and that burst must not overflow the queue of a healthy SP peer.
  */
 const BRIDGED_BYTES = 65_536;
-/** After a large packet, only the start of the next is read here; the rest goes to a dedicated buffer. */
-const HEAD_BYTES = 2048;
 
-export class IntakeBuffer {
+export class IntakeBuffer implements CommonBuffer {
   private readonly all: Buffer = Buffer.allocUnsafeSlow(WHOLE_BYTES);
   private readonly part: Buffer = this.all.subarray(0, BRIDGED_BYTES);
   readonly head: Buffer = this.all.subarray(0, HEAD_BYTES);
@@ -28,6 +27,3 @@ export class IntakeBuffer {
     this.bridged += change;
   }
 }
-
-/** After a fragmented packet of this size, the next is expected to be large too. */
-export const LARGE_BYTES = 65_536;

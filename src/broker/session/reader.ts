@@ -13,7 +13,6 @@ import { mayBeConnect } from '../../mqtt/codec/hint.ts';
 import { PUBLISH } from '../../mqtt/packet-type.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
 import type { Connection, Intake } from '../../transport/transport.ts';
-import { LARGE_BYTES } from './intake.ts';
 import { WAIT } from './publish/publish.ts';
 import type { PublishTaker } from './publish/throttle.ts';
 import type { Core } from './session.ts';
@@ -90,15 +89,14 @@ export class Reader implements Intake {
 
   start(): void {
     this.connection.onEnd(() => this.peerEnds());
-    this.assembler.direct = this.connection.fill?.(this) === true;
-    if (!this.assembler.direct) this.connection.onData((chunk) => this.take(chunk, chunk.length));
+    const { packet } = this.assembler;
+    packet.direct = this.connection.fill?.(this) === true;
+    if (!packet.direct) this.connection.onData((chunk) => this.take(chunk, chunk.length));
   }
 
   /** The buffer for the next read. Connections can share one, since each read is handled before the next. */
   place(): Buffer {
-    const { region, lastBytes } = this.assembler;
-    if (region !== null) return region;
-    return lastBytes < LARGE_BYTES ? this.core.intake.whole : this.core.intake.head;
+    return this.assembler.packet.place(this.core.intake);
   }
 
   /** Stops handling input. */
@@ -134,7 +132,7 @@ export class Reader implements Intake {
       if (this.state === 'suspended') {
         this.keep(buffer, 0, bytes);
         if (this.unreadBytes > AHEAD_BYTES) this.connection.pause();
-      } else if (buffer === this.assembler.region) this.filled(bytes);
+      } else if (buffer === this.assembler.packet.region) this.filled(bytes);
       else this.read(buffer, bytes);
       if (this.state === 'reading') this.slowDown();
     } catch (error) {
@@ -181,7 +179,7 @@ export class Reader implements Intake {
   }
 
   private filled(bytes: number): void {
-    this.assembler.filled(bytes);
+    this.assembler.packet.filled(bytes);
     if (this.assembler.complete) this.assembled();
   }
 

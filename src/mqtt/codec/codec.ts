@@ -5,7 +5,7 @@
 //
 // Map (made by `make docs`):
 //   ack.ts          PUBACK, PUBREC, PUBREL, PUBCOMP (MQTT 5.0 sections 3.4 to 3.7): one layout, four meanings
-//   assembler.ts    Reassembles a packet that arrives in pieces, in a buffer that grows to its size
+//   assembler.ts    Reassembles a packet that is split across chunks
 //   batch.ts        The payload of a batch: many messages, compressed, in one ordinary message
 //   connect.ts      CONNECT and CONNACK (sections 3.1 and 3.2 of MQTT 5.0, 3.1.1 and 3.1)
 //   cutter.ts       Splits a connection's chunks into packets

@@ -1,5 +1,6 @@
 // Fan-out sending for pub0, bus0 and surveys: one copy per peer. Used by pub.ts, bus.ts and surveyor.ts. Without peers
 // the message is discarded. Source: sp-pubsub and sp-bus of the nanomsg RFCs.
+import type { SharedBytes } from '../../base/shared-bytes.ts';
 import type { Host, Receipt, SpPeer } from '../pattern.ts';
 
 /** Minimum message count for which a run is worth its setup cost. */
@@ -14,7 +15,7 @@ export class Fanout {
     this.plain = host.row.receives;
   }
 
-  send(head: Uint8Array, body: Uint8Array, start: number, end: number): boolean {
+  send(head: Uint8Array, body: Uint8Array, start: number, end: number, shared?: SharedBytes | null): boolean {
     const { host } = this;
     const { peers, stats } = host;
     const bytes = head.length + end - start;
@@ -25,7 +26,7 @@ export class Fanout {
         return false;
       }
     }
-    for (let i = 0; i < peers.length; i++) peers[i].send(head, body, start, end);
+    for (let i = 0; i < peers.length; i++) peers[i].send(head, body, start, end, shared);
     stats.messagesSent += peers.length;
     stats.bytesSent += bytes * peers.length;
     return true;

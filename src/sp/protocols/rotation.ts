@@ -1,6 +1,7 @@
 // Round-robin sending for push0 and pair: one peer per message. Used by push.ts, pair.ts. Among several peers, one
 // whose system buffers are full is passed over, so a stuck peer holds only what fits in those. Without `block`, a
 // message may also wait in the shortest queue or evict an older one. Source: the nanomsg RFCs sp-pipeline, sp-pair.
+import type { SharedBytes } from '../../base/shared-bytes.ts';
 import type { Host, Receipt, SpPeer } from '../pattern.ts';
 import { countRun, receiptOf } from './fanout.ts';
 
@@ -18,14 +19,14 @@ export class Rotation {
     this.plain = host.row.receives;
   }
 
-  send(head: Uint8Array, body: Uint8Array, start: number, end: number): boolean {
+  send(head: Uint8Array, body: Uint8Array, start: number, end: number, shared?: SharedBytes | null): boolean {
     const { host } = this;
     const { overflow, stats } = host;
     const bytes = head.length + end - start;
     const peer = this.nextReady(bytes) ?? (overflow === 'block' ? null : this.leastBehind(bytes));
     if (peer !== null) {
       this.last = peer;
-      peer.send(head, body, start, end);
+      peer.send(head, body, start, end, shared);
       if (host.peers.length > 1) peer.writeSingly();
       stats.messagesSent++;
       stats.bytesSent += bytes;

@@ -19,7 +19,7 @@ test('a frame that goes alone is not given to a peer that has only just come', (
       return null;
     },
   };
-  const frame = { head: new Uint8Array(0), bytes: new Uint8Array(1), start: 0, end: 1 };
+  const frame = { head: new Uint8Array(0), bytes: new Uint8Array(1), start: 0, end: 1, shared: null };
   const sender = new FrameSender(
     { peek: () => null, length: 1, inLine: 1 } as Queue,
     { peers, away: false } as unknown as SpLink,

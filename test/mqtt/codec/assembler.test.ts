@@ -22,7 +22,7 @@ it('packets of any size are reassembled from any split, in chunks or in the requ
       fc.boolean(),
       (bytes, list, obeys) => {
         const assembler = new Assembler(new SpareBuffers());
-        assembler.direct = true;
+        assembler.packet.direct = true;
         const frame = newFrame();
         let turn = 0;
         for (const [n, size] of bytes.entries()) {
@@ -31,12 +31,12 @@ it('packets of any size are reassembled from any split, in chunks or in the requ
           while (at < whole.length) {
             // Large packets in large pieces, or the test takes minutes.
             const cut = Math.min(Math.max(list[turn++ % list.length], whole.length >> 7), whole.length - at);
-            const { region } = assembler;
+            const { region } = assembler.packet;
             // Occasionally, deliver bytes outside the requested region.
             if (region !== null && (obeys || turn % 3 > 0)) {
               const part = Math.min(cut, region.length);
               whole.copy(region, 0, at, at + part);
-              assembler.filled(part);
+              assembler.packet.filled(part);
               at += part;
             } else {
               region?.fill(0xee);
@@ -58,15 +58,15 @@ it('packets of any size are reassembled from any split, in chunks or in the requ
 
 it('memory follows the bytes received; after one large packet, the full size is allocated at once', () => {
   const assembler = new Assembler(new SpareBuffers());
-  assembler.direct = true;
+  assembler.packet.direct = true;
   const whole = packet(1_000_000, 1);
   const feed = (from: number, to: number): number => assembler.feed(whole, from, to, newFrame(), 2_000_000);
   feed(0, 100);
-  expect(assembler.region).toBeNull();
+  expect(assembler.packet.region).toBeNull();
   for (let at = 100; at < whole.length; ) at = feed(at, at + 50_000);
   assembler.take();
   feed(0, 100);
-  expect(assembler.region?.length).toBe(whole.length - 100);
+  expect(assembler.packet.region?.length).toBe(whole.length - 100);
 });
 
 it('a connection that does not read to a region costs one copy of the bytes, however small its chunks are', () => {
