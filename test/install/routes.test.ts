@@ -21,6 +21,9 @@ const tourLacks = !succeeds('unshare', '-rn', 'ip', 'link', 'set', 'lo', 'up')
     ? ''
     : ' (needs nngcat)';
 
+/** Also for the hooks: deleting five installations takes minutes while other tests use the disk. */
+const PATIENCE_MS = 600_000;
+
 let place: Place;
 let clone: string;
 
@@ -80,15 +83,15 @@ function project(name: string): string {
   return folder;
 }
 
-describe.skipIf(lacking !== '')(`installing${lacking}`, { timeout: 600_000 }, () => {
+describe.skipIf(lacking !== '')(`installing${lacking}`, { timeout: PATIENCE_MS }, () => {
   beforeAll(async () => {
     place = new Place();
     await place.commit();
     clone = path.join(place.folder, 'clone');
     await place.run(place.folder, 'git', 'clone', '--quiet', place.repository, clone);
-  });
+  }, PATIENCE_MS);
   afterEach(() => place.kill());
-  afterAll(() => place.remove());
+  afterAll(() => place.remove(), PATIENCE_MS);
 
   test('`make start` in a fresh clone; only driver = nanomsg says what it lacks', async () => {
     const file = configuration('make');

@@ -31,13 +31,18 @@ export const WEB_USER = block(
   { unknown: 'error', text: 'A user of the console and REST API.' },
 );
 
+function addressProblem(host: string): string | null {
+  if (/^\d{2,}$/.test(host)) return 'this is a port, which belongs in http_server.port';
+  return host === '*' || host === '' ? null : hostProblem(host);
+}
+
 export const HTTP_SERVER = optional(
   {
     ip_addr: text({
       default: '127.0.0.1',
       restart: true,
       text: 'Address to listen on. Without credentials, always loopback.',
-      doubt: (host) => (host === '*' || host === '' ? null : hostProblem(host)),
+      doubt: addressProblem,
       when: ALWAYS,
     }),
     port: int({ default: 8081, max: 65535, restart: true, text: 'Port to listen on.', when: ALWAYS }),
