@@ -321,6 +321,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
       const lane = lanes[i];
       if (lane.spilledSent > 0) this.demand(lane);
       const entry = this.front(lane, lane.returned);
+      if (entry?.state === 'queued' && this.isOutranked(lane)) continue;
       if (entry !== null && entry.sequence > (lane.shelf?.nextInLine?.sequence ?? entry.sequence)) continue;
       if (entry !== null || lane.spilledSent > 0) return entry;
     }
@@ -339,6 +340,13 @@ export class MessageQueue implements SessionQueue, LaneOwner {
       return null;
     }
     return null;
+  }
+
+  /** Whether a higher priority has entries that were never taken. */
+  private isOutranked({ priority }: Lane): boolean {
+    return this.lanes.some(
+      (lane) => lane.priority > priority && (this.front(lane, lane.head) !== null || lane.spilled > 0),
+    );
   }
 
   take(): Entry | null {

@@ -65,7 +65,7 @@ const LOADS: readonly Load[] = [
   {
     name: 'QoS 2, from stored sessions to the uplink',
     ...AT_200,
-    goal: 45,
+    goal: 32,
     to: 'uplink',
     qos: 2,
     slowedTo: 140,

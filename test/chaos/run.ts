@@ -1,12 +1,13 @@
 // The long form of the chaos test: `npx tsx test/chaos/run.ts [--rounds 300] [--seed N] [--faults kill,stop] [--report
-// FILE]`, or `make chaos`. --engine native, disk (a real one that fails), batches or aedes (over Redis) runs only one.
+// FILE]`, or `make chaos`. --engine native, disk (a real one that fails), batches, batch-disks (both together) or aedes
+// (over Redis) runs only one.
 // --source DIR builds the gateway of another checkout, --go-on continues after a violation; both are for comparisons.
 // Exit code 1 if a guarantee was violated; the output names it and the seed that reproduces the faults.
 
 import { appendFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { Chaos, type ChaosOptions, FAULTS, type Outcome } from '../harness/chaos.ts';
-import { BATCH_FAULTS, BatchChaos } from '../harness/chaos-batches.ts';
+import { BATCH_DISK_FAULTS, BATCH_FAULTS, BatchChaos } from '../harness/chaos-batches.ts';
 import { DISK_FAULTS, DiskChaos } from '../harness/chaos-disk.ts';
 import { REDIS_FAULTS, RedisChaos } from '../harness/chaos-redis.ts';
 import { gatewayProgram } from '../harness/kill-gateway.ts';
@@ -57,9 +58,11 @@ async function run<F extends string>(
 
 try {
   await run('native', FAULTS, Chaos);
-  if (canMount()) await run('disk', DISK_FAULTS, DiskChaos);
-  else tell({ engine: 'disk', skipped: 'it needs root and loop devices' });
   await run('batches', BATCH_FAULTS, BatchChaos);
+  if (canMount()) {
+    await run('disk', DISK_FAULTS, DiskChaos);
+    await run('batch-disks', [...BATCH_DISK_FAULTS, 'kill', 'kill hub', 'flap'], BatchChaos);
+  } else tell({ engine: 'disk, batch-disks', skipped: 'they need root and loop devices' });
   await run('aedes', REDIS_FAULTS, RedisChaos);
   if (process.exitCode === undefined) throw new Error('no such engine or faults');
 } finally {

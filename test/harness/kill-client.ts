@@ -22,7 +22,7 @@ import {
   SUBACK,
   SUBSCRIBE,
 } from '../../src/mqtt/packet-type.ts';
-import { SERVER_SHUTTING_DOWN } from '../../src/mqtt/reason.ts';
+import { QUOTA_EXCEEDED, SERVER_SHUTTING_DOWN } from '../../src/mqtt/reason.ts';
 
 export interface KillClientOptions {
   readonly clientId: string;
@@ -43,6 +43,8 @@ export interface KillClientOptions {
     readonly everyMs?: number;
     /** Returns false to pause publishing; polled again after `everyMs`. */
     readonly may?: () => boolean;
+    /** Whether reason code 0x97 is in order at this moment. The message is then given up. */
+    readonly mayBeRefused?: () => boolean;
   };
   /** Acknowledgement delay in milliseconds; null = never on the connection that delivered the message. */
   readonly ackAfterMs?: () => number | null;
@@ -68,6 +70,7 @@ interface Outgoing {
 /** A publisher at this interval pauses for long enough even after an acknowledgement that was delayed. */
 export const SLOW_MS = 800;
 
+const REFUSED_PAUSE_MS = 50;
 const NOBODY = { kind: 'server', clientId: '', username: null, bridge: null } as const;
 
 export class KillClient {
@@ -76,6 +79,8 @@ export class KillClient {
   received: Received[] = [];
   /** Numbers of messages that were acknowledged: PUBACK, or PUBREC for QoS 2. */
   acknowledged = new Set<number>();
+  /** Numbers of messages that were given up after a refusal. */
+  readonly refused = new Set<number>();
   /** Number of the last message sent at least once. */
   last = 0;
   /** Violations: a lost session, a refusal, a connection closed by a running gateway. */
@@ -325,7 +330,12 @@ export class KillClient {
 
   private answered(packet: AckPacket): void {
     const at = this.outgoing.findIndex((o) => o.packetId === packet.packetId);
-    const { clientId } = this.options;
+    const { clientId, publishes } = this.options;
+    if (packet.reasonCode === QUOTA_EXCEEDED && packet.type !== PUBCOMP && at >= 0 && publishes?.mayBeRefused?.()) {
+      this.refused.add(this.outgoing.splice(at, 1)[0].n);
+      this.pumpLater(REFUSED_PAUSE_MS);
+      return;
+    }
     // These count as success: no subscriber (0x10), and an unknown identifier in PUBCOMP (0x92: the first PUBREL took
     // effect).
     const good = packet.reasonCode < 0x80 || (packet.type === PUBCOMP && packet.reasonCode === 0x92);

@@ -55,7 +55,7 @@ export function checkDelivery(
   }
   for (let n = first; n <= p.last; n++) {
     const times = seen.get(n) ?? 0;
-    if (times === 0) {
+    if (times === 0 && !p.refused.has(n)) {
       tally.lost++;
       faults.push(`${who}: ${name} ${n} is lost${p.acknowledged.has(n) ? ' and was acknowledged' : ''}`);
     } else if (times > 1 && exact) {

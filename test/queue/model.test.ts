@@ -52,10 +52,15 @@ class Receiver {
 
   /** The waiting items in the order in which they must leave. */
   get waiting(): Item[] {
-    const rank = (item: Item): number => (item.place === 'returned' ? 0 : 1);
-    return [...this.items.values()]
-      .filter(({ place }) => place === 'waiting' || place === 'returned')
-      .sort((a, b) => rank(a) - rank(b) || b.priority - a.priority || a.id - b.id);
+    const all = [...this.items.values()].filter(({ place }) => place === 'waiting' || place === 'returned');
+    const highest = Math.max(...all.flatMap((one) => (one.place === 'waiting' && !this.stale(one) ? one.priority : [])));
+    // Behind one that is not marked as sent, the rest of its priority waits for the higher ones too.
+    const yields = all.find(
+      (one) => one.place === 'returned' && one.packetId === 0 && one.priority < highest && !this.stale(one),
+    );
+    const rank = ({ place, priority, id }: Item): number =>
+      place === 'returned' && !(priority === yields?.priority && id >= yields.id) ? 0 : 1;
+    return all.sort((a, b) => rank(a) - rank(b) || b.priority - a.priority || a.id - b.id);
   }
 
   stale({ expiresAt, queuedAt, packetId }: Item): boolean {

@@ -203,6 +203,16 @@ describe.each([
     expect(await drained(queue)).toEqual(['refused']);
   });
 
+  test('an entry that is put back waits for a higher priority, unless it is marked as sent', async () => {
+    const queue = (await setUp(stored)).open();
+    for (const text of ['sent', 'unsent', 'last']) add(queue, text);
+    const taken = [(await next(queue))!, (await next(queue))!];
+    queue.mark(taken[0], 'sent', 1);
+    add(queue, 'high', 5);
+    queue.putBack(taken);
+    expect(await drained(queue)).toEqual(['sent', 'high', 'unsent', 'last']);
+  });
+
   test('moving to another queue keeps order and priority, and stops when that is full', async () => {
     const { open } = await setUp(stored);
     const [old, renamed] = [open({}, 'mqtt:old'), open({ maxCount: 2500 }, 'mqtt:new')];

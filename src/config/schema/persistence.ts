@@ -88,7 +88,8 @@ export const PERSISTENCE = block(
       restart: true,
       text:
         'With sync = ack: the longest that an acknowledgement waits for the receivers or for a shared commit, ' +
-        'which spares flash memory. Deliveries and publishers that wait are not delayed. 0 = commit at once.',
+        'which spares flash memory. Deliveries are not delayed. A publisher that waits for each acknowledgement ' +
+        'loses up to this much time in each burst. 0 = commit at once.',
       when: is('sync', 'ack'),
     }),
     interval: duration({

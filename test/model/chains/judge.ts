@@ -83,13 +83,15 @@ export class ChainJudge {
   }
 
   private arrivesOnce(end: ChainEnd, payload: string): boolean {
-    const { chain } = this.site;
+    const { chain, sent } = this.site;
     if (end !== 'live') return chain.qos === 2 && end !== 'webhook' && end !== 'spool';
     // After a kill, a job or a delayed message whose end was not stored is published again.
     const isDirect = chain.links.every(
       (link, i) => link === 'rule' || isHop(link) || (chain.qos === 2 && gatewayAfter(chain, i) < gatewayAfter(chain)),
     );
     const isNumbered = chain.qos === 2 || chain.links.filter(isHop).join() === 'batch';
+    // The box takes a repeat of QoS 1 for a new message.
+    if (chain.qos === 1 && sent[Number(payload)].repeated) return false;
     return isDirect && isNumbered && !this.liveMayRepeat.has(payload);
   }
 }

@@ -65,6 +65,9 @@ class Player {
     if (node.disk.state !== 'ok') await this.traffic(random.below(4));
     node.disk.set('ok');
     site.comeBack();
+    // Over 3.1.1, a hub whose full disk refuses only some topics makes dead letters. An operator retries them.
+    if (fault === 'full' && site.chain.version === 4 && node !== site.nodes[0])
+      await site.retryDeadLetters(site.nodes[site.nodes.indexOf(node) - 1]);
     const [at, killed] = [node, victim].map((one) => site.nodes.indexOf(one));
     return `${fault} at ${at}${healed ? ' and healed' : ''}, kill of ${killed}`;
   }

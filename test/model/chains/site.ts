@@ -166,6 +166,18 @@ export class ChainSite {
     return this.unfinished;
   }
 
+  /** Puts the dead letters of the bridge to the next gateway back into its queue, once that has settled. */
+  async retryDeadLetters({ life }: ChainNode): Promise<void> {
+    await this.settle();
+    const queue = life.gateway.broker.queues?.find('mqtt:next');
+    let moving = true;
+    const moved = Promise.resolve(queue?.deadLetters?.moveTo(queue)).finally(() => {
+      moving = false;
+    });
+    while (moving) await this.run(5);
+    await moved;
+  }
+
   /** What has arrived, in order. `watcher` reads `secret/#` at the last gateway. */
   copiesAt(end: Exclude<ChainEnd, 'retained'> | 'watcher'): Copy[] {
     if (end === 'uplink') return this.uplink.received;

@@ -18,6 +18,8 @@ export interface Copy {
 export interface Outgoing extends Copy {
   /** The reason code of PUBACK or PUBREC; at QoS 0, 0 once it was written to a connection that stayed open. */
   answer?: number;
+  /** It was sent again on a new connection. */
+  repeated?: boolean;
 }
 
 interface Exchange {
@@ -99,6 +101,7 @@ export class Device {
     for (const [packetId, exchange] of this.exchanges) {
       if (exchange.state === 'released') this.acknowledge(type.PUBREL, packetId);
       else {
+        if (exchange.state === 'sent') exchange.message.repeated = true;
         this.write?.(this.encode(exchange.message, packetId, exchange.state === 'sent'));
         exchange.state = 'sent';
       }
