@@ -10,7 +10,7 @@ import { ROOT } from '../src/config/schema/schema.ts';
 import { checkDrawing } from './check/drawings.ts';
 import { checkEffects } from './check/effects.ts';
 import { checkHeads } from './check/heads.ts';
-import { undeclaredKeys } from './check/keys.ts';
+import { undeclaredFiles, undeclaredKeys } from './check/keys.ts';
 import { importOf, isNode, type Module, read, text } from './check/modules.ts';
 import { checkLines, checkProse } from './check/wording.ts';
 
@@ -289,6 +289,8 @@ if (process.argv[1] !== undefined && import.meta.url === pathToFileURL(process.a
       line: 1,
       text: `${key} needs a \`when\`: ALWAYS, or its conditions`,
     });
+  for (const key of undeclaredFiles(ROOT))
+    found.push({ file: 'src/config/schema/key.ts', line: 1, text: `${key} needs a \`file\`: its use, or false` });
   for (const { file, line, text: message } of found) console.error(`${file}:${line}: ${message}`);
   if (found.length > 0) process.exitCode = 1;
 }

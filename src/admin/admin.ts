@@ -252,6 +252,8 @@ export interface ConfigControl {
   confirm?(caution: Caution): Promise<ChangeResult>;
   revert?(caution: Caution): Promise<ChangeResult>;
   trialStatus?(): TrialStatus;
+  /** The warnings of the running configuration about who gets in. */
+  accessWarnings?(): { readonly key: string; readonly message: string }[];
   /** The file that kept changes are written to; null or absent where nothing can be kept. */
   keptFile?(): string | null;
   /** Validates values like set() without applying them; absent if unsupported. */

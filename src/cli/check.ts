@@ -1,14 +1,15 @@
 // `tidegate check [-c FILE] [--set key=value] [--print]`: validates a configuration. Can also print the effective one.
 // Opens no port and starts nothing. Exit codes: 0 valid (even with warnings), 78 invalid.
 import { accessSync, constants } from 'node:fs';
-import { resolve } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { isPemText } from '../base/pem.ts';
 import type { Loaded } from '../config/config.ts';
-import { loadConfig } from '../config/load.ts';
+import { loadWithSource } from '../config/load.ts';
+import { isRead, namedFiles } from '../config/named-files.ts';
 import { fileError, formatProblem, type Problem } from '../config/problem.ts';
 import { ROOT } from '../config/schema/schema.ts';
 import { withUnits } from '../config/schema/units.ts';
+import { type BlockNode, nodeAt } from '../config/text/node.ts';
 import { installationWarnings } from '../gateway/installation.ts';
 import { checkPolicies } from '../gateway/policies.ts';
 import { checkRules } from '../gateway/rules.ts';
@@ -23,6 +24,14 @@ export interface CheckOptions extends StartOptions {
 export interface CheckPlace {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly cwd: string;
+  /** Why a start would fail, or null. The parts look for files from the working directory of this process. */
+  readonly startProblem?: (loaded: Loaded) => Promise<string | null>;
+}
+
+export function thisProcess(): CheckPlace {
+  const startProblem = async (loaded: Loaded): Promise<string | null> =>
+    (await import('../gateway/dry-start.ts')).startProblem(loaded);
+  return { env: process.env, cwd: process.cwd(), startProblem };
 }
 
 /** Returns the exit code. Throws ConfigError and GatewayError CFG-READ like loadConfig; cli.ts prints those. */
@@ -32,14 +41,14 @@ export async function check(
   place: CheckPlace,
 ): Promise<number> {
   const { config: file, set, nanomqDefaults } = options;
-  const loaded = loadConfig({ file, set, nanomqDefaults, ...place });
+  const { loaded, source } = loadWithSource({ file, set, nanomqDefaults, env: place.env, cwd: place.cwd });
   await checkRules(loaded.config);
   await checkPolicies(loaded.config);
-  const warnings = [
-    ...loaded.warnings,
-    ...unreadable(loaded, place.cwd),
-    ...(await installationWarnings(loaded.config)),
-  ];
+  const missing = unreadable(loaded, source, place.cwd);
+  const warnings = [...loaded.warnings, ...missing, ...(await installationWarnings(loaded.config))];
+  // A start would stop at the first file that is missing.
+  const failure = missing.length === 0 ? await place.startProblem?.(loaded) : null;
+  if (failure) warnings.push({ at: wholeFile(loaded), key: 'a start would fail', message: failure });
   for (const warning of warnings) io.stderr.write(`${formatProblem(warning)} (warning)\n`);
   if (options.print) io.stdout.write(`${JSON.stringify(withUnits(ROOT, loaded.masked, true), null, 2)}\n`);
   else io.stdout.write(`${loaded.file ?? 'built-in defaults'}: ok${count(warnings.length)}\n`);
@@ -50,31 +59,24 @@ function count(warnings: number): string {
   return warnings === 0 ? '' : `, ${warnings} ${warnings === 1 ? 'warning' : 'warnings'}`;
 }
 
-/** Finds unreadable certificate, password and ACL files. Only a warning: the gateway may run elsewhere. */
-function unreadable({ config, file }: Loaded, cwd: string): Problem[] {
-  const problems: Problem[] = [];
-  const look = (path: string | null, key: string, at: Problem['at']) => {
-    if (path === null) return;
+function wholeFile({ file }: Loaded): Problem['at'] {
+  return { file: file ?? 'configuration', line: 0, column: 0 };
+}
+
+/** Only a warning: the gateway may run elsewhere. */
+function unreadable(loaded: Loaded, source: BlockNode, cwd: string): Problem[] {
+  const { tree, files } = loaded;
+  const named = namedFiles(tree).filter((one) => one.isUsed && (isRead(one) || one.use === 'code'));
+  return named.flatMap(({ key, keyPath, path, use }) => {
     try {
-      accessSync(resolve(cwd, path), constants.R_OK);
+      accessSync(resolve(cwd, use === 'code' ? dirname(files[0] ?? '.') : '', path), constants.R_OK);
+      return [];
     } catch (error) {
-      problems.push({ at, key, message: `${path} cannot be read: ${fileError(error)}` });
+      const nodes = keyPath.map((_, i) => nodeAt(source, keyPath.slice(0, i + 1)));
+      const at = nodes.findLast((node) => node !== undefined)?.at ?? wholeFile(loaded);
+      return { at, key, message: `${path} cannot be read: ${fileError(error)}` };
     }
-  };
-  for (const { name, tls, source, passwordFile, aclFile } of config.listeners) {
-    const key = `listeners.${name}`;
-    look(tls?.keyfile ?? null, `${key}.keyfile`, source);
-    look(tls?.certfile ?? null, `${key}.certfile`, source);
-    look(tls?.cacertfile ?? null, `${key}.cacertfile`, source);
-    look(passwordFile, `${key}.password_file`, source);
-    look(aclFile, `${key}.acl_file`, source);
-  }
-  const auth = { file: file ?? 'configuration', line: 0, column: 0 };
-  look(config.auth.passwordFile, 'auth.password_file', auth);
-  look(config.auth.aclFile, 'auth.acl_file', auth);
-  for (const [name, { publicKey }] of config.site?.operators ?? [])
-    if (!isPemText(publicKey)) look(publicKey, `site.operators.${name}.public_key`, auth);
-  return problems;
+  });
 }
 
 export function registerCheck(program: Command, context: Context): void {
@@ -82,6 +84,6 @@ export function registerCheck(program: Command, context: Context): void {
     .description('validate a configuration; nothing is started')
     .option('--print', 'show the effective configuration as JSON, secrets masked')
     .action(async (options: CheckOptions) => {
-      context.exit(await check(options, context.io, { env: process.env, cwd: process.cwd() }));
+      context.exit(await check(options, context.io, thisProcess()));
     });
 }

@@ -18,7 +18,9 @@
 //   keep.ts         tidegate.d/50-console.conf as a tree: computes what to write to persist a change
 //   listeners.ts    Types of the effective listener and TLS configuration, as exported by config.ts
 //   load.ts         Loads a configuration: finds, parses and checks the files and builds the frozen Config
+//   locks.ts        The patterns of remote_changes.locked
 //   loops.ts        Loop detection for NNG bridges
+//   named-files.ts  The files that a configuration names, found by the `file` of their keys in the schema
 //   nng-bridges.ts  All NNG bridges of a configuration as one list, in the order in which they start
 //   overrides.ts    Overrides from the environment and the command line
 //   pattern.ts      Compiles user-supplied regular expressions for V8's linear engine

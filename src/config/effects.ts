@@ -13,8 +13,8 @@ import { isNull, joinPath } from './text/node.ts';
 
 type Values = Readonly<Record<string, unknown>>;
 
-/** A checked block and those around it. */
-class BlockScope implements KeyScope {
+/** A block and those around it. */
+export class BlockScope implements KeyScope {
   readonly block: Values;
   readonly name: string;
   private readonly outer: BlockScope | null;

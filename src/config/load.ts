@@ -34,6 +34,11 @@ const PLACES = ['./tidegate.conf', './tidegate.toml', '/etc/tidegate/tidegate.co
  * CFG-INVALID) with every problem found, CFG-READ when the file cannot be read.
  */
 export function loadConfig(options: LoadOptions): Loaded {
+  return loadWithSource(options).loaded;
+}
+
+/** Like loadConfig, and also returns what was written, with its positions. A running gateway does not keep that. */
+export function loadWithSource(options: LoadOptions): { loaded: Loaded; source: BlockNode } {
   const { env = {}, set = [], cwd = process.cwd(), nanomqDefaults = false, snapshot = new DiskSnapshot() } = options;
   const files: string[] = [];
   const sink = new Sink();
@@ -48,7 +53,7 @@ export function loadConfig(options: LoadOptions): Loaded {
   const withVariables = applyNanomqEnvironment(written, env, nanomqDefaults, sink);
   const tree = adaptNanomq(applyOverrides(withVariables, env, set, cwd, sink.problems, snapshot), sink, nanomqDefaults);
   const { root, config } = checkTree(tree, env, sink);
-  return {
+  const loaded = {
     config,
     warnings: [...sorted([...sink.warnings, ...sink.needlessLine()]), ...sink.rest()],
     file: main,
@@ -57,6 +62,7 @@ export function loadConfig(options: LoadOptions): Loaded {
     tree: ROOT.show(root, false) as Tree,
     masked: ROOT.show(root, true) as Tree,
   };
+  return { loaded, source: tree };
 }
 
 /**

@@ -11,6 +11,7 @@
 //   bridging.ts           The part that runs the bridges
 //   certificates.ts       The part that checks the TLS material of every client and server before a change
 //   console.ts            Wires up the HTTP servers: console and REST API (http_server), Prometheus (metrics)
+//   dry-start.ts          A start that is aborted before anything is served or stored: the prepare() of every part
 //   edits.ts              Edits of the running configuration: a bridge or rule that REST
 //   engine.ts             The part that runs the broker engine and its journal, with their limits, policies and quotas
 //   explain.ts            Explains why a client's action is allowed or denied, for `ctl explain` and the console
@@ -41,17 +42,18 @@
 //   web-hash.ts           Verifies hashed http_server passwords for admin/, which knows no hash formats
 //   webhook.ts            The part that runs the webhook
 // changes/
-//   changes.ts    The way of every request that changes the configuration, after the model of A/B updates
-//   fallback.ts   A start that goes back: if the gateway cannot run with the changes that it has kept itself
-//   last-good.ts  Keeps the disk ready for a start at any moment
-//   limits.ts     What a change over REST or from a desk may not do
-//   patch.ts      A patch: a part of a configuration that is laid over the kept changes
-//   preflight.ts  Tries out what only a start would find, for the keys that wait for one: files that cannot be written
-//   preview.ts    The keys that a dry run would change, each with its old and its new value as a file would have them
-//   proposals.ts  Turns a request into the revision that it asks for: keys that are set
-//   saved.ts      tidegate.d/.previous.json: what a start needs in order to go back to the last good configuration
-//   trial.ts      One trial: whose it is, and whether it has passed, has failed or goes on
-//   trials.ts     Runs the one trial of a gateway: begins it
+//   changes.ts      The way of every request that changes the configuration, after the model of A/B updates
+//   fallback.ts     A start that goes back: if the gateway cannot run with the changes that it has kept itself
+//   file-access.ts  The files that a change over REST or from a desk may name
+//   last-good.ts    Keeps the disk ready for a start at any moment
+//   limits.ts       What a change over REST or from a desk may not do
+//   patch.ts        A patch: a part of a configuration that is laid over the kept changes
+//   preflight.ts    Tries out what only a start would find, for the keys that wait for one
+//   preview.ts      The keys that a dry run would change, each with its old and its new value as a file would have them
+//   proposals.ts    Turns a request into the revision that it asks for: keys that are set
+//   saved.ts        tidegate.d/.previous.json: what a start needs in order to go back to the last good configuration
+//   trial.ts        One trial: whose it is, and whether it has passed, has failed or goes on
+//   trials.ts       Runs the one trial of a gateway: begins it
 // cluster/
 //   comparison.ts  What the gateways of a broker must agree on
 //   files.ts       The files that move with the owner: kept changes, run-time accounts

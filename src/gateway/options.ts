@@ -1,7 +1,7 @@
 // Maps the configuration to each stage's options; the only place that knows both. Each part calls it for its own. Pure:
 // opens nothing. Secrets pass through and are never shown.
 import { totalmem } from 'node:os';
-import { dirname, isAbsolute, join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
 import type { HttpSettings, MetricsSettings, WebUser } from '../admin/admin.ts';
 import type { AuthOptions, ListenerAuthOptions } from '../auth/options.ts';
@@ -92,7 +92,7 @@ export function authOptions(config: Config, folder: string | null = null): AuthO
     passwords: auth.users.length === 0 ? null : new Map(auth.users.map((user) => [user.username, user.password])),
     rules: auth.acl === null ? null : { rules: auth.acl, noMatch: auth.noMatch },
     accountsFile: auth.dynamicSecurity === null ? null : accountsPath(config, folder),
-    lineageFile: besideStore(config, '-realms.json'),
+    lineageFile: lineagePath(config),
     accountsControl: auth.dynamicSecurity?.controlTopic ?? false,
     http: auth.httpAuth === null ? null : { ...auth.httpAuth, portOf: (name) => portOf(config, name) },
     listeners: new Map(config.listeners.map((listener) => [listener.name, listenerAuth(listener)])),
@@ -110,11 +110,6 @@ function accountsPath({ auth, persistence }: Config, folder: string | null): str
   throw new GatewayError('CFG-INVALID', 'auth.dynamic_security.file: required when persistence is off');
 }
 
-/** The log file, whether or not it is used; it may be relative to the working directory. */
-export function logPath({ dir, file }: Config['log']): string {
-  return isAbsolute(file) ? file : join(dir, file);
-}
-
 /** The file for the audit trail of a site; null = none. */
 export function auditPath(config: Config): string | null {
   return besideStore(config, '-audit.jsonl');
@@ -123,6 +118,11 @@ export function auditPath(config: Config): string | null {
 /** The file for console logins; null = none. */
 export function loginsPath(config: Config): string | null {
   return besideStore(config, '-logins.json');
+}
+
+/** The file for the history of realms; null = none. */
+function lineagePath(config: Config): string | null {
+  return besideStore(config, '-realms.json');
 }
 
 /** The store's path with another ending; null without a store. */
@@ -138,6 +138,18 @@ export function archivePath(config: Config): string {
 /** The file for the gateway's SCRAM secret, next to its store. */
 export function secretPath({ persistence }: Config): string | null {
   return persistence.enable ? join(dirname(persistence.path), 'scram.secret') : null;
+}
+
+/** The store and the files whose places follow from it, each with the key that it belongs to. */
+export function filesBesideStore(config: Config): [key: string, file: string][] {
+  const { enable, path } = config.persistence;
+  if (!enable) return [];
+  const own = [path, auditPath(config), loginsPath(config), lineagePath(config), secretPath(config)];
+  return [
+    ...own.map((file): [string, string] => ['persistence.path', file ?? path]),
+    ['record.path', archivePath(config)],
+    ['auth.dynamic_security.file', accountsPath(config, null)],
+  ];
 }
 
 function portOf(config: Config, name: string): number {

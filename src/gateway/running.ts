@@ -159,6 +159,8 @@ export class RunningConfig implements Editor {
       revert: async (caution) => (await this.load()).revert(caution),
       keptFile: () => this.keptFile,
       trialStatus: () => this.trialStatus(),
+      accessWarnings: () =>
+        this.loaded.warnings.flatMap(({ access, key, message }) => (access ? { key, message } : [])),
     };
   }
 

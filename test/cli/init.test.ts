@@ -25,7 +25,8 @@ describe('tidegate init', () => {
     const file = path.join(folder, `${kind}.conf`);
     expect(await run('init', kind, '-o', file)).toMatchObject({ code: 0, err: '' });
     expect(statSync(file).mode & 0o777).toBe(0o600);
-    for (const name of ['passwd', 'ca.pem', 'hub.pem', 'hub.key']) writeFileSync(path.join(folder, name), '');
+    for (const name of ['passwd', 'postgres.password', 'ca.pem', 'hub.pem', 'hub.key'])
+      writeFileSync(path.join(folder, name), '');
     const io = fakeIo();
     const env = { CENTRAL_USER: 'u', CENTRAL_PASSWORD: 'p' };
     expect(await check({ config: file }, io, { env, cwd: folder })).toBe(0);

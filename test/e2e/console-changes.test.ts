@@ -57,6 +57,23 @@ describe.skipIf(missing !== null)(`the shipped configuration${missing === null ?
     expect((await site.call('GET', '/mqtt/users')).status).toBe(200);
   });
 
+  test('the Overview shows the warnings about who gets in, until they are mended', async () => {
+    const conf = `${SHIPPED}\nauth.acl.rules = [], auth.no_match = allow, remote_changes.locked = [plugin], log.dir = idle`;
+    const { site, page, press } = await given('Overview', conf);
+    const warnings = page.getByRole('list', { name: 'Warnings about access' });
+    await warnings.waitFor();
+    expect(await warnings.getByRole('listitem').allTextContents()).toEqual([
+      expect.stringMatching(/auth.acl.rules .*everything is allowed/),
+      expect.stringMatching(/remote_changes.locked plugin is no key/),
+    ]);
+    await picture(page, 'access-warnings');
+    expect(await faults(page)).toEqual([]);
+    await press('中文');
+    await page.getByText('一切操作都被允许').waitFor();
+    await site.reload(SHIPPED);
+    await page.getByText('一切操作都被允许').waitFor({ state: 'hidden' });
+  });
+
   test('an unset key is found; a reload is previewed, put on probation and reverted', async () => {
     const { site, page, show, press } = await given('Configuration');
     await page.getByRole('searchbox').fill('webhook.url');

@@ -5,7 +5,7 @@ import type { Command } from 'commander';
 import { loadConfig } from '../../config/load.ts';
 import { formatProblem } from '../../config/problem.ts';
 import { installationWarnings } from '../../gateway/installation.ts';
-import type { CheckPlace } from '../check.ts';
+import { type CheckPlace, thisProcess } from '../check.ts';
 import type { Context, Io } from '../command.ts';
 import { localGateways } from '../ctl/local.ts';
 import { configOptions, type StartOptions } from '../start.ts';
@@ -36,13 +36,18 @@ export async function doctor(options: DoctorOptions, io: Pick<Io, 'stdout'>, pla
   const warnings = [...loaded.warnings, ...(await installationWarnings(config))];
   for (const warning of warnings)
     (warning.access ? access : configuration).warn(formatProblem(warning), 'see the file and line in the message');
-  if (warnings.length === 0) configuration.ok(loaded.file ?? 'built-in defaults');
+  const files = checkFiles(loaded, cwd);
+  // A start would stop at the first file that is missing.
+  const failure = files.some(({ state }) => state === 'fail') ? null : await place.startProblem?.(loaded);
+  if (failure)
+    configuration.fail(`a start would fail: ${failure}`, 'correct the key or the file that the message names');
+  else if (warnings.length === 0) configuration.ok(loaded.file ?? 'built-in defaults');
   const findings: Finding[] = [
     ...access.list,
     ...configuration.list,
     ...(await checkRunning(gateways)),
     ...(await checkPorts(config, pids)),
-    ...checkFiles(config, cwd),
+    ...files,
     ...(config.persistence.url === ''
       ? checkDisk(config, cwd)
       : await (await import('./database.ts')).checkDatabase(config)),
@@ -83,6 +88,6 @@ export function registerDoctor(program: Command, context: Context): void {
         'Exit codes: 0 no errors, 1 errors found, 78 invalid configuration.',
     )
     .action(async (options: DoctorOptions) => {
-      context.exit(await doctor(options, context.io, { env: process.env, cwd: process.cwd() }));
+      context.exit(await doctor(options, context.io, thisProcess()));
     });
 }

@@ -14,7 +14,8 @@ import {
 import { dirname, join, resolve } from 'node:path';
 import { isInMemory, roomIn } from '../../base/disk-room.ts';
 import { systemErrorText } from '../../base/system-error.ts';
-import type { Config } from '../../config/config.ts';
+import type { Config, Loaded } from '../../config/config.ts';
+import { isRead, namedFiles } from '../../config/named-files.ts';
 import { type Finding, Findings, sizeWords } from './finding.ts';
 import { flashUnder } from './flash.ts';
 
@@ -41,7 +42,7 @@ function may(path: string, mode: number): string | null {
   }
 }
 
-export function checkFiles(config: Config, cwd: string): Finding[] {
+export function checkFiles({ config, tree }: Loaded, cwd: string): Finding[] {
   const found = new Findings('files');
   const { persistence, log } = config;
   const writable = (key: string, folder: string): void => {
@@ -56,41 +57,15 @@ export function checkFiles(config: Config, cwd: string): Finding[] {
   };
   if (persistence.enable) writable('persistence.path', resolve(cwd, dirname(persistence.path)));
   if (log.to.includes('file')) writable('log.dir', resolve(cwd, log.dir));
-  for (const { key, path, secret } of readFiles(config)) {
+  for (const { key, path, use } of namedFiles(tree).filter((file) => file.isUsed && isRead(file))) {
     const file = resolve(cwd, path);
     const error = may(file, constants.R_OK);
     if (error !== null) found.fail(`${key}: ${file}: ${error}`, 'correct the path, or let the gateway read the file');
-    else if (secret && (statSync(file).mode & 0o007) !== 0)
+    else if (use !== 'read' && (statSync(file).mode & 0o007) !== 0)
       found.warn(`${key}: ${file} can be read by every user of this machine`, `chmod o= ${file}`);
     else found.ok(`${key}: ${file} can be read`);
   }
   return found.list;
-}
-
-interface ReadFile {
-  readonly key: string;
-  readonly path: string;
-  /** Should not be world-readable. */
-  readonly secret: boolean;
-}
-
-function readFiles({ listeners, auth, httpServer, persistence }: Config): ReadFile[] {
-  const files: ReadFile[] = [];
-  const add = (key: string, path: string | null | undefined, secret: boolean): void => {
-    if (path !== null && path !== undefined && path !== '') files.push({ key, path, secret });
-  };
-  add('persistence.password_file', persistence.passwordFile, true);
-  add('auth.password_file', auth.passwordFile, true);
-  add('auth.acl_file', auth.aclFile, false);
-  add('auth.scram_file', auth.scramFile, true);
-  for (const { name, tls, passwordFile, aclFile } of listeners) {
-    const key = `listeners.${name}`;
-    if (passwordFile !== auth.passwordFile) add(`${key}.password_file`, passwordFile, true);
-    if (aclFile !== auth.aclFile) add(`${key}.acl_file`, aclFile, false);
-    add(`${key}.keyfile`, tls?.keyfile, true);
-  }
-  add('http_server.tls.keyfile', httpServer?.tls?.keyfile, true);
-  return files;
 }
 
 export function checkDisk({ persistence, broker }: Config, cwd: string): Finding[] {

@@ -2,7 +2,7 @@
 // sink. Warns about settings that would admit everyone or no one.
 
 import { isLoopback } from '../../base/networks.ts';
-import { PHRASES } from '../../base/phrases.ts';
+import { PHRASES, phrase } from '../../base/phrases.ts';
 import { hostOf } from '../../base/url.ts';
 import type { AclRule, AclWho, AuthConfig, HttpAuthConfig, JwtConfig, RemoteKeysConfig } from '../auth.ts';
 import { type ACL_RULE, AUTH, HTTP_AUTH, JWT, REMOTE_KEYS } from '../schema/auth.ts';
@@ -39,7 +39,7 @@ export function buildAuth(
   const hasUsers = hasPasswords || auth.scram_file !== null || listeners.some((l) => l.passwordFile !== null);
   const allowAnonymous = auth.allow_anonymous ?? (!reachable && !hasUsers);
   if (allowAnonymous && auth.allow_anonymous !== null && reachable) {
-    sink.expose(auth, 'allow_anonymous', 'anybody who reaches a listener that is not on loopback can connect');
+    sink.expose(auth, 'allow_anonymous', PHRASES.anybodyReachable);
   }
   for (const listener of listeners) warnOfExposure(listener, hasPasswords || listener.passwordFile !== null, sink);
   const isOpen = listeners.some((l) => l.passwordFile === null && (l.anonymous ?? allowAnonymous));
@@ -52,7 +52,7 @@ export function buildAuth(
   }
   const acl = auth.acl?.enable ? auth.acl.rules.map((rule) => aclRule(rule, sink)) : null;
   if (acl?.length === 0 && auth.no_match === 'allow' && auth.acl !== null) {
-    sink.expose(auth.acl, 'rules', 'there are no rules and auth.no_match is allow: everything is allowed');
+    sink.expose(auth.acl, 'rules', PHRASES.noRules);
   }
   const { password: _, ...own } = effective(AUTH, auth);
   return {
@@ -83,15 +83,10 @@ function warnOfExposure(listener: OpenListener, hasPasswords: boolean, sink: Sin
   const { name, kind, host, tls, source, anonymous } = listener;
   if (kind === 'unix' || isLoopback(host)) return;
   if (anonymous === true && listener.identity === null)
-    sink.warn(source, `listeners.${name}.allow_anonymous`, 'anybody who reaches this listener can connect', ACCESS);
+    sink.warn(source, `listeners.${name}.allow_anonymous`, PHRASES.anybodyHere, ACCESS);
   if (hasPasswords && tls === null) {
     const safer = kind === 'ws' ? 'listeners.wss' : 'listeners.ssl';
-    sink.warn(
-      source,
-      `listeners.${name}`,
-      `passwords cross the network in clear; TLS (${safer}) or loopback is safer`,
-      ACCESS,
-    );
+    sink.warn(source, `listeners.${name}`, phrase('mqttInClear', { name: safer }), ACCESS);
   }
 }
 
@@ -113,7 +108,7 @@ function buildRemoteKeys(jwt: JwtKeys, sink: Sink): RemoteKeysConfig | null {
   if (!/^https?:\/\/[^\s/]+/.test(address) || !URL.canParse(address)) {
     sink.refuse(jwt, key, PHRASES.httpUrl);
   } else if (address.startsWith('http:') && !isLoopback(hostOf(new URL(address)))) {
-    sink.expose(jwt, key, 'keys come over http: an attacker on the network can replace them and sign any token');
+    sink.expose(jwt, key, PHRASES.keysOverHttp);
   }
   if ((jwt.jwks_certfile === null) !== (jwt.jwks_certkeyfile === null)) {
     sink.problem(sink.at(jwt), sink.path(jwt), 'jwks_certfile and jwks_certkeyfile must be set together');
@@ -129,8 +124,7 @@ function checkLdap({ auth: { ldap } }: CheckedRoot, sink: Sink): void {
   if ((ldap.certfile === null) !== (ldap.keyfile === null)) problem('certfile and keyfile must be set together');
   if (ldap.require_groups.length > 0 && ldap.group_base_dn === null) problem('require_groups needs group_base_dn');
   const exposed = (url: string): boolean => url.startsWith('ldap:') && !isLoopback(hostOf(new URL(url)));
-  if (!ldap.start_tls && ldap.url.some(exposed))
-    sink.expose(ldap, 'start_tls', 'passwords are sent unencrypted: anyone on the network path can read them');
+  if (!ldap.start_tls && ldap.url.some(exposed)) sink.expose(ldap, 'start_tls', PHRASES.ldapInClear);
 }
 
 /** Without a source of groups, a rule that denies a group would never apply. */

@@ -97,7 +97,7 @@ function buildCommon(
     sink.refuse(block, 'tls', `${key} needs TLS, so a tls block with keyfile and certfile`);
   // An NNG peer has no other login.
   if (mode === 'listen' && secure && tls?.verify_peer && !tls.fail_if_no_peer_cert)
-    sink.expose(tls, 'verify_peer', 'a peer without a certificate still gets in; set fail_if_no_peer_cert = true');
+    sink.expose(tls, 'verify_peer', PHRASES.peerWithoutCertificate);
   if (mode === 'dial') {
     const open = urls.some(
       (url) => /:\/\/(?:\*|0\.0\.0\.0|\[::\])?:\d|:0(?:\/|$)/.test(url) && !LOCAL_SCHEMES.includes(spScheme(url)),

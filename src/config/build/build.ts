@@ -6,6 +6,7 @@ import { isLoopback } from '../../base/networks.ts';
 import type { Config } from '../config.ts';
 import { checkEngine } from '../engine.ts';
 import type { ListenerConfig } from '../listeners.ts';
+import { locksAnything } from '../locks.ts';
 import { warnLoops } from '../loops.ts';
 import { nngBridges } from '../nng-bridges.ts';
 import type { Position } from '../problem.ts';
@@ -73,6 +74,9 @@ export function buildConfig(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): Conf
   if (root.site !== null && uplink !== null) sink.refuse(root.site, 'bridge', uplink);
   const caveat = uplinkCaveat(config);
   if (root.site !== null && caveat !== null) sink.doubt(root.site, ...caveat);
+  for (const pattern of config.remoteChanges.locked)
+    if (!locksAnything(pattern))
+      sink.expose(root.remote_changes, 'locked', `${pattern} is no key, so it locks nothing`);
   checkEngine(root, config.persistence.enable, sink);
   warnLoops(config.bridges.nng, sink);
   return freeze(config);

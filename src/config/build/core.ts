@@ -2,6 +2,7 @@
 // HttpServerConfig, MetricsConfig, WebhookConfig, LogConfig and BrokerConfig. Pure: problems go to the sink.
 
 import { isLoopback } from '../../base/networks.ts';
+import { PHRASES } from '../../base/phrases.ts';
 import { isPostgresUrl } from '../../base/postgres-url.ts';
 import { hostOf } from '../../base/url.ts';
 import type {
@@ -91,7 +92,7 @@ export function buildHttpServer(root: CheckedRoot, sink: Sink): HttpServerConfig
     sink.doubt(http, 'ip_addr', 'without username and password the server listens on 127.0.0.1 only');
   }
   if (guarded && !local && http.tls === null) {
-    sink.expose(http, 'ip_addr', 'passwords cross the network in clear; a tls block or loopback is safer');
+    sink.expose(http, 'ip_addr', PHRASES.httpInClear);
   }
   const { jwt, ...own } = effective(HTTP_SERVER, http);
   return {
@@ -116,7 +117,7 @@ export function buildMetrics(root: CheckedRoot, sink: Sink): MetricsConfig | nul
     sink.refuse(metrics, 'auth', 'basic needs username and password of http_server, or its users');
   }
   if (metrics.auth === 'none' && !isLoopback(host)) {
-    sink.expose(metrics, 'bind', 'anyone who can reach this address can read the metrics');
+    sink.expose(metrics, 'bind', PHRASES.openMetrics);
   }
   return { bind: metrics.bind, auth: metrics.auth, host, port, source: sink.at(metrics) };
 }

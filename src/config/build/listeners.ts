@@ -1,5 +1,7 @@
 // Builds the listeners from the checked tree, with cross-key checks. Pure: problems go to the sink.
+
 import { isLoopback } from '../../base/networks.ts';
+import { PHRASES } from '../../base/phrases.ts';
 import type { ListenerConfig, ListenerKind, TlsNameConfig, TlsServerConfig } from '../listeners.ts';
 import { effectiveFields } from '../schema/effective.ts';
 import type { Checked } from '../schema/key.ts';
@@ -110,12 +112,7 @@ function proxyCertificate(block: TcpKeys | SslKeys, host: string, sink: Sink): b
   if (!('proxy_protocol_certificate' in block) || block.proxy_protocol_certificate === 'off') return false;
   const key = 'proxy_protocol_certificate';
   if (!block.proxy_protocol) sink.refuse(block, key, 'needs proxy_protocol = true');
-  if (block.proxy_protocol_from.length === 0 && !isLoopback(host))
-    sink.expose(
-      block,
-      key,
-      'anyone who can connect may claim any certificate; name the proxies in proxy_protocol_from',
-    );
+  if (block.proxy_protocol_from.length === 0 && !isLoopback(host)) sink.expose(block, key, PHRASES.anyCertificate);
   return true;
 }
 

@@ -59,11 +59,7 @@ export function proxyProtocolFrom(
 ): readonly string[] {
   const { proxy_protocol: on, proxy_protocol_from: from } = block;
   if (on && from.length === 0 && !hosts.every(isLoopback)) {
-    sink.expose(
-      block,
-      'proxy_protocol',
-      'anyone who can connect may claim any address; proxy_protocol_from names the load balancers to trust',
-    );
+    sink.expose(block, 'proxy_protocol', PHRASES.anyAddress);
   }
   return from;
 }

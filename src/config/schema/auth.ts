@@ -171,18 +171,21 @@ export const REMOTE_KEYS = {
   jwks_timeout: duration({ default: '5s', min: 1, max: 60_000, text: 'Timeout of each key request.', when: FETCHED }),
   jwks_proxy_url: only(FETCHED, PROXY_URL),
   jwks_cacertfile: text({
+    file: 'read',
     default: null,
     text: 'CA certificates for the key server, PEM; absent = those of the system.',
     example: '/etc/tidegate/certs/login-ca.pem',
     when: FETCHED_SECURELY,
   }),
   jwks_certfile: text({
+    file: 'read',
     default: null,
     text: 'Client certificate for the key server, PEM.',
     example: '/etc/tidegate/certs/gateway.pem',
     when: FETCHED_SECURELY,
   }),
   jwks_certkeyfile: text({
+    file: 'secret',
     default: null,
     text: 'Key of jwks_certfile, PEM.',
     example: '/etc/tidegate/certs/gateway.key',
@@ -202,6 +205,7 @@ export const JWT = {
     when: ALWAYS,
   }),
   keyfile: text({
+    file: 'read',
     default: null,
     text: 'Public key or certificate (PEM), or keys (JWK or JWK set, JSON).',
     example: '/etc/tidegate/jwt.pem',
@@ -303,12 +307,14 @@ export const AUTH = block(
       when: ALWAYS,
     }),
     password_file: text({
+      file: 'secret',
       default: null,
       text: 'Users and hashed passwords: a file in the format of mosquitto_passwd.',
       example: '/etc/tidegate/passwd',
       when: ALWAYS,
     }),
     acl_file: text({
+      file: 'read',
       default: null,
       text: "Permissions: a file in the format of mosquitto's acl_file.",
       example: '/etc/tidegate/acl',
@@ -357,6 +363,7 @@ export const AUTH = block(
       when: ALWAYS,
     }),
     scram_file: text({
+      file: 'secret',
       default: null,
       text: 'Users for SCRAM-SHA-256; one line per user: username:SCRAM-SHA-256$iterations:salt$StoredKey:ServerKey.',
       example: '/etc/tidegate/scram',
@@ -366,6 +373,7 @@ export const AUTH = block(
       {
         enable: flag({ default: true, text: 'Whether these users are enabled.', when: ALWAYS }),
         file: text({
+          file: 'store',
           default: null,
           text:
             'File that stores them, in the dynamic-security.json format of mosquitto. ' +

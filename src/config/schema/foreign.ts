@@ -46,7 +46,13 @@ export const FOREIGN = {
   sqlite: optional(
     {
       enable: flag({ default: true, text: 'Whether persistence is on.', when: ALWAYS }),
-      mounted_file_path: text({ default: '.', text: 'Folder of the database.', when: ALWAYS }),
+      mounted_file_path: text({
+        file: 'store',
+        fileOf: (folder) => `${folder}/tidegate.db`,
+        default: '.',
+        text: 'Folder of the database.',
+        when: ALWAYS,
+      }),
       disk_cache_size: needless('the size of the database is persistence.max_size; no effect', 'number'),
       flush_mem_threshold: needless('writes are grouped by time, see persistence.sync; no effect', 'number'),
       resend_interval: needless('messages are resent when a client reconnects; no effect', 'number'),

@@ -75,6 +75,7 @@ export const HTTP_SERVER = optional(
         public: optional(
           {
             keyfile: text({
+              file: 'read',
               default: null,
               text: 'Public key for verifying tokens, PEM.',
               example: '/etc/tidegate/jwt.pub',

@@ -7,7 +7,7 @@ import type { Sink } from '../sink.ts';
 import type { Node } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
 import type { Notation, OWN_LANGUAGE } from './notation.ts';
-import type { When } from './when.ts';
+import type { KeyScope, When } from './when.ts';
 
 declare const COUNTED: unique symbol;
 /** A number whose name in code ends in its unit. */
@@ -15,6 +15,12 @@ export type Quantity<U extends string> = number & { readonly [COUNTED]: U };
 declare const IGNORED: unique symbol;
 /** The value type of an ignored key. */
 export type Ignored = { readonly [IGNORED]: true };
+
+/**
+ * What the gateway does with a file. read, secret: reads it; a secret is not for other users. sent: passes its text to
+ * a server. code: runs it. log, store: writes it. socket: makes a Unix socket there.
+ */
+export type FileUse = 'read' | 'secret' | 'sent' | 'code' | 'log' | 'store' | 'socket';
 
 export interface KeyDoc {
   /** The accepted values: "true | false", "size", "text" ... */
@@ -26,6 +32,10 @@ export interface KeyDoc {
   readonly when?: When;
   /** The placeholders that are filled into the text; absent = none. */
   readonly notation?: Notation | typeof OWN_LANGUAGE;
+  /** The text names a file, unless it is PEM text. `false` for a path that the gateway does not open. */
+  readonly file?: FileUse | false;
+  /** The path, if the text is not just that; null = it names none. */
+  readonly fileOf?: (text: string, scope: KeyScope) => string | null;
   /** For the reference file, where there is no default. */
   readonly example?: TreeValue;
   /** Unit of a bare number. */

@@ -11,7 +11,7 @@ import { formatDuration, formatSize, parseDuration, parseSize } from '../values.
 import { type Key, type KeyDoc, kindOf, type Quantity, required } from './key.ts';
 import { literalSubstitution, type TextUse } from './substitution.ts';
 
-interface Common<T> extends TextUse, Pick<KeyDoc, 'when' | 'notation'> {
+interface Common<T> extends TextUse, Pick<KeyDoc, 'when' | 'notation' | 'file' | 'fileOf'> {
   readonly text: string;
   readonly restart?: boolean;
   readonly trim?: boolean;
@@ -28,7 +28,8 @@ function scalar<T, D>(
   parse: (node: ScalarNode) => T | undefined,
   options: Common<T> & { readonly fallback?: T | D; readonly written?: KeyDoc['default'] } & Pick<KeyDoc, 'unit'>,
 ): Key<T | D> {
-  const { fallback, check, text, restart, secret, trim, example, unit, written, when, notation } = options;
+  const { fallback, check, text, restart, secret, trim, example, unit, written, when, notation, file, fileOf } =
+    options;
   const shown = written !== undefined ? written : (fallback as KeyDoc['default']);
   return {
     doc: {
@@ -45,6 +46,7 @@ function scalar<T, D>(
       unit,
       when,
       notation,
+      ...(file === undefined ? {} : { file, fileOf }),
     },
     inside: null,
     read(node, path, sink) {

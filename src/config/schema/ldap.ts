@@ -43,18 +43,21 @@ export const LDAP = optional(
       when: where<readonly string[]>('url', 'without an ldap:// URL', (urls) => urls.some(isPlain)),
     }),
     cacertfile: text({
+      file: 'read',
       default: null,
       text: 'CA certificates for the LDAP servers, PEM; absent = those of the system.',
       example: '/etc/tidegate/certs/ldap-ca.pem',
       when: SECURED,
     }),
     certfile: text({
+      file: 'read',
       default: null,
       text: 'Client certificate for the LDAP servers, PEM.',
       example: '/etc/tidegate/certs/gateway.pem',
       when: SECURED,
     }),
     keyfile: text({
+      file: 'secret',
       default: null,
       text: 'File with the key of that certificate, PEM.',
       example: '/etc/tidegate/certs/gateway.key',

@@ -7,6 +7,7 @@ import { isPemText } from '../../base/pem.ts';
 import { PHRASES } from '../../base/phrases.ts';
 import { bindHostProblem, checkNetwork, checkTopicName, parseAddress } from '../values.ts';
 import { block, group, ignored, list } from './blocks.ts';
+import type { FileUse } from './key.ts';
 import { digit, duration, flag, int, size, text, word } from './keys.ts';
 import {
   ALWAYS,
@@ -71,7 +72,10 @@ export function checkMode(value: string): string | null {
 const MAX_PEM = 65_536;
 
 /** A path, or the PEM text itself; a private key in it is never shown. */
-function pem(options: { readonly default: null; readonly text: string; readonly example: string }, when: When) {
+function pem(
+  options: { readonly file: FileUse; readonly default: null; readonly text: string; readonly example: string },
+  when: When,
+) {
   const check = (value: string): string | null => {
     if (!isPemText(value)) return /[\r\n]/.test(value) ? PHRASES.pathOrPem : null;
     return value.length <= MAX_PEM ? null : `a PEM text of at most ${MAX_PEM} characters expected`;
@@ -115,6 +119,7 @@ const TLS_STRENGTH = {
 /** Server side of TLS, under the names NanoMQ's listeners.ssl uses. */
 export const TLS_SERVER = {
   keyfile: text({
+    file: 'secret',
     default: null,
     trim: true,
     text: 'Private key, PEM.',
@@ -122,6 +127,7 @@ export const TLS_SERVER = {
     when: ALWAYS,
   }),
   certfile: text({
+    file: 'read',
     default: null,
     trim: true,
     text: 'Certificate with its chain, PEM.',
@@ -129,6 +135,7 @@ export const TLS_SERVER = {
     when: ALWAYS,
   }),
   cacertfile: text({
+    file: 'read',
     default: null,
     trim: true,
     text:
@@ -138,6 +145,7 @@ export const TLS_SERVER = {
     when: ASKS_PEER,
   }),
   ocsp_file: text({
+    file: 'read',
     default: null,
     trim: true,
     text: 'OCSP response for certfile, DER; stapled until it expires, read again at a reload.',
@@ -145,6 +153,7 @@ export const TLS_SERVER = {
     when: ALWAYS,
   }),
   crlfile: text({
+    file: 'read',
     default: null,
     trim: true,
     text: 'Certificate revocation lists, PEM; the issuer of each client certificate needs a current one.',
@@ -195,6 +204,7 @@ export const TLS_SESSIONS = {
   }),
   session_tickets: flag({ default: true, text: 'Whether clients may resume a TLS session.', when: ALWAYS }),
   ticket_keys: text({
+    file: 'secret',
     default: null,
     text:
       'File of 48 random bytes that encrypt session tickets: sessions outlive a restart, ' +
@@ -214,8 +224,14 @@ export const CERTIFICATES = {
           example: 'mqtt.example.org',
           when: ALWAYS,
         }),
-        keyfile: text({ text: 'Private key, PEM.', example: '/etc/tidegate/certs/other.key', when: ALWAYS }),
+        keyfile: text({
+          file: 'secret',
+          text: 'Private key, PEM.',
+          example: '/etc/tidegate/certs/other.key',
+          when: ALWAYS,
+        }),
         certfile: text({
+          file: 'read',
           text: 'Certificate with its chain, PEM.',
           example: '/etc/tidegate/certs/other.pem',
           when: ALWAYS,
@@ -238,6 +254,7 @@ export const CERTIFICATES = {
 export const TLS_CLIENT = {
   ca: pem(
     {
+      file: 'read',
       default: null,
       text:
         'Trusted certificate authorities, PEM: a file, a folder prepared with `openssl rehash`, ' +
@@ -248,6 +265,7 @@ export const TLS_CLIENT = {
   ),
   cert: pem(
     {
+      file: 'read',
       default: null,
       text: 'Client certificate, PEM: a file, or the text itself.',
       example: '/etc/tidegate/certs/client.pem',
@@ -256,6 +274,7 @@ export const TLS_CLIENT = {
   ),
   key: pem(
     {
+      file: 'secret',
       default: null,
       text: 'Private key of the client certificate, PEM: a file, or the text itself, which is then shown as "***".',
       example: '/etc/tidegate/certs/client.key',
@@ -341,12 +360,14 @@ export const LISTENER = {
     when: anyOf(BY_LOGIN.unmet, [BY_LOGIN, is('allow_anonymous', false)]),
   }),
   password_file: text({
+    file: 'secret',
     default: null,
     text: 'Replaces auth.password_file and auth.password on this listener.',
     example: '/etc/tidegate/passwd',
     when: guarding(BY_LOGIN),
   }),
   acl_file: text({
+    file: 'read',
     default: null,
     text: 'Replaces auth.acl_file and auth.acl on this listener.',
     example: '/etc/tidegate/acl',
@@ -399,6 +420,7 @@ const IDENTITY = {
 };
 const PSK = {
   psk_file: text({
+    file: 'secret',
     default: null,
     text:
       'Pre-shared keys instead of certificates: lines of identity:key, the key in hexadecimal. ' +
@@ -425,6 +447,7 @@ export const ORIGINS = {
 };
 export const WS_PATH = {
   path: text({
+    file: false,
     default: null,
     text:
       'Path of the WebSocket request; replaces the path in bind. ' +
@@ -490,6 +513,7 @@ export const WSS = {
 };
 export const UNIX = {
   path: text({
+    file: 'socket',
     default: null,
     text: 'Path of the socket; required.',
     example: '/run/tidegate/mqtt.sock',

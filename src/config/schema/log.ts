@@ -1,10 +1,20 @@
 // The keys of log, with type, default and description. Data for schema.ts; to add a key, add a row here, use it in
 // cli/start.ts and run `make docs`. Keys shared with NanoMQ keep its names, units and meanings.
+import { isAbsolute, join } from 'node:path';
 import { block, ignored, list } from './blocks.ts';
 import { int, size, text, word } from './keys.ts';
-import { ALWAYS, isSet, where } from './when.ts';
+import { ALWAYS, isSet, type KeyScope, where } from './when.ts';
 
 const TO_FILE = where<readonly string[]>('to', 'without file in log.to', (targets) => targets.includes('file'));
+
+/** The log file, whether or not it is used; it may be relative to the working directory. */
+export function logPath({ dir, file }: { readonly dir: string; readonly file: string }): string {
+  return isAbsolute(file) ? file : join(dir, file);
+}
+
+function logFile(_: string, scope: KeyScope): string {
+  return logPath({ dir: scope.value('dir') ?? '', file: scope.value('file') ?? '' });
+}
 
 export const LOG = block(
   {
@@ -21,12 +31,21 @@ export const LOG = block(
       when: ALWAYS,
     }),
     dir: text({
+      file: 'log',
+      fileOf: logFile,
       default: '',
       restart: true,
       text: 'Folder of the log file; empty = the working directory.',
       when: TO_FILE,
     }),
-    file: text({ default: 'tidegate.log', restart: true, text: 'Name of the log file.', when: TO_FILE }),
+    file: text({
+      file: 'log',
+      fileOf: logFile,
+      default: 'tidegate.log',
+      restart: true,
+      text: 'Name of the log file.',
+      when: TO_FILE,
+    }),
     rotation: block(
       {
         size: size({

@@ -265,14 +265,21 @@ const NNG_COMMON = {
     when: guarding(hasScheme('tls+tcp', 'wss')),
   }),
 };
+function socketFile(url: string, scope: KeyScope): string | null {
+  return spScheme(url) === 'ipc' && scope.value('mode') !== 'dial' ? url.slice(url.indexOf('://') + 3) : null;
+}
+
 function urls(direction: string) {
-  return list(text({ text: 'A URL.', doubt: bindHostProblem, check: checkNngUrl }), {
-    min: 1,
-    single: true,
-    text: `URLs on which the ${direction} socket listens or which it dials: one or several.`,
-    example: 'tcp://127.0.0.1:9900',
-    when: ALWAYS,
-  });
+  return list(
+    text({ file: 'socket', fileOf: socketFile, text: 'A URL.', doubt: bindHostProblem, check: checkNngUrl }),
+    {
+      min: 1,
+      single: true,
+      text: `URLs on which the ${direction} socket listens or which it dials: one or several.`,
+      example: 'tcp://127.0.0.1:9900',
+      when: ALWAYS,
+    },
+  );
 }
 
 type Rules = readonly { readonly enable: boolean; readonly qos: number; readonly retain: string }[];

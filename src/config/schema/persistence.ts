@@ -27,6 +27,7 @@ export const PERSISTENCE = block(
       when: ALWAYS,
     }),
     path: text({
+      file: 'store',
       default: '',
       restart: true,
       text: 'Database file; its folder is created. Setting it turns persistence on.',
@@ -45,6 +46,7 @@ export const PERSISTENCE = block(
       }),
     ),
     password_file: text({
+      file: 'sent',
       default: null,
       restart: true,
       text: 'File with the password for url; read for each connection.',

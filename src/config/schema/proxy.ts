@@ -469,7 +469,7 @@ export const PROXY = named(
       filter: FILTER,
       access_log: optional(
         {
-          file: text({ text: 'Path of the file.', example: '/var/log/tidegate/access.log', when: ALWAYS }),
+          file: text({ file: 'log', text: 'Path of the file.', example: '/var/log/tidegate/access.log', when: ALWAYS }),
           format: LOG_FORMAT,
           rotation: block(
             {

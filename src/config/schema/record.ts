@@ -31,6 +31,7 @@ export const RECORD = block(
       when: RECORDS,
     }),
     path: text({
+      file: 'store',
       default: '',
       restart: true,
       text: 'File of the recording. Empty = next to the persistence database, with -archive in its name.',

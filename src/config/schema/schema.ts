@@ -27,15 +27,18 @@ import { UPSTREAMS } from './upstreams.ts';
 import { WEBHOOK } from './webhook.ts';
 import { ALWAYS } from './when.ts';
 
-const PLUGINS = list(text({ text: 'Path of a module (.mjs), relative to the folder of the configuration file.' }), {
-  single: true,
-  restart: true,
-  text:
-    'Modules whose hooks decide on clients and messages: docs/guides/embedding.md. ' +
-    'Loaded only if they and their folders belong to root or the user of the gateway and others cannot change them.',
-  example: ['./my-plugin.mjs'],
-  when: ALWAYS,
-});
+const PLUGINS = list(
+  text({ file: 'code', text: 'Path of a module (.mjs), relative to the folder of the configuration file.' }),
+  {
+    single: true,
+    restart: true,
+    text:
+      'Modules whose hooks decide on clients and messages: docs/guides/embedding.md. ' +
+      'Loaded only if they and their folders belong to root or the user of the gateway and others cannot change them.',
+    example: ['./my-plugin.mjs'],
+    when: ALWAYS,
+  },
+);
 
 /** Sections of this gateway, in the order of the reference. */
 export const SECTIONS = {

@@ -16,6 +16,7 @@ const TOPIC_PREFIX = text({
 const OPERATOR = block(
   {
     public_key: text({
+      file: 'read',
       text: 'Public key that verifies the requests, as a PEM file or PEM text: Ed25519, P-256 or RSA.',
       example: '/etc/tidegate/anna.pub',
       when: ALWAYS,
@@ -73,7 +74,7 @@ export const REMOTE_CHANGES = block(
       example: ['plugins'],
       when: ALWAYS,
     }),
-    folders: list(text({ text: 'Path of a folder.' }), {
+    folders: list(text({ file: false, text: 'Path of a folder.' }), {
       single: true,
       text: "Folders in which such a change may place a log, a store or another file, besides the gateway's own.",
       example: ['/mnt/ssd/tidegate'],

@@ -159,6 +159,7 @@ const RULE = block(
       when: ALWAYS,
     }),
     schema_file: text({
+      file: 'read',
       default: null,
       text: 'File with the JSON Schema; read again at a reload.',
       example: '/etc/tidegate/sensor.schema.json',

@@ -132,6 +132,7 @@ export const UPSTREAMS = named(
             when: is('type', 'dns', 'srv'),
           }),
           path: text({
+            file: 'read',
             default: '',
             text: 'With type file: the file.',
             example: '/etc/tidegate/servers.json',
@@ -242,6 +243,7 @@ export const UPSTREAMS = named(
         when: FOR_STREAMS,
       }),
       path: text({
+        file: false,
         default: '/mqtt',
         text: 'Path of the WebSocket request.',
         check: (value) => (/^\/\S*$/.test(value) ? null : 'a path such as /mqtt expected'),

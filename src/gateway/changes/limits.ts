@@ -1,11 +1,13 @@
-// What a change over REST or from a desk may not do: touch the keys that the configuration file has locked.
+// What a change over REST or from a desk may not do: touch the keys that the configuration file has locked, or name
+// files of its choice (file-access.ts).
 import type { Loaded, Tree, TreeValue } from '../../config/config.ts';
 import { same, valueAt } from '../../config/keep.ts';
+import { lockPath } from '../../config/locks.ts';
 import { changedKeys } from '../../config/reload.ts';
-import { parsePath } from '../../config/text/hocon.ts';
 import { formatPath } from '../../config/text/node.ts';
 import { isTree } from '../../config/tree.ts';
 import type { LoadKept } from '../kept.ts';
+import { checkFileAccess } from './file-access.ts';
 
 type Path = readonly string[];
 
@@ -13,18 +15,28 @@ type Path = readonly string[];
  * Throws if the change from `before` to `after` is not allowed.
  * @param named the keys that the request sets, whether or not their values change
  */
-export function checkLimits(before: Loaded, after: Loaded, named: readonly Path[], _load: LoadKept): void {
+export function checkLimits(before: Loaded, after: Loaded, named: readonly Path[], load: LoadKept): void {
   const changed = changedKeys(before.tree, after.tree).flatMap(({ path }) => leavesAt(path, before.tree, after.tree));
   // NanoMQ's sqlite block stands for persistence.
   const paths = [...named, ...changed].map((path) => (path[0] === 'sqlite' ? ['persistence'] : path));
   for (const pattern of ['remote_changes', ...before.config.remoteChanges.locked]) {
-    const lock = parsePath(pattern) ?? pattern.split('.');
+    const lock = lockPath(pattern);
     const covers = (path: Path): boolean =>
       (path.length >= lock.length || path[0] === 'persistence') &&
       lock.every((name, i) => i >= path.length || name === '*' || name === path[i]);
     const path = paths.find(covers);
     if (path !== undefined)
       throw new Error(`${formatPath(path)} is locked (remote_changes.locked); change it in the configuration file`);
+  }
+  checkFileAccess(before, after, () => withoutChanges(before, load));
+}
+
+function withoutChanges(running: Loaded, load: LoadKept): Loaded {
+  try {
+    return load([], '', running);
+  } catch {
+    // The files are not complete without the kept changes. The folders in use were all allowed at some time.
+    return running;
   }
 }
 

@@ -5,19 +5,19 @@ import { accessSync, constants, existsSync, mkdtempSync, rmdirSync, statSync } f
 import path from 'node:path';
 import { errorText } from '../../base/errors.ts';
 import { systemErrorText } from '../../base/system-error.ts';
-import type { Config, Loaded } from '../../config/config.ts';
+import type { Loaded } from '../../config/config.ts';
 import { same } from '../../config/keep.ts';
+import { isWritten, namedFiles } from '../../config/named-files.ts';
 import { Port } from '../../transport/ports.ts';
 import { existingParent } from '../kept.ts';
-import { archivePath, logPath } from '../options.ts';
 import { missingPackages } from '../packages.ts';
 import { tryPlugins } from '../plugins/try-out.ts';
 
 /** Throws for what would stop a start on `next`, except where `before` or the present start has the same values. */
 export async function checkStart(started: Loaded, before: Loaded, next: Loaded): Promise<void> {
-  const fresh = <T>(of: (config: Config) => readonly (readonly [string, T])[]): (readonly [string, T])[] => {
-    const known = [started, before].flatMap(({ config }) => of(config).map(([, value]) => JSON.stringify(value)));
-    return of(next.config).filter(([, value]) => !known.includes(JSON.stringify(value)));
+  const fresh = <T>(of: (loaded: Loaded) => readonly (readonly [string, T])[]): (readonly [string, T])[] => {
+    const known = [started, before].flatMap((loaded) => of(loaded).map(([, value]) => JSON.stringify(value)));
+    return of(next).filter(([, value]) => !known.includes(JSON.stringify(value)));
   };
   for (const [key, message] of fresh(packagesOf)) throw new Error(`${key}: ${message}`);
   for (const [key, file] of fresh(filesOf)) {
@@ -27,7 +27,7 @@ export async function checkStart(started: Loaded, before: Loaded, next: Loaded):
       throw new Error(`${key}: ${file} cannot be written: ${systemErrorText(error)}`, { cause: error });
     }
   }
-  const taken = serversOf(started.config).map(([, { port }]) => port);
+  const taken = serversOf(started).map(([, { port }]) => port);
   for (const [key, address] of fresh(serversOf)) {
     if (taken.includes(address.port)) continue;
     const port = new Port(address);
@@ -38,22 +38,17 @@ export async function checkStart(started: Loaded, before: Loaded, next: Loaded):
 }
 
 /** A bridge that lacks its package only fails itself. */
-function packagesOf(config: Config): [string, string][] {
+function packagesOf({ config }: Loaded): [string, string][] {
   const missing = config.broker.engine === 'native' ? [] : missingPackages(config);
   return missing.flatMap(({ key, message }) => (key.startsWith('broker.') ? [[key, message]] : []));
 }
 
-function filesOf(config: Config): [string, string][] {
-  const { persistence } = config;
-  const files: [string, string][] = [
-    ['log.dir and log.file', config.log.to.includes('file') ? logPath(config.log) : ''],
-    ['persistence.path', persistence.enable ? persistence.path : ''],
-    ['record.path', archivePath(config)],
-  ];
-  return files.filter(([, file]) => file !== '');
+function filesOf({ tree }: Loaded): [string, string][] {
+  const files = namedFiles(tree).filter((file) => file.isUsed && file.needsRestart && isWritten(file));
+  return files.map(({ key, path }) => [key, path]);
 }
 
-function serversOf({ httpServer, metrics }: Config): [string, { host: string; port: number }][] {
+function serversOf({ config: { httpServer, metrics } }: Loaded): [string, { host: string; port: number }][] {
   const servers: ReturnType<typeof serversOf> = [];
   if (httpServer !== null) servers.push(['http_server', { host: httpServer.ipAddr, port: httpServer.port }]);
   if (metrics !== null) servers.push(['metrics.bind', { host: metrics.host, port: metrics.port }]);

@@ -3,17 +3,17 @@
 // file that it names or one of the owner's changes. Addresses and a new connection to the database can fail without
 // any such sign, so they are tried once a lease.
 import { hostname } from 'node:os';
-import { ResumedClock } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import { nullLog } from '../../base/log.ts';
 import { stampOf } from '../../base/tls-source.ts';
-import type { Loaded, TreeValue } from '../../config/config.ts';
+import type { Loaded } from '../../config/config.ts';
+import { isRead, namedFiles } from '../../config/named-files.ts';
 import { PostgresConnection, PostgresError } from '../../store/postgres/connection.ts';
 import { readFiles } from '../../store/postgres/contents.ts';
 import type { BrokerStatus, NodeReport } from '../../store/postgres/lease.ts';
 import { Addresses } from '../addresses.ts';
-import { Gateway, type GatewayParts } from '../gateway.ts';
-import { Lifecycle, type Part } from '../lifecycle.ts';
+import { dryRun, dryStart } from '../dry-start.ts';
+import type { GatewayParts } from '../gateway.ts';
 import { missingPackages } from '../packages.ts';
 import { pluginFiles, tryPlugins } from '../plugins/try-out.ts';
 import { checkFiles, movingPaths, type StoredFiles } from './files.ts';
@@ -30,8 +30,6 @@ export interface RehearsalParts extends GatewayParts {
 export const NOT_REHEARSED: RehearsalResult = { problem: 'it has not rehearsed yet', warnings: [], nominated: false };
 /** In leases: the time until an address or a login that has failed is tried again. */
 const RETRY = 0.2;
-/** Keys that may name a file. A wrong guess costs one stat(). */
-const FILE_KEY = /file|cert|key|^ca$|^plugins$/;
 
 export class Rehearsal {
   verdict = NOT_REHEARSED;
@@ -81,7 +79,7 @@ export class Rehearsal {
         this.last = { own, cues, files: [], stamp: '' };
         this.stored = await readFiles(db, status.id, leaseMs);
         const loaded = await withKept(own, this.stored.get('kept'));
-        const files = namedFiles(loaded);
+        const files = watchedFiles(loaded);
         this.last = { own, cues, files, stamp: stampOf(files) };
         const warnings = [...(await this.prepare(loaded)), ...(await checkFiles(this.stored, loaded))];
         this.prepared = { loaded, warnings };
@@ -102,7 +100,7 @@ export class Rehearsal {
   private async tryAddresses(loaded: Loaded, { owner, nodes }: BrokerStatus): Promise<void> {
     const report = nodes.find(({ name }) => name === owner)?.report;
     const addresses = new Addresses(nullLog, report?.machine === hostname() ? report.addresses : []);
-    await this.dryRun([addresses], { ...loaded, config: { ...loaded.config, proxy: [] } });
+    await dryRun([addresses], { ...loaded, config: { ...loaded.config, proxy: [] } }, this.parts);
   }
 
   /** Returns what would not work although the take-over succeeds. */
@@ -111,32 +109,14 @@ export class Rehearsal {
     await tryPlugins(loaded);
     // The owner's accounts are not in a file yet; checkFiles() reads them.
     const file = this.stored.has('accounts') ? null : movingPaths(loaded).accounts;
-    const auth = {
-      ...config.auth,
-      dynamicSecurity: file === null ? null : { enable: true, file, controlTopic: false },
-    };
-    // Without persistence no part stores anything.
-    const persistence = { ...config.persistence, enable: false };
-    const unstored = { ...loaded, config: { ...config, auth, persistence, plugins: [] } };
-    const { parts } = new Gateway(unstored, { ...this.parts, log: nullLog });
-    const unbound = parts.filter((part) => !(part instanceof Addresses));
-    const warnings = await this.dryRun(unbound, unstored);
+    const warnings = await dryStart(loaded, file, this.parts);
     return [...warnings, ...missingPackages(config).map(({ key, message }) => `${key}: ${message}`)];
-  }
-
-  private async dryRun(parts: readonly Part[], loaded: Loaded): Promise<string[]> {
-    const lifecycle = new Lifecycle(parts, { clock: new ResumedClock(this.parts.clock), log: nullLog });
-    return (await lifecycle.change(loaded, { reread: true, dryRun: true })).warnings;
   }
 }
 
-/** The log is left out, since it changes all the time. */
-function namedFiles(loaded: Loaded): string[] {
-  const walk = (value: TreeValue, key: string): string[] => {
-    if (typeof value === 'string') return FILE_KEY.test(key) ? [value] : [];
-    if (typeof value !== 'object' || value === null || /^(access_)?log$/.test(key)) return [];
-    return Object.entries(value).flatMap(([name, inner]) => walk(inner, name));
-  };
+/** What the gateway only writes is left out, since it changes all the time. */
+function watchedFiles(loaded: Loaded): string[] {
+  const read = namedFiles(loaded.tree).flatMap((file) => (isRead(file) ? file.path : []));
   const moving = Object.values(movingPaths(loaded)).filter((file) => file !== null);
-  return [...walk(loaded.tree, ''), ...pluginFiles(loaded), ...moving];
+  return [...read, ...pluginFiles(loaded), ...moving];
 }

@@ -101,6 +101,8 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   'If the file were reloaded now': '如果现在重新加载文件',
   'Revert unless confirmed in 2 minutes': '2 分钟内未确认则回退',
   'Gateway alarms': '网关告警',
+  'Warnings about access': '关于访问的警告',
+  access: '访问',
   unconfirmed: '未确认',
   degraded: '降级',
   'Owner and standbys': '所有者与备用网关',

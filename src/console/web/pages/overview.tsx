@@ -2,6 +2,7 @@
 
 import { useState } from 'preact/hooks';
 import type { StoreJson } from '../../../admin/api/inspect.ts';
+import type { NodeJson } from '../../../admin/api/status.ts';
 import type { StatsJson } from '../../../admin/event-feed.ts';
 import { bytes, clock, count, duration, percent } from '../lib/format.ts';
 import { type History, linesOf, loadHistory, loadMarks, RANGES, type Range, refreshMs } from '../lib/history.ts';
@@ -9,7 +10,7 @@ import { bridges, type Happening, happenings, series, stats, useData, useLoaded 
 import { hrefOf } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { directionOf } from '../lib/tracks.ts';
-import { t } from '../lib/words.ts';
+import { answerText, t } from '../lib/words.ts';
 import { GatewayAlarms } from '../ui/changes.tsx';
 import { BYTE_STEPS, Chart, type ChartLine } from '../ui/chart.tsx';
 import { Histogram } from '../ui/histogram.tsx';
@@ -229,9 +230,29 @@ function Happenings() {
   );
 }
 
+/** Renders nothing unless the configuration lets in more than its writer may think. */
+function AccessWarnings({ warnings }: { readonly warnings: NonNullable<NodeJson['access_warnings']> }) {
+  if (warnings.length === 0) return null;
+  return (
+    <ul class="plain alarms" aria-label={t('Warnings about access')}>
+      {warnings.map(({ key, message }) => (
+        <li key={`${key} ${message}`}>
+          <Badge state="warn" text={t('access')} />
+          <span>
+            <code>{key}</code> {answerText(message)}
+          </span>
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+/** A reload can change the warnings. */
+const NODE_MS = 10_000;
+
 export function OverviewPage() {
   const now = useStore(stats);
-  const node = useData('GET /nodes', {});
+  const node = useData('GET /nodes', {}, NODE_MS);
   const about = node.value?.[0];
   return (
     <>
@@ -244,6 +265,7 @@ export function OverviewPage() {
         {now !== null && ` · ${t('up {n}', { n: duration(now.uptime_ms) })}`}
       </p>
       <GatewayAlarms />
+      <AccessWarnings warnings={about?.access_warnings ?? []} />
       <Certificates />
       {about?.role !== undefined && <Gateways />}
       <Panel title={t('Bridges')}>
