@@ -17,6 +17,9 @@ export default defineConfig({
     testTimeout: 90_000,
     hookTimeout: 90_000,
     expect: { poll: { timeout: 30_000 } },
+    globalSetup: ['test/fresh-build.ts'],
+    // The console runs in a browser, where no coverage is measured.
+    coverage: { reporter: ['json-summary', 'html'], exclude: ['src/console/web/**'], reportOnFailure: true },
     setupFiles: ['test/harness/after-file.ts'],
     projects: [
       { extends: true, test: { name: 'long', include: [...LONG] } },

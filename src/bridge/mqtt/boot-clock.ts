@@ -4,7 +4,7 @@
 // Setting the clock changes that row, and so corrects all the times of the boot, also after a restart. A boot whose
 // clock was never set has no row, and its times stay unknown.
 import { randomUUID } from 'node:crypto';
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { type Clock, PLAUSIBLE_MS } from '../../base/clock.ts';
 import type { StateTables } from '../../broker/broker.ts';
 
@@ -15,30 +15,46 @@ const BOOT_CHARACTERS = 8;
 /** A smaller difference between two clocks may come from reading one after the other. */
 const STEP_MS = 500;
 
+/** The files that tell whether the clock is set. */
+export interface ClockFiles {
+  exists(path: string): boolean;
+  read(path: string): string;
+}
+
+const SYSTEM_FILES: ClockFiles = { exists: existsSync, read: (path) => readFileSync(path, 'utf8') };
+
 /**
- * Without a hardware clock, systemd starts from the time of the last shutdown, which looks plausible and is wrong.
- * Source: systemd-timesyncd.service(8).
+ * Unless a hardware clock has kept the time, systemd starts from the time of the last shutdown, which looks plausible
+ * and is wrong. Source: systemd-timesyncd.service(8).
  */
-function awaitsTimeServer(exists: (path: string) => boolean): boolean {
-  return (
-    exists('/run/systemd/timesync') && !exists('/run/systemd/timesync/synchronized') && !exists('/sys/class/rtc/rtc0')
-  );
+function awaitsTimeServer(files: ClockFiles): boolean {
+  const isWaiting = files.exists('/run/systemd/timesync') && !files.exists('/run/systemd/timesync/synchronized');
+  return isWaiting && !hasHardwareTime(files);
+}
+
+/** A hardware clock without a battery starts again in 1970 or 2000, or refuses to be read. */
+function hasHardwareTime(files: ClockFiles): boolean {
+  try {
+    return Number(files.read('/sys/class/rtc/rtc0/since_epoch')) * 1000 >= PLAUSIBLE_MS;
+  } catch {
+    return false;
+  }
 }
 
 export class BootClock {
   readonly boot: string;
   private readonly clock: Clock;
   private readonly tables: StateTables;
-  private readonly exists: (path: string) => boolean;
+  private readonly files: ClockFiles;
   /** When this boot began by the wall clock, whether or not that is set. */
   private beganMs = 0;
   /** The wall clock less the monotonic one, at the last look(). */
   private offsetMs = Number.NEGATIVE_INFINITY;
 
-  constructor(clock: Clock, tables: StateTables, exists: (path: string) => boolean = existsSync) {
+  constructor(clock: Clock, tables: StateTables, files: ClockFiles = SYSTEM_FILES) {
     this.clock = clock;
     this.tables = tables;
-    this.exists = exists;
+    this.files = files;
     this.boot = (clock.boot().id ?? randomUUID()).slice(0, BOOT_CHARACTERS);
   }
 
@@ -65,7 +81,7 @@ export class BootClock {
     const storedMs = Number(tables.all.get(TABLE)?.get(boot));
     this.offsetMs = wallMs - clock.mono();
     this.beganMs = Math.abs(beganMs - storedMs) <= STEP_MS ? storedMs : beganMs;
-    if (this.beganMs === storedMs || wallMs < PLAUSIBLE_MS || awaitsTimeServer(this.exists)) return;
+    if (this.beganMs === storedMs || wallMs < PLAUSIBLE_MS || awaitsTimeServer(this.files)) return;
     tables.put(TABLE, boot, String(beganMs));
     const newestFirst = [...(tables.all.get(TABLE) ?? [])].sort((a, b) => Number(b[1]) - Number(a[1]));
     for (const [old] of newestFirst.slice(MOST_BOOTS)) tables.delete(TABLE, old);

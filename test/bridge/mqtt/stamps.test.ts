@@ -1,10 +1,26 @@
 // The time at which a bridge took a message is right or unknown, whatever happens to the clock.
 import { expect, test } from 'vitest';
-import { BootClock } from '../../../src/bridge/mqtt/boot-clock.ts';
+import { BootClock, type ClockFiles } from '../../../src/bridge/mqtt/boot-clock.ts';
 import { JournalTables } from '../../../src/broker/tables.ts';
 import { memoryJournal } from '../../../src/store/memory.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { Random } from '../../harness/random.ts';
+
+/** What reading a hardware clock without a battery gives: 1970, 2000, or an error as if there were none. */
+const STOPPED_CLOCKS: ClockFiles['read'][] = [
+  () => '14\n',
+  () => '946684814\n',
+  () => {
+    throw new Error('EINVAL');
+  },
+];
+
+test('a hardware clock that has kept the time needs no time server', () => {
+  const nowMs = Date.UTC(2026, 0, 1);
+  const files = { exists: (path: string) => !path.endsWith('synchronized'), read: () => `${nowMs / 1000}\n` };
+  const times = new BootClock(new FakeClock(nowMs), new JournalTables(memoryJournal()), files);
+  expect(times.wallMs(times.boot, times.now())).toBe(nowMs);
+});
 
 test('a time is right if its boot ever had a set clock, and otherwise unknown', () => {
   for (let seed = 1; seed <= 100; seed++) {
@@ -18,10 +34,11 @@ test('a time is right if its boot ever had a set clock, and otherwise unknown', 
       const restores = random.below(2) === 0;
       const clock = new FakeClock(restores ? trueMs : 0);
       const exists = (path: string): boolean =>
-        restores && (path.endsWith('timesync') || (path.endsWith('synchronized') && set.has(boot)));
+        restores && (!path.endsWith('synchronized') || set.has(boot));
+      const files = { exists, read: random.pick(STOPPED_CLOCKS) };
       clock.bootId = boot;
       trueMs += 86_400_000;
-      let times = new BootClock(clock, tables, exists);
+      let times = new BootClock(clock, tables, files);
       for (let step = 0; step < 8; step++) {
         const event = random.pick(['wait', 'wait', 'suspend', 'restart', 'set']);
         const passedMs = 1000 + random.below(1_000_000);
@@ -30,7 +47,7 @@ test('a time is right if its boot ever had a set clock, and otherwise unknown', 
           clock.bootedMs += passedMs;
           clock.setWall(clock.now() + passedMs);
         } else clock.advance(passedMs);
-        if (event === 'restart') times = new BootClock(clock, tables, exists);
+        if (event === 'restart') times = new BootClock(clock, tables, files);
         if (event === 'set') {
           clock.setWall(trueMs);
           set.add(boot);

@@ -2,7 +2,7 @@
 // Each pattern is matched against "<key> in <mode>".
 export const LATE: readonly (readonly [pattern: RegExp, event: string])[] = [
   [/^auth\.limits\..* in auth: open$/, 'a failed login, which a plugin can cause without a source of users'],
-  [/\.preset in bridges\.nng\.sub\.x: payloads$/, 'none: the mode sets every key that the preset would'],
+  [/\.preset in bridges\.nng\.sub\.x: (payloads|tags)$/, 'none: the mode sets every key that the preset would'],
   [/\.requests\.\[\]\.response_filter /, 'a request with a Response Topic'],
   [/\.fallback_topic in bridges\.nng\.pair\.x: 0\.25\.6$/, 'a frame that this release of NanoMQ would match'],
   [/^rules\.\*\.max_values in .*: (plain|nng)$/, 'an expression that reads the payload'],
