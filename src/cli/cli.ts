@@ -57,7 +57,7 @@
 //   doctor.ts    `tidegate doctor [-c FILE]`: checks that this machine can run a configuration
 //   files.ts     `tidegate doctor`, files: writable folders, readable files, permissions, disk speed
 //   finding.ts   A `tidegate doctor` finding: its severity, text and advice
-//   flash.ts     Finds out whether a folder lies on an SD card or eMMC, also through partitions, dm-crypt, LVM and RAID
+//   flash.ts     Finds out whether a folder lies on an SD card or eMMC, also through partitions, dm-crypt, LVM
 //   machine.ts   `tidegate doctor`, machine: file descriptors, memory, clock and service limits
 //   peers.ts     `tidegate doctor`, peers and certificates: bridge connectivity and certificate expiry
 //   ports.ts     `tidegate doctor`, ports: checks that each configured address can be bound

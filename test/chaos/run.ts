@@ -7,7 +7,7 @@
 import { appendFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { Chaos, type ChaosOptions, FAULTS, type Outcome } from '../harness/chaos.ts';
-import { BATCH_DISK_FAULTS, BATCH_FAULTS, BatchChaos } from '../harness/chaos-batches.ts';
+import { BATCH_DISK_FAULTS, BATCH_FAULTS, BatchChaos, type BatchFault } from '../harness/chaos-batches.ts';
 import { DISK_FAULTS, DiskChaos } from '../harness/chaos-disk.ts';
 import { REDIS_FAULTS, RedisChaos } from '../harness/chaos-redis.ts';
 import { gatewayProgram } from '../harness/kill-gateway.ts';
@@ -58,10 +58,10 @@ async function run<F extends string>(
 
 try {
   await run('native', FAULTS, Chaos);
-  await run('batches', BATCH_FAULTS, BatchChaos);
+  await run<BatchFault>('batches', BATCH_FAULTS, BatchChaos);
   if (canMount()) {
     await run('disk', DISK_FAULTS, DiskChaos);
-    await run('batch-disks', [...BATCH_DISK_FAULTS, 'kill', 'kill hub', 'flap'], BatchChaos);
+    await run<BatchFault>('batch-disks', [...BATCH_DISK_FAULTS, 'kill', 'kill hub', 'flap'], BatchChaos);
   } else tell({ engine: 'disk, batch-disks', skipped: 'they need root and loop devices' });
   await run('aedes', REDIS_FAULTS, RedisChaos);
   if (process.exitCode === undefined) throw new Error('no such engine or faults');

@@ -118,8 +118,10 @@ export class BatchChaos {
     await Promise.all([box.start(), hub.start()]);
     if (this.publishers.length === 0)
       this.publishers = WAYS.flatMap((way) => [
-        this.publisher(`${way}/bulk`, 0, 2), this.publisher(`${way}/alarm`, 50, 2),
-        ...(this.disks.size > 0 ? [this.publisher(`${way}/plain`, 20, 1)] : [])]);
+        this.publisher(`${way}/bulk`, 0, 2),
+        this.publisher(`${way}/alarm`, 50, 2),
+        ...(this.disks.size > 0 ? [this.publisher(`${way}/plain`, 20, 1)] : []),
+      ]);
     if (!reader.connected) reader.connect(hub.port);
     for (const client of this.publishers) if (!client.connected) client.connect(box.port);
   }

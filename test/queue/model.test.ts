@@ -53,7 +53,9 @@ class Receiver {
   /** The waiting items in the order in which they must leave. */
   get waiting(): Item[] {
     const all = [...this.items.values()].filter(({ place }) => place === 'waiting' || place === 'returned');
-    const highest = Math.max(...all.flatMap((one) => (one.place === 'waiting' && !this.stale(one) ? one.priority : [])));
+    const highest = Math.max(
+      ...all.flatMap((one) => (one.place === 'waiting' && !this.stale(one) ? one.priority : [])),
+    );
     // Behind one that is not marked as sent, the rest of its priority waits for the higher ones too.
     const yields = all.find(
       (one) => one.place === 'returned' && one.packetId === 0 && one.priority < highest && !this.stale(one),

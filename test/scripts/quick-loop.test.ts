@@ -32,5 +32,8 @@ test('the coverage report begins with the file that has the most lines left', ()
   const cwd = folder({ 'summary.json': JSON.stringify(summary) });
   const script = path.join(ROOT, 'scripts/test/least-tested.mjs');
   const report = execFileSync(process.execPath, [script, 'summary.json'], { cwd, encoding: 'utf8' });
-  expect(report.match(/\d+ +\d+ % +\S+/g)?.map((row) => row.split(/ +/).join(' '))).toEqual(['50 50 % b.ts', '5 0 % a.ts']);
+  expect(report.match(/\d+ +\d+ % +\S+/g)?.map((row) => row.split(/ +/).join(' '))).toEqual([
+    '50 50 % b.ts',
+    '5 0 % a.ts',
+  ]);
 });

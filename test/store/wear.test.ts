@@ -92,7 +92,10 @@ describe('the device under a folder', () => {
     link('sys/devices/virtual/block/dm-0/slaves/mmcblk0p2', `${card}/mmcblk0p2`);
     mkdirSync(join(root, 'my data/store'), { recursive: true });
     const lines = mounts.map((mount) => {
-      const [number, point, source, upper] = mount.replace('DATA', `${root}/my\\040data`).replace('BESIDE', `${root}/sys`).split(' ');
+      const [number, point, source, upper] = mount
+        .replace('DATA', `${root}/my\\040data`)
+        .replace('BESIDE', `${root}/sys`)
+        .split(' ');
       const rest = upper ? `overlay ${source} rw,lowerdir=/low,upperdir=${upper},workdir=/work` : `ext4 ${source} rw`;
       return `20 1 ${number} / ${point} rw shared:1 - ${rest}\n`;
     });
@@ -109,7 +112,12 @@ describe('the device under a folder', () => {
     ['memory above a card', ['179:2 / /dev/root', '0:40 DATA tmpfs'], 'SD', undefined],
     ['an upper layer on a card', ['0:50 / overlay /r\\040w/up', '179:2 /r\\040w /dev/mmcblk0p2'], 'SD', 'an SD card'],
     ['an upper layer in memory', ['179:2 / /dev/root', '0:40 /rw tmpfs', '0:50 DATA overlay /rw/up'], 'SD', undefined],
-    ['an upper layer on a disk', ['179:2 / /dev/root', '8:1 /rw /dev/sda1', '0:50 DATA overlay /rw/up'], 'SD', undefined],
+    [
+      'an upper layer on a disk',
+      ['179:2 / /dev/root', '8:1 /rw /dev/sda1', '0:50 DATA overlay /rw/up'],
+      'SD',
+      undefined,
+    ],
     ['a hidden upper layer as large as a card', ['0:50 / overlay /host/up', '179:2 BESIDE /dev/root'], 'MMC', 'eMMC'],
     ['a hidden upper layer of another size', ['0:50 / overlay /host/up', '179:2 /proc /dev/root'], 'SD', undefined],
   ])('is found for %s', (_name, mounts, type, kind) => {

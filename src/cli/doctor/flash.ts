@@ -40,7 +40,12 @@ function parseMount(line: string): Mount {
   const fields = line.split(' ');
   const [, source, options = ''] = fields.slice(fields.indexOf('-') + 1);
   const upper = /(?:^|,)upperdir=([^,]+)/.exec(options)?.[1];
-  return { number: fields[2], point: unescaped(fields[4]), source, upper: upper === undefined ? null : unescaped(upper) };
+  return {
+    number: fields[2],
+    point: unescaped(fields[4]),
+    source,
+    upper: upper === undefined ? null : unescaped(upper),
+  };
 }
 
 function unescaped(field: string): string {

@@ -33,8 +33,7 @@ test('a time is right if its boot ever had a set clock, and otherwise unknown', 
       // Either a board that starts in 1970, or one on which systemd restores the time of the shutdown.
       const restores = random.below(2) === 0;
       const clock = new FakeClock(restores ? trueMs : 0);
-      const exists = (path: string): boolean =>
-        restores && (!path.endsWith('synchronized') || set.has(boot));
+      const exists = (path: string): boolean => restores && (!path.endsWith('synchronized') || set.has(boot));
       const files = { exists, read: random.pick(STOPPED_CLOCKS) };
       clock.bootId = boot;
       trueMs += 86_400_000;
