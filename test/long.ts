@@ -11,7 +11,7 @@ export const LONG: readonly string[] = [
   'test/e2e/{chaos,kill,nng-kill,nng-loss,nng-work-kill,local-analytics,proxy-topics,tls-scanner}.test.ts',
   'test/e2e/console{,-admin,-changes,-drops,-operator,-past,-queues,-sites,-sparkplug}.test.ts',
   'test/e2e/move-in{,-bridge}.test.ts',
-  'test/e2e/{batches,uplinks}.test.ts',
+  'test/e2e/{batches,pictures,uplinks}.test.ts',
   'test/e2e/{rehearsal,standby}.test.ts',
   'test/faults/*.test.ts',
   'test/fuzz/targets.test.ts',

@@ -14,6 +14,7 @@ import { parseArgs } from 'node:util';
 import { programPath } from '../harness/mosquitto.ts';
 import { crowdLines } from './crowds.ts';
 import { byCommand, FLEET_LOADS, fleetLines, mosquittoAt, shipped } from './fleet.ts';
+import { loopLines } from './loop.ts';
 import { restLines } from './rest.ts';
 import { measure, median, PAIRS, perMessageUs, type Sample, SCENARIOS, type Scenario, value } from './scenarios.ts';
 import { Server } from './server.ts';
@@ -124,6 +125,7 @@ const REST = 'rest';
 const CROWDS = 'crowds';
 /** The --only name of the rows for acknowledged work. */
 const WORK = 'work';
+const LOOP = 'loop';
 const STANDBY = 'standby';
 const WEAR = 'wear';
 const METERED = 'metered';
@@ -148,7 +150,7 @@ async function main(): Promise<void> {
     },
   });
   const asked = (values.only?.split(',') ?? [FLEET, OTHERS]).flatMap((name) => (name === PAGE_ROWS ? ON_PAGE : name));
-  const others = [...SCENARIOS.map((s) => s.name), REST, CROWDS, WORK, STANDBY, WEAR, METERED];
+  const others = [...SCENARIOS.map((s) => s.name), REST, CROWDS, WORK, LOOP, STANDBY, WEAR, METERED];
   const names = [FLEET, ...FLEET_LOADS.map(({ name }) => name), OTHERS, ...others];
   const unknown = asked.filter((name) => !names.includes(name));
   if (unknown.length > 0) throw new Error(`no such scenario: ${unknown.join(', ')}; there are ${names.join(', ')}`);
@@ -226,6 +228,8 @@ async function main(): Promise<void> {
     await stop();
     if (wanted.includes(WORK))
       lines.push('', ...(await workLines(root, Number(values.rounds), Number(values.seconds))));
+    if (wanted.includes(LOOP))
+      lines.push('', ...(await loopLines(root, Number(values.rounds), Number(values.seconds))));
     if (wanted.includes(STANDBY))
       lines.push('', ...(await standbyLines(root, Number(values.rounds), Number(values.seconds))));
     if (wanted.includes(WEAR)) lines.push('', ...(await wearLines(root)));
