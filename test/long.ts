@@ -23,7 +23,7 @@ export const LONG: readonly string[] = [
   'test/model/{model,mosquitto}.test.ts',
   'test/model/{chains/chains,chains/refusals,publishers/publishers}.test.ts',
   'test/proxy/crowd.test.ts',
-  'test/sites/{brokers,commands,hub,limits,mixes,nat,patches,reports,starts,strand,trials}.test.ts',
+  'test/sites/{alike,brokers,commands,hub,limits,mixes,nat,patches,reports,starts,strand,trials}.test.ts',
   'test/scripts/reproduce.test.ts',
   'test/upgrade/{backlog,stored}.test.ts',
   'test/store/{ack-delay,libpq,postgres}.test.ts',

@@ -30,6 +30,7 @@
 //   report.ts       The report of an import: settings changed, omitted, refused as less secure, or invalid
 //   rules.ts        Types of the effective rule configuration, as exported by config.ts
 //   sink.ts         Collects configuration problems and tracks the source position of checked blocks
+//   site-name.ts    The name of a site inside its configuration
 //   snapshot.ts     What one load of the configuration has found on the disk
 //   topics.ts       Types of the effective configuration of topics, payload checks and quotas
 //   tree.ts         The effective configuration as a tree of plain values, shown by `check --print` and REST
@@ -299,6 +300,8 @@ export interface Loaded {
   readonly tree: Tree;
   /** The same with secrets as "***": for `check --print`, REST and logs. */
   readonly masked: Tree;
+  /** `masked` as the files give it to any site, with ANY_SITE as the name; absent if they name one site. */
+  readonly common?: Tree;
   /** The unconfirmed files that this configuration takes the place of; see gateway/changes/saved.ts. */
   readonly insteadOf?: Loaded;
   readonly snapshot?: DiskSnapshot;

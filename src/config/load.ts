@@ -20,6 +20,7 @@ import { applyOverrides } from './overrides.ts';
 import { ConfigError, fileError, type Position, type Problem, syntaxError } from './problem.ts';
 import { type CheckedRoot, ROOT } from './schema/schema.ts';
 import { DEFAULTS, Sink } from './sink.ts';
+import { ANY_SITE, asAnySite, withSiteName } from './site-name.ts';
 import { DiskSnapshot } from './snapshot.ts';
 import { type IncludeSource, parseHocon } from './text/hocon.ts';
 import { type BlockNode, blockAt, blockNode, MAX_FILE_BYTES, nodeAt, textAt, withNode } from './text/node.ts';
@@ -34,7 +35,19 @@ const PLACES = ['./tidegate.conf', './tidegate.toml', '/etc/tidegate/tidegate.co
  * CFG-INVALID) with every problem found, CFG-READ when the file cannot be read.
  */
 export function loadConfig(options: LoadOptions): Loaded {
-  return loadWithSource(options).loaded;
+  const { loaded } = loadWithSource(options);
+  return loaded.config.site === null ? loaded : { ...loaded, common: commonTree(options, loaded) };
+}
+
+function commonTree(options: LoadOptions, { config, snapshot }: Loaded): Tree | undefined {
+  const forAny = asAnySite({ ...options, snapshot }, config.site?.name ?? '');
+  try {
+    const other = forAny && loadWithSource(forAny).loaded;
+    return other?.config.site?.name === ANY_SITE ? other.masked : undefined;
+  } catch {
+    // The files may be valid only with the kept changes, or only under this name.
+    return undefined;
+  }
 }
 
 /** Like loadConfig, and also returns what was written, with its positions. A running gateway does not keep that. */
@@ -70,7 +83,7 @@ export function loadWithSource(options: LoadOptions): { loaded: Loaded; source: 
  * with every problem found.
  */
 export function checkTree(tree: BlockNode, env: Variables, sink: Sink): { root: CheckedRoot; config: Config } {
-  const root = ROOT.read(withListeners(tree), '', sink);
+  const root = ROOT.read(withListeners(withSiteName(tree)), '', sink);
   if (sink.problems.length > 0 || root === undefined) throw new ConfigError([...sorted(sink.problems), ...sink.rest()]);
   const config = buildConfig(root, (name) => own(env, name) !== undefined, sink);
   checkEffects(ROOT, root, sink);

@@ -76,6 +76,7 @@
 //   texts.ts  Texts for connection test results: certificate errors, CONNACK, SUBACK and PUBACK codes
 // sites/
 //   agent.ts   A gateway as a site: joins its reporter and its responder to the side channel of its uplink
+//   digest.ts  The digest by which a desk sees whether sites have the same settings
 //   doors.ts   Whether the clients that are connected could connect again under another configuration
 //   facts.ts   Gathers the report of a site from the running gateway
 //   health.ts  How a site normally works: which clients it admits, what it drops, how much it forwards

@@ -62,7 +62,7 @@ export class SiteTrial {
       const { bridge, trial } = await this.reportAtRest();
       this.isOld = trial === undefined;
       if (this.isOld && change.unset.length > 0) throw new Error(PHRASES.cannotUnset);
-      this.body = { patch: change.patchFor(site, bridge, site), unset: [...change.unset] };
+      this.body = { patch: change.patchFor(site, bridge, this.isOld ? site : undefined), unset: [...change.unset] };
       const found = await this.dryRun();
       const { changed = [], need_restart = [], restarts = [], clients_dropped, differences, missing } = found;
       const restartsSite = restart && need_restart.length > 0;

@@ -1,14 +1,13 @@
 // Gathers the report of a site from the running gateway. It never asks the store, so it works while the disk fails.
 import type { CertificateView, Json, QueueControl } from '../../admin/admin.ts';
 import type { SiteReport } from '../../admin/sites/report.ts';
-import { isPemText } from '../../base/pem.ts';
 import { version } from '../../base/version.ts';
 import type { Loaded } from '../../config/config.ts';
 import { daysLeft } from '../certificates.ts';
-import { digestOf } from '../cluster/comparison.ts';
 import type { Common, Degradation } from '../lifecycle.ts';
 import type { RunningConfig } from '../running.ts';
 import { storeView } from '../store-view.ts';
+import { configDigest } from './digest.ts';
 
 /** Reading certificates is costly, so a renewal of their files may take this long to show. */
 const CERTIFICATES_MS = 300_000;
@@ -125,17 +124,4 @@ function sumOf(name: string, queues: readonly QueueFacts[]): QueueFacts {
     sum.dead_letters += queue.dead_letters;
   }
   return sum;
-}
-
-/**
- * Sites with the same settings have the same digest: their own name and their own certificates do not count. Nor do
- * secrets, which the broker could otherwise guess at.
- */
-function configDigest({ masked }: Loaded, name: string): string {
-  const ownName = new RegExp(`(?<![\\p{L}\\p{N}.])${name.replaceAll('.', '\\.')}(?![\\p{L}\\p{N}])`, 'gu');
-  const text = JSON.stringify(masked, (key, value: unknown) => {
-    if (typeof value !== 'string') return value;
-    return key === 'certfile' ? '' : isPemText(value) ? value : value.replace(ownName, '\0');
-  });
-  return digestOf(text);
 }

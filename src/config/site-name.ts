@@ -1,0 +1,34 @@
+// The name of a site inside its configuration. ${site.name} is filled in within any text, also in quotes and in TOML,
+// so that one file serves many boxes, and a kept change stays right on a card that is cloned. Pure.
+import { SITE_NAME } from '../mqtt/site-topics.ts';
+import type { LoadOptions } from './config.ts';
+import { type BlockNode, type Node, textAt, textNode } from './text/node.ts';
+
+/** A valid name that no text of a real configuration contains. */
+export const ANY_SITE = 'any-site-7f3a9c';
+
+export function withSiteName(tree: BlockNode): BlockNode {
+  const name = textAt(tree, 'site', 'name');
+  return name ? (filled(tree, name) as BlockNode) : tree;
+}
+
+function filled(node: Node, name: string): Node {
+  if (node.kind === 'list') return { ...node, items: node.items.map((item) => filled(item, name)) };
+  if (node.kind === 'scalar')
+    return node.text.includes(SITE_NAME) ? textNode(node.text.split(SITE_NAME).join(name), node.at) : node;
+  const fields = [...node.fields].map(([key, one]) => [key, { ...one, value: filled(one.value, name) }] as const);
+  return { ...node, fields: new Map(fields) };
+}
+
+/** The same start for ANY_SITE, without kept changes; null if neither a variable nor `--set` gives the name. */
+export function asAnySite(options: LoadOptions, name: string): LoadOptions | null {
+  const { env = {}, set = [] } = options;
+  const setting = `site.name=${name}`;
+  if (!Object.values(env).includes(name) && !set.includes(setting)) return null;
+  return {
+    ...options,
+    env: Object.fromEntries(Object.entries(env).map(([key, value]) => [key, value === name ? ANY_SITE : value])),
+    set: set.map((one) => (one === setting ? `site.name=${ANY_SITE}` : one)),
+    kept: '',
+  };
+}
