@@ -4,6 +4,7 @@
 // collected or the thread ends. Newer SQLite reads the N of pragma_quick_check(N) and pragma_integrity_check(N) as a
 // table name: use LIMIT.
 import { createRequire } from 'node:module';
+import { errorText } from '../../base/errors.ts';
 import { enterNative, leaveNative } from '../../base/thread.ts';
 
 export type Value = number | string | Uint8Array | null;
@@ -90,6 +91,7 @@ export function rollBack(db: Database): void {
 /** The SQLite result codes we act on (https://www.sqlite.org/rescode.html); the low byte is the primary code. */
 export const SQLITE_BUSY = 5;
 export const SQLITE_LOCKED = 6;
+const SQLITE_NOMEM = 7;
 export const SQLITE_READONLY = 8;
 export const SQLITE_IOERR = 10;
 export const SQLITE_CORRUPT = 11;
@@ -146,19 +148,50 @@ function guarded<T>(fn: () => T): T {
   }
 }
 
-/** libsql: every call takes one array. */
-class LibsqlStatement implements Statement {
-  private readonly raw: RawStatement;
+/** A smaller allocation that fails ends the process, so only a value of this size can be bound in vain. */
+const LARGE_BYTES = 16_384;
+/** An expression that fails when it is evaluated, with this text. */
+const [FAILURE, FAILURE_TEXT] = ['abs(-9223372036854775807 - 1)', 'integer overflow'];
 
-  constructor(raw: RawStatement, rows: boolean) {
-    this.raw = raw;
-    if (rows) raw.raw?.(true);
+function isLarge(value: Value): boolean {
+  return value !== null && typeof value !== 'number' && value.length >= LARGE_BYTES;
+}
+
+/** The statement, made to fail if a parameter whose value is large has become NULL. */
+function insistingOn(sql: string, values: readonly Value[]): string {
+  let highest = 0;
+  return sql.replace(/\?(\d*)/g, (parameter, digits: string) => {
+    const number = digits === '' ? highest + 1 : Number(digits);
+    highest = Math.max(highest, number);
+    return isLarge(values[number - 1]) ? `coalesce(${parameter}, ${FAILURE})` : parameter;
+  });
+}
+
+/**
+ * libsql: every call takes one array. It ignores that SQLite had no memory to bind a value, and would store NULL. After
+ * an error, its get() goes on with the parameters of the call that failed.
+ */
+class LibsqlStatement implements Statement {
+  private raw: RawStatement;
+  private hasFailed = false;
+  private readonly db: RawDatabase;
+  private readonly sql: string;
+  private readonly rows: boolean;
+  private readonly insisting = new Map<string, RawStatement>();
+
+  constructor(db: RawDatabase, sql: string, rows: boolean) {
+    this.db = db;
+    this.sql = sql;
+    this.rows = rows;
+    this.raw = this.prepare(sql);
   }
   run(values: readonly Value[]): void {
+    const hasLarge = values.some(isLarge);
     enterNative();
     try {
-      this.raw.run(values);
+      (hasLarge ? this.forLarge(values) : this.raw).run(values);
     } catch (error) {
+      if (hasLarge && errorText(error).includes(FAILURE_TEXT)) throw new SqliteError(SQLITE_NOMEM, 'out of memory');
       throw asSqliteError(error);
     } finally {
       leaveNative();
@@ -167,8 +200,11 @@ class LibsqlStatement implements Statement {
   get(values: readonly Value[]): Row | undefined {
     enterNative();
     try {
+      if (this.hasFailed) this.raw = this.prepare(this.sql);
+      this.hasFailed = false;
       return this.raw.get(values) as Row | undefined;
     } catch (error) {
+      this.hasFailed = true;
       throw asSqliteError(error);
     } finally {
       leaveNative();
@@ -183,6 +219,17 @@ class LibsqlStatement implements Statement {
     } finally {
       leaveNative();
     }
+  }
+  private prepare(sql: string): RawStatement {
+    const raw = this.db.prepare(sql);
+    if (this.rows) raw.raw?.(true);
+    return raw;
+  }
+  private forLarge(values: readonly Value[]): RawStatement {
+    const sql = insistingOn(this.sql, values);
+    const raw = this.insisting.get(sql) ?? this.prepare(sql);
+    this.insisting.set(sql, raw);
+    return raw;
   }
 }
 
@@ -257,7 +304,7 @@ export function openDatabase(path: string, only?: Database['driver']): Database 
   const Builtin = only === 'libsql' ? undefined : builtin();
   if (Builtin !== undefined) {
     const raw = guarded(() => new Builtin(path));
-    return wrap('node:sqlite', raw, (statement, rows) => new NodeStatement(statement, rows));
+    return wrap('node:sqlite', raw, (sql, rows) => new NodeStatement(raw.prepare(sql), rows));
   }
   if (only === 'node:sqlite') throw new SqliteError(0, 'this Node.js has no node:sqlite');
   let Libsql: RawConstructor;
@@ -272,13 +319,13 @@ export function openDatabase(path: string, only?: Database['driver']): Database 
     );
   }
   const raw = guarded(() => new Libsql(path));
-  return wrap('libsql', raw, (statement, rows) => new LibsqlStatement(statement, rows));
+  return wrap('libsql', raw, (sql, rows) => new LibsqlStatement(raw, sql, rows));
 }
 
 function wrap(
   driver: Database['driver'],
   raw: RawDatabase,
-  statement: (raw: RawStatement, rows: boolean) => Statement,
+  statement: (sql: string, rows: boolean) => Statement,
 ): Database {
   guarded(() => raw.exec(`PRAGMA busy_timeout = ${BUSY_MS}`));
   // The folder for temporary files may be full or read-only.
@@ -288,7 +335,7 @@ function wrap(
     exec: (sql) => {
       guarded(() => raw.exec(sql));
     },
-    prepare: (sql, rows) => guarded(() => statement(raw.prepare(sql), rows)),
+    prepare: (sql, rows) => guarded(() => statement(sql, rows)),
     close: () => guarded(() => raw.close()),
   };
 }
