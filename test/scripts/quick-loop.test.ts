@@ -11,7 +11,7 @@ test.each([
   ['e2e/command', true],
   ['e2e/docs-site', true],
   ['e2e/package', true],
-  ['sites/hub', true],
+  ['sites/trials', true],
   ['docs/tours', true],
   ['bridge/nng/rules', false],
   ['e2e/nng-types', false],
