@@ -224,7 +224,12 @@ export class BatchChaos {
   }
 
   private async until(done: () => boolean): Promise<void> {
-    for (let waitedMs = 0; !done() && waitedMs < SETTLE_MS; waitedMs += 50) await pause(50);
+    for (let waitedMs = 0; !done() && waitedMs < SETTLE_MS; waitedMs += 50) {
+      // A refusal may have closed their connections.
+      if (this.boxRefuses && this.box.ready)
+        for (const client of this.publishers) if (!client.connected) client.connect(this.box.port);
+      await pause(50);
+    }
     if (!done()) this.faults.push('the traffic did not settle');
   }
 }

@@ -258,6 +258,8 @@ export class KillClient {
       case DISCONNECT:
         // A gateway announces a graceful shutdown.
         if (packet.reasonCode === SERVER_SHUTTING_DOWN) return;
+        // A message of QoS 2 that is already on its way is refused so, and the client then repeats it.
+        if (packet.reasonCode === QUOTA_EXCEEDED && this.options.publishes?.mayBeRefused?.()) return;
         this.complaints.push(`${clientId}: DISCONNECT ${packet.reasonCode} ${packet.properties?.reasonString ?? ''}`);
     }
   }

@@ -22,8 +22,10 @@ const HAS_NAMES = anyOf('while every server is given by its address', [
 const FOR_STREAMS: Condition = {
   unmet: 'while only proxies with protocol = udp lead here',
   holds: (scope) => {
-    const proxies = scope.value<ReadonlyMap<string, Targets & { readonly protocol: string }>>('proxy')?.values() ?? [];
-    const users = [...proxies].filter((proxy) => leadsTo(proxy).includes(scope.name));
+    const proxies = scope.value<ReadonlyMap<string, Targets & { readonly protocol: string }>>('proxy');
+    // named-files.ts asks about the printed tree, which has no Maps.
+    if (!(proxies instanceof Map)) return true;
+    const users = [...proxies.values()].filter((proxy) => leadsTo(proxy).includes(scope.name));
     return users.length === 0 || users.some(({ protocol }) => protocol !== 'udp');
   },
 };
