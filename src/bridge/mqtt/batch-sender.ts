@@ -46,6 +46,8 @@ export class BatchSender extends BridgeSender {
   /** Messages of QoS 2 that wait for a disk that fails. Other messages pass them. */
   private stalled: Delivery[] = [];
   private timeouts = 0;
+  /** Failed batches since the latest delivery, or since the probes began again. */
+  private failures = 0;
   private lastId = 0;
   private readonly wakeUp = new WakeUp(this.clock, () => this.woken());
 
@@ -84,6 +86,16 @@ export class BatchSender extends BridgeSender {
       );
     this.dispatcher.pump();
     return blamed !== undefined;
+  }
+
+  /**
+   * A hub that restarts forgets whose turn it is (resumption.ts), so the probes begin again with the oldest message.
+   * They do not after a single failure, or a message that brings the remote down could never be passed.
+   */
+  override unreachable(reason: string): void {
+    if (this.failures < 2) return;
+    this.failures = 0;
+    this.dispatcher.unavailable([], reason);
   }
 
   hold(): void {
@@ -331,6 +343,7 @@ export class BatchSender extends BridgeSender {
   private deliver(batch: OutgoingBatch, confirmed: boolean): void {
     const overtakes = batch !== this.sealed[0];
     this.remove(batch);
+    this.failures = 0;
     this.acknowledgedCount += batch.items.length;
     this.batching.losses.reported(batch.losses);
     for (const { delivery, payloadBytes, retainedTopic } of batch.items) {
@@ -342,6 +355,7 @@ export class BatchSender extends BridgeSender {
   }
 
   private fail(batch: OutgoingBatch, failure: DeliveryFailure, reason: string): void {
+    this.failures++;
     if (batch.items.length === 1) this.line.failed(batch.deliveries[0].entry, failure);
     this.dispatcher.batchFailed(batch.deliveries, failure, reason);
   }

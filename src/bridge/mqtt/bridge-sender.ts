@@ -120,6 +120,9 @@ export abstract class BridgeSender implements DispatchTarget {
    */
   abstract detach(end: ConnectionEnd, blameless: boolean): boolean;
 
+  /** Called when an attempt to connect has failed. */
+  unreachable(_reason: string): void {}
+
   /** Sends as much as possible. Called when there are new messages, or the window or the connection has room. */
   abstract pump(): void;
 

@@ -481,6 +481,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     const certain = doubt?.certain === true || isLockout(reasonCode) || (kind === 'version' && !bridgeBit);
     if (certain || (doubt !== null && options.tls?.cert)) reconnector.lockedOut(certain);
     const text = unansweredText(end, options.protoVer, bridgeBit, doubt) + advice;
+    this.sender.unreachable(text);
     this.failed(transient ? 'retrying' : 'error', text, kind, false);
   }
 

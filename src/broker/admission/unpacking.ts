@@ -127,11 +127,11 @@ export class Unpacking {
     const all = this.unseen(contents).map((one) => this.unpacked(one));
     if (all.length > 0 && !parts.resumption.allows(this.box, all[0].message)) return DISK_FULL;
     const refusal = recourse === 'none' ? null : this.check(all);
-    if (refusal !== null) return refusal;
+    if (refusal !== null) return this.refuseForMessage(refusal);
     if (repeatable && journal.durable && !(yield* this.storeWrites())) return this.refuseForDisk();
     parts.repeats.value += contents.length - all.length;
     const failure = yield* this.publish(all);
-    if (failure !== null) return failure;
+    if (failure !== null) return this.refuseForMessage(failure);
     const losses = contents.flatMap(({ message }) => lossesIn(message));
     this.logGap(losses.reduce((sum, lost) => sum + parts.seen.expect(this.box, lost), 0));
     // A batch of repeats waits too: the first copies may not be stored yet.
@@ -205,10 +205,20 @@ export class Unpacking {
   }
 
   private refuseForDisk(): Failure {
-    const { parts, batch, recourse } = this;
+    this.interrupt();
+    return this.parts.core.admission.fail(this.batch, DISK_FULL, this.recourse);
+  }
+
+  /** A full disk may still take the serials, and so shows only in the failure of a message. */
+  private refuseForMessage(failure: Failure): Failure {
+    const { journal, drops } = this.parts.core;
+    if (failure.reason === 'store-full' && drops.diskLimits && !journal.accepting) this.interrupt();
+    return failure;
+  }
+
+  private interrupt(): void {
     // Other sources offer the same batch again.
-    if (batch.origin.kind === 'client') parts.resumption.interrupt(this.box);
-    return parts.core.admission.fail(batch, DISK_FULL, recourse);
+    if (this.batch.origin.kind === 'client') this.parts.resumption.interrupt(this.box);
   }
 
   private logRefusal(fields: { reason: string; topic?: string }): void {

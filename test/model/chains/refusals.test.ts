@@ -52,6 +52,27 @@ describe.each([4, 5] as const)('a hub whose writes fail, over version %i', (vers
       });
   });
 
+  test.each(['failing', 'full'] as const)(
+    'keeps the order if it restarts around the repair of a %s disk',
+    async (state) => {
+      for (const isMended of [true, false])
+        for (const moreMs of [0, 700, 1700, 3300])
+          await ChainSite.with(chainOf({ ends: ['session'], version }), async (site) => {
+            site.last.disk.set(state);
+            await publish(site, 60, 50);
+            await site.run(moreMs);
+            site.leave('line');
+            await site.run(300);
+            if (isMended) site.last.disk.set('ok');
+            await site.crash(site.last);
+            site.comeBack();
+            await site.run(moreMs);
+            await recover(site);
+            expect(numbers(site.copiesAt('session')), `${isMended} ${moreMs}`).toEqual(upTo(60));
+          });
+    },
+  );
+
   test.each([1, 2] as const)('delivers QoS %i once across its restart', async (qos) => {
     await ChainSite.with(chainOf({ qos, version }), async (site) => {
       site.last.disk.set('failing');
