@@ -51,6 +51,7 @@ describe('a change over the uplink', SLOW, () => {
       ['set listeners.tcp.proxy_protocol=true', 'client device did not return'],
       ['bridge disable out', 'the peers of bridges.nng.pub.out did not return'],
       ['set listeners.tcp.mount_point=elsewhere/', 'no bridge forwards'],
+      ['set bridges.mqtt.up.max_message_rate=1', 'the uplink does not keep up'],
     ]) {
       expect(await box.ctl(words)).toEqual({ code: 1, text: expect.stringContaining(why) });
       expect([await box.carries(), await comes(() => peer.isConnected)]).toEqual([true, true]);

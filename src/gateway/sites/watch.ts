@@ -93,6 +93,8 @@ export interface Baseline {
 export interface MessageFlow {
   readonly received: number;
   readonly offered: ReadonlyMap<string, number>;
+  /** Those that wait for the uplink now. */
+  readonly backlog: number;
 }
 
 export class HealthWatch {
@@ -253,7 +255,11 @@ export class HealthWatch {
     if (short !== undefined) return waiting(`the peers of ${short} did not return`);
     const [then, now] = [this.since.flow, flowOf(parts)];
     const isDue = (now.received - then.received) * baseline.forwardedShare >= DUE_MESSAGES;
-    return isDue && forwardedSince(then, now) === 0 ? waiting('no bridge forwards the messages of its clients') : null;
+    const forwarded = forwardedSince(then, now);
+    if (isDue && forwarded === 0) return waiting('no bridge forwards the messages of its clients');
+    const fallsBehind =
+      then.backlog <= DUE_MESSAGES && now.backlog - then.backlog > Math.max(DUE_MESSAGES, forwarded / 2);
+    return fallsBehind ? waiting('the uplink does not keep up with the messages of its clients') : null;
   }
 
   /** A connected client keeps the limits that it was granted, and would lose its next connection over new ones. */
@@ -310,11 +316,15 @@ export function proxiesIn(peers: Baseline['peers']): string[] {
   return Object.keys(peers).flatMap((key) => (key.startsWith('proxy.') ? key.slice('proxy.'.length) : []));
 }
 
-export function flowOf({ broker, metrics }: HealthParts): MessageFlow {
+export function flowOf({ broker, config, metrics }: HealthParts): MessageFlow {
   const queues = [...broker().queues.all()].filter(({ name }) => name.startsWith('mqtt:'));
+  const uplink = uplinkOf(config());
+  // Messages wait for a batch on purpose.
+  const prompt = uplink?.batch ? undefined : queues.find(({ name }) => name === `mqtt:${uplink?.name}`);
   return {
     received: metrics.value('tidegate_publish_received_total') ?? 0,
     offered: new Map(queues.map(({ name, totals }) => [name, totals.offered - totals.inherited])),
+    backlog: prompt?.length ?? 0,
   };
 }
 
