@@ -21,10 +21,24 @@ export interface ByteSink {
    * and uncork() the result is meaningless; check `taken` afterwards.
    */
   offer?(bytes: Uint8Array): boolean;
+  /** An offer() of several pieces, for a sink that has a quicker way than offerCorked(). */
+  offerAll?(pieces: readonly Uint8Array[]): boolean;
   /** The current outcome of the last offer(). */
   readonly taken?: boolean;
   /** Whether offer() is worth trying; false for TLS and other sinks that never complete synchronously. */
   readonly offers?: boolean;
+}
+
+/** Offers several pieces in one system call. */
+export function offerTogether(sink: ByteSink, pieces: readonly Uint8Array[]): boolean {
+  return sink.offerAll?.(pieces) ?? offerCorked(sink, pieces);
+}
+
+export function offerCorked(sink: ByteSink, pieces: readonly Uint8Array[]): boolean {
+  sink.cork();
+  for (const bytes of pieces) sink.offer?.(bytes);
+  sink.uncork();
+  return sink.taken === true;
 }
 
 export const LARGEST_BLOCK = 65_536;
@@ -216,14 +230,13 @@ export class Writer implements Flushable, Requester {
     const pieces = this.full;
     this.full = [];
     if (this.at > 0) pieces.push(this.takeBlock());
+    const all: Buffer[] = [];
     let total = 0;
-    sink.cork();
-    for (const { bytes } of pieces) {
-      sink.offer?.(bytes);
-      total += bytes.length;
+    for (let i = 0; i < pieces.length; i++) {
+      all.push(pieces[i].bytes);
+      total += all[i].length;
     }
-    sink.uncork();
-    if (sink.taken === true) this.done(pieces, total);
+    if (offerTogether(sink, all)) this.done(pieces, total);
     else sink.write(NOTHING, () => this.done(pieces, total));
   }
 

@@ -1,6 +1,6 @@
 // Wraps a pipe's transport for its writer, counting bytes accepted and bytes lost. Made by pipe.ts, one per stream. Has
 // no buffer and no policy.
-import type { ByteSink } from '../base/writer.ts';
+import { type ByteSink, offerTogether } from '../base/writer.ts';
 import type { Connection } from '../transport/transport.ts';
 
 export class CountingSink implements ByteSink {
@@ -33,6 +33,13 @@ export class CountingSink implements ByteSink {
   offer(bytes: Uint8Array): boolean {
     this.offeredBytes += bytes.length;
     const taken = this.connection.offer?.(bytes) === true;
+    if (taken) this.count();
+    return taken;
+  }
+
+  offerAll(pieces: readonly Uint8Array[]): boolean {
+    for (let i = 0; i < pieces.length; i++) this.offeredBytes += pieces[i].length;
+    const taken = offerTogether(this.connection, pieces);
     if (taken) this.count();
     return taken;
   }

@@ -2,12 +2,12 @@
 // work per chunk: the reader is attached directly to the socket. Source: RFC 9293 section 3.6 (half close), RFC 1122
 // section 4.2.2.13 (why closing with unread bytes loses sent data).
 
-import { readSync, writeSync } from 'node:fs';
+import { readSync, writeSync, writevSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 import type { Timer } from '../base/clock.ts';
 import { systemClock } from '../base/clock.ts';
-import type { WriteDone } from '../base/writer.ts';
+import { offerCorked, type WriteDone } from '../base/writer.ts';
 import { formatHostPort, plainAddress } from './address.ts';
 import { ReadBuffer, readInto } from './read-buffers.ts';
 import { FULL_READ_BYTES, ReadShare } from './read-share.ts';
@@ -219,9 +219,7 @@ export class StreamConnection implements Connection {
   offer(bytes: Uint8Array): boolean {
     if (this.state !== 'open') return false;
     const { socket } = this;
-    // The descriptor of a destroyed socket may already belong to another file.
-    const isClear = socket.writableLength === 0 && socket.writableCorked === 0 && socket.writable;
-    const written = this.descriptor >= 0 && isClear ? this.bypass(bytes) : 0;
+    const written = this.bypass(bytes);
     if (written > 0 && written === bytes.length) return true;
     if (socket.destroyed) return false;
     // Without a callback: Node then schedules nothing for after the write.
@@ -229,15 +227,30 @@ export class StreamConnection implements Connection {
     return this.taken;
   }
 
-  /** One write(2), without the stream's request object, ticks and timers. Returns how much the system took. */
-  private bypass(bytes: Uint8Array): number {
+  offerAll(pieces: readonly Uint8Array[]): boolean {
+    if (this.state !== 'open') return false;
+    let written = this.bypass(pieces);
+    let at = 0;
+    for (; at < pieces.length && written >= pieces[at].length; at++) written -= pieces[at].length;
+    if (at === pieces.length || this.socket.destroyed) return this.taken;
+    return offerCorked(this, [pieces[at].subarray(written), ...pieces.slice(at + 1)]);
+  }
+
+  /** Writes without the stream's request object, ticks and timers, if nothing waits. Returns the bytes written. */
+  private bypass(bytes: Uint8Array | readonly Uint8Array[]): number {
+    const { socket, descriptor } = this;
+    // The descriptor of a destroyed socket may already belong to another file.
+    if (descriptor < 0 || socket.writableLength > 0 || socket.writableCorked > 0 || !socket.writable) return 0;
     try {
-      const written = writeSync(this.descriptor, bytes, 0, bytes.length, null);
+      const written =
+        bytes instanceof Uint8Array
+          ? writeSync(descriptor, bytes, 0, bytes.length, null)
+          : writevSync(descriptor, bytes);
       this.bypassedBytes += written;
       return written;
     } catch (error) {
       // The system reports a reset only once, so the stream would not see it.
-      if (!TRY_AGAIN.includes(errorName(error as Error))) this.socket.destroy(error as Error);
+      if (!TRY_AGAIN.includes(errorName(error as Error))) socket.destroy(error as Error);
       return 0;
     }
   }

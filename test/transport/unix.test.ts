@@ -1,5 +1,6 @@
 // Unix socket listeners: the file's mode and group, stale and live sockets at its path, abstract names.
 import { spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import {
   chmodSync,
@@ -17,6 +18,7 @@ import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { offerTogether } from '../../src/base/writer.ts';
 import { dial } from '../../src/transport/dial.ts';
 import type { Listener } from '../../src/transport/transport.ts';
 import { listenUnix, type UnixListenerOptions } from '../../src/transport/unix.ts';
@@ -276,3 +278,21 @@ describe('a socket file that disappears', () => {
     (await dial({ kind: 'unix', path })).destroy();
   });
 });
+
+it.each([100, 50_000, 3_000_000])(
+  'offered pieces of %i bytes arrive in order, wherever the system stops',
+  async (bytes) => {
+    const door = new Door();
+    await listener(door).start();
+    const near = await dial({ kind: 'unix', path });
+    const far = await door.next();
+    const pieces = [14, bytes, 0, bytes, 3, bytes, bytes, bytes, bytes, 1].map((size) => randomBytes(size));
+    const taken = [offerTogether(near, pieces), offerTogether(near, pieces)];
+    expect(taken).toEqual([bytes === 100, bytes === 100]);
+    near.end();
+    const got: Buffer[] = [];
+    far.onData((chunk) => got.push(chunk));
+    await new Promise((resolve) => far.onClose(resolve));
+    expect(Buffer.concat(got).equals(Buffer.concat([...pieces, ...pieces]))).toBe(true);
+  },
+);
