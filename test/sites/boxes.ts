@@ -10,6 +10,7 @@ import path from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect, type IClientOptions, type MqttClient } from 'mqtt';
 import { runCli } from '../../src/cli/cli.ts';
+import { decodeBatch, isBatch } from '../../src/mqtt/codec/batch.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { fakeIo } from '../harness/io.ts';
 import { freePort } from '../harness/port.ts';
@@ -100,8 +101,13 @@ export class Hub {
       receiver: {
         receive: (publication) => {
           if (publication.topic.includes('/sites/')) return;
-          const [text, sentMs] = Buffer.from(publication.payload()).toString().split(' ');
-          this.arrived.set(text, Math.max(Number(sentMs), this.arrived.get(text) ?? 0));
+          const payload = Buffer.from(publication.payload());
+          // A drawn command may turn on batches, on any topic.
+          const batch = isBatch(payload) ? decodeBatch(payload, 2 ** 24) : null;
+          for (const one of Array.isArray(batch) ? batch : [{ payload }]) {
+            const [text, sentMs] = Buffer.from(one.payload).toString().split(' ');
+            this.arrived.set(text, Math.max(Number(sentMs), this.arrived.get(text) ?? 0));
+          }
         },
       },
     });

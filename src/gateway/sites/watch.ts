@@ -259,7 +259,8 @@ export class HealthWatch {
     if (isDue && forwarded === 0) return waiting('no bridge forwards the messages of its clients');
     const fallsBehind =
       then.backlog <= DUE_MESSAGES && now.backlog - then.backlog > Math.max(DUE_MESSAGES, forwarded / 2);
-    return fallsBehind ? waiting('the uplink does not keep up with the messages of its clients') : null;
+    const isTooSlow = fallsBehind && parts.uplink()?.isReachable === true;
+    return isTooSlow ? waiting('the uplink does not keep up with the messages of its clients') : null;
   }
 
   /** A connected client keeps the limits that it was granted, and would lose its next connection over new ones. */
