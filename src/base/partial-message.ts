@@ -1,6 +1,7 @@
 // A message that arrives in pieces, in a buffer that grows to its size: an MQTT packet or the body of an SP frame. The
 // rest of a large message is read directly into that buffer. Announcing a large message costs little: a peer gets eight
 // times what it has sent, or twice its largest complete message so far. Memory is claimed before it is allocated.
+import { channel } from 'node:diagnostics_channel';
 import { SHARE_BYTES, SharedBytes, type SpareBuffers } from './shared-bytes.ts';
 
 const FIRST_BYTES = 1024;
@@ -12,6 +13,9 @@ const LARGE_BYTES = 65_536;
 /** After a large message, only this much of the next is read into the common buffer, since it has to be copied. */
 export const HEAD_BYTES = 2048;
 const NOTHING = Buffer.alloc(0);
+
+/** The diagnostics channel that gets the size of each large message. */
+export const LARGE_MESSAGES = 'tidegate:large-message';
 
 /** Returned by add() when memory was refused. */
 export const REFUSED = -1;
@@ -80,6 +84,7 @@ export class PartialMessage {
   take(): SharedBytes {
     const message = new SharedBytes(this.buffer.subarray(0, this.have), this.spare, this.buffer);
     this.lastBytes = this.have;
+    if (this.have >= LARGE_BYTES) channel(LARGE_MESSAGES).publish(this.have);
     if (this.have > this.largest) this.largest = this.have;
     this.clear();
     return message;

@@ -3,10 +3,12 @@
 // only under light load, and a large heap only when idle. Source: https://nodejs.org/docs/latest-v20.x/api/v8.html
 // (setFlagsFromString, getHeapStatistics).
 
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { performance } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { Backoff } from '../base/backoff.ts';
 import { type Clock, processCpuMs, type Timer } from '../base/clock.ts';
+import { LARGE_MESSAGES } from '../base/partial-message.ts';
 
 const LOOK_MS = 5000;
 /** CPU thresholds, as fractions of one core: light load and idle. */
@@ -107,6 +109,30 @@ export function thrift(): void {
   setFlagsFromString('--heap-growing-percent=20');
 }
 
+/** By version of Node.js. Later ones have a middle tier (Maglev), which begins early by itself. */
+const THRESHOLDS: Readonly<Record<number, { flag: string; early: number; usual: number } | undefined>> = {
+  20: { flag: '--interrupt-budget', early: 1024, usual: 67_584 },
+  22: { flag: '--invocation-count-for-turbofan', early: 50, usual: 3000 },
+};
+const EARLY_MESSAGES = 200;
+
+/**
+ * V8 optimises a function after thousands of calls, which take a camera minutes. So the threshold is low for the first
+ * large messages, which costs about 4 MB. If it stayed low, the code of every timer would be optimised too.
+ */
+function optimiseLargeMessagesEarly(): void {
+  const threshold = THRESHOLDS[Number.parseInt(process.versions.node, 10)];
+  if (threshold === undefined) return;
+  let count = 0;
+  const counted = (): void => {
+    if (++count === 1) setFlagsFromString(`${threshold.flag}=${threshold.early}`);
+    if (count < EARLY_MESSAGES) return;
+    setFlagsFromString(`${threshold.flag}=${threshold.usual}`);
+    unsubscribe(LARGE_MESSAGES, counted);
+  };
+  subscribe(LARGE_MESSAGES, counted);
+}
+
 /**
  * Turns on the optimiser, which main.ts has turned off. The young generation may grow only while the event loop is
  * saturated, and never in the small profile or during a burst of new connections, for which V8 would grow it to 32 MB.
@@ -123,6 +149,7 @@ export function fullSpeed(small: boolean, connectionBytes: () => number): void {
   // V8 resets the factor whenever it creates a heap.
   process.on('worker', (worker) => worker.once('online', apply));
   if (small) return;
+  optimiseLargeMessagesEarly();
   setInterval(() => {
     // The pauses of broker.coalesce count as utilisation, but take no processor time.
     const works = processCpuMs() - cpuMs > LOOK_MS / 2;
