@@ -135,6 +135,27 @@ describe.skipIf(!canMount())('a disk that fails (needs root and loop devices)', 
     await expect.poll(copies).toContain(n);
   });
 
+  it.for(['readOnly', 'fill'] as const)('stores into emptied queues after a start on a disk: %s', async (fault) => {
+    const site = await begin();
+    const storeForAll = async (): Promise<void> => {
+      expect(await burst(site, 'all', 50)).toEqual([0]);
+      await site.gateway.kill();
+      site.away.clear();
+      await site.start();
+      await allArrive(site);
+    };
+    for (const receiver of RECEIVERS) site.leave(receiver);
+    await storeForAll();
+    await site.flows('all');
+    await site.gateway.stop();
+    site.disk[fault]();
+    for (const receiver of RECEIVERS) site.leave(receiver);
+    await site.start();
+    site.disk.restore();
+    await site.storeIs('ok');
+    await storeForAll();
+  });
+
   it.for([
     ['readOnly', 'kill'],
     ['readOnly', 'stop'],

@@ -45,10 +45,8 @@ export const CURSORS = `SELECT ${safely([
   `(SELECT queued_at FROM block WHERE block.id ${WHOLE} ORDER BY block.id LIMIT 1)`,
 ])} FROM queue`;
 
-/** The slots of queues that a start forgets: those of no session, and the empty ones. */
-const UNUSED =
-  'SELECT slot FROM queue WHERE (name IS NULL AND slot NOT IN (SELECT id FROM session)) ' +
-  `OR NOT EXISTS (SELECT 1 FROM block WHERE block.id ${WHOLE})`;
+const IS_EMPTY = `NOT EXISTS (SELECT 1 FROM block WHERE block.id ${WHOLE})`;
+const HAS_NO_SESSION = 'name IS NULL AND slot NOT IN (SELECT id FROM session)';
 
 const RANGE = `WHERE id BETWEEN ${ID} AND ${ID}`;
 const AT = `id & ${LAST}`;
@@ -172,11 +170,18 @@ export class QueueTables {
 
   /** Deletes the queues that nobody can read any more. Call within a transaction. O(queues). */
   sweep(): void {
-    for (const [slot] of this.sql.all(`SELECT ${safely(['slot'])} FROM (${UNUSED})`, [])) this.delete(Number(slot));
-    this.flush();
+    this.deleteWhere(`(${HAS_NO_SESSION}) OR ${IS_EMPTY}`);
     // Bodies outlive blocks that were lost to damage.
     if (this.sql.get('SELECT 1 FROM block LIMIT 1', []) !== undefined) return;
     for (const table of ['body', 'holders', 'progress']) this.sql.run(`DELETE FROM ${table} WHERE id >= 0`, []);
+  }
+
+  /**
+   * The part of sweep() that is safe in a running gateway, whose start may not have been able to write. A session whose
+   * queue was empty then has counted from 1 again, and append() would take its messages for ones that it has stored.
+   */
+  sweepEmptySessions(): void {
+    this.deleteWhere(`name IS NULL AND ${IS_EMPTY}`);
   }
 
   // ---- reading
@@ -225,6 +230,12 @@ export class QueueTables {
   }
 
   // ---- inside
+
+  private deleteWhere(condition: string): void {
+    const slots = this.sql.all(`SELECT ${safely(['slot'])} FROM queue WHERE ${condition}`, []);
+    for (const [slot] of slots) this.delete(Number(slot));
+    this.flush();
+  }
 
   private clear(): void {
     this.touched.clear();

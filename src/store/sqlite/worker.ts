@@ -107,6 +107,7 @@ class Writer {
       this.skipped = converter.skipped;
       run(() => {
         if (load) sweep(db, applier, steadyMs);
+        else applier.queues.sweepEmptySessions();
         writeNote(db, { ...now, steadyMs });
       });
     };
