@@ -418,6 +418,7 @@ export class Dispatcher implements QueueConsumer {
   }
 
   private closeBreaker(): void {
+    this.breaker?.close();
     this.breaker = null;
     this.report(null, null);
   }

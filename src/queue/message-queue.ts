@@ -321,7 +321,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
       const lane = lanes[i];
       if (lane.spilledSent > 0) this.demand(lane);
       const entry = this.front(lane, lane.returned);
-      if (entry?.state === 'queued' && this.isOutranked(lane)) continue;
+      if (entry?.state === 'queued' && this.isBehindFresh(lane, entry)) continue;
       if (entry !== null && entry.sequence > (lane.shelf?.nextInLine?.sequence ?? entry.sequence)) continue;
       if (entry !== null || lane.spilledSent > 0) return entry;
     }
@@ -342,10 +342,13 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     return null;
   }
 
-  /** Whether a higher priority has entries that were never taken. */
-  private isOutranked({ priority }: Lane): boolean {
+  /** Whether an entry that was never taken precedes this one of the lane `own`. */
+  private isBehindFresh(own: Lane, { sequence }: Entry): boolean {
     return this.lanes.some(
-      (lane) => lane.priority > priority && (this.front(lane, lane.head) !== null || lane.spilled > 0),
+      (lane) =>
+        lane.priority >= own.priority &&
+        (this.front(lane, lane.head) !== null || lane.spilled > 0) &&
+        (lane !== own || lane.freshSequence < sequence),
     );
   }
 

@@ -4,8 +4,8 @@
 // An entry is *waiting* from append() until take(), then *taken* until done(), deadLetter(), putBack() or park(). A
 // parked entry is a waiting one that peek() passes over; once *shelved*, it is only in the store. Invariants:
 //   1. offered = delivered + dropped + waiting + taken. Every drop is counted, reported and passed to the user.
-//   2. Entries leave in order within a priority. Those put back come first in theirs, and before all others if they
-//      are marked as sent.
+//   2. Entries leave in order within a priority. Those put back return to their places, or come before all others if
+//      they are marked as sent.
 //   3. With a store, an entry is there until it is done, and only a bounded head is in memory. peek() returns null
 //      while the head is being read; readable() follows.
 //   4. Limits and expiry never remove an entry that is taken or has been sent.

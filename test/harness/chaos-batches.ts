@@ -47,8 +47,6 @@ export class BatchChaos {
   private readonly disks = new Map<KillGateway, TestDisk>();
   /** The box may refuse messages from the first fault of its disk until the traffic has settled. */
   private boxRefuses = false;
-  /** The faults of the hub's disk since the traffic last settled. */
-  private hubDiskFaults = 0;
   private links: FlappyLink[] = [];
   private publishers: KillClient[] = [];
   private generation = 0;
@@ -179,7 +177,6 @@ export class BatchChaos {
     // A new stored session would be refused.
     await this.until(() => this.publishers.every(({ online }) => online));
     this.boxRefuses ||= gateway === this.box;
-    if (gateway === this.hub) this.hubDiskFaults++;
     if (isFull) disk.fill();
     else disk.fail();
     await pause(300 + 1700 * this.random());
@@ -205,12 +202,9 @@ export class BatchChaos {
     if (this.boxRefuses) await this.untilAccepted();
     for (const client of publishers) client.publish(false);
     await this.until(() => publishers.every((client) => client.settled && hasAll(client)));
+    faults.push(...reader.complaints.splice(0).slice(0, 3));
     for (const client of publishers) {
-      // The limit that failing-disk.md states. Such messages are still counted in the tally.
-      const mayReorder = this.hubDiskFaults > 1 && client.options.clientId.startsWith('direct4/');
-      const found = checkDelivery([reader], client, 1, 'the hub', tally);
-      faults.push(...found.filter((one) => !(mayReorder && one.includes('came after'))).slice(0, 5));
-      faults.push(...client.complaints);
+      faults.push(...checkDelivery([reader], client, 1, 'the hub', tally).slice(0, 5), ...client.complaints);
       tally.sent += client.last;
       tally.acknowledged += client.acknowledged.size;
       client.cut();
@@ -220,7 +214,6 @@ export class BatchChaos {
     tally.delivered += reader.received.splice(0).length;
     this.publishers = [];
     this.boxRefuses = false;
-    this.hubDiskFaults = 0;
     this.generation++;
   }
 

@@ -314,7 +314,7 @@ describe('a stored queue', () => {
     expect([found.map(({ sequence }) => sequence), queue.length]).toEqual([[50, 150, 250], 297]);
     queue.done(found[0]);
     queue.putBack([found[1]]);
-    expect(await drained(queue)).toEqual(['150', ...numbers(1, 300).filter((n) => !n.endsWith('50'))]);
+    expect(await drained(queue)).toEqual(numbers(1, 300).filter((n) => n !== '50' && n !== '250'));
     queue.done(found[2]);
     expect([queue.depth, queue.depthBytes]).toEqual([0, 0]);
   });

@@ -22,6 +22,7 @@ import { BridgeSender, type BridgeSenderParts, FAILURES, TOO_LARGE } from './bri
 import { type ConnectionEnd, newRemoteMessage, PUBLISH_IDS, type RemoteConnection } from './connection.ts';
 import type { UnreportedLosses } from './losses.ts';
 import type { MqttBridgeOptions } from './options.ts';
+import { HubOutages } from './outages.ts';
 import type { Stamper } from './stamps.ts';
 
 /** A PUBLISH without its topic and payload. */
@@ -46,8 +47,7 @@ export class BatchSender extends BridgeSender {
   /** Messages of QoS 2 that wait for a disk that fails. Other messages pass them. */
   private stalled: Delivery[] = [];
   private timeouts = 0;
-  /** Failed batches since the latest delivery, or since the probes began again. */
-  private failures = 0;
+  private readonly outages = new HubOutages();
   private lastId = 0;
   private readonly wakeUp = new WakeUp(this.clock, () => this.woken());
 
@@ -78,6 +78,7 @@ export class BatchSender extends BridgeSender {
     this.connection = null;
     this.queue.online = false;
     this.recall(involved, blamed === undefined ? 'closed' : failure);
+    if (involved.length > 0 && this.dispatcher.flowing && this.outages.takeRelapse()) this.dispatcher.retryNow(true);
     if (blamed !== undefined) this.fail(blamed, failure, `whenever it is sent in ${this.describe(blamed)}, ${why}`);
     else if (involved.length > 0)
       this.dispatcher.interrupted(
@@ -88,14 +89,8 @@ export class BatchSender extends BridgeSender {
     return blamed !== undefined;
   }
 
-  /**
-   * A hub that restarts forgets whose turn it is (resumption.ts), so the probes begin again with the oldest message.
-   * They do not after a single failure, or a message that brings the remote down could never be passed.
-   */
   override unreachable(reason: string): void {
-    if (this.failures < 2) return;
-    this.failures = 0;
-    this.dispatcher.unavailable([], reason);
+    if (this.outages.takeRestart()) this.dispatcher.unavailable([], reason);
   }
 
   hold(): void {
@@ -343,20 +338,21 @@ export class BatchSender extends BridgeSender {
   private deliver(batch: OutgoingBatch, confirmed: boolean): void {
     const overtakes = batch !== this.sealed[0];
     this.remove(batch);
-    this.failures = 0;
     this.acknowledgedCount += batch.items.length;
     this.batching.losses.reported(batch.losses);
     for (const { delivery, payloadBytes, retainedTopic } of batch.items) {
       if (retainedTopic !== null) this.retained.passed(retainedTopic, delivery.entry, overtakes);
       this.line.delivered(delivery.entry);
+      this.outages.delivered(delivery);
       this.events.forwarded(delivery.entry, payloadBytes);
       this.dispatcher.delivered(delivery, confirmed);
     }
   }
 
   private fail(batch: OutgoingBatch, failure: DeliveryFailure, reason: string): void {
-    this.failures++;
-    if (batch.items.length === 1) this.line.failed(batch.deliveries[0].entry, failure);
+    const alone = batch.items.length === 1 ? batch.deliveries[0].entry : null;
+    this.outages.failed(failure, alone);
+    if (alone !== null) this.line.failed(alone, failure);
     this.dispatcher.batchFailed(batch.deliveries, failure, reason);
   }
 

@@ -125,6 +125,13 @@ export class Breaker {
     this.scouts.delete(delivery);
   }
 
+  /** Returns the scouts that were not needed to their places, so that no message behind them overtakes them. */
+  close(): void {
+    const { deliveries } = this.parts;
+    // In strict order, their keys see to that.
+    if (!deliveries.strict) deliveries.lineUp([...this.scouts]);
+  }
+
   /** Chooses the next probe. It ends a round that has none left, and begins the next when the pause is over. */
   next(untried: Entry | null): NextProbe {
     const { deliveries, evidence, wakeUp } = this.parts;

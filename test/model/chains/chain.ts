@@ -19,6 +19,8 @@ export interface CrashChain {
   readonly postgres?: number;
   /** The queue of the one batching bridge is so short that an outage makes it drop messages. */
   readonly overflow?: 'drop_oldest' | 'drop_newest';
+  /** Messages named `alarm` have a higher priority between the gateways. All others must be named `a`. */
+  readonly alarms?: boolean;
 }
 
 /** Where the gateways of a chain find their files and peers. */
@@ -102,10 +104,15 @@ export function configurationOf(chain: CrashChain, gateway: number, places: Chai
     if (link === 'rule') rules[`r${i}`] = { from, to: `${to}/{1}`, retain };
     if (link === 'work') req[`w${i}`] = { enable: true, req_url: `inproc://w${i}`, mode: 'listen', work, ...order };
     if (!isHop(link)) continue;
+    const named = (name: string, priority: number): object => ({
+      local_topic: from.replace('#', name),
+      remote_topic: `${to}/${name}`,
+      priority,
+    });
     mqtt.next = {
       ...bridgeTo(places.gateways[gateway + 1], chain.version),
       forwards: [
-        { local_topic: from, remote_topic: `${to}/#` },
+        ...(chain.alarms ? [named('a', 0), named('alarm', 5)] : [{ local_topic: from, remote_topic: `${to}/#` }]),
         { local_topic: 'batches/#' },
         { local_topic: 'secret/#' },
       ],
