@@ -45,7 +45,7 @@ function commonTree(options: LoadOptions, { config, snapshot }: Loaded): Tree | 
     const other = forAny && loadWithSource(forAny).loaded;
     return other?.config.site?.name === ANY_SITE ? other.masked : undefined;
   } catch {
-    // The files may be valid only with the kept changes, or only under this name.
+    // The files may be valid only under this name.
     return undefined;
   }
 }

@@ -20,7 +20,7 @@ function filled(node: Node, name: string): Node {
   return { ...node, fields: new Map(fields) };
 }
 
-/** The same start for ANY_SITE, without kept changes; null if neither a variable nor `--set` gives the name. */
+/** The same start for ANY_SITE; null if neither a variable nor `--set` gives the name. */
 export function asAnySite(options: LoadOptions, name: string): LoadOptions | null {
   const { env = {}, set = [] } = options;
   const setting = `site.name=${name}`;
@@ -29,6 +29,5 @@ export function asAnySite(options: LoadOptions, name: string): LoadOptions | nul
     ...options,
     env: Object.fromEntries(Object.entries(env).map(([key, value]) => [key, value === name ? ANY_SITE : value])),
     set: set.map((one) => (one === setting ? `site.name=${ANY_SITE}` : one)),
-    kept: '',
   };
 }

@@ -29,6 +29,15 @@ describe('the digest', () => {
     },
   );
 
+  test.each(['alarms', 'plants', '1'])('is the same for a site named %s after a roll-out with that word', (name) => {
+    const kept = `bridges.mqtt.central.forwards = [
+      { local_topic = "alarms/1/#", remote_topic = "plants/\${site.name}/alarms/#" }]`;
+    const files = { 'tidegate.d/50-console.conf': kept };
+    const rolledOut = (site: string): string => configDigest(load(HOCON, { env: { SITE: site }, files }), site);
+    expect(rolledOut(name)).toBe(rolledOut('plant-1'));
+    expect(rolledOut(name)).not.toBe(digest(name));
+  });
+
   test('is the same for a file that names its site', () => {
     expect(configDigest(load(HOCON.replaceAll(/\$\{SITE\}/g, 'plant-2')), 'plant-2')).toBe(digest('plant-1'));
   });
