@@ -50,7 +50,6 @@ export class CountingSink implements ByteSink {
 
   uncork(): void {
     this.connection.uncork();
-    if (this.taken) this.count();
   }
 
   private count(): void {
