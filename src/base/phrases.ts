@@ -128,7 +128,7 @@ export const PHRASES = {
   peerWithoutCertificate: 'a peer without a certificate still gets in; set fail_if_no_peer_cert = true',
   anyAddress: 'anyone who can connect may claim any address; proxy_protocol_from names the load balancers to trust',
   anyCertificate: 'anyone who can connect may claim any certificate; name the proxies in proxy_protocol_from',
-  mqttInClear: 'passwords cross the network in clear; TLS ({name}) or loopback is safer',
+  mqttInClear: 'passwords cross the network in clear; TLS ({name}) or loopback is safer, or set trusted_network = true',
 } as const;
 
 export type PhraseId = keyof typeof PHRASES;

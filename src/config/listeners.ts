@@ -69,4 +69,5 @@ export type ListenerConfig = Place &
   Omit<Effective<Checked<typeof LISTENER>>, 'enable' | 'allowAnonymous'> & {
     /** Effective: the listener's own value, else that of auth, else the default rule. */
     readonly allowAnonymous: boolean;
+    readonly trustedNetwork?: boolean;
   };

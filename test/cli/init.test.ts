@@ -30,9 +30,7 @@ describe('tidegate init', () => {
     const io = fakeIo();
     const env = { CENTRAL_USER: 'u', CENTRAL_PASSWORD: 'p' };
     expect(await check({ config: file }, io, { env, cwd: folder })).toBe(0);
-    // Like a typical mosquitto, these take passwords on port 1883 of every address.
-    const warning = /^\S+ listeners.tcp: passwords cross the network in clear;.*\n$/;
-    expect(io.stderr.text()).toMatch(kind === 'mosquitto' || kind === 'standby' ? warning : /^$/);
+    expect(io.stderr.text()).toBe('');
     expect(await check({ config: file }, fakeIo(), { env: {}, cwd: folder })).toBe(0);
   });
 

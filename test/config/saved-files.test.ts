@@ -189,6 +189,7 @@ describe('check warns of a listener that other machines reach', () => {
   test.each([
     `${USERS}listeners.tcp.bind = "127.0.0.1:1883"`,
     `${USERS}listeners.ssl { bind = "0.0.0.0:8883", keyfile = k, certfile = c }`,
+    `${USERS}listeners.tcp { bind = "0.0.0.0:1883", trusted_network = true }`,
     'auth.scram_file = s\nlisteners.tcp.bind = "0.0.0.0:1883"',
   ])('not of %j', (text) => expect(warnings(text)).toEqual([]));
   test('that admits anonymous clients', () => {

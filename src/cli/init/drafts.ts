@@ -38,6 +38,13 @@ persistence {
 }
 `;
 
+const ON_THE_NETWORK = `listeners.tcp {
+  bind = "0.0.0.0:1883"
+  # Passwords cross the network in clear. If strangers can listen in, use listeners.ssl instead: docs/guides/tls.md.
+  trusted_network = true
+}`;
+const TLS_STEP = 'in FILE: port 1883 takes passwords in clear, so use listeners.ssl unless you trust the network';
+
 const LOCAL = `# A gateway for the programs of this machine.
 ${HEAD}
 # Local MQTT clients. The port is not reachable from elsewhere, so no password is required.
@@ -205,7 +212,7 @@ log { level = info }
 const MOSQUITTO = `# A replacement for mosquitto: MQTT for the network with users and rights.
 # To import an existing mosquitto.conf, run \`tidegate convert mosquitto.conf -o FILE\` instead.
 ${HEAD}
-listeners.tcp { bind = "0.0.0.0:1883" }
+${ON_THE_NETWORK}
 
 # MQTT over TLS: remove the # once certificate and key are there.
 # listeners.ssl { bind = "0.0.0.0:8883", certfile = "server.pem", keyfile = "server.key" }
@@ -329,7 +336,7 @@ log { level = info }
 const STANDBY = `# One of two gateways that stand by for each other; both get this file. See docs/guides/standby.md.
 ${HEAD}
 # Open on the owner only.
-listeners.tcp { bind = "0.0.0.0:1883" }
+${ON_THE_NETWORK}
 auth { allow_anonymous = false, password_file = "passwd" }
 
 persistence {
@@ -375,7 +382,7 @@ export const DRAFTS: Readonly<Record<DraftKind, StarterConfig>> = {
   mosquitto: {
     about: "mosquitto's replacement: the network, with users and rights",
     text: MOSQUITTO,
-    next: ['tidegate passwd -c passwd alice', ...CHECKED],
+    next: [TLS_STEP, 'tidegate passwd -c passwd alice', ...CHECKED],
   },
   'aws-iot': uplink('aws-iot'),
   'azure-iot-hub': uplink('azure-iot-hub'),
@@ -387,6 +394,7 @@ export const DRAFTS: Readonly<Record<DraftKind, StarterConfig>> = {
     text: STANDBY,
     next: [
       'in FILE: url; its password in postgres.password, with mode 0600',
+      TLS_STEP,
       'tidegate passwd -c passwd alice',
       ...CHECKED,
     ],

@@ -84,7 +84,7 @@ function warnOfExposure(listener: OpenListener, hasPasswords: boolean, sink: Sin
   if (kind === 'unix' || isLoopback(host)) return;
   if (anonymous === true && listener.identity === null)
     sink.warn(source, `listeners.${name}.allow_anonymous`, PHRASES.anybodyHere, ACCESS);
-  if (hasPasswords && tls === null) {
+  if (hasPasswords && tls === null && !listener.trustedNetwork) {
     const safer = kind === 'ws' ? 'listeners.wss' : 'listeners.ssl';
     sink.warn(source, `listeners.${name}`, phrase('mqttInClear', { name: safer }), ACCESS);
   }

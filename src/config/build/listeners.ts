@@ -57,7 +57,8 @@ export function buildListeners(root: CheckedRoot, sink: Sink): OpenListener[] {
 
 function buildListener({ name, kind, block }: Candidate, root: CheckedRoot, sink: Sink): OpenListener | null {
   const { enable: _, allowAnonymous: anonymous, ...own } = effectiveFields(LISTENER, block);
-  const common = { ...own, anonymous, name, kind, source: sink.at(block) };
+  const trustedNetwork = 'trusted_network' in block && block.trusted_network;
+  const common = { ...own, anonymous, trustedNetwork, name, kind, source: sink.at(block) };
   if (!('bind' in block)) {
     const wrong = block.path === null ? 'is missing' : checkSocketPath(block.path);
     if (wrong !== null) sink.refuse(block, 'path', wrong);

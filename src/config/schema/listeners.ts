@@ -396,13 +396,20 @@ export const PROXY_FROM = {
   }),
 };
 /** For listeners that do not terminate TLS. */
-const PROXY_CERTIFICATE = {
+const WITHOUT_TLS = {
   proxy_protocol_certificate: word(['off', 'required', 'username'], {
     default: 'off',
     text:
       'Client certificate in the PROXY header (version 2): ' +
       'required = connections whose header does not report a verified one are closed; ' +
       'username = required, its common name is the username, and passwords are not checked.',
+    when: ALWAYS,
+  }),
+  trusted_network: flag({
+    default: false,
+    text:
+      'Do not warn that passwords cross the network in clear. ' +
+      'Set it if no stranger can listen in, as in a VPN or behind a proxy that terminates TLS.',
     when: ALWAYS,
   }),
 };
@@ -479,7 +486,7 @@ function bind(fallback: string, path: boolean) {
   };
 }
 
-export const TCP = { ...bind('127.0.0.1:1883', false), ...IPV6_ONLY, ...LISTENER, ...PROXY_FROM, ...PROXY_CERTIFICATE };
+export const TCP = { ...bind('127.0.0.1:1883', false), ...IPV6_ONLY, ...LISTENER, ...PROXY_FROM, ...WITHOUT_TLS };
 export const SSL = {
   ...bind('0.0.0.0:8883', false),
   ...IPV6_ONLY,
@@ -496,7 +503,7 @@ export const WS = {
   ...IPV6_ONLY,
   ...LISTENER,
   ...PROXY_FROM,
-  ...PROXY_CERTIFICATE,
+  ...WITHOUT_TLS,
   ...ORIGINS,
 };
 export const WSS = {

@@ -3,6 +3,7 @@
 export const LATE: readonly (readonly [pattern: RegExp, event: string])[] = [
   [/^auth\.limits\..* in auth: open$/, 'a failed login, which a plugin can cause without a source of users'],
   [/\.preset in bridges\.nng\.sub\.x: (payloads|tags)$/, 'none: the mode sets every key that the preset would'],
+  [/\.trusted_network /, 'none: it decides about a warning, when the file is read'],
   [/\.requests\.\[\]\.response_filter /, 'a request with a Response Topic'],
   [/\.fallback_topic in bridges\.nng\.pair\.x: 0\.25\.6$/, 'a frame that this release of NanoMQ would match'],
   [/^rules\.\*\.max_values in .*: (plain|nng)$/, 'an expression that reads the payload'],

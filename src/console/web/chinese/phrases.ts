@@ -120,5 +120,5 @@ export const CHINESE_PHRASES: Readonly<Record<PhraseId, string>> = {
   peerWithoutCertificate: '没有证书的对端仍能连入；请设置 fail_if_no_peer_cert = true',
   anyAddress: '任何能连接的人都可以冒用任意地址；请在 proxy_protocol_from 中列出可信的负载均衡器',
   anyCertificate: '任何能连接的人都可以冒用任意证书；请在 proxy_protocol_from 中列出代理',
-  mqttInClear: '密码以明文经过网络；使用 TLS（{name}）或回环地址更安全',
+  mqttInClear: '密码以明文经过网络；使用 TLS（{name}）或回环地址更安全，也可以设置 trusted_network = true',
 };
