@@ -32,6 +32,8 @@ export interface SpPeer extends PipeView {
   readonly keepsUp: boolean;
   /** Gives the last message to a Unix socket at once: its buffer holds several times fewer single writes. */
   writeSingly(): void;
+  /** Connection.widenFor(). Not for peers that share work, since a slow one would hold more of it. */
+  widenFor?(bytes: number): void;
   /** A peer may be given a moment to refuse a large frame. Ends that moment if `bytes` more are too many to wait. */
   hurry(bytes: number): void;
   /** Whether a body of `bytes` would be queued or sent rather than dropped. */

@@ -135,7 +135,7 @@ export class PipeReader {
     try {
       if (this.framing === 'message') this.received(buffer, at, end);
       else if (buffer === this.reader.body.region) this.reader.filled(end);
-      else fault = this.reader.push(buffer.subarray(0, end), at);
+      else fault = this.reader.push(buffer, at, end);
       turn.leave();
     } catch (error) {
       turn.unwind(outside);

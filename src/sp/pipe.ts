@@ -118,6 +118,10 @@ export class Pipe implements SpPeer, Flushable {
     if (this.connection.kind === 'unix') this.writer?.flush();
   }
 
+  widenFor(bytes: number): void {
+    this.connection.widenFor?.(bytes);
+  }
+
   /** A plain snapshot, with no references to the pipe. */
   view(): PipeView {
     const { id, url, remote, since, queuedBytes, messagesSent, messagesReceived, dropped } = this;

@@ -140,10 +140,9 @@ export class SpFrameReader {
     return this.headerHave > 0 || this.body.need > 0 || this.skipLeft > 0;
   }
 
-  /** Reads chunk[at, chunk.length). Returns the fault that ends the stream, or null. */
-  push(chunk: Uint8Array, at: number): FrameFault | null {
-    const end = chunk.length;
-    if (this.skipLeft > 0) at = this.skip(chunk, at);
+  /** Reads chunk[at, end). Returns the fault that ends the stream, or null. */
+  push(chunk: Uint8Array, at: number, end: number = chunk.length): FrameFault | null {
+    if (this.skipLeft > 0) at = this.skip(chunk, at, end);
     if (this.body.need > 0) {
       at = this.body.add(chunk, at, end);
       if (at === REFUSED) return 'no-memory';
@@ -157,8 +156,8 @@ export class SpFrameReader {
       if (take < missing) return null;
       this.headerHave = 0;
       const length = this.lengthAt(this.header, 0);
-      if (length < 0) return this.beginSkip() ? this.whole(chunk, this.skip(chunk, at), end) : 'too-large';
-      if (end - at < length) return this.begin(chunk, at, length) ? null : 'no-memory';
+      if (length < 0) return this.beginSkip() ? this.whole(chunk, this.skip(chunk, at, end), end) : 'too-large';
+      if (end - at < length) return this.begin(chunk, at, end, length) ? null : 'no-memory';
       if (!this.give(chunk, at, at + length)) return null;
       at += length;
     }
@@ -180,10 +179,10 @@ export class SpFrameReader {
       at += headerBytes;
       if (length < 0) {
         if (!this.beginSkip()) return 'too-large';
-        at = this.skip(chunk, at);
+        at = this.skip(chunk, at, end);
         continue;
       }
-      if (end - at < length) return this.begin(chunk, at, length) ? null : 'no-memory';
+      if (end - at < length) return this.begin(chunk, at, end, length) ? null : 'no-memory';
       const count = this.onRun === null ? 1 : this.alike(chunk, at, length, end);
       if (count >= RUN_FRAMES) {
         if (!this.giveRun(chunk, at, length, count)) return null;
@@ -214,8 +213,8 @@ export class SpFrameReader {
   }
 
   /** Discards what the chunk has of the skipped body; returns the next offset. */
-  private skip(chunk: Uint8Array, at: number): number {
-    const end = Math.min(chunk.length, at + this.skipLeft);
+  private skip(chunk: Uint8Array, at: number, chunkEnd: number): number {
+    const end = Math.min(chunkEnd, at + this.skipLeft);
     this.skipLeft -= end - at;
     for (let i = at; i < end && this.wordHave < 4; i++) {
       this.word = ((this.word << 8) | chunk[i]) >>> 0;
@@ -255,9 +254,9 @@ export class SpFrameReader {
   }
 
   /** Buffers the start of a body that continues in a later chunk. Returns false if memory is refused. */
-  private begin(chunk: Uint8Array, at: number, length: number): boolean {
+  private begin(chunk: Uint8Array, at: number, end: number, length: number): boolean {
     this.body.need = length;
-    return this.body.add(chunk, at, chunk.length) !== REFUSED;
+    return this.body.add(chunk, at, end) !== REFUSED;
   }
 
   private giveBody(): boolean {

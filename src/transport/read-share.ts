@@ -12,6 +12,7 @@ export class ReadShare {
   /** Reading is stopped until the next round of the event loop. */
   waiting = false;
   private usedMs = 0;
+  private idleMs = 0;
   private readonly stop: () => void;
   private readonly goOn: () => void;
 
@@ -22,6 +23,10 @@ export class ReadShare {
 
   /** A read that began at `beganMs` (performance.now) has been handled. */
   charge(beganMs: number): void {
+    // If the event loop has waited since the last read, everybody has been heard.
+    const { idleTime } = performance.nodeTiming;
+    if (idleTime !== this.idleMs) this.usedMs = 0;
+    this.idleMs = idleTime;
     this.usedMs += performance.now() - beganMs + READ_MS;
     if (this.usedMs < SHARE_MS || this.waiting) return;
     this.waiting = true;

@@ -11,6 +11,7 @@ import { offerCorked, type WriteDone } from '../base/writer.ts';
 import { formatHostPort, plainAddress } from './address.ts';
 import { ReadBuffer, readInto } from './read-buffers.ts';
 import { FULL_READ_BYTES, ReadShare } from './read-share.ts';
+import { USUAL_SEND_BYTES, widenSendBuffer } from './send-buffer.ts';
 import type { CloseReason, Connection, Intake, LentReader, ReadBuffers, TlsInfo, TransportKind } from './transport.ts';
 
 /** The addresses of a connection, formatted for display. */
@@ -77,6 +78,7 @@ export class StreamConnection implements Connection {
   /** For writes that bypass the stream; -1 under TLS and where the system has no descriptors for sockets. */
   private readonly descriptor: number;
   private bypassedBytes = 0;
+  private widened = false;
   private state: State = 'open';
   private paused = false;
   private lastSentBytes = 0;
@@ -157,6 +159,12 @@ export class StreamConnection implements Connection {
 
   probeAfter(idleMs: number): void {
     if (this.kind !== 'unix') this.carrier.setKeepAlive(true, idleMs);
+  }
+
+  widenFor(bytes: number): void {
+    if (this.kind !== 'unix' || this.widened || bytes <= USUAL_SEND_BYTES) return;
+    this.widened = true;
+    void widenSendBuffer(() => descriptorOf(this.socket));
   }
 
   onData(handler: (chunk: Buffer) => void): void {

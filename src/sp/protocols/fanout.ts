@@ -26,6 +26,7 @@ export class Fanout {
         return false;
       }
     }
+    if (shared) for (let i = 0; i < peers.length; i++) peers[i].widenFor?.(bytes);
     for (let i = 0; i < peers.length; i++) peers[i].send(head, body, start, end, shared);
     stats.messagesSent += peers.length;
     stats.bytesSent += bytes * peers.length;
