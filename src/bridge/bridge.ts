@@ -27,7 +27,7 @@
 //   losses.ts          The numbered messages that a batching bridge has given up
 //   notifications.ts   The state of a bridge (1 or 0) as a retained message at QoS 1, locally and at the remote broker
 //   options.ts         Options and dependencies of an MQTT bridge
-//   outages.ts         Tells a sender of batches where one outage of its hub ends and the next begins
+//   outages.ts         Tells a sender of batches which failures to put down to its hub
 //   presets.ts         What the presets of MQTT bridges do beyond their defaults (config/schema/preset.ts)
 //   probe.ts           Tests a bridge's settings against the remote broker over a separate connection
 //   receiver.ts        Takes a remote broker's messages from decoded PUBLISH to acknowledgement

@@ -90,7 +90,7 @@ export class BatchSender extends BridgeSender {
   }
 
   override unreachable(reason: string): void {
-    if (this.outages.takeRestart()) this.dispatcher.unavailable([], reason);
+    if (this.outages.unreachable()) this.dispatcher.unavailable([], reason);
   }
 
   hold(): void {
@@ -109,8 +109,7 @@ export class BatchSender extends BridgeSender {
   }
 
   pump(): void {
-    const [first] = this.stalled;
-    if (first !== undefined && !this.awaitsDisk(first.entry)) this.dispatcher.lost(this.stalled.splice(0));
+    if (this.stallIsOver) this.dispatcher.lost(this.stalled.splice(0));
     this.dispatcher.pump();
   }
 
@@ -164,7 +163,7 @@ export class BatchSender extends BridgeSender {
 
   accepts(entry: Entry, together: number): boolean {
     const { open } = this;
-    if (!this.sending) return false;
+    if (!this.sending || this.stallIsOver) return false;
     return open === null || this.joins(entry, together) || this.maySeal(open, entry.priority > 0);
   }
 
@@ -267,6 +266,11 @@ export class BatchSender extends BridgeSender {
     return this.queue.diskFails && this.isUnstored(entry);
   }
 
+  /** No message may pass the stalled ones then. The next pump() returns them to their places. */
+  private get stallIsOver(): boolean {
+    return this.stalled.length > 0 && !this.awaitsDisk(this.stalled[0].entry);
+  }
+
   /** Losses are reported with the last message of a backlog. Before that, the hub would miss those that still wait. */
   private lossesWith(entry: Entry): readonly LostSpan[] {
     if (this.queue.length > 0 || entry.size + REPORT_BYTES > this.roomBytes) return [];
@@ -350,10 +354,10 @@ export class BatchSender extends BridgeSender {
   }
 
   private fail(batch: OutgoingBatch, failure: DeliveryFailure, reason: string): void {
-    const alone = batch.items.length === 1 ? batch.deliveries[0].entry : null;
-    this.outages.failed(failure, alone);
-    if (alone !== null) this.line.failed(alone, failure);
+    const [first] = batch.deliveries;
+    if (batch.items.length === 1) this.line.failed(first.entry, failure);
     this.dispatcher.batchFailed(batch.deliveries, failure, reason);
+    if (this.outages.failed(failure, first)) this.dispatcher.unavailable([], reason);
   }
 
   /** Forgets all batches, and returns the messages of those that are not in `reported` to the queue. */

@@ -8,28 +8,32 @@ import type { SeenSerials } from './serials.ts';
 const MOST_BOXES = 10_000;
 /** More than a round of probes. A box that has offered this many is dropping its oldest messages as fast. */
 const MOST_OFFERS = 12;
+/** A box that misses the answer to its first batch goes on probing, so one batch in turn is not enough. */
+const BATCHES_TO_RESUME = 3;
 
 export class Resumption {
   private readonly seen: SeenSerials;
-  /** For each box that has yet to resume: the messages that it has offered out of turn. */
-  private readonly offers = new Map<string, string[]>();
+  /** For each box that has yet to resume: the messages that it has offered out of turn, and its batches in turn. */
+  private readonly boxes = new Map<string, { readonly offers: string[]; inTurn: number }>();
 
   constructor(seen: SeenSerials) {
     this.seen = seen;
   }
 
   interrupt(box: string): void {
-    remember(this.offers, box, [], MOST_BOXES);
+    remember(this.boxes, box, { offers: [], inTurn: 0 }, MOST_BOXES);
   }
 
   /** Whether the box may go on with this message. */
   allows(box: string, { stream, serial }: BatchedMessage): boolean {
-    const offers = this.offers.get(box);
-    if (offers === undefined) return true;
+    const resuming = this.boxes.get(box);
+    if (resuming === undefined) return true;
+    const { offers } = resuming;
     const skips = serial > 1 && !this.seen.has(box, stream, serial - 1);
     const waits = skips && !offers.includes(stream + serial) && offers.length < MOST_OFFERS;
     if (waits) offers.push(stream + serial);
-    else this.offers.delete(box);
+    else if (skips || ++resuming.inTurn === BATCHES_TO_RESUME) this.boxes.delete(box);
+    else offers.length = 0;
     return !waits;
   }
 }

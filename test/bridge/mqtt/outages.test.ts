@@ -29,5 +29,16 @@ test('steady alarms excuse a message only a few times', () => {
     outages.failed('closed', bulk(1));
     return isRelapse;
   });
-  expect(excused).toEqual([true, true, true, false, false]);
+  expect(excused).toEqual([true, true, true, true, false]);
+});
+
+test('a message that brings the hub down is passed in the end', () => {
+  const outages = new HubOutages();
+  const staysFirst = Array.from({ length: 7 }, () => [outages.failed('closed', bulk(1)), outages.unreachable()]);
+  expect(staysFirst.map((answers) => answers.includes(true))).toEqual([true, true, true, true, true, false, false]);
+});
+
+test('a long outage restarts the probes once, and only if something has failed', () => {
+  const outages = closedOn(1, 2);
+  expect([outages.unreachable(), outages.unreachable(), closedOn().unreachable()]).toEqual([true, false, false]);
 });

@@ -57,6 +57,8 @@ export class ChainSite {
   /** How long receivers and workers take to answer. */
   answerMs = 60;
   workMs = 1;
+  /** Writes with a batch, on all lines. */
+  batchesSent = 0;
   readonly chain: CrashChain;
   readonly sent: Outgoing[] = [];
   readonly nodes: ChainNode[] = [];
@@ -359,6 +361,7 @@ export class ChainSite {
     this.lines.add(cut);
     for (const life of [box, hub]) life.hangUps.push(cut);
     socket.on('data', (bytes) => there(() => this.lines.has(cut) && near.write(bytes, () => {})));
+    socket.on('data', (bytes) => bytes.includes('batches/') && this.batchesSent++);
     socket.on('close', () => there(cut));
     near.onData((bytes) => {
       const copy = Buffer.from(bytes);
