@@ -21,7 +21,7 @@ export const LONG: readonly string[] = [
   'test/install/*.test.ts',
   'test/limits/{documents,floods,memory,time}.test.ts',
   'test/model/{model,mosquitto}.test.ts',
-  'test/model/{chains/chains,chains/refusals,publishers/publishers}.test.ts',
+  'test/model/{chains/chains,chains/flapping,chains/refusals,publishers/publishers}.test.ts',
   'test/proxy/crowd.test.ts',
   'test/sites/{alike,brokers,commands,hub,limits,mixes,nat,patches,reports,starts,strand,trials}.test.ts',
   'test/scripts/reproduce.test.ts',
