@@ -29,6 +29,8 @@ export const BROKER_KEYS: Readonly<Record<string, string>> = {
     '允许带该协议头连接的地址和网络；其他连接在读取之前就被关闭。空 = 任意。',
   'Client certificate in the PROXY header (version 2): required = connections whose header does not report a verified one are closed; username = required, its common name is the username, and passwords are not checked.':
     'PROXY 协议头（版本 2）中的客户端证书：required = 协议头未说明证书已验证的连接会被关闭；username = 同 required，且证书的通用名作为用户名，不检查密码。',
+  'Do not warn that passwords cross the network in clear. Set it if no stranger can listen in, as in a VPN or behind a proxy that terminates TLS.':
+    '不再警告密码以明文经过网络。仅在外人无法窃听时设置，例如在 VPN 中，或在终止 TLS 的代理之后。',
   'Private key, PEM.': '私钥，PEM。',
   'Certificate with its chain, PEM.': '证书及其证书链，PEM。',
   'Certificate authorities trusted for client certificates, PEM: a file, or a folder prepared with `openssl rehash`.':
