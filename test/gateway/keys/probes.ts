@@ -21,7 +21,7 @@ export interface Probe {
 export const UNPROBED: readonly (readonly [RegExp, string])[] = [
   [/^listeners\.(ssl|wss)\.|\.(tls|ssl)\./, 'TLS: see certificates.test.ts; the other keys are those of tcp and ws'],
   [
-    /^listeners.*\.(ipv6_only|proxy_protocol_\w+|origins|mode|group|delay_acks)$/,
+    /^listeners.*\.(ipv6_only|proxy_protocol_\w+|origins|mode|group|delay_acks|trusted_network)$/,
     'reopens the listener, as max_qos does',
   ],
   [/^mqtt\.(\w+_budget|max_client_write_buffer|send_timeout)|^broker\.coalesce/, 'shows only under load'],
