@@ -8,6 +8,7 @@ export interface Libc {
   bind(fd: number, address: Uint8Array, bytes: number): number;
   listen(fd: number, backlog: number): number;
   connect(fd: number, address: Uint8Array, bytes: number): number;
+  getsockopt(fd: number, level: number, name: number, value: Uint8Array, bytes: Uint32Array): number;
   setsockopt(fd: number, level: number, name: number, value: Uint8Array, bytes: number): number;
   /** After a call has failed: closes `fd` and returns an error whose `code` is the name of errno. */
   failure(call: string, fd: number): Error;
@@ -42,6 +43,7 @@ export async function loadLibc(needs: string): Promise<Libc> {
     bind: call('int bind(int fd, const uint8_t *address, uint32_t bytes)'),
     listen: call('int listen(int fd, int backlog)'),
     connect: call('int connect(int fd, const uint8_t *address, uint32_t bytes)'),
+    getsockopt: call('int getsockopt(int fd, int level, int name, uint8_t *value, uint32_t *bytes)'),
     setsockopt: call('int setsockopt(int fd, int level, int name, const uint8_t *value, uint32_t bytes)'),
     failure,
   };

@@ -10,6 +10,11 @@ const ASKED_BYTES = 512 * 1024;
 /** Does nothing where that is not possible. @param descriptor returns -1 once the socket is closed */
 export async function widenSendBuffer(descriptor: () => number): Promise<void> {
   const libc = process.platform === 'linux' ? await loadLibc('a larger send buffer needs').catch(() => null) : null;
-  const value = new Uint8Array(Int32Array.of(ASKED_BYTES).buffer);
+  const size = new Int32Array(1);
+  const value = new Uint8Array(size.buffer);
+  libc?.getsockopt(descriptor(), SOL_SOCKET, SO_SNDBUF, value, Uint32Array.of(value.length));
+  // An operator may have raised net.core.wmem_default.
+  if (size[0] >= ASKED_BYTES) return;
+  size[0] = ASKED_BYTES;
   libc?.setsockopt(descriptor(), SOL_SOCKET, SO_SNDBUF, value, value.length);
 }
