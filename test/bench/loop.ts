@@ -25,7 +25,8 @@ const LOADS: readonly LoopLoad[] = [
   { text: 'pictures of 2 MB, 10/s', outBytes: 2048 * KB, backBytes: 64, rate: 10 },
   { text: 'pictures of 256 KB from NNG, 30/s', outBytes: 0, backBytes: 256 * KB, rate: 30 },
 ];
-const WARM_UP_SECONDS = 8;
+/** Node.js optimises code by how often it has run, which takes longer under a slow load. */
+const warmUpSeconds = (rate: number): number => (rate <= 100 ? 30 : 8);
 const SETTLE_MS = 5000;
 const [OUT, BACK] = [Buffer.from('plant:'), Buffer.from('result:')];
 const CONF = `persistence { enable = true, path = "{dir}/t.db" }, http_server.port = 0
@@ -79,7 +80,7 @@ async function measure(root: string, { outBytes, backBytes, rate }: LoopLoad, se
       for (let ms = 0; ms < SETTLE_MS && tookMs.length < beganMs.length; ms += 10) await pause(10);
       if (tookMs.length < beganMs.length) throw new Error(`${beganMs.length - tookMs.length} rounds did not end`);
     };
-    await play(WARM_UP_SECONDS * rate);
+    await play(warmUpSeconds(rate) * rate);
     const [count, usedBefore] = [Math.ceil(seconds * rate), gateway.threadSeconds()];
     await play(count);
     const latencies = tookMs.slice(-count).sort((a, b) => a - b);

@@ -214,7 +214,7 @@ async function main(): Promise<void> {
         }
       }
     }
-    const lines = [
+    const comparison = [
       ...HEAD,
       ...scenarios.map((scenario) =>
         row(scenario, of(ours(scenario), scenario), of(bare, scenario), of(mosquitto, scenario)),
@@ -223,6 +223,7 @@ async function main(): Promise<void> {
       `Medians of ${values.rounds} interleaved rounds of ${values.seconds} s, 64-byte payloads, 1,000 topics in turn and MQTT 3.1.1 unless said otherwise; ${machine(load)}.`,
       `${rest.join('; ')}${rest.length > 0 ? '; after' : 'After'} the load the gateway holds ${gateway.rssMb().toFixed(0)} MB.`,
     ];
+    const lines = scenarios.length > 0 ? comparison : [`Measured on ${machine(load)}.`];
     lines.push(...unchanged(of(gateway, named('topics')), of(ours(named('ruleless')), named('ruleless'))));
     // Run alone, because any other load would distort the result.
     await stop();
