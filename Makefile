@@ -12,7 +12,8 @@ MINUTES ?= 10
 CHURN ?=
 # Options for the benchmark, e.g. BENCH="--only topics --rounds 3".
 BENCH ?=
-CHAOS ?= --rounds 300
+# Options for the chaos targets; each script has its own.
+CHAOS ?=
 # Architectures of Debian packages, empty for all.
 ARCHS ?=
 # Options and files for vitest, and the time limit of a test run.
@@ -103,7 +104,7 @@ chaos: setup ## every path under kills, stops, flaps, stalls, clock jumps, a fai
 	npx tsx test/chaos/run.ts $(CHAOS)
 
 chaos-standby: setup peers ## fail an owner, spoil its standby, cut commits, promote PostgreSQL: CHAOS="--rounds 300"
-	npx tsx test/chaos/standby.ts $(CHAOS)
+	npx tsx test/chaos/standby.ts $(or $(CHAOS),--rounds 300)
 
 chaos-dispatch: setup ## 2,000 seeded scripts for the four kinds of receiver, on the fake clock: CHAOS="--seed N"
 	npx tsx test/chaos/dispatch.ts $(CHAOS)
