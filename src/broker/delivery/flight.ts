@@ -34,6 +34,8 @@ export class Flight implements Acknowledgements {
   private unsent: Map<Entry, Unsent> | null = null;
   /** Unacknowledged messages that have passed those. */
   private overtakers: Set<Entry> | null = null;
+  /** Entries of shared subscriptions that are marked as sent, though no connection has carried them yet. */
+  private withheld: WeakSet<Entry> | null = null;
   /** PUBREL packets waiting for their PUBREC to be committed. */
   private unreleased = 0;
 
@@ -144,6 +146,11 @@ export class Flight implements Acknowledgements {
     return later;
   }
 
+  /** True if the client cannot have received the entry, whatever its state says. A restart forgets this. */
+  isWithheld(entry: Entry): boolean {
+    return this.withheld?.has(entry) === true;
+  }
+
   // ---- inside
 
   /**
@@ -158,6 +165,7 @@ export class Flight implements Acknowledgements {
     const { queue } = this.owner;
     const packet: Unsent = { peer, again, stored: false };
     (this.unsent ??= new Map()).set(entry, packet);
+    if (!again && entry.label !== null) (this.withheld ??= new WeakSet()).add(entry);
     queue?.whenStored(() => {
       packet.stored = true;
       this.writeStored();
@@ -207,9 +215,10 @@ export class Flight implements Acknowledgements {
   /** A message too large for the client counts as done; in a shared subscription it goes to another member. */
   private write(peer: Sender, publication: Publication, entry: Entry, dup: boolean): boolean {
     const { qos, retain, packetId, label } = entry;
+    const isFirst = this.withheld?.delete(entry) === true || !dup;
     if (peer.publish(publication, qos, retain, dup, packetId, entry.subscriptionIdentifiers)) return false;
     // A QoS 2 message that this member may have received must not go to another [MQTT-4.8.2-5].
-    const stored = !(dup && qos === 2) && this.owner.pass(label, entry.message);
+    const stored = (isFirst || qos < 2) && this.owner.pass(label, entry.message);
     this.finish(packetId, false, stored);
     return stored;
   }

@@ -285,6 +285,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     const heir: Heir = {
       clock: this.clock,
       redeliver: (share, message) => this.owner.redeliver(share, message, this),
+      isWithheld: (entry) => this.flight.isWithheld(entry),
       left: ({ message }, reason) => (reason === null ? this.tally.offer(-1) : this.tally.drop(reason, message)),
     };
     let handedOver = false;
