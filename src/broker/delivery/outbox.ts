@@ -276,7 +276,12 @@ export class Outbox implements SessionOutbox, FlightOwner {
     this.peer = null;
     this.backlogs?.clear();
     const { queue, shares } = this;
-    const inFlight = this.inflight.kept();
+    const inFlight: Entry[] = [];
+    for (const entry of this.inflight.kept()) {
+      // After PUBREC the client owns the message, even if the exchange is never completed.
+      if (entry.state === 'received') this.forget(entry, true);
+      else inFlight.push(entry);
+    }
     this.inflight.clear();
     this.queue = null;
     this.shares = false;

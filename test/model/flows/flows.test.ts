@@ -132,3 +132,17 @@ test('the judge notices a lost, a repeated and a forbidden message', async () =>
   expect(verdict({ live: [live[0], ...live] })).toContain('once');
   expect(verdict({ some: [...some, live[1]] })).toContain('rights');
 });
+
+test('a QoS 2 message counts as delivered if its session ends between PUBREC and PUBREL', async () => {
+  const { dropped } = await play({
+    settings: { rule: true, remote: 4 },
+    steps: [
+      { do: 'revoke' },
+      publish({ topic: 'd/1', more: 3 }),
+      publish({}),
+      publish({ from: 'nng', qos: 2 }),
+      { do: 'renew' },
+    ],
+  });
+  expect(dropped.has('client:kept')).toBe(false);
+});
