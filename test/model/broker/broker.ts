@@ -5,6 +5,7 @@ import { VIOLATIONS } from '../violations.ts';
 import { checkDelivered, excuseUndeliverable, receivePublish, receivePubrel } from './deliveries.ts';
 import { isRefusing, QUOTA_EXCEEDED, request } from './requests.ts';
 import { isWelcome } from './rights.ts';
+import { loseRecentRetained } from './routing.ts';
 import { advance, close, connect, restart } from './sessions.ts';
 import { Difference, demand, Link, type Model } from './state.ts';
 
@@ -33,6 +34,7 @@ export function follow(model: Model, entry: Entry): void {
       if (link.session && !isWelcome(model, link.session.owner)) close(model, link, [0x87], 'authentication.md');
     }
   }
+  if (entry.is === 'killed') loseRecentRetained(model);
   const asks = entry.is === 'sent' && (entry.packet.cmd === 'connect' || entry.packet.cmd === 'subscribe');
   if (asks || entry.is === 'reloaded') excuseUndeliverable(model);
 }
@@ -44,8 +46,8 @@ function followLink(model: Model, link: Link, entry: Entry): void {
   else if (entry.is === 'sent') {
     link.heardMs = model.nowMs;
     // An acknowledgement can trigger a pending refusal; later packets are then not read.
-    const reason = /^pub(ack|re|comp)/.test(entry.packet.cmd) ? reasonToClose(model, link) : null;
-    if (reason !== null && model.perhaps()) close(model, link, ...reason);
+    // Another client's will may also have met a full queue before the acknowledgement made room.
+    if (/^pub(ack|re|comp)/.test(entry.packet.cmd)) closeUnseen(model);
     if (entry.packet.cmd === 'connect') connect(model, link, entry.packet);
     else if (link.session !== null && link.closing === null) request(model, link, link.session, entry.packet);
   } else {
@@ -67,7 +69,7 @@ function reasonToClose(model: Model, link: Link): [number[], string] | null {
 }
 
 /** Others may see a client's will before the client sees its connection end. */
-function closeUnseen(model: Model, payload: string): void {
+function closeUnseen(model: Model, payload?: string): void {
   for (const link of model.links.values()) {
     const reason = link.closing === null ? reasonToClose(model, link) : null;
     if (reason !== null && model.perhaps(payload)) close(model, link, ...reason);

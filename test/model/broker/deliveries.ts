@@ -7,6 +7,7 @@ import { type Copy, Difference, demand, type Link, type Message, type Model, typ
 
 const label = ({ payload, topic }: Message): string => `"${payload}" on ${topic}`;
 const asSet = (numbers: readonly number[]): string => [...new Set(numbers)].sort().join();
+const formOf = ({ qos, retain, identifiers }: Copy): string => `${qos} ${retain} ${asSet(identifiers)}`;
 const underway = (session: Session): number => session.flights.filter((flight) => !flight.due).length;
 
 /** A retained message whose publisher has lost the right to its topic. */
@@ -117,8 +118,10 @@ function passOn(model: Model, session: Session, payload?: string): void {
     if (!offer || !optional || (payload ?? message.payload) !== message.payload) continue;
     for (const heir of model.sessions.values()) {
       const subscription = heir.subscriptions.get(offer.filter);
-      if (heir === session || !subscription || heir.waiting.some((copy) => copy.offer === offer)) continue;
-      heir.waiting.push({ ...copyFor(message, [subscription]), offer, optional: true });
+      if (heir === session || !subscription) continue;
+      // The heir gets it under the subscription that it has now, which may have changed since the publication.
+      const copy = { ...copyFor(message, [subscription]), offer, optional: true };
+      if (!heir.waiting.some((one) => one.offer === offer && formOf(one) === formOf(copy))) heir.waiting.push(copy);
     }
   }
 }

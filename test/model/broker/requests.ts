@@ -78,10 +78,12 @@ function isRefused(model: Model, link: Link, packetId: number): boolean {
 function needsStore(model: Model, message: Message, inDoubt: () => boolean): boolean {
   let doubtful = false;
   for (const session of model.sessions.values()) {
-    if (session.expiryMs === 0 || !may(model, session.owner, 'read', message.topic)) continue;
+    const stored = session.expiryMs > 0;
+    if (!(stored || (session.resumed && mayWait(session))) || !may(model, session.owner, 'read', message.topic))
+      continue;
     const filters = matching(session, message).filter(([, { qos }]) => qos > 0);
     const mayDrop = model.limits.max_mqueue_len !== undefined && mayWait(session);
-    if (!mayDrop && filters.some(([filter]) => !isShared(filter))) return true;
+    if (stored && !mayDrop && filters.some(([filter]) => !isShared(filter))) return true;
     doubtful ||= filters.length > 0;
   }
   return doubtful && inDoubt();

@@ -53,11 +53,15 @@ export function enqueue(model: Model, session: Session, copy: Copy): void {
   const crowded = waiting.length + (link === null ? flights.filter((one) => one.due).length : 0) >= room;
   const certain = waiting.filter((one) => one.qos > 0 && !(one.optional || one.maybeSent || one.offer || one.foundBy));
   const dropped = copy.qos === 0 ? link === null && !keepsQos0 : certain.length >= Math.max(limit, room);
-  if (dropped || crowded) excuse(copy);
+  // Behind a backlog on disk, QoS 0 has to be written too.
+  const noRoom = copy.qos === 0 && model.disk === 'full' && waiting.length + flights.length > 0 && mayWait(session);
+  if (dropped || crowded || noRoom) excuse(copy);
   // Which of several copies of one message finds the queue full is unspecified.
   if (crowded) waiting.filter((one) => one.message === copy.message).forEach(excuse);
   if (!canTake(model, session, copy.message)) {
-    if (mayWait(session)) excuse(copy);
+    // QoS 2 waits for a commit, and stays with a member that leaves before it.
+    const stays = copy.qos === 2 && link && model.ahead(link).some(({ is }) => is === 'closed' || is === 'dropped');
+    if (mayWait(session) || stays) excuse(copy);
     copy.optional = true;
   }
   if (!dropped) waiting.push(copy);
@@ -111,8 +115,20 @@ export function exceedsRetained(model: Model, { retain, payload, topic }: Messag
   return exceeds(alive) !== model.perhaps();
 }
 
+/** A crash may lose the retained QoS 0 values of the last second. Source: durability.md. */
+export function loseRecentRetained(model: Model): void {
+  for (const { topic, value, atMs } of model.replaced.toReversed()) {
+    if (model.nowMs - atMs > 1000 || !model.perhaps()) return;
+    if (value === undefined) model.retained.delete(topic);
+    else model.retained.set(topic, value);
+  }
+}
+
 export function retain(model: Model, message: Message): void {
   if (!message.retain) return;
+  const { topic } = message;
+  if (message.qos === 0) model.replaced.push({ topic, value: model.retained.get(topic), atMs: model.nowMs });
+  else model.replaced = model.replaced.filter((one) => one.topic !== topic);
   if (message.payload === '') model.retained.delete(message.topic);
   else model.retained.set(message.topic, message);
   // A search that is under way may miss the old value. It may find the new one, unless that would duplicate QoS 2.

@@ -52,7 +52,7 @@ export function connect(model: Model, link: Link, packet: IConnectPacket): void 
   const connectedMs = model.nowMs;
   link.session = Object.assign(
     kept ?? { subscriptions: new Map(), searches: [], waiting: [], flights: [], unreleased: new Set<number>() },
-    { owner, link, expiryMs: expiryMs(model, packet), endsMs: Infinity },
+    { owner, link, expiryMs: expiryMs(model, packet), resumed: kept !== undefined, endsMs: Infinity },
     {
       will: will
         ? { at: (nowMs: number) => messageOf(will, owner, nowMs), delayMs, graceMs, connectedMs, dueMs: Infinity }
@@ -161,6 +161,8 @@ export function advance(model: Model, toMs: number): void {
 export function restart(model: Model): void {
   model.state = 'running';
   model.links.clear();
+  model.replaced = [];
+  const ended = [...model.sessions.values()].filter((one) => one.expiryMs === 0 && one.resumed);
   for (const [clientId, session] of model.sessions) {
     const { link, will } = session;
     session.searches = [];
@@ -171,5 +173,11 @@ export function restart(model: Model): void {
     if (session.expiryMs === 0) model.sessions.delete(clientId);
     else if (link !== null) leave(model, session);
     if (will?.dueMs === Infinity) will.dueMs = model.nowMs + will.graceMs;
+  }
+  // Shared messages that are still in the store go to other members.
+  for (const { flights, waiting } of ended) {
+    for (const { copy, awaits } of flights)
+      if (copy.offer && awaits === 'puback') offerToMembers(model, { ...copy.offer, state: 'excused' });
+    for (const { offer } of waiting) if (offer) offerToMembers(model, offer);
   }
 }

@@ -77,6 +77,8 @@ export interface Session {
   link: Link | null;
   /** 0 = it ends with its connection and is not stored. */
   expiryMs: number;
+  /** It was resumed, so its queue may be in the store even if the session no longer is. */
+  resumed: boolean;
   endsMs: number;
   will: Will | null;
   readonly subscriptions: Map<string, Subscription>;
@@ -145,6 +147,8 @@ export class Model {
   /** Sessions of which a crash has left only the will. */
   orphans: Session[] = [];
   readonly retained = new Map<string, Message>();
+  /** What retained values of QoS 0 have replaced, oldest first. A crash may bring it back. */
+  replaced: { readonly topic: string; readonly value: Message | undefined; readonly atMs: number }[] = [];
   offers: Offer[] = [];
   /** Ids of clients that were closed for a retained message over the limit. */
   readonly closedAtLimit = new Set<string>();
