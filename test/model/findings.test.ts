@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Action, Script } from './script.ts';
 import { report, tryGateway } from './trial.ts';
-import { a, b, loginA, publish, SHARED, subscribe } from './words.ts';
+import { a, b, loginA, loginB, publish, SHARED, subscribe } from './words.ts';
 
 const qos0: Action = { do: 'publish', qos: 0 };
 const sideDenies = { access: { rules: ['side - deny #'] } };
@@ -73,6 +73,16 @@ const SCRIPTS: Record<string, Script> = {
       a(subscribe(SHARED)),
       b({ do: 'publish', qos: 2, size: 'large' }, subscribe(SHARED)),
       loginA({ small: true }),
+    ],
+  },
+  'a member that could not take a shared message is offered it again when the session that took it ends': {
+    clients: { b: { slow: true } },
+    steps: [
+      loginA({ small: true }),
+      a(subscribe(SHARED)),
+      b(subscribe(SHARED), { do: 'publish', size: 'large' }),
+      loginA({}),
+      loginB({ clean: true }),
     ],
   },
 };

@@ -12,8 +12,8 @@ export class SharedGroup {
   readonly members = new Map<Receiver, Subscription>();
   private readonly targets = new Map<Receiver, Target>();
   /**
-   * Members that could not take a message and will not be offered it again. Weak, because a message may outlive their
-   * sessions.
+   * Members that could not take a message. They are not offered it again until the session of the member that took it
+   * ends: by then they may have other limits. Weak, because a message may outlive their sessions.
    */
   private readonly refused = new WeakMap<Message, WeakSet<Receiver>>();
   /** The message that offer() is passing from member to member. */
@@ -59,7 +59,8 @@ export class SharedGroup {
    */
   redeliver(message: Message, except: Receiver | null): Redelivery {
     let refused = this.refused.get(message);
-    if (refused === undefined) {
+    const sessionEnded = except?.online !== true && this.offered !== message;
+    if (refused === undefined || sessionEnded) {
       refused = new WeakSet();
       this.refused.set(message, refused);
     }
