@@ -117,8 +117,9 @@ export function exceedsRetained(model: Model, { retain, payload, topic }: Messag
 
 /** A crash may lose the retained QoS 0 values of the last second. Source: durability.md. */
 export function loseRecentRetained(model: Model): void {
-  for (const { topic, value, atMs } of model.replaced.toReversed()) {
-    if (model.nowMs - atMs > 1000 || !model.perhaps()) return;
+  const firstLost = model.replaced.findIndex(({ atMs }) => model.nowMs - atMs <= 1000 && model.perhaps());
+  if (firstLost < 0) return;
+  for (const { topic, value } of model.replaced.slice(firstLost).reverse()) {
     if (value === undefined) model.retained.delete(topic);
     else model.retained.set(topic, value);
   }
