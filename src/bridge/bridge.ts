@@ -118,11 +118,7 @@ export type RepBridgeOptions = Own<keys.NngRepConfig>;
 export type SendingBridgeOptions = PubBridgeOptions | PairBridgeOptions;
 export type ReceivingBridgeOptions = SubBridgeOptions | PairBridgeOptions;
 export type NngBridgeOptions =
-  | PubBridgeOptions
-  | SubBridgeOptions
-  | PairBridgeOptions
-  | ReqBridgeOptions
-  | RepBridgeOptions;
+  PubBridgeOptions | SubBridgeOptions | PairBridgeOptions | ReqBridgeOptions | RepBridgeOptions;
 export type NngType = NngBridgeOptions['type'];
 export type BridgeOptions = NngBridgeOptions | MqttBridgeOptions;
 export type BridgeType = BridgeOptions['type'];

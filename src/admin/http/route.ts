@@ -108,8 +108,7 @@ export interface Operation<Id, Input, Reply> extends ApiRoute {
 }
 
 type Outcome<Reply extends v.ObjectEntries, Id extends ErrorId> =
-  | (keyof Reply extends never ? never : ValuesOf<Reply> & { readonly contentType?: never })
-  | Answer<Id>;
+  (keyof Reply extends never ? never : ValuesOf<Reply> & { readonly contentType?: never }) | Answer<Id>;
 type BodyInput<Input> = [Input] extends [never] ? unknown : null extends Input ? { body?: Input } : { body: Input };
 
 /** Declares an operation. Its `id` is the method and the path below /api/v4. */

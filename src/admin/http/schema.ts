@@ -93,7 +93,9 @@ export function mapOf<S extends Schema>(value: S) {
 }
 
 /** An object in a response that has more members than those listed. */
-export function open<Entries extends v.ObjectEntries>(entries: Entries) {
+export function open<Entries extends v.ObjectEntries>(
+  entries: Entries,
+): ReturnType<typeof annotated<v.ObjectSchema<Entries, undefined>>> {
   return annotated(v.object(entries), { additionalProperties: true });
 }
 

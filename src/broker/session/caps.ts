@@ -6,15 +6,7 @@ import { type Log, limitLog } from '../../base/log.ts';
 
 /** The limit that caused a refusal. */
 export type Cap =
-  | 'sessions'
-  | 'subscriptions'
-  | 'retained'
-  | 'store'
-  | 'memory'
-  | 'matching'
-  | 'exclusive'
-  | 'delayed'
-  | 'quota';
+  'sessions' | 'subscriptions' | 'retained' | 'store' | 'memory' | 'matching' | 'exclusive' | 'delayed' | 'quota';
 
 const TELL_MS = 10_000;
 /** Maximum length of a name in the log. */

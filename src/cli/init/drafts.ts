@@ -2,14 +2,7 @@
 // and starts it. FILE is a placeholder for the output file name.
 
 export type DraftKind =
-  | 'local'
-  | 'worker'
-  | 'ekuiper'
-  | 'central'
-  | 'hub'
-  | 'mosquitto'
-  | 'standby'
-  | keyof typeof UPLINKS;
+  'local' | 'worker' | 'ekuiper' | 'central' | 'hub' | 'mosquitto' | 'standby' | keyof typeof UPLINKS;
 
 export interface StarterConfig {
   readonly about: string;

@@ -22,14 +22,7 @@ type Camel<S extends string> = S extends `${infer Head}_${infer Rest}`
 
 type Unit<V> = [Exclude<V, null>] extends [Quantity<infer U>] ? U : '';
 type Leaf =
-  | string
-  | number
-  | boolean
-  | null
-  | undefined
-  | RegExp
-  | AddressTest
-  | readonly (readonly [string, string])[];
+  string | number | boolean | null | undefined | RegExp | AddressTest | readonly (readonly [string, string])[];
 
 /** The effective form of a checked value, as a stage receives it. */
 export type Effective<T> =
