@@ -1,6 +1,6 @@
 // Builds an older commit of this repository beside the working tree. Used by check.ts and queue.ts.
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 
@@ -20,6 +20,9 @@ export function checkout(commit: string): { folder: string; remove: () => void }
   try {
     // Uses the current packages; if the commit needs others, its build fails and says so.
     symlinkSync(path.join(root, 'node_modules'), path.join(folder, 'node_modules'));
+    // A benchmark needs no type declarations, and those of old sources fail with the types of newer packages.
+    const declarations = path.join(folder, 'scripts/build/declarations.ts');
+    if (existsSync(declarations)) writeFileSync(declarations, 'export function writeDeclarations() {}\n');
     execFileSync('npx', ['tsx', 'scripts/build.ts'], { cwd: folder, stdio: 'inherit' });
   } catch (error) {
     remove();
