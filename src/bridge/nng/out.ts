@@ -121,7 +121,10 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     const rules = this.rules.list.filter(({ options }) => options.retain === 'retained');
     // Workers of a pipeline share the messages, so they get the retained ones only once.
     const ownCopy = pipe !== null && this.options.type !== 'push';
-    if (ownCopy && rules.length > 0) this.state.begin(pipe, rules);
+    if (ownCopy && rules.length > 0) {
+      if (this.options.type === 'pair' || pipe.url.startsWith('inproc:')) this.state.begin(pipe, rules);
+      else this.state.beginSoon(pipe, rules, () => this.sender.startReplay(false));
+    }
     this.sender.peerUp(pipe);
     if (!ownCopy && rules.length > 0 && !this.greeted && this.client !== null)
       this.rules.subscribe(this.client, this.options.forwards, true);

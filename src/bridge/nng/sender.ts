@@ -106,7 +106,13 @@ export class FrameSender implements DispatchTarget {
       this.queue.online = true;
       this.quietUntilMs = pipe === null || pipe.url.startsWith('inproc:') ? 0 : nowMs + PROBATION_MS;
     }
-    if (first || this.replay === null) {
+    this.startReplay(first);
+  }
+
+  /** Sends what waits at the replay rate. A replay that is under way keeps its rate, unless `restart` is set. */
+  startReplay(restart: boolean): void {
+    const nowMs = this.parts.clock.mono();
+    if (restart || this.replay === null) {
       const rate = this.replayRate ?? Math.max(REPLAY_RATE, this.queue.length / REPLAY_SECONDS);
       this.replay = rate === 0 ? null : { bucket: new TokenBucket(rate, nowMs, (rate * BURST_MS) / 1000), newCount: 0 };
     }

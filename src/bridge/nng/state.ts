@@ -1,8 +1,9 @@
 // Sends the retained messages of rules with `retain = retained` to each new peer, and to no other. Used by out.ts while
 // the bridge's queue is empty. A value is looked up when it is sent, so it never follows a newer one.
+import type { Timer } from '../../base/clock.ts';
 import type { PipeView, SpSocket } from '../../sp/sp.ts';
 import type { ForwardRule } from './forward.ts';
-import type { BridgeParts } from './link.ts';
+import { type BridgeParts, PROBATION_MS } from './link.ts';
 import { QueuedFrames } from './outgoing.ts';
 
 /** What one peer has yet to get of one rule: topics[next] and those after it. */
@@ -18,6 +19,7 @@ export class CurrentState {
   private readonly parts: BridgeParts;
   private readonly frames = new QueuedFrames();
   private readonly peers = new Map<PipeView, Remainder[]>();
+  private readonly subscribing = new Map<PipeView, Timer>();
 
   constructor(parts: BridgeParts, party: string) {
     this.parts = parts;
@@ -31,7 +33,22 @@ export class CurrentState {
     this.peers.set(pipe, remainders);
   }
 
+  /**
+   * For a sub0 peer, which discards what arrives before it has subscribed. Many subscribe only after they have dialled,
+   * and the protocol does not tell when. The wait also covers the values that they miss meanwhile.
+   */
+  beginSoon(pipe: PipeView, rules: readonly ForwardRule[], begun: () => void): void {
+    const timer = this.parts.clock.after(PROBATION_MS, () => {
+      this.subscribing.delete(pipe);
+      this.begin(pipe, rules);
+      begun();
+    });
+    this.subscribing.set(pipe, timer);
+  }
+
   end(pipe: PipeView): void {
+    this.subscribing.get(pipe)?.cancel();
+    this.subscribing.delete(pipe);
     this.peers.delete(pipe);
   }
 
