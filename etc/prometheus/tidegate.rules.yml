@@ -29,6 +29,12 @@ groups:
         annotations:
           summary: "Bridge {{ $labels.bridge }} on {{ $labels.instance }} has no peer"
           description: "Nothing crosses it. Its state and last error are on the Bridges page and in `tidegate ctl bridges`."
+      - alert: TidegateBridgePeersRestart
+        expr: increase(tidegate_bridge_peer_disconnects_total{type!="rep"}[5m]) >= 5
+        labels: { severity: warning }
+        annotations:
+          summary: "Peers of bridge {{ $labels.bridge }} on {{ $labels.instance }} keep disconnecting"
+          description: "A process may be crashing and starting again. The log has each case as NNG-PEER."
       - alert: TidegateBridgeNotConnected
         expr: tidegate_bridge_connected == 0
         for: 5m

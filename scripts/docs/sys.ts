@@ -60,6 +60,7 @@ const BROKER: Readonly<Record<string, string>> = {
 const BRIDGES: Readonly<Record<string, string>> = {
   'bridges/<type>/<name>/state': 'State of a bridge: starting, listening, connected, retrying, error, disabled.',
   'bridges/<type>/<name>/peers': 'Connected SP peers.',
+  'bridges/<type>/<name>/disconnects': 'SP peers that have gone, such as a process that ended or crashed.',
   'bridges/<type>/<name>/rules/<n>/matched': 'Messages or frames that rule <n> took.',
   'bridges/<type>/<name>/rules/<n>/forwarded': 'Those of them that it passed on.',
   'bridges/<type>/<name>/unmatched': 'Frames that no rule took.',
@@ -108,7 +109,7 @@ export async function sysMarkdown(): Promise<string> {
   return `${[
     '# Topics below $SYS',
     'Made by `make docs` from what a running gateway publishes.',
-    'The gateway publishes these topics every `mqtt.sys_interval` (default 10 s), retained; counts of clients also when a client comes or\ngoes. `0` turns them off. Clients can read them where their permissions allow it, and never write them. Wildcards of other filters do\nnot match them.',
+    'The gateway publishes these topics every `mqtt.sys_interval` (default 10 s), retained; counts of clients also when a client comes or\ngoes, and the topics of bridges when an SP peer does.\n`0` turns them off. Clients can read them where their permissions allow it, and never write them. Wildcards of other filters do\nnot match them.',
     ['| topic | |', '|---|---|', ...rows].join('\n'),
     '`$SYS/brokers/client_status/<client id>` reports each client that connects or disconnects as JSON, not retained, in the form of NanoMQ.\n`$SYS/broker/connection/<client id>/state` is 1 or 0 for each bridge to a remote broker with `notifications`\n([mqtt-bridges.md](../concepts/mqtt-bridges.md)).',
   ].join('\n\n')}\n`;

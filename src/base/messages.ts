@@ -92,6 +92,10 @@ export const MESSAGES = {
   'NNG-DROPPED': 'NNG bridge drops messages',
   'NNG-RESEND': 'SP peer left messages unread or unanswered: they are sent again',
   'NNG-HANG-UP': 'SP pair greets and hangs up: it probably has another peer',
+  'NNG-DELIMITER':
+    'a topic contains nng_delimiter, so peers cannot tell where it ends: use "#", which no topic contains',
+  'NNG-LOOP':
+    'the same message passes from one NNG bridge to another repeatedly: check for a process that sends it back',
   'NNG-RESULT': 'the result of a worker cannot be published yet: its message stays queued',
   'NNG-SPOOL': 'frames for an NNG bridge were found in the store',
   'MQB-RULES': 'rules of a bridge to a remote MQTT broker',

@@ -5,6 +5,7 @@
 //
 // Map (made by `make docs`):
 //   counters.ts    Bridge metric declarations and per-rule counters
+//   repeats.ts     Notices a message that repeats rapidly, as one in a loop does
 //   supervisor.ts  Owns all NNG and MQTT bridges: starts, stops, adds, changes and removes them at run time
 //   trace.ts       Adds and strips the trace header that eKuiper and Neuron put before a payload
 // mqtt/
@@ -46,6 +47,7 @@
 //   answer.ts      Serves SP requests (req0) from local processes (type rep): read retained values or publish
 //   ask.ts         Relays MQTT requests to a local process (type req)
 //   bridge.ts      One NNG bridge: a socket (link.ts), a broker client, and the halves its type needs
+//   delimiter.ts   Logs the first message of a rule whose topic brings the delimiter into the topic part of its frame
 //   forward.ts     The rules of a bridge that send MQTT messages to NNG, as receivers of the broker
 //   heads.ts       A cache from the head of a frame (topic part and delimiter, or tag) to its meaning
 //   in.ts          The receiving half of an NNG bridge: parses frames and publishes them to MQTT
@@ -57,6 +59,7 @@
 //   rules.ts       NNG bridge rule semantics: from message to frame, and from frame to topic and payload
 //   sender.ts      Sends what the dispatcher hands it over a socket without acknowledgements
 //   state.ts       Sends the retained messages of rules with `retain = retained` to each new peer, and to no other
+//   storm.ts       Names a message that circles through a local process
 //   taps.ts        Listeners for incoming NNG messages by bridge name, whether or not the bridge is running
 //   throttle.ts    Back-pressure on a socket whose peers publish
 //   transform.ts   Payload encodings: base64 for text-only peers, or a JSON envelope with topic and QoS
@@ -95,7 +98,8 @@ type Own<Config> = keys.Given<Omit<Config, 'preset' | 'forwards' | 'subscription
   Partial<keys.Given<Pick<Config, Optional & keyof Config>>> &
   Secured;
 /** Keys that a bridge made in code may leave out. */
-type Optional = 'proxyUrl' | 'queue' | 'work' | 'window' | 'order' | 'resendAfterMs' | 'workTimeoutMs' | 'maxAttempts';
+type Optional =
+  'proxyUrl' | 'origins' | 'queue' | 'work' | 'window' | 'order' | 'resendAfterMs' | 'workTimeoutMs' | 'maxAttempts';
 interface Secured {
   readonly tlsServer: TlsServerOptions | null;
   readonly tlsClient: TlsClientOptions | null;
@@ -171,6 +175,8 @@ export interface BridgeStatus {
   readonly taking?: readonly RuleView[];
   /** Bridges with a queue only. */
   readonly waiting?: Waiting;
+  /** Running NNG bridges only: the peers that have gone. */
+  readonly disconnects?: number;
   /** Peers refused for invalid input, frames that matched no rule (sub), messages dropped by peer queues (pub). */
   readonly refused: number;
   readonly unmatched: number;

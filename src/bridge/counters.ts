@@ -47,6 +47,12 @@ export const BRIDGE_METRICS = {
     unit: 'messages',
   },
   peers: { name: 'tidegate_bridge_peers', text: 'SP peers connected', type: 'gauge', unit: 'connections' },
+  disconnects: {
+    name: 'tidegate_bridge_peer_disconnects_total',
+    text: 'SP peers that have gone, such as a process that ended or crashed',
+    type: 'counter',
+    unit: 'connections',
+  },
   queued: {
     name: 'tidegate_bridge_queued_bytes',
     text: 'Bytes queued for SP peers or the remote broker',

@@ -214,6 +214,10 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     this.sys.setInterval(intervalMs);
   }
 
+  refreshSys(): void {
+    this.sys.refresh();
+  }
+
   accessChanged(): void {
     this.core.router.invalidate();
   }

@@ -356,6 +356,8 @@ export interface Engine extends Broker {
   setQuotas?(quotas: Quotas | null): void;
   /** Sets the $SYS publishing interval; 0 = off. */
   setSysInterval(intervalMs: number): void;
+  /** Publishes the $SYS values of the bridges without waiting for the interval. */
+  refreshSys(): void;
   /** Whether the publisher of a request may have the reply published on `topic`. */
   mayChooseResponseTopic(origin: Origin, topic: string, qos: Qos): Verdict;
   /** Creates these sessions unless they exist. */

@@ -20,6 +20,8 @@ export interface SysOptions {
 
 type SysCore = Core & { readonly queues: QueueSet };
 
+/** Changes within this time are published together, so that a flood of connects does not become one of messages. */
+const REFRESH_MS = 50;
 const LOAD_MINUTES = [1, 5, 15] as const;
 
 /** Moving averages of a counter's per-minute rate: mosquitto's load figures. */
@@ -49,6 +51,7 @@ export class SysTree {
   private readonly loads = new Map<string, Load>();
   private intervalMs: number;
   private timer: Timer | null = null;
+  private soon: Timer | null = null;
   private maximum = 0;
 
   constructor(core: SysCore, options: SysOptions, sessions: () => { total: number; connected: number }) {
@@ -77,6 +80,19 @@ export class SysTree {
   stop(): void {
     this.timer?.cancel();
     this.timer = null;
+    this.soon?.cancel();
+    this.soon = null;
+  }
+
+  /** Publishes what options.more() gives ahead of the interval. */
+  refresh(): void {
+    if (this.timer === null) return;
+    this.soon ??= this.core.clock.after(REFRESH_MS, () => {
+      this.soon = null;
+      this.core.turn.enter();
+      this.publishMore();
+      this.core.turn.leave();
+    });
   }
 
   clientStatus(event: BrokerEvent): void {
@@ -146,11 +162,15 @@ export class SysTree {
     this.load('bytes/received', stats.bytesIn);
     this.load('bytes/sent', delivery.sentBytes);
     this.load('connections', stats.connects);
+    this.publishMore();
+    core.turn.leave();
+  }
+
+  private publishMore(): void {
     const more = new Map(this.options.more());
     for (const [name, value] of more) this.set(`$SYS/${name}`, value);
     for (const name of this.more.keys()) if (!more.has(name)) this.remove(`$SYS/${name}`);
     this.more = more;
-    core.turn.leave();
   }
 
   /** Client counts are updated immediately, so a new subscriber sees itself counted. */

@@ -1,6 +1,6 @@
-// Loop detection for NNG bridges. Finds cases where a pub bridge forwards a sub bridge's messages back to that sub
-// bridge's address. Called by config/build/build.ts. Only warns: such loops can be intentional, and a message never
-// goes back through a bridge of the same name.
+// Loop detection for NNG bridges. Finds a rule whose messages leave over another bridge as frames that the rule would
+// take again. Only warns, because a relay between two processes looks the same. A message never goes back through a
+// bridge of the same name, so those cannot loop.
 import { tagBytes } from '../base/frame-tag.ts';
 import type {
   ForwardRuleConfig,
@@ -23,23 +23,25 @@ export function warnLoops(nng: NngConfig, sink: Sink): void {
   for (const sub of all) {
     for (const pub of all) {
       if (!('subscription' in sub) || !('forwards' in pub)) continue;
-      if (!sub.enable || !pub.enable || !meet(pub, sub)) continue;
+      if (!sub.enable || !pub.enable || !canCircle(pub, sub)) continue;
       if (sub.subscription.length * pub.forwards.length > MAX_PAIRS) continue;
       for (const rule of sub.subscription) {
         const forward = pub.forwards.find((candidate) => comesBack(rule, candidate));
         if (!rule.enable || forward === undefined) continue;
         const message =
           `what this rule publishes is forwarded by bridges.nng.${pub.type}.${pub.name} ` +
-          `(line ${forward.source.line}) and could come back`;
+          `(line ${forward.source.line}) and could come back in a loop; ` +
+          'to prevent that, give both bridges the same name or that rule from = mqtt';
         sink.warn(rule.source, `bridges.nng.${sub.type}.${sub.name}`, message);
       }
     }
   }
 }
 
-/** Same name, or one listens where the other dials. */
-function meet(pub: NngPubConfig | NngPairConfig, sub: NngSubConfig | NngPairConfig): boolean {
-  if (pub.name === sub.name) return true;
+/** The peer of a pair answers on that pair, so a pair is in a loop only if one bridge listens where the other dials. */
+function canCircle(pub: NngPubConfig | NngPairConfig, sub: NngSubConfig | NngPairConfig): boolean {
+  if (pub.name === sub.name) return false;
+  if (pub.type !== 'pair' && sub.type !== 'pair') return true;
   if (pub.mode === sub.mode) return false;
   const points = new Set(pub.urls.map(meetingPoint));
   return sub.urls.some((url) => points.has(meetingPoint(url)));
@@ -48,14 +50,16 @@ function meet(pub: NngPubConfig | NngPairConfig, sub: NngSubConfig | NngPairConf
 function comesBack(rule: SubscriptionRule, forward: ForwardRuleConfig): boolean {
   if (!forward.enable || forward.from === 'mqtt') return false;
   if (!filtersMeet(publishedTo(rule), forward.localTopic)) return false;
+  // A bare payload is unlikely to begin with the topic or tag that the rule needs.
+  if (forward.frame === 'payload' && rule.frame !== 'payload') return false;
   const taken = frameStart(rule, ruleStart(rule.remoteTopic, rule.nngDelimiter).prefix);
   const sent = frameStart(forward, forward.remoteTopic || forward.localTopic.split(/[#+]/, 1)[0]);
   return taken.every((byte, at) => at >= sent.length || sent[at] === byte);
 }
 
-/** The bytes that a rule's frames begin with: its tag, or else `topic`. */
+/** The bytes that a rule's frames begin with: its tag or `topic`, or none if they are the bare payload. */
 function frameStart({ frame, tag }: ForwardRuleConfig | SubscriptionRule, topic: string): Uint8Array {
-  return frame === 'tag' ? tagBytes(tag) : Buffer.from(topic);
+  return frame === 'tag' ? tagBytes(tag) : Buffer.from(frame === 'payload' ? '' : topic);
 }
 
 /** A filter for all topics the rule can publish to. */

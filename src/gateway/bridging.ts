@@ -95,8 +95,9 @@ function makeBridges(config: Config, parts: BridgingParts): Supervisor {
   const mayChooseResponseTopic = broker.mayChooseResponseTopic.bind(broker);
   const driver = (name: SpDriver['name']): SpDriver | Promise<SpDriver> =>
     name === 'native' ? native : foreignDriver(parts);
+  const peersChanged = (): void => broker.refreshSys();
   return new Supervisor(
-    { ...shared, retained, mayChooseResponseTopic, driver, queues: broker.queues, journal, mqtt, taps },
+    { ...shared, retained, mayChooseResponseTopic, driver, queues: broker.queues, journal, mqtt, taps, peersChanged },
     bridgeOptions(config),
   );
 }
@@ -113,6 +114,7 @@ export function* bridgeValues(bridges: Supervisor): Generator<[string, string]> 
     const base = `bridges/${bridge.type}/${bridge.name.replace(/[+#/\0]/g, '_')}`;
     yield [`${base}/state`, bridge.state];
     yield [`${base}/peers`, String(bridge.peers.length)];
+    if (bridge.type !== 'mqtt') yield [`${base}/disconnects`, String(bridge.disconnects ?? 0)];
     for (const rule of bridge.rules) {
       yield [`${base}/rules/${rule.index}/matched`, String(rule.matched)];
       yield [`${base}/rules/${rule.index}/forwarded`, String(rule.forwarded)];

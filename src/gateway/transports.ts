@@ -83,8 +83,9 @@ function spListener(
     }
     case 'ws':
     case 'wss': {
-      const { host, port, ipv6Only, path, subprotocol, maxMessage: maxMessageBytes, tls } = target;
-      return lazyWs({ ...options, host, port, ipv6Only, path, maxMessageBytes, framed: true, tls }, [subprotocol]);
+      const { host, port, ipv6Only, path, subprotocol, maxMessage: maxMessageBytes, origins, tls } = target;
+      const web = { path, origins, maxMessageBytes, framed: true };
+      return lazyWs({ ...options, host, port, ipv6Only, tls, ...web }, [subprotocol]);
     }
   }
 }

@@ -197,6 +197,7 @@ function listenTarget(url: SpUrl, context: EndpointContext): ListenTarget {
         ...listenAddress(url),
         path: url.path,
         subprotocol: subprotocol(row.word),
+        origins: options.origins,
         maxMessage: options.recvMaxSize > 0 ? options.recvMaxSize + row.headerBytes : 0,
         ...(url.scheme === 'wss' ? { tls: required(options.tlsServer, 'certfile and keyfile') } : {}),
       };

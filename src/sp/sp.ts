@@ -67,6 +67,8 @@ export interface SpOptions {
   readonly ipcMode: string | null;
   /** Group name or number, or null. */
   readonly ipcGroup: string | null;
+  /** The web pages that may connect over ws and wss, as in the key origins; null or absent = those of the same host. */
+  readonly origins?: readonly string[] | null;
   readonly interface: string | null;
   /** The proxy for dialers, as in the key proxy_url; null or absent = none. */
   readonly proxy?: string | null;

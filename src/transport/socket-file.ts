@@ -103,6 +103,8 @@ export class SocketFile {
       await listen({ path: made });
       if (gid !== null) chownSync(made, -1, gid);
       if (mode !== null) chmodSync(made, mode);
+      // Connecting takes write permission, which the usual umask denies the group.
+      else if (gid !== null) chmodSync(made, (statSync(made).mode & 0o777) | 0o060);
       if (stale !== null) takeAway(path, stale, hidden);
       giveName(made, path);
       this.made = lstatSync(path);

@@ -209,7 +209,8 @@ describe('loops of NNG bridges', () => {
         '{ local_topic = "a/#", remote_topic = r, nng_delimiter = ":" }',
       ),
     ).toEqual([
-      '2:100 bridges.nng.sub.s: what this rule publishes is forwarded by bridges.nng.pub.p (line 1) and could come back',
+      '2:100 bridges.nng.sub.s: what this rule publishes is forwarded by bridges.nng.pub.p (line 1) and could come back in a loop; ' +
+        'to prevent that, give both bridges the same name or that rule from = mqtt',
     ]);
     expect(
       loop('{ remote_topic = "a", nng_delimiter = ":" }', '{ local_topic = "a/#", nng_delimiter = ":" }'),
@@ -222,27 +223,29 @@ describe('loops of NNG bridges', () => {
     ).toHaveLength(1);
   });
 
-  test('are not reported if topics, prefixes, addresses or sources differ', () => {
+  test('are not reported if topics, prefixes or sources differ', () => {
     expect(loop('{ remote_topic = r, local_topic = "b/x" }', '{ local_topic = "a/#", remote_topic = r }')).toEqual([]);
     expect(loop('{ remote_topic = r, local_topic = "a/x" }', '{ local_topic = "a/#", remote_topic = q }')).toEqual([]);
     expect(
       loop('{ remote_topic = r, local_topic = "a/x" }', '{ local_topic = "a/#", remote_topic = r, from = mqtt }'),
     ).toEqual([]);
-    expect(
-      loop('{ remote_topic = r, local_topic = "a/x" }', '{ local_topic = "a/#", remote_topic = r }', [
-        'tcp://127.0.0.1:1',
-        'tcp://127.0.0.1:2',
-      ]),
-    ).toEqual([]);
+    expect(loop('{ remote_topic = a, local_topic = "a/x" }', '{ local_topic = "a/#", frame = payload }')).toEqual([]);
   });
 
-  test('of bridges with one name are warned about', () => {
+  test('through a process that repeats what it hears are warned about', () => {
+    const urls = ['tcp://127.0.0.1:1', 'tcp://127.0.0.1:2'];
+    expect(
+      loop('{ remote_topic = r, local_topic = "a/x" }', '{ local_topic = "a/#", remote_topic = r }', urls),
+    ).toHaveLength(1);
+  });
+
+  test('of bridges with one name are prevented, so there is no warning', () => {
     const text =
       `${pub('{ local_topic = "a/#", remote_topic = r }')}\n${sub('{ remote_topic = r, local_topic = "a/x" }')}`.replace(
         'sub.s',
         'sub.p',
       );
-    expect(warnings(text).join()).toContain('could come back');
+    expect(warnings(text).join()).not.toContain('could come back');
   });
 });
 

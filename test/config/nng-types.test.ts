@@ -54,10 +54,18 @@ describe('bridges.nng.push, pull and pair', () => {
       'bridges.nng.pair.d added',
     ]);
   });
-  test('loops over a pair are found', () => {
+  test('a pair cannot loop, so there is no warning', () => {
     const loop = pair(
       'forwards = [ { local_topic = "x/#" } ], subscription = [ { remote_topic = "x", nng_delimiter = ":" } ]',
     );
-    expect(warnings(loop)).toEqual([expect.stringContaining('could come back')]);
+    expect(warnings(loop)).toEqual([]);
   });
+});
+
+test('check names frame = topic where the default delimiter cannot end the topic', () => {
+  const work = (rule: string): string[] =>
+    warnings(`bridges.nng.req.w { enable = true, req_url = "ipc:///w", work = [ { frame = topic, ${rule} } ] }`);
+  expect(work('local_topic = "a/#"')).toEqual([expect.stringContaining('set nng_delimiter = "#"')]);
+  expect(work('local_topic = "a/#", nng_delimiter = "#"')).toEqual([]);
+  expect(work('local_topic = "a/+"')).toEqual([]);
 });

@@ -33,6 +33,7 @@ const KINDS: ReadonlyMap<MsgId, EventKind> = new Map<MsgId, EventKind>([
   ['NNG-DROPPED', 'bridge'],
   ['MQB-DROPPED', 'bridge'],
   ['MQB-REFUSED', 'bridge'],
+  ['NNG-LOOP', 'bridge'],
   ['MQB-LOOP', 'bridge'],
   ['MQB-LOOP-PAUSED', 'bridge'],
   ['BRG-DENIED', 'bridge'],

@@ -15,6 +15,7 @@ import { matches } from '../../mqtt/topic.ts';
 import type { ReplyHandler, RequestEnd, SpSocket } from '../../sp/sp.ts';
 import type { ReqBridgeOptions, RequestOptions, RuleView } from '../bridge.ts';
 import { BRIDGE_METRICS, DROPS, type DropReason, RuleCounters } from '../counters.ts';
+import { DelimiterCheck } from './delimiter.ts';
 import type { BridgeParts } from './link.ts';
 import { Outgoing } from './outgoing.ts';
 import { joinFrame } from './rules.ts';
@@ -76,7 +77,13 @@ export class NngAsk {
     for (const [index, rule] of this.options.requests.entries()) {
       const counters = new RuleCounters(this.parts.metrics, name, type, String(index), DROPS.ask);
       const outgoing = new Outgoing(rule, compat);
-      const receiver: LocalReceiver = { receive: (publication) => this.ask(running, publication) };
+      const delimiter = DelimiterCheck.of(rule, this.options, this.parts.log);
+      const receiver: LocalReceiver = {
+        receive: (publication) => {
+          delimiter?.see(publication.topic);
+          this.ask(running, publication);
+        },
+      };
       const subscription: LocalSubscription = { topicFilter: rule.localTopic, qos: 2, receiver, retainHandling: 2 };
       const running: Running = { rule, counters, outgoing, subscription };
       this.rules.push(running);

@@ -140,6 +140,7 @@ export class NngBridge implements BridgeInstance {
       rules: [...rules, ...work],
       ...(this.out !== null && this.in !== null ? { taking: this.in.views() } : {}),
       ...(waiting === undefined ? {} : { waiting }),
+      disconnects: link.disconnects.value,
       refused: link.socket?.stats.refused ?? 0,
       unmatched: this.in?.unmatched.value ?? 0,
       dropped: this.out === null ? 0 : (link.socket?.stats.dropped ?? 0),

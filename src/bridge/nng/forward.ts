@@ -9,8 +9,10 @@ import type { Qos } from '../../mqtt/packet.ts';
 import { type Entry, type Envelope, newEnvelope, type QueueDrop } from '../../queue/queue.ts';
 import type { ForwardOptions, NngBridgeOptions, RuleView } from '../bridge.ts';
 import { DROPS, type DropReason, RuleCounters } from '../counters.ts';
+import { DelimiterCheck } from './delimiter.ts';
 import type { BridgeParts } from './link.ts';
 import { labelOf, Outgoing } from './outgoing.ts';
+import { StormWatch } from './storm.ts';
 
 /** The tag of a queue entry that a gateway rule sent to a bridge without `forwards`. Others have their rule's index. */
 const NO_RULE = 0xfffe;
@@ -37,6 +39,7 @@ export class ForwardRule implements LocalReceiver {
   readonly options: ForwardOptions;
   readonly counters: RuleCounters;
   readonly outgoing: Outgoing;
+  readonly delimiter: DelimiterCheck | null;
   /** For its entries in the queue. They are stored whatever their QoS, as the rule asks for it. */
   readonly envelope: Envelope;
   /** The same for entries that need not be stored. */
@@ -47,6 +50,7 @@ export class ForwardRule implements LocalReceiver {
   private readonly bridge: string;
   private readonly mqttOnly: boolean;
   private readonly liveOnly: boolean;
+  private readonly storm: StormWatch;
 
   constructor(index: number, options: NotedRule, out: Forwarding, parts: BridgeParts, counters: RuleCounters) {
     this.index = index;
@@ -67,6 +71,8 @@ export class ForwardRule implements LocalReceiver {
     this.bridge = `nng:${name}`;
     this.mqttOnly = options.from === 'mqtt';
     this.liveOnly = options.retain === 'live';
+    this.delimiter = DelimiterCheck.of(options, out.options, parts.log);
+    this.storm = new StormWatch(out.options, parts);
   }
 
   get stores(): boolean {
@@ -100,6 +106,7 @@ export class ForwardRule implements LocalReceiver {
       }
       return;
     }
+    this.delimiter?.see(publication.topic);
     this.counters.matched.value += out.forwardRun(
       this,
       this.outgoing.headOf(publication.topic),
@@ -118,8 +125,10 @@ export class ForwardRule implements LocalReceiver {
         this.drop('loop', publication);
         return;
       }
+      this.storm.see(publication, origin.bridge);
     }
     if (this.liveOnly && publication.retain) return;
+    this.delimiter?.see(publication.topic);
     counters.matched.value++;
     if (this.rate !== null && !this.rate.tryTake(this.parts.clock.mono())) {
       this.drop('rate', publication);

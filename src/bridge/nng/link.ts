@@ -3,7 +3,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
-import type { Metrics } from '../../base/metrics.ts';
+import type { Cell, Metrics } from '../../base/metrics.ts';
 import type { Turn } from '../../base/turn.ts';
 import type { Broker, Engine } from '../../broker/broker.ts';
 import type { QueueSet } from '../../queue/queue.ts';
@@ -40,6 +40,8 @@ export interface BridgeParts {
   readonly mqtt?: MqttWorkers;
   /** Other consumers of incoming NNG messages; absent if there are no rules. */
   readonly taps?: Taps;
+  /** An SP peer has come or gone. */
+  readonly peersChanged?: () => void;
 }
 
 /** Creates MQTT bridge workers and owns their queues, which outlive the workers. */
@@ -77,6 +79,8 @@ export class SpLink {
   /** Connected peers, oldest first, with the monotonic time of their greeting. */
   readonly peers = new Map<PipeView, number>();
   watcher: PeerWatcher | null = null;
+  /** Peers that have gone, except those that the bridge closed when it stopped or changed its URLs. */
+  readonly disconnects: Cell;
   private readonly parts: BridgeParts;
   private readonly labels: { readonly bridge: string; readonly type: NngType };
   private readonly warn: Log;
@@ -93,6 +97,7 @@ export class SpLink {
     this.parts = parts;
     this.labels = { bridge: options.name, type: options.type };
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
+    this.disconnects = parts.metrics.cell(BRIDGE_METRICS.disconnects, this.labels);
     for (const reason of REFUSALS) parts.metrics.cell(BRIDGE_METRICS.refused, { ...this.labels, reason });
     parts.metrics.read(BRIDGE_METRICS.queueDropped, () => this.socket?.stats.dropped ?? 0, this.labels);
     parts.metrics.read(BRIDGE_METRICS.peers, () => this.peers.size, this.labels);
@@ -195,6 +200,7 @@ export class SpLink {
         this.peers.set(event.pipe, this.parts.clock.mono());
         this.parts.log('info', 'NNG-PEER', { ...this.labels, peer: event.pipe.remote, url: event.pipe.url, up: true });
         this.watcher?.peerUp(event.pipe);
+        this.parts.peersChanged?.();
         break;
       case 'pipe-down': {
         this.noteHangUp(event.pipe, event.reason);
@@ -209,6 +215,8 @@ export class SpLink {
           dropped,
         });
         this.watcher?.peerDown(event.pipe, event.reason);
+        if (event.reason !== 'stopped') this.disconnects.value++;
+        this.parts.peersChanged?.();
         break;
       }
       case 'refused': {
@@ -276,6 +284,7 @@ function spOptions(options: BridgeOptions): SpOptions {
     reconnectMaxMs,
     ipcMode,
     ipcGroup,
+    origins: options.origins?.length ? options.origins : null,
     interface: null,
     proxy: options.proxyUrl ?? null,
     tlsServer,

@@ -77,6 +77,7 @@ export class CurrentState {
       if (message.topic !== topic || !rule.wants(message)) continue;
       const { head, bytes, start, end, shared } = this.frames.make(message, rule.outgoing);
       if (!socket.sendTo?.(pipe, head, bytes, start, end, shared)) return false;
+      rule.delimiter?.see(topic);
       rule.counters.matched.value++;
       rule.counters.forwarded.value++;
       rule.counters.bytes.value += end - start;

@@ -44,17 +44,18 @@ ${HEAD}
 listeners.tcp { bind = "127.0.0.1:1883" }
 ${STORE}${CONSOLE}
 # One bridge each way between MQTT and NNG processes; remove what you do not need.
-# MQTT -> NNG: sensor/kitchen becomes the frame "sensors:21.5".
+# A frame is the topic, the delimiter "#" and the payload. No topic can contain a "#", so split at the first one.
+# MQTT -> NNG: 21.5 on sensor/kitchen becomes the frame "sensor/kitchen#21.5".
 bridges.nng.pub.out {
   enable  = true
   pub_url = "ipc:///tmp/tidegate-out.ipc"
-  forwards = [ { local_topic = "sensor/#", remote_topic = "sensors", nng_delimiter = ":", qos = 1 } ]
+  forwards = [ { local_topic = "sensor/#", nng_delimiter = "#", qos = 1 } ]
 }
-# NNG -> MQTT: the frame "result/average:21.4" is published on result/average.
+# NNG -> MQTT: the frame "result/average#21.4" is published on result/average.
 bridges.nng.sub.in {
   enable  = true
   sub_url = "ipc:///tmp/tidegate-in.ipc"
-  subscription = [ { remote_topic = "result", nng_delimiter = ":", qos = 1 } ]
+  subscription = [ { remote_topic = "result", nng_delimiter = "#", qos = 1 } ]
 }
 
 log { level = info }

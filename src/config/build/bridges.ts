@@ -175,7 +175,7 @@ export function buildReq(name: string, block: ReqKeys, compat: NngCompat, sink: 
   if (common.enable && block.requests.length + block.work.length === 0)
     sink.doubt(block, 'requests', 'there are no rules, so no requests are sent');
   needsNative(block, sink);
-  for (const rule of [...block.requests, ...block.work]) needsTag(rule, sink);
+  for (const rule of [...block.requests, ...block.work]) checkFrame(rule, sink);
   const requests = block.requests.map((rule) => sendingRule(effective(REQUEST, rule), sink.at(rule)));
   const work = block.work.map((rule) => sendingRule(effective(WORK, rule), sink.at(rule)));
   return { ...own, type: 'req', name, ...common, requests, work };
@@ -212,8 +212,19 @@ function sending(block: PubKeys | PushKeys | PairKeys, needed: boolean, sink: Si
       'overflow',
       'block holds publishers of QoS 1 and 2 for as long as no peer takes the frames; a spool or drop_oldest bounds it',
     );
-  for (const rule of block.forwards) needsTag(rule, sink);
+  for (const rule of block.forwards) checkFrame(rule, sink);
   return block.forwards.map((rule) => sendingRule(effective(FORWARD, rule), sink.at(rule)));
+}
+
+/** The default delimiter suits a fixed topic. Rules that only inherit `frame = topic` are checked at run time. */
+function checkFrame(
+  rule: Pick<PubKeys['forwards'][number], 'frame' | 'tag' | 'local_topic' | 'remote_topic'>,
+  sink: Sink,
+): void {
+  needsTag(rule, sink);
+  const hasAnyDepth = rule.local_topic.endsWith('#') && rule.remote_topic === '';
+  if (rule.frame === 'topic' && hasAnyDepth && sink.written(rule, 'frame') && !sink.written(rule, 'nng_delimiter'))
+    sink.doubt(rule, 'frame', 'a peer cannot tell where the topic ends at the delimiter "/": set nng_delimiter = "#"');
 }
 
 function needsTag(rule: Pick<SubscriptionKeys, 'frame' | 'tag'>, sink: Sink): void {

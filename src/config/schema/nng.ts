@@ -7,7 +7,7 @@ import { allOnly, block, list, named, only, optional } from './blocks.ts';
 import { checkRuleFilter, DELIMITER, FALLBACK, FRAME, HAS_TOPIC, QOS, TAG, TRACE } from './bridge-rule.ts';
 import type { Key } from './key.ts';
 import { digit, duration, flag, int, size, text, word } from './keys.ts';
-import { checkMode, TLS_CLIENT, TLS_SERVER } from './listeners.ts';
+import { checkMode, ORIGINS, TLS_CLIENT, TLS_SERVER } from './listeners.ts';
 import type { Notation } from './notation.ts';
 import { PROXY_URL } from './outbound.ts';
 import { withPreset } from './preset.ts';
@@ -253,10 +253,11 @@ const NNG_COMMON = {
   }),
   ipc_group: text({
     default: null,
-    text: 'Group of ipc sockets, a name or number.',
+    text: 'Group of ipc sockets, a name or number. Its members may connect, unless ipc_mode says otherwise.',
     example: 'tidegate',
     when: LISTENS_ON_IPC,
   }),
+  origins: only([isNot('mode', 'dial'), hasScheme('ws', 'wss')], ORIGINS.origins),
   tls: optional(TLS, {
     unknown: 'error',
     text:

@@ -32,7 +32,10 @@ export const UNPROBED: readonly (readonly [RegExp, string])[] = [
     'replaces the bridge, as keepalive does',
   ],
   [/^bridges\.mqtt\.\*\.(\w+_timeout|backoff_max|max_inflight|max_recv_|resend_)/, 'likewise'],
-  [/^bridges\.nng\.(compat|.*\.(clientid|driver|reconnect_max|proxy_url|ipc_\w+|protocol))/, 'replaces the socket'],
+  [
+    /^bridges\.nng\.(compat|.*\.(clientid|driver|reconnect_max|proxy_url|ipc_\w+|origins|protocol))/,
+    'replaces the socket',
+  ],
   [/^bridges\.nng\.\w+\.\*\.(send_buffer|overflow|recv_max_size|resend_after)/, 'likewise'],
   [/^bridges\.nng\.\w+\.\*\.(preset|mode|(?!pub|sub)\w+_url)$/, 'moves the endpoints, as pub_url and sub_url do'],
   [/\.(dead_letters|response_filter|subscription\.\[\]\.stored)$/, 'needs a peer that does more than these'],

@@ -16,7 +16,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
     '接受的最大帧；声明更大帧的对端会被断开。0 = 不限。',
   'Longest delay between two attempts to connect or listen.': '两次连接或监听尝试之间的最长延迟。',
   'Permissions of ipc sockets, octal.': 'ipc 套接字的权限，八进制。',
-  'Group of ipc sockets, a name or number.': 'ipc 套接字的组，名称或编号。',
+  'Group of ipc sockets, a name or number. Its members may connect, unless ipc_mode says otherwise.':
+    'ipc 套接字的组，名称或编号。除非 ipc_mode 另有规定，组内成员都可以连接。',
   'Trusted certificate authorities, PEM: a file, a folder prepared with `openssl rehash`, or the PEM text itself. Absent = those of the system.':
     '受信任的 CA，PEM：文件、用 `openssl rehash` 准备的文件夹，或 PEM 文本本身。未设置 = 系统的 CA。',
   'Client certificate, PEM: a file, or the text itself.': '客户端证书，PEM：文件，或文本本身。',
