@@ -137,6 +137,9 @@ bench: setup peers build ## compare with mosquitto on this machine
 bench-queue: setup build ## fill, kill and drain stored queues; COMMIT=... measures an older commit too
 	npx tsx test/bench/queue.ts $(if $(COMMIT),--against $(COMMIT)) $(BENCH)
 
+bench-backlog: setup ## what a drop costs a full backlog, with 10 topics and with 10,000
+	npx tsx test/bench/backlog.ts
+
 bench-check: setup build ## fail if this tree is slower than COMMIT=..., e.g. the last release
 	npx tsx test/bench/check.ts $(COMMIT) $(BENCH)
 

@@ -17,7 +17,7 @@ export const CHAPTERS: readonly Chapter[] = [
     title: 'Guides: connect',
     pages: within(
       'guides',
-      'local-workers local-analytics central-broker metered-lines cloud webhooks proxy proxy-topics rest-api embedding',
+      'local-workers local-analytics cameras central-broker metered-lines cloud webhooks proxy proxy-topics rest-api embedding',
     ),
   },
   { title: 'Guides: process messages', pages: within('guides', 'rules topics recording sparkplug') },

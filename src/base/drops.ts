@@ -50,6 +50,7 @@ export const DROP_REASONS = {
   overflow: { text: 'An NNG peer reads too slowly', key: '.overflow' },
   rate: { text: 'The rate limit of the bridge rule was reached', key: '' },
   loop: { text: 'The message had already passed this way', key: '', intended: true },
+  conflated: { text: 'A newer message of the topic replaced it while it waited', key: '.conflate', intended: true },
   excluded: { text: 'The bridge excludes this topic', key: '', intended: true },
   'empty-payload': { text: 'The frame has no payload', key: '' },
   'payload-form': { text: 'The payload does not have the form that the rule expects', key: '' },
@@ -95,6 +96,21 @@ export interface Drop {
   readonly receiver: string;
   readonly count: number;
 }
+
+/** A topic of which a bridge has dropped messages lately. */
+export interface DroppedTopic {
+  readonly topic: string;
+  /** Of its latest drop. */
+  readonly reason: DropCause;
+  /** Since it entered the list. */
+  readonly count: number;
+}
+
+/** Topics listed for each bridge, and for how long after their latest drop. */
+const TOPICS = 20;
+const LATELY_MS = 60_000;
+
+type TopicDrops = { -readonly [Key in keyof DroppedTopic]: DroppedTopic[Key] } & { time: number };
 
 /** Cases kept for each reason, so that a flood of one reason does not hide the others. */
 const CASES = 50;
@@ -149,6 +165,9 @@ export function isIntended(reason: DropCause): boolean {
   return 'intended' in DROP_REASONS[reason];
 }
 
+/** The reasons that say that a receiver is slower than its sources. */
+const SHED: ReadonlySet<DropCause> = new Set<DropCause>(['overflow', 'slow', 'conflated', 'queue-full', 'evicted']);
+
 export class Drops {
   /** Wall-clock milliseconds; the broker sets its clock here. */
   now: () => number = () => 0;
@@ -163,6 +182,8 @@ export class Drops {
   /** `diskLimits` at the latest drop for a full store. */
   private diskWasCause = false;
   private readonly histories = new Map<DropCause, History>();
+  /** By bridge, then by topic. */
+  private readonly topics = new Map<string, Map<string, TopicDrops>>();
   private serial = 0;
 
   /**
@@ -178,7 +199,8 @@ export class Drops {
       this.histories.set(reason, history);
     }
     history.count += count;
-    if (isForwarder(receiver) && !isIntended(reason)) this.unforwarded += count;
+    const forwards = isForwarder(receiver);
+    if (forwards && !isIntended(reason)) this.unforwarded += count;
     if (reason === 'store-full') this.diskWasCause = this.diskLimits;
     this.watcher?.(reason, topic, source, receiver);
     const one = caseFor(
@@ -191,6 +213,16 @@ export class Drops {
     one.time = this.now();
     one.serial = ++this.serial;
     one.count += count;
+    if (forwards && topic !== '' && SHED.has(reason)) this.noteTopic(receiver, reason, one, count);
+  }
+
+  /** The topics that a bridge has shed in the last minute because its receiver is slow, most drops first. */
+  topicsOf(receiver: string): DroppedTopic[] {
+    const since = this.now() - LATELY_MS;
+    return [...(this.topics.get(receiver)?.values() ?? [])]
+      .filter(({ time }) => time > since)
+      .map(({ topic, reason, count }) => ({ topic, reason, count }))
+      .sort((a, b) => b.count - a.count);
   }
 
   explain(reason: DropCause): ReasonRow {
@@ -216,6 +248,20 @@ export class Drops {
       .map(({ reason, one: { time, topic, kind, name, receiver, count } }) => {
         return { time, reason, topic, source: joined(kind, name), receiver, count };
       });
+  }
+
+  private noteTopic(receiver: string, reason: DropCause, { topic, time }: Case, count: number): void {
+    let topics = this.topics.get(receiver);
+    if (topics === undefined) this.topics.set(receiver, (topics = new Map()));
+    let known = topics.get(topic);
+    if (known === undefined) {
+      // Removing the first of the list is cheap, and a topic that is still being dropped returns at once.
+      if (topics.size === TOPICS) topics.delete(topics.keys().next().value ?? '');
+      topics.set(topic, (known = { topic, reason, count: 0, time }));
+    }
+    known.count = known.time > time - LATELY_MS ? known.count + count : count;
+    known.reason = reason;
+    known.time = time;
   }
 }
 

@@ -29,6 +29,7 @@
 //   notifications.ts   The state of a bridge (1 or 0) as a retained message at QoS 1, locally and at the remote broker
 //   options.ts         Options and dependencies of an MQTT bridge
 //   outages.ts         Tells a sender of batches which failures to put down to its hub
+//   overload.ts        Decides whether a QoS 0 message for a connected remote waits in the backlog
 //   presets.ts         What the presets of MQTT bridges do beyond their defaults (config/schema/preset.ts)
 //   probe.ts           Tests a bridge's settings against the remote broker over a separate connection
 //   receiver.ts        Takes a remote broker's messages from decoded PUBLISH to acknowledgement
@@ -66,6 +67,7 @@
 //   transients.ts  The messages that wait in a bridge's queue without being spooled
 //   work.ts        Acknowledged work
 //   workers.ts     The rep0 workers of a req bridge: chooses one for each job, and reports its reply, crash or timeout
+import type { DroppedTopic } from '../base/drops.ts';
 import type * as keys from '../config/config.ts';
 import type { PipeView } from '../sp/sp.ts';
 import type { TlsClientOptions, TlsServerOptions } from '../transport/transport.ts';
@@ -181,6 +183,8 @@ export interface BridgeStatus {
   readonly refused: number;
   readonly unmatched: number;
   readonly dropped: number;
+  /** The topics that it is dropping for a slow receiver. The supervisor adds them. */
+  readonly dropping?: readonly DroppedTopic[];
   /** MQTT bridges only. */
   readonly remote?: RemoteStatus;
 }

@@ -115,6 +115,7 @@ export type DropReason =
   | 'rate'
   | 'no-peer'
   | 'overflow'
+  | 'conflated'
   | 'stopped'
   | 'denied'
   | 'invalid-topic'
@@ -136,7 +137,7 @@ export type DropReason =
 /** Drop reasons per kind of rule. Their series are created up front, at 0. */
 export const DROPS = {
   /** MQTT to NNG. */
-  out: ['loop', 'rate', 'no-peer', 'overflow', 'store-full', 'stopped', 'expired', 'refused'],
+  out: ['loop', 'rate', 'no-peer', 'overflow', 'conflated', 'store-full', 'stopped', 'expired', 'refused'],
   /** NNG to MQTT. */
   in: ['rate', 'denied', 'invalid-topic', 'refused', 'empty-payload', 'payload-form', 'missing-field'],
   /** Requests to a local process. */
@@ -146,7 +147,7 @@ export const DROPS = {
   /** To a remote broker. */
   forward: [
     ...(['loop', 'invalid-topic', 'missing-field', 'slow', 'away', 'queue-full', 'store-full', 'expired'] as const),
-    ...(['too-large', 'excluded', 'refused-by-remote', 'stopped'] as const),
+    ...(['too-large', 'excluded', 'conflated', 'refused-by-remote', 'stopped'] as const),
   ],
   /** From a remote broker. */
   fetch: ['loop', 'denied', 'refused', 'invalid-topic', 'missing-field', 'too-large'],

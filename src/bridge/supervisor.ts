@@ -1,5 +1,6 @@
 // Owns all NNG and MQTT bridges: starts, stops, adds, changes and removes them at run time. Changes to a bridge are
 // serialized and never affect another bridge. Failures are reported as state, not thrown.
+import type { Drops } from '../base/drops.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
 import type { Service } from '../base/service.ts';
 import type { Publication } from '../mqtt/message.ts';
@@ -69,12 +70,12 @@ export class Supervisor implements Service {
   }
 
   list(): BridgeStatus[] {
-    return [...this.entries.values()].map(statusOf);
+    return [...this.entries.values()].map((entry) => statusOf(entry, this.parts.metrics.drops));
   }
 
   get(type: BridgeType, name: string): BridgeStatus | undefined {
     const entry = this.entries.get(`${type}:${name}`);
-    return entry === undefined ? undefined : statusOf(entry);
+    return entry === undefined ? undefined : statusOf(entry, this.parts.metrics.drops);
   }
 
   /** Sends a message through the named NNG bridge; returns false if no such sending bridge is running. */
@@ -259,9 +260,9 @@ function plain(options: BridgeOptions): string {
   return JSON.stringify(options, (key, value: unknown) => (key === 'source' ? undefined : value));
 }
 
-function statusOf(entry: Entry): BridgeStatus {
-  if (entry.instance !== null) return entry.instance.status();
-  const { options } = entry;
+function statusOf({ instance, options }: Entry, drops: Drops): BridgeStatus {
+  const party = `${options.type === 'mqtt' ? 'mqtt' : 'nng'}:${options.name}`;
+  if (instance !== null) return { ...instance.status(), dropping: drops.topicsOf(party) };
   return {
     type: options.type,
     name: options.name,

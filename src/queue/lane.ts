@@ -12,7 +12,7 @@ import { Shelf } from './shelf.ts';
 /** The memory of an entry without its message. */
 const ENTRY_BYTES = 160;
 /** A message behind this many others may wait a long time. */
-const SHORT_QUEUE = 64;
+export const SHORT_QUEUE = 64;
 /** A front whose Message Expiry is not known yet is due at once, which reads it. */
 const UNKNOWN = 1;
 
@@ -43,6 +43,7 @@ export function newEntry(sequence: number, message: Message, from: Envelope, siz
     packetId: 0,
     stored: false,
     parked: false,
+    flow: null,
   };
 }
 
@@ -123,6 +124,15 @@ export class Lane {
   /** No fresh entry has a lower sequence. */
   get freshSequence(): number {
     return this.head.peek()?.sequence ?? (this.spilled > 0 ? this.unread : this.nextSequence);
+  }
+
+  /** Whether an entry in line goes before the place with this priority and sequence in the backlog. */
+  isAheadOf(priority: number, sequence: number): boolean {
+    const returned = this.returned.peek();
+    if (this.spilledSent > 0 || (returned !== undefined && returned.state !== 'queued')) return true;
+    if (this.priority < priority) return false;
+    if (returned !== undefined || this.shelf?.nextInLine !== undefined) return true;
+    return this.fresh > 0 && (this.priority > priority || this.freshSequence < sequence);
   }
 
   get evictable(): boolean {

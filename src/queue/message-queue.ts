@@ -8,7 +8,8 @@ import type { Hold, Message, Publication } from '../mqtt/message.ts';
 import { laneKey, storedSize } from '../mqtt/queued.ts';
 import { QUOTA_EXCEEDED } from '../mqtt/reason.ts';
 import type { Envelope, QueueCursor, QueuedState, QueueStore } from '../store/store.ts';
-import { Lane, type LaneOwner, newEntry } from './lane.ts';
+import { QueueBacklog } from './backlog.ts';
+import { Lane, type LaneOwner, newEntry, SHORT_QUEUE } from './lane.ts';
 import type { Pager } from './pager.ts';
 import type {
   Appended,
@@ -24,6 +25,7 @@ import type {
   QueueTotals,
   QueueUser,
   SessionQueue,
+  Shedding,
   ShelvedRun,
 } from './queue.ts';
 
@@ -57,6 +59,8 @@ export interface QueueParts {
   readonly set: Pick<QueueSet, 'onGrown'>;
   /** The byte limit of a queue that has neither a store nor a limit of its own. */
   memoryBytes(queue: MessageQueue): number;
+  /** The byte limit for the conflated messages of one queue. */
+  conflatedBytes(): number;
   /** Calls sweep() of this queue from time to time, until that returns false. */
   watch(queue: MessageQueue): void;
   /** Creates the queue for this one's dead letters. */
@@ -108,6 +112,8 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   private connected = false;
   /** Highest priority first. */
   private readonly lanes: Lane[] = [];
+  /** Created on first use. */
+  private backlog: QueueBacklog | null = null;
   /** While old entries have to make room: the bytes to get down to. Otherwise -1. */
   private evictTo = -1;
   /** The highest priority that gives way for that. */
@@ -153,6 +159,14 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     let count = this.length;
     for (let i = 0; i < this.lanes.length; i++) count -= this.lanes[i].parked + (this.lanes[i].shelf?.asideCount ?? 0);
     return count;
+  }
+
+  get backlogLength(): number {
+    return this.backlog === null ? 0 : this.backlog.line.length;
+  }
+
+  get backlogBytes(): number {
+    return this.backlog === null ? 0 : this.backlog.bytes;
   }
 
   get depthBytes(): number {
@@ -205,7 +219,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   }
 
   get oldestAt(): number {
-    let oldest = Number.POSITIVE_INFINITY;
+    let oldest = this.backlog?.line.peek()?.queuedAt ?? Number.POSITIVE_INFINITY;
     for (const lane of this.lanes) {
       oldest = Math.min(oldest, lane.returned.peek()?.queuedAt ?? oldest, lane.fresh > 0 ? lane.frontAt : oldest);
       oldest = Math.min(oldest, lane.shelf?.oldest?.queuedAt ?? oldest);
@@ -218,7 +232,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     const { maxCount } = this.current;
     const { usedCount, usedBytes } = this;
     const counted = maxCount > 0 && usedCount > 0 ? ((maxCount - usedCount) * usedBytes) / usedCount : Infinity;
-    const shared = (this.share - this.bytes) / (SHARE + 1);
+    const shared = (this.share - this.laneBytes) / (SHARE + 1);
     return Math.max(0, Math.min(this.maxBytes - usedBytes, counted, shared));
   }
 
@@ -228,7 +242,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     if (current.maxCount > 0 && usedCount >= current.maxCount) return 'count';
     const average = usedBytes / usedCount;
     if (usedBytes + average > this.maxBytes) return 'size';
-    return this.bytes + average > this.share && !this.diskFails ? 'share' : null;
+    return this.laneBytes + average > this.share && !this.diskFails ? 'share' : null;
   }
 
   get resending(): boolean {
@@ -278,6 +292,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     if (!promised && (durable || lane.spills) && !this.accepting)
       return this.turnAway('store-full', message, envelope, durable ? 'refused' : 'dropped');
     if (way === 'drop_oldest') this.planEviction(lane, size);
+    this.backlog?.line.seal(message.topic, envelope.priority);
     lane.push(newEntry(lane.nextSequence++, message, envelope, size, queuedAt || this.parts.clock.steady()), durable);
     this.entered(1, size);
     if (way === 'block' && hold !== null) {
@@ -288,6 +303,19 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     if (!this.watched && (message.expiresAt > 0 || this.current.maxAgeMs > 0)) this.watch();
     this.parts.set.onGrown?.(this);
     return 'queued';
+  }
+
+  appendToBacklog(message: Message, envelope: Envelope, conflate: boolean, shedding: Shedding): boolean {
+    const { parts } = this;
+    const sequence = this.lane(envelope.priority).nextSequence++;
+    const entry = newEntry(sequence, message, envelope, this.sizeOf(message), parts.clock.steady());
+    this.backlog ??= new QueueBacklog((dropped, reason) => this.dropFromBacklog(dropped, reason));
+    if (!this.connected || this.backlogLength >= SHORT_QUEUE) message.settle();
+    this.totals.offered++;
+    this.account.hold(message, 1);
+    this.entered(1, entry.size);
+    if (!this.watched && (message.expiresAt > 0 || this.current.maxAgeMs > 0)) this.watch();
+    return this.backlog.push(entry, conflate, shedding, parts.conflatedBytes());
   }
 
   pass(message: Message, envelope: Envelope, packetId: number): Entry {
@@ -316,6 +344,14 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   }
 
   private next(): Entry | null {
+    const entry = this.nextInLanes();
+    const unwritten = this.backlogFront();
+    if (unwritten === null || this.backlog === null) return entry;
+    const { serial } = this.backlog.line;
+    return this.lanes.some((lane) => lane.isAheadOf(unwritten.priority, serial)) ? entry : unwritten;
+  }
+
+  private nextInLanes(): Entry | null {
     const { lanes } = this;
     for (let i = 0; i < lanes.length; i++) {
       const lane = lanes[i];
@@ -358,7 +394,13 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     if (entry === null) return null;
     const lane = this.lane(entry.priority);
     if (lane.returned.peek() === entry) lane.returned.shift();
-    else lane.head.shift();
+    else if (lane.head.peek() === entry) lane.head.shift();
+    else {
+      this.backlog?.shift();
+      // From now on it is an entry of its lane.
+      lane.hold(entry, 1);
+      this.account.hold(entry.message, -1);
+    }
     return this.took(lane, entry);
   }
 
@@ -426,7 +468,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   }
 
   dropIfStale(entry: Entry): boolean {
-    const reason = this.staleness(entry.queuedAt, entry.message.expiresAt, this.parts.clock.steady());
+    const reason = this.whyStale(entry);
     if (reason === null || entry.state !== 'queued') return false;
     this.drop(this.lane(entry.priority), entry, reason);
     return true;
@@ -464,7 +506,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
       reason,
     });
     let kept = false;
-    if (this.current.deadLetters !== 0) {
+    if (this.current.deadLetters !== 0 && entry.flow === null) {
       const dead = this.parts.deadLettersOf(this);
       kept = dead.append(message, { ...entry, reason }, null, true) === 'queued';
     }
@@ -489,12 +531,16 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     for (const lane of [...this.lanes]) {
       const held = [...(this.consumer?.held() ?? [])].filter((entry) => this.lane(entry.priority) === lane);
       // Only a receiver with a session records that an entry was sent.
-      yield* lane.browse(held.map((one) => (one.parked || one.state !== 'queued' ? one : { ...one, state: 'sent' })));
+      const shown = held.map((one): Entry => (one.parked || one.state !== 'queued' ? one : { ...one, state: 'sent' }));
+      const unwritten = [...(this.backlog?.line ?? [])].filter(({ priority }) => priority === lane.priority);
+      yield* lane.browse([...shown, ...unwritten]);
     }
   }
 
   purge(reason: QueueDrop = 'purged', keeps: (entry: Entry) => boolean = () => false): number {
     const count = this.length;
+    for (let entry = this.backlog?.shift(); entry !== undefined; entry = this.backlog?.shift())
+      this.dropFromBacklog(entry, reason);
     for (const lane of [...this.lanes]) {
       const shelved = lane.clearShelf();
       const unread = lane.spilled + shelved.count;
@@ -627,6 +673,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
       this.front(lane, lane.head);
       if (lane.head.length === 0 && this.staleness(lane.frontAt, lane.frontExpiresAt, nowMs) !== null) lane.load();
     }
+    this.backlogFront();
     this.watched &&= this.length > 0;
     return this.watched;
   }
@@ -649,13 +696,20 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   }
 
   private get usedCount(): number {
-    return this.current.withTaken ? this.depth : this.length - this.underWay;
+    return (this.current.withTaken ? this.depth : this.length - this.underWay) - this.backlogLength;
   }
 
   private get usedBytes(): number {
-    if (this.current.withTaken) return this.depthBytes;
+    const { laneBytes } = this;
+    if (this.current.withTaken) return laneBytes + this.takenBytes;
+    const length = this.length - this.backlogLength;
     // The sizes of entries in the store are not known one by one.
-    return this.length === 0 ? 0 : this.bytes - (this.bytes * this.underWay) / this.length;
+    return length === 0 ? 0 : laneBytes - (laneBytes * this.underWay) / length;
+  }
+
+  /** The size of the waiting entries outside the backlog. */
+  private get laneBytes(): number {
+    return this.bytes - this.backlogBytes;
   }
 
   /** Waiting entries that were in flight before a restart or a reconnect: for the limits they still are. */
@@ -675,18 +729,18 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   }
 
   private get weight(): number {
-    return this.depthBytes + this.depth * PASS_THROUGH_ENTRY_BYTES;
+    return this.laneBytes + this.takenBytes + (this.depth - this.backlogLength) * PASS_THROUGH_ENTRY_BYTES;
   }
 
   /** A disk that another program has filled leaves no share, but that must not cost a queue its messages. */
   private get pastShare(): boolean {
-    return this.bytes > 0 && this.bytes > this.share && !this.diskFails;
+    return this.laneBytes > 0 && this.laneBytes > this.share && !this.diskFails;
   }
 
   /** At the share, the oldest dead letters give up twice what a new entry takes, as in planEviction(). */
   private displaceDeadLetters(dead: MessageQueue, size: number): void {
     const { store } = this;
-    if (store === null || dead.length === 0 || this.bytes + dead.bytes + size <= shareOf(store.freeBytes)) return;
+    if (store === null || dead.length === 0 || this.laneBytes + dead.bytes + size <= shareOf(store.freeBytes)) return;
     if (this.diskFails) return;
     dead.evictTo = Math.max(0, (dead.evictTo >= 0 ? dead.evictTo : dead.bytes) - 2 * size);
     dead.evict();
@@ -784,13 +838,31 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   /** The first of `entries` that may still be sent. */
   private front(lane: Lane, entries: Fifo<Entry>): Entry | null {
     for (let entry = entries.peek(); entry !== undefined; entry = entries.peek()) {
-      const { expiresAt } = entry.message;
-      if (entry.state !== 'queued' || (expiresAt === 0 && this.current.maxAgeMs === 0)) return entry;
-      const reason = this.staleness(entry.queuedAt, expiresAt, this.parts.clock.steady());
+      const reason = entry.state === 'queued' ? this.whyStale(entry) : null;
       if (reason === null) return entry;
       this.dropFront(lane, entries, reason);
     }
     return null;
+  }
+
+  /** The same for the backlog. */
+  private backlogFront(): Entry | null {
+    const { backlog } = this;
+    if (backlog === null) return null;
+    for (let entry = backlog.line.peek(); entry !== undefined; entry = backlog.line.peek()) {
+      const reason = this.whyStale(entry);
+      if (reason === null) return entry;
+      backlog.shift();
+      this.dropFromBacklog(entry, reason);
+    }
+    return null;
+  }
+
+  private whyStale(entry: Entry): QueueDrop | null {
+    const { expiresAt } = entry.message;
+    if (this.backlog?.isSuperseded(entry) === true) return 'conflated';
+    if (expiresAt === 0 && this.current.maxAgeMs === 0) return null;
+    return this.staleness(entry.queuedAt, expiresAt, this.parts.clock.steady());
   }
 
   private staleness(queuedAt: number, expiresAt: number, nowMs: number): 'expired' | 'max-age' | null {
@@ -809,8 +881,17 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   private drop(lane: Lane, entry: Entry, reason: QueueDrop): void {
     if (entry.parked) this.setParked(entry, false);
     lane.remove(entry, false);
+    this.backlog?.forget(entry);
     this.consumer?.left?.(entry);
     this.left(1, entry.size);
+    this.dropped(reason, 1, entry.message, entry);
+  }
+
+  /** Drops an entry that has just left the backlog. That makes no room for the publishers that wait. */
+  private dropFromBacklog(entry: Entry, reason: QueueDrop): void {
+    this.account.hold(entry.message, -1);
+    this.backlog?.forget(entry);
+    this.left(1, entry.size, 0);
     this.dropped(reason, 1, entry.message, entry);
   }
 
@@ -882,13 +963,13 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   }
 
   /** Waiting entries were dropped. */
-  private left(count: number, bytes: number): void {
+  private left(count: number, bytes: number, freed = count): void {
     this.peeked = null;
     this.length -= count;
     this.bytes -= bytes;
     this.totals.bytesOut += bytes;
     this.account.count(-count);
-    if (this.blocked !== null) this.unblock(count);
+    if (this.blocked !== null) this.unblock(freed);
   }
 
   private finish(entry: Entry, handedOver: boolean): void {
@@ -897,6 +978,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     this.totals.bytesOut += entry.size;
     this.account.count(-1);
     this.lane(entry.priority).remove(entry, handedOver);
+    this.backlog?.forget(entry);
     this.consumer?.left?.(entry);
     if (this.length > 0) for (let i = 0; i < this.lanes.length; i++) this.lanes[i].prefetch();
     if (this.blocked !== null && this.current.withTaken) this.unblock(1);

@@ -10,9 +10,11 @@
 //      while the head is being read; readable() follows.
 //   4. Limits and expiry never remove an entry that is taken or has been sent.
 //   5. Dead letters count towards the queue's share of the store, and give way before waiting entries do.
+//   6. Entries in the *backlog* wait like any other, but are never written, and only its own limits apply to them.
 // Calls never block or throw. readable() is never called from within a call by the queue's user.
 //
 // Map (made by `make docs`):
+//   backlog.ts        The entries of a queue that are never written and may be dropped
 //   delivery.ts       What the dispatcher and a sender say to each other
 //   dispatcher.ts     The one way out of a queue, for MQTT bridges, the webhook, NNG spools and work
 //   forecast.ts       How fast queues grow, and when they will be full or empty at that rate
@@ -44,6 +46,8 @@ export interface Entry extends StoredMessage {
   /** The store has it, or will with the next commit. */
   stored: boolean;
   parked: boolean;
+  /** Set if it is conflated: what the entries that replace each other have in common. */
+  flow: string | null;
 }
 
 /** Shelved entries with consecutive sequences. The queue shortens it from the front; only the queue may change it. */
@@ -129,6 +133,9 @@ export type Appended = 'queued' | 'dropped' | 'refused';
 export type QueueDrop =
   | 'queue-full'
   | 'evicted'
+  | 'slow'
+  | 'overflow'
+  | 'conflated'
   | 'store-full'
   | 'max-age'
   | 'expired'
@@ -137,6 +144,13 @@ export type QueueDrop =
   | 'dead-letter'
   | 'session-ended'
   | 'stopped';
+
+/** The limit of a queue's backlog, as in base/fair-backlog.ts, and the reason that its drops are counted under. */
+export interface Shedding {
+  readonly maxBytes: number;
+  readonly dropsNewest: boolean;
+  readonly reason: 'slow' | 'overflow';
+}
 
 /** What a full queue has reached: maxCount, maxBytes or its share of memory, or its share of the store. */
 export type QueueBound = 'count' | 'size' | 'share';
@@ -209,6 +223,9 @@ export interface Queue {
   /** Waiting entries, and their size. */
   readonly length: number;
   readonly bytes: number;
+  /** The part of them that is in the backlog. */
+  readonly backlogLength: number;
+  readonly backlogBytes: number;
   readonly taken: number;
   /** The waiting entries that peek() will come to: all but the parked and shelved ones. */
   readonly inLine: number;
@@ -248,6 +265,11 @@ export interface Queue {
    * @param queuedAt since when it has waited elsewhere; 0 = it is new
    */
   append(message: Message, envelope: Envelope, hold?: Hold | null, promised?: boolean, queuedAt?: number): Appended;
+  /**
+   * Appends a message to the backlog, which may drop others for it. Returns false if it was dropped itself.
+   * @param conflate it replaces a waiting one with the same topic and tag, and counts against the memory budget
+   */
+  appendToBacklog(message: Message, envelope: Envelope, conflate: boolean, shedding: Shedding): boolean;
   /** append(), take() and mark() as sent in one step, without limits. Only while no entry is waiting. */
   pass(message: Message, envelope: Envelope, packetId: number): Entry;
 

@@ -43,6 +43,7 @@ export class QueueRegistry implements QueueSet, QueueAccount {
       pager: new Pager(clock, () => budget() / 4),
       // The queues of sessions share one limit, which their outboxes check.
       memoryBytes: (queue) => (queue.account === this ? budget() / 4 : Number.POSITIVE_INFINITY),
+      conflatedBytes: () => budget() / 4,
       drops,
       set: this,
       watch: (queue) => this.watch(queue),

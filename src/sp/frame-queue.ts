@@ -1,169 +1,181 @@
-// FIFO queue of wire frames for one slow pipe, stored in pooled blocks. Of a large frame they store only the beginning,
-// and its body is held where it lies. The oldest frame can be dropped. Called by pipe.ts only while the writer is
-// backed up. Enforces no limit itself: the pipe checks `bytes`.
-import { Fifo } from '../base/queue.ts';
+// The wire frames that wait for one slow pipe. base/fair-backlog.ts decides their order and which are dropped; this
+// file keeps their bytes. Of a large frame it stores only the beginning, and the body is held where it lies.
+import { type BacklogLimits, type BacklogOwner, FairBacklog, type FlowLabel } from '../base/fair-backlog.ts';
 import type { SharedBytes } from '../base/shared-bytes.ts';
-import { type BlockPool, copyBytes, LARGEST_BLOCK, type Writer } from '../base/writer.ts';
-import { readLength, TCP_HEADER_BYTES } from './wire.ts';
+import type { BlockPool, Writer } from '../base/writer.ts';
+import type { Receipt } from './pattern.ts';
+import { TCP_HEADER_BYTES } from './wire.ts';
 
-/** The pool's largest size. */
-const BLOCK_SIZE = 2;
+/**
+ * Up to this size, a frame is kept as a Latin-1 string. That costs 16 bytes where a Buffer costs 200, and unlike a
+ * slice of a common block, it does not keep the frames alive that were dropped around it.
+ */
+const TEXT_BYTES = 2048;
 
-/** The end of a frame: shared.bytes[start, end). */
-interface HeldBody {
-  /** The number of frames that were queued before it. */
-  readonly frame: number;
-  readonly shared: SharedBytes;
+/** A frame that needs more than a string: stored + shared.bytes[start, end). */
+class QueuedFrame implements Receipt {
+  readonly stored: string | Buffer;
+  readonly shared: SharedBytes | null;
   readonly start: number;
   readonly end: number;
+  /** Whether anybody has this frame as a receipt. */
+  tracked = false;
+  /** Its receipt, once it has left the queue. */
+  fate: Receipt | null = null;
+
+  constructor(stored: string | Buffer, shared: SharedBytes | null = null, start = 0, end = 0) {
+    this.stored = stored;
+    this.shared = shared;
+    this.start = start;
+    this.end = shared === null ? start : end;
+  }
+
+  state(): 'waiting' | 'taken' | 'lost' {
+    return this.fate?.state() ?? 'waiting';
+  }
+
+  closing(): boolean {
+    return this.fate?.closing?.() === true;
+  }
 }
 
-export class FrameQueue {
-  /** Total size of the queued frames, headers included. */
-  bytes = 0;
+type Frame = string | QueuedFrame;
+
+export const LOST: Receipt = { state: () => 'lost' };
+/** A frame that a newer one has replaced must not be sent again. */
+const REPLACED: Receipt = { state: () => 'taken' };
+
+/** The pipe, as its queue sees it. */
+export interface FrameQueueUser {
+  /** A frame of `bytes` has gone to the transport. Returns its receipt if it is `tracked`. */
+  moved(bytes: number, tracked: boolean): Receipt | null;
+  displaced(topic: string, cause: 'full' | 'conflated'): void;
+}
+
+export class FrameQueue implements BacklogOwner<Frame> {
   frames = 0;
-  /** The block being filled, valid after reserve(); write a frame at `at`, then call commit(). */
-  block: Buffer | null = null;
-  at = 0;
   private readonly pool: BlockPool;
-  /** Bytes before the length in each header: 1 for ipc. */
-  private readonly prefixBytes: number;
-  private readonly blocks: Buffer[] = [];
-  /** How far each block is filled; frames never span blocks. */
-  private readonly ends: number[] = [];
-  /** Index of the oldest block; the array is compacted once half is consumed. */
-  private first = 0;
-  private headAt = 0;
-  private readonly held = new Fifo<HeldBody>();
-  /** The number of frames that have left the queue. */
-  private gone = 0;
+  private readonly user: FrameQueueUser;
+  private readonly backlog = new FairBacklog<Frame>(this);
+  /** The size of the frames without their held bodies, which the pool counts itself. */
+  private storedBytes = 0;
+  /** What has been added to the pool's `usedBytes`. */
+  private bookedBytes = 0;
 
-  /** @param prefixBytes bytes before the length in each frame header */
-  constructor(pool: BlockPool, prefixBytes: number) {
+  constructor(pool: BlockPool, user: FrameQueueUser) {
     this.pool = pool;
-    this.prefixBytes = prefixBytes;
+    this.user = user;
   }
 
-  /** Reserves `bytes` contiguous bytes at block[at]. */
-  reserve(bytes: number): void {
-    if (this.block !== null && this.block.length - this.at >= bytes) return;
-    this.block = bytes > LARGEST_BLOCK ? this.pool.takeLarge(bytes) : this.pool.take(BLOCK_SIZE);
-    this.at = 0;
-    this.blocks.push(this.block);
-    this.ends.push(0);
+  /** Total size of the queued frames, headers included. */
+  get bytes(): number {
+    return this.backlog.bytes;
   }
 
-  /** Before commit(): the frame goes on with shared.bytes[start, end). */
-  hold(shared: SharedBytes, start: number, end: number): void {
-    this.pool.hold(shared);
-    this.held.push({ frame: this.gone + this.frames, shared, start, end });
-    this.bytes += end - start;
+  /** The highest priority that waits; -1 if none does. */
+  get priority(): number {
+    return this.backlog.priority;
   }
 
-  commit(bytes: number): void {
-    this.at += bytes;
-    this.ends[this.ends.length - 1] = this.at;
-    this.bytes += bytes;
-    this.frames++;
+  fits(bytes: number, maxBytes: number): boolean {
+    return this.backlog.fits(bytes, maxBytes);
   }
 
-  /** Bytes of the oldest frame with its header, 0 when there is none. */
-  headBytes(): number {
-    if (this.frames === 0) return 0;
-    const block = this.blocks[this.first];
-    return this.prefixBytes + TCP_HEADER_BYTES + readLength(block, this.headAt + this.prefixBytes);
+  /** A buffer to write the stored part of the next frame to. push() must follow. */
+  reserve(bytes: number): Buffer {
+    return bytes > TEXT_BYTES ? Buffer.allocUnsafeSlow(bytes) : this.pool.take(0);
   }
 
-  /** Drops the oldest frame. */
-  dropHead(): void {
-    const body = this.held.peek();
-    if (body?.frame === this.gone) this.passHeld(body, null);
-    else this.skip(this.headBytes(), 1);
+  /** Queues block[0, bytes) + shared.bytes[start, end). Returns false if the frame was dropped at once. */
+  push(
+    block: Buffer,
+    bytes: number,
+    shared: SharedBytes | null,
+    start: number,
+    end: number,
+    label: FlowLabel,
+    limits: BacklogLimits,
+  ): boolean {
+    const stored = bytes > TEXT_BYTES ? block : block.toString('latin1', 0, bytes);
+    if (stored !== block) this.pool.give(block);
+    if (shared !== null) this.pool.hold(shared);
+    this.storedBytes += bytes;
+    const frame = shared === null && typeof stored === 'string' ? stored : new QueuedFrame(stored, shared, start, end);
+    const queued = this.backlog.push(frame, label, limits);
+    this.book();
+    return queued;
   }
 
-  /**
-   * Moves whole frames to the writer until it holds `limit` bytes; returns the count. An empty writer accepts a frame
-   * of any size.
-   */
-  moveTo(writer: Writer, limit: number): number {
-    let moved = 0;
-    while (this.frames > 0 && (writer.queuedBytes === 0 || writer.queuedBytes < limit)) {
-      const body = this.held.peek();
-      if (body?.frame === this.gone) {
-        this.passHeld(body, writer);
-        moved++;
-        continue;
-      }
-      const whole = body === undefined ? this.frames : body.frame - this.gone;
-      const block = this.blocks[this.first];
-      const blockEnd = this.ends[this.first];
-      const room = limit - writer.queuedBytes;
-      let bytes = 0;
-      let count = 0;
-      let at = this.headAt;
-      while (at < blockEnd && count < whole && (count === 0 || bytes < room)) {
-        at += this.prefixBytes + TCP_HEADER_BYTES + readLength(block, at + this.prefixBytes);
-        bytes = at - this.headAt;
-        count++;
-      }
-      writer.append(block, this.headAt, at);
-      moved += count;
-      this.skip(bytes, count);
+  /** The receipt of the frame that has just been queued with this label. */
+  track(label: FlowLabel): Receipt {
+    const frame = this.backlog.amend(label, (last) => (typeof last === 'string' ? new QueuedFrame(last) : last));
+    frame.tracked = true;
+    return frame;
+  }
+
+  /** Moves whole frames to the writer while it stays within `limit`. An empty writer accepts a frame of any size. */
+  moveTo(writer: Writer, limit: number): void {
+    const { backlog } = this;
+    for (let frame = backlog.peek(); frame !== undefined; frame = backlog.peek()) {
+      if (writer.queuedBytes > 0 && writer.queuedBytes + this.sizeOf(frame) > limit) break;
+      backlog.shift();
+      const stored = storedOf(frame);
+      if (typeof stored === 'string') {
+        writer.reserve(stored.length);
+        writer.advance(writer.block.write(stored, writer.at, 'latin1'));
+      } else writer.spread(stored, 0, stored.length);
+      if (typeof frame !== 'string' && frame.shared !== null) writer.refer(frame.shared, frame.start, frame.end);
+      this.sent(frame);
     }
-    return moved;
+    this.book();
   }
 
-  /** Removes the oldest frame and returns a copy of its body, which must not be a held one. */
+  /** Removes the next frame and returns its body, which must not be a held one. The queue must not be empty. */
   takeBody(): Buffer {
-    const bytes = this.headBytes();
-    const from = this.headAt + this.prefixBytes + TCP_HEADER_BYTES;
-    const body = Buffer.allocUnsafe(this.headAt + bytes - from);
-    copyBytes(this.blocks[this.first], from, body, 0, body.length);
-    this.skip(bytes, 1);
-    return body;
+    const frame = this.backlog.shift() as Frame;
+    const stored = storedOf(frame);
+    this.sent(frame);
+    this.book();
+    return (typeof stored === 'string' ? Buffer.from(stored, 'latin1') : stored).subarray(TCP_HEADER_BYTES);
   }
 
   clear(): void {
-    for (let body = this.held.shift(); body !== undefined; body = this.held.shift()) this.pool.letGo(body.shared);
-    for (let i = this.first; i < this.blocks.length; i++) this.pool.give(this.blocks[i]);
-    this.blocks.length = 0;
-    this.ends.length = 0;
-    this.first = 0;
-    this.headAt = 0;
-    this.block = null;
-    this.at = 0;
-    this.bytes = 0;
-    this.frames = 0;
+    for (let frame = this.backlog.shift(); frame !== undefined; frame = this.backlog.shift()) this.release(frame, LOST);
+    this.book();
   }
 
-  /** Removes the oldest frame, which ends with this body; without a writer it is dropped. */
-  private passHeld({ shared, start, end }: HeldBody, writer: Writer | null): void {
-    const stored = this.headBytes() - (end - start);
-    writer?.append(this.blocks[this.first], this.headAt, this.headAt + stored);
-    writer?.refer(shared, start, end);
-    this.held.shift();
-    this.pool.letGo(shared);
-    this.bytes -= end - start;
-    this.skip(stored, 1);
+  // ---- from the backlog
+
+  sizeOf(frame: Frame): number {
+    return typeof frame === 'string' ? frame.length : frame.stored.length + frame.end - frame.start;
   }
 
-  private skip(bytes: number, count: number): void {
-    this.gone += count;
-    this.headAt += bytes;
-    this.bytes -= bytes;
-    this.frames -= count;
-    if (this.frames === 0) {
-      this.clear();
-      return;
-    }
-    if (this.headAt < this.ends[this.first]) return;
-    this.pool.give(this.blocks[this.first]);
-    this.headAt = 0;
-    this.first++;
-    if (this.first >= 64 && this.first * 2 >= this.blocks.length) {
-      this.blocks.splice(0, this.first);
-      this.ends.splice(0, this.first);
-      this.first = 0;
-    }
+  dropped(frame: Frame, topic: string, cause: 'full' | 'conflated'): void {
+    this.release(frame, cause === 'full' ? LOST : REPLACED);
+    this.user.displaced(topic, cause);
   }
+
+  // ---- inside
+
+  private sent(frame: Frame): void {
+    this.release(frame, this.user.moved(this.sizeOf(frame), typeof frame !== 'string' && frame.tracked));
+  }
+
+  private release(frame: Frame, fate: Receipt | null): void {
+    this.storedBytes -= storedOf(frame).length;
+    if (typeof frame === 'string') return;
+    frame.fate = fate;
+    if (frame.shared !== null) this.pool.letGo(frame.shared);
+  }
+
+  private book(): void {
+    const bytes = this.storedBytes + this.backlog.overheadBytes;
+    this.pool.usedBytes += bytes - this.bookedBytes;
+    this.bookedBytes = bytes;
+    this.frames = this.backlog.length;
+  }
+}
+
+function storedOf(frame: Frame): string | Buffer {
+  return typeof frame === 'string' ? frame : frame.stored;
 }

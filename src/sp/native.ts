@@ -3,6 +3,7 @@
 // routes and interprets messages; pipes carry them; endpoints find peers. Must not know MQTT. Passes
 // test/contract/sp.ts.
 import type { Clock } from '../base/clock.ts';
+import type { BacklogLimits, FlowLabel } from '../base/fair-backlog.ts';
 import type { Ledger } from '../base/ledger.ts';
 import { type Claim, type CommonBuffer, HEAD_BYTES } from '../base/partial-message.ts';
 import type { SharedBytes } from '../base/shared-bytes.ts';
@@ -19,6 +20,7 @@ import type { Framing, PipeContext, PipeOwner } from './pipe-owner.ts';
 import { PROTOCOLS } from './protocol.ts';
 import type {
   EndpointView,
+  OnDisplaced,
   OnRequest,
   OnRun,
   Overflow,
@@ -37,8 +39,9 @@ export interface NativeParts {
   readonly clock: Clock;
   readonly turn: Turn;
   readonly pool: BlockPool;
-  /** Accounting for partial frames, and their byte limit across all peers (0 = none). */
+  /** Accounting for partial frames. */
   readonly ledger?: Ledger;
+  /** The byte limit for the partial frames of all peers, and for the conflated ones that wait for one (0 = none). */
   readonly frameBytes?: () => number;
 }
 
@@ -60,6 +63,17 @@ function claimOn({ ledger, frameBytes }: NativeParts, largest: number): Claim {
     if (bytes > 0 && most > 0 && ledger.of('sp') + bytes > most) return false;
     ledger.add('sp', bytes);
     return true;
+  };
+}
+
+/** With `block`, a pattern sends only what fits. */
+function queueLimits({ sendBuffer, overflow }: SpOptions, { frameBytes }: NativeParts): BacklogLimits {
+  return {
+    maxBytes: sendBuffer,
+    dropsNewest: overflow !== 'drop_oldest',
+    get conflatedBytes(): number {
+      return frameBytes?.() || Number.POSITIVE_INFINITY;
+    },
   };
 }
 
@@ -101,6 +115,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
   /** The peer of a pair that is being checked for signs of life. */
   private doubted: Pipe | null = null;
   private runHandler: OnRun | null = null;
+  private displacedHandler: OnDisplaced | null = null;
   private emptied: (() => void) | null = null;
 
   constructor(protocol: Protocol, options: SpOptions, parts: NativeParts, common: CommonBuffer) {
@@ -119,7 +134,8 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     this.pattern = row.open(this);
     this.skipsOversize = this.pattern.oversize !== undefined;
     const claim = claimOn(parts, options.recvMaxSize);
-    this.pipeContext = { row, options, clock, turn, pool, owner: this, claim, source: new WordView(), common };
+    const limits = queueLimits(options, parts);
+    this.pipeContext = { row, options, limits, clock, turn, pool, owner: this, claim, source: new WordView(), common };
     this.endpointContext = {
       row,
       options,
@@ -133,6 +149,10 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
 
   onRun(handler: OnRun): void {
     this.runHandler = handler;
+  }
+
+  onDisplaced(handler: OnDisplaced): void {
+    this.displacedHandler = handler;
   }
 
   subscribe(prefix: Uint8Array): void {
@@ -165,16 +185,23 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     await stopped;
   }
 
-  send(head: Uint8Array, body: Uint8Array, start: number, end: number, shared?: SharedBytes | null): boolean {
-    return this.pattern.send(head, body, start, end, shared);
+  send(
+    head: Uint8Array,
+    body: Uint8Array,
+    start: number,
+    end: number,
+    shared?: SharedBytes | null,
+    label?: FlowLabel,
+  ): boolean {
+    return this.pattern.send(head, body, start, end, shared, label);
   }
 
-  sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): number {
-    return this.pattern.sendMany(head, source, spans, count);
+  sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number, label?: FlowLabel): number {
+    return this.pattern.sendMany(head, source, spans, count, label);
   }
 
-  ready(bytes: number): boolean {
-    return this.pattern.ready(bytes);
+  ready(bytes: number, priority?: number): boolean {
+    return this.pattern.ready(bytes, priority);
   }
 
   sendTo(
@@ -317,6 +344,10 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
 
   pipeDropped(count: number): void {
     this.stats.dropped += count;
+  }
+
+  pipeDisplaced(topic: string, cause: 'full' | 'conflated'): void {
+    this.displacedHandler?.(topic, cause);
   }
 
   pipeRoom(): void {

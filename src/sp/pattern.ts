@@ -3,10 +3,14 @@
 // and pipe.ts implements its peers. Sources: the nanomsg RFCs (sp-pubsub, sp-pipeline, sp-pair, sp-reqrep, sp-survey,
 // sp-bus) and nng's protocol table.
 import type { Clock } from '../base/clock.ts';
+import type { FlowLabel } from '../base/fair-backlog.ts';
 import type { SharedBytes } from '../base/shared-bytes.ts';
 
 /** Policy for a new message when a pipe's send queue is full. */
 export type Overflow = 'drop_oldest' | 'drop_newest' | 'block';
+
+/** Messages without a label wait as one topic. */
+export const UNLABELLED: FlowLabel = { topic: '', priority: 0, conflate: null };
 
 /** Read-only view of a peer. */
 export interface PipeView {
@@ -24,10 +28,12 @@ export interface PipeView {
 
 /** A pattern's interface to a peer. */
 export interface SpPeer extends PipeView {
-  /** The receipt of the last message sent to this peer. */
+  /** The receipt of the message that has just been sent to this peer. */
   receipt(): Receipt;
   /** Whether a body of `bytes` would be sent immediately. */
   takes(bytes: number): boolean;
+  /** Whether messages wait for this peer, and one of this priority would go before them all. */
+  overtakes(priority: number): boolean;
   /** Whether the system has accepted everything that was sent to this peer in earlier turns. */
   readonly keepsUp: boolean;
   /** Gives the last message to a Unix socket at once: its buffer holds several times fewer single writes. */
@@ -39,7 +45,14 @@ export interface SpPeer extends PipeView {
   /** Whether a body of `bytes` would be queued or sent rather than dropped. */
   fits(bytes: number): boolean;
   /** Sends head + body[start, end), queues it, or drops by the socket's policy. See SpSocket in sp.ts. */
-  send(head: Uint8Array, body: Uint8Array, start: number, end: number, shared?: SharedBytes | null): void;
+  send(
+    head: Uint8Array,
+    body: Uint8Array,
+    start: number,
+    end: number,
+    shared?: SharedBytes | null,
+    label?: FlowLabel,
+  ): void;
   /** Sends messages from index `from` while no queueing is needed; returns the first index not sent. */
   sendReady(head: Uint8Array, source: Uint8Array, spans: Int32Array, from: number, count: number): number;
   /** Closes the peer for invalid input. */
@@ -110,9 +123,16 @@ export interface Pattern {
   /** Whether received bodies go straight to the handler. Read for every message. */
   readonly plain: boolean;
   /** See SpSocket in sp.ts. */
-  send(head: Uint8Array, body: Uint8Array, start: number, end: number, shared?: SharedBytes | null): boolean;
-  sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): number;
-  ready(bytes: number): boolean;
+  send(
+    head: Uint8Array,
+    body: Uint8Array,
+    start: number,
+    end: number,
+    shared?: SharedBytes | null,
+    label?: FlowLabel,
+  ): boolean;
+  sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number, label?: FlowLabel): number;
+  ready(bytes: number, priority?: number): boolean;
   receipt(): Receipt;
   /** Handles a message when `plain` is false. Without this method, a peer that sends is closed. */
   received?(peer: SpPeer, bytes: Uint8Array, start: number, end: number): void;

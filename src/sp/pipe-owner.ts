@@ -1,6 +1,7 @@
 // The interface between a pipe and its socket: context and callbacks. Types only. native.ts is the owner; pipe.ts calls
 // it for every message and state change.
 import type { Clock } from '../base/clock.ts';
+import type { BacklogLimits } from '../base/fair-backlog.ts';
 import type { Claim, CommonBuffer } from '../base/partial-message.ts';
 import type { Turn } from '../base/turn.ts';
 import type { WordView } from '../base/words.ts';
@@ -33,6 +34,8 @@ export interface PipeOwner {
   pipeRun(pipe: Pipe, bytes: Uint8Array, start: number, length: number, stride: number, count: number): boolean;
   /** The pipe dropped `count` messages. */
   pipeDropped(count: number): void;
+  /** The queue of the pipe has given up a message of this topic for another. */
+  pipeDisplaced(topic: string, cause: 'full' | 'conflated'): void;
   /** The pipe has room again. */
   pipeRoom(): void;
 }
@@ -40,6 +43,8 @@ export interface PipeOwner {
 export interface PipeContext {
   readonly row: ProtocolRow;
   readonly options: SpOptions;
+  /** Of each pipe's queue. */
+  readonly limits: BacklogLimits;
   readonly clock: Clock;
   readonly turn: Turn;
   readonly pool: BlockPool;

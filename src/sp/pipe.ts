@@ -1,25 +1,23 @@
 // One peer of a native socket: reads frames (pipe-reader.ts), sends with a bounded queue. Made by native.ts for each
 // connection. Patterns (protocols/) are left to the socket. Fast path: a message goes straight into the writer's block.
-// Only while the writer is backed up do messages wait in the queue, where they can still be dropped; a stalled reader
-// therefore finds the newest `sendBuffer` bytes (or the oldest, by policy).
+// Only while the writer is backed up do messages wait in the queue, where they can still be overtaken or dropped.
 import type { Timer } from '../base/clock.ts';
+import { type FlowLabel, WINDOW_BYTES } from '../base/fair-backlog.ts';
 import type { SharedBytes } from '../base/shared-bytes.ts';
 import type { Flushable } from '../base/turn.ts';
 import { copyWords, WordView } from '../base/words.ts';
 import { copyBytes, Writer } from '../base/writer.ts';
 import type { CloseReason, Connection } from '../transport/transport.ts';
 import { CountingSink } from './counting-sink.ts';
-import { FrameQueue } from './frame-queue.ts';
+import { FrameQueue, type FrameQueueUser, LOST } from './frame-queue.ts';
 import { appendFrames } from './frames.ts';
 import { MessageWriter } from './message-writer.ts';
-import type { PipeView, Receipt, SpPeer } from './pattern.ts';
+import { type PipeView, type Receipt, type SpPeer, UNLABELLED } from './pattern.ts';
 import type { Framing, PipeContext } from './pipe-owner.ts';
 import { PipeReader } from './pipe-reader.ts';
 import { Receipts } from './receipts.ts';
 import { IPC_HEADER_BYTES, TCP_HEADER_BYTES, writeFrameHeader } from './wire.ts';
 
-/** Bytes buffered in writer and transport before queueing starts: enough to keep any link busy between turns. */
-const WINDOW_BYTES = 262_144;
 /** Extra allowance per turn for a caught-up peer whose transport reports progress only after the turn. */
 const TURN_BYTES = 1_048_576;
 /** How long after a peer's end of output its reset may follow, which tells that it left data unread. */
@@ -34,7 +32,7 @@ const PAIR_KEEP_ALIVE_MS = 3000;
 const STOCK_LIMIT_BYTES = 1 << 20;
 const ANNOUNCE_MS = 100;
 
-export class Pipe implements SpPeer, Flushable {
+export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   readonly id: number;
   readonly url: string;
   readonly since: number;
@@ -58,18 +56,15 @@ export class Pipe implements SpPeer, Flushable {
   private readonly reader: PipeReader;
   private readonly target = new WordView();
   paused = false;
-  /** Total bytes passed to send, without those that the queue has dropped; and those of the last message. */
+  /** Total bytes given to the writer. */
   private sentBytes = 0;
-  private lastBytes = 0;
+  /** The last message: its size if the writer has it, its label if the queue has it, null if it was dropped. */
+  private last: number | FlowLabel | null = 0;
   private readonly receipts: Receipts;
   private resetTimer: Timer | null = null;
-  /** How often drop_oldest has made room. Dropped messages do not count in `sentBytes`. */
-  private evictions = 0;
   /** The last turn that exceeded the window, and its extra allowance. */
   private overTurn = -1;
   private overBytes = 0;
-  /** drop_newest: once the queue is full, keep dropping until it is empty, so a slow peer sees one gap, not many. */
-  private dropping = false;
   private closing = '';
   /** A longer frame is announced. 0 while a body is withheld, so that send() needs only this one check. */
   private plainBytes = Number.POSITIVE_INFINITY;
@@ -92,7 +87,7 @@ export class Pipe implements SpPeer, Flushable {
     const sink = new CountingSink(connection, (bytes, error) => this.took(bytes, error));
     this.writer = whole ? null : new Writer(context.turn, context.pool, sink, () => this.roomMade());
     this.messages = whole ? new MessageWriter(connection, this.hopBytes, (bytes, e) => this.confirmed(bytes, e)) : null;
-    this.queue = new FrameQueue(context.pool, framing === 'ipc' ? 1 : 0);
+    this.queue = new FrameQueue(context.pool, this);
     this.reader = new PipeReader(this, framing, context);
   }
 
@@ -139,15 +134,14 @@ export class Pipe implements SpPeer, Flushable {
     this.reader.start(connection, dialed);
   }
 
-  /** The receipt of the last message. A queued one counts as lost once the queue has dropped any since. */
   receipt(): Receipt {
-    const receipt = this.receipts.issue(this.sentBytes, this.lastBytes);
-    if (this.queue.frames === 0) return receipt;
-    const { evictions, dropping } = this;
-    return {
-      state: () => (dropping || evictions !== this.evictions ? 'lost' : receipt.state()),
-      closing: () => receipt.closing(),
-    };
+    const { last } = this;
+    if (typeof last === 'number') return this.receipts.issue(this.sentBytes, last);
+    return last === null ? LOST : this.queue.track(last);
+  }
+
+  overtakes(priority: number): boolean {
+    return this.queue.frames > 0 && priority > this.queue.priority;
   }
 
   /** Whether a body of `bytes` would be sent immediately: the queue is empty and the window has room. */
@@ -158,17 +152,23 @@ export class Pipe implements SpPeer, Flushable {
 
   /** Whether a body of `bytes` would be queued or sent rather than dropped. */
   fits(bytes: number): boolean {
-    return this.queue.frames === 0 || this.queue.bytes + bytes + this.overhead <= this.context.options.sendBuffer;
+    return this.queue.fits(bytes + this.overhead, this.context.limits.maxBytes);
   }
 
   /** Sends or queues head + body[start, end), or drops by the socket's policy. Holds `shared`, or copies. */
-  send(head: Uint8Array, body: Uint8Array, start: number, end: number, shared: SharedBytes | null = null): void {
+  send(
+    head: Uint8Array,
+    body: Uint8Array,
+    start: number,
+    end: number,
+    shared: SharedBytes | null = null,
+    label = UNLABELLED,
+  ): void {
     const total = this.overhead + head.length + end - start;
     const { writer, messages } = this;
-    this.sentBytes += total;
-    this.lastBytes = total;
-    if (total > this.plainBytes && this.announces(total, head, body, start, end)) return;
-    if (this.queue.frames === 0) {
+    if (total > this.plainBytes && this.announces(head, body, start, end, label)) return;
+    // Nothing in the writer can be replaced, so a conflated message goes there only if it will not wait.
+    if (this.queue.frames === 0 && (label.conflate === null || this.keepsUp || this.unconfirmed() === 0)) {
       if (writer !== null) {
         if (writer.queuedBytes === 0 || this.hasRoom(total, TURN_BYTES)) {
           const copied = shared === null ? total : total - (end - start);
@@ -176,16 +176,16 @@ export class Pipe implements SpPeer, Flushable {
           this.put(writer.block, writer.at, head, shared === null ? body : null, start, end);
           writer.advance(copied);
           if (shared !== null) writer.refer(shared, start, end);
-          this.messagesSent++;
+          this.wrote(total);
           return;
         }
       } else if (messages !== null && (messages.pendingBytes === 0 || this.hasRoom(total, TURN_BYTES))) {
         messages.send(head, body, start, end);
-        this.messagesSent++;
+        this.wrote(total);
         return;
       }
     }
-    this.enqueue(total, head, body, start, end, writer === null ? null : shared);
+    this.enqueue(head, body, start, end, writer === null ? null : shared, label);
   }
 
   /**
@@ -207,6 +207,7 @@ export class Pipe implements SpPeer, Flushable {
       if (writer.queuedBytes === queuedBytes) break;
     }
     this.messagesSent += next - from;
+    this.last = 0;
     return next;
   }
 
@@ -273,16 +274,26 @@ export class Pipe implements SpPeer, Flushable {
     if (this.state === 'closed' || this.withheld !== null) return;
     const { queue, writer, messages } = this;
     if (writer !== null) {
-      if (queue.frames > 0) this.messagesSent += queue.moveTo(writer, this.window);
+      if (queue.frames > 0) queue.moveTo(writer, this.keepsUp ? this.window : 0);
     } else if (messages !== null) {
-      for (; queue.frames > 0 && messages.pendingBytes < this.window; this.messagesSent++)
-        messages.write(queue.takeBody());
+      while (queue.frames > 0 && messages.pendingBytes < this.window) messages.write(queue.takeBody());
     }
     if (this.state === 'up') this.context.owner.pipeRoom();
     else if (this.state === 'ending' && queue.frames === 0) {
       writer?.flush();
       this.connection.end();
     }
+  }
+
+  moved(bytes: number, tracked: boolean): Receipt | null {
+    this.sentBytes += bytes;
+    this.messagesSent++;
+    return tracked ? this.receipts.issue(this.sentBytes, bytes) : null;
+  }
+
+  displaced(topic: string, cause: 'full' | 'conflated'): void {
+    if (cause === 'full') this.countDrops(1);
+    this.context.owner.pipeDisplaced(topic, cause);
   }
 
   /** @param error set if the bytes were lost with the connection */
@@ -333,11 +344,12 @@ export class Pipe implements SpPeer, Flushable {
   }
 
   /** Sends only the header of a frame, or queues the frame behind one like that. Returns false if it did neither. */
-  private announces(total: number, head: Uint8Array, body: Uint8Array, start: number, end: number): boolean {
+  private announces(head: Uint8Array, body: Uint8Array, start: number, end: number, label: FlowLabel): boolean {
     const { writer } = this;
+    const total = this.overhead + head.length + end - start;
     if (this.withheld !== null) {
       this.hurry(total);
-      if (this.withheld !== null) this.enqueue(total, head, body, start, end, null);
+      if (this.withheld !== null) this.enqueue(head, body, start, end, null, label);
       return this.withheld !== null;
     }
     // A peer that is behind would read both parts at once.
@@ -349,7 +361,7 @@ export class Pipe implements SpPeer, Flushable {
     const timer = this.context.clock.after(ANNOUNCE_MS, () => this.hurry(Number.POSITIVE_INFINITY));
     this.withheld = { body: frame.subarray(headerBytes), timer };
     this.plainBytes = 0;
-    this.messagesSent++;
+    this.wrote(total);
     return true;
   }
 
@@ -363,35 +375,24 @@ export class Pipe implements SpPeer, Flushable {
   }
 
   private enqueue(
-    total: number,
     head: Uint8Array,
     body: Uint8Array,
     start: number,
     end: number,
     shared: SharedBytes | null,
+    label: FlowLabel,
   ): void {
     const { queue } = this;
-    const { sendBuffer, overflow } = this.context.options;
-    if (queue.frames === 0) this.dropping = false;
-    else if (this.dropping || queue.bytes + total > sendBuffer) {
-      if (overflow !== 'drop_oldest') {
-        this.dropping = true;
-        this.sentBytes -= total;
-        this.countDrops(1);
-        return;
-      }
-      let count = 0;
-      const before = queue.bytes;
-      for (; queue.frames > 0 && queue.bytes + total > sendBuffer; count++) queue.dropHead();
-      this.sentBytes -= before - queue.bytes;
-      this.evictions++;
-      this.countDrops(count);
-    }
-    const copied = shared === null ? total : total - (end - start);
-    queue.reserve(copied);
-    if (queue.block !== null) this.put(queue.block, queue.at, head, shared === null ? body : null, start, end);
-    if (shared !== null) queue.hold(shared, start, end);
-    queue.commit(copied);
+    const copied = this.overhead + head.length + (shared === null ? end - start : 0);
+    const block = queue.reserve(copied);
+    this.put(block, 0, head, shared === null ? body : null, start, end);
+    this.last = queue.push(block, copied, shared, start, end, label, this.context.limits) ? label : null;
+  }
+
+  private wrote(bytes: number): void {
+    this.sentBytes += bytes;
+    this.last = bytes;
+    this.messagesSent++;
   }
 
   countDrops(count: number): void {
@@ -419,6 +420,7 @@ export class Pipe implements SpPeer, Flushable {
     this.withheld?.timer.cancel();
     this.withheld = null;
     this.queue.clear();
+    if (typeof this.last !== 'number') this.last = null;
     if (lost > 0) this.countDrops(lost);
     this.context.owner.pipeLeft(this, reason);
   }

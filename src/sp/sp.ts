@@ -6,7 +6,7 @@
 // Map (made by `make docs`):
 //   counting-sink.ts   Wraps a pipe's transport for its writer, counting bytes accepted and bytes lost
 //   endpoint.ts        Listeners and dialers of a native socket: they retry indefinitely and report their state
-//   frame-queue.ts     FIFO queue of wire frames for one slow pipe, stored in pooled blocks
+//   frame-queue.ts     The wire frames that wait for one slow pipe
 //   frames.ts          Hot path for bursts of small messages: writes frames with one head into a pipe's output
 //   handlers.ts        The callbacks that the owner of an SP socket registers: the common base of both drivers' sockets
 //   libnanomsg.ts      Types and loader for the libnanomsg bindings of the npm package nanomsg
@@ -38,6 +38,7 @@
 //   silent.ts      Base for receive-only sockets: sends are discarded
 //   sub.ts         sub0: receives messages that start with a subscribed prefix
 //   surveyor.ts    surveyor0: sends a survey to all peers and collects responses until the deadline
+import type { FlowLabel } from '../base/fair-backlog.ts';
 import type { SharedBytes } from '../base/shared-bytes.ts';
 import type { TlsClientOptions, TlsServerOptions } from '../transport/transport.ts';
 import type { OnRequest, Overflow, PipeView, Receipt, ReplyHandler } from './pattern.ts';
@@ -139,6 +140,8 @@ export type OnRun = (
   pipe: PipeView,
 ) => void;
 
+export type OnDisplaced = (topic: string, cause: 'full' | 'conflated') => void;
+
 export interface SpSocket {
   readonly protocol: Protocol;
   readonly stats: SpStats;
@@ -162,18 +165,26 @@ export interface SpSocket {
    * answers the latest request. Returns false if it does not fit and `overflow` is block; nothing is queued then, and
    * onRoom is called when there is room again.
    * @param shared the owner of `body`, which is then held instead of copied
+   * @param label decides its turn and its drop if it has to wait for a slow peer
    */
-  send(head: Uint8Array, body: Uint8Array, start: number, end: number, shared?: SharedBytes | null): boolean;
+  send(
+    head: Uint8Array,
+    body: Uint8Array,
+    start: number,
+    end: number,
+    shared?: SharedBytes | null,
+    label?: FlowLabel,
+  ): boolean;
   /**
    * Like send() for `count` messages head + source[spans[2i], spans[2i+1]), in order. Stops where send() would return
    * false; returns the number accepted.
    */
-  sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): number;
+  sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number, label?: FlowLabel): number;
   /**
-   * Whether a message of `bytes` would go to at least one peer now, without queueing or drops. If not, onRoom is called
-   * when that may have changed.
+   * Whether a message of `bytes` would go to at least one peer now, or before all that wait for it. If not, onRoom is
+   * called when that may have changed.
    */
-  ready(bytes: number): boolean;
+  ready(bytes: number, priority?: number): boolean;
   /** Sends to one peer, if it takes the message without queueing. If not, returns null and onRoom is called later. */
   sendTo?(
     pipe: PipeView,
@@ -183,9 +194,11 @@ export interface SpSocket {
     end: number,
     shared?: SharedBytes | null,
   ): Receipt | null;
-  /** A receipt for the last message that send() accepted. Allocates: use it only for messages kept until delivery. */
+  /** A receipt for the message that send() has just accepted. Allocates: only for messages kept until delivery. */
   receipt(): Receipt;
   onRoom(handler: () => void): void;
+  /** Called for each message that the queue of a peer gives up for another; `full` also counts in `stats.dropped`. */
+  onDisplaced?(handler: OnDisplaced): void;
   /**
    * req0, surveyor0: sends a request; many may be pending. `timeoutMs` 0 = no limit (surveys: one second). Returns a
    * function that cancels it without a callback, or null if pending requests fill `sendBuffer` or the protocol or

@@ -92,6 +92,8 @@ const BRIDGE_STATUS = component(
     unmatched: INT,
     dropped: INT,
     waiting: v.optional(v.object({ frames: INT, bytes: INT, spooled: INT })),
+    /** The topics that it has dropped for a slow receiver in the last minute. */
+    dropping: v.optional(arrayOf(v.object({ topic: TEXT, reason: TEXT, count: INT }))),
     remote: v.optional(
       open({
         fetching: arrayOf(RULE_COUNTERS),

@@ -402,6 +402,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
       parts.log('warn', 'MQB-FALLBACK', { ...this.labels, server: maskUrl(reconnector.url) });
     }
     this.enter('connected', null, { remote: connection.name, resumed, queued: this.sender.length });
+    this.forwards.overload.connected();
     requests.attach(connection);
     this.subscriptions.channel?.subscribe();
     // First, or a subscription could fetch the retained 0 of the will.
@@ -603,7 +604,8 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
 function describeForward(rule: MqttForward): string {
   const { localTopic, remoteTopic, qos, maxQos = 2, priority = 0 } = rule;
   const level = qos !== null ? `, qos ${qos}` : maxQos < 2 ? `, qos ${maxQos} at most` : '';
-  return `${localTopic} -> ${describeTarget(remoteTopic, level, rule)}${priority > 0 ? `, priority ${priority}` : ''}`;
+  const waiting = `${priority > 0 ? `, priority ${priority}` : ''}${rule.conflate === true ? ', conflate' : ''}`;
+  return `${localTopic} -> ${describeTarget(remoteTopic, level, rule)}${waiting}`;
 }
 
 function describeSubscription(rule: MqttSubscription): string {

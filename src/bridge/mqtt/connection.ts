@@ -52,7 +52,7 @@ import type { MqttBridgeOptions, MqttParts } from './options.ts';
 /** Packet ids 1 to 65,000 belong to queued messages; those above to requests.ts. */
 export const PUBLISH_IDS = 65_000;
 /** Limit on unsent bytes. Beyond it QoS 0 is dropped; QoS 1 and 2 wait. */
-const WRITE_BUFFER = 4 * 1024 * 1024;
+export const WRITE_BUFFER = 4 * 1024 * 1024;
 /** A PINGREQ follows this much output that asks for no answer, so that a slow line shows its progress. */
 const MARKER_BYTES = 64 * 1024;
 /** Interval between timeout checks. */

@@ -4,10 +4,11 @@
 // The queue holds a message as it was published. Topic, QoS and RETAIN are worked out when it is sent, so new settings
 // apply to the backlog. Each entry also carries its rule as a label, in case that rule is gone by then.
 
+import { WINDOW_BYTES } from '../../base/fair-backlog.ts';
 import type { Log } from '../../base/log.ts';
 import type { Cell } from '../../base/metrics.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
-import type { Origin, Publication } from '../../mqtt/message.ts';
+import type { Message, Origin, Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
 import { withTime } from '../../mqtt/time-property.ts';
@@ -29,6 +30,7 @@ import { newRemoteMessage, type RemoteMessage } from './connection.ts';
 import { type BridgeTrail, type GuardUser, type HeldForward, LOOP_PAUSE_MS, LoopGuard } from './loops.ts';
 import type { UnreportedLosses } from './losses.ts';
 import type { MqttBridgeOptions, MqttForward, MqttParts } from './options.ts';
+import { Overload } from './overload.ts';
 import { dialectOf, type RemoteDialect } from './presets.ts';
 import { forResponder, type ReturnPath } from './responses.ts';
 import type { RemoteSender } from './sender.ts';
@@ -51,6 +53,9 @@ const PLAIN = {
 const LABEL_KEYS = Object.keys(PLAIN) as readonly (keyof typeof PLAIN)[];
 const TOPIC_KEYS = ['remoteTopic', 'prefix', 'suffix', 'fallbackTopic'] as const;
 
+/** A conflated message is never stored, but each step of QoS 2 would have to be. */
+const CONFLATED_QOS = 1;
+
 const INVALID: Obstacle = { reason: 'invalid-topic', text: null };
 const MISSING: Obstacle = { reason: 'missing-field', text: null };
 const EXCLUDED: Obstacle = { reason: 'excluded', text: null };
@@ -59,6 +64,9 @@ const EXCLUDED: Obstacle = { reason: 'excluded', text: null };
 const QUEUE_DROPS: Readonly<Record<QueueDrop, DropReason | null>> = {
   'queue-full': 'queue-full',
   evicted: 'queue-full',
+  slow: 'slow',
+  overflow: 'slow',
+  conflated: 'conflated',
   'store-full': 'store-full',
   'max-age': 'expired',
   expired: 'expired',
@@ -81,7 +89,7 @@ export interface ForwardsHost {
   readonly losses: UnreportedLosses | null;
   readonly subscriptions: ReturnPath;
   /** null while there is no open connection. */
-  readonly link: { readonly room: boolean } | null;
+  readonly link: { readonly unsentBytes: number } | null;
 }
 
 /** How one rule turns a local message into a remote one. */
@@ -98,8 +106,9 @@ class Mapping {
   }
 
   qos(published: Qos): Qos {
-    const { qos, maxQos = 2 } = this.options;
+    const { qos, maxQos = 2, conflate } = this.options;
     const wanted = qos ?? published;
+    if (wanted === 2 && maxQos === 2 && conflate === true) return CONFLATED_QOS;
     return wanted > maxQos ? maxQos : wanted;
   }
 }
@@ -122,7 +131,7 @@ class ForwardRule extends Mapping implements LocalReceiver {
   }
 
   get stores(): boolean {
-    return this.forwards.queue.durable && this.qos(2) > 0;
+    return this.forwards.queue.durable && this.qos(2) > 0 && this.options.conflate !== true;
   }
 
   get accepting(): boolean {
@@ -168,6 +177,9 @@ export class Forwards implements GuardUser, ReturnPath {
   /** Set while a rule is paused because of a loop. */
   loopError: string | null = null;
   readonly queue: Queue;
+  readonly overload: Overload;
+  /** Whether a message may overtake or replace another, which it can only while that is not in the writer. */
+  private reorders = false;
   private options: MqttBridgeOptions;
   private readonly parts: MqttParts;
   private readonly warn: Log;
@@ -200,6 +212,7 @@ export class Forwards implements GuardUser, ReturnPath {
     this.parts = parts;
     this.warn = warn;
     this.queue = queue;
+    this.overload = new Overload(queue);
     this.trail = trail;
     this.host = host;
     this.labels = { bridge: options.name, type: 'mqtt' };
@@ -219,6 +232,7 @@ export class Forwards implements GuardUser, ReturnPath {
   take(options: MqttBridgeOptions, client: LocalClient | null): void {
     this.options = options;
     this.earlier.clear();
+    this.reorders = options.forwards.some(({ priority = 0, conflate }) => priority > 0 || conflate === true);
     this.rules = options.forwards.map((_, i) => {
       const counters = new RuleCounters(this.parts.metrics, options.name, 'mqtt', `forwards.${i}`, DROPS.forward);
       return new ForwardRule(i, options.forwards, counters, this);
@@ -266,11 +280,13 @@ export class Forwards implements GuardUser, ReturnPath {
     if (guard.holds(publication, rule.index)) return;
     rule.counters.matched.value++;
     const qos = rule.qos(publication.qos);
-    if (qos === 0 && host.direct?.passable === true) {
+    const unsentBytes = host.link?.unsentBytes ?? 0;
+    if (qos === 0 && host.direct?.passable === true && (!this.reorders || unsentBytes < WINDOW_BYTES)) {
       this.pass(rule, publication);
       return;
     }
-    if (qos === 1 && host.direct?.ready === true) {
+    const conflate = rule.options.conflate === true;
+    if (qos === 1 && !conflate && host.direct?.ready === true) {
       if (queue.durable) publication.stored = true;
       publication.trail?.note('queued');
       host.direct.sendNow(publication.message(), this.envelopeOf(rule, qos));
@@ -281,10 +297,14 @@ export class Forwards implements GuardUser, ReturnPath {
       this.drop(rule, unwanted, topic, origin);
       return;
     }
-    const outcome = queue.offer(publication, this.envelopeOf(rule, qos));
-    if (outcome !== 'queued') {
-      this.turnedAway(rule, outcome);
-      return;
+    if (conflate || (qos === 0 && host.link !== null && host.direct !== null && this.overload.sheds(unsentBytes))) {
+      if (!this.toBacklog(rule, publication.message(), qos)) return;
+    } else {
+      const outcome = queue.offer(publication, this.envelopeOf(rule, qos));
+      if (outcome !== 'queued') {
+        this.turnedAway(rule, outcome);
+        return;
+      }
     }
     publication.trail?.note('queued');
     host.sender.pump();
@@ -295,11 +315,16 @@ export class Forwards implements GuardUser, ReturnPath {
     return qos === 2 && this.maxQos === 2 && (!this.options.cleanStart || this.host.direct === null);
   }
 
+  private toBacklog(rule: ForwardRule, message: Message, qos: Qos): boolean {
+    const shedding = this.overload.shedding(this.host.link?.unsentBytes ?? 0);
+    return this.queue.appendToBacklog(message, this.envelopeOf(rule, qos), rule.options.conflate === true, shedding);
+  }
+
   /** Fills in the rule's envelope for the message that is queued next. */
-  private envelopeOf({ envelope, label }: ForwardRule, qos: Qos): Envelope {
+  private envelopeOf({ envelope, label, options }: ForwardRule, qos: Qos): Envelope {
     const { stamper } = this.host;
     envelope.qos = qos;
-    if (stamper !== null) envelope.label = stamper.next(envelope.priority) + label;
+    if (stamper !== null) envelope.label = stamper.next(envelope.priority, options.conflate) + label;
     return envelope;
   }
 
@@ -324,7 +349,6 @@ export class Forwards implements GuardUser, ReturnPath {
   /** Why a message is not worth queueing, or null. */
   private unwanted(rule: ForwardRule, publication: Publication, qos: Qos): DropReason | null {
     const { link } = this.host;
-    if (qos === 0 && link !== null && !link.room) return 'slow';
     if (this.away(qos)) return 'away';
     const { mapper, options } = rule;
     // If it is sent at once, its payload need not be parsed twice.
@@ -379,6 +403,8 @@ export class Forwards implements GuardUser, ReturnPath {
     if (stamper !== null && direct !== null) out.properties = withTime(out.properties, stamper.timeOf(entry));
     const mapping = this.mappingOf(entry);
     const obstacle = this.apply(mapping, out);
+    // Its rule may have changed.
+    if (entry.flow !== null && out.qos === 2) out.qos = CONFLATED_QOS;
     // Under the rule that it was queued with it had a topic, so the fault may be the new rule's.
     const unmapped = (obstacle === INVALID || obstacle === MISSING) && mapping !== this.ruleOf(entry);
     return unmapped ? { reason: obstacle.reason, text: 'its changed rule gives it no valid topic' } : obstacle;
@@ -519,8 +545,10 @@ export class Forwards implements GuardUser, ReturnPath {
     parts.turn.enter();
     const away = this.away(qos);
     if (away) this.drop(rule, 'away', message.topic, message.origin);
-    const outcome = away ? 'dropped' : queue.append(message, this.envelopeOf(rule, qos), hold);
-    if (!away && outcome !== 'queued') this.turnedAway(rule, outcome);
+    const queues = !away && rule.options.conflate !== true;
+    if (!away && !queues) this.toBacklog(rule, message, qos);
+    const outcome = queues ? queue.append(message, this.envelopeOf(rule, qos), hold) : null;
+    if (outcome !== null && outcome !== 'queued') this.turnedAway(rule, outcome);
     host.sender.pump();
     parts.turn.leave();
     if (hold === null) return;

@@ -14,7 +14,10 @@ export type UserProperties = readonly (readonly [string, string])[];
 
 // The options are the keys of config/schema/remote.ts and are documented there.
 /** One entry of `forwards`: local to remote. */
-export type MqttForward = Given<MqttForwardRule, 'maxQos' | 'stored' | 'fallbackTopic' | 'trace' | 'priority'>;
+export type MqttForward = Given<
+  MqttForwardRule,
+  'maxQos' | 'stored' | 'fallbackTopic' | 'trace' | 'priority' | 'conflate'
+>;
 /** One entry of `subscription`: remote to local. */
 export type MqttSubscription = Given<MqttSubscriptionRule, 'stored' | 'fallbackTopic' | 'trace'>;
 

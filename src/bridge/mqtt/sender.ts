@@ -9,6 +9,7 @@
 // twice: PUBLISH for the packet id, PUBREL for "received". QoS 1 is sent at once.
 
 import type { Timer } from '../../base/clock.ts';
+import { WINDOW_BYTES } from '../../base/fair-backlog.ts';
 import { Fifo } from '../../base/queue.ts';
 import type { Message } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
@@ -24,8 +25,6 @@ import { ProvenFeatures } from './features.ts';
 
 /** Limit on the size of the messages in flight. */
 const INFLIGHT_BYTES = 8 * 1024 * 1024;
-/** Nothing is accepted while this much is unsent, so that a message of higher priority waits behind little. */
-const UNSENT_BYTES = 256 * 1024;
 /** Messages accepted ahead of their turn, to share a commit. */
 const MOST_PENDING = 256;
 /** How long, and how many, acknowledgements stay provisional (window.ts). */
@@ -304,7 +303,7 @@ export class RemoteSender extends BridgeSender {
 
   private get hasRoom(): boolean {
     const { connection, queue } = this;
-    if (connection === null || connection.unsentBytes >= UNSENT_BYTES) return false;
+    if (connection === null || connection.unsentBytes >= WINDOW_BYTES) return false;
     return queue.depthBytes - queue.bytes < INFLIGHT_BYTES && this.exchanges.size + this.interrupted.size < PUBLISH_IDS;
   }
 

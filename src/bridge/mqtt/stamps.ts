@@ -71,10 +71,14 @@ export class Stamper {
     this.times.look();
   }
 
-  /** The stamp for a message that is taken now. */
-  next(priority: number): string {
+  /**
+   * The stamp for a message that is taken now.
+   * @param conflated it gets its serial only when it is sent, so that a replaced message leaves no gap
+   */
+  next(priority: number, conflated = false): string {
     const { times } = this;
-    return `${MARK}${times.boot}.${times.now().toString(RADIX)}${this.numbers ? this.nextSerial(priority) : ''} `;
+    const serial = this.numbers && !conflated ? this.nextSerial(priority) : '';
+    return `${MARK}${times.boot}.${times.now().toString(RADIX)}${serial} `;
   }
 
   /** Takes back the last stamp. Its message was refused and will be published again, so it leaves no gap. */

@@ -1,6 +1,7 @@
 // The rules of a bridge that send MQTT messages to NNG, as receivers of the broker: each decides by loop, rate, retain
 // flag and origin whether a message is sent.
 import type { DropCause } from '../../base/drops.ts';
+import type { FlowLabel } from '../../base/fair-backlog.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import { TokenBucket } from '../../base/token-bucket.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
@@ -44,6 +45,8 @@ export class ForwardRule implements LocalReceiver {
   readonly envelope: Envelope;
   /** The same for entries that need not be stored. */
   readonly transientEnvelope: Envelope;
+  readonly conflate: boolean;
+  private readonly label: { -readonly [Key in keyof FlowLabel]: FlowLabel[Key] };
   private readonly out: Forwarding;
   private readonly parts: BridgeParts;
   private readonly rate: TokenBucket | null;
@@ -66,6 +69,8 @@ export class ForwardRule implements LocalReceiver {
       label: labelOf(options, compat, options.note),
     });
     this.transientEnvelope = { ...this.envelope, qos: 0 };
+    this.conflate = options.conflate === true;
+    this.label = { topic: '', priority: this.envelope.priority, conflate: this.conflate ? String(tag) : null };
     this.outgoing = new Outgoing(options, compat);
     this.rate = (options.rateLimit ?? 0) > 0 ? new TokenBucket(options.rateLimit ?? 0, parts.clock.mono()) : null;
     this.bridge = `nng:${name}`;
@@ -76,7 +81,7 @@ export class ForwardRule implements LocalReceiver {
   }
 
   get stores(): boolean {
-    return this.out.stores;
+    return !this.conflate && this.out.stores;
   }
 
   get accepting(): boolean {
@@ -88,7 +93,13 @@ export class ForwardRule implements LocalReceiver {
   }
 
   refusal(): DropCause | null {
-    return this.out.refusal?.() ?? null;
+    return this.conflate ? null : (this.out.refusal?.() ?? null);
+  }
+
+  /** The label of a message in the queue of a slow peer; valid until the next call. */
+  labelFor(topic: string): FlowLabel {
+    this.label.topic = topic;
+    return this.label;
   }
 
   /** The fast path skips receive(), so any option that acts on each message must turn it off here. */
@@ -97,6 +108,7 @@ export class ForwardRule implements LocalReceiver {
     if (
       publication.origin.bridge !== null ||
       this.rate !== null ||
+      this.conflate ||
       !this.outgoing.plain ||
       out.forwardRun === undefined
     ) {
@@ -152,6 +164,9 @@ export class ForwardRule implements LocalReceiver {
 const QUEUE_DROPS: Readonly<Record<QueueDrop, DropReason>> = {
   'queue-full': 'overflow',
   evicted: 'overflow',
+  slow: 'overflow',
+  overflow: 'overflow',
+  conflated: 'conflated',
   'store-full': 'store-full',
   'max-age': 'expired',
   expired: 'expired',
@@ -227,7 +242,7 @@ export class ForwardRules {
     const { name: bridge, type } = this.out.options;
     const reason = QUEUE_DROPS[cause];
     this.countersOf(envelope?.tag ?? this.list[0]?.index ?? NO_RULE).drop(reason, count);
-    if (cause !== 'dead-letter' && cause !== 'purged')
+    if (cause !== 'dead-letter' && cause !== 'purged' && cause !== 'conflated')
       this.warn('warn', 'NNG-DROPPED', { bridge, type, reason, waiting });
     return reason;
   }
@@ -245,6 +260,7 @@ export function describe(rule: ForwardOptions): string {
   const topic = `${remoteTopic === '' ? '(topic)' : remoteTopic} ${JSON.stringify(nngDelimiter)}`;
   const to = { topic, payload: '(payload)', tag: `tag ${JSON.stringify(rule.tag)}` }[frame];
   const priority = (rule.priority ?? 0) > 0 ? `, priority ${rule.priority}` : '';
+  const conflate = rule.conflate === true ? ', conflate' : '';
   const traced = trace === 'keep' ? '' : `, trace ${trace}`;
-  return `${rule.localTopic} -> ${to} qos ${rule.qos}${priority}${from}${retain}${traced}`;
+  return `${rule.localTopic} -> ${to} qos ${rule.qos}${priority}${conflate}${from}${retain}${traced}`;
 }

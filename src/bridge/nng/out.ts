@@ -2,10 +2,11 @@
 //
 //   rule (forward.ts) -> direct     nothing waits and a peer has room: straight to the socket
 //                     -> spooled    the bridge has a spool and the rule a QoS: acknowledged once it is stored
-//                     -> transient  any other that must wait: acknowledged once it is sent (transients.ts)
+//                     -> transient  any other with a QoS that must wait: acknowledged once it is sent (transients.ts)
+//                     -> backlog    QoS 0 and conflated messages that must wait: acknowledged at once, but not safe
 //                     -> dropped    there is no peer and the bridge keeps nothing, or there is no room
 //
-//   spooled, transient -> queue -> dispatcher -> sender.ts -> socket
+//   spooled, transient, backlog -> queue -> dispatcher -> sender.ts -> socket
 import type { DropCause } from '../../base/drops.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { LocalClient } from '../../broker/broker.ts';
@@ -94,7 +95,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   }
 
   refusal(): DropCause | null {
-    return this.transients.bytes > heldBytes(this.options) ? 'overflow' : null;
+    return this.transients.heldBytes > heldBytes(this.options) ? 'overflow' : null;
   }
 
   /** Subscribes to the rules' topics. */
@@ -113,6 +114,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   /** The socket is open. */
   attach(socket: SpSocket): void {
     this.socket = socket;
+    socket.onDisplaced?.((topic, cause) => this.displaced(topic, cause));
     this.sender.attach(socket);
   }
 
@@ -210,18 +212,19 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   // ---- from the rules
 
   forward(rule: ForwardRule, from: Publication, qos: Qos): void {
-    const spooled = this.spools && rule.options.qos > 0;
+    const spooled = this.spools && rule.options.qos > 0 && !rule.conflate;
     const { outgoing, counters } = rule;
     // What was acknowledged stays in the queue until a peer has it.
     const socket = spooled && qos > 0 ? null : this.clearSocket();
     if (socket !== null || from.trail !== null) outgoing.make(from);
     const { head, bytes, start, end } = outgoing;
-    // Nothing expires in the send queue of a peer.
-    const perishable = from.expiresAt > 0 || this.queue.limits.maxAgeMs > 0;
+    // Nothing expires in the send queue of a peer. Peers that share the messages must not each keep a newest one.
+    const perishable =
+      from.expiresAt > 0 || this.queue.limits.maxAgeMs > 0 || (rule.conflate && this.options.type !== 'pub');
     if (
       socket !== null &&
-      (!perishable || socket.ready(head.length + end - start)) &&
-      socket.send(head, bytes, start, end, outgoing.shared)
+      (!perishable || socket.ready(head.length + end - start, rule.envelope.priority)) &&
+      socket.send(head, bytes, start, end, outgoing.shared, rule.labelFor(from.topic))
     ) {
       counters.forwarded.value++;
       counters.bytes.value += end - start;
@@ -249,7 +252,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
         spans[2 * count + 1] = publication.payloadEnd;
         bytes += publication.payloadEnd - publication.payloadStart;
       }
-      const sent = socket.sendMany(head, publication.buffer, spans, count);
+      const sent = socket.sendMany(head, publication.buffer, spans, count, rule.labelFor(publication.topic));
       all += sent;
       rule.counters.forwarded.value += sent;
       if (sent < count) {
@@ -333,13 +336,18 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   private keepTransient(rule: ForwardRule, from: Publication, qos: Qos): boolean {
     const { queue, options, transients } = this;
+    const { priority } = rule.envelope;
     const bytes = from.payloadEnd - from.payloadStart + ENTRY_BYTES;
-    const limit = qos === 0 ? options.sendBuffer : heldBytes(options);
-    // It must not push spooled messages out.
-    const crowds = qos === 0 && this.spools && queue.length > 0 && bytes > queue.roomBytes;
-    const hold = qos > 0 ? from.hold() : null;
-    hold?.add();
-    if (crowds || (transients.bytes > 0 && transients.bytes + bytes > limit)) {
+    if (qos === 0 || rule.conflate) {
+      const { sendBuffer: maxBytes, overflow } = options;
+      const shedding = { maxBytes, dropsNewest: overflow === 'drop_newest', reason: 'overflow' } as const;
+      // First, since the backlog may drop it at once.
+      transients.add({ priority, sequence: queue.lastSequence(priority) + 1 }, { rule, bytes, hold: null });
+      return queue.appendToBacklog(from.message(), rule.transientEnvelope, rule.conflate, shedding);
+    }
+    const hold = from.hold();
+    hold.add();
+    if (transients.heldBytes > 0 && transients.heldBytes + bytes > heldBytes(options)) {
       rule.drop('overflow', from);
       this.warn('warn', 'NNG-DROPPED', {
         bridge: options.name,
@@ -348,12 +356,11 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
         qos,
         waiting: queue.bytes,
       });
-      hold?.done(QUOTA_EXCEEDED);
+      hold.done(QUOTA_EXCEEDED);
       return false;
     }
-    const { priority } = rule.envelope;
-    const outcome = queue.append(from.message(), rule.transientEnvelope, hold, qos > 0);
-    if (outcome !== 'queued') hold?.done(QUOTA_EXCEEDED);
+    const outcome = queue.append(from.message(), rule.transientEnvelope, hold, true);
+    if (outcome !== 'queued') hold.done(QUOTA_EXCEEDED);
     else transients.add({ priority, sequence: queue.lastSequence(priority) }, { rule, bytes, hold });
     return outcome === 'queued';
   }
@@ -371,7 +378,13 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     }
   }
 
-  /** Reports what the socket has dropped from the queues of its peers; `cause` is the message that found them full. */
+  /** The queue of a slow peer has given up a frame that was counted as forwarded. */
+  private displaced(topic: string, cause: 'full' | 'conflated'): void {
+    if (cause === 'full') this.reported++;
+    this.parts.metrics.drops.report(cause === 'full' ? 'overflow' : cause, topic, '', this.state.party);
+  }
+
+  /** Reports the other drops of the socket: of the message `cause`, or without one, of what waited for a peer. */
   private reportPeerDrops(cause: Publication | null): void {
     const count = (this.socket?.stats.dropped ?? this.reported) - this.reported;
     if (count === 0) return;

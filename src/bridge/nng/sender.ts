@@ -8,6 +8,7 @@ import { type Log, limitLog } from '../../base/log.ts';
 import { Fifo } from '../../base/queue.ts';
 import { TokenBucket } from '../../base/token-bucket.ts';
 import { WakeUp } from '../../base/wake-up.ts';
+import { labelOf } from '../../queue/backlog.ts';
 import type { Delivery, DispatchTarget } from '../../queue/delivery.ts';
 import { Dispatcher } from '../../queue/dispatcher.ts';
 import type { Entry, Queue } from '../../queue/queue.ts';
@@ -162,13 +163,14 @@ export class FrameSender implements DispatchTarget {
     if (frame === null) this.finished?.();
     if (frame === null || (together === 1 && !this.isClear())) return false;
     // Until a peer takes it, it stays in the queue, where its priority and expiry hold.
-    return !socket.knowsPeers || socket.ready(sizeOf(frame));
+    return !socket.knowsPeers || socket.ready(sizeOf(frame), entry.priority);
   }
 
   send(delivery: Delivery, together: number): boolean {
     const { socket, frame, replay } = this;
+    const { entry } = delivery;
     if (socket === null || frame === null) return false;
-    const receipt = together === 1 ? this.sendAlone(socket, frame) : sendToAny(socket, frame);
+    const receipt = together === 1 ? this.sendAlone(socket, frame, entry) : sendToAny(socket, frame, entry);
     if (receipt === null) return false;
     const aloneMs = together === 1 ? this.parts.clock.mono() : -1;
     if (together === 1) this.quietUntilMs = aloneMs + ALONE_MS;
@@ -176,7 +178,7 @@ export class FrameSender implements DispatchTarget {
     if (replay !== null && replay.newCount > 0) replay.newCount--;
     else replay?.bucket.take(1);
     this.unconfirmed.push({ delivery, bytes: sizeOf(frame), receipt, aloneMs });
-    this.user.sent(delivery.entry);
+    this.user.sent(entry);
     // If the connection takes the frame at the end of this turn, the store never has to write it.
     this.soon ??= setImmediate(() => {
       this.soon = null;
@@ -230,8 +232,8 @@ export class FrameSender implements DispatchTarget {
   }
 
   /** To the oldest peer that takes it and is past its probation; all peers of a publisher get it. */
-  private sendAlone(socket: SpSocket, frame: FrameBytes): Receipt | null {
-    if (socket.protocol === 'pub0' || socket.sendTo === undefined) return sendToAny(socket, frame);
+  private sendAlone(socket: SpSocket, frame: FrameBytes, entry: Entry): Receipt | null {
+    if (socket.protocol === 'pub0' || socket.sendTo === undefined) return sendToAny(socket, frame, entry);
     for (const [pipe, upMs] of this.link.peers) {
       if (this.wakeUp.waitsUntil(upMs + PROBATION_MS)) break;
       const receipt = socket.sendTo(pipe, frame.head, frame.bytes, frame.start, frame.end, frame.shared);
@@ -306,6 +308,6 @@ function sizeOf({ head, start, end }: FrameBytes): number {
   return head.length + end - start;
 }
 
-function sendToAny(socket: SpSocket, { head, bytes, start, end, shared }: FrameBytes): Receipt | null {
-  return socket.send(head, bytes, start, end, shared) ? socket.receipt() : null;
+function sendToAny(socket: SpSocket, { head, bytes, start, end, shared }: FrameBytes, entry: Entry): Receipt | null {
+  return socket.send(head, bytes, start, end, shared, labelOf(entry, entry.flow !== null)) ? socket.receipt() : null;
 }

@@ -12,15 +12,15 @@ export interface Transient {
   readonly rule: ForwardRule;
   /** What it counts against the limit; 0 once it is sent, and counted as forwarded. */
   bytes: number;
-  /** The publisher's acknowledgement; null at QoS 0, and once it is released. */
+  /** The publisher's acknowledgement; null in the backlog, and once it is released. */
   hold: Hold | null;
 }
 
 type Place = Pick<Entry, 'priority' | 'sequence'>;
 
 export class Transients {
-  /** The size of those that are not sent yet. */
-  bytes = 0;
+  /** The size of those whose publishers wait. */
+  heldBytes = 0;
   /** Those that are sent and wait for their receipt. */
   sentCount = 0;
   private readonly byPlace = new Map<number, Transient>();
@@ -31,7 +31,7 @@ export class Transients {
 
   add(place: Place, transient: Transient): void {
     this.byPlace.set(keyOf(place), transient);
-    this.bytes += transient.bytes;
+    if (transient.hold !== null) this.heldBytes += transient.bytes;
   }
 
   of(place: Place): Transient | undefined {
@@ -42,7 +42,7 @@ export class Transients {
   sent(transient: Transient): void {
     const { hold } = transient;
     this.sentCount++;
-    this.bytes -= transient.bytes;
+    if (hold !== null) this.heldBytes -= transient.bytes;
     transient.bytes = 0;
     transient.hold = null;
     hold?.done();
@@ -61,7 +61,7 @@ export class Transients {
     const transient = this.byPlace.get(key);
     if (transient === undefined) return;
     this.byPlace.delete(key);
-    this.bytes -= transient.bytes;
+    if (transient.hold !== null) this.heldBytes -= transient.bytes;
     if (transient.bytes === 0) {
       this.sentCount--;
       // It stays counted as forwarded, so whatever becomes of it now counts as another message.

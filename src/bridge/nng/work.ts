@@ -21,6 +21,7 @@ import {
   type QueueDrop,
   type QueueLimits,
   type QueueUser,
+  type Shedding,
 } from '../../queue/queue.ts';
 import type { PipeView, SpSocket } from '../../sp/sp.ts';
 import type { ReqBridgeOptions, RuleView, Waiting } from '../bridge.ts';
@@ -41,6 +42,8 @@ const OVERDRAFT_BYTES = 1024 * 1024;
 /** With `order = topic` no later job may be a witness. These rejections of a result outlast an edit of the rights. */
 const ORDERED_REJECTIONS = 8;
 const WARN_EVERY_MS = 1000;
+/** No other job waits in the backlog. */
+const CONFLATED_ONLY: Shedding = { maxBytes: 0, dropsNewest: false, reason: 'overflow' };
 
 export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarget, Flushable {
   options: ReqBridgeOptions;
@@ -167,7 +170,9 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
   }
 
   private configureWorkers(): void {
-    this.workers.configure(this.options.window || WINDOW, this.options.workTimeoutMs ?? TIMEOUT_MS);
+    const { window, workTimeoutMs } = this.options;
+    // A job that waits inside a worker can no longer be replaced.
+    this.workers.configure(window || WINDOW, window || 1, workTimeoutMs ?? TIMEOUT_MS);
   }
 
   // ---- into the queue
@@ -182,8 +187,10 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
 
   forward(rule: ForwardRule, from: Publication, qos: Qos): void {
     const { queue } = this;
-    const outcome = qos > 0 ? queue.offer(from, rule.envelope) : queue.append(from.message(), rule.envelope);
-    if (outcome !== 'queued') return;
+    const { envelope, conflate } = rule;
+    if (conflate) {
+      if (!queue.appendToBacklog(from.message(), envelope, true, CONFLATED_ONLY)) return;
+    } else if ((qos > 0 ? queue.offer(from, envelope) : queue.append(from.message(), envelope)) !== 'queued') return;
     from.trail?.note('queued for a worker');
     if (queue.online) this.readable();
   }

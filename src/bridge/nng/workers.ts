@@ -108,6 +108,7 @@ export class WorkerPool {
   private readonly warn: Log;
   private workers: Worker[] = [];
   private window = 1;
+  private conflatedWindow = 1;
   private timeoutMs = 0;
   private serial = 0;
   private ticker: Timer | null = null;
@@ -126,8 +127,9 @@ export class WorkerPool {
   }
 
   /** @param timeoutMs 0 = none */
-  configure(window: number, timeoutMs: number): void {
+  configure(window: number, conflatedWindow: number, timeoutMs: number): void {
     this.window = window;
+    this.conflatedWindow = conflatedWindow;
     if (timeoutMs === this.timeoutMs) return;
     this.timeoutMs = timeoutMs;
     this.ticker?.cancel();
@@ -197,7 +199,8 @@ export class WorkerPool {
   }
 
   private takes(worker: Worker, entry: Entry, together: number): boolean {
-    const window = worker.isolates(entry, together) ? 1 : worker.stalls > 0 ? TRIAL_JOBS : this.window;
+    const usual = entry.flow === null ? this.window : this.conflatedWindow;
+    const window = worker.isolates(entry, together) ? 1 : worker.stalls > 0 ? TRIAL_JOBS : usual;
     if (worker.reserved || worker.rest > 0 || worker.open.size >= window) return false;
     if (together > 1 || this.hasStayed(worker)) return true;
     this.wakeUp ??= this.parts.clock.after(PROBATION_MS, () => {

@@ -15,7 +15,9 @@ const SHOWN = 256;
 /** Outputs of rules that are waited for. */
 const EXPECTED = 256;
 /** Drops that make room for the message being delivered, or merely happen meanwhile. */
-const OF_OTHERS: ReadonlySet<DropCause> = new Set<DropCause>(['evicted', 'max-age', 'expired', 'damaged']);
+const OF_OTHERS: ReadonlySet<DropCause> = new Set<DropCause>(['evicted', 'conflated', 'max-age', 'expired', 'damaged']);
+/** A backlog drops from its largest topic, which need not be that of the message. */
+const OF_ANY_TOPIC: ReadonlySet<DropCause> = new Set<DropCause>(['slow', 'overflow']);
 
 function partyOfReceiver({ clientId, local }: TrailReceiver): string {
   if (local === undefined) return `client:${clientId}`;
@@ -92,6 +94,7 @@ export class Follower {
   private readonly core: Core;
   /** The message being handled; null if nobody follows it, undefined between messages. */
   private trail: PathTrail | null | undefined;
+  private topic = '';
   /** Who follows the rule output that will be published on a topic. */
   private readonly expected = new Map<string, readonly PathWatch[]>();
 
@@ -102,10 +105,11 @@ export class Follower {
   /** Runs `admit`, and reports the message's path to the watches that select it. */
   observe(publication: Publication, clearance: Clearance, admit: () => PublishOutcome): PublishOutcome {
     const watches = this.select(publication, clearance);
-    const outer = this.trail;
+    const { trail: outer, topic: outerTopic } = this;
     const trail = watches.length === 0 ? null : new PathTrail(this, watches);
     const { retain } = publication;
     this.trail = trail;
+    this.topic = publication.topic;
     publication.trail = trail;
     try {
       const outcome = admit();
@@ -114,6 +118,7 @@ export class Follower {
     } finally {
       publication.trail = null;
       this.trail = outer;
+      this.topic = outerTopic;
     }
   }
 
@@ -124,7 +129,8 @@ export class Follower {
 
   /** A drop belongs to the message being handled, or is a path of its own: an unmatched frame, an expired message. */
   dropped(reason: DropCause, topic: string, source: DropSource, receiver: string): void {
-    if (this.trail !== undefined && !OF_OTHERS.has(reason)) {
+    const isOwn = OF_ANY_TOPIC.has(reason) ? topic === this.topic : !OF_OTHERS.has(reason);
+    if (this.trail !== undefined && isOwn) {
       this.trail?.dropped(reason, receiver);
       return;
     }

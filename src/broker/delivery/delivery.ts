@@ -12,6 +12,7 @@
 //   inflight.ts         Packet Identifiers and states of a session's outgoing QoS 1 and 2 messages
 //   leftovers.ts        What is left in the queue of a session that has ended
 //   outbox.ts           A session's outgoing messages: queue, flow control and, while connected, output bytes
+//   overflow.ts         The QoS 0 messages that wait for a connected client whose write buffer has filled up
 //   sender.ts           Encodes PUBLISH and PUBREL for one connected client
 //   tally.ts            Counts a session's messages, for itself and for the whole broker
 //   traced-sender.ts    A Sender that reports each message the first time it is written
@@ -243,6 +244,8 @@ export interface SessionOutbox extends Receiver {
   readonly inflightCount: number;
   readonly queuedCount: number;
   readonly queuedBytes: number;
+  /** The size of the QoS 0 messages that wait because the client's write buffer has filled up. */
+  readonly overflowBytes: number;
   /** True if the session outlives its connection, so unacknowledged messages are kept. */
   resumable: boolean;
   /** True if changes are reported to the journal. Clear it before the session is deleted from the journal. */

@@ -2,6 +2,7 @@
 // engines. router/ delivers to it; session/ attaches, detaches and acknowledges; its writer signals free space. Must
 // not depend on subscriptions or sockets. Sources: MQTT 5.0 sections 4.3 to 4.6 and 4.9, 3.1.1 sections 4.3 to 4.6.
 import type { Clock } from '../../base/clock.ts';
+import { WINDOW_BYTES } from '../../base/fair-backlog.ts';
 import { Hold, hasExpired, type Message, type Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
@@ -32,6 +33,7 @@ import type {
 import { Flight, type FlightOwner } from './flight.ts';
 import { Inflight, SENT_QOS1, SENT_QOS2 } from './inflight.ts';
 import { bequeath, bequeathAll, endedName, type Heir } from './leftovers.ts';
+import { type OverflowMessage, Qos0Overflow } from './overflow.ts';
 import { Sender } from './sender.ts';
 import { Tally } from './tally.ts';
 import { TracedSender } from './traced-sender.ts';
@@ -70,6 +72,8 @@ export class Outbox implements SessionOutbox, FlightOwner {
   private shares = false;
   /** Set only while retained messages are pending. */
   private backlogs: Backlogs | null = null;
+  /** Set only while QoS 0 messages wait for a connected client. */
+  private overflow: Qos0Overflow | null = null;
   private window = 0;
   /** Of the connected client. */
   private receiveMaximum = 0;
@@ -129,7 +133,11 @@ export class Outbox implements SessionOutbox, FlightOwner {
   }
 
   get ready(): boolean {
-    return this.peer !== null && this.queuedCount === 0 && this.inflight.count < this.window && this.hasRoom(this.peer);
+    return this.peer !== null && this.queuedCount === 0 && this.inflight.count < this.window && this.keepsUp(this.peer);
+  }
+
+  get overflowBytes(): number {
+    return this.overflow === null ? 0 : this.overflow.bytes;
   }
 
   get stores(): boolean {
@@ -183,7 +191,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     if (qos === 0) {
       if (peer === null && (!this.current.queueQos0 || !this.resumable)) tally.drop('away', publication);
       else if (peer === null || this.hasQos0) this.enqueue(publication, 0, retain, target);
-      else if (!this.hasRoom(peer)) tally.drop('slow', publication);
+      else if (!this.keepsUp(peer)) this.postpone(peer, publication, retain, target);
       else if (peer.publish(publication, 0, retain, false, 0, target.subscriptionIdentifiers)) tally.deliver(1);
       else if (target.share !== null) this.pass(target.share, publication.message());
     } else if (peer === null || !this.ready) this.enqueue(publication, qos, retain, target);
@@ -209,10 +217,11 @@ export class Outbox implements SessionOutbox, FlightOwner {
     longest: number,
   ): void {
     const { peer, tally } = this;
-    const lost = peer === null ? !this.current.queueQos0 || !this.resumable : !this.hasRoom(peer);
-    if (lost || (peer !== null && !this.hasQos0 && peer.run(publication, target, start, end, count, longest))) {
+    const lost = peer === null && (!this.current.queueQos0 || !this.resumable);
+    const clear = peer !== null && !this.hasQos0 && this.keepsUp(peer);
+    if (lost || (clear && peer.run(publication, target, start, end, count, longest))) {
       tally.offer(count);
-      if (lost) tally.drop(peer === null ? 'away' : 'slow', publication, count);
+      if (lost) tally.drop('away', publication, count);
       else tally.deliver(count);
       return;
     }
@@ -241,6 +250,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
 
   /** On connect: resends unacknowledged messages in order [MQTT-4.4.0-1] [MQTT-4.6.0-1], then the queue. */
   attach(client: Peer): void {
+    this.dropOverflow();
     const plain = (client.mount ?? '') === '' && (client.alter ?? null) === null;
     const watched = (client.sent ?? null) !== null;
     const Kind = !plain ? AlteringSender : watched ? TracedSender : Sender;
@@ -263,6 +273,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
   /** The client has disconnected. A resumable session keeps its unacknowledged messages. */
   detach(): void {
     this.peer = null;
+    this.dropOverflow();
     if (!this.resumable) {
       this.end();
       return;
@@ -274,6 +285,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
   /** The session has ended: discards everything, and hands shared subscription messages to other members. */
   end(): boolean {
     this.peer = null;
+    this.dropOverflow();
     this.backlogs?.clear();
     const { queue, shares } = this;
     const inFlight: Entry[] = [];
@@ -319,14 +331,17 @@ export class Outbox implements SessionOutbox, FlightOwner {
   pump(): void {
     const peer = this.peer;
     if (peer === null || this.window === 0) return;
+    // The two take turns, so that neither a flood of QoS 0 nor one of QoS 1 and 2 shuts out the other.
+    if (this.overflow !== null && !this.hasRoom(peer, WINDOW_BYTES)) return;
     this.pumping = true;
     try {
+      if (this.overflow !== null) this.pumpOverflow(peer, this.overflow);
       this.pumpQueue(peer);
       if (this.backlogs !== null && this.queuedCount === 0) this.pumpBacklogs(peer, this.backlogs);
     } finally {
       this.pumping = false;
     }
-    if (this.hasRoom(peer)) this.tally.recovered('slow');
+    if (this.keepsUp(peer)) this.tally.recovered('slow');
   }
 
   // ---- from flight.ts
@@ -361,8 +376,41 @@ export class Outbox implements SessionOutbox, FlightOwner {
 
   // ---- inside
 
-  private hasRoom(peer: Sender): boolean {
-    return this.current.writeBuffer === 0 || peer.writer.queuedBytes < this.current.writeBuffer;
+  private hasRoom({ writer }: Sender, mostBytes = Number.POSITIVE_INFINITY): boolean {
+    const { writeBuffer } = this.current;
+    return writeBuffer === 0 || (writer.queuedBytes < writeBuffer && writer.queuedBytes < mostBytes);
+  }
+
+  private keepsUp(peer: Sender): boolean {
+    return this.overflow === null && this.hasRoom(peer);
+  }
+
+  private postpone({ writer }: Sender, publication: Publication, retain: boolean, target: Target): void {
+    const waiting = { message: publication.message(), retain, target, after: this.queue?.lastSequence(0) ?? 0 };
+    (this.overflow ??= new Qos0Overflow(this.tally)).push(waiting, this.current.writeBuffer, writer.queuedBytes);
+  }
+
+  private pumpOverflow(peer: Sender, overflow: Qos0Overflow): void {
+    while (this.peer === peer && this.hasRoom(peer, WINDOW_BYTES) && this.sendPostponed(peer, overflow.shift()));
+  }
+
+  /** Returns false if there is none. */
+  private sendPostponed(peer: Sender, waiting: OverflowMessage | undefined): boolean {
+    if (waiting === undefined) return false;
+    const { message, retain, target } = waiting;
+    if (hasExpired(message, this.clock)) this.tally.drop('expired', message);
+    else if (!this.owner.mayReceive(message.topic)) this.tally.drop('forbidden', message);
+    else if (peer.publish(peer.view(message), 0, retain, false, 0, target.subscriptionIdentifiers))
+      this.tally.deliver(1);
+    else this.pass(target.share, message);
+    if (this.overflow?.length === 0) this.overflow = null;
+    return true;
+  }
+
+  private dropOverflow(): void {
+    const { overflow } = this;
+    this.overflow = null;
+    overflow?.clear();
   }
 
   private get hasQos0(): boolean {
@@ -426,6 +474,8 @@ export class Outbox implements SessionOutbox, FlightOwner {
     for (let { queue } = this; queue !== null && queue === this.queue && this.hasRoom(peer); ) {
       const entry = queue.peek();
       if (entry === null || (entry.qos > 0 && this.inflight.count >= this.window)) return;
+      // A topic keeps its order, whatever the QoS of its messages.
+      if (this.sendPostponed(peer, this.overflow?.shiftBefore(entry.message.topic, entry.sequence))) continue;
       queue.take();
       this.sendQueued(peer, queue, entry);
     }

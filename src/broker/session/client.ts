@@ -118,7 +118,9 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
       return;
     }
     const { outbox, sendTimeoutMs } = this.core.limits;
-    if (this.stall.lasts(nowMs, this.writer, this.connection, outbox.writeBuffer, sendTimeoutMs))
+    const overflows = (this.served?.session.outbox.overflowBytes ?? 0) > 0;
+    const full = overflows || (outbox.writeBuffer > 0 && this.writer.queuedBytes >= outbox.writeBuffer);
+    if (this.stall.lasts(nowMs, full, this.connection, sendTimeoutMs))
       this.disconnect(QUOTA_EXCEEDED, 'the client does not read');
   }
 

@@ -12,9 +12,9 @@ export class Stall {
   private lastBytes = 0;
   private wake: (() => void) | null = null;
 
-  /** Whether `writeBuffer` bytes have been pending without progress for over `timeoutMs`. 0 for either disables it. */
-  lasts(nowMs: number, writer: Writer, connection: Connection, writeBuffer: number, timeoutMs: number): boolean {
-    const pending = writeBuffer > 0 && timeoutMs > 0 && writer.queuedBytes >= writeBuffer;
+  /** Whether the output has been `full` without progress for over `timeoutMs`; 0 = no limit. */
+  lasts(nowMs: number, full: boolean, connection: Connection, timeoutMs: number): boolean {
+    const pending = full && timeoutMs > 0;
     const bytes = pending ? (connection.sentBytes ?? connection.queuedBytes) : 0;
     if (!pending || bytes !== this.lastBytes) {
       this.sinceMs = 0;

@@ -2,6 +2,7 @@
 // Exit codes: 0 success, 1 refused or unreachable, 64 usage error, 78 invalid configuration.
 
 import { type Command, Option } from 'commander';
+import type { BridgeStatusJson } from '../../admin/api/bridges.ts';
 import type { ClientJson } from '../../admin/api/clients.ts';
 import type { DelayedJson } from '../../admin/api/delayed.ts';
 import type { UpstreamServerJson } from '../../admin/api/proxy.ts';
@@ -95,11 +96,25 @@ async function kick(work: Work, clientId: string, session: boolean): Promise<voi
   say(work, { client_id: clientId, kicked: true }, 'disconnected\n');
 }
 
+type Dropping = NonNullable<BridgeStatusJson['dropping']>;
+
+/** Topics named in one cell. */
+const SHOWN_TOPICS = 4;
+
+/** For example "cam/1 cam/2 (overflow)". */
+function droppingText(dropping: Dropping): string | undefined {
+  if (dropping.length === 0) return undefined;
+  const topics = dropping.slice(0, SHOWN_TOPICS).map(({ topic }) => topic);
+  const reasons = new Set(dropping.map(({ reason }) => reason));
+  return `${topics.join(' ')}${dropping.length > SHOWN_TOPICS ? ' ...' : ''} (${[...reasons].join(', ')})`;
+}
+
 const BRIDGE_COLUMNS: readonly Column[] = [
   column('NAME', 'name'),
   column('KIND', 'kind'),
   column('STATE', 'state'),
   { title: 'ADDRESS', value: (row) => row[`${String(row.type)}_url`] ?? Object(row.connector).server },
+  { title: 'DROPPING', value: (row) => droppingText((row.dropping ?? Object(row.status).dropping ?? []) as Dropping) },
   column('ERROR', 'last_error'),
 ];
 

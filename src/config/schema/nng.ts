@@ -11,7 +11,7 @@ import { checkMode, ORIGINS, TLS_CLIENT, TLS_SERVER } from './listeners.ts';
 import type { Notation } from './notation.ts';
 import { PROXY_URL } from './outbound.ts';
 import { withPreset } from './preset.ts';
-import { PRIORITY, QUEUE, queueWith } from './queue.ts';
+import { CONFLATE, PRIORITY, QUEUE, queueWith } from './queue.ts';
 import {
   ALWAYS,
   anyOf,
@@ -94,6 +94,7 @@ const FORWARD_KEYS = {
     when: ALWAYS,
   }),
   priority: PRIORITY,
+  conflate: CONFLATE,
 };
 export const FORWARD = block(FORWARD_KEYS, { unknown: 'error', text: 'One rule.' });
 
@@ -416,6 +417,7 @@ export const WORK = block(
     payload: FORWARD_KEYS.payload,
     from: FORWARD_KEYS.from,
     priority: PRIORITY,
+    conflate: CONFLATE,
     result_topic: text({
       default: '',
       text:

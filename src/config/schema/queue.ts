@@ -2,7 +2,7 @@
 // and webhook.ts. A key that is absent leaves the receiver's own default (limitsOf() in queue/queue.ts).
 import { block, only } from './blocks.ts';
 import type { Checked, Key } from './key.ts';
-import { duration, int, size, word } from './keys.ts';
+import { duration, flag, int, size, word } from './keys.ts';
 import { ALWAYS, type When } from './when.ts';
 
 export const QUEUE_LIMITS = {
@@ -52,10 +52,18 @@ export function queueWith(conditions: Partial<Record<keyof typeof QUEUE_KEYS, Wh
 
 export const QUEUE = queueWith({});
 
+export const CONFLATE = flag({
+  default: false,
+  text:
+    'While messages have to wait, keep only the newest of each topic. ' +
+    'They stay in memory, and are acknowledged without being stored.',
+  when: ALWAYS,
+});
+
 /** The key of a forwarding rule. */
 export const PRIORITY = int({
   default: 0,
   max: 9,
-  text: 'Queued messages of a higher priority, 0 to 9, are sent first and dropped last.',
+  text: 'Waiting messages of a higher priority, 0 to 9, are sent first and dropped last.',
   when: ALWAYS,
 });

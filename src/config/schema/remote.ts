@@ -12,7 +12,7 @@ import { digit, duration, flag, int, masked, seconds, size, text, word } from '.
 import { TLS_CLIENT } from './listeners.ts';
 import { PROXY_URL } from './outbound.ts';
 import { REMOTE_PRESET_NAMES, withRemotePreset } from './preset.ts';
-import { PRIORITY, QUEUE } from './queue.ts';
+import { CONFLATE, PRIORITY, QUEUE } from './queue.ts';
 import { ALWAYS, anyOf, guarding, is, isNot, isSet, isUnset, never, where } from './when.ts';
 
 const HEX = /^(?:[0-9a-f]{2}){1,256}$/i;
@@ -76,6 +76,7 @@ export const MQTT_FORWARD = block(
       when: ALWAYS,
     }),
     priority: PRIORITY,
+    conflate: CONFLATE,
     fallback_topic: FALLBACK('remote_topic', 'message'),
     trace: TRACE('insert one with the ids of the User Property traceparent, or with new ids'),
     ...AFFIXES,

@@ -1,7 +1,8 @@
 // Fan-out sending for pub0, bus0 and surveys: one copy per peer. Used by pub.ts, bus.ts and surveyor.ts. Without peers
 // the message is discarded. Source: sp-pubsub and sp-bus of the nanomsg RFCs.
+import type { FlowLabel } from '../../base/fair-backlog.ts';
 import type { SharedBytes } from '../../base/shared-bytes.ts';
-import type { Host, Receipt, SpPeer } from '../pattern.ts';
+import { type Host, type Receipt, type SpPeer, UNLABELLED } from '../pattern.ts';
 
 /** Minimum message count for which a run is worth its setup cost. */
 const FEW = 4;
@@ -15,11 +16,18 @@ export class Fanout {
     this.plain = host.row.receives;
   }
 
-  send(head: Uint8Array, body: Uint8Array, start: number, end: number, shared?: SharedBytes | null): boolean {
+  send(
+    head: Uint8Array,
+    body: Uint8Array,
+    start: number,
+    end: number,
+    shared?: SharedBytes | null,
+    label = UNLABELLED,
+  ): boolean {
     const { host } = this;
     const { peers, stats } = host;
     const bytes = head.length + end - start;
-    if (host.overflow === 'block') {
+    if (host.overflow === 'block' && label.conflate === null) {
       for (let i = 0; i < peers.length; i++) {
         if (peers[i].fits(bytes)) continue;
         host.waiting = true;
@@ -27,26 +35,31 @@ export class Fanout {
       }
     }
     if (shared) for (let i = 0; i < peers.length; i++) peers[i].widenFor?.(bytes);
-    for (let i = 0; i < peers.length; i++) peers[i].send(head, body, start, end, shared);
+    for (let i = 0; i < peers.length; i++) peers[i].send(head, body, start, end, shared, label);
     stats.messagesSent += peers.length;
     stats.bytesSent += bytes * peers.length;
     return true;
   }
 
-  sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): number {
+  sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number, label = UNLABELLED): number {
     const { host } = this;
     const { peers } = host;
     if (count >= FEW && host.overflow !== 'block') {
-      for (let i = 0; i < peers.length; i++) this.sendAll(peers[i], head, source, spans, count);
+      for (let i = 0; i < peers.length; i++) this.sendAll(peers[i], head, source, spans, count, label);
       return count;
     }
-    if (count >= FEW && peers.length === 1) return this.sendToSingle(peers[0], head, source, spans, count);
-    return this.sendEach(head, source, spans, 0, count);
+    let sent = 0;
+    if (count >= FEW && peers.length === 1) {
+      sent = peers[0].sendReady(head, source, spans, 0, count);
+      countRun(host, head, spans, sent);
+    }
+    while (sent < count && this.send(head, source, spans[2 * sent], spans[2 * sent + 1], null, label)) sent++;
+    return sent;
   }
 
-  ready(bytes: number): boolean {
+  ready(bytes: number, priority = 0): boolean {
     const { peers } = this.host;
-    for (let i = 0; i < peers.length; i++) if (peers[i].takes(bytes)) return true;
+    for (let i = 0; i < peers.length; i++) if (peers[i].takes(bytes) || peers[i].overtakes(priority)) return true;
     this.host.waiting = true;
     return false;
   }
@@ -56,22 +69,17 @@ export class Fanout {
   }
 
   /** Sends the whole run to one peer, independently of the others; overflow is dropped. */
-  private sendAll(peer: SpPeer, head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): void {
+  private sendAll(
+    peer: SpPeer,
+    head: Uint8Array,
+    source: Uint8Array,
+    spans: Int32Array,
+    count: number,
+    label: FlowLabel,
+  ): void {
     for (let i = peer.sendReady(head, source, spans, 0, count); i < count; i++)
-      peer.send(head, source, spans[2 * i], spans[2 * i + 1]);
+      peer.send(head, source, spans[2 * i], spans[2 * i + 1], null, label);
     countRun(this.host, head, spans, count);
-  }
-
-  private sendToSingle(peer: SpPeer, head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): number {
-    const sent = peer.sendReady(head, source, spans, 0, count);
-    countRun(this.host, head, spans, sent);
-    return this.sendEach(head, source, spans, sent, count);
-  }
-
-  private sendEach(head: Uint8Array, source: Uint8Array, spans: Int32Array, from: number, count: number): number {
-    let sent = from;
-    while (sent < count && this.send(head, source, spans[2 * sent], spans[2 * sent + 1])) sent++;
-    return sent;
   }
 }
 

@@ -2,7 +2,7 @@
 // whose system buffers are full is passed over, so a stuck peer holds only what fits in those. Without `block`, a
 // message may also wait in the shortest queue or evict an older one. Source: the nanomsg RFCs sp-pipeline, sp-pair.
 import type { SharedBytes } from '../../base/shared-bytes.ts';
-import type { Host, Receipt, SpPeer } from '../pattern.ts';
+import { type Host, type Receipt, type SpPeer, UNLABELLED } from '../pattern.ts';
 import { countRun, receiptOf } from './fanout.ts';
 
 const FEW = 4;
@@ -19,14 +19,21 @@ export class Rotation {
     this.plain = host.row.receives;
   }
 
-  send(head: Uint8Array, body: Uint8Array, start: number, end: number, shared?: SharedBytes | null): boolean {
+  send(
+    head: Uint8Array,
+    body: Uint8Array,
+    start: number,
+    end: number,
+    shared?: SharedBytes | null,
+    label = UNLABELLED,
+  ): boolean {
     const { host } = this;
     const { overflow, stats } = host;
     const bytes = head.length + end - start;
-    const peer = this.nextReady(bytes) ?? (overflow === 'block' ? null : this.leastBehind(bytes));
+    const peer = this.nextReady(bytes) ?? (overflow === 'block' ? null : this.leastBehind());
     if (peer !== null) {
       this.last = peer;
-      peer.send(head, body, start, end, shared);
+      peer.send(head, body, start, end, shared, label);
       if (host.peers.length > 1) peer.writeSingly();
       stats.messagesSent++;
       stats.bytesSent += bytes;
@@ -42,7 +49,7 @@ export class Rotation {
     return true;
   }
 
-  sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): number {
+  sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number, label = UNLABELLED): number {
     const { host } = this;
     const { peers } = host;
     let sent = 0;
@@ -51,13 +58,14 @@ export class Rotation {
       sent = peers[0].sendReady(head, source, spans, 0, count);
       countRun(host, head, spans, sent);
     }
-    while (sent < count && this.send(head, source, spans[2 * sent], spans[2 * sent + 1])) sent++;
+    while (sent < count && this.send(head, source, spans[2 * sent], spans[2 * sent + 1], null, label)) sent++;
     return sent;
   }
 
-  ready(bytes: number): boolean {
-    const { peers } = this.host;
+  ready(bytes: number, priority = 0): boolean {
+    const { peers, overflow } = this.host;
     for (let i = 0; i < peers.length; i++) if (this.isReady(peers[i], bytes)) return true;
+    if (overflow !== 'block' && this.leastBehind()?.overtakes(priority) === true) return true;
     this.host.waiting = true;
     return false;
   }
@@ -80,12 +88,12 @@ export class Rotation {
     return null;
   }
 
-  /** The peer with the shortest queue; null if that is full and may not drop its oldest. */
-  private leastBehind(bytes: number): SpPeer | null {
-    const { peers, overflow } = this.host;
+  /** The peer with the shortest queue. */
+  private leastBehind(): SpPeer | null {
+    const { peers } = this.host;
     let best: SpPeer | null = null;
     for (let i = 0; i < peers.length; i++)
       if (best === null || peers[i].queuedBytes < best.queuedBytes) best = peers[i];
-    return overflow === 'drop_oldest' || best?.fits(bytes) === true ? best : null;
+    return best;
   }
 }

@@ -17,6 +17,7 @@ const RULE: WorkOptions = {
   payload: 'raw',
   from: 'any',
   priority: 0,
+  conflate: false,
   resultTopic: 'result/{1}',
   resultQos: 2,
   resultRetain: false,

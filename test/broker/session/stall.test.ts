@@ -4,7 +4,6 @@ import { readFileSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { connect as connectTls, TLSSocket } from 'node:tls';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import type { Writer } from '../../../src/base/writer.ts';
 import { Stall } from '../../../src/broker/session/stall.ts';
 import { peerOf, StreamConnection } from '../../../src/transport/stream.ts';
 import { Authority, hasOpenssl } from '../../harness/certificates.ts';
@@ -34,11 +33,10 @@ describe.skipIf(!hasOpenssl()).each(['tcp', 'tls'] as const)('one write of 48 MB
     const { reader, connection } = await pair(kind);
     connection.write(Buffer.alloc(48 * MB), () => {});
     const stall = new Stall();
-    const writer = { queuedBytes: 48 * MB } as Writer;
     let nowMs = 0;
     const lasts = (): boolean => {
       nowMs += TIMEOUT_MS + 1;
-      return stall.lasts(nowMs, writer, connection, MB, TIMEOUT_MS);
+      return stall.lasts(nowMs, true, connection, TIMEOUT_MS);
     };
     for (let round = 0, bytes = 0; round < 3; round++) {
       // More than the kernel's buffers hold.

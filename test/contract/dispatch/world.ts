@@ -75,6 +75,7 @@ function workRule(localTopic: string, resultTopic: string): WorkOptions {
     localTopic,
     from: 'any',
     priority: 0,
+    conflate: false,
     resultTopic,
     resultQos: 1,
     resultRetain: false,

@@ -518,7 +518,7 @@ function outage(name: string, peer: 'remote' | 'nng', block: object, keys: Probe
       [`${name}.*.max_send_queue_len`]: { [`${name}.*.queue`]: undefined },
       [`${name}.*.retry_qos_0`]: { [`${name}.*.forwards.[].qos`]: 0 },
     },
-    keys: below(`${name}.*`, { ...QUEUE, [`${list}.[].priority`]: [0, 5], ...keys }),
+    keys: below(`${name}.*`, { ...QUEUE, [`${list}.[].priority`]: [0, 5], [`${list}.[].conflate`]: [], ...keys }),
     beside: ['$ topics', 'an ACL'],
     async before(stage) {
       await stage[peer].reachable(false);

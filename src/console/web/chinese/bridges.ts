@@ -24,6 +24,8 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   'Add a rule NNG → MQTT': '添加规则 NNG → MQTT',
   'the same topic': '相同主题',
   unchanged: '保持原样',
+  'The receiver is too slow. Dropped in the last minute: {topics}': '接收方太慢。最近一分钟被丢弃的主题：{topics}',
+  'Replaced by newer messages in the last minute: {topics}': '最近一分钟被更新的消息取代的主题：{topics}',
   '{n} waiting': '{n} 等待中',
   'Remote broker': '远端 Broker',
   'More keys': '更多配置项',

@@ -84,6 +84,7 @@ export const DROP_WORDS: Readonly<Record<string, string>> = {
   'The remote side refused the message': '远端拒绝了此消息',
   'The condition of the rule was not met': '不满足规则的条件',
   'The value had not changed': '值没有变化',
+  'A newer message of the topic replaced it while it waited': '等待期间被同一主题更新的消息取代',
   'A newer message replaced it within the interval': '在间隔内被更新的消息取代',
   'An expression of the rule failed': '规则的表达式执行出错',
   'The rule needs a JSON payload': '规则需要 JSON 载荷',

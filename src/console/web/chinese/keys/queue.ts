@@ -9,6 +9,8 @@ export const QUEUE_KEYS: Readonly<Record<string, string>> = {
     '队列已满时：丢弃最旧的消息、丢弃新消息，或让 QoS 1 和 2 的发布者等待。',
   'How many dead letters are kept. Absent = as many as fit its share of the store; in memory 1000.':
     '保留多少条死信。不设置 = 以它在存储中的份额为限；在内存中为 1000。',
-  'Queued messages of a higher priority, 0 to 9, are sent first and dropped last.':
-    '优先级（0 到 9）较高的排队消息先发送、最后丢弃。',
+  'While messages have to wait, keep only the newest of each topic. They stay in memory, and are acknowledged without being stored.':
+    '消息需要等待时，每个主题只保留最新的一条。这些消息只留在内存中，不写入存储即被确认。',
+  'Waiting messages of a higher priority, 0 to 9, are sent first and dropped last.':
+    '优先级（0 到 9）较高的等待消息先发送、最后丢弃。',
 };

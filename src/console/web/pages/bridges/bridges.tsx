@@ -107,7 +107,22 @@ function BridgeCard({ bridge, live, onEdit, onRemove, onChanged }: CardProps) {
         forwards={sendingRules(bridge)}
         subscription={bridge.subscription ?? []}
       />
+      <Dropping bridge={live} />
     </Panel>
+  );
+}
+
+/** The topics that give way to others, or to their own newer messages. */
+function Dropping({ bridge: { dropping = [] } }: { readonly bridge: BridgeActivity }) {
+  const line = (conflated: boolean, words: (topics: string) => string) => {
+    const topics = dropping.filter(({ reason }) => (reason === 'conflated') === conflated).map(({ topic }) => topic);
+    return topics.length > 0 && <p class={conflated ? 'note' : 'note warn-text'}>{words(topics.sort().join(', '))}</p>;
+  };
+  return (
+    <>
+      {line(false, (topics) => t('The receiver is too slow. Dropped in the last minute: {topics}', { topics }))}
+      {line(true, (topics) => t('Replaced by newer messages in the last minute: {topics}', { topics }))}
+    </>
   );
 }
 

@@ -1,0 +1,61 @@
+// The entries of a queue that are never written and may be dropped: QoS 0 for a slow receiver, and conflated messages.
+// They are numbered with the entries of their lane, so that the queue can send both in one order.
+import { type BacklogLimits, type BacklogOwner, FairBacklog, type FlowLabel, flowKey } from '../base/fair-backlog.ts';
+import type { Entry, QueueDrop, Shedding } from './queue.ts';
+
+/** What an entry counts beside its payload, so that the limit also bounds small messages. */
+const ENTRY_BYTES = 150;
+
+export class QueueBacklog implements BacklogOwner<Entry> {
+  readonly line = new FairBacklog<Entry>(this);
+  /** The sum of the entries' own sizes. */
+  bytes = 0;
+  private reason: QueueDrop = 'slow';
+  /** By flow: the latest conflated entry, for as long as it is in the queue. */
+  private readonly latest = new Map<string, Entry>();
+  private readonly drop: (entry: Entry, reason: QueueDrop) => void;
+
+  constructor(drop: (entry: Entry, reason: QueueDrop) => void) {
+    this.drop = drop;
+  }
+
+  /** Returns false if the entry was dropped at once. */
+  push(entry: Entry, conflate: boolean, { maxBytes, dropsNewest, reason }: Shedding, conflatedBytes: number): boolean {
+    const label = labelOf(entry, conflate);
+    const limits: BacklogLimits = { maxBytes, dropsNewest, conflatedBytes };
+    if (conflate) this.latest.set((entry.flow = flowKey(label)), entry);
+    this.reason = reason;
+    this.bytes += entry.size;
+    return this.line.push(entry, label, limits, entry.sequence);
+  }
+
+  shift(): Entry | undefined {
+    const entry = this.line.shift();
+    this.bytes -= entry?.size ?? 0;
+    return entry;
+  }
+
+  /** Whether a conflated entry has been followed by a newer one, so that it is not worth another attempt. */
+  isSuperseded(entry: Entry): boolean {
+    return entry.flow !== null && this.latest.get(entry.flow) !== entry;
+  }
+
+  /** The entry has left the queue. */
+  forget(entry: Entry): void {
+    if (entry.flow !== null && this.latest.get(entry.flow) === entry) this.latest.delete(entry.flow);
+  }
+
+  sizeOf({ message }: Entry): number {
+    return message.payloadBytes + message.topic.length + ENTRY_BYTES;
+  }
+
+  dropped(entry: Entry, _topic: string, cause: 'full' | 'conflated'): void {
+    this.bytes -= entry.size;
+    this.drop(entry, cause === 'full' ? this.reason : cause);
+  }
+}
+
+/** An entry's label in a backlog. Its tag names its rule. */
+export function labelOf({ message, priority, tag }: Entry, conflate: boolean): FlowLabel {
+  return { topic: message.topic, priority, conflate: conflate ? String(tag) : null };
+}
