@@ -69,7 +69,9 @@ test('check names a tag that an earlier rule takes', () => {
 test('check names a loop only if the tag that is sent is also taken', () => {
   const both = (sent: string): string =>
     sub('frame = tag, tag = "0xff"') +
-    bridge('pub', 'forwards', [`frame = tag, tag = "${sent}"`]).replace('//x', '//y').replace('pub.x', 'pub.y');
+    bridge('pub', 'forwards', [`frame = tag, tag = "${sent}"`])
+      .replace('//x', '//y')
+      .replace('pub.x', 'pub.y');
   expect(warnings(both('0xff01'))).toEqual(only('could come back'));
   expect(warnings(both('0xfe'))).toEqual([]);
 });
