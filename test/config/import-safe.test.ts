@@ -7,8 +7,9 @@ import { GatewayError } from '../../src/base/errors.ts';
 import { OPTION_KEYS } from '../../src/config/mosquitto/options.ts';
 import { type Conversion, converted } from '../harness/converting.ts';
 import { Random } from '../harness/random.ts';
+import { rounds } from '../harness/rounds.ts';
 
-const FILES = Number(process.env.IMPORT_FILES ?? 1500);
+const FILES = Number(process.env.IMPORT_FILES ?? rounds(200, 1500));
 const SEED = Number(process.env.IMPORT_SEED ?? 1);
 
 const VALUES = [

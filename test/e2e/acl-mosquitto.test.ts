@@ -4,9 +4,10 @@
 // first one.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { programPath } from '../harness/mosquitto.ts';
+import { rounds } from '../harness/rounds.ts';
 import { Comparison } from './acl-mosquitto.ts';
 
-const FILES = Number(process.env.ACL_FILES ?? 25);
+const FILES = Number(process.env.ACL_FILES ?? rounds(8, 25));
 const SEED = Number(process.env.ACL_SEED ?? 1);
 const MOST_RULES = 12;
 

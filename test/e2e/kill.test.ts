@@ -6,9 +6,10 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { KillCrew } from '../harness/kill-crew.ts';
 import { gatewayProgram, KillGateway, losingDisk, type Program, type Surroundings } from '../harness/kill-gateway.ts';
 import { KillRemote } from '../harness/kill-remote.ts';
+import { rounds } from '../harness/rounds.ts';
 import type { Tally } from '../harness/tally.ts';
 
-const ROUNDS = Number(process.env.KILL_ROUNDS ?? 6);
+const ROUNDS = Number(process.env.KILL_ROUNDS ?? rounds(3, 6));
 const SEED = Number(process.env.KILL_SEED ?? 1);
 /** Rounds between checks; traffic is drained before each check. */
 const SETTLE_EVERY = 10;

@@ -6,6 +6,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { Firehose } from '../harness/firehose.ts';
 import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { type NngPeer, NngPeers } from '../harness/nng-peer.ts';
+import { rounds } from '../harness/rounds.ts';
 import { benchLimit } from '../harness/timing.ts';
 
 const peers = new NngPeers();
@@ -45,7 +46,7 @@ const firsts = (lines: readonly string[]): number[] => [...new Set(lines.map(num
 const counted = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
 
 /** KILL_ROUNDS asks for more. */
-const ROUNDS = Number(process.env.KILL_ROUNDS ?? 3);
+const ROUNDS = Number(process.env.KILL_ROUNDS ?? rounds(2, 3));
 const HALF = 500;
 const MOST_HELD_MS = 1000;
 

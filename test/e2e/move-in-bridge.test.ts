@@ -5,9 +5,10 @@
 import { appendFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { programPath } from '../harness/mosquitto.ts';
+import { rounds } from '../harness/rounds.ts';
 import { compare } from './move-in-bridge/compare.ts';
 
-const FILES = Number(process.env.MOVEIN_BRIDGES ?? 12);
+const FILES = Number(process.env.MOVEIN_BRIDGES ?? rounds(4, 12));
 const SEED = Number(process.env.MOVEIN_SEED ?? 1);
 /** A file mostly waits: mosquitto takes two seconds or more to connect again. */
 const AT_ONCE = 16;

@@ -13,10 +13,11 @@ import { testGateway } from '../harness/gateway.ts';
 import { programPath } from '../harness/mosquitto.ts';
 import { freePort } from '../harness/port.ts';
 import { Random } from '../harness/random.ts';
+import { rounds } from '../harness/rounds.ts';
 import { type ProbeTls, probe, verdicts } from './move-in-probe.ts';
 import { type MoveinPlaces, randomMosquittoConf } from './move-in-random.ts';
 
-const FILES = Number(process.env.MOVEIN_FILES ?? 20);
+const FILES = Number(process.env.MOVEIN_FILES ?? rounds(5, 20));
 const SEED = Number(process.env.MOVEIN_SEED ?? 1);
 
 /** A line of a password file, as mosquitto_passwd writes it. */

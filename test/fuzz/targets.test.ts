@@ -2,12 +2,13 @@
 import { describe, expect, it } from 'vitest';
 import { instrument } from '../harness/instrument.ts';
 import { Random } from '../harness/random.ts';
+import { rounds } from '../harness/rounds.ts';
 import { Fuzzer } from './engine/fuzzer.ts';
 import { feed, readCorpus, seedsOf } from './engine/input.ts';
 import { TARGETS } from './targets.ts';
 
 /** For targets that generate their own input; whole conversations are too slow and only run their corpus. */
-const RANDOM_INPUTS = 2000;
+const RANDOM_INPUTS = rounds(200, 2000);
 const CONVERSATIONS = ['conversation', 'routing', 'remote', 'spsocket'];
 
 describe.each(Object.keys(TARGETS))('fuzz target %s', (name) => {

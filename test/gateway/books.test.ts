@@ -12,6 +12,7 @@ import { testGateway } from '../harness/gateway.ts';
 import { peerOf } from '../harness/nng-gateway.ts';
 import { freePort } from '../harness/port.ts';
 import { Random } from '../harness/random.ts';
+import { rounds } from '../harness/rounds.ts';
 
 const HEAD =
   'listeners.tcp { bind = "127.0.0.1:0" }\nhttp_server { port = 0, username = admin, password = "right-Pw" }\n';
@@ -179,7 +180,7 @@ test('a request is queued until it is answered', async () => {
   expect(await g.row('nng:q')).toEqual([2, 0, 0, 2]);
 });
 
-test.each([SEED, SEED + 1])(
+test.each([SEED, SEED + 1].slice(0, rounds(1, 2)))(
   'the books balance after every random action, seed %i',
   { timeout: 120_000 },
   async (seed) => {

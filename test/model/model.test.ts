@@ -1,6 +1,7 @@
 // The short form of `make model`, and the proof that its parts can fail: the model refuses forged traces, a seed gives
 // the same trace again, shrinking ends at the cause.
 import { expect, test } from 'vitest';
+import { rounds } from '../harness/rounds.ts';
 import { scriptOf } from './generate.ts';
 import { judge } from './judge.ts';
 import { shrink } from './shrink.ts';
@@ -8,10 +9,10 @@ import { describe, type Entry } from './trace.ts';
 import { tryGateway } from './trial.ts';
 import { a, b, subscribe } from './words.ts';
 
-const GROUP = 20;
+const GROUP = rounds(4, 20);
 
 test.each([1, 21, 41, 61, 81])(
-  'the gateway matches the model in twenty random scripts from seed %i',
+  'the gateway matches the model in random scripts from seed %i',
   async (first) => {
     for (let seed = first; seed < first + GROUP; seed++) {
       const { finding } = await tryGateway(scriptOf(seed));

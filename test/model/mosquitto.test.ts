@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { programPath } from '../harness/mosquitto.ts';
+import { rounds } from '../harness/rounds.ts';
 import { avoiding, DIFFERENCES } from './differences.ts';
 import { scriptOf } from './generate.ts';
 import { tryMosquitto } from './mosquitto.ts';
@@ -17,7 +18,7 @@ describe.skipIf(!known)('mosquitto (needs its version 2.0.11)', () => {
     expect((await tryGateway(script)).finding).toBeNull();
   });
 
-  test.each([1, 2, 3, 4, 5])(
+  test.each([1, 2, 3, 4, 5].slice(0, rounds(2, 5)))(
     'shows no other difference in the script of seed %i',
     async (seed) => {
       const outcome = await tryMosquitto(avoiding(scriptOf(seed)));

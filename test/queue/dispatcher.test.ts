@@ -4,8 +4,9 @@ import type { Dispatcher } from '../../src/queue/dispatcher.ts';
 import { type Behaviour, WELL } from '../contract/dispatch/receivers.ts';
 import { playScript } from '../contract/dispatch/script.ts';
 import { KINDS, type ReceiverKind, World } from '../contract/dispatch/world.ts';
+import { rounds } from '../harness/rounds.ts';
 
-const SCRIPTS = 200;
+const SCRIPTS = rounds(50, 200);
 
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
 const drained = (world: World, ms: number): Promise<boolean> => world.run(ms, () => world.queue.depth === 0);

@@ -11,9 +11,10 @@ import { FakeClock } from '../harness/clock.ts';
 import { message } from '../harness/journal.ts';
 import { testQueues } from '../harness/queues.ts';
 import { Random } from '../harness/random.ts';
+import { rounds } from '../harness/rounds.ts';
 import { Disk } from '../model/disk.ts';
 
-const SCRIPTS = Number(process.env.QUEUE_SCRIPTS ?? 25);
+const SCRIPTS = Number(process.env.QUEUE_SCRIPTS ?? rounds(8, 25));
 const STEPS = 150;
 
 interface Item {

@@ -5,8 +5,9 @@ import { dirname } from 'node:path';
 import { expect, test } from 'vitest';
 import { laneKey } from '../../src/mqtt/queued.ts';
 import { loadWhole, programBundle, storePath, testJournal, type Whole, writerBundle } from '../harness/journal.ts';
+import { rounds } from '../harness/rounds.ts';
 
-const ROUNDS = Number(process.env.TIDEGATE_CRASH_ROUNDS ?? 8);
+const ROUNDS = Number(process.env.TIDEGATE_CRASH_ROUNDS ?? rounds(4, 8));
 /** Rounds on one database. */
 const FRESH = 10;
 /** As many as the killed program creates. */

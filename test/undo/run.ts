@@ -19,7 +19,14 @@ const sound = new Set<string>();
 
 /** Runs Node.js in the copy. `seconds`: processor time, that of its children included. */
 function node(args: readonly string[], { timed }: Mend): { passed: boolean; output: string; seconds: number } {
-  const env = { ...process.env, NO_COLOR: '1', LC_ALL: 'C', TIMEFORMAT: '%U %S', FULL: timed ? '1' : '' };
+  const env = {
+    ...process.env,
+    NO_COLOR: '1',
+    LC_ALL: 'C',
+    ALL_ROUNDS: '1',
+    TIMEFORMAT: '%U %S',
+    FULL: timed ? '1' : '',
+  };
   const options = { cwd: scratch, env, encoding: 'utf8' } as const;
   const { status, stdout, stderr } = spawnSync(
     'bash',

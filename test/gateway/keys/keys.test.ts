@@ -4,6 +4,7 @@ import { beforeAll, describe, expect, test } from 'vitest';
 import { configKeys } from '../../../src/gateway/keys.ts';
 import { freePort } from '../../harness/port.ts';
 import { Random } from '../../harness/random.ts';
+import { rounds } from '../../harness/rounds.ts';
 import { type Play, play, type Settings } from './compare.ts';
 import { PROBES, type Probe, UNPROBED } from './probes.ts';
 import type { Spelling } from './stage.ts';
@@ -100,7 +101,7 @@ describe.each(PROBES)('$name', (probe) => {
   });
 });
 
-const { MIXES = '10', FIRST_MIX = '1' } = process.env;
+const { MIXES = rounds(3, 10), FIRST_MIX = '1' } = process.env;
 
 test.each(Array.from({ length: Number(MIXES) }, (_, i) => Number(FIRST_MIX) + i))('mix %i', async (seed) => {
   const random = new Random(seed);

@@ -1,5 +1,6 @@
 // Kills along chains of features. `make chaos-chains` plays more seeds.
 import { expect, test } from 'vitest';
+import { rounds } from '../../harness/rounds.ts';
 import type { CrashChain } from './chain.ts';
 import { ChainJudge } from './judge.ts';
 import { playChain } from './play.ts';
@@ -42,5 +43,5 @@ test.each(['session', 'uplink', 'webhook'] as const)('repeats to the %s never en
 
 test('drawn chains keep the invariants of judge.ts', async () => {
   const first = Number(process.env.SEED ?? 1);
-  for (let seed = first; seed < first + 100; seed++) expect(await playChain(seed)).toBeNull();
+  for (let seed = first; seed < first + rounds(20, 100); seed++) expect(await playChain(seed)).toBeNull();
 }, 300_000);

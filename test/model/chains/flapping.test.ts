@@ -2,10 +2,11 @@
 // FLAPS=N draws more stories. About one in a hundred goes past the limit on order that failing-disk.md states.
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Random } from '../../harness/random.ts';
+import { rounds } from '../../harness/rounds.ts';
 import type { Copy } from '../flows/device.ts';
 import { ChainSite } from './site.ts';
 
-const SEEDS = Array.from({ length: Number(process.env.FLAPS ?? 12) }, (_, seed) => seed + 1);
+const SEEDS = Array.from({ length: Number(process.env.FLAPS ?? rounds(3, 12)) }, (_, seed) => seed + 1);
 
 const named = (copies: readonly Copy[], name: string): string =>
   copies.flatMap(({ topic, payload }) => (topic.endsWith(`/${name}`) ? payload : [])).join(' ');

@@ -1,14 +1,15 @@
 // The flow of messages under random configurations, and faults that such scripts have found. `make model` runs more.
 import { describe, expect, test } from 'vitest';
+import { rounds } from '../../harness/rounds.ts';
 import { judgeFlow } from './judge.ts';
 import { type Observed, playFlow } from './rig.ts';
 import { type FlowScript, flowScriptOf, type Publish } from './script.ts';
 import { explainFlow, tryFlow } from './trial.ts';
 
 test.each([0, 20, 40, 60])(
-  'twenty random scripts from seed %i keep every invariant',
+  'random scripts from seed %i keep every invariant',
   async (first) => {
-    for (let seed = first; seed < first + 20; seed++) {
+    for (let seed = first; seed < first + rounds(5, 20); seed++) {
       const [breach] = await tryFlow(flowScriptOf(seed));
       if (breach !== undefined) expect.fail(`seed ${seed}: ${await explainFlow(flowScriptOf(seed), breach)}`);
     }

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { sleep } from '../../../src/base/clock.ts';
 import { Random } from '../../harness/random.ts';
+import { rounds } from '../../harness/rounds.ts';
 import { DELAY_MS, latenessMs, playBurst, poisson } from './burst.ts';
 import { Plant } from './plant.ts';
 
@@ -48,7 +49,7 @@ test.each([20, 60])('a receiver that takes %i ms does not set the pace of a smal
 
 test('drawn bursts end at most one delay late, whatever the publisher did before', async () => {
   const first = Number(process.env.SEED ?? 1);
-  for (let seed = first; seed < first + Number(process.env.BURSTS ?? 150); seed++)
+  for (let seed = first; seed < first + Number(process.env.BURSTS ?? rounds(20, 150)); seed++)
     expect.soft(await playBurst(seed)).toBeNull();
 }, 600_000);
 
@@ -80,7 +81,7 @@ describe('commits a second', () => {
   });
 
   test('are at most 4.5 for a bridge, whatever lulls the timers of its 100 devices leave', async () => {
-    for (let seed = 1; seed <= 15; seed++) {
+    for (let seed = 1; seed <= rounds(3, 15); seed++) {
       const random = new Random(seed);
       const moments = Array.from({ length: 100 }, () => random.below(5000)).sort((a, b) => a - b);
       const everyMs = (n: number): number => (5000 + moments[(n + 1) % 100] - moments[n % 100]) % 5000;
@@ -159,7 +160,7 @@ describe('commits a second', () => {
     expect(rate).toBeLessThanOrEqual(most);
   });
 
-  test.each([1, 2, 3, 4, 5, 6])(
+  test.each([1, 2, 3, 4, 5, 6].slice(0, rounds(2, 6)))(
     'are at most 1 for 100 such devices that each keep a moment (seed %i)',
     async (seed) => {
       const random = new Random(seed);

@@ -5,10 +5,11 @@ import * as current from '../../../src/mqtt/ack-delay.ts';
 import { Hold } from '../../../src/mqtt/message.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { Random } from '../../harness/random.ts';
+import { rounds } from '../../harness/rounds.ts';
 import { checkOut, hasCommit } from '../../upgrade/checkout.ts';
 
 const RELEASE = '459f771d';
-const SCRIPTS = 2000;
+const SCRIPTS = rounds(300, 2000);
 
 /** Publishers that change their habits now and then. Returns each delay, and -1 for each hurry(). */
 function play({ AckDelay, SharedAckDelay }: typeof current, seed: number): number[] {

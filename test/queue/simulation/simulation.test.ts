@@ -1,9 +1,10 @@
 // The way out of a queue at real size: chosen situations, and the first of the runs that `make simulate` draws.
 import { expect, test } from 'vitest';
+import { rounds } from '../../harness/rounds.ts';
 import type { Stream } from './run.ts';
 import { drawTrial, judge, type Trial, withBatches } from './scenarios.ts';
 
-const RUNS = 45;
+const RUNS = rounds(10, 45);
 const steady = (topic: string, everyMs: number, count: number): Stream => ({ topic, everyMs, count, fromMs: 500 });
 const holds = async (trial: Trial): Promise<void> => expect((await judge(trial)).breaches).toEqual([]);
 
@@ -78,7 +79,8 @@ test.each([
 ] as const)('%s makes no dead letter while it has room for a message now and then', async (_name, receiver, how) => {
   const troubles = [{ by: 'time', fromMs: 20, forMs: 60_000, sparedPercent: 5, ...how }] as const;
   const trial = { ...receiver, troubles, streams: [{ topic: 't', count: 500 }], graceMs: 600_000, most: {} };
-  for (let seed = 1; seed <= 20; seed++) expect((await judge(trial, seed)).breaches, `seed ${seed}`).toEqual([]);
+  for (let seed = 1; seed <= rounds(5, 20); seed++)
+    expect((await judge(trial, seed)).breaches, `seed ${seed}`).toEqual([]);
 });
 
 test('an overloaded remote makes no dead letter when its recoveries lie far apart', async () => {
@@ -90,7 +92,8 @@ test('an overloaded remote makes no dead letter when its recoveries lie far apar
     ],
     troubles: [{ by: 'time', fromMs: 0, forMs: 60_000, sparedPercent: 5, fault: 'refuses', code: 0x87 }],
   };
-  for (let seed = 1; seed <= 20; seed++) expect((await judge(trial, seed)).breaches, `seed ${seed}`).toEqual([]);
+  for (let seed = 1; seed <= rounds(5, 20); seed++)
+    expect((await judge(trial, seed)).breaches, `seed ${seed}`).toEqual([]);
 });
 
 test.each([5000, 300_000])('an alarm that meets a busy remote after %i ms of refused traffic is retried', (fromMs) =>
