@@ -32,7 +32,9 @@ vitest = @code=0; rm -f test-report.json; \
   timeout --foreground $(TEST_SECONDS) node_modules/.bin/vitest run $(1) --reporter=default --reporter=json --outputFile.json=test-report.json || code=$$?; \
   node scripts/test/skips.mjs test-report.json $(if $(CI),--strict) || code=1; exit $$code
 
+checks := check-lint check-types check-generated check-layers check-pages
 quick := --project quick --project alone
+all := $(quick) --project long --project long-alone
 # Keeps compiled modules between runs, by the hash of their source.
 cached := --experimental.fsModuleCache
 
@@ -61,12 +63,20 @@ clean: ## remove build output
 
 ##@ Test
 check: setup ## types, lint, layers, generated files
-	@failed=0; \
-	for step in "tsc --noEmit" $(if $(wildcard src/console/web/tsconfig.json),"tsc --noEmit -p src/console/web") "biome check ." "tsx scripts/layers.ts" "tsx scripts/docs.ts --check" "tsx scripts/conformance.ts --check" "tsx scripts/maps.ts --check"; do \
-	  echo "check: $$step"; npx --no-install $$step || failed=1; \
-	done; exit $$failed
+	@$(MAKE) --no-print-directory --jobs=$$(getconf _NPROCESSORS_ONLN) --keep-going $(checks)
 
-test: export SHARE_PROCESSES = 1
+check-lint:
+	node_modules/.bin/biome check --error-on-warnings .
+# Several checkers repeat each other's work, and so does Go's garbage collector at its usual pace.
+check-types:
+	GOGC=400 node_modules/.bin/tsc --noEmit --checkers 1
+check-pages:
+	GOGC=400 node_modules/.bin/tsc --noEmit --checkers 1 -p src/console/web
+check-layers:
+	node --import tsx scripts/layers.ts
+check-generated:
+	@failed=0; for script in docs conformance maps; do node --import tsx scripts/$$script.ts --check || failed=1; done; exit $$failed
+
 test: setup $(if $(TESTS),,peers) ## the quick tests, or only TESTS="files"; names those that this machine cannot run
 	$(call vitest,$(if $(TESTS),$(cached) $(TESTS),$(quick)))
 	@$(if $(TESTS),,echo "The long suites (test/long.ts) were left out: make test-all runs them too.")
@@ -78,8 +88,13 @@ coverage: setup ## name the files of COVER=src with the most lines that the quic
 	@code=0; node_modules/.bin/vitest run $(or $(TESTS),$(quick)) --coverage --coverage.include='$(COVER)/**/*.ts' || code=$$?; \
 	node scripts/test/least-tested.mjs coverage/coverage-summary.json; exit $$code
 
-test-all: setup peers build ## all tests, with floods, faults, models, browsers and installs
-	$(call vitest,$(TESTS))
+test-all: setup peers build ## what CI runs: the quick tests, and floods, faults, models and browsers
+	$(call vitest,$(cached) $(all) $(TESTS))
+
+test-full: export ALL_ROUNDS = 1
+test-full: setup peers build ## those tests with all their rounds and a process for each file, then fuzzing and a soak
+	$(call vitest,$(all) $(TESTS))
+	$(if $(TESTS),,$(MAKE) fuzz churn FUZZ="--seed 1" CHURN="--rate 20 --topics 1000 --seed 1")
 
 trynode: ## run all tests of the last commit on other versions of Node.js: NODES="26 24 22"
 	@failed=0; for version in $(NODES); do scripts/test/trynode.sh $$version $(TESTS) || failed=1; done; exit $$failed
@@ -180,6 +195,9 @@ deb: build ## build Debian packages in release/: amd64, arm64, armhf and slim; o
 
 reproduce: setup ## build the release twice under different conditions and compare (ARCHS=all: without Node.js)
 	ARCHS="$(ARCHS)" scripts/release/reproduce.sh
+
+tryinstall: setup peers ## install from a clone, an archive and a git URL; build a release twice and compare
+	$(call vitest,--project release)
 
 trydeb: ## test the output of make deb in a fresh Debian (root, debootstrap, lintian, qemu-user-static): ARCHS=...
 	@failed=0; for arch in $(or $(ARCHS),amd64 arm64 armhf); do scripts/release/trydeb.sh release/tidegate_*_$$arch.deb || failed=1; done; exit $$failed

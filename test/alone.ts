@@ -1,4 +1,4 @@
-// The test files that need a process of their own. In `make test` the others share processes, which halves its time.
+// The test files that need a process of their own. The others share processes, which halves their time.
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 
@@ -10,12 +10,12 @@ const SIGNS = [
   /\/(live-bytes|rig|watched|watchdog)\.ts/,
 ];
 
-export function filesToRunAlone(root: string): string[] {
-  return readdirSync(path.join(root, 'test'), { recursive: true, encoding: 'utf8' })
-    .filter((name) => name.endsWith('.test.ts'))
-    .map((name) => `test/${name}`)
-    .filter((file) => {
-      const text = readFileSync(path.join(root, file), 'utf8');
-      return SIGNS.some((sign) => sign.test(text));
-    });
+export function filesByProcess(root: string): { alone: string[]; sharing: string[] } {
+  const [alone, sharing]: string[][] = [[], []];
+  for (const name of readdirSync(path.join(root, 'test'), { recursive: true, encoding: 'utf8' })) {
+    if (!name.endsWith('.test.ts')) continue;
+    const text = readFileSync(path.join(root, 'test', name), 'utf8');
+    (SIGNS.some((sign) => sign.test(text)) ? alone : sharing).push(`test/${name}`);
+  }
+  return { alone, sharing };
 }

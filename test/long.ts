@@ -1,4 +1,4 @@
-// The test files that `make test` leaves to `make test-all`: floods, fault injection, model checks, browsers, installs.
+// The test files that `make test` leaves to `make test-all`: floods, fault injection, model checks, browsers.
 // A file belongs here if it takes more than about 10 s of processor time. Read by vitest.config.ts.
 
 export const LONG: readonly string[] = [
@@ -18,13 +18,11 @@ export const LONG: readonly string[] = [
   'test/gateway/identity.test.ts',
   'test/gateway/keys/keys.test.ts',
   'test/gateway/{books,pairs,queues,reloads}.test.ts',
-  'test/install/*.test.ts',
   'test/limits/{documents,floods,memory,time}.test.ts',
   'test/model/{model,mosquitto}.test.ts',
   'test/model/{chains/chains,chains/flapping,chains/refusals,publishers/publishers}.test.ts',
   'test/proxy/crowd.test.ts',
   'test/sites/{alike,brokers,commands,hub,limits,mixes,nat,patches,reports,starts,strand,trials}.test.ts',
-  'test/scripts/reproduce.test.ts',
   'test/upgrade/{backlog,stored}.test.ts',
   'test/store/{ack-delay,libpq,postgres}.test.ts',
   'test/cli/store/store.test.ts',
@@ -33,3 +31,6 @@ export const LONG: readonly string[] = [
   'test/queue/simulation/simulation.test.ts',
   'test/store/open.test.ts',
 ];
+
+/** Each of these installs or builds the whole product several times. `make tryinstall` runs them. */
+export const RELEASE: readonly string[] = ['test/install/*.test.ts', 'test/scripts/reproduce.test.ts'];

@@ -33,12 +33,11 @@ export function nodes(value: unknown): readonly Node[] {
   return Array.isArray(value) ? value.filter(isNode) : [];
 }
 
-function* walk(node: Node): Generator<Node> {
-  yield node;
-  for (const key of Object.keys(node)) {
-    const value = node[key];
-    if (Array.isArray(value)) for (const child of nodes(value)) yield* walk(child);
-    else if (isNode(value)) yield* walk(value);
+function walk(value: unknown, visit: (node: Node) => void): void {
+  if (Array.isArray(value)) for (const child of value) walk(child, visit);
+  else if (isNode(value)) {
+    visit(value);
+    for (const key in value) walk(value[key], visit);
   }
 }
 
@@ -49,10 +48,11 @@ export function text(node: unknown): string {
   return '';
 }
 
+const STATIC_IMPORTS = ['ImportDeclaration', 'ExportNamedDeclaration', 'ExportAllDeclaration', 'TSImportType'];
+
 export function importOf(file: string, node: Node): Import | null {
   const lazy = node.type === 'ImportExpression';
-  const wanted = ['ImportDeclaration', 'ExportNamedDeclaration', 'ExportAllDeclaration', 'TSImportType'];
-  if (!lazy && !wanted.includes(node.type)) return null;
+  if (!lazy && !STATIC_IMPORTS.includes(node.type)) return null;
   const specifier = text(node.source ?? node.argument);
   if (!specifier.startsWith('.')) return null;
   const target = path.posix.join(path.posix.dirname(file), specifier);
@@ -68,9 +68,9 @@ export function importOf(file: string, node: Node): Import | null {
 export function read(file: string, source: string): Module {
   const program = parseAst(source, { lang: file.endsWith('.tsx') ? 'tsx' : 'ts' }) as unknown as Node;
   const imports: Import[] = [];
-  for (const node of walk(program)) {
+  walk(program, (node) => {
     const found = importOf(file, node);
     if (found !== null) imports.push(found);
-  }
+  });
   return { file, source, body: nodes(program.body), imports };
 }

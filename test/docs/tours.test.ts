@@ -22,7 +22,7 @@ describe.skipIf(!isolated)(`guides${isolated ? '' : ' (no network of its own: un
   it.each(pages)(
     '%s produces the output it shows',
     (name) => {
-      const script = 'ip link set lo up && exec npx tsx test/docs/tour.ts "$0" "$1"';
+      const script = 'ip link set lo up && exec node --import tsx test/docs/tour.ts "$0" "$1"';
       const place = mkdtempSync(path.join(folder, 'page-'));
       const words = ['-rn', 'sh', '-c', script, path.join(ROOT, 'docs', name), place];
       const { stdout, stderr, status } = spawnSync('unshare', words, { cwd: ROOT, encoding: 'utf8', timeout: 170_000 });

@@ -4,6 +4,7 @@ import { readlinkSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { noPostgres } from '../harness/postgres.ts';
+import { bundledScript } from '../harness/script.ts';
 import type { Row } from './names.ts';
 
 /** Root needs no user namespace, in which PostgreSQL would have no user to run as. */
@@ -14,7 +15,7 @@ const isolated = spawnSync('unshare', [NAMESPACES, 'ip', 'link', 'set', 'lo', 'u
 /** Resolves only once the program has ended by itself. */
 async function play(scene: string, rows: readonly Row[] = []): Promise<unknown> {
   const words = [scene, JSON.stringify(rows), readlinkSync('/proc/self/ns/mnt')];
-  const script = ['--import', 'tsx', `${import.meta.dirname}/names.ts`, ...words];
+  const script = [await bundledScript(`${import.meta.dirname}/names.ts`), ...words];
   const { stdout } = await promisify(execFile)('unshare', [NAMESPACES, process.execPath, ...script], {
     timeout: 80_000,
   });

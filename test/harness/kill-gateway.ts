@@ -6,6 +6,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileS
 import os from 'node:os';
 import path from 'node:path';
 import { type BuildOptions, build } from 'esbuild';
+import { type Built, built, builtOnce } from './built-once.ts';
 
 const ROOT = path.resolve(import.meta.dirname, '../..');
 const BANNER =
@@ -23,12 +24,24 @@ export interface Program {
  * @param root the project root; pass another checkout to compare its gateway
  * @param more further options of the bundler; its entry points are added
  */
-export async function gatewayProgram(root = ROOT, more: BuildOptions = {}): Promise<Program> {
-  const folder = mkdtempSync(path.join(root, 'node_modules/.gateway-'));
+export async function gatewayProgram(root = ROOT, more?: BuildOptions): Promise<Program> {
+  if (root === ROOT && more === undefined) return sharedProgram('current', root);
+  return programIn(await built(root, (folder) => bundle(root, folder, more)));
+}
+
+/** The program of `root`, bundled once for all files of a test run. */
+export async function sharedProgram(name: string, root: string): Promise<Program> {
+  return programIn(await builtOnce(`gateway-${name}`, root, (folder) => bundle(root, folder)));
+}
+
+function programIn({ folder, remove }: Built): Program {
+  return { main: path.join(folder, 'main.mjs'), remove };
+}
+
+async function bundle(root: string, folder: string, more: BuildOptions = {}): Promise<void> {
   // Older trees have it elsewhere or not at all.
   const archive = ['addons/archive', 'archive'].map((at) => path.join(root, 'src', at, 'worker.ts')).find(existsSync);
   const store = existsSync(path.join(root, 'src/store/sqlite')) ? 'src/store/sqlite' : 'src/store';
-  const remove = (): void => rmSync(folder, { recursive: true, force: true });
   await build({
     ...more,
     entryPoints: {
@@ -58,15 +71,11 @@ export async function gatewayProgram(root = ROOT, more: BuildOptions = {}): Prom
     ],
     banner: { js: BANNER },
     logLevel: 'silent',
-  }).catch((error: unknown) => {
-    remove();
-    throw error;
   });
   // A chunk looks for its worker beside itself, under the name it has in dist/.
   for (const name of archive ? ['worker', 'archive-worker'] : ['worker'])
     writeFileSync(path.join(folder, `${name}.js`), readFileSync(path.join(folder, `${name}.mjs`)));
   writeFileSync(path.join(folder, 'package.json'), '{ "type": "module", "version": "0.0.0" }');
-  return { main: path.join(folder, 'main.mjs'), remove };
 }
 
 /** Non-default settings for the gateway's process. */

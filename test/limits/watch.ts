@@ -6,7 +6,9 @@ import { connect } from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
 import type { Duplex } from 'node:stream';
+import { builtOnce } from '../harness/built-once.ts';
 import { bundle } from '../harness/instrument.ts';
+import { bundledScript } from '../harness/script.ts';
 import { WORK_COUNTERS } from './work.ts';
 
 export interface Started {
@@ -36,6 +38,14 @@ export type Request =
 
 const START_MS = 60_000;
 
+/** The program with the counters of work.ts. */
+async function counting(source: string): Promise<string> {
+  const { folder } = await builtOnce('watched', path.join(import.meta.dirname, '../..'), async (into) => {
+    await bundle(source, path.join(into, 'watched.mjs'), WORK_COUNTERS);
+  });
+  return path.join(folder, 'watched.mjs');
+}
+
 export class WatchedGateway {
   readonly port: number;
   readonly nng: readonly string[];
@@ -59,16 +69,13 @@ export class WatchedGateway {
   }
 
   static async start(conf: string, { heapMb = 256, countsWork = false } = {}): Promise<WatchedGateway> {
-    // A bundle finds its packages from there.
-    const parent = countsWork ? path.join(import.meta.dirname, '../../node_modules') : os.tmpdir();
-    const folder = mkdtempSync(path.join(parent, '.watched-'));
+    const folder = mkdtempSync(path.join(os.tmpdir(), 'watched-'));
     const source = path.join(import.meta.dirname, 'watched.ts');
-    const program = countsWork ? path.join(folder, 'watched.mjs') : source;
-    if (countsWork) await bundle(source, program, WORK_COUNTERS);
+    const program = await (countsWork ? counting(source) : bundledScript(source));
     const file = path.join(folder, 'test.conf');
     writeFileSync(file, conf.replaceAll('FOLDER', folder));
     const child = fork(program, [file], {
-      execArgv: [...(countsWork ? [] : ['--import', 'tsx']), '--expose-gc', `--max-old-space-size=${heapMb}`],
+      execArgv: ['--expose-gc', `--max-old-space-size=${heapMb}`],
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     });
     let errors = '';

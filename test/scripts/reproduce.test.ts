@@ -4,13 +4,7 @@ import path from 'node:path';
 import { describe, expect, it } from 'vitest';
 
 const ROOT = path.join(import.meta.dirname, '../..');
-const wanted = process.env.CI !== undefined;
-const hasDpkg = spawnSync('dpkg-deb', ['--version']).status === 0;
-const reason = wanted
-  ? hasDpkg
-    ? ''
-    : ' (no dpkg-deb on this machine)'
-  : ' (takes a minute: CI=1, or `make reproduce`)';
+const reason = spawnSync('dpkg-deb', ['--version']).status === 0 ? '' : ' (no dpkg-deb on this machine)';
 
 describe.skipIf(reason !== '')(`a release${reason}`, () => {
   it('built twice is byte-identical', () => {

@@ -4,6 +4,7 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { programPath } from '../harness/mosquitto.ts';
+import { bundledScript } from '../harness/script.ts';
 import { benchLimit } from '../harness/timing.ts';
 
 const NAT = 'add table nat; add chain nat out { type nat hook postrouting priority 100; }; add rule nat out masquerade';
@@ -13,7 +14,7 @@ test.skipIf(!canRoute || programPath('mosquitto') === null).each(['mosquitto', '
   `sites behind NAT survive bad changes, and answer with a full disk or a backlog, at a %s (needs ${canRoute ? 'mosquitto' : 'NAT in a namespace'})`,
   { timeout: 600_000 },
   async (broker) => {
-    const script = ['--import', 'tsx', path.join(import.meta.dirname, 'nat.ts'), broker];
+    const script = [await bundledScript(path.join(import.meta.dirname, 'nat.ts')), broker];
     const { stdout } = await promisify(execFile)('unshare', ['-rnm', process.execPath, ...script]);
     const { tookMs, queued } = JSON.parse(stdout);
     expect(queued).toBeGreaterThan(80_000);

@@ -3,7 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { gatewayProgram, type Program } from '../harness/kill-gateway.ts';
+import { type Program, sharedProgram } from '../harness/kill-gateway.ts';
 
 const ROOT = path.resolve(import.meta.dirname, '../..');
 
@@ -14,7 +14,7 @@ export function hasCommit(commit: string): boolean {
 
 export async function checkOut<P extends Program = Program>(
   commit: string,
-  bundle: (tree: string) => Promise<P> = gatewayProgram as (tree: string) => Promise<P>,
+  bundle: (tree: string) => Promise<P> = (tree) => sharedProgram(commit, tree) as Promise<P>,
 ): Promise<P & { readonly tree: string }> {
   const tree = mkdtempSync(path.join(os.tmpdir(), 'release-'));
   const files = ['src', 'docs', 'package.json'];

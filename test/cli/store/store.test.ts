@@ -27,6 +27,7 @@ import {
   type Whole,
 } from '../../harness/journal.ts';
 import { SAVED } from '../../harness/saved-as.ts';
+import { bundledScript } from '../../harness/script.ts';
 
 let open: Journal[] = [];
 afterEach(async () => {
@@ -265,6 +266,6 @@ test('check prints no warning of Node.js about its SQLite', async () => {
   const path = storePath();
   await importStore(path, Readable.from([`${SESSION}\n`]), false);
   const main = resolve(import.meta.dirname, '../../../src/main.ts');
-  const argv = ['--no-deprecation', '--import', 'tsx', main, 'store', 'check', path];
+  const argv = ['--no-deprecation', await bundledScript(main), 'store', 'check', path];
   expect(spawnSync(process.execPath, argv, { encoding: 'utf8' })).toMatchObject({ status: 0, stderr: '' });
 });
