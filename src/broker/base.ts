@@ -32,6 +32,7 @@ import type {
   TopicTraffic,
 } from './broker.ts';
 import { type Alter, newDeliveryStats, type Sent } from './delivery/delivery.ts';
+import { Handovers } from './delivery/handovers.ts';
 import { Outbox } from './delivery/outbox.ts';
 import { NativeLocalClient } from './local.ts';
 import { declareBrokerMetrics } from './metrics.ts';
@@ -375,6 +376,17 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     const admission = new Pipeline(log, clock);
     const delayed = new Delayed({ clock, journal, turn, absentees, log, ledger, admission, drops, caps });
     delayed.limits = options.policies?.delayed ?? null;
+    const pace = new Pace(() => clock.mono(), options.cpuMs);
+    const handovers = new Handovers({
+      clock,
+      journal,
+      drops,
+      queues,
+      heir: (share, publication) => made.heir(share, publication),
+      limits: () => this.core.limits.outbox,
+      later: (go) => pace.later(go),
+    });
+    made.onMembers = () => handovers.wake();
     const core: EngineCore<R> = {
       clock,
       turn,
@@ -397,7 +409,8 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
       ),
       absentees,
       ledger,
-      pace: new Pace(() => clock.mono(), options.cpuMs),
+      pace,
+      handovers,
       held: new Held(),
       newConnections: new SharedAckDelay({ clock, journal }),
       caps,

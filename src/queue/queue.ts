@@ -361,7 +361,7 @@ export interface QueueSet {
   /** While it is set, it is called for each message that has to wait in a queue. */
   onGrown: ((queue: Queue) => void) | null;
   /** The queue of this name, with what an earlier run or worker left in it. It stays until remove(). */
-  open(name: string, limits: QueueLimits): Queue;
+  open(name: string, limits: QueueLimits, durable?: boolean): Queue;
   find(name: string): Queue | null;
   /** All queues, including stored ones that nobody has opened, whose `user` is null. */
   all(): Queue[];

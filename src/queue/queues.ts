@@ -66,11 +66,12 @@ export class QueueRegistry implements QueueSet, QueueAccount {
     }
   }
 
-  open(name: string, limits: QueueLimits): MessageQueue {
+  open(name: string, limits: QueueLimits, durable = true): MessageQueue {
     let queue = this.named.get(name);
     if (queue === undefined) {
       const keyOf = (priority: number): string => laneKey(name, priority);
-      queue = new MessageQueue(this.parts, { name, keyOf, store: this.options.store, account: this, limits });
+      const store = durable ? this.options.store : null;
+      queue = new MessageQueue(this.parts, { name, keyOf, store, account: this, limits });
       this.named.set(name, queue);
     }
     queue.limits = limits;

@@ -115,6 +115,8 @@ export class Room {
   readonly metrics = new Metrics();
   readonly log: { level: Level; id: MsgId; fields?: Fields }[] = [];
   readonly pool = new BlockPool();
+  /** Those that it was opened with. */
+  readonly limits: SessionLimits;
   /** The current permissions; increment the version after a change. */
   readonly authorizer: { -readonly [K in keyof Authorizer]: Authorizer[K] };
   /** Reads of stored queues that have been started and finished. */
@@ -151,6 +153,7 @@ export class Room {
       denyAction: options.denyAction ?? 'ignore',
     };
     const { outbox, ...others } = options.limits ?? {};
+    this.limits = { ...LIMITS, ...others, outbox: { ...LIMITS.outbox, ...outbox } };
     const parts: EngineOptions = {
       clock: this.clock,
       resumeTime: (steadyMs) => this.clock.resume(steadyMs),
@@ -159,7 +162,7 @@ export class Room {
       log: (level, id, fields) => this.log.push({ level, id, fields }),
       metrics: this.metrics,
       journal: options.journal ?? memoryJournal(),
-      limits: { ...LIMITS, ...others, outbox: { ...LIMITS.outbox, ...outbox } },
+      limits: this.limits,
       localAccess: () => options.control?.access('') ?? this.access,
       absentees: options.control?.absentees ?? options.absentees ?? absenteesOf(() => this.access),
       policies: options.policies,

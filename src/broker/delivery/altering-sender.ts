@@ -52,6 +52,18 @@ export class AlteringSender extends TracedSender {
     return sent;
   }
 
+  /** The size of what a hook will return is not known. */
+  protected override fits(publication: Publication, qos: Qos, identifiers: readonly number[] | null): boolean {
+    if (this.alter !== null) return true;
+    const { topic, topicUtf8 } = publication;
+    publication.topic = topic.slice(this.mount.length);
+    publication.topicUtf8 = null;
+    const fits = super.fits(publication, qos, identifiers);
+    publication.topic = topic;
+    publication.topicUtf8 = topicUtf8;
+    return fits;
+  }
+
   private altered(
     publication: Publication,
     qos: Qos,

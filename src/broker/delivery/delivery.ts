@@ -41,11 +41,40 @@ export interface Target {
   readonly order: number;
 }
 
+/**
+ * Where a message would stand with a receiver. 0: it is sent at once. full: it would exceed a limit. unfit: the
+ * receiver could not take it even with room.
+ */
+export type MemberPosition = number | 'full' | 'unfit';
+
+/** Who gets a message that is handed over. full: no member has room yet. nobody: none could take it even with room. */
+export type HeirChoice = Target | 'full' | 'nobody';
+
+/** Moves messages between the members of shared subscriptions (handovers.ts). */
+export interface SharedHandover {
+  /**
+   * Takes over a message, even when the store is full: it was already accepted. The caller counts it as dropped if the
+   * result is 'nobody'.
+   * @param stored it comes from a stored queue
+   */
+  pass(share: string, message: Message, stored: boolean): Redelivery;
+  /** A member may have room now. */
+  wake(): void;
+  /** What is stored waits for the next start. */
+  stop(): void;
+}
+
 export interface Receiver {
   readonly clientId: string;
   readonly online: boolean;
   /** False while a new message would have to wait here: shared groups prefer others. */
   readonly ready: boolean;
+  /**
+   * For choosing among the members of a shared subscription. Absent = `ready` decides.
+   * @param handedOver it can wait elsewhere, so it leaves half of the room to new messages. After 'full', the receiver
+   * reports when it may have room
+   */
+  positionFor?(publication: Publication, target: Target, handedOver: boolean): MemberPosition;
   /** Keeps messages of QoS 1 and 2 in the store, so it takes new ones only while the store does. */
   readonly stores: boolean;
   /** Whether a receiver that `stores` has room for more in its share of the store; absent = as the store. */
@@ -214,7 +243,9 @@ export interface OutboxOwner {
   /** Whether the session's current user may read a topic. Rechecked for queued messages at delivery time. */
   mayReceive(topic: string): boolean;
   /** Hands an undeliverable message to another member of its shared subscription (MQTT 5.0 section 4.8.2). */
-  redeliver(share: string, message: Message, except: Receiver): Redelivery;
+  redeliver(share: string, message: Message, stored: boolean): Redelivery;
+  /** There may be room now for a message that waits to be handed over. */
+  roomMade(): void;
   /** Called when a full queue or slow reader causes a drop; at most once until the condition clears. */
   trouble(reason: 'queue-full' | 'slow'): void;
   /** Calls back on this session's next turn; paces large backlogs of retained messages. */

@@ -15,7 +15,10 @@ export interface FlightOwner {
   readonly queue: SessionQueue | null;
   /** Whether the client may still read it; if not, the drop is counted. */
   permitted(entry: Entry): boolean;
+  /** Hands a message that could not be sent, and is counted as dropped, to another member. True if stored there. */
   pass(share: string | null, message: Message): boolean;
+  /** Does so for an entry that is too large, and counts it as dropped only if no other member can take it. */
+  reassign(entry: Entry): boolean;
   /** An entry's exchange has ended. `handedOver`: another session has stored its message. */
   forget(entry: Entry, delivered: boolean, handedOver: boolean): void;
   windowOpened(): void;
@@ -34,8 +37,6 @@ export class Flight implements Acknowledgements {
   private unsent: Map<Entry, Unsent> | null = null;
   /** Unacknowledged messages that have passed those. */
   private overtakers: Set<Entry> | null = null;
-  /** Entries of shared subscriptions that are marked as sent, though no connection has carried them yet. */
-  private withheld: WeakSet<Entry> | null = null;
   /** PUBREL packets waiting for their PUBREC to be committed. */
   private unreleased = 0;
 
@@ -103,7 +104,7 @@ export class Flight implements Acknowledgements {
     const packetId = this.inflight.take(envelope.qos === 1 ? SENT_QOS1 : SENT_QOS2, null);
     const entry = queue.pass(publication.message(), envelope, packetId);
     this.inflight.keep(entry);
-    if (this.mustWait(entry)) {
+    if (this.mustWait(entry) && !mustMove(peer, publication, entry, false)) {
       this.writeWhenStored(peer, entry, false);
       return false;
     }
@@ -120,9 +121,11 @@ export class Flight implements Acknowledgements {
     else packetId = this.inflight.take(state, entry);
     const recorded = again && packetId === entry.packetId && this.unsent?.has(entry) !== true;
     queue.mark(entry, received ? 'received' : 'sent', packetId);
+    const view = peer.view(entry.message);
     if (received) this.release(peer, packetId);
-    else if (!recorded && this.mustWait(entry)) this.writeWhenStored(peer, entry, again);
-    else this.write(peer, peer.view(entry.message), entry, again);
+    else if (recorded || !this.mustWait(entry) || mustMove(peer, view, entry, again))
+      this.write(peer, view, entry, again);
+    else this.writeWhenStored(peer, entry, again);
   }
 
   /**
@@ -146,9 +149,21 @@ export class Flight implements Acknowledgements {
     return later;
   }
 
-  /** True if the client cannot have received the entry, whatever its state says. A restart forgets this. */
-  isWithheld(entry: Entry): boolean {
-    return this.withheld?.has(entry) === true;
+  /**
+   * The connection has ended: entries whose first PUBLISH still waited for its commit are queued again. They are
+   * recorded as unsent, so that another member of a shared subscription may get them, also after a restart.
+   */
+  recall(queue: SessionQueue): void {
+    if (this.unsent === null) return;
+    const recalled: Entry[] = [];
+    for (const [entry, { again }] of this.unsent) {
+      if (again || !this.isOpen(entry)) continue;
+      this.unsent.delete(entry);
+      this.inflight.free(entry.packetId);
+      queue.mark(entry, 'queued', 0);
+      recalled.push(entry);
+    }
+    queue.putBack(recalled);
   }
 
   // ---- inside
@@ -165,7 +180,6 @@ export class Flight implements Acknowledgements {
     const { queue } = this.owner;
     const packet: Unsent = { peer, again, stored: false };
     (this.unsent ??= new Map()).set(entry, packet);
-    if (!again && entry.label !== null) (this.withheld ??= new WeakSet()).add(entry);
     queue?.whenStored(() => {
       packet.stored = true;
       this.writeStored();
@@ -192,10 +206,13 @@ export class Flight implements Acknowledgements {
   }
 
   private writeUnsent(entry: Entry, { peer, again }: Unsent): void {
-    const { packetId } = entry;
     this.unsent?.delete(entry);
-    const open = this.inflight.entry(packetId) === entry && this.inflight.state(packetId) !== RELEASED;
-    if (open && this.owner.peer === peer) this.write(peer, peer.view(entry.message), entry, again);
+    if (this.isOpen(entry) && this.owner.peer === peer) this.write(peer, peer.view(entry.message), entry, again);
+  }
+
+  /** Whether its PUBLISH has yet to be acknowledged. */
+  private isOpen(entry: Entry): boolean {
+    return this.inflight.entry(entry.packetId) === entry && this.inflight.state(entry.packetId) !== RELEASED;
   }
 
   private release(peer: Sender, packetId: number): void {
@@ -215,10 +232,9 @@ export class Flight implements Acknowledgements {
   /** A message too large for the client counts as done; in a shared subscription it goes to another member. */
   private write(peer: Sender, publication: Publication, entry: Entry, dup: boolean): boolean {
     const { qos, retain, packetId, label } = entry;
-    const isFirst = this.withheld?.delete(entry) === true || !dup;
-    if (peer.publish(publication, qos, retain, dup, packetId, entry.subscriptionIdentifiers)) return false;
-    // A QoS 2 message that this member may have received must not go to another [MQTT-4.8.2-5].
-    const stored = (isFirst || qos < 2) && this.owner.pass(label, entry.message);
+    const moves = mustMove(peer, publication, entry, dup);
+    if (!moves && peer.publish(publication, qos, retain, dup, packetId, entry.subscriptionIdentifiers)) return false;
+    const stored = moves ? this.owner.reassign(entry) : mayMove(entry, dup) && this.owner.pass(label, entry.message);
     this.finish(packetId, false, stored);
     return stored;
   }
@@ -235,4 +251,14 @@ export class Flight implements Acknowledgements {
     if (entry !== null && this.overtakers?.delete(entry) === true) this.writeStored();
     this.owner.windowOpened();
   }
+}
+
+/** A QoS 2 message that this member may have received must not go to another [MQTT-4.8.2-5]. */
+function mayMove({ label, qos }: Entry, dup: boolean): boolean {
+  return label !== null && (qos < 2 || !dup);
+}
+
+/** Asked before the commit too: once it is recorded as sent, a restart would keep it with this member. */
+function mustMove(peer: Sender, publication: Publication, entry: Entry, dup: boolean): boolean {
+  return mayMove(entry, dup) && !peer.takes(publication, entry.qos, entry.subscriptionIdentifiers);
 }

@@ -21,17 +21,14 @@ export function endedClientId(name: string): string {
 export interface Heir {
   readonly clock: Clock;
   redeliver(share: string, message: Message): Redelivery;
-  /** True for an entry that is marked as sent, but is known not to have left. */
-  isWithheld?(entry: Entry): boolean;
   /** Counts an entry that was handed over (null) or dropped. */
   left(entry: Entry, reason: QueueDrop | null): void;
 }
 
-/** Hands over or drops a taken entry. Returns true if another session has stored it. */
+/** Hands over or drops a taken entry. Returns true if it is stored elsewhere now. */
 export function bequeath(queue: Queue, entry: Entry, heir: Heir): boolean {
-  const sent = entry.state !== 'queued' && heir.isWithheld?.(entry) !== true;
   // A QoS 2 message sent to this member must not go to another [MQTT-4.8.2-5].
-  const share = entry.qos === 2 && sent ? null : entry.label;
+  const share = entry.qos === 2 && entry.state !== 'queued' ? null : entry.label;
   // For another member the delivery has not started [MQTT-3.3.2-5].
   const expired = share !== null && hasExpired(entry.message, heir.clock);
   const outcome = share === null || expired ? 'nobody' : heir.redeliver(share, entry.message);

@@ -5,6 +5,7 @@ import type { Clock } from '../../base/clock.ts';
 import { WINDOW_BYTES } from '../../base/fair-backlog.ts';
 import { Hold, hasExpired, type Message, type Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
+import { storedSize } from '../../mqtt/queued.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
 import {
   type Entry,
@@ -27,6 +28,8 @@ import type {
   OutboxOwner,
   OutboxServices,
   Peer,
+  MemberPosition,
+  Redelivery,
   SessionOutbox,
   Target,
 } from './delivery.ts';
@@ -70,6 +73,8 @@ export class Outbox implements SessionOutbox, FlightOwner {
   private qos0Count = 0;
   /** The queue may have messages of shared subscriptions. */
   private shares = false;
+  /** A message of a shared subscription waits elsewhere for room here. */
+  private awaited = false;
   /** Set only while retained messages are pending. */
   private backlogs: Backlogs | null = null;
   /** Set only while QoS 0 messages wait for a connected client. */
@@ -183,6 +188,21 @@ export class Outbox implements SessionOutbox, FlightOwner {
 
   // ---- from the router
 
+  positionFor(publication: Publication, target: Target, handedOver: boolean): MemberPosition {
+    const qos = publication.qos < target.qos ? publication.qos : target.qos;
+    const { peer } = this;
+    if (peer === null && (!this.resumable || (qos === 0 && !this.current.queueQos0))) return 'unfit';
+    if (peer !== null && !peer.takes(publication, qos, target.subscriptionIdentifiers)) return 'unfit';
+    if (qos > 0 && !publication.promised && this.storeRefuses(qos)) return 'full';
+    if (this.ready) return 0;
+    if (qos === 0 && peer !== null && !this.hasQos0) {
+      if (this.keepsUp(peer)) return 1;
+      if (!handedOver) return peer.writer.queuedBytes + this.overflowBytes;
+    } else if (this.hasQueueRoom(publication.message(), handedOver ? 2 : 1)) return this.queuedCount + 1;
+    this.awaited ||= handedOver;
+    return 'full';
+  }
+
   deliver(publication: Publication, target: Target): void {
     const qos = publication.qos < target.qos ? publication.qos : target.qos;
     const retain = publication.retain && target.retainAsPublished; // [MQTT-3.3.1-12] [MQTT-3.3.1-13]
@@ -278,6 +298,8 @@ export class Outbox implements SessionOutbox, FlightOwner {
       this.end();
       return;
     }
+    if (this.queue !== null) this.flight.recall(this.queue);
+    this.reportRoom();
     for (const entry of this.inflight.kept()) entry.message.settle();
     if (this.queue !== null) this.queue.online = false;
   }
@@ -288,6 +310,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     this.dropOverflow();
     this.backlogs?.clear();
     const { queue, shares } = this;
+    if (queue !== null) this.flight.recall(queue);
     const inFlight: Entry[] = [];
     for (const entry of this.inflight.kept()) {
       // After PUBREC the client owns the message, even if the exchange is never completed.
@@ -301,8 +324,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     if (queue === null) return false;
     const heir: Heir = {
       clock: this.clock,
-      redeliver: (share, message) => this.owner.redeliver(share, message, this),
-      isWithheld: (entry) => this.flight.isWithheld(entry),
+      redeliver: (share, message) => this.owner.redeliver(share, message, queue.durable),
       left: ({ message }, reason) => (reason === null ? this.tally.offer(-1) : this.tally.drop(reason, message)),
     };
     let handedOver = false;
@@ -341,19 +363,22 @@ export class Outbox implements SessionOutbox, FlightOwner {
     } finally {
       this.pumping = false;
     }
+    this.reportRoom();
     if (this.keepsUp(peer)) this.tally.recovered('slow');
   }
 
   // ---- from flight.ts
 
-  /** Hands an undeliverable message to another member of the shared subscription. True if stored there. */
   pass(share: string | null, message: Message): boolean {
-    // For another member the delivery has not started [MQTT-3.3.2-5].
-    if (share === null || hasExpired(message, this.clock)) return false;
-    if (this.owner.redeliver(share, message, this) !== 'stored') return false;
-    // Persist the new entry before this one is deleted.
-    this.journal.barrierAll(new Hold());
-    return true;
+    if (share !== null) this.peer?.decline(message);
+    return this.handOver(share, message) === 'stored';
+  }
+
+  reassign({ label, message }: Entry): boolean {
+    const outcome = this.handOver(label, message);
+    if (outcome === 'nobody') this.tally.drop('too-large', message);
+    else this.tally.offer(-1);
+    return outcome === 'stored';
   }
 
   permitted({ message }: Entry): boolean {
@@ -371,10 +396,41 @@ export class Outbox implements SessionOutbox, FlightOwner {
 
   /** An exchange has ended. */
   windowOpened(): void {
-    if ((this.queuedCount > 0 || this.backlogs !== null) && !this.pumping) this.pump();
+    if ((this.queuedCount > 0 || this.backlogs !== null || this.awaited) && !this.pumping) this.pump();
   }
 
   // ---- inside
+
+  private handOver(share: string | null, message: Message): Redelivery {
+    // For another member the delivery has not started [MQTT-3.3.2-5].
+    if (share === null || hasExpired(message, this.clock)) return 'nobody';
+    const outcome = this.owner.redeliver(share, message, this.queue?.durable ?? false);
+    // Persist the new entry before this one is deleted.
+    if (outcome === 'stored') this.journal.barrierAll(new Hold());
+    return outcome;
+  }
+
+  private storeRefuses(qos: Qos): boolean {
+    return this.journaled && !(this.journal.accepting && this.accepting) && !this.passes(qos);
+  }
+
+  /** Whether the queue would keep the message within 1/`divisor` of its limits. One alone may use all of them. */
+  private hasQueueRoom(message: Message, divisor: number): boolean {
+    if (!this.journaled && this.tally.crowded(this.current.totalBytes ?? 0)) return false;
+    const { length, bytes, durable, limits, fullBy } = this.ownQueue();
+    const size = durable ? storedSize(message) : message.bytes;
+    const maxBytes = limits.maxBytes || Number.POSITIVE_INFINITY;
+    if (length === 0) return size <= maxBytes;
+    if (fullBy === 'count' || (fullBy === 'share' && limits.atShare === 'overflow')) return false;
+    const tooMany = divisor > 1 && limits.maxCount > 0 && (length + 1) * divisor > limits.maxCount;
+    return !tooMany && (bytes + size) * divisor <= maxBytes;
+  }
+
+  private reportRoom(): void {
+    if (!this.awaited) return;
+    this.awaited = false;
+    this.owner.roomMade();
+  }
 
   private hasRoom({ writer }: Sender, mostBytes = Number.POSITIVE_INFINITY): boolean {
     const { writeBuffer } = this.current;

@@ -26,6 +26,8 @@ export class Sender {
   /** Both are created lazily: most clients only get verbatim packets. */
   private parts: PublishParts | null = null;
   private stored: Publication | null = null;
+  /** Messages of shared subscriptions that could not be sent on this connection. */
+  private declined: WeakSet<Message> | null = null;
 
   /** `topicAliases`: how many we would assign; the client's Topic Alias Maximum lowers it. */
   constructor(peer: Peer, topicAliases: number, clock: Clock, tally: Tally) {
@@ -44,6 +46,17 @@ export class Sender {
     this.stored ??= new Publication(message.origin);
     this.stored.load(message);
     return this.stored;
+  }
+
+  /** False if publish() would fail, as far as that is known beforehand. */
+  takes(publication: Publication, qos: Qos, identifiers: readonly number[] | null): boolean {
+    if (this.declined?.has(publication.message()) === true) return false;
+    return this.maximumPacketSize === Number.POSITIVE_INFINITY || this.fits(publication, qos, identifiers);
+  }
+
+  /** publish() has failed for this message, so takes() refuses it from now on. */
+  decline(message: Message): void {
+    (this.declined ??= new WeakSet()).add(message);
   }
 
   /** Appends a run of QoS 0 packets verbatim; returns false if they must be encoded individually. */
@@ -115,14 +128,12 @@ export class Sender {
 
   // ---- inside
 
-  private encode(
-    publication: Publication,
-    qos: Qos,
-    retain: boolean,
-    dup: boolean,
-    packetId: number,
-    identifiers: readonly number[] | null,
-  ): boolean {
+  protected fits(publication: Publication, qos: Qos, identifiers: readonly number[] | null): boolean {
+    return bytesOf(this.partsOf(publication, qos, identifiers)) <= this.maximumPacketSize;
+  }
+
+  /** The parts of its PUBLISH, without flags and Packet Identifier; valid until the next call. */
+  private partsOf(publication: Publication, qos: Qos, identifiers: readonly number[] | null): PublishParts {
     this.parts ??= newParts(this.version);
     const { parts } = this;
     let alias = 0;
@@ -135,18 +146,31 @@ export class Sender {
       else alias = this.aliases.nextFree(publication.topic);
     }
     parts.qos = qos;
-    parts.dup = dup;
-    parts.retain = retain;
-    parts.packetId = packetId;
     parts.topicBytes = parts.topicUtf8 === null ? Buffer.byteLength(parts.topic) : parts.topicUtf8.length;
     parts.properties = this.five ? this.outgoing(publication, identifiers, alias) : null;
     parts.propertyBytes = parts.properties === null ? 0 : encodedPropertiesBytes(parts.properties, PUBLISH);
     parts.payload = publication.buffer;
     parts.payloadStart = publication.payloadStart;
     parts.payloadEnd = publication.payloadEnd;
+    return parts;
+  }
+
+  private encode(
+    publication: Publication,
+    qos: Qos,
+    retain: boolean,
+    dup: boolean,
+    packetId: number,
+    identifiers: readonly number[] | null,
+  ): boolean {
+    const parts = this.partsOf(publication, qos, identifiers);
+    parts.dup = dup;
+    parts.retain = retain;
+    parts.packetId = packetId;
     const payloadBytes = parts.payloadEnd - parts.payloadStart;
-    const bytes = publishBytes(parts.version, qos, parts.topicBytes, parts.propertyBytes, payloadBytes);
+    const bytes = bytesOf(parts);
     if (bytes > this.maximumPacketSize) return this.tooLarge(publication);
+    const alias = parts.properties?.topicAlias ?? 0;
     if (alias > 0 && parts.topicBytes > 0) this.aliases?.assign(publication.topic, alias);
     const writer = this.writer;
     const shared = publication.large;
@@ -177,4 +201,8 @@ export class Sender {
     this.tally.drop('too-large', publication);
     return false;
   }
+}
+
+function bytesOf({ version, qos, topicBytes, propertyBytes, payloadStart, payloadEnd }: PublishParts): number {
+  return publishBytes(version, qos, topicBytes, propertyBytes, payloadEnd - payloadStart);
 }

@@ -104,6 +104,7 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     this.stopSys();
     this.core.delayed.stop();
     this.sessions.stop();
+    this.core.handovers.stop();
     this.queues.stop();
     await this.core.journal.close();
   }
@@ -189,13 +190,13 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
 
   /** Goes on handing over the queues of sessions that ended in an earlier run. */
   private settleEnded(): void {
-    const { clock, router } = this.core;
+    const { clock, handovers } = this.core;
     for (const queue of this.queues.all()) {
-      if (!queue.name.startsWith(ENDED)) continue;
+      if (!queue.name.startsWith(ENDED) || queue.user !== null) continue;
       const party = `client:${endedClientId(queue.name)}`;
       const heir: Heir = {
         clock,
-        redeliver: (share, message) => router.redeliver(share, message, null),
+        redeliver: (share, message) => handovers.pass(share, message, true),
         left: ({ message }, reason) => {
           if (reason !== null) this.options.metrics.drops.report(reason, message.topic, message.origin, party);
         },

@@ -18,7 +18,7 @@
 import type { DropCause } from '../../base/drops.ts';
 import type { Message, Origin, Publication, TopicNames } from '../../mqtt/message.ts';
 import type { Qos, SubscriptionRequest } from '../../mqtt/packet.ts';
-import type { Receiver, Redelivery, Target } from '../delivery/delivery.ts';
+import type { HeirChoice, Receiver, Target } from '../delivery/delivery.ts';
 
 /** One subscription as the router keeps it. */
 export interface Subscription extends SubscriptionRequest {
@@ -36,7 +36,7 @@ export interface Subscription extends SubscriptionRequest {
 export interface GroupTargets {
   pick(publication: Publication): Target | null;
   /** The target that pick() would return next. */
-  peek(): Target | null;
+  peek(publication: Publication): Target | null;
 }
 
 /** A topic's traffic counters, updated in place for each message. */
@@ -178,11 +178,8 @@ export interface Router {
     count: number,
     longest: number,
   ): number;
-  /**
-   * A member of the shared subscription `topicFilter` could not finish this message: another one gets it (MQTT 5.0
-   * section 4.8.2).
-   */
-  redeliver(topicFilter: string, message: Message, except: Receiver | null): Redelivery;
+  /** Chooses the member of a shared subscription for a message that one has given up (MQTT 5.0 section 4.8.2). */
+  heir(topicFilter: string, publication: Publication): HeirChoice;
   /** Unexpired retained messages that match, lazily; the store may change meanwhile. */
   retained(topicFilter: string): IterableIterator<Message>;
   /** Whether a message found earlier is still its topic's value: not replaced, removed or expired. */

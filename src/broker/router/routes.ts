@@ -7,7 +7,7 @@ import { ENTRY_BYTES, Ledger, MAP_BYTES, OBJECT_BYTES, pathBytes, textBytes } fr
 import type { Message, Origin, Publication } from '../../mqtt/message.ts';
 import { isShared, parseShare } from '../../mqtt/topic.ts';
 import type { Journal } from '../../store/store.ts';
-import type { Receiver, Redelivery, Target } from '../delivery/delivery.ts';
+import type { HeirChoice, Receiver, Target } from '../delivery/delivery.ts';
 import { TopicTable } from './known.ts';
 import { RETAINED_NODE_BYTES, RetainedStore } from './retained.ts';
 import { type FoundRoute, RouteCache } from './route-cache.ts';
@@ -42,6 +42,8 @@ export class Routes implements Router {
   /** Filters of one receiver that may match one topic; 0 = no limit. */
   maxMatching = 0;
   onCrowded: OnCrowded = () => {};
+  /** Called when a shared subscription has gained or lost a member. */
+  onMembers: () => void = () => {};
   private readonly trie = new SubscriptionTrie();
   readonly known = new TopicTable();
   private readonly routes = new RouteCache(() => this.known.forgetRoutes());
@@ -83,6 +85,7 @@ export class Routes implements Router {
       const before = group.members.get(request.receiver);
       group.add(ranked(request, before?.order ?? this.nextOrder++));
       if (before === undefined) {
+        this.onMembers();
         this.sharedCount++;
         this.subscribedBytes += subscriptionBytes(request.topicFilter);
       }
@@ -115,6 +118,7 @@ export class Routes implements Router {
     const group = this.trie.findGroup(share.shareName, share.topicFilter);
     const removed = group?.remove(receiver) ?? false;
     if (removed) {
+      this.onMembers();
       this.sharedCount--;
       this.subscribedBytes -= subscriptionBytes(topicFilter);
     }
@@ -191,7 +195,7 @@ export class Routes implements Router {
       if (reason !== null) return reason;
     }
     for (const group of route.groups) {
-      const reason = refusalOf(group.peek(), publication, closed);
+      const reason = refusalOf(group.peek(publication), publication, closed);
       if (reason !== null) return reason;
     }
     return null;
@@ -259,10 +263,10 @@ export class Routes implements Router {
     return this.store.isCurrent(message);
   }
 
-  redeliver(topicFilter: string, message: Message, except: Receiver | null): Redelivery {
+  heir(topicFilter: string, publication: Publication): HeirChoice {
     const share = parseShare(topicFilter);
     if (share === null) return 'nobody';
-    return this.trie.findGroup(share.shareName, share.topicFilter)?.redeliver(message, except) ?? 'nobody';
+    return this.trie.findGroup(share.shareName, share.topicFilter)?.heir(publication) ?? 'nobody';
   }
 
   /** Calls `onCount` for each existing retained message, then for every change. O(retained). */

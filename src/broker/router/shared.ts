@@ -1,23 +1,22 @@
 // Shared subscriptions (MQTT 5.0 section 4.8.2): each message goes to exactly one member of a group. Used by routes.ts.
-// Round robin over members that can take it at once; then over those that are connected; only when none is, an offline
-// member queues it.
+// Round robin over the members that can send it at once. Otherwise the member with the shortest queue that has room
+// gets it, and an offline one only if no connected one has room.
 
-import { type Message, Publication } from '../../mqtt/message.ts';
-import type { Receiver, Redelivery, Target } from '../delivery/delivery.ts';
+import type { Publication } from '../../mqtt/message.ts';
+import type { HeirChoice, Receiver, Target } from '../delivery/delivery.ts';
 import type { GroupTargets, Subscription } from './router.ts';
+
+/** The ranks of choose(), after those of connected members with room. The lowest wins. */
+const OFFLINE = 2 ** 32;
+const FULL = 2 * OFFLINE;
+const FULL_OFFLINE = FULL + 1;
+const UNFIT = FULL + 2;
 
 export class SharedGroup {
   /** $share/<name>/<filter> */
   readonly topicFilter: string;
   readonly members = new Map<Receiver, Subscription>();
   private readonly targets = new Map<Receiver, Target>();
-  /**
-   * Members that could not take a message. They are not offered it again until the session of the member that took it
-   * ends: by then they may have other limits. Weak, because a message may outlive their sessions.
-   */
-  private readonly refused = new WeakMap<Message, WeakSet<Receiver>>();
-  /** The message that offer() is passing from member to member. */
-  private offered: Message | null = null;
   private cursor = 0;
 
   constructor(shareName: string, filter: string) {
@@ -48,72 +47,53 @@ export class SharedGroup {
 
   /** A picker over the members that may read `topic`. */
   targetsFor(topic: string): GroupTargets | null {
-    const candidates = [...this.targets.values()].filter((t) => t.receiver.mayReceive(topic));
+    const candidates = this.readersOf(topic);
     if (candidates.length === 0) return null;
-    return { pick: () => this.choose(candidates), peek: () => this.peek(candidates) };
+    return {
+      pick: (publication) => this.advanceTo(candidates, this.choose(candidates, publication, false)),
+      peek: (publication) => candidates[this.choose(candidates, publication, false)],
+    };
   }
 
-  /**
-   * Hands an undeliverable message to another member, if any, even when the store is full: it was already accepted.
-   * Returns true if it was journaled there.
-   */
-  redeliver(message: Message, except: Receiver | null): Redelivery {
-    let refused = this.refused.get(message);
-    const sessionEnded = except?.online !== true && this.offered !== message;
-    if (refused === undefined || sessionEnded) {
-      refused = new WeakSet();
-      this.refused.set(message, refused);
-    }
-    if (except !== null) refused.add(except);
-    const { offered } = this;
-    // The loop of offer() goes on to the next member: recursion would overflow the stack in a large group.
-    if (offered === message) return 'taken';
-    this.offered = message;
-    try {
-      return this.offer(message, refused);
-    } finally {
-      this.offered = offered;
-    }
+  /** The member for a message that another one has given up. It waits for a connected member, if there is one. */
+  heir(publication: Publication): HeirChoice {
+    const candidates = this.readersOf(publication.topic);
+    if (candidates.length === 0) return 'nobody';
+    const best = this.choose(candidates, publication, true);
+    const rank = rankOf(candidates[best], publication, true);
+    if (rank >= FULL) return rank === UNFIT ? 'nobody' : 'full';
+    if (rank >= OFFLINE && candidates.some((target) => rankOf(target, publication, true) === FULL)) return 'full';
+    return this.advanceTo(candidates, best);
   }
 
-  /** Tries members until one does not refuse at once. */
-  private offer(message: Message, refused: WeakSet<Receiver>): Redelivery {
-    const candidates = [...this.targets.values()].filter(
-      ({ receiver }) => !refused.has(receiver) && receiver.mayReceive(message.topic),
-    );
-    const publication = new Publication(message.origin);
-    publication.load(message);
-    publication.promised = true;
-    for (let target = this.choose(candidates); target !== null; target = this.choose(candidates)) {
-      target.receiver.deliver(publication, target);
-      if (!refused.has(target.receiver)) return publication.stored ? 'stored' : 'taken';
-      candidates.splice(candidates.indexOf(target), 1);
-    }
-    return 'nobody';
+  private readersOf(topic: string): Target[] {
+    return [...this.targets.values()].filter((target) => target.receiver.mayReceive(topic));
   }
 
-  private peek(candidates: readonly Target[]): Target | null {
-    const { cursor } = this;
-    const target = this.choose(candidates);
-    this.cursor = cursor;
-    return target;
+  private advanceTo(candidates: readonly Target[], index: number): Target {
+    this.cursor = index + 1;
+    return candidates[index];
   }
 
-  private choose(candidates: readonly Target[]): Target | null {
-    const n = candidates.length;
-    let online: Target | null = null;
-    let offline: Target | null = null;
-    for (let i = 0; i < n; i++) {
-      const target = candidates[(this.cursor + i) % n];
-      const receiver = target.receiver;
-      if (receiver.ready) {
-        this.cursor = (this.cursor + i + 1) % n;
-        return target;
-      }
-      if (receiver.online) online ??= target;
-      else offline ??= target;
+  /** The index of the best candidate. If none has room, the limits of that one decide what becomes of the message. */
+  private choose(candidates: readonly Target[], publication: Publication, handedOver: boolean): number {
+    let best = 0;
+    let bestRank = Number.POSITIVE_INFINITY;
+    for (let i = 0; i < candidates.length && bestRank > 0; i++) {
+      const index = (this.cursor + i) % candidates.length;
+      const rank = rankOf(candidates[index], publication, handedOver);
+      if (rank >= bestRank) continue;
+      best = index;
+      bestRank = rank;
     }
-    this.cursor = (this.cursor + 1) % Math.max(1, n);
-    return online ?? offline;
+    return best;
   }
+}
+
+function rankOf(target: Target, publication: Publication, handedOver: boolean): number {
+  const { receiver } = target;
+  const position = receiver.positionFor?.(publication, target, handedOver) ?? (receiver.ready ? 0 : 1);
+  if (position === 'unfit') return UNFIT;
+  if (position === 'full') return receiver.online ? FULL : FULL_OFFLINE;
+  return receiver.online ? position : OFFLINE + position;
 }

@@ -110,7 +110,7 @@ function watchedGroup(group: GroupTargets, traced: TracedMessage): GroupTargets 
       const target = group.pick(publication);
       return target === null ? null : timed(target, traced);
     },
-    peek: () => group.peek(),
+    peek: (publication) => group.peek(publication),
   };
 }
 

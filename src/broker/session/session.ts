@@ -66,7 +66,7 @@ import type { Origin } from '../../mqtt/message.ts';
 import type { Journal } from '../../store/store.ts';
 import type { Admitter } from '../admission/admission.ts';
 import type { BrokerEvent } from '../broker.ts';
-import type { Alter, DeliveryStats, MakeOutbox, Sent } from '../delivery/delivery.ts';
+import type { Alter, DeliveryStats, MakeOutbox, Sent, SharedHandover } from '../delivery/delivery.ts';
 import type { Policies, Quotas } from '../policy/policy.ts';
 import type { Router } from '../router/router.ts';
 import type { Budget } from './budget.ts';
@@ -162,6 +162,7 @@ export interface Core {
   readonly ledger: Ledger;
   /** Fair scheduling on the event loop. */
   readonly pace: Pace;
+  readonly handovers: SharedHandover;
   /** Memory of publishes with pending acknowledgements. */
   readonly held: Held;
   /** How long the first messages of connections, and the CONNACKs of stored sessions, may wait for a commit. */

@@ -7,7 +7,7 @@ import { type Log, limitLog } from '../../base/log.ts';
 import type { Message, Origin } from '../../mqtt/message.ts';
 import type { Version, Will } from '../../mqtt/packet.ts';
 import type { StoredSubscription } from '../../store/store.ts';
-import type { OutboxOwner, Receiver, Redelivery, SessionOutbox } from '../delivery/delivery.ts';
+import type { OutboxOwner, Redelivery, SessionOutbox } from '../delivery/delivery.ts';
 import type { Usage } from '../policy/policy.ts';
 import { lasting, originOf, sameArrival } from './origin.ts';
 import type { ClientLink } from './peer.ts';
@@ -130,8 +130,12 @@ export class Session implements OutboxOwner {
 
   // ---- from the outbox
 
-  redeliver(share: string, message: Message, except: Receiver): Redelivery {
-    return this.core.router.redeliver(share, message, except);
+  redeliver(share: string, message: Message, stored: boolean): Redelivery {
+    return this.core.handovers.pass(share, message, stored);
+  }
+
+  roomMade(): void {
+    this.core.handovers.wake();
   }
 
   later(go: () => void): void {

@@ -590,7 +590,7 @@ describe('a message that is too large for its receiver', () => {
     const join = async (n: number) => (await room.client(`c${n}`, SMALL)).subscribe('$share/g/t/#', 1);
     await Promise.all(Array.from({ length: 2000 }, (_, n) => join(n)));
     publish(1, false);
-    expect(tooLarge()).toBe(2000);
+    expect(tooLarge()).toBe(1);
     const last = await room.client('last');
     await last.subscribe('$share/g/t/#', 1);
     publish(1, false);

@@ -177,7 +177,7 @@ describe('a message of a shared subscription that is too large for one member', 
     const publisher = await room.client('p');
     await publisher.published('t', 'x'.repeat(200), 2);
     await settled();
-    expect(room.metric('publish_dropped_total', { reason: 'too_large' })).toBe(3);
+    expect(room.metric('publish_dropped_total', { reason: 'too_large' })).toBe(1);
     for (const id of ['a', 'b', 'c']) expect(room.broker.client(id)).toMatchObject({ inflight: 0, queued: 0 });
   });
 

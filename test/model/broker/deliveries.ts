@@ -3,7 +3,7 @@
 import type { IPublishPacket } from 'mqtt-packet';
 import { may } from './rights.ts';
 import { canTake, copyFor, excuse, forwarded } from './routing.ts';
-import { type Copy, Difference, demand, type Link, type Message, type Model, type Session } from './state.ts';
+import { type Copy, Difference, demand, type Link, type Message, type Model, type Offer, type Session } from './state.ts';
 
 const label = ({ payload, topic }: Message): string => `"${payload}" on ${topic}`;
 const asSet = (numbers: readonly number[]): string => [...new Set(numbers)].sort().join();
@@ -96,6 +96,8 @@ export function receivePublish(model: Model, link: Link, session: Session, raw: 
   }
   session.flights = session.flights.filter((one) => one !== flight);
   for (const other of model.sessions.values()) passOn(model, other, String(packet.payload));
+  for (const offer of model.handedOver)
+    if (offer.state !== 'taken' && offer.message.payload === String(packet.payload)) inherit(session, offer);
   const doubt = (copy: Copy): number => (copy.optional ? 2 : 0) + (copy.offer ? 1 : 0);
   const candidates = [...identify(model, link, packet, session.waiting)].sort((a, b) => doubt(a) - doubt(b));
   if (link.version < 5 && qos > 0 && candidates.length > 1) preferAsSentAgain(model, session, packet, candidates);
@@ -116,14 +118,17 @@ function passOn(model: Model, session: Session, payload?: string): void {
   const unsent = session.flights.filter(({ due, awaits }) => due && awaits === 'puback').map(({ copy }) => copy);
   for (const { message, offer, optional } of [...session.waiting, ...unsent]) {
     if (!offer || !optional || (payload ?? message.payload) !== message.payload) continue;
-    for (const heir of model.sessions.values()) {
-      const subscription = heir.subscriptions.get(offer.filter);
-      if (heir === session || !subscription) continue;
-      // The heir gets it under the subscription that it has now, which may have changed since the publication.
-      const copy = { ...copyFor(message, [subscription]), offer, optional: true };
-      if (!heir.waiting.some((one) => one.offer === offer && formOf(one) === formOf(copy))) heir.waiting.push(copy);
-    }
+    if (model.limits.max_mqueue_len !== undefined) model.handedOver.add(offer);
+    for (const heir of model.sessions.values()) if (heir !== session) inherit(heir, offer);
   }
+}
+
+/** The heir gets it under the subscription that it has now, which may have changed since the publication. */
+function inherit(heir: Session, offer: Offer): void {
+  const subscription = heir.subscriptions.get(offer.filter);
+  if (subscription === undefined) return;
+  const copy = { ...copyFor(offer.message, [subscription]), offer, optional: true };
+  if (!heir.waiting.some((one) => one.offer === offer && formOf(one) === formOf(copy))) heir.waiting.push(copy);
 }
 
 function overtakenBy({ waiting }: Session, copy: Copy): Copy[] {

@@ -82,6 +82,15 @@ export function offerToMembers(model: Model, offer: Offer): void {
   model.offers.push(offer);
 }
 
+/** Offers a message again that a member has given up. Source: "Shared subscriptions" in queues.md. */
+export function handOver(model: Model, offer: Offer): void {
+  const busy = [...model.sessions.values()].some((one) => one.subscriptions.has(offer.filter) && mayWait(one));
+  offerToMembers(model, offer);
+  if (!busy || model.limits.max_mqueue_len === undefined) return;
+  model.handedOver.add(offer);
+  if (offer.state === 'open') offer.state = 'excused';
+}
+
 /** The subscriptions of a session that a message matches, as [filter, subscription]. */
 export function matching(session: Session, message: Message): [string, Subscription][] {
   const own = session.owner.clientId === message.from.clientId;

@@ -3,7 +3,7 @@
 import type { IConnectPacket, IDisconnectPacket } from 'mqtt-packet';
 import { PASSWORD } from '../script.ts';
 import { account, isWelcome, may } from './rights.ts';
-import { exceedsRetained, excuse, messageOf, offerToMembers, retain, route } from './routing.ts';
+import { exceedsRetained, excuse, handOver, messageOf, retain, route } from './routing.ts';
 import type { Identity, Link, Model, Session } from './state.ts';
 
 /** After a crash, for the will of a client without keep alive. */
@@ -131,12 +131,12 @@ function endSession(model: Model, session: Session): void {
   for (const { copy, awaits } of session.flights) {
     // One that could not be resent for lack of read permission may already be gone.
     const state = copy.optional ? 'excused' : 'open';
-    if (copy.offer && awaits === 'puback') offerToMembers(model, { ...copy.offer, state });
+    if (copy.offer && awaits === 'puback') handOver(model, { ...copy.offer, state });
   }
   for (const copy of session.waiting) {
     if (copy.offer === undefined) continue;
     if (copy.maybeSent && copy.qos === 2) excuse(copy);
-    offerToMembers(model, copy.offer);
+    handOver(model, copy.offer);
   }
   if (!willFirst) publishWill(model, session);
 }
@@ -177,7 +177,7 @@ export function restart(model: Model): void {
   // Shared messages that are still in the store go to other members.
   for (const { flights, waiting } of ended) {
     for (const { copy, awaits } of flights)
-      if (copy.offer && awaits === 'puback') offerToMembers(model, { ...copy.offer, state: 'excused' });
-    for (const { offer } of waiting) if (offer) offerToMembers(model, offer);
+      if (copy.offer && awaits === 'puback') handOver(model, { ...copy.offer, state: 'excused' });
+    for (const { offer } of waiting) if (offer) handOver(model, offer);
   }
 }

@@ -150,6 +150,8 @@ export class Model {
   /** What retained values of QoS 0 have replaced, oldest first. A crash may bring it back. */
   replaced: { readonly topic: string; readonly value: Message | undefined; readonly atMs: number }[] = [];
   offers: Offer[] = [];
+  /** Offers that a member has given up, and that may wait for room and then go to any member. */
+  readonly handedOver = new Set<Offer>();
   /** Ids of clients that were closed for a retained message over the limit. */
   readonly closedAtLimit = new Set<string>();
   /**
