@@ -102,7 +102,8 @@ type Dropping = NonNullable<BridgeStatusJson['dropping']>;
 const SHOWN_TOPICS = 4;
 
 /** For example "cam/1 cam/2 (overflow)". */
-function droppingText(dropping: Dropping): string | undefined {
+function droppingText(row: TableRow): string | undefined {
+  const dropping = (row.dropping ?? Object(row.status).dropping ?? []) as Dropping;
   if (dropping.length === 0) return undefined;
   const topics = dropping.slice(0, SHOWN_TOPICS).map(({ topic }) => topic);
   const reasons = new Set(dropping.map(({ reason }) => reason));
@@ -114,7 +115,6 @@ const BRIDGE_COLUMNS: readonly Column[] = [
   column('KIND', 'kind'),
   column('STATE', 'state'),
   { title: 'ADDRESS', value: (row) => row[`${String(row.type)}_url`] ?? Object(row.connector).server },
-  { title: 'DROPPING', value: (row) => droppingText((row.dropping ?? Object(row.status).dropping ?? []) as Dropping) },
   column('ERROR', 'last_error'),
 ];
 
@@ -125,7 +125,8 @@ async function bridges(work: Work): Promise<void> {
     ...nng.map((row): TableRow => ({ ...row, kind: `nng ${String(row.type)}` })),
     ...mqtt.map((row): TableRow => ({ ...row, kind: 'mqtt' })),
   ];
-  show(work, rows, BRIDGE_COLUMNS);
+  const dropping = rows.some(droppingText) ? [{ title: 'DROPPING', value: droppingText }] : [];
+  show(work, rows, [...BRIDGE_COLUMNS, ...dropping]);
 }
 
 const RETAINED_COLUMNS: readonly Column<RetainedJson>[] = [

@@ -262,3 +262,38 @@ test.each([1, 2, 3])('with order = topic, results keep their order through crash
   const byTopic = (list: string[]): string[] => [...list].sort((a, b) => a[0].localeCompare(b[0]));
   expect(byTopic(results())).toEqual(byTopic(jobs));
 });
+
+const CONFLATED = [{ ...RULE, conflate: true }];
+const conflated = (): number | undefined => bench.supervisor.get('req', 'w')?.rules[0].dropped.conflated;
+
+test('a worker gets the newest conflated job of each topic in turn, and one at a time', async () => {
+  await start({ work: CONFLATED });
+  const one = await worker();
+  await queue('a1');
+  await queue('a2', 'b1', 'c1', 'b2', 'a3');
+  await one.reply('a1');
+  await queue('a4', 'c2');
+  for (const job of ['a3', 'b2', 'c2']) await one.reply(job);
+  expect([one.seen, conflated()]).toEqual([['a1', 'a3', 'b2', 'c2', 'a4'], 3]);
+  expect(bench.lines.filter(({ level }) => level === 'warn')).toEqual([]);
+});
+test('a conflated job of a worker that crashes is sent again only if it is still the newest', async () => {
+  await start({ work: CONFLATED, window: 2 });
+  const first = await worker();
+  await queue('a1', 'b1');
+  await queue('a2');
+  await first.crash();
+  const second = await worker();
+  await second.reply('b1');
+  await second.reply('a2');
+  expect([second.seen, conflated(), queued()]).toEqual([['b1', 'a2'], 1, 0]);
+});
+test('conflated jobs do not count against the limits of the queue, and do not replace those of another rule', async () => {
+  const work = [...CONFLATED, { ...RULE, conflate: true, payload: 'base64' as const }];
+  await start({ work, queue: { ...NO_LIMITS, maxCount: 1, overflow: 'drop_oldest' } });
+  await queue('a1', 'b1', 'a2', 'b2');
+  expect([queued(), bench.supervisor.get('req', 'w')?.rules.map(({ dropped }) => dropped)]).toEqual([
+    4,
+    [{ conflated: 2 }, { conflated: 2 }],
+  ]);
+});

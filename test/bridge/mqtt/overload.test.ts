@@ -1,0 +1,84 @@
+// QoS 0 and conflated messages on an uplink whose line is full: src/bridge/mqtt/overload.ts and the queue's backlog.
+import { expect, test } from 'vitest';
+import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
+import { PUBLISH } from '../../../src/mqtt/packet-type.ts';
+import { MqttBench, mqttForward, PUBACK, type Received } from '../../harness/mqtt-remote.ts';
+
+const PICTURE = 'x'.repeat(200_000);
+
+function uplink(options: Partial<MqttBridgeOptions>) {
+  const b = new MqttBench({ forwards: [mqttForward('#')], maxSendQueueLen: null, ...options }, [], true);
+  const got: Received[] = [];
+  b.bridge.take();
+  return {
+    b,
+    got,
+    /** The remote reads only while the test awaits something. */
+    async connect(): Promise<void> {
+      void b.bridge.start();
+      const call = await b.call();
+      call.script = (packet) => {
+        if (packet.type !== PUBLISH) return;
+        const message = packet as Received;
+        got.push(message);
+        if (message.qos === 1) call.ack(PUBACK, message.packetId);
+      };
+      call.accept();
+      await b.state('connected');
+    },
+    async drain(): Promise<void> {
+      do await b.run(50);
+      while (b.outbox.length > 0);
+      await b.run(200);
+    },
+  };
+}
+
+test('a line that catches up after an outage loses no QoS 0, although it is full', async () => {
+  const { b, got, connect, drain } = uplink({ retryQos0: true });
+  for (let i = 0; i < 60; i++) b.publish('cam', PICTURE);
+  await connect();
+  // Each arrives after at least one has left, and together they are twice the backlog's size.
+  for (let i = 0; i < 40; i++) {
+    const before = got.length;
+    while (got.length === before) await b.run(1);
+    b.publish('cam', PICTURE);
+  }
+  await drain();
+  expect([got.length, b.dropped('slow')]).toEqual([100, 0]);
+});
+
+test('a line that falls further behind after an outage drops pictures instead of queueing them for ever', async () => {
+  const { b, got, connect, drain } = uplink({ retryQos0: true });
+  for (let i = 0; i < 10; i++) b.publish('cam', PICTURE);
+  await connect();
+  for (let i = 0; i < 100; i++) {
+    b.publish('cam', PICTURE);
+    b.publish('reading', String(i), (i % 2) as 0 | 1);
+  }
+  expect(b.outbox.bytes).toBeLessThan(11 << 20);
+  await drain();
+  const readings = got.filter(({ topic }) => topic === 'reading').map(({ payload }) => Number(payload));
+  expect(readings).toEqual(Array.from({ length: 100 }, (_, i) => i));
+  expect(got.length + b.dropped('slow')).toBe(210);
+});
+
+test('an alarm with a priority waits behind two pictures at most', async () => {
+  const forwards = [mqttForward('cam'), mqttForward('alarm', '', { priority: 9 })];
+  const { b, got, connect, drain } = uplink({ forwards });
+  await connect();
+  for (let i = 0; i < 30; i++) b.publish('cam', PICTURE);
+  b.publish('alarm', 'fire');
+  await drain();
+  expect(got.findIndex(({ topic }) => topic === 'alarm')).toBe(2);
+});
+
+test('the newest conflated message of each topic outlasts an outage, is never stored, and has QoS 1 at most', async () => {
+  const { b, got, connect, drain } = uplink({ forwards: [mqttForward('#', '', { conflate: true })] });
+  const holds = ['a1', 'b1', 'a2', 'b2', 'a3'].map((text) => b.publish(text[0], text, 2));
+  expect([holds.filter((hold) => hold?.open), b.spool.all]).toEqual([[], []]);
+  await connect();
+  await drain();
+  expect(got.map(({ payload, qos }) => `${payload} ${qos}`)).toEqual(['a3 1', 'b2 1']);
+  expect([b.dropped('conflated'), b.metrics.drops.lost, b.spool.all]).toEqual([3, 0, []]);
+});
