@@ -1,4 +1,5 @@
 // The socket calls of libc, for what Node.js cannot do with a socket. Loads the optional package koffi on first use.
+import { createRequire } from 'node:module';
 import { constants } from 'node:os';
 import { errorText } from './errors.ts';
 
@@ -17,14 +18,34 @@ export interface Libc {
 /** SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, the same on every Linux but MIPS. */
 const STREAM = 1 | 0o4000 | 0o2000000;
 
+type Koffi = typeof import('koffi').default;
+
+/** undefined until the first call of optionalLibc(). */
+let optional: Libc | null | undefined;
+
+/** For tuning that cannot wait for an import. null without koffi, and on other systems than Linux. */
+export function optionalLibc(): Libc | null {
+  if (optional !== undefined) return optional;
+  try {
+    optional = process.platform === 'linux' ? libcOf(createRequire(import.meta.url)('koffi')) : null;
+  } catch {
+    optional = null;
+  }
+  return optional;
+}
+
 /** @param needs begins the error if koffi is missing, as in "abstract names need" */
 export async function loadLibc(needs: string): Promise<Libc> {
-  let koffi: typeof import('koffi').default;
+  let koffi: Koffi;
   try {
     koffi = (await import('koffi')).default;
   } catch (error) {
     throw new Error(`${needs} the optional package koffi: ${errorText(error)}`);
   }
+  return libcOf(koffi);
+}
+
+function libcOf(koffi: Koffi): Libc {
   const libc = koffi.load(null);
   const call = (prototype: string): ((...args: unknown[]) => number) => libc.func(prototype);
   const [socket, close] = [call('int socket(int domain, int type, int protocol)'), call('int close(int fd)')];

@@ -11,7 +11,7 @@ import { offerCorked, type WriteDone } from '../base/writer.ts';
 import { formatHostPort, plainAddress } from './address.ts';
 import { ReadBuffer, readInto } from './read-buffers.ts';
 import { FULL_READ_BYTES, ReadShare } from './read-share.ts';
-import { USUAL_SEND_BYTES, widenSendBuffer } from './send-buffer.ts';
+import { FIRST_LIMIT_BYTES, limitSendBuffer, type SendBuffer } from './send-buffer.ts';
 import type { CloseReason, Connection, Intake, LentReader, ReadBuffers, TlsInfo, TransportKind } from './transport.ts';
 
 /** The addresses of a connection, formatted for display. */
@@ -63,6 +63,10 @@ export function descriptorOf(socket: Socket): number {
   return typeof descriptor === 'number' ? descriptor : -1;
 }
 
+function isEncrypted(socket: Socket): boolean {
+  return 'encrypted' in socket;
+}
+
 type State = 'open' | 'shut' | 'ending' | 'closed';
 
 export class StreamConnection implements Connection {
@@ -78,7 +82,9 @@ export class StreamConnection implements Connection {
   /** For writes that bypass the stream; -1 under TLS and where the system has no descriptors for sockets. */
   private readonly descriptor: number;
   private bypassedBytes = 0;
-  private widened = false;
+  /** What may be written before the kernel's buffer is limited; negative once that has been tried. */
+  private unlimitedBytes = FIRST_LIMIT_BYTES;
+  private sendBuffer: SendBuffer | null = null;
   private state: State = 'open';
   private paused = false;
   private lastSentBytes = 0;
@@ -108,7 +114,8 @@ export class StreamConnection implements Connection {
     this.remoteAddress = peer.remoteAddress;
     this.local = peer.local;
     this.tls = tls;
-    this.offers = kind !== 'tls';
+    // Through an HTTPS proxy, a socket is encrypted whatever its kind.
+    this.offers = kind !== 'tls' && !isEncrypted(socket);
     this.descriptor = this.offers && carrier === socket ? descriptorOf(socket) : -1;
     // A paused TLS socket reads on until it holds this much, if need be in records of one byte.
     if (kind === 'tls') Reflect.get(socket, '_readableState').highWaterMark = FULL_READ_BYTES;
@@ -126,6 +133,11 @@ export class StreamConnection implements Connection {
     const handle: Handle = Reflect.get(this.carrier, '_handle');
     if (handle) this.lastSentBytes = handle.bytesWritten - handle.writeQueueSize;
     return this.lastSentBytes + this.bypassedBytes;
+  }
+
+  get backedUp(): boolean {
+    const handle: Handle = Reflect.get(this.carrier, '_handle');
+    return (handle?.writeQueueSize ?? 0) > 0;
   }
 
   get receivedBytes(): number {
@@ -162,9 +174,7 @@ export class StreamConnection implements Connection {
   }
 
   widenFor(bytes: number): void {
-    if (this.kind !== 'unix' || this.widened || bytes <= USUAL_SEND_BYTES) return;
-    this.widened = true;
-    void widenSendBuffer(() => descriptorOf(this.socket));
+    this.sendBuffer?.widenFor(bytes);
   }
 
   onData(handler: (chunk: Buffer) => void): void {
@@ -173,7 +183,7 @@ export class StreamConnection implements Connection {
   }
 
   readInto(buffers: ReadBuffers, reader: LentReader): boolean {
-    if (this.kind === 'tls' || (this.state !== 'open' && this.state !== 'shut')) return false;
+    if (!this.offers || (this.state !== 'open' && this.state !== 'shut')) return false;
     if (this.readBuffer === null) {
       const buffer = new ReadBuffer(buffers, (chunk) => this.readLent(chunk));
       if (!buffer.attach(this.socket)) return false;
@@ -191,7 +201,7 @@ export class StreamConnection implements Connection {
   }
 
   fill(intake: Intake): boolean {
-    if (this.kind === 'tls' || this.state !== 'open' || this.readBuffer !== null) return false;
+    if (!this.offers || this.state !== 'open' || this.readBuffer !== null) return false;
     const attached = readInto(
       this.socket,
       intake.place(),
@@ -220,28 +230,57 @@ export class StreamConnection implements Connection {
   }
 
   write(bytes: Uint8Array, done: WriteDone): void {
-    if (this.state === 'open') writeTo(this.socket, bytes, done);
-    else process.nextTick(done, WRITE_LOST);
+    if (this.state !== 'open') {
+      process.nextTick(done, WRITE_LOST);
+      return;
+    }
+    this.count(bytes.length);
+    writeTo(this.socket, bytes, done);
+    this.watch();
   }
 
   offer(bytes: Uint8Array): boolean {
     if (this.state !== 'open') return false;
     const { socket } = this;
+    this.count(bytes.length);
     const written = this.bypass(bytes);
     if (written > 0 && written === bytes.length) return true;
     if (socket.destroyed) return false;
     // Without a callback: Node then schedules nothing for after the write.
     socket.write(written === 0 ? bytes : bytes.subarray(written));
+    this.watch();
     return this.taken;
   }
 
   offerAll(pieces: readonly Uint8Array[]): boolean {
     if (this.state !== 'open') return false;
+    for (let i = 0; i < pieces.length && this.unlimitedBytes >= 0; i++) this.count(pieces[i].length);
     let written = this.bypass(pieces);
     let at = 0;
     for (; at < pieces.length && written >= pieces[at].length; at++) written -= pieces[at].length;
     if (at === pieces.length || this.socket.destroyed) return this.taken;
     return offerCorked(this, [pieces[at].subarray(written), ...pieces.slice(at + 1)]);
+  }
+
+  /** Call before a write. */
+  private count(bytes: number): void {
+    if (this.unlimitedBytes < 0) return;
+    this.unlimitedBytes -= bytes;
+    if (this.unlimitedBytes < 0) this.limit();
+  }
+
+  /** Call after a write through the stream. */
+  private watch(): void {
+    const { socket } = this;
+    if (socket.writableLength === 0 || socket.writableCorked > 0) return;
+    if (this.unlimitedBytes >= 0 && this.backedUp) this.limit();
+    this.sendBuffer?.watch();
+  }
+
+  private limit(): void {
+    this.unlimitedBytes = -1;
+    const family = this.kind === 'unix' ? 'unix' : 'tcp';
+    this.sendBuffer = limitSendBuffer(family, () => descriptorOf(this.carrier), this, systemClock);
   }
 
   /** Writes without the stream's request object, ticks and timers, if nothing waits. Returns the bytes written. */
@@ -269,6 +308,7 @@ export class StreamConnection implements Connection {
 
   uncork(): void {
     this.socket.uncork();
+    this.watch();
   }
 
   pause(): void {
@@ -284,6 +324,7 @@ export class StreamConnection implements Connection {
   shutdown(): void {
     if (this.state !== 'open') return;
     this.state = 'shut';
+    this.sendBuffer?.lift();
     this.socket.end();
   }
 
@@ -291,6 +332,7 @@ export class StreamConnection implements Connection {
     if (this.state === 'ending' || this.state === 'closed') return;
     this.by ??= 'us';
     this.state = 'ending';
+    this.sendBuffer?.lift();
     if (this.reader !== null) this.socket.removeListener('data', this.reader);
     // Keep reading and discarding, so the peer's close is noticed and unread bytes cannot cause a reset.
     this.socket.resume();
@@ -305,7 +347,8 @@ export class StreamConnection implements Connection {
     // Give corked data the same chance to be sent as any other write.
     while (this.socket.writableCorked > 0) this.socket.uncork();
     // The system refuses to reset a socket that is shutting down, and Node would then never close it.
-    const can = reset && this.kind !== 'unix' && !this.carrier.destroyed && !this.socket.writableEnded;
+    const isTcp = this.kind !== 'unix' && !isEncrypted(this.carrier);
+    const can = reset && isTcp && !this.carrier.destroyed && !this.socket.writableEnded;
     if (this.reader !== null) this.socket.removeListener('data', this.reader);
     // Under TLS the reset of the carrier closes both; closing both here would close one handle twice.
     if (can) this.carrier.resetAndDestroy();
@@ -371,6 +414,7 @@ export class StreamConnection implements Connection {
   private closed(): void {
     this.state = 'closed';
     this.readBuffer?.close();
+    this.sendBuffer?.close();
     this.timer?.cancel();
     this.timer = null;
     this.tellClosed();

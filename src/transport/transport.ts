@@ -26,7 +26,7 @@
 //   pushback.ts      Wraps a partly read connection so that a new reader sees it from the start
 //   read-buffers.ts  Reusable read buffers, for readers that are done with a chunk when they return
 //   read-share.ts    One socket's share of the event loop
-//   send-buffer.ts   Lets the send buffer of a Unix socket grow, as Linux does by itself only for TCP
+//   send-buffer.ts   Limits what waits in the kernel for a slow peer
 //   socket-file.ts   Binds a Unix socket: a file or, on Linux, an abstract name
 //   stream.ts        A Connection over a Node socket; tcp, tls and unix differ only in their kind
 //   tcp.ts           The TCP listener
@@ -142,7 +142,7 @@ export interface Connection extends ByteSink {
   discarded?(): boolean;
   /** Starts TCP keep-alive probes after this much silence; ten follow, a second apart. */
   probeAfter?(idleMs: number): void;
-  /** Asks for a larger send buffer in the kernel, if messages of this size would not leave in one write. */
+  /** Lets the kernel's send buffer grow while the peer keeps up, if messages of this size do not fit in it. */
   widenFor?(bytes: number): void;
   pause(): void;
   resume(): void;
