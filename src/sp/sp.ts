@@ -23,21 +23,23 @@
 //   transports.ts      The transport interface that SP sockets depend on
 //   wire.ts            Wire format of the Scalability Protocols: the greeting, and tcp and ipc frames
 // protocols/
-//   answers.ts     The answering side of requests and surveys
-//   backtrace.ts   The backtrace header of requests and surveys: the return path as big-endian 32-bit words
-//   bus.ts         bus0: sends to and receives from every peer; never relays between peers
-//   fanout.ts      Fan-out sending for pub0, bus0 and surveys: one copy per peer
-//   pair.ts        pair0 and pair1: bidirectional, with one peer
-//   pub.ts         pub0: a copy of each message for every subscriber
-//   pull.ts        pull0: receives from all connected pushers
-//   push.ts        push0: sends each message to one puller, round-robin
-//   rep.ts         rep0: answers requests
-//   req.ts         req0: sends a request to the peer with the fewest open ones and receives one reply
-//   respondent.ts  respondent0: answers each survey once, within the surveyor's deadline
-//   rotation.ts    Round-robin sending for push0 and pair: one peer per message
-//   silent.ts      Base for receive-only sockets: sends are discarded
-//   sub.ts         sub0: receives messages that start with a subscribed prefix
-//   surveyor.ts    surveyor0: sends a survey to all peers and collects responses until the deadline
+//   answer-times.ts  How long recent requests took, to tell whether one that has waited can still be answered in time
+//   answers.ts       The answering side of requests and surveys
+//   backtrace.ts     The backtrace header of requests and surveys: the return path as big-endian 32-bit words
+//   bus.ts           bus0: sends to and receives from every peer; never relays between peers
+//   fanout.ts        Fan-out sending for pub0, bus0 and surveys: one copy per peer
+//   pair.ts          pair0 and pair1: bidirectional, with one peer
+//   peer-load.ts     What one peer of a req0 socket has been asked and has not answered
+//   pub.ts           pub0: a copy of each message for every subscriber
+//   pull.ts          pull0: receives from all connected pushers
+//   push.ts          push0: sends each message to one puller, round-robin
+//   rep.ts           rep0: answers requests
+//   req.ts           req0: sends a request to the peer with the fewest open ones and receives one reply
+//   respondent.ts    respondent0: answers each survey once, within the surveyor's deadline
+//   rotation.ts      Round-robin sending for push0 and pair: one peer per message
+//   silent.ts        Base for receive-only sockets: sends are discarded
+//   sub.ts           sub0: receives messages that start with a subscribed prefix
+//   surveyor.ts      surveyor0: sends a survey to all peers and collects responses until the deadline
 import type { FlowLabel } from '../base/fair-backlog.ts';
 import type { SharedBytes } from '../base/shared-bytes.ts';
 import type { TlsClientOptions, TlsServerOptions } from '../transport/transport.ts';

@@ -1,16 +1,17 @@
 // req0: sends a request to the peer with the fewest open ones and receives one reply. A request is sent again if its
 // peer disconnects, or after `resendMs`. request() allows concurrent requests, up to `sendBuffer` bytes; send()
 // replaces the previous one, like a plain nng socket; requestFrom() leaves the peer and all retries to the caller.
+// A request that has waited too long to be answered in time is not sent, and times out.
 // Named in protocol.ts. Source: sp-reqrep of the nanomsg RFCs, nng_req(7).
 import type { Timer } from '../../base/clock.ts';
 import type { Host, Pattern, ProtocolRow, Receipt, ReplyHandler, RequestEnd, SpPeer } from '../pattern.ts';
+import { AnswerTimes } from './answer-times.ts';
 import { bodyStart, firstNumber, joinRequest, nextNumber, readWord, WORD_BYTES } from './backtrace.ts';
 import { receiptOf } from './fanout.ts';
+import { PeerLoad } from './peer-load.ts';
 
 /** A request with a time limit ends when this many peers have disconnected over it: it may be what breaks them. */
 const MOST_LOSSES = 3;
-/** Requests given up on that still count as a peer's load. */
-const MOST_ABANDONED = 1024;
 const NO_BYTES = new Uint8Array(0);
 
 interface Request {
@@ -21,48 +22,13 @@ interface Request {
   /** The peer it was last sent to; null = waiting for one. */
   peer: SpPeer | null;
   losses: number;
-  /** Monotonic time after which it is not sent any more. */
+  /** 0 = no limit. */
+  readonly timeoutMs: number;
+  /** Monotonic times after which it is not sent any more, and at which it times out. */
   startByMs: number;
+  endMs: number;
   limit: Timer | null;
   resend: Timer | null;
-}
-
-/** What one peer has been asked and has not answered. */
-class Load {
-  /** Request number to its position among all that the socket has sent, oldest first. */
-  readonly open = new Map<number, number>();
-  /** The same for requests that nobody waits for any more: the peer still works on them. */
-  readonly abandoned = new Map<number, number>();
-  /** The position of the last request it was sent. */
-  last = 0;
-
-  get count(): number {
-    return this.open.size + this.abandoned.size;
-  }
-
-  abandon(number: number): void {
-    const position = this.open.get(number);
-    this.open.delete(number);
-    if (position !== undefined && this.abandoned.size < MOST_ABANDONED) this.abandoned.set(number, position);
-  }
-
-  answered(number: number): void {
-    const position = this.open.get(number) ?? this.abandoned.get(number) ?? 0;
-    this.open.delete(number);
-    if (this.abandoned.size === 0) return;
-    // A peer may leave a request unanswered; a reply to a later one shows that it has moved on.
-    for (const [earlier, at] of this.abandoned) if (at <= position) this.abandoned.delete(earlier);
-  }
-
-  /** Among idle peers the one that was asked longest ago comes first; among busy ones, the one busy for least long. */
-  precedes(other: Load): boolean {
-    if (this.count !== other.count) return this.count < other.count;
-    return this.count === 0 ? this.last < other.last : this.oldest() > other.oldest();
-  }
-
-  private oldest(): number {
-    return this.abandoned.values().next().value ?? this.open.values().next().value ?? 0;
-  }
 }
 
 class Req implements Pattern {
@@ -72,7 +38,8 @@ class Req implements Pattern {
   private readonly open = new Map<number, Request>();
   /** The open requests that wait for a peer, in order. */
   private readonly unsent = new Set<Request>();
-  private readonly loads = new Map<SpPeer, Load>();
+  private readonly loads = new Map<SpPeer, PeerLoad>();
+  private readonly times = new AnswerTimes();
   private heldBytes = 0;
   private sentCount = 0;
   private refill: NodeJS.Immediate | null = null;
@@ -87,16 +54,21 @@ class Req implements Pattern {
   }
 
   request(body: Uint8Array, timeoutMs: number, asking: ReplyHandler, startWithinMs?: number): (() => void) | null {
-    const request = this.ask(NO_BYTES, body, 0, body.length, asking);
+    const request = this.ask(NO_BYTES, body, 0, body.length, asking, timeoutMs);
     if (request === null) return null;
-    if (startWithinMs !== undefined) request.startByMs = this.host.clock.mono() + startWithinMs;
-    if (timeoutMs > 0) request.limit = this.host.clock.after(timeoutMs, () => this.end(request, 'timeout'));
+    const { clock } = this.host;
+    const nowMs = clock.mono();
+    if (startWithinMs !== undefined) request.startByMs = nowMs + startWithinMs;
+    if (timeoutMs > 0) {
+      request.endMs = nowMs + timeoutMs;
+      request.limit = clock.after(timeoutMs, () => this.end(request, 'timeout'));
+    }
     return () => this.close(request);
   }
 
   requestFrom(peer: SpPeer, body: Uint8Array, asking: ReplyHandler): () => void {
     this.number = nextNumber(this.number);
-    const request = this.add(null, asking);
+    const request = this.add(null, asking, 0);
     this.header.writeUInt32BE(request.number);
     this.transmit(request, peer, this.header, body);
     return () => this.close(request);
@@ -155,13 +127,17 @@ class Req implements Pattern {
 
   peerReady(): void {
     for (const request of this.unsent) {
-      if (request.startByMs < this.host.clock.mono()) this.end(request, 'timeout');
+      const nowMs = this.host.clock.mono();
+      if (request.startByMs < nowMs) this.end(request, 'timeout');
+      // It stays open until its time is over, since a peer may have it from before a resend.
+      else if (!this.times.suffices(request.timeoutMs, request.endMs - nowMs)) this.unsent.delete(request);
       else if (!this.dispatch(request)) break;
     }
   }
 
   peerGone(peer: SpPeer): void {
     const numbers = [...(this.loads.get(peer)?.open.keys() ?? [])];
+    this.loads.get(peer)?.close();
     this.loads.delete(peer);
     for (const number of numbers) {
       const request = this.open.get(number);
@@ -176,26 +152,43 @@ class Req implements Pattern {
   stop(): void {
     this.unsent.clear();
     for (const request of [...this.open.values()]) if (this.open.has(request.number)) this.end(request, 'stopped');
+    for (const load of this.loads.values()) load.close();
   }
 
-  private ask(head: Uint8Array, body: Uint8Array, start: number, end: number, asking: ReplyHandler): Request | null {
+  private ask(
+    head: Uint8Array,
+    body: Uint8Array,
+    start: number,
+    end: number,
+    asking: ReplyHandler,
+    timeoutMs = 0,
+  ): Request | null {
     const size = WORD_BYTES + head.length + end - start;
     if (this.heldBytes > 0 && this.heldBytes + size > this.host.sendBuffer) {
       this.host.stats.dropped++;
       return null;
     }
     this.number = nextNumber(this.number);
-    const request = this.add(joinRequest(this.number, head, body, start, end), asking);
+    const request = this.add(joinRequest(this.number, head, body, start, end), asking, timeoutMs);
     this.heldBytes += size;
     this.unsent.add(request);
     this.peerReady();
     return request;
   }
 
-  private add(message: Buffer | null, asking: ReplyHandler): Request {
-    const { number } = this;
-    const startByMs = Number.POSITIVE_INFINITY;
-    const request: Request = { number, message, asking, peer: null, losses: 0, startByMs, limit: null, resend: null };
+  private add(message: Buffer | null, asking: ReplyHandler, timeoutMs: number): Request {
+    const request: Request = {
+      number: this.number,
+      message,
+      asking,
+      peer: null,
+      losses: 0,
+      timeoutMs,
+      startByMs: Number.POSITIVE_INFINITY,
+      endMs: Number.POSITIVE_INFINITY,
+      limit: null,
+      resend: null,
+    };
     this.open.set(request.number, request);
     return request;
   }
@@ -207,8 +200,7 @@ class Req implements Pattern {
     let best: SpPeer | null = null;
     for (const peer of host.peers) {
       const load = this.loadOf(peer);
-      // Abandoned requests do not close the window: their replies may never come.
-      if ((host.window > 0 && load.open.size >= host.window) || !peer.takes(message.length)) continue;
+      if ((host.window > 0 && load.places >= host.window) || !peer.takes(message.length)) continue;
       if (best === null || load.precedes(this.loadOf(best))) best = peer;
     }
     if (best === null) {
@@ -226,26 +218,26 @@ class Req implements Pattern {
   }
 
   private transmit(request: Request, peer: SpPeer, head: Uint8Array, body: Uint8Array): void {
-    const load = this.loadOf(peer);
-    load.last = ++this.sentCount;
-    load.open.set(request.number, load.last);
+    this.loadOf(peer).add(request.number, ++this.sentCount, request.timeoutMs);
     request.peer = peer;
     peer.send(head, body, 0, body.length);
     this.host.stats.messagesSent++;
     this.host.stats.bytesSent += head.length + body.length;
   }
 
-  private loadOf(peer: SpPeer): Load {
+  private loadOf(peer: SpPeer): PeerLoad {
     const known = this.loads.get(peer);
     if (known !== undefined) return known;
-    const load = new Load();
+    const load = new PeerLoad(this.host.clock, () => this.soon());
     this.loads.set(peer, load);
     return load;
   }
 
   /** Closes and returns the request that a reply belongs to; undefined for a late or duplicate reply. */
   private answered(peer: SpPeer, number: number): Request | undefined {
-    this.loads.get(peer)?.answered(number);
+    const load = this.loads.get(peer);
+    const sent = load?.answered(number);
+    if (load !== undefined && sent !== undefined) this.times.record(sent.timeoutMs, load.answerMs);
     const request = this.open.get(number);
     if (request !== undefined) this.close(request);
     return request;
@@ -254,7 +246,8 @@ class Req implements Pattern {
   /** Makes a request that was sent wait for a peer again. */
   private takeBack(request: Request): void {
     request.resend?.cancel();
-    if (request.peer !== null) this.loads.get(request.peer)?.abandon(request.number);
+    // It gives up its place, or it could not be sent again to an only peer that has ignored it.
+    if (request.peer !== null) this.loads.get(request.peer)?.abandon(request.number, false);
     request.peer = null;
     this.unsent.add(request);
   }
@@ -269,9 +262,9 @@ class Req implements Pattern {
     this.heldBytes -= request.message?.length ?? 0;
     request.limit?.cancel();
     request.resend?.cancel();
-    if (request.peer !== null) this.loads.get(request.peer)?.abandon(request.number);
+    if (request.peer !== null) this.loads.get(request.peer)?.abandon(request.number, this.host.window > 0);
     if (this.only === request) this.only = null;
-    // The peer's window has room now. Requests that run out of time together must not be sent in between.
+    // The peer's window may have room now. Requests that run out of time together must not be sent in between.
     if (!this.unsent.delete(request) && this.unsent.size > 0 && this.host.window > 0) this.soon();
   }
 
