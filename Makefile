@@ -182,13 +182,13 @@ drawings: ## render docs/drawings/*.dot as SVG (Graphviz)
 ##@ Release
 release: build ## build a full release in release/: archive, packages, bill of materials, checksums
 	rm -rf release
-	npx tsx scripts/release/dist.ts
+	npx tsx scripts/release/dist.ts $(or $(ARCHS),amd64 arm64 armhf)
 	npx tsx scripts/release/deb.ts $(ARCHS)
 	cp dist/sbom.cdx.json release/tidegate.cdx.json
-	cd release && rm -f SHA256SUMS && sha256sum *.tgz *.deb *.json > SHA256SUMS && cat SHA256SUMS
+	cd release && rm -f SHA256SUMS && sha256sum *gz *.deb *.json > SHA256SUMS && cat SHA256SUMS
 
-dist: build ## the npm package as release/tidegate-<version>.tgz
-	npx tsx scripts/release/dist.ts
+dist: build ## the npm package as release/tidegate-<version>.tgz; ARCHS=arm64 adds an archive that needs no npm
+	npx tsx scripts/release/dist.ts $(ARCHS)
 
 deb: build ## build Debian packages in release/: amd64, arm64, armhf and slim; or ARCHS="amd64 all"
 	npx tsx scripts/release/deb.ts $(ARCHS)

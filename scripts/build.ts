@@ -5,6 +5,7 @@ import { chmodSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, st
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build, type Plugin } from 'esbuild';
+import { OPTIONAL_FEATURES } from '../src/base/packages.ts';
 import { lazyBuiltins } from './build/builtins.ts';
 import { CORE, coreApart, oneCore } from './build/core.ts';
 import { writeDeclarations } from './build/declarations.ts';
@@ -19,11 +20,7 @@ const { version } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'ut
 
 /** Native, optional or user-replaceable packages: loaded from node_modules on demand. */
 const EXTERNAL = [
-  'nanomsg',
-  'koffi',
-  'libsql',
-  '@node-rs/argon2',
-  'aedes',
+  ...Object.values(OPTIONAL_FEATURES).flatMap(({ packages }) => packages),
   'aedes-*',
   'mqemitter*',
   'pg-native',

@@ -11,14 +11,11 @@ WORKDIR /build
 COPY . .
 RUN npm ci --ignore-scripts --no-audit --no-fund \
  && npx --no-install tsx scripts/build.ts \
- && npx --no-install tsx scripts/release/dist.ts \
- && mkdir -p /out/tidegate \
- && tar -xzf release/tidegate-*.tgz --strip-components=1 -C /out/tidegate \
- && rm -rf /out/tidegate/dist/types \
+ && npx --no-install tsx scripts/release/dist.ts "$(echo "$TARGETARCH" | sed 's/^arm$/armhf/')" \
+ && mkdir /out \
+ && tar -xzf release/tidegate-*.tar.gz -C /out \
  && cd /out/tidegate \
- && npm install --omit=dev --ignore-scripts --no-audit --no-fund --no-save --os=linux --libc=glibc \
-      --cpu="$(echo "$TARGETARCH" | sed 's/^amd64$/x64/')" \
- && rm -rf node_modules/libsql node_modules/@libsql node_modules/@neon-rs node_modules/nanomsg node_modules/nan
+ && rm -rf dist/types node_modules/libsql node_modules/@libsql node_modules/@neon-rs
 
 FROM docker.io/library/node:${NODE}-bookworm-slim
 LABEL org.opencontainers.image.title="tidegate" \

@@ -22,12 +22,12 @@ export function checkNode(folder: string, arch: Architecture, oldest: string): s
   const [oldestMajor, oldestMinor] = oldest.split('.').map(Number);
   if (!(major > oldestMajor || (major === oldestMajor && minor >= oldestMinor)))
     throw new Error(`Node.js ${version} is older than ${oldest}, which package.json requires`);
-  if (machineOf(path.join(folder, 'bin/node')) !== MACHINES[arch])
+  if (!isBuiltFor(path.join(folder, 'bin/node'), arch))
     throw new Error(`this Node.js ${version} is not built for ${arch}`);
   return version;
 }
 
-function machineOf(program: string): number {
+export function isBuiltFor(program: string, arch: Architecture): boolean {
   const machine = Buffer.alloc(2);
   const file = openSync(program, 'r');
   try {
@@ -35,5 +35,5 @@ function machineOf(program: string): number {
   } finally {
     closeSync(file);
   }
-  return machine.readUInt16LE();
+  return machine.readUInt16LE() === MACHINES[arch];
 }

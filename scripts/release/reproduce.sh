@@ -22,7 +22,8 @@ one() { # FOLDER: runs in a subshell of its own
   copy "$1"
   cd "$1"
   npx --no-install tsx scripts/build.ts
-  npx --no-install tsx scripts/release/dist.ts > /dev/null
+  # shellcheck disable=SC2086
+  npx --no-install tsx scripts/release/dist.ts ${ARCHS:-amd64 arm64 armhf} > /dev/null
   # shellcheck disable=SC2086
   npx --no-install tsx scripts/release/deb.ts ${ARCHS:-}
   cp dist/sbom.cdx.json release/tidegate.cdx.json

@@ -83,13 +83,13 @@ expect "console and documentation" "$(status /) $(status /docs/)" "200 200"
 "${as_user[@]}" MAINPID=$gateway sh -c "$(unit ExecReload)" || failed "the unit's reload command"
 await grep -q '"GW-RELOAD' "$root/tmp/log"
 expect "the log is JSON without errors" "$(grep -vE '^\{"level":"(info|warn)"' "$root/tmp/log" || true)" ""
-tidegate passwd -c -b -H argon2id /tmp/passwd anna secret || failed "argon2id"
-expect "argon2id" "$(cut -d '$' -f 2 "$root/tmp/passwd")" argon2id
 kill -9 $gateway
 wait $gateway 2>/dev/null || true
 start "${service[@]}"
 expect "data after a kill" "$(stored)" stored
 stop
+
+npx tsx scripts/release/probes.ts "$root" /tmp "${as_user[@]}" tidegate || failed "a feature with an optional package"
 
 # Upgrade, remove, reinstall.
 echo '# edited' >>"$root/etc/tidegate/tidegate.conf"

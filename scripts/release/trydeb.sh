@@ -2,7 +2,8 @@
 # Tests a package in a fresh Debian 12, or 13 if it needs Debian's Node.js: scripts/release/trydeb.sh FILE.deb
 # Runs lintian, prepares the system with debootstrap (kept in TRYDEB_DIR for the next run) and calls trydeb-steps.sh in
 # its own user, mount, process and network namespaces. So the standard ports are free, and no process, mount or qemu
-# registration outlives the test. Needs root, debootstrap, lintian, systemd, nngcat, and qemu-user-static for ARM.
+# registration outlives the test. Needs root, debootstrap, lintian, systemd, nngcat, redis-server, and for ARM
+# qemu-user-static.
 set -euo pipefail
 deb=$(realpath "$1")
 arch=$(dpkg-deb -f "$deb" Architecture)
@@ -15,7 +16,7 @@ seed=$base/$suite-$arch
 root=$base/root-$arch-$$
 failed() { echo "trydeb: FAILED: $*"; exit 1; }
 
-for program in debootstrap lintian systemd-analyze nngcat curl ip; do
+for program in debootstrap lintian systemd-analyze nngcat curl ip ss redis-server; do
   command -v $program >/dev/null || failed "$program is not installed"
 done
 lintian --allow-root --fail-on error,warning "$deb" || failed lintian

@@ -34,6 +34,7 @@
 //   mutex.ts            A mutex for asynchronous work: one task at a time, in the order of the calls
 //   networks.ts         Matches peer addresses against configured addresses and networks
 //   optional-files.ts   Looks at files and folders that may be missing or unreadable, where that is the same as empty
+//   packages.ts         The one list of features that need an optional npm package
 //   partial-message.ts  A message that arrives in pieces, in a buffer that grows to its size
 //   pem.ts              Keys and certificates in the configuration: a path or inline PEM
 //   phrases.ts          The sentences about a user's input that the console translates, by id

@@ -1,7 +1,7 @@
 // The socket calls of libc, for what Node.js cannot do with a socket. Loads the optional package koffi on first use.
 import { createRequire } from 'node:module';
 import { constants } from 'node:os';
-import { errorText } from './errors.ts';
+import { type FeatureName, reportMissing } from './packages.ts';
 
 export interface Libc {
   /** A new stream socket of that address family, which does not block and is not inherited. */
@@ -20,27 +20,29 @@ const STREAM = 1 | 0o4000 | 0o2000000;
 
 type Koffi = typeof import('koffi').default;
 
-/** undefined until the first call of optionalLibc(). */
-let optional: Libc | null | undefined;
+/** The outcome of the first call of optionalLibc(). */
+let optional: Libc | { readonly error: unknown } | undefined;
 
-/** For tuning that cannot wait for an import. null without koffi, and on other systems than Linux. */
-export function optionalLibc(): Libc | null {
-  if (optional !== undefined) return optional;
+/** For tuning that cannot wait for an import. null on other systems than Linux, and without koffi, which is logged. */
+export function optionalLibc(feature: FeatureName): Libc | null {
+  if (process.platform !== 'linux') return null;
   try {
-    optional = process.platform === 'linux' ? libcOf(createRequire(import.meta.url)('koffi')) : null;
-  } catch {
-    optional = null;
+    optional ??= libcOf(createRequire(import.meta.url)('koffi'));
+  } catch (error) {
+    optional = { error };
   }
-  return optional;
+  if (!('error' in optional)) return optional;
+  reportMissing(feature, 'koffi', optional.error);
+  return null;
 }
 
-/** @param needs begins the error if koffi is missing, as in "abstract names need" */
-export async function loadLibc(needs: string): Promise<Libc> {
+/** Rejects if koffi is missing, and the log then names `feature`. */
+export async function loadLibc(feature: FeatureName): Promise<Libc> {
   let koffi: Koffi;
   try {
     koffi = (await import('koffi')).default;
   } catch (error) {
-    throw new Error(`${needs} the optional package koffi: ${errorText(error)}`);
+    throw reportMissing(feature, 'koffi', error);
   }
   return libcOf(koffi);
 }

@@ -14,6 +14,7 @@ export const MESSAGES = {
   'GW-RESTART': 'the gateway ends, so that its supervisor starts it again',
   'GW-SIGNAL': 'signal received; it needs no action',
   'GW-NOTIFY': 'systemd cannot be notified',
+  'GW-PACKAGE': 'a feature is in use without the optional package that it needs',
   'GW-BUDGET': 'memory budget reached; publishers are slowed down',
   'GW-LOG-LIMIT': 'too many log lines of this kind; further ones are only counted',
   'GW-INTERNAL': 'internal error',

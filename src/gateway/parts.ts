@@ -3,6 +3,7 @@
 // be made later than the others.
 import type { Happenings } from '../addons/archive/happenings.ts';
 import type { AccessControl } from '../auth/chain.ts';
+import { watchMissing } from '../base/packages.ts';
 import { Taps } from '../bridge/nng/taps.ts';
 import type { Engine } from '../broker/broker.ts';
 import type { Config, LogConfig } from '../config/config.ts';
@@ -131,6 +132,7 @@ export class PartList {
         prepare: ({ next }) => ({ commit: () => relog(next.config.log) }),
         faults: () => faultOf('log', logProblem()),
       },
+      packagesPart(this.around.common),
       this.certificates,
       {
         name: 'plugins',
@@ -238,6 +240,19 @@ export class PartList {
       sparkplug: this.sparkplug.access(() => current.config),
     });
   }
+}
+
+/** Logs the features that find their package missing, once each. */
+function packagesPart({ log }: Common): Part {
+  let unwatch = (): void => {};
+  return {
+    name: 'packages',
+    prepare: ({ before }) => {
+      if (before === null) unwatch = watchMissing((error) => log('warn', 'GW-PACKAGE', { error }));
+      return {};
+    },
+    stop: () => unwatch(),
+  };
 }
 
 /** A step of the start and its counterpart in the stop, which is left out if the start did not get that far. */

@@ -23,7 +23,7 @@ function open(libc: Libc, device: string, family: number, options: SocketConstru
 export async function deviceSockets(): Promise<DeviceSockets | string> {
   if (process.platform !== 'linux') return 'only Linux can bind a socket to an interface';
   try {
-    const libc = await loadLibc('binding a socket to an interface needs');
+    const libc = await loadLibc('bindInterface');
     open(libc, 'lo', 4, {}).destroy();
     return (device, family, options) => open(libc, device, family, options);
   } catch (error) {

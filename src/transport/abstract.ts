@@ -6,7 +6,6 @@ import { Socket } from 'node:net';
 import { loadLibc } from '../base/libc.ts';
 
 const AF_UNIX = 1;
-const NEEDS = 'abstract names need';
 
 /** An unpadded sockaddr_un: the family in host byte order, then NUL and the name. */
 function addressOf(name: string): Uint8Array {
@@ -19,7 +18,7 @@ function addressOf(name: string): Uint8Array {
 
 /** A descriptor that listens on `name` (with its leading NUL). Rejects with an error whose `code` is the errno name. */
 export async function listenDescriptor(name: string, backlog: number): Promise<number> {
-  const libc = await loadLibc(NEEDS);
+  const libc = await loadLibc('abstractSocket');
   const fd = libc.streamSocket(AF_UNIX);
   const address = addressOf(name);
   if (libc.bind(fd, address, address.length) < 0 || libc.listen(fd, backlog) < 0) throw libc.failure('bind', fd);
@@ -28,7 +27,7 @@ export async function listenDescriptor(name: string, backlog: number): Promise<n
 
 /** A socket connected to `name`. Rejects with an error whose `code` is the errno name. */
 export async function connectAbstract(name: string): Promise<Socket> {
-  const libc = await loadLibc(NEEDS);
+  const libc = await loadLibc('abstractSocket');
   const fd = libc.streamSocket(AF_UNIX);
   const address = addressOf(name);
   // A local connect does not block: if the listener's queue is full, it fails with EAGAIN and is retried later.

@@ -95,7 +95,7 @@ export function limitSendBuffer(
   output: KernelOutput,
   clock: Clock,
 ): SendBuffer | null {
-  const libc = optionalLibc();
+  const libc = optionalLibc(family === 'tcp' ? 'unsentLimit' : 'sendBuffer');
   if (libc === null) return null;
   const number = new Int32Array(1);
   const value = new Uint8Array(number.buffer);

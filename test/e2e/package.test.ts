@@ -4,6 +4,9 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { probe } from '../../scripts/release/probes.ts';
+import { type FeatureName, OPTIONAL_FEATURES } from '../../src/base/packages.ts';
+import { noRedis } from '../harness/redis.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
 let folder = '';
@@ -59,6 +62,26 @@ it.each([
   expect(status).toBe(0);
   expect(err).toMatch(new RegExp(`needs.conf:2:.* needs the npm package ${name}, which cannot be loaded`));
 });
+
+it('every optional dependency belongs to a feature, and the manual names it', () => {
+  const manifest = JSON.parse(readFileSync(path.join(folder, 'package.json'), 'utf8'));
+  const listed = new Set(Object.values(OPTIONAL_FEATURES).flatMap(({ packages }) => packages));
+  expect(listed).toEqual(new Set(Object.keys(manifest.optionalDependencies)));
+  const page = readFileSync(path.join(ROOT, 'docs/start/service.md'), 'utf8');
+  for (const name of listed) expect(page).toContain(`\`${name}\``);
+});
+
+const canProbe = noRedis() === null && spawnSync('ss', ['-V']).status === 0;
+
+it.skipIf(!canProbe).each(Object.keys(OPTIONAL_FEATURES) as FeatureName[])(
+  'a gateway that uses %s without its package says so (needs ss and redis-server)',
+  async (feature) => {
+    const command = [process.execPath, path.join(folder, 'dist/main.js')];
+    const { outcome, detail } = await probe(feature, { root: '/', folder, command });
+    const isBuiltIn = feature === 'sqlite' && process.getBuiltinModule('node:sqlite') !== undefined;
+    expect(outcome, detail).toBe(isBuiltIn ? 'works' : 'missing');
+  },
+);
 
 it('the package has no dependencies and includes the licences of all bundled code', () => {
   const manifest = JSON.parse(readFileSync(path.join(folder, 'package.json'), 'utf8'));

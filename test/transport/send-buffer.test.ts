@@ -153,7 +153,7 @@ async function open(kind: 'tcp' | 'tls' | 'unix'): Promise<[StreamConnection, ca
 
 /** SO_SNDBUF of a Unix socket, or TCP_NOTSENT_LOWAT. */
 async function limitOf(socket: Socket, kind: string): Promise<number> {
-  const [libc, number] = [await loadLibc('this test needs'), new Int32Array(1)];
+  const [libc, number] = [await loadLibc('sendBuffer'), new Int32Array(1)];
   const [level, name] = kind === 'unix' ? [1, 7] : [6, 25];
   expect(libc.getsockopt(descriptorOf(socket), level, name, new Uint8Array(number.buffer), Uint32Array.of(4))).toBe(0);
   return number[0];
@@ -194,7 +194,7 @@ describe.runIf(process.platform === 'linux')('in Linux', () => {
 
   it('a larger buffer that the operator has chosen stays for a peer that keeps up', async () => {
     const [socket] = await unixPair();
-    const libc = await loadLibc('this test needs');
+    const libc = await loadLibc('sendBuffer');
     libc.setsockopt(descriptorOf(socket), 1, 7, new Uint8Array(Int32Array.of(2 * MB).buffer), 4);
     const chosen = await limitOf(socket, 'unix');
     const buffer = limitSendBuffer('unix', () => descriptorOf(socket), new Kernel(), new FakeClock());

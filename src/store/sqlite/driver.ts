@@ -5,6 +5,7 @@
 // table name: use LIMIT.
 import { createRequire } from 'node:module';
 import { errorText } from '../../base/errors.ts';
+import { missingText } from '../../base/packages.ts';
 import { enterNative, leaveNative } from '../../base/thread.ts';
 
 export type Value = number | string | Uint8Array | null;
@@ -311,12 +312,7 @@ export function openDatabase(path: string, only?: Database['driver']): Database 
   try {
     Libsql = guarded(() => createRequire(import.meta.url)('libsql') as RawConstructor);
   } catch (error) {
-    throw new SqliteError(
-      0,
-      'no SQLite here: needs Node.js 22.13 or newer, ' +
-        `or the optional package libsql (${(error as Error).message.split('\n')[0]})`,
-      error,
-    );
+    throw new SqliteError(0, `no SQLite here: ${missingText('sqlite', 'libsql', error)}`, error);
   }
   const raw = guarded(() => new Libsql(path));
   return wrap('libsql', raw, (sql, rows) => new LibsqlStatement(raw, sql, rows));
