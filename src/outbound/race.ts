@@ -16,6 +16,7 @@ const KEEP_ALIVE_DELAY_MS = 60_000;
 const UNUSABLE: readonly string[] = ['ENETUNREACH', 'EADDRNOTAVAIL', 'EAFNOSUPPORT'];
 /** Known without a lookup (RFC 6761 section 6.3), so local services never wait for one. */
 const LOOPBACK: readonly string[] = ['127.0.0.1', '::1'];
+const LINK_LOCAL = /^(?:169\.254\.|fe[89ab].:)/;
 
 /** Connects without a proxy. The socket allows half-open and ignores errors until its user listens for them. */
 export async function connectDirect(destination: Destination, attempt: Attempt): Promise<Socket> {
@@ -113,7 +114,9 @@ class Race {
 
   private open(address: string): void {
     const { port, interface: local } = this.destination;
-    const localAddress = local === undefined ? undefined : interfaceAddress(local, isIP(address));
+    const own = local === undefined ? undefined : interfaceAddress(local, isIP(address));
+    // For a socket that is bound to an interface, the kernel chooses by the route. An alias such as eth0:1 names one.
+    const localAddress = this.devices === null || local?.includes(':') ? own : undefined;
     const options = {
       allowHalfOpen: true,
       noDelay: true,
@@ -142,11 +145,12 @@ class Race {
   }
 }
 
-/** A network interface's address of that family. A literal address is returned unchanged. */
+/** An interface's address of that family, link-local only if it has no other. A literal address is unchanged. */
 function interfaceAddress(name: string, family: number): string {
   if (isIP(name) !== 0) return name;
   const addresses = new Map(Object.entries(networkInterfaces())).get(name) ?? [];
-  const found = addresses.find((entry) => entry.family === `IPv${family}`);
+  const ofFamily = addresses.filter((entry) => entry.family === `IPv${family}`);
+  const found = ofFamily.find((entry) => !LINK_LOCAL.test(entry.address)) ?? ofFamily.at(0);
   if (found === undefined) throw new Error(`no IPv${family} address on interface "${name}"`);
   return found.address;
 }

@@ -21,7 +21,8 @@ test.skipIf(!canRoute).each(['mqtt://10.9.0.1', 'ws://10.9.0.1:8083/mqtt', 'mqtt
       scene,
       server,
     ]);
-    const { lan0, cell0 } = JSON.parse(stdout);
+    const { lan0, cell0, findings } = JSON.parse(stdout);
+    expect(findings).toEqual([server.includes('[') ? 0 : 1, 0]);
     expect(cell0).toBeGreaterThan(100_000);
     expect(lan0).toBeLessThan(10_000);
   },

@@ -11,6 +11,7 @@ import { localGateways } from '../ctl/local.ts';
 import { configOptions, type StartOptions } from '../start.ts';
 import { checkDisk, checkFiles } from './files.ts';
 import { type Finding, Findings } from './finding.ts';
+import { checkInterfaces } from './interfaces.ts';
 import { checkClock, checkLimits, checkMemory, checkService } from './machine.ts';
 import { checkCertificates, checkPeers } from './peers.ts';
 import { checkPorts } from './ports.ts';
@@ -55,6 +56,7 @@ export async function doctor(options: DoctorOptions, io: Pick<Io, 'stdout'>, pla
     ...checkMemory(config),
     ...(await checkClock()),
     ...checkCertificates(loaded, cwd),
+    ...(await checkInterfaces(config)),
     ...(options.peers === false ? [] : await checkPeers(config, pids.length > 0)),
     ...(await checkService(config)),
   ];

@@ -21,7 +21,7 @@ const EARLIEST_MS = Date.UTC(2025, 0, 1);
 export type Ask = (program: string, args: readonly string[]) => Promise<string | null>;
 
 /** Standard output of a program; null if it is missing, fails or times out. */
-const askSystem: Ask = (program, args) =>
+export const askSystem: Ask = (program, args) =>
   new Promise((resolve) => {
     execFile(program, [...args], { timeout: ASK_MS, maxBuffer: 65_536 }, (error, stdout) => {
       resolve(error === null ? stdout : null);
