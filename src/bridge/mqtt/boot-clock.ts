@@ -14,6 +14,8 @@ const MOST_BOOTS = 1000;
 const BOOT_CHARACTERS = 8;
 /** A smaller difference between two clocks may come from reading one after the other. */
 const STEP_MS = 500;
+/** Linux has room for 16 hardware clocks. The one with a battery is often not the first. */
+const HARDWARE_CLOCKS: readonly string[] = Array.from({ length: 16 }, (_, i) => `/sys/class/rtc/rtc${i}/since_epoch`);
 
 /** The files that tell whether the clock is set. */
 export interface ClockFiles {
@@ -29,13 +31,13 @@ const SYSTEM_FILES: ClockFiles = { exists: existsSync, read: (path) => readFileS
  */
 function awaitsTimeServer(files: ClockFiles): boolean {
   const isWaiting = files.exists('/run/systemd/timesync') && !files.exists('/run/systemd/timesync/synchronized');
-  return isWaiting && !hasHardwareTime(files);
+  return isWaiting && !HARDWARE_CLOCKS.some((path) => hasHardwareTime(files, path));
 }
 
 /** A hardware clock without a battery starts again in 1970 or 2000, or refuses to be read. */
-function hasHardwareTime(files: ClockFiles): boolean {
+function hasHardwareTime(files: ClockFiles, path: string): boolean {
   try {
-    return Number(files.read('/sys/class/rtc/rtc0/since_epoch')) * 1000 >= PLAUSIBLE_MS;
+    return Number(files.read(path)) * 1000 >= PLAUSIBLE_MS;
   } catch {
     return false;
   }

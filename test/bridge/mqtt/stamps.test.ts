@@ -15,9 +15,11 @@ const STOPPED_CLOCKS: ClockFiles['read'][] = [
   },
 ];
 
-test('a hardware clock that has kept the time needs no time server', () => {
+test.each(['rtc0', 'rtc1', 'rtc2'])('a hardware clock that has kept the time needs no time server: %s', (name) => {
   const nowMs = Date.UTC(2026, 0, 1);
-  const files = { exists: (path: string) => !path.endsWith('synchronized'), read: () => `${nowMs / 1000}\n` };
+  const read = (path: string): string =>
+    path.includes(`/${name}/`) ? `${nowMs / 1000}\n` : STOPPED_CLOCKS[path.includes('rtc0') ? 1 : 2](path);
+  const files = { exists: (path: string) => !path.endsWith('synchronized'), read };
   const times = new BootClock(new FakeClock(nowMs), new JournalTables(memoryJournal()), files);
   expect(times.wallMs(times.boot, times.now())).toBe(nowMs);
 });
