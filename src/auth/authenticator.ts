@@ -83,6 +83,7 @@ function accept(credentials: Credentials, realm: Realm, username: string | null,
   const { clientId, remoteAddress, listener } = credentials;
   const bar = realm.accounts?.bar(username, clientId) ?? null;
   if (bar !== null) return refuse(bar);
+  const login = realm.loginDetails(credentials);
   return {
     accepted: true,
     identity: {
@@ -95,6 +96,7 @@ function accept(credentials: Credentials, realm: Realm, username: string | null,
       claims: null,
       internal: false,
       connection: credentials.connection,
+      ...(login && { login }),
     },
   };
 }
@@ -145,9 +147,12 @@ function unknownClient(credentials: Credentials, realm: Realm): AuthResult {
   return realm.allowAnonymous ? accept(credentials, realm, null, 'anonymous') : refuse('anonymous');
 }
 
-/** Whether the hook is the only source that could know this user name. */
-function onlyHookKnows({ hook, users, token, directory, remote }: Realm, username: string): boolean {
-  if (hook === null || token !== null || directory !== null || remote !== null) return false;
+/** Whether only the hook, or a service that decides on strangers, could know this name. It may be a token. */
+function mayLackPassword(realm: Realm, username: string): boolean {
+  const { hook, users, token, directory, remote } = realm;
+  const isForService = realm.asksAll && realm.allowAnonymous;
+  const isForHook = hook !== null && token === null && remote === null;
+  if (directory !== null || !(isForService || isForHook)) return false;
   return users === null || users.mark(username) === null;
 }
 
@@ -192,7 +197,7 @@ export class ChainAuthenticator implements Authenticator {
     if (username !== null) {
       if (!hasSource(realm) && (realm.allowAnonymous || realm.hook === null))
         return realm.allowAnonymous ? accept(credentials, realm, username, 'unchecked') : refuse('no-source');
-      if (password === null && !onlyHookKnows(realm, username)) return refuse('no-password');
+      if (password === null && !mayLackPassword(realm, username)) return refuse('no-password');
     }
     // Refuse passwords with a NUL: a C program would truncate there and check only the first part.
     if (password?.includes(0)) return refuse('bad-password');

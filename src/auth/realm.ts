@@ -1,7 +1,7 @@
 // A snapshot of one listener's user sources, permission sources and anonymous rule. Built by chain.ts from files and
 // options, read by authenticator.ts and authorizer.ts. Immutable.
 
-import type { Via } from '../mqtt/message.ts';
+import type { LoginDetails, Via } from '../mqtt/message.ts';
 import type { Accounts } from './accounts/accounts.ts';
 import type { AclFile } from './acl/file.ts';
 import type { AclRules } from './acl/rules.ts';
@@ -43,6 +43,8 @@ export interface Realm {
   readonly enhanced: readonly EnhancedMethod[];
   /** Fetches claims for an accepted client that has none; null if not needed. */
   readonly enrich: ((credentials: Credentials) => Promise<ReadonlyMap<string, unknown>>) | null;
+  /** What a source of rights will need of this login later. */
+  readonly loginDetails: (credentials: Credentials) => LoginDetails | undefined;
   /**
    * Milliseconds after which verdicts may change by themselves (remote answers, expiring tokens); 0 = never.
    */

@@ -170,6 +170,7 @@ async function baseRealm(options: AuthOptions, files: Files, tools: Tools, accou
     // Such a login has no password that the service could check.
     enhanced: asksAll ? [] : methods.map((method) => hook?.guard(method) ?? method),
     enrich: http?.authorizes ? (credentials) => http.claims(credentials) : null,
+    loginDetails: (credentials) => http?.detailsOf(credentials),
     periodMs: periods.length === 0 ? 0 : Math.min(...periods),
     denyAction: options.denyAction,
   };

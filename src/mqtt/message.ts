@@ -28,6 +28,19 @@ export interface Arrival {
   readonly via?: Via;
   /** JSON values added by a user source; opaque to other sources. */
   readonly claims: ReadonlyMap<string, unknown> | null;
+  /** Only where a source of rights asks for it. Never stored. */
+  readonly login?: LoginDetails;
+}
+
+/** What a client has shown at CONNECT. */
+export interface LoginDetails {
+  /** A function, so that no copy of a client as JSON can contain the password. */
+  readonly password: () => Uint8Array;
+  readonly commonName: string;
+  readonly subject: string;
+  /** Equal for equal details. */
+  readonly digest: string;
+  readonly bytes: number;
 }
 
 /** The publisher, for No Local, delivery ACLs and bridge loops. Shared by all messages of a connection. */
@@ -49,8 +62,9 @@ const SHARED_SLACK_BYTES = 128;
 /** Longer publisher names are charged to each message, which keeps them alive. */
 const LONG_CHARACTERS = 256;
 
-function longNames({ clientId, username }: Origin): number {
-  const id = clientId.length > LONG_CHARACTERS ? textBytes(clientId) : 0;
+function longNames({ clientId, username, arrival }: Origin): number {
+  const login = arrival?.login?.bytes ?? 0;
+  const id = (clientId.length > LONG_CHARACTERS ? textBytes(clientId) : 0) + (login > LONG_CHARACTERS ? login : 0);
   return username !== null && username.length > LONG_CHARACTERS ? id + textBytes(username) : id;
 }
 

@@ -3,11 +3,13 @@
 // and anything else mean the server is down, and logins are refused. Requests are bounded in number and time, and never
 // throw.
 
+import { hash } from 'node:crypto';
 import { backoffMs } from '../../base/backoff.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
 import { GatewayError, ProtocolError } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
 import type { HttpAuthConfig } from '../../config/config.ts';
+import type { LoginDetails } from '../../mqtt/message.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY, SERVER_UNAVAILABLE } from '../../mqtt/reason.ts';
 import type { Explanation } from '../acl/file.ts';
 import type { Action } from '../acl/rules.ts';
@@ -70,7 +72,7 @@ export class HttpAuth implements UserSource, Rights {
   private readonly gate: Gate;
   private readonly clock: Clock;
   private readonly health: SourceHealth;
-  private readonly logins: TimedCache<HttpOutcome>;
+  private readonly superusers: TimedCache<HttpOutcome>;
   private readonly verdicts: TimedCache<boolean>;
   private readonly asking = new Map<string, Promise<boolean>>();
   /** Interval at which verdicts may change. Half their lifetime: they spend the other half cached in `verdicts`. */
@@ -84,7 +86,7 @@ export class HttpAuth implements UserSource, Rights {
     const slots = Math.max(1, options.poolSize);
     this.gate = new Gate(slots, slots * WAITING_PER_SLOT);
     this.periodMs = Math.max(options.cacheTtlMs, SHORTEST_RIGHTS_MS) / 2;
-    this.logins = new TimedCache(CACHED, options.cacheTtlMs, clock);
+    this.superusers = new TimedCache(CACHED, options.cacheTtlMs, clock);
     this.verdicts = new TimedCache(CACHED, this.periodMs, clock);
     const way = { connections: slots, proxyUrl: options.proxyUrl };
     const template = (request: HttpRequestOptions | null, name: string): RequestTemplate | null =>
@@ -110,7 +112,8 @@ export class HttpAuth implements UserSource, Rights {
   async check(credentials: Credentials): Promise<SourceAnswer> {
     if (this.auth === null) return { kind: 'unknown' };
     const fields = fieldsOf(credentials, this.options.portOf?.(credentials.listener) ?? 0);
-    const outcome = await this.ask(this.auth, fields, this.logins, askerOf(credentials));
+    // Never from a cache: a login that the service has withdrawn must fail at once.
+    const outcome = await this.ask(this.auth, fields, null, askerOf(credentials));
     if (outcome === 'refused') return { kind: 'refuse', reasonCode: NOT_AUTHORIZED, why: 'http-refused' };
     if (outcome !== 'allowed') return { kind: 'refuse', reasonCode: SERVER_UNAVAILABLE, why: outcome };
     return { kind: 'accept', via: 'http' };
@@ -120,8 +123,20 @@ export class HttpAuth implements UserSource, Rights {
   async claims(credentials: Credentials): Promise<ReadonlyMap<string, unknown>> {
     if (this.superuser === null) return new Map();
     const fields = fieldsOf(credentials, this.options.portOf?.(credentials.listener) ?? 0);
-    const outcome = await this.ask(this.superuser, fields, this.logins, askerOf(credentials));
+    const outcome = await this.ask(this.superuser, fields, this.superusers, askerOf(credentials));
     return outcome === 'allowed' ? new Map([[SUPERUSER, true]]) : new Map();
+  }
+
+  /** What acl_req will need of this login; undefined if it has none of %P, %C and %d. */
+  detailsOf({ password: given, tls }: Credentials): LoginDetails | undefined {
+    const { acl } = this;
+    if (acl === null || !(acl.uses('P') || acl.uses('C') || acl.uses('d'))) return undefined;
+    // Copied, because the packet's buffer is reused.
+    const password = Uint8Array.from((acl.uses('P') && given) || []);
+    const [commonName, subject] = [tls?.peer?.commonName ?? '', tls?.peer?.subject ?? ''];
+    const digest = hash('sha256', Buffer.concat([Buffer.from(JSON.stringify([commonName, subject])), password]));
+    const bytes = password.length + commonName.length + subject.length;
+    return { password: () => password, commonName, subject, digest, bytes };
   }
 
   governs(identity: Identity, action: Action): boolean {
@@ -162,8 +177,8 @@ export class HttpAuth implements UserSource, Rights {
   }
 
   private key(identity: Identity, topic: string, access: string): string {
-    const { clientId, username, remoteAddress, listener } = identity;
-    return JSON.stringify([access, clientId, username, remoteAddress, listener, topic]);
+    const { clientId, username, remoteAddress, listener, login } = identity;
+    return JSON.stringify([access, clientId, username, remoteAddress, listener, login?.digest, topic]);
   }
 
   private may(identity: Identity, topic: string, access: string): Verdict {
@@ -185,9 +200,10 @@ export class HttpAuth implements UserSource, Rights {
   }
 
   private async askRights(acl: RequestTemplate, identity: Identity, topic: string, access: string): Promise<boolean> {
-    const { clientId, username, remoteAddress, listener } = identity;
+    const { clientId, username, remoteAddress, listener, login } = identity;
     const credentials = { clientId, username, remoteAddress, listener, password: null, tls: null, version: 5 } as const;
-    const fields = { ...fieldsOf(credentials, this.options.portOf?.(listener) ?? 0), t: topic, A: access };
+    const shown = login && { P: login.password(), C: login.commonName, d: login.subject };
+    const fields = { ...fieldsOf(credentials, this.options.portOf?.(listener) ?? 0), ...shown, t: topic, A: access };
     // No answer is not a denial: the client waits, and is disconnected at the timeout.
     const endsAt = this.clock.mono() + this.timeoutMs;
     for (let failures = 0; ; failures++) {

@@ -89,6 +89,10 @@ export class RequestTemplate {
     this.http = new HttpClient({ ...way, url: options.url, headers: Object.entries(headers) }, clock);
   }
 
+  uses(field: keyof Placeholders): boolean {
+    return this.params.some(([, parts]) => parts.some((part) => 'field' in part && part.field === field));
+  }
+
   /** Fills in the values. Returns null if one cannot be encoded (JSON requires valid UTF-8). */
   fill(fields: Placeholders): FilledRequest | null {
     const { pathname, search } = this.url;

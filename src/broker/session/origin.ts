@@ -10,9 +10,11 @@ import type { SessionLimits } from './limits.ts';
 
 /** The Origin stored with a client's messages; one object per connection. */
 export function originOf(identity: Identity): Origin {
-  const { clientId, username, listener, remoteAddress, realm, via, claims, partial } = identity;
+  const { clientId, username, listener, remoteAddress, realm, via, claims, login, partial } = identity;
   const arrival: Arrival | null =
-    partial === true ? null : { listener, remoteAddress, realm: realm ?? '', ...(via && { via }), claims };
+    partial === true
+      ? null
+      : { listener, remoteAddress, realm: realm ?? '', ...(via && { via }), claims, ...(login && { login }) };
   return { kind: 'client', clientId, username, bridge: null, arrival };
 }
 
@@ -25,7 +27,8 @@ export function sameArrival(a: Identity, b: Identity): boolean {
     a.username === b.username &&
     a.realm === b.realm &&
     a.via === b.via &&
-    a.claims === b.claims
+    a.claims === b.claims &&
+    a.login?.digest === b.login?.digest
   );
 }
 

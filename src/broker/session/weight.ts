@@ -29,9 +29,9 @@ function willBytes(will: Will | null): number {
   return OBJECT_BYTES + textBytes(topicName) + payload.length + BUFFER_BYTES + propertiesMemory(properties);
 }
 
-/** Memory of a client's claims. O(claims). */
-function claimsBytes({ claims }: Identity): number {
-  let bytes = 0;
+/** Memory of a client's claims and login details. O(claims). */
+function claimsBytes({ claims, login }: Identity): number {
+  let bytes = login === undefined ? 0 : OBJECT_BYTES + BUFFER_BYTES + login.bytes;
   for (const [name, value] of claims ?? []) bytes += textBytes(name) + 2 * (JSON.stringify(value)?.length ?? 0) + 64;
   return bytes;
 }

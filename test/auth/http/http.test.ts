@@ -3,11 +3,15 @@
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { type AddressInfo, createServer as createTcpServer, type Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import type { Identity } from '../../../src/auth/auth.ts';
 import type { AccessControl } from '../../../src/auth/chain.ts';
 import type { HttpAuthOptions } from '../../../src/auth/http/http.ts';
 import type { HttpRequestOptions } from '../../../src/auth/http/request.ts';
 import { allOf } from '../../../src/auth/verdict.ts';
 import type { MsgId } from '../../../src/base/messages.ts';
+import { originOf, publisherOf } from '../../../src/broker/session/origin.ts';
+import { packArrival } from '../../../src/mqtt/arrival.ts';
+import type { Arrival } from '../../../src/mqtt/message.ts';
 import { reloadAuth } from '../../harness/auth-reload.ts';
 import { JWT_DEFAULTS } from '../../harness/jwt-defaults.ts';
 import { onLoopback } from '../../harness/loopback.ts';
@@ -256,16 +260,24 @@ describe('http_auth.auth_req', () => {
     await Promise.all(answers);
   });
 
-  it('caches responses for cache_ttl and only for the same fields', async () => {
+  it('refuses a withdrawn login at once, whatever cache_ttl is', async () => {
     const of = await control(http({ authReq: request('/auth'), cacheTtlMs: 60_000 }));
-    for (const [name, password] of [
-      ['u', 'p'],
-      ['u', 'p'],
-      ['u', 'q'],
-      ['v', 'p'],
-    ] as const)
-      await login(of, name, password);
-    expect(web.seen).toHaveLength(3);
+    expect(await login(of, 'u', 'p')).toBe('ok');
+    web.status = 403;
+    expect(await login(of, 'u', 'p')).toContain('http-refused');
+  });
+
+  it.each([
+    ['all', true, 'a-token', 'ok'],
+    ['all', true, 'ann', 'no-password'],
+    ['all', false, 'a-token', 'no-password'],
+    ['unknown', true, 'a-token', 'no-password'],
+  ] as const)('with ask = %s and allow_anonymous = %s, %s without a password: %s', async (ask, open, name, wanted) => {
+    const passwordFile = folder.put('pw', `${line7('ann', 'p')}\n`);
+    const of = await control(http({ authReq: request('/auth'), ask }), { passwordFile, allowAnonymous: open });
+    expect(await login(of, name, null)).toContain(wanted);
+    web.status = 403;
+    expect(await login(of, name, null)).not.toBe('ok');
   });
 
   it('is queried only for users that are unknown locally', async () => {
@@ -477,6 +489,41 @@ async function unhandledDuring(work: () => unknown): Promise<unknown[]> {
   await new Promise(setImmediate);
   return seen;
 }
+
+describe('acl_req gets the details of the login', () => {
+  const params = Object.entries({ P: '%P', C: '%C', d: '%d' });
+  const peer = { commonName: 'device', subject: 'CN=device', fingerprint: '', pem: '' };
+  const tls = { version: 'TLSv1.3', cipher: '', serverName: null, peer };
+  async function admit(of: AccessControl, password: string): Promise<Identity> {
+    const given = credentials('u', password, { tls });
+    const result = await of.access('tcp').authenticator.authenticate(given);
+    given.password?.fill(0);
+    if (!result.accepted) throw new Error(result.why);
+    return result.identity;
+  }
+  const open = (aclReq: HttpRequestOptions) => control(http({ aclReq, cacheTtlMs: 60_000 }), { allowAnonymous: true });
+
+  it('and an answer is cached only for the same details', async () => {
+    const of = await open(request('/acl', { params }));
+    for (const password of ['first', 'first', 'second'])
+      await of.access('tcp').authorizer.publish(await admit(of, password), 't', 0, false);
+    expect(web.seen.map(({ body }) => body)).toEqual(['first', 'second'].map((P) => `P=${P}&C=device&d=CN%3Ddevice`));
+  });
+
+  it('also about a message whose publisher has left, and they are never written out', async () => {
+    const of = await open(request('/acl', { params }));
+    const origin = originOf(await admit(of, 'secret'));
+    await of.access('tcp').authorizer.publish(publisherOf(origin, of.absentees), 't', 0, true);
+    expect(web.seen[0].body).toContain('P=secret');
+    expect(packArrival(origin.arrival as Arrival)).not.toContain('login');
+    expect(JSON.parse(JSON.stringify(origin)).arrival.login).not.toHaveProperty('password');
+  });
+
+  it('only if it asks for them', async () => {
+    const of = await open(request('/acl', { params: [['u', '%u']] }));
+    expect(await admit(of, 'secret')).not.toHaveProperty('login');
+  });
+});
 
 it('an authorization result applies only to the listener it was requested for', async () => {
   const of = await control(http({ cacheTtlMs: 60_000, aclReq: request('/acl', { params: [['port', '%p']] }) }));
