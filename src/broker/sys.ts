@@ -105,8 +105,6 @@ export class SysTree {
   /** $SYS/brokers/client_status/<clientid>: JSON in NanoMQ's form. `reasonCode` is null if the client is online. */
   status(client: ClientStatus, reasonCode: number | null, retain: boolean): void {
     if (this.intervalMs === 0) return;
-    // A client id with wildcards or slashes could not be a topic level.
-    if (/[+#/\0]/.test(client.clientId)) return;
     // Without subscribers, per-client topics would only evict others from the route and traffic tables.
     const topic = `$SYS/brokers/client_status/${client.clientId}`;
     if (!isTopicName(topic) || !(retain || this.core.router.isSubscribed(topic))) return;

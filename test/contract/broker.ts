@@ -225,6 +225,18 @@ export function brokerContract(name: string, open: (options?: RoomOptions) => Pr
       expect([...room.broker.clients()]).toHaveLength(0);
     });
 
+    test('a client id with / goes online and offline, and one with a wildcard has no status', async () => {
+      room = await open({ sysIntervalMs: 10_000 });
+      const monitor = await room.client('monitor', V4);
+      await monitor.subscribe('$SYS/brokers/client_status/#');
+      await room.client('line/+', V4);
+      const device = await room.client('line/7', V4);
+      const online = await monitor.message();
+      device.disconnect();
+      const shown = [online, await monitor.message()].map((one) => [one.topic, JSON.parse(`${one.payload}`).status]);
+      expect(shown).toEqual(['online', 'offline'].map((status) => ['$SYS/brokers/client_status/line/7', status]));
+    });
+
     test('no status is published for a client id that is too long for a topic', async () => {
       room = await open({ sysIntervalMs: 10_000, limits: { maxConnectSize: 131_072 } });
       const monitor = await room.client('monitor', V4);
