@@ -161,7 +161,7 @@ export interface HttpSettings {
   readonly tls: TlsServerOptions | null;
   /** 0 = only the hard limit of 256 MB. */
   readonly maxBodyBytes: number;
-  /** Maximum concurrent requests, excluding event streams; further ones get 503. 0 = no limit. */
+  /** Maximum concurrent requests, excluding event streams; further ones wait. 0 = no limit. */
   readonly maxRequests: number;
   readonly authType: 'basic' | 'jwt' | 'no_auth';
   /** If empty with authType basic, only loopback may be bound and every caller is admin. */

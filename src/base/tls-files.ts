@@ -81,6 +81,25 @@ export function readAuthorities(path: string): string {
   return hashed.map((name) => readCertificates(join(path, name))).join('\n');
 }
 
+/**
+ * Whether a server takes an intermediate certificate from `authorities`, as OpenSSL does for a `certfile` without a
+ * chain. False if the files cannot be read.
+ */
+export function completesChain(authorities: string, certfile: string): boolean {
+  const parse = (text: string): X509Certificate[] =>
+    text
+      .split(CERTIFICATE)
+      .slice(1)
+      .map((rest) => new X509Certificate(CERTIFICATE + rest));
+  try {
+    const [own, ...chain] = parse(readCertificates(certfile));
+    const isIntermediate = (one: X509Certificate): boolean => own.checkIssued(one) && !one.checkIssued(one);
+    return chain.length === 0 && parse(readAuthorities(authorities)).some(isIntermediate);
+  } catch {
+    return false;
+  }
+}
+
 export function readKey(file: string, passphrase: string | null): string {
   const text = readText(file, 'PRIVATE KEY-----', PHRASES.privateKey);
   try {

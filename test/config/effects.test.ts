@@ -40,8 +40,10 @@ describe('a listening NNG bridge', () => {
     );
   });
 
-  test('is quiet only when a peer must show a certificate', () => {
+  test('is quiet only when a peer must show a certificate, or is not asked on purpose', () => {
     expect(said(bridge('cacertfile = a'))).toEqual([expect.stringContaining('without verify_peer = true')]);
+    expect(said(bridge('cacertfile = a, verify_peer = false'))).toEqual([]);
+    expect(said(bridge('cacertfile = a, fail_if_no_peer_cert = true'))).toEqual([]);
     expect(said(bridge('cacertfile = a, verify_peer = true'))).toEqual([expect.stringContaining('still gets in')]);
     expect(said(bridge('cacertfile = a, verify_peer = true, fail_if_no_peer_cert = true'))).toEqual([]);
   });
@@ -81,6 +83,27 @@ test.each([
   ],
 ])('%s is not', (_, text) => {
   expect(said(text)).toEqual([]);
+});
+
+test.each([
+  ['local_topic = "#", prefix = "site/"', 'secret/#', 'write "site/secret/#"'],
+  ['local_topic = "up/#"', 'down/#', 'incoming messages are not dropped'],
+  ['local_topic = "a/+", remote_topic = "b/+"', 'a/1', 'no rule of forwards sends'],
+  ['local_topic = "#", prefix = "site/"', 'site/secret/#', null],
+  ['local_topic = "a/+", remote_topic = "b/+", suffix = "/x"', '+/1/x', null],
+  ['local_topic = a, remote_topic = "b/{json:n}"', 'b/1', null],
+  ['local_topic = a, remote_topic = "b/{json:n}", fallback_topic = c', 'c', null],
+])('with the rule %s, drop_topics %s: %s', (rule, filter, wanted) => {
+  const text = `bridges.mqtt.b { server = "mqtt://h", forwards = [{ ${rule} }], drop_topics = ["${filter}"] }`;
+  expect(said(text)).toEqual(wanted === null ? [] : [expect.stringContaining(wanted)]);
+});
+
+test('http_server.tls.enable is a switch, and needs a certificate except in a file for NanoMQ', () => {
+  const tls = (keys: string) => load(`http_server.tls { ${keys} }`).config.httpServer?.tls;
+  expect(tls('enable = true, keyfile = k, certfile = c')).toMatchObject({ keyfile: 'k' });
+  expect(tls('enable = false')).toBeNull();
+  expect(problems('http_server.tls.enable = true')).toHaveLength(2);
+  expect(said('system {}\nhttp_server.tls.enable = true')).toContainEqual(expect.stringContaining('plain HTTP'));
 });
 
 const EXAMPLES = path.join(import.meta.dirname, '../../etc/examples');

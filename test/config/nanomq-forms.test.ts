@@ -135,7 +135,7 @@ describe('the default for omitted settings', () => {
     const { config: narrow } = load(FILE);
     expect(narrow.listeners[0].host).toBe('127.0.0.1');
     expect(warnings(FILE).filter((line) => line.includes('NanoMQ would take'))).toEqual([
-      '1:1 defaults: NanoMQ would take MQTT on 0.0.0.0:1883, here on 127.0.0.1:1883; http_server on 0.0.0.0, here on 127.0.0.1; anonymous clients, here only on loopback. --nanomq-defaults takes its defaults',
+      '1:1 defaults: NanoMQ would take MQTT on 0.0.0.0:1883, here on 127.0.0.1:1883; http_server on 0.0.0.0, here on 127.0.0.1; anonymous clients, here none unless all listeners are on loopback and there is no source of users. --nanomq-defaults takes its defaults',
     ]);
     expect(warnings('mqtt { max_qos = 1 }').filter((line) => line.includes('NanoMQ'))).toEqual([]);
   });

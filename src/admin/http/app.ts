@@ -18,7 +18,7 @@ import { type BodyFault, bodyLimit, discardBody, parseJson, readBody } from './b
 import { HeldBody } from './held-body.ts';
 import { OpenStreams } from './open-streams.ts';
 import type { ApiRoute, Caller, RawCall, RequestHead, RouteParts } from './route.ts';
-import { Rooms } from './slots.ts';
+import { type Leave, Rooms } from './slots.ts';
 import { type RequestTarget, readQuery, readTarget } from './target.ts';
 
 /** Sent with every response. The pages share one origin and have no inline scripts. */
@@ -62,6 +62,9 @@ function takesGzip(header: string | string[] | undefined): boolean {
 /** Size and time limits for unauthenticated bodies: credentials are short and sent at once. */
 const PUBLIC_BODY_BYTES = 16 * 1024;
 const PUBLIC_BODY_MS = 5000;
+
+/** How long a request waits for a slot. */
+const WAIT_MS = 10_000;
 
 const BUSY = fail('unavailable', PHRASES.tooManyRequests, '', { 'retry-after': '1' });
 
@@ -141,16 +144,35 @@ export class App {
       this.finish(fail('escape'), incoming, outgoing);
       return;
     }
+    const begin = (leave: Leave): void => {
+      this.counted.set(outgoing, leave);
+      outgoing.once('close', () => this.release(outgoing));
+      this.dispatch(router, target, incoming, outgoing).catch((error: unknown) =>
+        this.finish(this.internal(error), incoming, outgoing),
+      );
+    };
     const leave = this.rooms.enter(target.path, this.parts.settings().maxRequests);
-    if (leave === null) {
+    if (leave === null) this.wait(target.path, begin, incoming, outgoing);
+    else begin(leave);
+  }
+
+  private wait(path: string, begin: (leave: Leave) => void, incoming: IncomingMessage, outgoing: ServerResponse): void {
+    const giveUp = (): void => {
+      end();
+      this.parts.log('warn', 'WEB-BUSY', { key: 'http_server.limit_conn', limit: this.parts.settings().maxRequests });
       this.finish(BUSY, incoming, outgoing);
-      return;
-    }
-    this.counted.set(outgoing, leave);
-    outgoing.once('close', () => this.release(outgoing));
-    this.dispatch(router, target, incoming, outgoing).catch((error: unknown) =>
-      this.finish(this.internal(error), incoming, outgoing),
-    );
+    };
+    const timer = this.parts.clock.after(WAIT_MS, giveUp);
+    const stopWaiting = this.rooms.wait(path, (leave) => {
+      timer.cancel();
+      begin(leave);
+    });
+    const end = (): void => {
+      timer.cancel();
+      stopWaiting?.();
+    };
+    if (stopWaiting === null) giveUp();
+    else outgoing.once('close', end);
   }
 
   private async dispatch(

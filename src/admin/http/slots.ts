@@ -1,5 +1,5 @@
 // Concurrency slots for HTTP requests. Health checks and metrics have their own, and unauthenticated callers get only a
-// share. Without a free slot, the response is 503. Only counts; never queues.
+// share. Other requests wait for a free slot, in the order of their arrival.
 
 /** Monitoring paths, served regardless of other load. */
 const PROBES: ReadonlySet<string> = new Set(['/healthz', '/readyz', '/metrics']);
@@ -7,6 +7,8 @@ const PROBE_PLACES = 16;
 /** Share of the slots available to unauthenticated bodies; one address may use half of it. */
 const UNKNOWN_SHARE = 1 / 4;
 const UNKNOWN_PLACES = 8;
+/** Half of the server's connections, so that monitoring can still connect. */
+const MOST_WAITING = 256;
 
 /** Releases the slot; call once. */
 export type Leave = () => void;
@@ -17,6 +19,7 @@ export class Rooms {
   private probes = 0;
   private unknown = 0;
   private readonly byAddress = new Map<string, number>();
+  private readonly waiting = new Set<(leave: Leave) => void>();
 
   /** Acquires a slot for this path; null if none is free. @param most slots for non-probes, 0 = no limit */
   enter(path: string, most: number): Leave | null {
@@ -29,9 +32,20 @@ export class Rooms {
     }
     if (most > 0 && this.running >= most) return null;
     this.running++;
-    return () => {
-      this.running--;
-    };
+    return () => this.passOn();
+  }
+
+  /** After enter() has failed: `admit` gets a slot later. Returns how to stop waiting; null if it cannot wait. */
+  wait(path: string, admit: (leave: Leave) => void): (() => void) | null {
+    if (PROBES.has(path) || this.waiting.size >= MOST_WAITING) return null;
+    this.waiting.add(admit);
+    return () => void this.waiting.delete(admit);
+  }
+
+  private passOn(): void {
+    const [next] = this.waiting;
+    if (this.waiting.delete(next)) next(() => this.passOn());
+    else this.running--;
   }
 
   /** Acquires a slot for an unauthenticated body; null if all such slots, or this address's share, are taken. */

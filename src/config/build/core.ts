@@ -91,7 +91,7 @@ export function buildHttpServer(root: CheckedRoot, sink: Sink): HttpServerConfig
   if (!guarded && !local) {
     sink.doubt(http, 'ip_addr', 'without username and password the server listens on 127.0.0.1 only');
   }
-  if (guarded && !local && http.tls === null) {
+  if (guarded && !local && !http.tls?.enable) {
     sink.expose(http, 'ip_addr', PHRASES.httpInClear);
   }
   const { jwt, ...own } = effective(HTTP_SERVER, http);
@@ -102,7 +102,7 @@ export function buildHttpServer(root: CheckedRoot, sink: Sink): HttpServerConfig
     jwtPublicKeyfile,
     jwtIssuer: jwt?.issuer ?? null,
     jwtAudience: jwt?.audience ?? null,
-    tls: http.tls === null ? null : tlsServer(http.tls, sink),
+    tls: http.tls?.enable ? tlsServer(http.tls, sink, http.tls.verify_peer) : null,
     source: sink.at(http),
   };
 }

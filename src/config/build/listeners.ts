@@ -132,7 +132,7 @@ function pskServer(block: SslKeys, file: string, sink: Sink): TlsServerConfig {
 /** `tls` is the block the certificate settings are taken from. */
 function checkIdentity(block: SslKeys, tls: SslKeys, sink: Sink): void {
   for (const key of ['use_identity_as_username', 'use_subject_as_username'] as const) {
-    if (block[key] && !tls.verify_peer && tls.psk_file === null)
+    if (block[key] && !tls.verify_peer && !tls.fail_if_no_peer_cert && tls.psk_file === null)
       sink.doubt(block, key, 'without verify_peer no client is asked for a certificate, so no client can connect');
   }
   if (block.use_identity_as_username && block.use_subject_as_username) {

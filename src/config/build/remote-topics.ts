@@ -1,6 +1,8 @@
-// Holds every topic that an MQTT bridge uses at its remote broker against the rules of its preset. Pure.
+// Holds every topic that an MQTT bridge uses at its remote broker against the rules of its preset, and against
+// drop_topics. Pure.
 import { topicCaveat, topicObjection } from '../../mqtt/service-topics.ts';
-import { isShared, sharedFilter } from '../../mqtt/topic.ts';
+import { isShared, levels, sharedFilter } from '../../mqtt/topic.ts';
+import { intersect } from '../../mqtt/topic-sets.ts';
 import type { ValueOf } from '../schema/key.ts';
 import type { MQTT_BRIDGE } from '../schema/remote.ts';
 import type { Sink } from '../sink.ts';
@@ -11,10 +13,41 @@ type Use = readonly [block: object, key: string, topic: string];
 
 export function checkRemoteTopics(bridge: BridgeKeys, sink: Sink): void {
   if (!bridge.enable) return;
+  checkDropTopics(bridge, sink);
   for (const [block, key, topic] of usesOf(bridge)) {
     const why = topicObjection(bridge.preset, topic) ?? topicCaveat(bridge.preset, topic);
     if (why !== null) sink.doubt(block, key, `with preset = ${bridge.preset}: ${why}`);
   }
+}
+
+/** drop_topics sees only outgoing messages, and only under their remote names. */
+function checkDropTopics(bridge: BridgeKeys, sink: Sink): void {
+  const isSent = (filter: string): boolean =>
+    bridge.forwards.flatMap(sentBy).some((sent) => intersect(levels(filter), sent, true) !== null);
+  for (const filter of bridge.drop_topics) {
+    if (isSent(filter)) continue;
+    const meant = bridge.forwards.map(({ prefix }) => prefix + filter).find(isSent);
+    const advice =
+      meant === undefined ? 'incoming messages are not dropped' : `use the name at the remote broker: write "${meant}"`;
+    sink.doubt(
+      bridge,
+      'drop_topics',
+      `no rule of forwards sends to "${filter}", so it drops no new message; ${advice}`,
+    );
+  }
+}
+
+/** Filters, as levels, that together cover every remote topic of a rule. */
+function sentBy(rule: BridgeKeys['forwards'][number]): string[][] {
+  const { prefix, suffix, fallback_topic: fallback, local_topic: local } = rule;
+  const topic = rule.remote_topic || (isShared(local) ? sharedFilter(local) : local);
+  const topics = [prefix + topic + suffix, ...(fallback === '' ? [] : [fallback, prefix + fallback + suffix])];
+  return topics.map(levels).map((all) => {
+    // From here on, any number of levels may follow.
+    const open = all.findIndex((level) => level.includes('#') || level.includes('{json:'));
+    const known = all.slice(0, open < 0 ? undefined : open).map((level) => (level.includes('+') ? '+' : level));
+    return open < 0 ? known : [...known, '#'];
+  });
 }
 
 function* usesOf({ will, notifications, batch, forwards, subscription, clientid }: BridgeKeys): Generator<Use> {

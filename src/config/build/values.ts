@@ -2,6 +2,7 @@
 // The schema has already checked each individual value.
 import { isLoopback } from '../../base/networks.ts';
 import { PHRASES } from '../../base/phrases.ts';
+import { completesChain } from '../../base/tls-files.ts';
 import type { QosLevel } from '../config.ts';
 import type { MinTlsVersion, TlsClientConfig, TlsNameConfig, TlsServerConfig } from '../listeners.ts';
 import { effectiveFields } from '../schema/effective.ts';
@@ -24,16 +25,35 @@ export function tlsVersion(word: 'tlsv1.2' | 'tlsv1.3'): MinTlsVersion {
   return word === 'tlsv1.3' ? 'TLSv1.3' : 'TLSv1.2';
 }
 
+const NOBODY_ASKED =
+  'checks no peer without verify_peer = true, because none is asked for a certificate. ' +
+  'If it only serves to complete the chain of certfile, write verify_peer = false';
+
 type TlsKeys = Checked<typeof TLS_SERVER>;
 
 /** Server-side TLS settings from the keys of `block`; null after a problem. */
-export function tlsServer(block: TlsKeys, sink: Sink): TlsServerConfig | null {
+export function tlsServer(
+  block: TlsKeys & Partial<Checked<typeof CERTIFICATES>>,
+  sink: Sink,
+  asksPeer = block.verify_peer || block.fail_if_no_peer_cert,
+): TlsServerConfig | null {
   const { keyfile, certfile } = block;
   if (keyfile === null) sink.refuse(block, 'keyfile', PHRASES.tlsNeedsKey);
   if (certfile === null) sink.refuse(block, 'certfile', PHRASES.tlsNeedsCertificate);
   if (block.verify_peer && block.cacertfile === null)
     sink.refuse(block, 'cacertfile', 'verify_peer requires trusted certificate authorities');
   if (keyfile === null || certfile === null) return null;
+  // A written verify_peer = false shows that nobody relies on a check.
+  if (
+    !asksPeer &&
+    block.cacertfile !== null &&
+    sink.written(block, 'cacertfile') &&
+    !sink.written(block, 'verify_peer')
+  ) {
+    const { cacertfile, certificates = [] } = block;
+    if (![certfile, ...certificates.map((one) => one.certfile)].some((file) => completesChain(cacertfile, file)))
+      sink.expose(block, 'cacertfile', NOBODY_ASKED);
+  }
   return { ...effectiveFields(TLS_SERVER, block), minVersion: tlsVersion(block.min_version), keyfile, certfile };
 }
 

@@ -3,7 +3,8 @@
 // scripts/docs/moving.ts.
 
 export const NANOMQ_CHOICES: readonly string[] = [
-  'Unless configured, these are limited to loopback: listeners, http_server and anonymous clients; ' +
+  'Unless configured, listeners and http_server are on loopback, and anonymous clients are refused ' +
+    'as soon as one listener is not or there is a source of users; ' +
     '--nanomq-defaults takes the defaults of NanoMQ.',
   'allow_anonymous = true accepts clients without a username; wrong credentials are refused all the same.',
   'allow_anonymous = false without a source of users refuses every client.',

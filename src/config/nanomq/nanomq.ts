@@ -3,9 +3,9 @@
 // have no effect are `ignored` rows of the schema. Sources: NanoMQ 0.25.6, its documentation and example.
 import { basename } from 'node:path';
 import { DATABASES } from '../schema/rules.ts';
-import type { Sink } from '../sink.ts';
+import { ACCESS, type Sink } from '../sink.ts';
 import { put } from '../text/grow.ts';
-import { type BlockNode, blockNode, joinPath, type Member, nodeAt, textAt } from '../text/node.ts';
+import { type BlockNode, blockAt, blockNode, joinPath, type Member, nodeAt, textAt } from '../text/node.ts';
 import { parseSize } from '../values.ts';
 import { withNanomqAuth } from './auth.ts';
 import { withAws, withCache } from './bridges.ts';
@@ -32,7 +32,24 @@ export function adaptNanomq(given: BlockNode, sink: Sink, defaults = false): Blo
   });
   tree = withHttp(tree, sink);
   tree = withCache(dropValues(tree, ['bridges', 'mqtt'], sink), sink);
-  return defaults || isNanomq ? withDefaults(withNanomqAuth(tree, sink), sink, defaults) : tree;
+  if (!defaults && !isNanomq) return tree;
+  return withDefaults(withNanomqAuth(withoutBareTls(tree, sink), sink), sink, defaults);
+}
+
+/** NanoMQ ignores http_server.tls, so its files may have that block without a certificate. */
+function withoutBareTls(tree: BlockNode, sink: Sink): BlockNode {
+  const server = blockAt(tree, 'http_server');
+  if (server === null || !isOn(server, 'tls') || textAt(server, 'tls', 'keyfile') || textAt(server, 'tls', 'certfile'))
+    return tree;
+  return change(tree, ['http_server', 'tls'], ({ at }) => {
+    sink.warn(
+      at,
+      'http_server.tls',
+      'has no effect without keyfile and certfile: the server speaks plain HTTP',
+      ACCESS,
+    );
+    return null;
+  });
 }
 
 /** auth.http is the old name of auth.http_auth; an authentication source must not be ignored silently. */
@@ -82,6 +99,8 @@ export function looksLikeNanomq(tree: BlockNode): boolean {
   return isNanomqName(tree.at.file) || OWN_KEYS.some((path) => nodeAt(tree, path));
 }
 
+const ANONYMOUS = 'anonymous clients, here none unless all listeners are on loopback and there is no source of users';
+
 /** NanoMQ's more permissive defaults: applied on request, otherwise reported in one warning. */
 function withDefaults(tree: BlockNode, sink: Sink, take: boolean): BlockNode {
   const open: (readonly [what: string, path: string, value: string | boolean])[] = [];
@@ -89,8 +108,7 @@ function withDefaults(tree: BlockNode, sink: Sink, take: boolean): BlockNode {
     open.push(['MQTT on 0.0.0.0:1883, here on 127.0.0.1:1883', 'listeners.tcp.bind', '0.0.0.0:1883']);
   if (isOn(tree, 'http_server') && !nodeAt(tree, ['http_server', 'ip_addr']))
     open.push(['http_server on 0.0.0.0, here on 127.0.0.1', 'http_server.ip_addr', '0.0.0.0']);
-  if (!nodeAt(tree, ['auth', 'allow_anonymous']))
-    open.push(['anonymous clients, here only on loopback', 'auth.allow_anonymous', true]);
+  if (!nodeAt(tree, ['auth', 'allow_anonymous'])) open.push([ANONYMOUS, 'auth.allow_anonymous', true]);
   if (open.length === 0) return tree;
   if (!take) {
     const what = open.map(([text]) => text).join('; ');

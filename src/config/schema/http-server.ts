@@ -11,7 +11,14 @@ const ASKS_PASSWORD = guarding(
   anyOf('without auth_type = basic', [is('auth_type', 'basic'), is('metrics.auth', 'basic')]),
   'no_auth asks for no login, and jwt accepts only tokens',
 );
-const HTTPS_SERVER = { ...TLS_SERVER, alpn: only(never('here: the server speaks HTTP/1.1'), TLS_SERVER.alpn) };
+const VERIFIES = guarding(is('verify_peer', true), 'no client is asked for a certificate');
+const HTTPS_SERVER = {
+  enable: flag({ default: true, text: 'Whether the server speaks HTTPS.', when: ALWAYS }),
+  ...TLS_SERVER,
+  crlfile: only(VERIFIES, TLS_SERVER.crlfile),
+  fail_if_no_peer_cert: only(VERIFIES, TLS_SERVER.fail_if_no_peer_cert),
+  alpn: only(never('here: the server speaks HTTP/1.1'), TLS_SERVER.alpn),
+};
 
 export const WEB_USER = block(
   {
@@ -99,7 +106,12 @@ export const HTTP_SERVER = optional(
       },
       { unknown: 'warn', text: 'For auth_type = jwt.', when: guarding(is('auth_type', 'jwt')) },
     ),
-    limit_conn: int({ default: 32, restart: true, text: 'Maximum number of connections. 0 = no limit.', when: ALWAYS }),
+    limit_conn: int({
+      default: 32,
+      restart: true,
+      text: 'Requests that are handled at the same time; further ones wait. 0 = no limit.',
+      when: ALWAYS,
+    }),
     max_body: size({ default: '1MB', restart: true, text: 'Largest request body. 0 = no limit.', when: ALWAYS }),
     last_values: size({
       default: '16MB',

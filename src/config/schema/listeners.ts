@@ -90,7 +90,7 @@ function ownOrShared(key: string, unmet: string): Condition {
 }
 
 const ASKS_PEER = guarding(
-  ownOrShared('verify_peer', 'without verify_peer = true'),
+  anyOf('without verify_peer = true', [ownOrShared('verify_peer', ''), ownOrShared('fail_if_no_peer_cert', '')]),
   'no peer is asked for a certificate',
 );
 
@@ -139,10 +139,10 @@ export const TLS_SERVER = {
     default: null,
     trim: true,
     text:
-      'Certificate authorities trusted for client certificates, ' +
-      'PEM: a file, or a folder prepared with `openssl rehash`.',
+      'Certificate authorities, PEM: a file, or a folder prepared with `openssl rehash`. ' +
+      'They verify client certificates, and complete the chain of a certfile that has none.',
     example: '/etc/tidegate/certs/ca.pem',
-    when: ASKS_PEER,
+    when: ALWAYS,
   }),
   ocsp_file: text({
     file: 'read',
@@ -174,8 +174,8 @@ export const TLS_SERVER = {
   }),
   fail_if_no_peer_cert: flag({
     default: false,
-    text: 'With verify_peer: refuse clients that send no certificate.',
-    when: ASKS_PEER,
+    text: 'Refuse clients that send no certificate.',
+    when: ALWAYS,
   }),
   alpn: list(text({ text: 'Protocol name.' }), {
     single: true,

@@ -5,7 +5,7 @@ import { request } from 'node:https';
 import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { PageFile } from '../../../src/admin/admin.ts';
 import { Ledger } from '../../../src/base/ledger.ts';
 import { Hold } from '../../../src/mqtt/message.ts';
@@ -212,22 +212,11 @@ describe('answers', () => {
     expect(stage.logged.filter(({ id }) => id === 'WEB-FAILED')).toHaveLength(1);
   });
 
-  test('a request above the concurrency limit gets 503', async () => {
-    stage.settings = { ...stage.settings, maxRequests: 1 };
-    const hold = new Hold();
-    hold.add();
-    stage.broker.hold = hold;
-    const published = new Promise<void>((resolve) => {
-      stage.broker.onPublish = resolve;
-    });
-    const body = { topic: 't', payload: 'x', qos: 1 };
-    const first = ask(stage.server.port, 'POST', '/api/v4/mqtt/publish', { body });
-    await published;
-    const reply = await ask(stage.server.port, 'GET', '/api/v4/brokers');
-    expect([reply.status, reply.headers['retry-after']]).toEqual([503, '1']);
-    hold.done();
-    expect((await first).status).toBe(200);
-    expect((await ask(stage.server.port, 'GET', '/api/v4/brokers')).status).toBe(200);
+  test('six callers are all answered with room for two requests', async () => {
+    stage.settings = { ...stage.settings, maxRequests: 2 };
+    const body = { topic: 't', payload: 'x' };
+    const calls = Array.from({ length: 6 }, () => ask(stage.server.port, 'POST', '/api/v4/mqtt/publish', { body }));
+    expect((await Promise.all(calls)).map(({ status }) => status)).toEqual(Array(6).fill(200));
   });
 
   test('a change is recorded with user, action and outcome, but never its body', async () => {
@@ -449,17 +438,37 @@ describe('reserved capacity', () => {
     for (const socket of slow) socket.destroy();
   });
 
-  test('health and metrics are answered while every other slot is taken', async () => {
-    stage.settings = { ...stage.settings, maxRequests: 1 };
-    const hold = await new Promise<Socket>((resolve) => {
-      const socket = connect(stage.server.port, '127.0.0.1', () => {
-        socket.write(`${HEAD}Content-Length: 10\r\nExpect: 100-continue\r\n\r\n`);
-        socket.once('data', () => resolve(socket));
-      });
+  test('while every slot is taken, health and metrics are answered and others wait, for ten seconds', async () => {
+    const clock = new FakeClock();
+    const busy = await new ConsoleStage({ clock }).start();
+    onTestFinished(() => busy.stop());
+    busy.settings = { ...busy.settings, maxRequests: 1 };
+    const { port } = busy.server;
+    const hold = new Hold();
+    hold.add();
+    busy.broker.hold = hold;
+    const published = new Promise<void>((resolve) => {
+      busy.broker.onPublish = resolve;
     });
-    expect((await ask(stage.server.port, 'GET', '/api/v4/clients')).status).toBe(503);
-    for (const where of ['/healthz', '/metrics']) expect((await ask(stage.server.port, 'GET', where)).status).toBe(200);
-    hold.destroy();
+    const first = ask(port, 'POST', '/api/v4/mqtt/publish', { body: { topic: 't', payload: 'x', qos: 1 } });
+    await published;
+    for (const where of ['/healthz', '/metrics']) expect((await ask(port, 'GET', where)).status).toBe(200);
+    const join = async () => {
+      const before = clock.waiting;
+      const reply = ask(port, 'GET', '/api/v4/brokers');
+      while (clock.waiting === before) await new Promise(setImmediate);
+      return { reply };
+    };
+    const early = await join();
+    clock.advance(9000);
+    const late = await join();
+    clock.advance(1001);
+    expect(await early.reply).toMatchObject({ status: 503, headers: { 'retry-after': '1' } });
+    expect(busy.logged.filter(({ id }) => id === 'WEB-BUSY')).toHaveLength(1);
+    hold.done();
+    await first;
+    expect((await late.reply).status).toBe(200);
+    expect((await ask(port, 'GET', '/api/v4/brokers')).status).toBe(200);
   });
 
   test('idle connections are evicted for new ones', async () => {

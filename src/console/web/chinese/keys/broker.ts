@@ -33,13 +33,16 @@ export const BROKER_KEYS: Readonly<Record<string, string>> = {
     '不再警告密码以明文经过网络。仅在外人无法窃听时设置，例如在 VPN 中，或在终止 TLS 的代理之后。',
   'Private key, PEM.': '私钥，PEM。',
   'Certificate with its chain, PEM.': '证书及其证书链，PEM。',
-  'Certificate authorities trusted for client certificates, PEM: a file, or a folder prepared with `openssl rehash`.':
-    '用于验证客户端证书的受信任 CA，PEM：文件，或用 `openssl rehash` 准备的文件夹。',
+  'Certificate authorities, PEM: a file, or a folder prepared with `openssl rehash`. They verify client certificates, and complete the chain of a certfile that has none.':
+    '证书颁发机构，PEM：一个文件，或用 `openssl rehash` 处理过的文件夹。用于验证客户端证书；certfile 不含证书链时，也用于补全证书链。',
   'Certificate revocation lists, PEM; the issuer of each client certificate needs a current one.':
     '吊销证书列表，PEM；签发客户端证书的机构必须有一份在有效期内的列表。',
   'Password of the private key.': '私钥的密码。',
   'Request a client certificate and verify it against cacertfile.': '要求客户端证书，并用 cacertfile 验证。',
-  'With verify_peer: refuse clients that send no certificate.': '与 verify_peer 一起使用：拒绝没有发送证书的客户端。',
+  'Refuse clients that send no certificate.': '拒绝没有发送证书的客户端。',
+  'Whether the server speaks HTTPS.': '服务器是否使用 HTTPS。',
+  'Requests that are handled at the same time; further ones wait. 0 = no limit.':
+    '同时处理的请求数；其余请求排队等待。0 = 不限。',
   'ALPN protocol names to offer; empty = no ALPN.': '提供的 ALPN 协议名；空 = 不使用 ALPN。',
   'Most data in one TLS record sent after the handshake. For devices with small TLS buffers. Absent = 16KB.':
     '握手之后发送的单个 TLS 记录最多包含的数据量。用于 TLS 缓冲区较小的设备。未设置 = 16KB。',
