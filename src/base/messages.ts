@@ -90,6 +90,7 @@ export const MESSAGES = {
   'NNG-PEER': 'SP peer connected or disconnected',
   'NNG-REFUSED': 'SP peer disconnected for invalid input',
   'NNG-UNMATCHED': 'SP message matches no rule',
+  'NNG-IGNORED': 'JSON from an SP peer has members that have no effect: check their spelling',
   'NNG-RESPONSE-TOPIC': 'request dropped: its Response Topic is not allowed, see response_filter',
   'NNG-DROPPED': 'NNG bridge drops messages',
   'NNG-RESEND': 'SP peer left messages unread or unanswered: they are sent again',

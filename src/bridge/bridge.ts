@@ -12,7 +12,6 @@
 //   batch-sender.ts    The sender of a bridge with `batch`: gathers what the dispatcher hands it
 //   batch-window.ts    Which batches may be on the line together
 //   batch.ts           One batch of batch-sender.ts: what it has room for, when it is due, and its payload
-//   boot-clock.ts      Times of messages that stay right when the wall clock is set later
 //   bridge-sender.ts   What a bridge asks of its sender, and what its two senders share
 //   bridge.ts          A bridge to a remote MQTT broker: stays connected and relays messages both ways by rule
 //   bridges.ts         Creates MQTT bridge instances for the supervisor, loading their code on first use
@@ -54,6 +53,7 @@
 //   in.ts          The receiving half of an NNG bridge: parses frames and publishes them to MQTT
 //   incoming.ts    Computes the topic and payload for a frame that matched a `subscription` rule
 //   link.ts        The SP side of a bridge: its socket and endpoints, with their state, logs and metrics
+//   metadata.ts    The time and the properties of a message
 //   out.ts         The way from MQTT to the peers of pub, push and pair bridges
 //   outgoing.ts    Builds a frame's head and payload from a message under one `forwards` rule
 //   results.ts     Where the result of a job is published
@@ -63,7 +63,6 @@
 //   storm.ts       Names a message that circles through a local process
 //   taps.ts        Listeners for incoming NNG messages by bridge name, whether or not the bridge is running
 //   throttle.ts    Back-pressure on a socket whose peers publish
-//   transform.ts   Payload encodings: base64 for text-only peers, or a JSON envelope with topic and QoS
 //   transients.ts  The messages that wait in a bridge's queue without being spooled
 //   work.ts        Acknowledged work
 //   workers.ts     The rep0 workers of a req bridge: chooses one for each job, and reports its reply, crash or timeout
@@ -78,7 +77,7 @@ export type { ChannelLink, ChannelUser, MqttBridgeOptions } from './mqtt/options
 // The options are the keys of config/schema/nng.ts and are documented there.
 /** Which behaviour applies where sources disagree: the documented one, or that of the given NanoMQ version. */
 export type Compat = keys.NngCompat;
-/** Payload encoding: unchanged, base64 text, or a JSON envelope (bridge/nng/transform.ts). */
+/** Payload encoding: unchanged, base64 text, or a JSON object (mqtt/message-json.ts). */
 export type PayloadForm = keys.ForwardRuleConfig['payload'];
 /** Handling of the 26-byte trace header before a payload (bridge/trace.ts). */
 export type TraceForm = keys.ForwardRuleConfig['trace'];
@@ -91,9 +90,9 @@ export type ForwardOptions = RuleOf<keys.ForwardRuleConfig>;
 /** One entry of `subscription`: NNG to MQTT. */
 export type SubscriptionOptions = RuleOf<keys.SubscriptionRule>;
 /** One entry of `requests`: MQTT requests that an SP peer answers. */
-export type RequestOptions = keys.Given<keys.RequestRule>;
+export type RequestOptions = keys.Given<keys.RequestRule, 'payload' | 'metadata'>;
 /** One entry of `work`: messages that stay queued until an SP peer has replied. */
-export type WorkOptions = keys.Given<keys.WorkRule>;
+export type WorkOptions = keys.Given<keys.WorkRule, 'metadata'>;
 
 /** Presets are already applied when the configuration is loaded. */
 type Own<Config> = keys.Given<Omit<Config, 'preset' | 'forwards' | 'subscription' | Optional | keyof Secured>> &
@@ -101,7 +100,7 @@ type Own<Config> = keys.Given<Omit<Config, 'preset' | 'forwards' | 'subscription
   Secured;
 /** Keys that a bridge made in code may leave out. */
 type Optional =
-  'proxyUrl' | 'origins' | 'queue' | 'work' | 'window' | 'order' | 'resendAfterMs' | 'workTimeoutMs' | 'maxAttempts';
+  'proxyUrl' | 'origins' | 'queue' | 'window' | 'order' | 'resendAfterMs' | 'workTimeoutMs' | 'maxAttempts';
 interface Secured {
   readonly tlsServer: TlsServerOptions | null;
   readonly tlsClient: TlsClientOptions | null;
@@ -118,7 +117,10 @@ export type SubBridgeOptions = Own<keys.NngSubConfig> & ReceivingOptions;
 /** Bidirectional, with one peer. */
 export type PairBridgeOptions = Own<keys.NngPairConfig> & SendingOptions & ReceivingOptions;
 /** req: MQTT clients send requests, SP peers reply. */
-export type ReqBridgeOptions = Own<keys.NngReqConfig>;
+export type ReqBridgeOptions = Own<Omit<keys.NngReqConfig, 'requests' | 'work'>> & {
+  readonly requests: readonly RequestOptions[];
+  readonly work?: readonly WorkOptions[];
+};
 /** rep: SP peers ask for retained values, or publish. */
 export type RepBridgeOptions = Own<keys.NngRepConfig>;
 export type SendingBridgeOptions = PubBridgeOptions | PairBridgeOptions;

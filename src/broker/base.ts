@@ -21,6 +21,7 @@ import type { Journal } from '../store/store.ts';
 import type { Connection } from '../transport/transport.ts';
 import type { PathWatch } from './admission/admission.ts';
 import { Pipeline } from './admission/pipeline.ts';
+import { BootClock } from './boot-clock.ts';
 import type {
   BrokerEvent,
   ClientStatus,
@@ -62,6 +63,8 @@ import { JournalTables } from './tables.ts';
 const CHECK_MS = 500;
 /** Interval of the sweep for expired retained messages and unused spare memory. */
 const SWEEP_MS = 1000;
+/** How often the clocks are compared while no message does it. */
+const CLOCKS_MS = 5000;
 
 export interface EngineOptions {
   /** Nothing restored comes due before releaseDue(), so that bridges and rules can subscribe first. */
@@ -133,6 +136,7 @@ function heldLimit({ memoryBudget }: SessionLimits): number {
 /** `router` creates the engine's router once its dependencies exist. */
 export abstract class EngineBase<S extends EngineSession, C extends EngineConnection, R extends Routes> {
   readonly tables: JournalTables;
+  readonly times: BootClock;
   protected readonly options: EngineOptions;
   protected readonly core: EngineCore<R>;
   protected readonly connections = new Set<C>();
@@ -148,6 +152,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
   constructor(options: EngineOptions, router: (ledger: Ledger) => R) {
     this.options = options;
     this.tables = new JournalTables(options.journal);
+    this.times = new BootClock(options.clock, this.tables);
     this.core = this.newCore(options, router);
     const { clock, log } = options;
     this.newcomers = new Newcomers(clock, this.core.ledger);
@@ -314,6 +319,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     this.timers.push(clock.every(SWEEP_MS, () => router.sweep()));
     this.timers.push(clock.every(SWEEP_MS, () => this.core.quotas?.sweep(clock.mono())));
     this.timers.push(clock.every(SWEEP_MS, () => slab.spare.trim()));
+    this.timers.push(clock.every(CLOCKS_MS, () => this.times.refresh()));
     this.timers.push(clock.every(WINDOW_MS, () => router.turnTopics()));
     this.timers.push(clock.every(REFILL_MS, () => router.topics.refill()));
   }
@@ -328,6 +334,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
 
   protected stopSys(): void {
     this.sys.stop();
+    this.times.refresh();
   }
 
   /** Removes a closed connection. */
@@ -366,6 +373,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     const caps = new Caps(log, () => clock.mono());
     const denials = new Denials(log, () => clock.mono());
     const made = router(ledger);
+    made.times = this.times;
     const { journal, absentees } = options;
     const { drops } = options.metrics;
     drops.now = () => clock.now();

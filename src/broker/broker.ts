@@ -4,6 +4,7 @@
 // Map (made by `make docs`):
 //   base.ts            The base class of both engines
 //   batch.ts           Batches a local client's consecutive QoS 0 publishes that have the same receivers
+//   boot-clock.ts      Times of messages that stay right when the wall clock is set later
 //   client-views.ts    The ClientView of each kind of session, side by side so that a field means the same in all
 //   local-target.ts    A local client's subscription as the router sees it
 //   local.ts           Local (in-process) clients: bridges, rules, REST and the embedding program
@@ -53,6 +54,7 @@
 import type { Access, Identity, Verdict } from '../auth/auth.ts';
 import type { DropCause } from '../base/drops.ts';
 import type { Service } from '../base/service.ts';
+import type { ArrivalTime } from '../mqtt/arrival-time.ts';
 import type { Message, Origin, Publication, Via } from '../mqtt/message.ts';
 import type { PublishOutcome } from '../mqtt/outcome.ts';
 import type { Qos, SubscriptionRequest, Version } from '../mqtt/packet.ts';
@@ -161,6 +163,8 @@ export interface LocalClient {
     /** See Hold.delayMs. */
     delayMs?: number,
     promised?: boolean,
+    /** The time that the message brings along; absent = now. */
+    arrived?: ArrivalTime | null,
   ): PublishOutcome;
   /**
    * Like publish() at QoS 0 without RETAIN, but delivery may be deferred to the end of the turn to batch consecutive
@@ -330,6 +334,15 @@ export interface StateTables {
   delete(table: string, key: string): void;
 }
 
+/** The clock for the times of messages. */
+export interface MessageTimes {
+  now(): ArrivalTime;
+  /** The wall-clock time of an arrival; null if it is unknown. Call keep() first. */
+  wallMs(arrived: ArrivalTime): number | null;
+  /** From now on, notes in the store when this boot began, so that its times can be read after a reboot too. */
+  keep(): void;
+}
+
 /** A Broker plus the operations that the gateway needs to run and reload it. */
 export interface Engine extends Broker {
   /** The queues of bridges and the webhook; valid after start(). */
@@ -342,6 +355,7 @@ export interface Engine extends Broker {
   readonly bridgeSessions: Restored['sessions'];
   /** Valid after start(). */
   readonly tables: StateTables;
+  readonly times: MessageTimes;
   /** Loads the code that policies with `unpack` need. Call after start(); native engine only. */
   loadUnpacker?(): Promise<void>;
   /** Publishes a bridge's connection to a remote broker in $SYS, as that of a client is. */

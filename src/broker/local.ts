@@ -7,6 +7,7 @@ import { partyOf } from '../base/drops.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Flushable } from '../base/turn.ts';
 import { wordsOf } from '../base/words.ts';
+import type { ArrivalTime } from '../mqtt/arrival-time.ts';
 import { type Message, type Origin, Publication } from '../mqtt/message.ts';
 import { deferred, HEARD, type PublishOutcome, UNHEARD } from '../mqtt/outcome.ts';
 import type { Qos } from '../mqtt/packet.ts';
@@ -130,6 +131,7 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
     properties: Properties | null = null,
     delayMs = 0,
     promised = false,
+    arrived: ArrivalTime | null = null,
   ): PublishOutcome {
     const { admission } = this.core;
     const known = this.find(topic, qos, retain);
@@ -140,6 +142,7 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
     this.read(publication, known, bytes, start, end, qos, retain, properties);
     publication.delayMs = delayMs;
     publication.promised = promised;
+    publication.arrived = arrived;
     if (clearance instanceof Promise)
       return admission.fail(publication, deferred('undecided', clearance), this.recourse);
     if (clearance.rejection?.reason === 'denied') this.denied(known.name);

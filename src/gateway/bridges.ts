@@ -144,7 +144,11 @@ export class BridgesControl implements BridgeControl {
         ok: true,
         matched: true,
         direction: 'pub',
-        frame: buildFrame(rule, this.compat, { ...trial, qos: trial.qos < rule.qos ? trial.qos : rule.qos }),
+        frame: buildFrame(rule, this.compat, {
+          ...trial,
+          qos: trial.qos < rule.qos ? trial.qos : rule.qos,
+          timeMs: Date.now(),
+        }),
       };
     }
     const read = readSubscription(trial.rule as Tree, this.compat);
@@ -155,8 +159,9 @@ export class BridgesControl implements BridgeControl {
     const payload = made.bytes.subarray(made.start, made.end);
     const isFallback =
       this.compat === '0.25.5' && made.topic === FALLBACK_TOPIC && payload.length === trial.frame.length;
-    const { qos, retain } = isFallback ? { qos: 0, retain: false } : read.value;
-    const traceparent = made.properties?.userProperties?.[0]?.[1];
+    const own = isFallback ? { qos: 0, retain: false } : read.value;
+    const [qos, retain] = [made.described?.qos ?? own.qos, made.described?.retain ?? own.retain];
+    const traceparent = made.properties?.userProperties?.find(([name]) => name === 'traceparent')?.[1];
     const trace = traceparent === undefined ? {} : { traceparent };
     return { ok: true, matched: true, direction: 'sub', topic: made.topic, payload, qos, retain, ...trace };
   }

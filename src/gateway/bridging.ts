@@ -97,7 +97,18 @@ function makeBridges(config: Config, parts: BridgingParts): Supervisor {
     name === 'native' ? native : foreignDriver(parts);
   const peersChanged = (): void => broker.refreshSys();
   return new Supervisor(
-    { ...shared, retained, mayChooseResponseTopic, driver, queues: broker.queues, journal, mqtt, taps, peersChanged },
+    {
+      ...shared,
+      times: broker.times,
+      retained,
+      mayChooseResponseTopic,
+      driver,
+      queues: broker.queues,
+      journal,
+      mqtt,
+      taps,
+      peersChanged,
+    },
     bridgeOptions(config),
   );
 }

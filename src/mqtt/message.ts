@@ -6,6 +6,7 @@ import type { Clock } from '../base/clock.ts';
 import { textBytes } from '../base/ledger.ts';
 import { SHARE_BYTES, SharedBytes } from '../base/shared-bytes.ts';
 import { PIECE_BYTES, type Slab } from '../base/slab.ts';
+import type { ArrivalTime } from './arrival-time.ts';
 import type { Qos, Version } from './packet.ts';
 import { type Properties, propertiesMemory } from './property.ts';
 import { skipVarint, varintAt } from './varint.ts';
@@ -68,7 +69,7 @@ function longNames({ clientId, username, arrival }: Origin): number {
   return username !== null && username.length > LONG_CHARACTERS ? id + textBytes(username) : id;
 }
 
-/** Immutable except for `holders`; shared by all receivers. */
+/** Immutable except for `holders` and `arrived`; shared by all receivers. */
 export class Message {
   readonly topic: string;
   /** payload = buffer[payloadStart, payloadStart + payloadBytes). The contents never change, but they may move. */
@@ -87,6 +88,8 @@ export class Message {
   readonly bytes: number;
   /** Reference count of queues and windows, so that its memory is counted once. */
   holders = 0;
+  /** As in Publication. A retained message always has it. */
+  arrived: ArrivalTime | null = null;
 
   /** The payload is all of `buffer`, unless `payloadStart` and `payloadBytes` are given. */
   constructor(
@@ -240,6 +243,8 @@ export class Publication {
   properties: Properties | null = null;
   /** Steady milliseconds, 0 = never. */
   expiresAt = 0;
+  /** When it reached the gateway. null = just now: the clock is read only for a receiver that needs the time. */
+  arrived: ArrivalTime | null = null;
   /** payload = buffer[payloadStart, payloadEnd). */
   buffer: Uint8Array = NOTHING;
   payloadStart = 0;
@@ -293,6 +298,7 @@ export class Publication {
     this.packetStart = -1;
     this.properties = null;
     this.expiresAt = 0;
+    this.arrived = null;
     this.names = null;
     this.shared = null;
   }
@@ -351,8 +357,18 @@ export class Publication {
 
   /** The copy that outlives the chunk; created on the first call and shared by all callers. */
   message(): Message {
-    this.kept ??= this.copy();
+    if (this.kept === null) {
+      this.kept = this.copy();
+      this.kept.arrived = this.arrived;
+    }
     return this.kept;
+  }
+
+  /** Fixes the time of arrival, unless the message has one, so that all receivers get the same. */
+  stamp(times: { now(): ArrivalTime }): ArrivalTime {
+    this.arrived ??= times.now();
+    if (this.kept !== null) this.kept.arrived = this.arrived;
+    return this.arrived;
   }
 
   private copy(): Message {
@@ -406,6 +422,7 @@ export class Publication {
     this.dup = false;
     this.properties = message.properties;
     this.expiresAt = message.expiresAt;
+    this.arrived = message.arrived;
     if (message.payloadBytes >= SHARE_BYTES && Buffer.isBuffer(message.payload))
       this.shared = new SharedBytes(message.payload);
     this.buffer = message.buffer;

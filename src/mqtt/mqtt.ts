@@ -6,6 +6,8 @@
 //   arrival.ts           Converts an Arrival (how a client connected) to and from JSON
 //   client-id.ts         Client Identifiers that no client can have
 //   filter-receiver.ts   The receiver for one of several topic filters that may overlap
+//   instant.ts           The time of a message, as a boot of the machine and the milliseconds since it
+//   message-json.ts      The JSON form of a message: its one writer and its one reader
 //   message-property.ts  Validates message properties from REST, the library and hooks
 //   message.ts           An Application Message as Publication (borrowed) or Message (kept), and its Hold
 //   outcome.ts           The result of publishing a message, the same for every source: accepted

@@ -1,5 +1,5 @@
 // Fills parts of a message into a topic template.
-// Placeholders: {1} {2} ... for a filter's wildcard matches, {topic}, {suffix}, and {json:a.b} for a
+// Placeholders: {1} {2} ... for a filter's wildcard matches, {topic}, {suffix}, {time}, and {json:a.b} for a
 // payload field. Called by bridge/nng/ and rules/; without {json:}, only for a new rule or topic. Unknown placeholders
 // are left unchanged. A field never expands to several levels or a wildcard. Source: docs/concepts/nng-bridges.md,
 // docs/guides/local-analytics.md.
@@ -10,7 +10,7 @@ type Part =
   | { readonly kind: 'text'; readonly text: string }
   | { readonly kind: 'capture'; readonly index: number }
   | { readonly kind: 'json'; readonly path: readonly string[] }
-  | { readonly kind: 'topic' | 'suffix' };
+  | { readonly kind: 'topic' | 'suffix' | 'time' };
 
 export interface Template {
   readonly parts: readonly Part[];
@@ -20,7 +20,7 @@ export interface Template {
   readonly json: boolean;
 }
 
-const PLACEHOLDER = /\{(topic|suffix|[1-9][0-9]{0,2}|json:[^{}]{1,200})\}/g;
+const PLACEHOLDER = /\{(topic|suffix|time|[1-9][0-9]{0,2}|json:[^{}]{1,200})\}/g;
 
 /**
  * @param captures number of {n} placeholders available
@@ -29,7 +29,7 @@ const PLACEHOLDER = /\{(topic|suffix|[1-9][0-9]{0,2}|json:[^{}]{1,200})\}/g;
 export function parseTemplate(
   text: string,
   captures: number,
-  names: readonly ('topic' | 'suffix' | 'json')[],
+  names: readonly ('topic' | 'suffix' | 'time' | 'json')[],
 ): Template {
   const parts: Part[] = [];
   let at = 0;
@@ -51,13 +51,19 @@ export function parseTemplate(
 function partOf(name: string, captures: number, names: readonly string[]): Part | null {
   if (name.startsWith('json:'))
     return names.includes('json') ? { kind: 'json', path: name.slice('json:'.length).split('.') } : null;
-  if (name === 'topic' || name === 'suffix') return names.includes(name) ? { kind: name } : null;
+  if (name === 'topic' || name === 'suffix' || name === 'time') return names.includes(name) ? { kind: name } : null;
   const index = Number(name);
   return index >= 1 && index <= captures ? { kind: 'capture', index: index - 1 } : null;
 }
 
-export function fillTemplate(template: Template, topic: string, suffix: string, captures: readonly string[]): string {
-  return fillFromJson(template, topic, suffix, captures, undefined) ?? '';
+export function fillTemplate(
+  template: Template,
+  topic: string,
+  suffix: string,
+  captures: readonly string[],
+  time = '',
+): string {
+  return fillFromJson(template, topic, suffix, captures, undefined, time) ?? '';
 }
 
 /** Like fillTemplate(), with fields from `value`; null if one is missing, empty or not a scalar. */
@@ -67,11 +73,13 @@ export function fillFromJson(
   suffix: string,
   captures: readonly string[],
   value: unknown,
+  time = '',
 ): string | null {
   let out = '';
   for (const part of template.parts) {
     if (part.kind === 'text') out += part.text;
     else if (part.kind === 'capture') out += captures[part.index] ?? '';
+    else if (part.kind === 'time') out += time;
     else if (part.kind === 'json') {
       const level = levelOf(jsonAt(value, part.path), out === '');
       if (level === null) return null;

@@ -1,4 +1,5 @@
 // The User Property that says when a gateway took a message, for one that may arrive days later.
+import { LATEST_MS } from './arrival-time.ts';
 import type { Properties } from './property.ts';
 
 const TIME = 'tidegate-time';
@@ -8,4 +9,11 @@ export function withTime(properties: Properties | null, timeMs: number | null): 
   const pairs = properties?.userProperties ?? [];
   if (timeMs === null || pairs.some(([name]) => name === TIME)) return properties;
   return { ...properties, userProperties: [...pairs, [TIME, new Date(timeMs).toISOString()]] };
+}
+
+/** The time that an earlier gateway has added; null if there is none, or if it is not a time in ISO 8601. */
+export function timeIn(properties: Properties | null): number | null {
+  const text = properties?.userProperties?.find(([name]) => name === TIME)?.[1];
+  const timeMs = text !== undefined && /^\d{4}-\d\d-\d\dT/.test(text) ? Date.parse(text) : Number.NaN;
+  return timeMs >= 0 && timeMs < LATEST_MS ? timeMs : null;
 }

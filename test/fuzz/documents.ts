@@ -7,7 +7,7 @@ import { parseJson as parseBody } from '../../src/admin/http/body.ts';
 import { answerAll } from '../../src/auth/accounts/commands.ts';
 import { BookDraft } from '../../src/auth/accounts/draft.ts';
 import { isRecord, parseJson } from '../../src/base/json.ts';
-import { decodePayload } from '../../src/bridge/nng/transform.ts';
+import { publishOf } from '../../src/bridge/nng/incoming.ts';
 import { compileSchema } from '../../src/broker/policy/json-schema.ts';
 import { finishImport, tellLine } from '../../src/cli/store/lines.ts';
 import { readMqttBridge, readNng, readRule } from '../../src/config/documents.ts';
@@ -15,6 +15,7 @@ import { BookError, bookText, parseBook } from '../../src/formats/accounts-file.
 import { fillFromJson, parseTemplate } from '../../src/mqtt/template.ts';
 import { listedServers } from '../../src/proxy/discovery/listed.ts';
 import { memoryJournal } from '../../src/store/memory.ts';
+import { taking } from '../harness/bridges.ts';
 import { type ByteTarget, unless } from '../harness/fuzz.ts';
 import { RepBench } from '../harness/rep-bench.ts';
 
@@ -60,7 +61,9 @@ export const json: ByteTarget = {
     }
     assert.match(fillFromJson(TOPIC, '', '', [], exact) ?? 't/none', /^t\/[^/+#\0]+$/);
     for (const field of ['', 'a']) assert(Number.isFinite(numberIn(bytes, field) ?? 0));
-    for (const form of ['json', 'base64'] as const) decodePayload(form, bytes, 0, bytes.length);
+    for (const payload of ['json', 'base64'] as const)
+      publishOf(taking('', 'l', '/', { frame: 'payload', payload, metadata: true }), 'documented', bytes, true);
+    askRepBridge(`{"topic":"state/a","payload":"","properties":${bytes}}`);
     askRepBridge(bytes);
     askRepBridge(`{"topic":"state/a","payload":${bytes}}`);
   },

@@ -11,9 +11,12 @@ import type {
   SubBridgeOptions,
   SubscriptionOptions,
 } from '../../src/bridge/bridge.ts';
+import { BootClock } from '../../src/broker/boot-clock.ts';
+import { JournalTables } from '../../src/broker/tables.ts';
 import { matches } from '../../src/mqtt/topic.ts';
 import { QueueRegistry } from '../../src/queue/queues.ts';
 import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
+import { memoryJournal } from '../../src/store/memory.ts';
 import { MemoryNetwork } from '../../src/transport/memory.ts';
 import { Conditions } from './conditions.ts';
 import { SP_DEFAULTS, testDriver, Watch } from './sp-sockets.ts';
@@ -98,6 +101,10 @@ export interface Peer {
   readonly watch: Watch;
 }
 
+function timesOn(clock: Clock): BootClock {
+  return new BootClock(clock, new JournalTables(memoryJournal()));
+}
+
 /** A supervisor with its dependencies. */
 export class BridgeBench {
   readonly broker = new StubBroker();
@@ -122,6 +129,7 @@ export class BridgeBench {
       retained: (filter) => [...this.broker.retained.values()].filter(({ topic }) => matches(filter, topic)),
       driver: () => this.driver,
       clock: systemClock,
+      times: timesOn(systemClock),
       turn: new Turn(),
       log,
       metrics: this.metrics,
@@ -133,7 +141,7 @@ export class BridgeBench {
   /** Replaces the supervisor by an empty one whose bridges and queues use this clock. */
   useClock(clock: Clock): TestSupervisor {
     this.queues = this.queuesOn(clock, this.parts.log);
-    this.parts = { ...this.parts, clock, queues: this.queues };
+    this.parts = { ...this.parts, clock, times: timesOn(clock), queues: this.queues };
     this.supervisor = new TestSupervisor(this.parts, []);
     return this.supervisor;
   }

@@ -9,6 +9,7 @@ import { BlockPool } from '../../src/base/writer.ts';
 import { MqttBridge, queueLimits } from '../../src/bridge/mqtt/bridge.ts';
 import type { MqttBridgeOptions, MqttForward, MqttParts, MqttSubscription } from '../../src/bridge/mqtt/options.ts';
 import { RemoteSession } from '../../src/bridge/mqtt/session.ts';
+import { BootClock } from '../../src/broker/boot-clock.ts';
 import type { LocalClient } from '../../src/broker/broker.ts';
 import { JournalTables } from '../../src/broker/tables.ts';
 import { encodeAck } from '../../src/mqtt/codec/ack.ts';
@@ -442,6 +443,7 @@ export class MqttBench {
         onEvent: () => () => {},
         subscriptions: () => [],
         tables: new JournalTables(memoryJournal()),
+        times: new BootClock(clock, new JournalTables(memoryJournal())),
         bridgeStatus: ({ clientId }, online) => void this.statuses.push([clientId, online]),
       },
       dial: (target) => this.dialled(target),

@@ -8,6 +8,7 @@ import type { Cell, Metrics } from '../../base/metrics.ts';
 import type { Broker, LocalClient, LocalSubscription } from '../../broker/broker.ts';
 import { FilterReceiver } from '../../mqtt/filter-receiver.ts';
 import type { Publication } from '../../mqtt/message.ts';
+import { writeProperties } from '../../mqtt/message-json.ts';
 import type { Archive, RecordBatch } from './protocol.ts';
 
 /** Each write wears flash memory by several pages of every index, however few messages it has. */
@@ -201,16 +202,7 @@ export class Recorder {
     const from = clientId.slice(0, NAME_CHARACTERS);
     const who = username === null ? { from } : { from, username: username.slice(0, NAME_CHARACTERS) };
     if (properties !== null) {
-      const { contentType, payloadFormatIndicator, responseTopic, correlationData, userProperties } = properties;
-      const known = {
-        ...who,
-        content_type: contentType,
-        payload_format_indicator: payloadFormatIndicator,
-        response_topic: responseTopic,
-        correlation_data: correlationData === undefined ? undefined : Buffer.from(correlationData).toString('base64'),
-        user_properties: userProperties,
-      };
-      const text = JSON.stringify(known);
+      const text = JSON.stringify({ ...who, ...writeProperties(properties) });
       return text.length <= EXTRA_BYTES ? text : JSON.stringify({ ...who, properties_cut: true });
     }
     this.lastClientId = clientId;

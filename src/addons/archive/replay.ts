@@ -3,6 +3,7 @@
 // does not grow with the recording.
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Broker, LocalClient } from '../../broker/broker.ts';
+import { readProperties } from '../../mqtt/message-json.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
@@ -123,16 +124,8 @@ export interface ReplayParts {
   readonly clock: Clock;
 }
 
-/** Parses properties written by the recorder; ignores malformed fields. */
+/** The properties that the recorder wrote beside the publisher; none if they are damaged. */
 export function propertiesOf(extra: string): Properties | null {
-  const found = JSON.parse(extra) as Record<string, unknown>;
-  const properties: Properties = {};
-  const { content_type: contentType, response_topic: responseTopic, user_properties: user } = found;
-  if (typeof contentType === 'string') properties.contentType = contentType;
-  if (typeof responseTopic === 'string') properties.responseTopic = responseTopic;
-  if (found.payload_format_indicator === 1) properties.payloadFormatIndicator = 1;
-  if (typeof found.correlation_data === 'string')
-    properties.correlationData = Buffer.from(found.correlation_data, 'base64');
-  if (Array.isArray(user)) properties.userProperties = user as [string, string][];
-  return Object.keys(properties).length === 0 ? null : properties;
+  const properties = readProperties(JSON.parse(extra));
+  return typeof properties === 'string' ? null : properties;
 }

@@ -179,7 +179,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
       deferred: (topic, reason) => warn('warn', 'MQB-DEFERRED', { ...labels, topic, reason }),
     };
     const { batch, timestamps } = options;
-    const { tables } = parts.broker;
+    const { tables, times } = parts.broker;
     this.retained = new RetainedOrder(queue, tables);
     const mostQueueingMs = options.channel ? CHANNEL_QUEUEING_MS : null;
     const sending = {
@@ -192,12 +192,12 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
       mostQueueingMs,
     };
     if (batch) {
-      this.stamper = new Stamper(clock, tables, true);
+      this.stamper = new Stamper(times, true);
       this.losses = new UnreportedLosses(tables, queue.name);
       const topic = dialectOf(options).topic(batch.topic, this.clientId);
       this.sender = new BatchSender(options, sending, { ...batch, topic, stamper: this.stamper, losses: this.losses });
     } else {
-      this.stamper = timestamps ? new Stamper(clock, tables, false) : null;
+      this.stamper = timestamps ? new Stamper(times, false) : null;
       this.sender = this.direct = new RemoteSender(options, sending);
     }
     this.queueUser = {
@@ -274,7 +274,6 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     const left = replaced ? 0 : this.sender.length;
     this.hangUp();
     this.sender.close();
-    this.stamper?.stop();
     this.absence?.cancel();
     this.setDraining(false);
     if (this.queue.user === this.queueUser) this.queue.user = null;

@@ -289,7 +289,7 @@ export class Forwards implements GuardUser, ReturnPath {
     if (qos === 1 && !conflate && host.direct?.ready === true) {
       if (queue.durable) publication.stored = true;
       publication.trail?.note('queued');
-      host.direct.sendNow(publication.message(), this.envelopeOf(rule, qos));
+      host.direct.sendNow(publication.message(), this.envelopeOf(rule, qos, publication));
       return;
     }
     const unwanted = this.unwanted(rule, publication, qos);
@@ -300,7 +300,7 @@ export class Forwards implements GuardUser, ReturnPath {
     if (conflate || (qos === 0 && host.link !== null && host.direct !== null && this.overload.sheds(unsentBytes))) {
       if (!this.toBacklog(rule, publication.message(), qos)) return;
     } else {
-      const outcome = queue.offer(publication, this.envelopeOf(rule, qos));
+      const outcome = queue.offer(publication, this.envelopeOf(rule, qos, publication));
       if (outcome !== 'queued') {
         this.turnedAway(rule, outcome);
         return;
@@ -317,14 +317,15 @@ export class Forwards implements GuardUser, ReturnPath {
 
   private toBacklog(rule: ForwardRule, message: Message, qos: Qos): boolean {
     const shedding = this.overload.shedding(this.host.link?.unsentBytes ?? 0);
-    return this.queue.appendToBacklog(message, this.envelopeOf(rule, qos), rule.options.conflate === true, shedding);
+    const envelope = this.envelopeOf(rule, qos, message);
+    return this.queue.appendToBacklog(message, envelope, rule.options.conflate === true, shedding);
   }
 
   /** Fills in the rule's envelope for the message that is queued next. */
-  private envelopeOf({ envelope, label, options }: ForwardRule, qos: Qos): Envelope {
+  private envelopeOf({ envelope, label, options }: ForwardRule, qos: Qos, from: Pick<Message, 'arrived'>): Envelope {
     const { stamper } = this.host;
     envelope.qos = qos;
-    if (stamper !== null) envelope.label = stamper.next(envelope.priority, options.conflate) + label;
+    if (stamper !== null) envelope.label = stamper.next(envelope.priority, from.arrived, options.conflate) + label;
     return envelope;
   }
 
@@ -370,7 +371,7 @@ export class Forwards implements GuardUser, ReturnPath {
     out.properties = publication.properties;
     out.expiresAt = publication.expiresAt;
     const { direct, stamper } = this.host;
-    if (stamper !== null) out.properties = withTime(out.properties, stamper.now());
+    if (stamper !== null) out.properties = withTime(out.properties, stamper.wallMs(publication.arrived));
     const reason = this.apply(rule, out)?.reason ?? (direct?.pass(out) ? null : 'too-large');
     if (reason !== null) {
       this.drop(rule, reason, publication.topic, publication.origin);
@@ -547,7 +548,7 @@ export class Forwards implements GuardUser, ReturnPath {
     if (away) this.drop(rule, 'away', message.topic, message.origin);
     const queues = !away && rule.options.conflate !== true;
     if (!away && !queues) this.toBacklog(rule, message, qos);
-    const outcome = queues ? queue.append(message, this.envelopeOf(rule, qos), hold) : null;
+    const outcome = queues ? queue.append(message, this.envelopeOf(rule, qos, message), hold) : null;
     if (outcome !== null && outcome !== 'queued') this.turnedAway(rule, outcome);
     host.sender.pump();
     parts.turn.leave();

@@ -1,4 +1,4 @@
-// The stamp of a queued message: when the bridge took it, and the serial by which the far end tells repeats and gaps.
+// The stamp of a queued message: when it arrived, and the serial by which the far end tells repeats and gaps.
 // It goes in front of the entry's label, so it stays with the message through restarts, exports and dead letters.
 //
 //   @<boot>.<milliseconds since it>.<stream>.<serial> <label of the rule>
@@ -7,10 +7,9 @@
 // after a crash and with a store that was restored or copied, where the queue's own sequence numbers are used again.
 // Each priority has a stream of its own, so that overtaking does not look like a gap.
 import { randomBytes } from 'node:crypto';
-import type { Clock, Timer } from '../../base/clock.ts';
-import type { StateTables } from '../../broker/broker.ts';
+import type { MessageTimes } from '../../broker/broker.ts';
+import { type ArrivalTime, packTime, unpackTime } from '../../mqtt/arrival-time.ts';
 import type { Entry } from '../../queue/queue.ts';
-import { BootClock } from './boot-clock.ts';
 
 const MARK = '@';
 const RADIX = 36;
@@ -18,8 +17,6 @@ const RADIX = 36;
 const STREAM_BYTES = 8;
 /** In place of a priority: the stream of the messages that were queued before the bridge sent batches. */
 const UNSTAMPED = -1;
-/** How often the clocks are compared while no message does it. */
-const LOOK_MS = 5000;
 
 export interface MessageStamp {
   readonly stream: string;
@@ -36,6 +33,16 @@ export function withoutStamp(label: string | null): string | null {
   return label?.[0] === MARK ? label.slice(label.indexOf(' ') + 1) || null : label;
 }
 
+/** A stamp for the front of a label. */
+export function stampOf(arrived: ArrivalTime, serial = ''): string {
+  return `${MARK}${packTime(arrived)}${serial} `;
+}
+
+/** The time in a label; null if it has no stamp. */
+export function arrivalTimeIn(label: string | null): ArrivalTime | null {
+  return label?.[0] === MARK ? unpackTime(stampIn(label).slice(MARK.length, -1)) : null;
+}
+
 function fieldsOf(label: string | null): string[] {
   return stampIn(label).slice(MARK.length, -1).split('.');
 }
@@ -47,38 +54,28 @@ export function serialIn(label: string | null): Omit<MessageStamp, 'timeMs'> | n
 }
 
 export class Stamper {
-  private readonly clock: Clock;
-  private readonly times: BootClock;
+  private readonly times: MessageTimes;
   private readonly numbers: boolean;
   /** By priority. */
   private readonly streams = new Map<number, { readonly id: string; serial: number }>();
-  private timer: Timer | null = null;
 
   /** @param numbers false if only times are wanted */
-  constructor(clock: Clock, tables: StateTables, numbers: boolean) {
-    this.clock = clock;
-    this.times = new BootClock(clock, tables);
+  constructor(times: MessageTimes, numbers: boolean) {
+    this.times = times;
     this.numbers = numbers;
   }
 
   start(): void {
-    this.times.look();
-    this.timer = this.clock.every(LOOK_MS, () => this.times.look());
-  }
-
-  stop(): void {
-    this.timer?.cancel();
-    this.times.look();
+    this.times.keep();
   }
 
   /**
-   * The stamp for a message that is taken now.
+   * The stamp for the message that is queued next.
+   * @param arrived null if it has just come
    * @param conflated it gets its serial only when it is sent, so that a replaced message leaves no gap
    */
-  next(priority: number, conflated = false): string {
-    const { times } = this;
-    const serial = this.numbers && !conflated ? this.nextSerial(priority) : '';
-    return `${MARK}${times.boot}.${times.now().toString(RADIX)}${serial} `;
+  next(priority: number, arrived: ArrivalTime | null, conflated = false): string {
+    return stampOf(arrived ?? this.times.now(), this.numbers && !conflated ? this.nextSerial(priority) : '');
   }
 
   /** Takes back the last stamp. Its message was refused and will be published again, so it leaves no gap. */
@@ -87,14 +84,14 @@ export class Stamper {
     if (stream !== undefined) stream.serial--;
   }
 
-  /** The wall-clock time now; null if it is unknown. */
-  now(): number | null {
-    return this.times.wallMs(this.times.boot, this.times.now());
+  /** The wall-clock time of a message that is not queued; null if it is unknown. */
+  wallMs(arrived: ArrivalTime | null): number | null {
+    return this.times.wallMs(arrived ?? this.times.now());
   }
 
   timeOf({ label }: Entry): number | null {
-    const [boot, sinceMs] = fieldsOf(label);
-    return this.times.wallMs(boot, Number.parseInt(sinceMs, RADIX));
+    const arrived = arrivalTimeIn(label);
+    return arrived === null ? null : this.times.wallMs(arrived);
   }
 
   /** An entry without a serial gets one now, which lasts while the entry is in memory. */

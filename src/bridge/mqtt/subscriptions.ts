@@ -1,8 +1,10 @@
 // Remote to local: subscribes at the remote broker by the `subscription` rules and publishes its messages locally.
 // Publishes as a local client, so permissions and limits apply. Source: docs/concepts/mqtt-bridges.md.
+
 import type { Log } from '../../base/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
 import type { LocalClient } from '../../broker/broker.ts';
+import { UNKNOWN_TIME } from '../../mqtt/arrival-time.ts';
 import { Hold, type Publication } from '../../mqtt/message.ts';
 import { type Deferred, failureLabel, type PublishOutcome } from '../../mqtt/outcome.ts';
 import type { Qos, SubscriptionRequest } from '../../mqtt/packet.ts';
@@ -178,7 +180,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
     if (rule !== null) return this.accept(rule, publication);
     if (this.transparent?.wants(topic) === true) {
       this.traced.take('keep', buffer, payloadStart, payloadEnd, properties);
-      const outcome = this.publish(topic, publication, retain);
+      const outcome = this.publish(topic, publication, retain, true);
       return outcome.kind === 'accepted' ? SUCCESS : outcome.kind === 'later' ? outcome : outcome.reasonCode;
     }
     this.unmatched.value++;
@@ -252,7 +254,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
     const { traced } = this;
     traced.take(options.trace ?? 'keep', buffer, payloadStart, payloadEnd, properties);
     const bytes = traced.end - traced.start;
-    const outcome = this.publish(topic, publication, options.retain ?? publication.retain);
+    const outcome = this.publish(topic, publication, options.retain ?? publication.retain, options.retainAsPublished);
     if (outcome.kind === 'later') return outcome;
     counters.matched.value++;
     if (outcome.kind === 'rejected') {
@@ -271,14 +273,17 @@ export class Subscriptions implements LocalSide, ReturnPath {
     return reasonCode;
   }
 
-  /** Publishes the contents of `traced`. */
-  private publish(topic: string, { qos, delayMs }: Publication, retain: boolean): PublishOutcome {
+  /** Publishes the contents of `traced`. `asPublished`: the subscription has asked for Retain As Published. */
+  private publish(topic: string, from: Publication, retain: boolean, asPublished: boolean): PublishOutcome {
+    const { qos, delayMs } = from;
     const { client, options } = this;
     if (client === null) return { kind: 'later', reason: 'stopped', reasonCode: 0x80, ready: null };
     const { bytes, start, end } = this.traced;
     const properties = forResponder(this.traced.properties, this.forwards);
     const marked = options.loopGuard && options.protoVer === 5 ? this.trail.marked(properties) : properties;
-    const outcome = client.publish(topic, bytes, start, end, qos, retain, marked, delayMs);
+    // Otherwise RETAIN marks a value that the remote has had for an unknown time.
+    const arrived = !from.retain || (asPublished && options.protoVer === 5) ? null : UNKNOWN_TIME;
+    const outcome = client.publish(topic, bytes, start, end, qos, retain, marked, delayMs, false, arrived);
     if (outcome.kind === 'accepted') this.also(outcome.hold);
     return outcome;
   }

@@ -1,22 +1,31 @@
 // Serves SP requests (req0) from local processes (type rep): read retained values or publish. Both are restricted to
 // the bridge's `topics`; publishes are also checked against the ACL as the bridge's client. Source:
-// docs/guides/local-analytics.md.
+// docs/reference/message-json.md.
 //
-//   a/b                                            the raw payload of the retained message
-//   {"topic":"a/+"}                                {"messages":[{"topic","payload"|"payload_base64","qos"}]}
-//   {"topic":"a/b","payload":...,"qos","retain"}   {"ok":true}            an error: {"error":"..."}
+//   a/b                                  the raw payload of the retained message
+//   {"topic":"a/+","after","metadata"}   {"messages":[...],"more":true}
+//   {"topic":"a/b","payload":...}        {"ok":true}                       an error: {"error":"..."}
 
 import { isUtf8 } from 'node:buffer';
-import { isTooCostly, parseJson, writeJson } from '../../base/json.ts';
+import { isTooCostly, parseJson } from '../../base/json.ts';
+import { type Log, limitLog } from '../../base/log.ts';
 import type { LocalClient } from '../../broker/broker.ts';
 import { Hold, type Message } from '../../mqtt/message.ts';
+import {
+  hasPayload,
+  type ReadMessage,
+  readMessageJson,
+  shownNames,
+  writeMessageJson,
+} from '../../mqtt/message-json.ts';
 import { failureLabel } from '../../mqtt/outcome.ts';
-import type { Qos } from '../../mqtt/packet.ts';
+import { propertiesMemory } from '../../mqtt/property.ts';
 import { isShared, isTopicFilter, isTopicName, matches } from '../../mqtt/topic.ts';
 import type { PipeView, RequestSource, SendReply, SpSocket } from '../../sp/sp.ts';
 import type { RepBridgeOptions, RuleView } from '../bridge.ts';
 import { DROPS, type DropReason, RuleCounters } from '../counters.ts';
 import type { BridgeParts } from './link.ts';
+import { metadataOf } from './metadata.ts';
 import { SocketThrottle } from './throttle.ts';
 
 /** Limits per reply. */
@@ -29,6 +38,7 @@ const VISIT_BYTES = 64;
 
 /** How long the reply to a request that was repeated is kept, for a copy that crosses it on the way. */
 const REPEATED_MS = 1000;
+const WARN_EVERY_MS = 1000;
 
 /** A publish whose reply is held back. A requester repeats it, as libnng does after its resend time or a reconnect. */
 interface HeldRequest {
@@ -42,6 +52,7 @@ interface HeldRequest {
 export class NngAnswer {
   private options: RepBridgeOptions;
   private readonly parts: BridgeParts;
+  private readonly warn: Log;
   private readonly counters: RuleCounters;
   private readonly throttle = new SocketThrottle();
   private client: LocalClient | null = null;
@@ -53,11 +64,14 @@ export class NngAnswer {
   constructor(options: RepBridgeOptions, parts: BridgeParts) {
     this.options = options;
     this.parts = parts;
+    this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
     this.counters = new RuleCounters(parts.metrics, options.name, options.type, '0', DROPS.answer);
   }
 
   start(client: LocalClient): void {
     this.client = client;
+    // Any request may ask for times.
+    this.parts.times.keep();
   }
 
   attach(socket: SpSocket): void {
@@ -110,8 +124,8 @@ export class NngAnswer {
     const fields = typeof asked === 'object' && asked !== null ? (asked as Readonly<Record<string, unknown>>) : {};
     const { topic } = fields;
     if (typeof topic !== 'string') this.refuse(answer, 'topic, a text, is required');
-    else if (Object.hasOwn(fields, 'payload')) this.publish(topic, fields, this.remember(text, answer, from));
-    else this.list(topic, answer);
+    else if (hasPayload(fields)) this.publish(topic, fields, this.remember(text, answer, from));
+    else this.list(topic, fields, answer);
   }
 
   /** If the request is the copy of one that has been published, it gets the reply to that one. */
@@ -156,63 +170,71 @@ export class NngAnswer {
     this.refuse(answer, 'not found');
   }
 
-  private list(filter: string, answer: SendReply): void {
+  private list(filter: string, fields: Readonly<Record<string, unknown>>, answer: SendReply): void {
+    const { topic: _, after = null, metadata = null, ...unused } = fields;
     if (!isTopicFilter(filter) || isShared(filter)) {
       this.refuse(answer, 'topic is not a topic filter');
       return;
     }
     if (this.refuseIfBusy(answer)) return;
+    const ignored = Object.keys(unused);
+    if (after !== null && typeof after !== 'string') ignored.push('after');
+    if (metadata !== null && typeof metadata !== 'boolean') ignored.push('metadata');
+    const found = firstByTopic(this.kept(filter), typeof after === 'string' ? after : '', MOST_MESSAGES + 1);
     const rows: string[] = [];
     let bytes = 0;
-    let more = false;
-    for (const message of this.kept(filter)) {
-      if (rows.length >= MOST_MESSAGES || bytes > MOST_BYTES) {
-        more = true;
-        break;
-      }
-      const row = shown(message);
+    for (const message of found) {
+      if (rows.length >= MOST_MESSAGES || bytes > MOST_BYTES) break;
+      const row = writeMessageJson(
+        message,
+        message.payload,
+        metadata === true ? metadataOf(message, this.parts) : 'row',
+      );
       rows.push(row);
       bytes += row.length;
     }
     this.spend(bytes);
-    this.give(answer, Buffer.from(`{"messages":[${rows.join(',')}]${more ? ',"more":true' : ''}}`));
+    const more = rows.length < found.length ? ',"more":true' : '';
+    this.give(answer, Buffer.from(`{"messages":[${rows.join(',')}]${more}${this.report(filter, ignored)}}`));
   }
 
   private publish(topic: string, fields: Readonly<Record<string, unknown>>, answer: SendReply): void {
     const { client } = this;
-    const { payload, qos = 0, retain = false } = fields;
     if (!this.options.publish) this.refuse(answer, 'publishing is not allowed');
     else if (!isTopicName(topic) || !this.allows(topic)) this.refuse(answer, 'the topic is not allowed');
-    else if ((qos !== 0 && qos !== 1 && qos !== 2) || typeof retain !== 'boolean')
-      this.refuse(answer, 'qos must be 0, 1 or 2, retain true or false');
-    else if (client !== null) this.send(client, topic, payload, qos, retain, answer);
+    else if (client !== null) {
+      // A publish needs no `metadata`, but a program may put it into all of its requests.
+      const { metadata: _, ...members } = fields;
+      const message = readMessageJson(members);
+      if (typeof message === 'string') this.refuse(answer, message);
+      else this.send(client, topic, message, answer);
+    }
   }
 
-  private send(
-    client: LocalClient,
-    topic: string,
-    payload: unknown,
-    qos: Qos,
-    retain: boolean,
-    answer: SendReply,
-  ): void {
-    const bytes = bytesOf(payload);
-    if (bytes === null) {
-      this.refuse(answer, 'the payload cannot be written as JSON');
-      return;
-    }
-    const outcome = client.publish(topic, bytes, 0, bytes.length, qos, retain);
+  private send(client: LocalClient, topic: string, message: ReadMessage, answer: SendReply): void {
+    const { payload, properties, time } = message;
+    const [qos, retain] = [message.qos ?? 0, message.retain ?? false];
+    const outcome = client.publish(topic, payload, 0, payload.length, qos, retain, properties, 0, false, time);
     if (outcome.kind !== 'accepted') {
       this.refuse(answer, failureLabel(outcome));
       return;
     }
+    const ignored = this.report(topic, message.ignored);
     const settled = (reasonCode: number): void => {
       if (reasonCode >= 0x80) this.refuse(answer, 'the message could not be kept');
-      else this.give(answer, Buffer.from('{"ok":true}'));
+      else this.give(answer, Buffer.from(`{"ok":true${ignored}}`));
     };
     const hold = qos > 0 ? outcome.hold : this.commitOf(outcome.heard || retain);
     if (hold === null) settled(0);
-    else this.throttle.track(hold, topic.length + bytes.length, settled);
+    else this.throttle.track(hold, topic.length + payload.length + propertiesMemory(properties), settled);
+  }
+
+  /** Logs the members of a request that had no effect, and returns the member of the answer that names them. */
+  private report(topic: string, ignored: readonly string[]): string {
+    if (ignored.length === 0) return '';
+    const members = shownNames(ignored);
+    this.warn('warn', 'NNG-IGNORED', { bridge: this.options.name, type: this.options.type, topic, members });
+    return `,"ignored":${JSON.stringify(members)}`;
   }
 
   /** Nothing else waits for what is stored of a QoS 0 message: a retained value, an entry in a bridge's queue. */
@@ -266,23 +288,16 @@ export class NngAnswer {
   }
 }
 
-/** Returns null for what can be parsed but not written: 1e999, or nesting that exhausts the stack. */
-function bytesOf(payload: unknown): Buffer | null {
-  try {
-    if (hasInfinity(payload)) return null;
-    return Buffer.from(typeof payload === 'string' ? payload : writeJson(payload));
-  } catch {
-    return null;
+/** The first `count` messages in the order of their topics that come after a topic. Holds at most twice as many. */
+function firstByTopic(messages: Iterable<Message>, after: string, count: number): Message[] {
+  const first = (some: Message[]): Message[] => some.sort((a, b) => (a.topic < b.topic ? -1 : 1)).slice(0, count);
+  let found: Message[] = [];
+  let last: string | null = null;
+  for (const message of messages) {
+    if (message.topic <= after || (last !== null && message.topic > last)) continue;
+    if (found.push(message) < 2 * count) continue;
+    found = first(found);
+    last = found[count - 1].topic;
   }
-}
-
-function hasInfinity(value: unknown): boolean {
-  if (typeof value === 'number') return !Number.isFinite(value);
-  return typeof value === 'object' && value !== null && Object.values(value).some(hasInfinity);
-}
-
-function shown({ topic, payload, qos }: Message): string {
-  const text = isUtf8(payload);
-  const body = JSON.stringify(Buffer.from(payload).toString(text ? 'utf8' : 'base64'));
-  return `{"topic":${JSON.stringify(topic)},"${text ? 'payload' : 'payload_base64'}":${body},"qos":${qos}}`;
+  return first(found);
 }

@@ -76,7 +76,7 @@ export class NngAsk {
     const { name, type, compat } = this.options;
     for (const [index, rule] of this.options.requests.entries()) {
       const counters = new RuleCounters(this.parts.metrics, name, type, String(index), DROPS.ask);
-      const outgoing = new Outgoing(rule, compat);
+      const outgoing = new Outgoing(rule, compat, this.parts);
       const delimiter = DelimiterCheck.of(rule, this.options, this.parts.log);
       const receiver: LocalReceiver = {
         receive: (publication) => {
@@ -133,6 +133,7 @@ export class NngAsk {
     const { clientId } = publication.origin;
     const correlationData = publication.properties?.correlationData;
     const correlation = correlationData === undefined ? null : { correlationData };
+    if (outgoing.timed) publication.stamp(this.parts.times);
     outgoing.make(publication);
     const body = joinFrame(outgoing.head, outgoing.bytes, outgoing.start, outgoing.end);
     const bytes = REQUEST_BYTES + body.length + textBytes(topic) + (correlationData?.length ?? 0);

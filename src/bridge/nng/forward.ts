@@ -7,9 +7,10 @@ import { TokenBucket } from '../../base/token-bucket.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
-import { type Entry, type Envelope, newEnvelope, type QueueDrop } from '../../queue/queue.ts';
+import { type Entry, type Envelope, type EnvelopeDraft, newEnvelope, type QueueDrop } from '../../queue/queue.ts';
 import type { ForwardOptions, NngBridgeOptions, RuleView } from '../bridge.ts';
 import { DROPS, type DropReason, RuleCounters } from '../counters.ts';
+import { stampOf, withoutStamp } from '../mqtt/stamps.ts';
 import { DelimiterCheck } from './delimiter.ts';
 import type { BridgeParts } from './link.ts';
 import { labelOf, Outgoing } from './outgoing.ts';
@@ -42,9 +43,9 @@ export class ForwardRule implements LocalReceiver {
   readonly outgoing: Outgoing;
   readonly delimiter: DelimiterCheck | null;
   /** For its entries in the queue. They are stored whatever their QoS, as the rule asks for it. */
-  readonly envelope: Envelope;
+  readonly envelope: EnvelopeDraft;
   /** The same for entries that need not be stored. */
-  readonly transientEnvelope: Envelope;
+  readonly transientEnvelope: EnvelopeDraft;
   readonly conflate: boolean;
   private readonly label: { -readonly [Key in keyof FlowLabel]: FlowLabel[Key] };
   private readonly out: Forwarding;
@@ -71,7 +72,7 @@ export class ForwardRule implements LocalReceiver {
     this.transientEnvelope = { ...this.envelope, qos: 0 };
     this.conflate = options.conflate === true;
     this.label = { topic: '', priority: this.envelope.priority, conflate: this.conflate ? String(tag) : null };
-    this.outgoing = new Outgoing(options, compat);
+    this.outgoing = new Outgoing(options, compat, parts);
     this.rate = (options.rateLimit ?? 0) > 0 ? new TokenBucket(options.rateLimit ?? 0, parts.clock.mono()) : null;
     this.bridge = `nng:${name}`;
     this.mqttOnly = options.from === 'mqtt';
@@ -145,6 +146,17 @@ export class ForwardRule implements LocalReceiver {
     if (this.rate !== null && !this.rate.tryTake(this.parts.clock.mono())) {
       this.drop('rate', publication);
       return;
+    }
+    this.forward(publication, qos);
+  }
+
+  /** Passes a message on, whatever its origin and rate. */
+  forward(publication: Publication, qos: Qos): void {
+    if (this.outgoing.timed) {
+      // The store keeps the label of an entry, but not the time of its message.
+      const label = stampOf(publication.stamp(this.parts.times)) + withoutStamp(this.envelope.label);
+      this.envelope.label = label;
+      this.transientEnvelope.label = label;
     }
     this.out.forward(this, publication, qos);
   }

@@ -7,7 +7,9 @@ import type { Cell } from '../../base/metrics.ts';
 import { Fifo } from '../../base/queue.ts';
 import { TokenBucket } from '../../base/token-bucket.ts';
 import type { LocalClient } from '../../broker/broker.ts';
+import type { ArrivalTime } from '../../mqtt/arrival-time.ts';
 import type { Hold, Taker } from '../../mqtt/message.ts';
+import { shownNames } from '../../mqtt/message-json.ts';
 import { type Deferred, failureLabel, type Rejected } from '../../mqtt/outcome.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
@@ -32,7 +34,7 @@ interface SubRule {
   readonly rate: TokenBucket | null;
 }
 
-type Flags = Pick<SubscriptionOptions, 'qos' | 'retain'>;
+type Flags = Pick<SubscriptionOptions, 'qos' | 'retain'> & { readonly time?: ArrivalTime | null };
 const PLAIN: Flags = { qos: 0, retain: false };
 
 /** A message that waits for the broker. */
@@ -205,11 +207,20 @@ export class NngIn {
     }
     const { incoming } = this;
     const fault = incoming.take(this.extractor, options, bytes, end);
-    if (fault !== null) this.drop(counters, fault, this.extractor.topic);
-    else {
-      const { topic, properties } = incoming;
-      this.hand(counters, topic, incoming.bytes, incoming.start, incoming.end, options, properties);
+    const { name: bridge, type } = this.options;
+    const { topic, properties, described, problem } = incoming;
+    if (described !== null && described.ignored.length > 0)
+      this.warn('warn', 'NNG-IGNORED', { bridge, type, topic, members: shownNames(described.ignored) });
+    if (fault !== null) {
+      this.drop(counters, fault, this.extractor.topic);
+      if (fault === 'payload-form') this.warn('warn', 'NNG-DROPPED', { bridge, type, reason: fault, topic, problem });
+      return;
     }
+    const flags: Flags =
+      described === null
+        ? options
+        : { qos: described.qos ?? options.qos, retain: described.retain ?? options.retain, time: described.time };
+    this.hand(counters, topic, incoming.bytes, incoming.start, incoming.end, flags, properties);
   }
 
   private publishFallback(bytes: Uint8Array, start: number, end: number): void {
@@ -233,11 +244,11 @@ export class NngIn {
       this.unpublished.push(unpublished(counters, topic, bytes.subarray(start, end), flags, properties));
       return;
     }
-    const { qos, retain } = flags;
+    const { qos, retain, time } = flags;
     const outcome =
-      qos === 0 && !retain && properties === null
+      qos === 0 && !retain && properties === null && !time
         ? client.publishSoon(topic, bytes, start, end)
-        : client.publish(topic, bytes, start, end, qos, retain, properties, this.throttle.delayMs);
+        : client.publish(topic, bytes, start, end, qos, retain, properties, this.throttle.delayMs, false, time);
     if (outcome.kind === 'accepted') this.published(outcome, counters, topic, bytes, start, end, flags);
     else this.failed(outcome, unpublished(counters, topic, bytes.subarray(start, end), flags, properties));
   }
@@ -291,7 +302,8 @@ export class NngIn {
     this.parts.turn.enter();
     for (let message = waiting.peek(); message !== undefined; message = waiting.peek()) {
       const { counters, topic, payload, flags, properties } = message;
-      const outcome = client.publish(topic, payload, 0, payload.length, flags.qos, flags.retain, properties);
+      const { qos, retain, time } = flags;
+      const outcome = client.publish(topic, payload, 0, payload.length, qos, retain, properties, 0, false, time);
       if (outcome.kind === 'accepted') this.published(outcome, counters, topic, payload, 0, payload.length, flags);
       else if (this.waitsFor(outcome, message)) {
         this.wait(outcome);

@@ -1,12 +1,15 @@
 // Computes the topic and payload for a frame that matched a `subscription` rule. Takes the extractor's result and
 // applies trace header, payload form and JSON topic fields.
+import { strictBase64 } from '../../base/base64.ts';
+import { isRecord, isTooCostly, mayHoldLongInteger, parseJson } from '../../base/json.ts';
+import { type ReadMessage, readMessageJson, readPayload } from '../../mqtt/message-json.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { fillFromJson } from '../../mqtt/template.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
+import { withTraceparent } from '../../mqtt/traceparent.ts';
 import type { Compat, SubscriptionOptions } from '../bridge.ts';
 import { jsonOf, Traced } from '../trace.ts';
-import { Extractor } from './rules.ts';
-import { decodePayload } from './transform.ts';
+import { Extractor, takesTopicMember } from './rules.ts';
 
 /** Why a matched frame is not published. */
 export type IncomingFault = 'payload-form' | 'missing-field' | 'invalid-topic';
@@ -24,8 +27,12 @@ export class Incoming {
   bytes: Uint8Array = NO_BYTES;
   start = 0;
   end = 0;
-  /** From the trace header only; null = none. */
+  /** From the trace header and the JSON; null = none. */
   properties: Properties | null = null;
+  /** All that the JSON says, for a rule with `metadata`. */
+  described: ReadMessage | null = null;
+  /** After the fault payload-form: what is wrong. */
+  problem = '';
   private readonly traced = new Traced();
 
   /** Processes the frame that `extractor` has just matched in bytes[..., end). */
@@ -35,16 +42,42 @@ export class Incoming {
     this.start = extractor.payloadStart;
     this.end = end;
     this.properties = null;
+    this.described = null;
     const { trace = 'keep', payload = 'raw' } = rule;
     if (trace === 'strip') this.applyTrace('strip');
     if (payload !== 'raw') {
-      const decoded = decodePayload(payload, this.bytes, this.start, this.end);
-      if (decoded === null) return 'payload-form';
+      const decoded = this.decode(rule);
+      if (typeof decoded === 'string') {
+        this.problem = decoded;
+        return 'payload-form';
+      }
       this.replace(decoded);
     }
-    const fault = extractor.template?.json === true ? this.fillTopic(extractor, rule) : null;
+    const fault = this.fillTopic(extractor, rule);
     if (fault === null && trace === 'add') this.applyTrace('add');
     return fault;
+  }
+
+  /** The payload, or what is wrong with the frame. */
+  private decode({ payload, metadata }: SubscriptionOptions): Buffer | string {
+    const encoded = Buffer.from(this.bytes.buffer, this.bytes.byteOffset + this.start, this.end - this.start);
+    if (payload === 'base64') return strictBase64(encoded.toString()) ?? 'it is not base64';
+    if (isTooCostly(encoded)) return 'it has too many JSON values';
+    const text = encoded.toString();
+    let members = parseJson(text, false);
+    // A payload that is not a text is written again, so its long integers must stay exact.
+    if (isRecord(members) && typeof members.payload !== 'string' && mayHoldLongInteger(encoded))
+      members = parseJson(text);
+    if (!isRecord(members)) return 'it is not a JSON object';
+    if (metadata !== true) return readPayload(members);
+    const described = readMessageJson(members);
+    if (typeof described === 'string') return described;
+    this.described = described;
+    // The ids of a trace header replace the message's own.
+    const traceparent = this.properties?.userProperties?.[0][1];
+    const { properties } = described;
+    this.properties = traceparent === undefined ? properties : withTraceparent(properties, traceparent);
+    return described.payload;
   }
 
   private applyTrace(mode: 'strip' | 'add'): void {
@@ -56,12 +89,16 @@ export class Incoming {
     this.properties = traced.properties;
   }
 
-  /** Fills topic fields from the payload's JSON, skipping any trace header. */
+  /** Fills topic fields from the payload's JSON, skipping any trace header, and from the member `topic`. */
   private fillTopic(extractor: Extractor, rule: SubscriptionOptions): IncomingFault | null {
-    const { template, extracted, suffix } = extractor;
+    const { template } = extractor;
     if (template === null) return null;
-    const value = jsonOf(this.bytes, this.start, this.end);
-    const filled = fillFromJson(template, extracted, suffix, [], value) ?? rule.fallbackTopic ?? '';
+    const member = takesTopicMember(rule) ? (this.described?.topic ?? '') : null;
+    if (member === '' && template.parts.some(({ kind }) => kind === 'topic' || kind === 'suffix'))
+      return 'missing-field';
+    const value = template.json ? jsonOf(this.bytes, this.start, this.end) : undefined;
+    const [topic, suffix] = [member ?? extractor.extracted, member ?? extractor.suffix];
+    const filled = fillFromJson(template, topic, suffix, [], value) ?? rule.fallbackTopic ?? '';
     if (filled === '') return 'missing-field';
     if (!isTopicName(filled)) return 'invalid-topic';
     this.topic = filled;

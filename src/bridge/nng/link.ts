@@ -30,6 +30,7 @@ export interface BridgeParts {
   /** Throws or rejects with SP-DRIVER if the driver is unavailable. */
   readonly driver: (name: BridgeOptions['driver']) => SpDriver | Promise<SpDriver>;
   readonly clock: Clock;
+  readonly times: Engine['times'];
   readonly turn: Turn;
   readonly log: Log;
   readonly metrics: Metrics;

@@ -53,7 +53,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   private readonly queue: Queue;
   private readonly sender: FrameSender;
   private readonly rules: ForwardRules;
-  private readonly frames = new QueuedFrames();
+  private readonly frames: QueuedFrames;
   private readonly transients = new Transients();
   private readonly state: CurrentState;
   private client: LocalClient | null = null;
@@ -73,6 +73,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     this.options = options;
     this.parts = parts;
     this.link = link;
+    this.frames = new QueuedFrames(parts);
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
     this.queue = parts.queues.open(queueName(options), queueLimits(options, 0));
     this.sender = new FrameSender(this.queue, link, parts, {
@@ -206,7 +207,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
       this.injected = this.rules.make(first, { ...(this.options.forwards[first] ?? PAYLOAD_ALONE), qos: 2 });
     }
     this.injected.counters.matched.value++;
-    this.forward(this.injected, publication, qos);
+    this.injected.forward(publication, qos);
   }
 
   // ---- from the rules

@@ -5,26 +5,38 @@
 import { tagBytes } from '../../base/frame-tag.ts';
 import { parseJson } from '../../base/json.ts';
 import type { SharedBytes } from '../../base/shared-bytes.ts';
+import { type ArrivalTime, EPOCH, givenTime } from '../../mqtt/arrival-time.ts';
 import { type Message, Publication } from '../../mqtt/message.ts';
+import { writeMessageJson } from '../../mqtt/message-json.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { type Entry, READY_MADE } from '../../queue/queue.ts';
 import type { Compat, ForwardOptions } from '../bridge.ts';
+import { arrivalTimeIn, withoutStamp } from '../mqtt/stamps.ts';
 import { hasTrace, TRACE_BYTES, traceHeader } from '../trace.ts';
+import { type MetadataClocks, metadataOf, timeOf } from './metadata.ts';
 import { ForwardHead, joinFrame } from './rules.ts';
-import { encodePayload } from './transform.ts';
 
 const NO_BYTES = new Uint8Array(0);
+/** In a label, this stands for `payload = json` with `metadata`. */
+const WITH_METADATA = 'json+metadata';
+/** For messages that bring their wall-clock time along and do not expire. */
+const GIVEN_TIMES: MetadataClocks = {
+  clock: { steady: () => 0 },
+  times: { wallMs: ({ boot, sinceMs }) => (boot === EPOCH ? sinceMs : null), keep: () => {} },
+};
 
 /** The rule options that determine the frame format. */
 export type FrameRule = Pick<
   ForwardOptions,
-  'localTopic' | 'remoteTopic' | 'nngDelimiter' | 'payload' | 'frame' | 'tag' | 'trace'
+  'localTopic' | 'remoteTopic' | 'nngDelimiter' | 'payload' | 'metadata' | 'frame' | 'tag' | 'trace'
 >;
 
 export class Outgoing {
-  /** True if payloads are never changed, so only headOf() is needed. */
+  /** True if a frame is only headOf() and the unchanged payload. */
   readonly plain: boolean;
+  /** True if frames contain the time of the message, which must be stamped before it is queued or made. */
+  readonly timed: boolean;
   /** The frame of the last make(): head + bytes[start, end). The head is shared: do not change it. */
   head: Uint8Array = NO_BYTES;
   bytes: Uint8Array = NO_BYTES;
@@ -33,16 +45,20 @@ export class Outgoing {
   /** The owner of `bytes`, if they are a large payload that can be sent where it lies. */
   shared: SharedBytes | null = null;
   private readonly rule: FrameRule;
+  private readonly clocks: MetadataClocks;
   private readonly topicHead: ForwardHead | null;
   /** The head of a frame without a topic. */
   private readonly tag: Uint8Array;
 
-  constructor(rule: FrameRule, compat: Compat) {
+  constructor(rule: FrameRule, compat: Compat, clocks = GIVEN_TIMES) {
     this.rule = rule;
+    this.clocks = clocks;
     const { frame = 'topic', trace = 'keep', payload = 'raw' } = rule;
     this.topicHead = frame === 'topic' ? new ForwardHead(rule, compat) : null;
     this.tag = frame === 'tag' ? Buffer.from(tagBytes(rule.tag ?? '')) : NO_BYTES;
-    this.plain = trace === 'keep' && payload === 'raw';
+    this.timed = hasMetadata(rule) || this.topicHead?.timed === true;
+    this.plain = trace === 'keep' && payload === 'raw' && !this.timed;
+    if (this.timed) clocks.times.keep();
   }
 
   /** The bytes that precede the payload for `topic`, excluding any trace header. */
@@ -57,11 +73,12 @@ export class Outgoing {
     this.end = publication.payloadEnd;
     this.shared = publication.large;
     if (this.plain) return;
+    if (this.topicHead?.timed) this.head = this.topicHead.at(publication.topic, timeOf(publication, this.clocks));
     const { trace = 'keep', payload = 'raw' } = this.rule;
     const traced = trace !== 'keep' && hasTrace(this.bytes, this.start, this.end);
     if (payload !== 'raw') {
       const skip = traced ? TRACE_BYTES : 0;
-      this.bytes = encodePayload(payload, publication, skip);
+      this.bytes = this.encode(publication, skip);
       // An existing header stays in front of the encoded payload.
       if (traced && trace === 'add') this.header(publication.buffer, publication.payloadStart);
       this.shared = null;
@@ -71,9 +88,22 @@ export class Outgoing {
     if (trace === 'add' && !traced) this.header(traceHeader(publication.properties), 0);
   }
 
+  /** The payload, less its first `skip` bytes, as base64 or JSON. */
+  private encode(publication: Publication, skip: number): Buffer {
+    const { buffer, byteOffset, length } = publication.payload().subarray(skip);
+    const payload = Buffer.from(buffer, byteOffset, length);
+    if (this.rule.payload === 'base64') return Buffer.from(payload.toString('base64'), 'latin1');
+    const extent = hasMetadata(this.rule) ? metadataOf(publication, this.clocks) : 'frame';
+    return Buffer.from(writeMessageJson(publication, payload, extent));
+  }
+
   private header(from: Uint8Array, at: number): void {
     this.head = joinFrame(this.head, from, at, at + TRACE_BYTES);
   }
+}
+
+function hasMetadata({ payload, metadata }: FrameRule): boolean {
+  return payload === 'json' && metadata === true;
 }
 
 /** A frame before it is joined: head + bytes[start, end). */
@@ -86,19 +116,22 @@ export type FrameBytes = Readonly<Pick<Outgoing, 'head' | 'bytes' | 'start' | 'e
 export function labelOf(rule: FrameRule, compat: Compat, note?: readonly unknown[]): string {
   const { localTopic, remoteTopic, nngDelimiter, payload = 'raw', frame = 'topic', trace = 'keep' } = rule;
   const head = { topic: [localTopic, remoteTopic, nngDelimiter], tag: [rule.tag ?? ''], payload: [] }[frame];
-  return JSON.stringify([payload, frame, trace, compat, ...head, ...(note === undefined ? [] : [note])]);
+  const form = hasMetadata(rule) ? WITH_METADATA : payload;
+  return JSON.stringify([form, frame, trace, compat, ...head, ...(note === undefined ? [] : [note])]);
 }
 
 /** The reverse of labelOf(); null for any other text. */
-function outgoingOf(label: string): Outgoing | null {
+function outgoingOf(label: string, clocks: MetadataClocks): Outgoing | null {
   const fields = parseJson(label);
   if (Array.isArray(fields) && Array.isArray(fields.at(-1))) fields.pop();
   if (!Array.isArray(fields) || fields.some((field) => typeof field !== 'string')) return null;
-  const [payload, frame, trace, compat, ...head] = fields;
+  const [form, frame, trace, compat, ...head] = fields;
+  const metadata = form === WITH_METADATA;
+  const payload = metadata ? 'json' : form;
   if (frame !== 'topic' && frame !== 'payload' && frame !== 'tag') return null;
   const [localTopic = '#', remoteTopic = '', nngDelimiter = '/'] = frame === 'topic' ? head : [];
   const tag = frame === 'tag' ? head[0] : '';
-  return new Outgoing({ localTopic, remoteTopic, nngDelimiter, payload, frame, tag, trace }, compat);
+  return new Outgoing({ localTopic, remoteTopic, nngDelimiter, payload, metadata, frame, tag, trace }, compat, clocks);
 }
 
 /** Distinct labels kept parsed. */
@@ -112,15 +145,23 @@ export class QueuedFrames {
     { localTopic: '#', remoteTopic: '', nngDelimiter: '/', frame: 'payload' },
     'documented',
   );
+  private readonly clocks: MetadataClocks;
 
-  /** @param otherwise the format for an entry without one of its own, such as one handed over from another queue */
-  of({ message, label, tag }: Entry, otherwise: Outgoing | null): FrameBytes {
-    const own = tag === READY_MADE && message.topic === '' ? this.whole : label === null ? null : this.parse(label);
-    return this.make(message, own ?? otherwise ?? this.whole);
+  constructor(clocks = GIVEN_TIMES) {
+    this.clocks = clocks;
   }
 
-  make(message: Message, outgoing: Outgoing): FrameBytes {
+  /** @param otherwise the format for an entry without one of its own, such as one handed over from another queue */
+  of({ message, label: stamped, tag }: Entry, otherwise: Outgoing | null): FrameBytes {
+    const label = withoutStamp(stamped);
+    const own = tag === READY_MADE && message.topic === '' ? this.whole : label === null ? null : this.parse(label);
+    return this.make(message, own ?? otherwise ?? this.whole, arrivalTimeIn(stamped));
+  }
+
+  /** @param stamp the time in the label of its entry: a message that the store gives back has none of its own */
+  make(message: Message, outgoing: Outgoing, stamp: ArrivalTime | null = null): FrameBytes {
     this.view.load(message);
+    this.view.arrived ??= stamp;
     outgoing.make(this.view);
     return outgoing;
   }
@@ -129,7 +170,7 @@ export class QueuedFrames {
     let outgoing = this.byLabel.get(label);
     if (outgoing === undefined) {
       if (this.byLabel.size >= LABELS) this.byLabel.clear();
-      outgoing = outgoingOf(label);
+      outgoing = outgoingOf(label, this.clocks);
       this.byLabel.set(label, outgoing);
     }
     return outgoing;
@@ -143,6 +184,7 @@ export interface FrameSample {
   readonly qos: Qos;
   readonly retain: boolean;
   readonly properties?: Properties | null;
+  readonly timeMs?: number;
 }
 
 /** Builds the complete frame for a message; does not check that `rule` matches it. */
@@ -152,6 +194,7 @@ export function buildFrame(rule: FrameRule, compat: Compat, sample: FrameSample)
   publication.qos = sample.qos;
   publication.retain = sample.retain;
   publication.properties = sample.properties ?? null;
+  publication.arrived = sample.timeMs === undefined ? null : givenTime(sample.timeMs);
   publication.buffer = sample.payload;
   publication.payloadEnd = sample.payload.length;
   const outgoing = new Outgoing(rule, compat);

@@ -6,6 +6,7 @@ import { capturesOf, fillTemplate, parseTemplate, type Template, wildcardCount }
 import { matches } from '../../mqtt/topic.ts';
 import type { Entry } from '../../queue/queue.ts';
 import type { WorkOptions } from '../bridge.ts';
+import { withoutStamp } from '../mqtt/stamps.ts';
 
 /** Distinct labels kept parsed. */
 const LABELS = 1024;
@@ -52,7 +53,8 @@ export class ResultTopics {
   }
 
   /** null for a job from a release that noted no rule, if none matches it now. */
-  of({ label, tag, message }: Entry): ResultTopic | null {
+  of({ label: stamped, tag, message }: Entry): ResultTopic | null {
+    const label = withoutStamp(stamped);
     const known = this.byLabel.get(label);
     if (known !== undefined) return known;
     const fields = parseJson(label ?? '');

@@ -19,6 +19,8 @@ const NO_BYTES = new Uint8Array(0);
 
 /** The frame head for one forward rule, cached per topic. */
 export class ForwardHead {
+  /** Whether it contains {time}, so that it must be made with at(). */
+  readonly timed: boolean;
   private readonly filter: string;
   private readonly delimiter: string;
   private readonly template: Template | null;
@@ -32,7 +34,8 @@ export class ForwardHead {
     this.filter = rule.localTopic;
     this.delimiter = rule.nngDelimiter;
     this.captures = compat === 'documented' ? wildcardCount(rule.localTopic) : 0;
-    const template = parseTemplate(rule.remoteTopic, this.captures, compat === 'documented' ? ['topic'] : []);
+    const template = parseTemplate(rule.remoteTopic, this.captures, compat === 'documented' ? ['topic', 'time'] : []);
+    this.timed = template.parts.some(({ kind }) => kind === 'time');
     this.template = rule.remoteTopic === '' ? null : template;
     this.fixed = rule.remoteTopic !== '' && template.plain ? Buffer.from(rule.remoteTopic + rule.nngDelimiter) : null;
   }
@@ -52,9 +55,14 @@ export class ForwardHead {
     return head;
   }
 
-  private topicPart(topic: string): string {
+  /** Like of(), with the time of the message; an unknown one is left empty. */
+  at(topic: string, timeMs: number | null): Uint8Array {
+    return Buffer.from(this.topicPart(topic, String(timeMs ?? '')) + this.delimiter);
+  }
+
+  private topicPart(topic: string, time = ''): string {
     if (this.template === null) return topic;
-    return fillTemplate(this.template, topic, '', this.captures > 0 ? capturesOf(this.filter, topic) : []);
+    return fillTemplate(this.template, topic, '', this.captures > 0 ? capturesOf(this.filter, topic) : [], time);
   }
 }
 
@@ -85,6 +93,8 @@ interface CompiledRule {
   readonly keepsTag: boolean;
   readonly match: SubscriptionOptions['match'];
   readonly template: Template;
+  /** The topic depends on what follows the head. */
+  readonly open: boolean;
 }
 
 /**
@@ -168,7 +178,7 @@ export class Extractor {
     topicEnd: number,
     headEnd: number,
   ): Extraction {
-    if (rule.template.json) {
+    if (rule.open) {
       this.take(rule, '', rule.keepsTag ? start : headEnd);
       return this.leaveOpen(rule, bytes, start, topicEnd);
     }
@@ -245,6 +255,9 @@ function compile(options: SubscriptionOptions, index: number, compat: Compat): C
   const topicless = nngDelimiter === '/' && trimmed === '';
   const prefix = Buffer.from(isTagged ? tagBytes(options.tag ?? '') : Buffer.from(trimmed));
   const delimiter = Buffer.from(topicless ? '' : nngDelimiter);
+  const fromMember = takesTopicMember(options);
+  const localTopic = fromMember ? options.localTopic || '{topic}' : options.localTopic;
+  const template = parseTemplate(localTopic, 0, documented || fromMember ? ['topic', 'suffix', 'json'] : ['json']);
   return {
     index,
     options: compat === '0.25.6' && trimmed === '' && !alone ? { ...options, enable: false } : options,
@@ -255,8 +268,14 @@ function compile(options: SubscriptionOptions, index: number, compat: Compat): C
     topicless,
     keepsTag: isTagged && options.keepTag === true,
     match,
-    template: parseTemplate(options.localTopic, 0, documented ? ['topic', 'suffix', 'json'] : ['json']),
+    template,
+    open: template.json || (fromMember && !template.plain),
   };
+}
+
+/** Whether the rule's frames have their topic in the JSON, and not in front of it. */
+export function takesTopicMember({ frame = 'topic', payload, metadata }: SubscriptionOptions): boolean {
+  return frame !== 'topic' && payload === 'json' && metadata === true;
 }
 
 /**

@@ -55,7 +55,7 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
   private readonly dispatcher: Dispatcher;
   private readonly workers: WorkerPool;
   private readonly rules: ForwardRules;
-  private readonly frames = new QueuedFrames();
+  private readonly frames: QueuedFrames;
   private readonly replies = new WeakMap<Entry, Buffer>();
   private resultTopics = new ResultTopics([]);
   private client: LocalClient | null = null;
@@ -73,6 +73,7 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     this.options = options;
     this.parts = parts;
     this.link = link;
+    this.frames = new QueuedFrames(parts);
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
     this.queue = parts.queues.open(queueName(options), queueLimits(options));
     this.dispatcher = new Dispatcher(this.queue, this, parts.clock);

@@ -15,6 +15,7 @@
 import { brief } from '../../base/brief.ts';
 import { partyOf } from '../../base/drops.ts';
 import type { Cell } from '../../base/metrics.ts';
+import { UNKNOWN_TIME } from '../../mqtt/arrival-time.ts';
 import type { BatchedMessage } from '../../mqtt/codec/batch.ts';
 import { lossesIn, withoutLosses } from '../../mqtt/codec/loss-report.ts';
 import { Hold, Publication } from '../../mqtt/message.ts';
@@ -162,6 +163,8 @@ export class Unpacking {
     publication.qos = qos > limits.maxQos ? limits.maxQos : qos;
     publication.retain = message.retain;
     publication.properties = withTime(properties, message.timeMs);
+    // It may have waited for days, so the time of its batch is not its own.
+    if (message.timeMs === null) publication.arrived = UNKNOWN_TIME;
     const expiry = properties?.messageExpiryInterval;
     if (expiry !== undefined) publication.expiresAt = clock.steady() + expiry * 1000;
     // As a PUBLISH of its own, such a message would not have got past the decoder.

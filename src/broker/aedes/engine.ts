@@ -265,7 +265,7 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
       log,
       metrics,
       refusals,
-      takeForeign: (packet) => this.publishing.takeForeign(packet),
+      takeForeign: (packet, arrived) => this.publishing.takeForeign(packet, arrived),
       moved: (clientId) => {
         const session = sessions.get(clientId);
         session?.front?.refuse('the client id connected to another gateway');

@@ -1,7 +1,9 @@
 // Handles messages from aedes clients and from other gateways. Each is routed immediately and passed to relay.ts for
 // any work beyond this turn. The publisher is acknowledged once every destination has accepted it. Built by engine.ts,
 // which passes it to the message sources.
+
 import { errorText } from '../../base/errors.ts';
+import type { ArrivalTime } from '../../mqtt/arrival-time.ts';
 import { type Origin, Publication } from '../../mqtt/message.ts';
 import type { Core } from '../session/session.ts';
 import type { Front } from './front.ts';
@@ -101,9 +103,10 @@ export class Publishing {
   }
 
   /** Routes a message from another gateway, which has already queued it. */
-  takeForeign(packet: EnginePacket): void {
+  takeForeign(packet: EnginePacket, arrived: ArrivalTime | null = null): void {
     const { topic, payload, qos } = packet;
     const publication = publicationOf({ ...packet, topic, payload: asBuffer(payload), qos }, foreignOrigin(packet));
+    publication.arrived = arrived;
     this.core.router.publishForeign(publication, packet);
   }
 

@@ -1,9 +1,11 @@
 // Shares the broker with other gateways through Redis. Loads retained messages, receives the others' publications and
 // connect events, and catches up after a Redis outage. Opened by engine.ts when Redis is configured.
+
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
+import { type ArrivalTime, UNKNOWN_TIME } from '../../mqtt/arrival-time.ts';
 import { exceedsLevels, isTopicName } from '../../mqtt/topic.ts';
 import type { ClientView } from '../broker.ts';
 import { Elsewhere } from './elsewhere.ts';
@@ -24,7 +26,7 @@ export interface SharingParts {
   /** For failures of Redis: at most one line a second. */
   readonly refusals: Log;
   /** Called for a message from another gateway. */
-  readonly takeForeign: (packet: EnginePacket) => void;
+  readonly takeForeign: (packet: EnginePacket, arrived?: ArrivalTime) => void;
   /** Called when a client connects to another gateway. */
   readonly moved: (clientId: string) => void;
   /** Called after catching up on changes that may have been missed. */
@@ -101,7 +103,7 @@ export class Sharing {
     });
     for await (const packet of aedes.persistence.createRetainedStream('#')) {
       const kept = packet as EnginePacket;
-      if (isTopicName(kept.topic) && !kept.topic.startsWith('$SYS/')) this.parts.takeForeign(kept);
+      if (isTopicName(kept.topic) && !kept.topic.startsWith('$SYS/')) this.parts.takeForeign(kept, UNKNOWN_TIME);
     }
     // The persistence reads subscriptions before it listens for new ones: those made in between are missing.
     this.inStep.lost();

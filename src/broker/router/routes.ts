@@ -4,6 +4,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { DropCause } from '../../base/drops.ts';
 import { ENTRY_BYTES, Ledger, MAP_BYTES, OBJECT_BYTES, pathBytes, textBytes } from '../../base/ledger.ts';
+import { type ArrivalTime, UNKNOWN_TIME } from '../../mqtt/arrival-time.ts';
 import type { Message, Origin, Publication } from '../../mqtt/message.ts';
 import { isShared, parseShare } from '../../mqtt/topic.ts';
 import type { Journal } from '../../store/store.ts';
@@ -44,6 +45,8 @@ export class Routes implements Router {
   onCrowded: OnCrowded = () => {};
   /** Called when a shared subscription has gained or lost a member. */
   onMembers: () => void = () => {};
+  /** Gives retained messages their time. */
+  times = { now: (): ArrivalTime => UNKNOWN_TIME };
   private readonly trie = new SubscriptionTrie();
   readonly known = new TopicTable();
   private readonly routes = new RouteCache(() => this.known.forgetRoutes());
@@ -276,7 +279,10 @@ export class Routes implements Router {
 
   /** Stores messages found in the journal at start. */
   restore(messages: readonly Message[]): void {
-    for (const message of messages) this.store.set(message);
+    for (const message of messages) {
+      message.arrived ??= UNKNOWN_TIME;
+      this.store.set(message);
+    }
   }
 
   /** Removes expired retained messages and stale routes, releasing their receivers. */
@@ -310,6 +316,7 @@ export class Routes implements Router {
       else if (publication.qos > 0 && this.journal.durable) this.journal.barrierAll(publication.hold());
       return;
     }
+    publication.stamp(this.times);
     const message = publication.message();
     if (!this.hasRoom(message, publication.promised)) {
       // The publisher cannot be told, so the old value is removed rather than left stale (MQTT 5.0 section 3.3.1.3).

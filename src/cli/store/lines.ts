@@ -1,8 +1,10 @@
 // The JSON lines format of `tidegate store export` and `import`. Serializes a store and applies lines to a journal.
 // Payloads and correlation data are base64; "never" is null. Input is untrusted: a schema validates every field, and
 // only its fields are used.
+
 import * as v from 'valibot';
 import { arrivalFields, arrivalOf } from '../../mqtt/arrival.ts';
+import { packTime, unpackTime } from '../../mqtt/arrival-time.ts';
 import { NAMED_QUEUE } from '../../mqtt/client-id.ts';
 import { type Arrival, Message } from '../../mqtt/message.ts';
 import { PROPERTIES, type Properties, type PropertyType } from '../../mqtt/property.ts';
@@ -163,7 +165,7 @@ const line = v.variant('type', [
   }),
   v.strictObject({ type: v.literal('inbound'), clientId: text, packetId: uint16 }),
   v.strictObject({ type: v.literal('will'), clientId: text, ...schemasOf(WILL.fields), message }),
-  v.strictObject({ type: v.literal('retained'), message }),
+  v.strictObject({ type: v.literal('retained'), message, arrived: v.optional(text) }),
   v.strictObject({ type: v.literal('spool'), bridge: text, sequence: count, bytes: base64 }),
 ]);
 
@@ -216,7 +218,8 @@ export function* linesOf(restored: StoreDump, noted: Noted | null): Iterable<Jso
     if (will !== null)
       yield { type: 'will', clientId, ...recordJson(WILL.fields, will), message: messageJson(will.message) };
   }
-  for (const retained of restored.retained) yield { type: 'retained', message: messageJson(retained) };
+  for (const one of restored.retained)
+    yield { type: 'retained', message: messageJson(one), ...(one.arrived && { arrived: packTime(one.arrived) }) };
   for (const [key, entries] of restored.queues) for (const entry of entries) yield entryLine(key, entry);
 }
 
@@ -339,9 +342,12 @@ export function tellLine(journal: Journal, json: string, state: ImportState): vo
         message: movedMessage(it.message, state),
       });
       return;
-    case 'retained':
-      journal.retainedPut(movedMessage(it.message, state));
+    case 'retained': {
+      const moved = movedMessage(it.message, state);
+      moved.arrived = it.arrived === undefined ? null : unpackTime(it.arrived);
+      journal.retainedPut(moved);
       return;
+    }
     case 'spool':
       if (!state.spools.has(it.bridge)) state.spools.set(it.bridge, []);
       state.spools.get(it.bridge)?.push(it);

@@ -281,8 +281,11 @@ function subscriptionRule(rule: SubscriptionKeys, compat: NngCompat, sink: Sink)
   needsTag(rule, sink);
   if (rule.frame === 'tag' && rule.keep_tag) checkKeptTag(rule, sink);
   if (rule.frame !== 'topic') {
-    if (rule.local_topic === '') sink.refuse(rule, 'local_topic', `is required with frame = ${rule.frame}`);
-    if (/\{(?:topic|suffix)\}/.test(rule.local_topic))
+    // With metadata, the JSON has the topic.
+    const lacksTopic = rule.payload !== 'json' || !rule.metadata;
+    if (lacksTopic && rule.local_topic === '')
+      sink.refuse(rule, 'local_topic', `is required with frame = ${rule.frame}`);
+    if (lacksTopic && /\{(?:topic|suffix)\}/.test(rule.local_topic))
       sink.doubt(rule, 'local_topic', `{topic} and {suffix} are empty with frame = ${rule.frame}`);
   } else if (prefix === '') {
     if (compat === '0.25.6')

@@ -43,7 +43,7 @@ function checkReplyTopic(topic: string): string | null {
 
 const SORT_BY_TAG = 'for a prefix without a delimiter, use frame = tag';
 const DOCUMENTED = is('compat', 'documented');
-const FRAME_TOPIC: Notation = { fills: ['{1}', '{topic}'], filter: 'local_topic', when: DOCUMENTED };
+const FRAME_TOPIC: Notation = { fills: ['{1}', '{topic}', '{time}'], filter: 'local_topic', when: DOCUMENTED };
 const REPLY_TOPIC: Notation = { fills: ['{1}', '{topic}'], filter: 'local_topic' };
 
 const FORWARD_KEYS = {
@@ -56,7 +56,7 @@ const FORWARD_KEYS = {
   }),
   remote_topic: text({
     default: '',
-    text: 'Topic at the start of the frame; empty = the topic of the message.',
+    text: 'Topic at the start of the frame; may contain {topic}, {1} and {time}. Empty = the topic of the message.',
     notation: FRAME_TOPIC,
     when: HAS_TOPIC,
   }),
@@ -83,6 +83,11 @@ const FORWARD_KEYS = {
       'Encoding of the payload. raw: unchanged. base64: as Base64 text. ' +
       'json: an object with topic, qos, retain and payload.',
     when: ALWAYS,
+  }),
+  metadata: flag({
+    default: false,
+    text: 'Whether the JSON also has the time of arrival and the MQTT 5 properties of the message.',
+    when: is('payload', 'json'),
   }),
   frame: FRAME,
   tag: TAG,
@@ -134,6 +139,11 @@ export const SUBSCRIPTION = block(
       default: 'raw',
       text: 'Encoding of the payload. raw: unchanged. base64: is decoded. json: the member payload of an object.',
       when: ALWAYS,
+    }),
+    metadata: flag({
+      default: false,
+      text: 'Whether the members qos, retain, time and properties of the JSON apply, and topic if the frame has none.',
+      when: is('payload', 'json'),
     }),
     frame: FRAME,
     tag: TAG,
@@ -415,6 +425,7 @@ export const WORK = block(
     local_topic: FORWARD_KEYS.local_topic,
     ...REQUEST_FRAME,
     payload: FORWARD_KEYS.payload,
+    metadata: FORWARD_KEYS.metadata,
     from: FORWARD_KEYS.from,
     priority: PRIORITY,
     conflate: CONFLATE,
@@ -448,6 +459,8 @@ export const REQUEST = block(
       when: ALWAYS,
     }),
     ...REQUEST_FRAME,
+    payload: FORWARD_KEYS.payload,
+    metadata: FORWARD_KEYS.metadata,
     timeout: duration({
       default: '5s',
       min: 1,

@@ -5,7 +5,7 @@ import { wildcardCount } from '../../mqtt/template.ts';
 import type { Condition, KeyScope } from './when.ts';
 
 /** "+" stands for both wildcards in a target, "%c" and "${clientid}" for the user name too. */
-type Form = '{1}' | '+' | '{topic}' | '{suffix}' | '{json:}' | '%c' | `\${clientid}`;
+type Form = '{1}' | '+' | '{topic}' | '{suffix}' | '{time}' | '{json:}' | '%c' | `\${clientid}`;
 
 export interface Notation {
   readonly fills: readonly Form[];
@@ -23,6 +23,7 @@ const PATTERNS: readonly (readonly [Form | null, RegExp])[] = [
   ['{1}', /\{[1-9]\d{0,2}\}/],
   ['{topic}', /(?<!\$)\{topic\}/],
   ['{suffix}', /\{suffix\}/],
+  ['{time}', /(?<!\$)\{time\}/],
   ['{json:}', /\{json:[^{}]+\}/],
   // In a URL, %c3 is an escape.
   ['%c', /%[cu](?![0-9a-f])/],

@@ -17,10 +17,12 @@
 //   WILL_PUT             record, message                             WILL_DELETE      -
 //   record = its fields in records.ts, each a text or an f64
 //   message = text topic, u8 flags, f64 expiresAt, bytes properties, bytes origin, bytes payload
+//   origin = the publisher (packOrigin), then the time of arrival as text if the message has one
 //
 // flags: bits 0-1 qos, bit 2 retain.
 
 import { packArrival } from '../../mqtt/arrival.ts';
+import { type ArrivalTime, packTime, unpackTime } from '../../mqtt/arrival-time.ts';
 import { packProperties } from '../../mqtt/codec/property.ts';
 import type { Arrival, Message, Origin } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
@@ -211,7 +213,17 @@ export class FrameWriter {
       this.lastOrigin = message.origin;
       this.lastOriginBytes = packOrigin(message.origin);
     }
-    this.blob(this.lastOriginBytes);
+    if (message.arrived === null) this.blob(this.lastOriginBytes);
+    else {
+      // Earlier releases do not read beyond the publisher, so they can still open such a row.
+      const time = packTime(message.arrived);
+      const size = this.lastOriginBytes.length + Buffer.byteLength(time);
+      this.u32(size);
+      this.room(size);
+      this.bytes.set(this.lastOriginBytes, this.at);
+      this.bytes.write(time, this.at + this.lastOriginBytes.length);
+      this.at += size;
+    }
     this.blob(message.payload);
   }
 
@@ -242,6 +254,18 @@ function packOrigin(origin: Origin): Uint8Array {
     if (part !== null) at += part.copy(out, at);
   }
   return out;
+}
+
+/** Splits the column `origin` into the bytes of the publisher and the time of arrival, if it has one. */
+export function splitOrigin(stored: Uint8Array): { publisher: Uint8Array; arrived: ArrivalTime | null } {
+  const bytes = Buffer.from(stored.buffer, stored.byteOffset, stored.byteLength);
+  let at = 1;
+  for (let i = 0; i < 3; i++) {
+    const length = at + 4 <= bytes.length ? bytes.readUInt32LE(at) : NULL;
+    at += length === NULL ? 4 : 4 + length;
+  }
+  if (at >= bytes.length) return { publisher: stored, arrived: null };
+  return { publisher: bytes.subarray(0, at), arrived: unpackTime(bytes.toString('utf8', at)) };
 }
 
 /** Decodes a stored origin. Damaged bytes yield an anonymous client, which has the fewest permissions. */

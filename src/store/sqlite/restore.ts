@@ -5,7 +5,7 @@
 import { unpackArrival } from '../../mqtt/arrival.ts';
 import { unpackProperties } from '../../mqtt/codec/property.ts';
 import { type Arrival, Message, type Origin } from '../../mqtt/message.ts';
-import { FrameReader, FrameWriter, unpackOrigin } from '../format/frame.ts';
+import { FrameReader, FrameWriter, splitOrigin, unpackOrigin } from '../format/frame.ts';
 import { MESSAGE_COLUMNS, SESSION, SUBSCRIPTION, WILL } from '../format/records.ts';
 import { bytes, KINDS, string, whole } from '../format/values.ts';
 import type {
@@ -227,16 +227,20 @@ export class Restorer {
       this.bare = origin;
       this.whole = { ...origin, arrival };
     }
-    return new Message(topic, payload, qos, retain, properties, expiresAt, this.whole);
+    const published = new Message(topic, payload, qos, retain, properties, expiresAt, this.whole);
+    published.arrived = message.arrived;
+    return published;
   }
 
   private message(row: Row, at: number): Message {
-    const origin = bytes(row[at + 5]) ?? NO_BYTES;
+    const { publisher: origin, arrived } = splitOrigin(bytes(row[at + 5]) ?? NO_BYTES);
     if (Buffer.compare(origin, this.originBytes) !== 0) {
       this.originBytes = origin;
       this.origin = unpackOrigin(origin);
     }
-    return messageOf(row, at, this.origin);
+    const message = messageOf(row, at, this.origin);
+    message.arrived = arrived;
+    return message;
   }
 
   private queue(row: Row): void {

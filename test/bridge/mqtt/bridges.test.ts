@@ -6,6 +6,7 @@ import { Metrics } from '../../../src/base/metrics.ts';
 import { Turn } from '../../../src/base/turn.ts';
 import { BlockPool } from '../../../src/base/writer.ts';
 import { MqttBridges } from '../../../src/bridge/mqtt/bridges.ts';
+import { BootClock } from '../../../src/broker/boot-clock.ts';
 import { JournalTables } from '../../../src/broker/tables.ts';
 import { memoryJournal } from '../../../src/store/memory.ts';
 import {
@@ -32,6 +33,7 @@ class Place {
     this.spool.all.push(...stored);
     const shared = {
       clock: systemClock,
+      times: new BootClock(systemClock, new JournalTables(memoryJournal())),
       turn: new Turn(),
       metrics: this.metrics,
       log: (_level: unknown, id: string, fields?: object) => this.lines.push({ id, fields: { ...fields } }),
@@ -45,6 +47,7 @@ class Place {
           onEvent: () => () => {},
           subscriptions: () => [],
           tables: new JournalTables(memoryJournal()),
+          times: shared.times,
           bridgeStatus: () => {},
         },
         dial: () => Promise.reject(new Error('nobody there')),

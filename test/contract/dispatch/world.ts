@@ -11,6 +11,7 @@ import { BlockPool } from '../../../src/base/writer.ts';
 import type { BridgeOptions, WorkOptions } from '../../../src/bridge/bridge.ts';
 import { MqttBridges } from '../../../src/bridge/mqtt/bridges.ts';
 import { Supervisor } from '../../../src/bridge/supervisor.ts';
+import { BootClock } from '../../../src/broker/boot-clock.ts';
 import type { LocalClient, LocalOptions } from '../../../src/broker/broker.ts';
 import { JournalTables } from '../../../src/broker/tables.ts';
 import type { Hold } from '../../../src/mqtt/message.ts';
@@ -279,6 +280,7 @@ export class World {
       onEvent: () => () => {},
       subscriptions: () => [],
       tables: new JournalTables(memoryJournal()),
+      times: new BootClock(clock, new JournalTables(memoryJournal())),
       bridgeStatus: () => {},
     };
     const parts = { broker, clock, log, metrics, queues, turn: new Turn(), pool: new BlockPool() };
@@ -293,7 +295,7 @@ export class World {
       transports: { listen, dial: dial(this.kind === 'work' ? 'rep0' : 'pull0') },
     });
     const mqtt = new MqttBridges({ ...parts, ...remote }, ['up']);
-    const supervisor = new Supervisor({ ...parts, mqtt, driver: () => driver }, []);
+    const supervisor = new Supervisor({ ...parts, times: broker.times, mqtt, driver: () => driver }, []);
     let hook: Webhook | null = null;
     const apply = async (): Promise<void> => {
       await supervisor.start();

@@ -38,6 +38,10 @@ export const UNPROBED: readonly (readonly [RegExp, string])[] = [
   ],
   [/^bridges\.nng\.\w+\.\*\.(send_buffer|overflow|recv_max_size|resend_after)/, 'likewise'],
   [/^bridges\.nng\.\w+\.\*\.(preset|mode|(?!pub|sub)\w+_url)$/, 'moves the endpoints, as pub_url and sub_url do'],
+  [
+    /^bridges\.nng\..*\.metadata$/,
+    'frames then have times, which differ between runs; replaces the rule, as payload does',
+  ],
   [/\.(dead_letters|response_filter|subscription\.\[\]\.stored)$/, 'needs a peer that does more than these'],
   [/^topics\.unpack_max_size/, 'needs a batch: see test/broker/admission/unpacker.test.ts'],
   [/^proxy\.\*\.(?!limit_|max_connections|enable)/, 'the rules are built again for the next client; only counts stay'],
@@ -682,6 +686,7 @@ function nngAsker(list: 'requests' | 'work', rule: object, keys: Probe['keys']):
     enable: [],
     local_topic: ['dd/a', 'dd/b'],
     frame: UNTAGGED,
+    payload: [],
     tag: TAGS,
     remote_topic: ['', 'there'],
     nng_delimiter: ['/', ':'],
@@ -849,7 +854,7 @@ export const PROBES: readonly Probe[] = [
   nngAsker(
     'work',
     { result_topic: 'dd/reply/1' },
-    { payload: [], result_topic: ['dd/reply/1', ''], result_qos: [0, 1], result_retain: [] },
+    { result_topic: ['dd/reply/1', ''], result_qos: [0, 1], result_retain: [] },
   ),
   outage('bridges.nng.req', 'nng', nngSocket('req'), {}),
   relay('req', 'work'),

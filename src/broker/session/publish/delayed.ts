@@ -271,5 +271,7 @@ function weightOf({ topic, properties }: Message | Publication, payloadBytes: nu
 function postponed(message: Message, seconds: number): Message {
   const { topic, payload, qos, retain, properties, expiresAt, origin } = message;
   if (expiresAt === 0) return message;
-  return new Message(topic, payload, qos, retain, properties, expiresAt + seconds * 1000, origin);
+  const later = new Message(topic, payload, qos, retain, properties, expiresAt + seconds * 1000, origin);
+  later.arrived = message.arrived;
+  return later;
 }

@@ -130,6 +130,7 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   Tag: '标签',
   tag: '标签',
   'Text, or bytes such as 0x01ff': '文本，或 0x01ff 这样的字节',
+  'with time and properties': '包含时间和属性',
   'keep the tag in the payload': '在消息内容中保留标签',
   'leave unchanged': '保持不变',
   remove: '去除',

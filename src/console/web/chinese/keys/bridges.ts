@@ -36,7 +36,12 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Bytes of frames kept while no peer is connected (rules with qos 1 or 2); with persistence also across restarts. 0 = none.':
     '没有对端连接时保留的帧的字节数（qos 为 1 或 2 的规则）；启用持久化时重启后仍保留。0 = 不保留。',
   'MQTT topic filter of the messages to send.': '要发送的消息的 MQTT 主题过滤器。',
-  'Topic at the start of the frame; empty = the topic of the message.': '帧开头的主题；空 = 消息的主题。',
+  'Topic at the start of the frame; may contain {topic}, {1} and {time}. Empty = the topic of the message.':
+    '帧开头的主题；可包含 {topic}、{1} 和 {time}。空 = 消息的主题。',
+  'Whether the JSON also has the time of arrival and the MQTT 5 properties of the message.':
+    'JSON 是否还包含消息的到达时间和 MQTT 5 属性。',
+  'Whether the members qos, retain, time and properties of the JSON apply, and topic if the frame has none.':
+    'JSON 的成员 qos、retain、time 和 properties 是否生效；帧不含主题时，成员 topic 也生效。',
   'Separator between topic and payload, any UTF-8 text; empty = "/". Write a NUL as \\u0000.':
     '主题与消息内容之间的分隔符，任意 UTF-8 文本；空 = "/"。NUL 写作 \\u0000。',
   'Highest QoS used by the rule. Above 0, the publisher is acknowledged only once the frame is queued for every peer.':

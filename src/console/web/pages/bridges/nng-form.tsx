@@ -47,6 +47,7 @@ function ruleFields(
     { key: 'tag', label: t('Tag'), hint: t('Text, or bytes such as 0x01ff'), hidden: frame !== 'tag' },
     { key: 'keep_tag', label: t('keep the tag in the payload'), hidden: frame !== 'tag' },
     { key: 'payload', label: t('Payload'), words: { raw: t('unchanged'), base64: 'Base64', json } },
+    { key: 'metadata', label: t('with time and properties'), hidden: effective(rule, 'payload') !== 'json' },
     traceField(),
     fallbackField(rule, 'local_topic'),
     { key: 'qos', label: 'QoS', words: QOS_WORDS },

@@ -2,11 +2,12 @@
 //
 // A time is kept as a boot and the milliseconds since it, and a table says when each boot began by the wall clock.
 // Setting the clock changes that row, and so corrects all the times of the boot, also after a restart. A boot whose
-// clock was never set has no row, and its times stay unknown.
+// clock was never set has no row, and its times stay unknown. No row is written until a bridge asks for times.
 import { randomUUID } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
-import { type Clock, PLAUSIBLE_MS } from '../../base/clock.ts';
-import type { StateTables } from '../../broker/broker.ts';
+import { type Clock, PLAUSIBLE_MS } from '../base/clock.ts';
+import { type ArrivalTime, EPOCH } from '../mqtt/arrival-time.ts';
+import type { MessageTimes, StateTables } from './broker.ts';
 
 const TABLE = 'boots';
 const MOST_BOOTS = 1000;
@@ -43,15 +44,18 @@ function hasHardwareTime(files: ClockFiles, path: string): boolean {
   }
 }
 
-export class BootClock {
-  readonly boot: string;
+export class BootClock implements MessageTimes {
+  private readonly boot: string;
   private readonly clock: Clock;
   private readonly tables: StateTables;
   private readonly files: ClockFiles;
   /** When this boot began by the wall clock, whether or not that is set. */
-  private beganMs = 0;
+  private beganMs = Number.NaN;
   /** The wall clock less the monotonic one, at the last look(). */
   private offsetMs = Number.NEGATIVE_INFINITY;
+  private keeps = false;
+  /** Messages of the same millisecond share it. */
+  private latest: ArrivalTime | null = null;
 
   constructor(clock: Clock, tables: StateTables, files: ClockFiles = SYSTEM_FILES) {
     this.clock = clock;
@@ -60,15 +64,27 @@ export class BootClock {
     this.boot = (clock.boot().id ?? randomUUID()).slice(0, BOOT_CHARACTERS);
   }
 
-  /** Milliseconds since this boot. */
-  now(): number {
-    const wallMs = this.clock.now();
-    if (Math.abs(wallMs - this.clock.mono() - this.offsetMs) > STEP_MS) this.look();
-    return Math.round(wallMs - this.beganMs);
+  keep(): void {
+    if (this.keeps) return;
+    this.keeps = true;
+    this.look();
   }
 
-  /** The wall-clock time of a moment; null if it is unknown. */
-  wallMs(boot: string, sinceMs: number): number | null {
+  /** Call now and then, and at the end: the clock may be set while no message arrives. */
+  refresh(): void {
+    if (this.keeps) this.look();
+  }
+
+  now(): ArrivalTime {
+    const wallMs = this.clock.now();
+    if (Math.abs(wallMs - this.clock.mono() - this.offsetMs) > STEP_MS) this.look();
+    const sinceMs = Math.round(wallMs - this.beganMs);
+    if (this.latest?.sinceMs !== sinceMs) this.latest = { boot: this.boot, sinceMs };
+    return this.latest;
+  }
+
+  wallMs({ boot, sinceMs }: ArrivalTime): number | null {
+    if (boot === EPOCH) return sinceMs;
     // The clock may have been set just now.
     this.now();
     const began = this.tables.all.get(TABLE)?.get(boot);
@@ -76,15 +92,16 @@ export class BootClock {
   }
 
   /** Compares the clocks. The uptime includes a suspension, which is therefore not taken for a step. Reads files. */
-  look(): void {
+  private look(): void {
     const { clock, tables, boot } = this;
     const wallMs = clock.now();
     const beganMs = Math.round(wallMs - clock.boot().uptimeMs);
     const storedMs = Number(tables.all.get(TABLE)?.get(boot));
     this.offsetMs = wallMs - clock.mono();
-    this.beganMs = Math.abs(beganMs - storedMs) <= STEP_MS ? storedMs : beganMs;
-    if (this.beganMs === storedMs || wallMs < PLAUSIBLE_MS || awaitsTimeServer(this.files)) return;
-    tables.put(TABLE, boot, String(beganMs));
+    // Times that have been taken count from the earlier value, so it stays unless the clock was set.
+    this.beganMs = [storedMs, this.beganMs].find((earlierMs) => Math.abs(beganMs - earlierMs) <= STEP_MS) ?? beganMs;
+    if (!this.keeps || this.beganMs === storedMs || wallMs < PLAUSIBLE_MS || awaitsTimeServer(this.files)) return;
+    tables.put(TABLE, boot, String(this.beganMs));
     const newestFirst = [...(tables.all.get(TABLE) ?? [])].sort((a, b) => Number(b[1]) - Number(a[1]));
     for (const [old] of newestFirst.slice(MOST_BOOTS)) tables.delete(TABLE, old);
   }

@@ -1,10 +1,10 @@
-// The time at which a bridge took a message is right or unknown, whatever happens to the clock.
+// The time at which a message arrived is right or unknown, whatever happens to the clock.
 import { expect, test } from 'vitest';
-import { BootClock, type ClockFiles } from '../../../src/bridge/mqtt/boot-clock.ts';
-import { JournalTables } from '../../../src/broker/tables.ts';
-import { memoryJournal } from '../../../src/store/memory.ts';
-import { FakeClock } from '../../harness/clock.ts';
-import { Random } from '../../harness/random.ts';
+import { BootClock, type ClockFiles } from '../../src/broker/boot-clock.ts';
+import { JournalTables } from '../../src/broker/tables.ts';
+import { memoryJournal } from '../../src/store/memory.ts';
+import { FakeClock } from '../harness/clock.ts';
+import { Random } from '../harness/random.ts';
 
 /** What reading a hardware clock without a battery gives: 1970, 2000, or an error as if there were none. */
 const STOPPED_CLOCKS: ClockFiles['read'][] = [
@@ -15,13 +15,19 @@ const STOPPED_CLOCKS: ClockFiles['read'][] = [
   },
 ];
 
+function kept(...parts: ConstructorParameters<typeof BootClock>): BootClock {
+  const times = new BootClock(...parts);
+  times.keep();
+  return times;
+}
+
 test.each(['rtc0', 'rtc1', 'rtc2'])('a hardware clock that has kept the time needs no time server: %s', (name) => {
   const nowMs = Date.UTC(2026, 0, 1);
   const read = (path: string): string =>
     path.includes(`/${name}/`) ? `${nowMs / 1000}\n` : STOPPED_CLOCKS[path.includes('rtc0') ? 1 : 2](path);
   const files = { exists: (path: string) => !path.endsWith('synchronized'), read };
-  const times = new BootClock(new FakeClock(nowMs), new JournalTables(memoryJournal()), files);
-  expect(times.wallMs(times.boot, times.now())).toBe(nowMs);
+  const times = kept(new FakeClock(nowMs), new JournalTables(memoryJournal()), files);
+  expect(times.wallMs(times.now())).toBe(nowMs);
 });
 
 test('a time is right if its boot ever had a set clock, and otherwise unknown', () => {
@@ -39,7 +45,7 @@ test('a time is right if its boot ever had a set clock, and otherwise unknown', 
       const files = { exists, read: random.pick(STOPPED_CLOCKS) };
       clock.bootId = boot;
       trueMs += 86_400_000;
-      let times = new BootClock(clock, tables, files);
+      let times = kept(clock, tables, files);
       for (let step = 0; step < 8; step++) {
         const event = random.pick(['wait', 'wait', 'suspend', 'restart', 'set']);
         const passedMs = 1000 + random.below(1_000_000);
@@ -48,15 +54,27 @@ test('a time is right if its boot ever had a set clock, and otherwise unknown', 
           clock.bootedMs += passedMs;
           clock.setWall(clock.now() + passedMs);
         } else clock.advance(passedMs);
-        if (event === 'restart') times = new BootClock(clock, tables, files);
+        if (event === 'restart') times = kept(clock, tables, files);
         if (event === 'set') {
           clock.setWall(trueMs);
           set.add(boot);
         }
         const expected = taken.map((one) => (set.has(one.boot) ? one.trueMs : null));
-        expect(taken.map((one) => times.wallMs(one.boot, one.sinceMs))).toEqual(expected);
-        taken.push({ boot, sinceMs: times.now(), trueMs });
+        expect(taken.map((one) => times.wallMs(one))).toEqual(expected);
+        taken.push({ ...times.now(), trueMs });
       }
     }
   }
+});
+
+test('nothing is stored until a bridge asks for times, and earlier times of this boot are then known', () => {
+  const nowMs = Date.UTC(2026, 0, 1);
+  const [clock, tables] = [new FakeClock(nowMs), new JournalTables(memoryJournal())];
+  const times = new BootClock(clock, tables, { exists: () => false, read: () => '' });
+  const early = times.now();
+  clock.advance(60_000);
+  times.refresh();
+  expect(tables.all.size).toBe(0);
+  times.keep();
+  expect(times.wallMs(early)).toBe(nowMs);
 });

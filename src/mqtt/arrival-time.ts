@@ -1,0 +1,32 @@
+// The time of a message, as a boot of the machine and the milliseconds since it. In this form it stays right when the
+// wall clock is set later; broker/boot-clock.ts turns it into a wall-clock time. Pure.
+
+export interface ArrivalTime {
+  readonly boot: string;
+  readonly sinceMs: number;
+}
+
+/** In place of a boot: the time was given with the message, and counts from 1970. */
+export const EPOCH = 'epoch';
+/** The time of a message that has waited somewhere without one. No boot has this name. */
+export const UNKNOWN_TIME: ArrivalTime = { boot: 'unknown', sinceMs: 0 };
+/** Later times, from the year 5138 on, are mistakes or damage. */
+export const LATEST_MS = 1e14;
+
+const RADIX = 36;
+
+export function givenTime(wallMs: number): ArrivalTime {
+  return { boot: EPOCH, sinceMs: wallMs };
+}
+
+/** The stored form: <boot>.<milliseconds since it>. */
+export function packTime({ boot, sinceMs }: ArrivalTime): string {
+  return `${boot}.${sinceMs.toString(RADIX)}`;
+}
+
+/** Reads the start of a text as packTime() wrote it; UNKNOWN_TIME if it is anything else. */
+export function unpackTime(text: string): ArrivalTime {
+  const [boot, since] = text.split('.', 2);
+  const sinceMs = Number.parseInt(since, RADIX);
+  return Math.abs(sinceMs) < LATEST_MS ? { boot, sinceMs } : UNKNOWN_TIME;
+}
