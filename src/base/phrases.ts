@@ -65,6 +65,7 @@ export const PHRASES = {
   tooManyRequests: 'too many requests at once',
   tooManyLogins: 'too many logins at once',
   tooManyTests: 'too many tests at once',
+  nothingToReplay: 'no recorded message matches',
   tooManyReplays: 'too many replays are running',
   queueMoving: 'its messages are being moved already',
   queueClaimed: 'its receiver still exists; purge it instead',

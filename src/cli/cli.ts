@@ -44,6 +44,7 @@
 //   queue.ts         `tidegate ctl queue`: lists queues; shows, exports, purges, retries and moves their messages
 //   recording.ts     `tidegate ctl recording`: shows status; lists, exports and replays recorded messages
 //   reload.ts        `tidegate ctl reload`, `restart`
+//   replay-file.ts   `tidegate ctl recording replay --file`
 //   rule.ts          `tidegate ctl rule`: lists, shows, puts, removes and tests rules at run time
 //   sparkplug.ts     `tidegate ctl sparkplug`: edge nodes, devices, metrics and host applications
 //   store.ts         `tidegate ctl store`: the state of the store, and a backup of it while the gateway runs

@@ -51,7 +51,10 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   'ctl recording topics': ['tidegate ctl recording topics --search temp'],
   'ctl recording messages': ["tidegate ctl recording messages 'plant/#' --from -2h --limit 20"],
   'ctl recording export': ["tidegate ctl recording export 'plant/#' --from -7d --format csv > plant.csv"],
-  'ctl recording replay': ["tidegate ctl recording replay 'plant/#' --from -10m --prefix replay/ --speed 10"],
+  'ctl recording replay': [
+    "tidegate ctl recording replay 'plant/#' --from -10m --prefix replay/ --speed 10",
+    "tidegate ctl recording replay --file day.jsonl --prefix ''",
+  ],
   'ctl recording replays': ['tidegate ctl recording replays'],
   'ctl recording stop': ['tidegate ctl recording stop 1'],
   'ctl rule': ['tidegate ctl rule list'],

@@ -26,7 +26,7 @@ export interface MessageMetadata {
 /** A message as it was read. Members that were absent are null. */
 export interface ReadMessage {
   readonly topic: string | null;
-  readonly payload: Buffer;
+  readonly payload: Uint8Array;
   readonly qos: Qos | null;
   readonly retain: boolean | null;
   readonly time: ArrivalTime | null;
@@ -96,10 +96,14 @@ export function readMessageJson(members: Members): ReadMessage | string {
   const properties = isRecord(given) ? readProperties(given, ignored) : null;
   if (typeof properties === 'string') return properties;
   if (given !== null && !isRecord(given)) ignored.push('properties');
-  // A time in seconds is not plausible, so it is named and does not become a day in 1970.
-  const isTime = typeof time === 'number' && time >= PLAUSIBLE_MS && time < LATEST_MS;
-  if (time !== null && !isTime) ignored.push('time');
-  return { topic, payload, qos, retain, time: isTime ? givenTime(Math.floor(time)) : null, properties, ignored };
+  const arrived = readTime(time);
+  if (time !== null && arrived === null) ignored.push('time');
+  return { topic, payload, qos, retain, time: arrived, properties, ignored };
+}
+
+/** null unless it is a plausible time in milliseconds: one in seconds must not become a day in 1970. */
+export function readTime(time: unknown): ArrivalTime | null {
+  return typeof time === 'number' && time >= PLAUSIBLE_MS && time < LATEST_MS ? givenTime(Math.floor(time)) : null;
 }
 
 const PAYLOAD_MEMBERS = new Set(['payload_base64', 'encoding']);

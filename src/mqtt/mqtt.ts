@@ -3,16 +3,17 @@
 //
 // Map (made by `make docs`):
 //   ack-delay.ts         When is PUBACK sent? This file decides how long it may wait
+//   arrival-time.ts      The time of a message, as a boot of the machine and the milliseconds since it
 //   arrival.ts           Converts an Arrival (how a client connected) to and from JSON
 //   client-id.ts         Client Identifiers that no client can have
 //   filter-receiver.ts   The receiver for one of several topic filters that may overlap
-//   instant.ts           The time of a message, as a boot of the machine and the milliseconds since it
 //   message-json.ts      The JSON form of a message: its one writer and its one reader
 //   message-property.ts  Validates message properties from REST, the library and hooks
 //   message.ts           An Application Message as Publication (borrowed) or Message (kept), and its Hold
 //   outcome.ts           The result of publishing a message, the same for every source: accepted
 //   packet-type.ts       Control Packet types: the high four bits of the first byte (MQTT 5.0 section 2.1.2)
 //   packet.ts            The Control Packets of MQTT 3.1, 3.1.1 and 5.0 as plain objects
+//   player.ts            Publishes the messages of a replay, each when it is due
 //   property.ts          The table of MQTT 5.0 properties (section 2.2.2.2)
 //   queued.ts            What queue/ and store/ agree on about queued messages: the keys of queues
 //   reason.ts            MQTT 5.0 reason codes (section 2.4) and their equivalents for older clients

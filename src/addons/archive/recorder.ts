@@ -9,6 +9,7 @@ import type { Broker, LocalClient, LocalSubscription } from '../../broker/broker
 import { FilterReceiver } from '../../mqtt/filter-receiver.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import { writeProperties } from '../../mqtt/message-json.ts';
+import { isReplayed } from '../../mqtt/player.ts';
 import type { Archive, RecordBatch } from './protocol.ts';
 
 /** Each write wears flash memory by several pages of every index, however few messages it has. */
@@ -147,6 +148,8 @@ export class Recorder {
   // ---- inside
 
   private take(publication: Publication): void {
+    // The next replay of the same period would have these messages twice.
+    if (isReplayed(publication.origin)) return;
     const extra = this.extraOf(publication);
     const size = publication.payloadEnd - publication.payloadStart;
     const cost = size + extra.length + publication.topic.length + MESSAGE_BYTES;

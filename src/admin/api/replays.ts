@@ -1,12 +1,16 @@
-// REST: publishing recorded messages again: start, list and stop replays. The archive runs them.
+// REST: publishing recorded messages again: start, list and stop replays. The archive runs them, except for
+// the replay of a file, which a client sends piece by piece.
 
 import * as v from 'valibot';
 import type { ReplayView } from '../../addons/archive/archive.ts';
 import { PHRASES } from '../../base/phrases.ts';
+import { readMessageJson } from '../../mqtt/message-json.ts';
+import { Player, REPLAY_CLIENT_ID } from '../../mqtt/player.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
 import { done, fail } from '../http/answer.ts';
 import { route } from '../http/route.ts';
 import {
+  ANY_OBJECT,
   annotated,
   arrayOf,
   component,
@@ -18,11 +22,16 @@ import {
   TEXT,
   TOPIC_FILTER,
   type TypeOf,
+  whole,
 } from '../http/schema.ts';
+import { apiClient } from './publish.ts';
 import { OF_RECORDING } from './recordings.ts';
 import { MOMENT, timesOf } from './time-range.ts';
 
 const LONGEST_PREFIX = 256;
+/** Limits on one piece of a file, whose request stays open while it is played. */
+const MOST_MESSAGES = 1000;
+const LONGEST_DELAY_MS = 5000;
 const FASTEST = 1_000_000;
 const SPEED = `a number from 0 (no waiting) to ${FASTEST}`;
 
@@ -67,6 +76,21 @@ const REPLAY = component(
 );
 export type ReplayJson = TypeOf<typeof REPLAY>;
 
+const REPLAY_PIECE = component(
+  'ReplayPiece',
+  annotated(
+    given(
+      v.strictObject({
+        messages: v.pipe(
+          v.array(v.strictObject({ delay_ms: v.optional(whole(0, LONGEST_DELAY_MS), 0), message: ANY_OBJECT })),
+          v.maxLength(MOST_MESSAGES, `at most ${MOST_MESSAGES} messages`),
+        ),
+      }),
+    ),
+    { example: { messages: [{ delay_ms: 0, message: { topic: 'replay/plant/1', payload: '21.5' } }] } },
+  ),
+);
+
 function replayRow({ filter, position, error, ...view }: ReplayView): ReplayJson {
   return { ...view, topic: filter, position, last_error: error };
 }
@@ -94,6 +118,33 @@ export const REPLAY_ROUTES = [
       // Stop at the present: with an empty prefix, the replay would otherwise replay its own output.
       const view = recording.replay({ filter, from, to: Math.min(to, nowMs), prefix, speed, retain }, caller.username);
       return view === null ? fail('unavailable', PHRASES.tooManyReplays) : { data: replayRow(view) };
+    },
+  }),
+  route('POST /recording/play', {
+    text: 'publishes messages in their JSON form, each delay_ms after the start of the call, without recording them',
+    role: 'operator',
+    body: REPLAY_PIECE,
+    errors: ['denied'],
+    reply: { data: v.object({ published: INT, refused: INT }) },
+    handle: async ({ body, caller }, { broker, clock }) => {
+      const due = [];
+      for (const [index, { delay_ms: dueMs, message: members }] of body.messages.entries()) {
+        const [message, pointer] = [readMessageJson(members), `/messages/${index}/message`];
+        if (typeof message === 'string') return fail('value', message, pointer);
+        if (message.topic === null) return fail('value', 'topic is required', pointer);
+        if (message.topic.startsWith('$SYS/'))
+          return fail('denied', 'topics below $SYS belong to the gateway', pointer);
+        due.push({ message, dueMs });
+      }
+      const client = apiClient(broker, caller, { clientId: REPLAY_CLIENT_ID });
+      const player = new Player(client, clock);
+      try {
+        for (const { message, dueMs } of due) await player.play(message, dueMs);
+        await player.settle();
+      } finally {
+        client.close();
+      }
+      return { data: { published: player.published, refused: player.refused } };
     },
   }),
   route('DELETE /recording/replays/{id}', {

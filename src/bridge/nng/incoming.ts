@@ -59,7 +59,7 @@ export class Incoming {
   }
 
   /** The payload, or what is wrong with the frame. */
-  private decode({ payload, metadata }: SubscriptionOptions): Buffer | string {
+  private decode({ payload, metadata }: SubscriptionOptions): Uint8Array | string {
     const encoded = Buffer.from(this.bytes.buffer, this.bytes.byteOffset + this.start, this.end - this.start);
     if (payload === 'base64') return strictBase64(encoded.toString()) ?? 'it is not base64';
     if (isTooCostly(encoded)) return 'it has too many JSON values';

@@ -9,6 +9,7 @@
 //   altering-sender.ts  A Sender for clients with a mount point or a delivery hook
 //   backlogs.ts         Retained messages still to be sent to a session's new subscriptions
 //   flight.ts           The sending side of a session's QoS 1 and 2 exchanges
+//   handovers.ts        Hands a shared subscription's message from one member to another
 //   inflight.ts         Packet Identifiers and states of a session's outgoing QoS 1 and 2 messages
 //   leftovers.ts        What is left in the queue of a session that has ended
 //   outbox.ts           A session's outgoing messages: queue, flow control and, while connected, output bytes

@@ -4,6 +4,8 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { RecordedMessageJson, RecordedTopicJson } from '../../admin/api/recordings.ts';
 import type { ReplayJson } from '../../admin/api/replays.ts';
 import type { InputOf } from '../../admin/client.ts';
+import { GatewayError } from '../../base/errors.ts';
+import { replayFile } from './replay-file.ts';
 import { type Column, column, durationText, facts, sizeColumn, sizeText, timeColumn, timeText } from './table.ts';
 import {
   type Adder,
@@ -77,10 +79,20 @@ const REPLAYS: readonly Column<ReplayJson>[] = [
   column('ERROR', 'last_error'),
 ];
 
-type ReplayOptions = InputOf<'POST /recording/replays'>['body'];
+type ReplayOptions = InputOf<'POST /recording/replays'>['body'] & { readonly file?: string };
 
-async function replay(work: Work, options: ReplayOptions, [topic]: readonly string[]): Promise<void> {
+async function replay(work: Work, { file, ...options }: ReplayOptions, [topic]: readonly string[]): Promise<void> {
+  if (file !== undefined) {
+    const { prefix = 'replay/', speed = 1, retain = false } = options;
+    return replayFile(work, { file, filter: topic || null, prefix, speed, retain });
+  }
+  if (!topic) throw new GatewayError('CLI-USAGE', 'a topic filter or --file is required');
   const { data } = await work.call('POST /recording/replays', { body: { ...options, topic } });
+  const first = await work.call('GET /recording/messages', { topic, from: `${data.from}`, to: `${data.to}`, limit: 1 });
+  if (first.data.length === 0) {
+    const period = `from ${timeText(data.from)} to ${timeText(data.to)}`;
+    throw new GatewayError('CLI-FAILED', `no message recorded ${period} matches ${topic}`);
+  }
   say(work, data, `replay ${data.id} publishes below ${data.prefix}\n`);
 }
 
@@ -108,7 +120,13 @@ export function addRecordingCommands(ctl: Command, add: Adder): void {
   ranged(add(recording, 'export <filter>', 'recorded messages on standard output, oldest first', exported)).addOption(
     new Option('--format <format>', 'of the file').choices(['jsonl', 'csv']).default('jsonl'),
   );
-  ranged(add(recording, 'replay <filter>', 'publish recorded messages again', replay))
+  ranged(add(recording, 'replay [filter]', 'publish recorded messages again', replay))
+    .addOption(
+      new Option('--file <file>', 'replay this export instead of the recording; - is standard input').conflicts([
+        'from',
+        'to',
+      ]),
+    )
     .option('--prefix <prefix>', 'prefix for each topic (default: replay/)')
     .addOption(
       new Option('--speed <factor>', '10 is ten times as fast, 0 does not wait (default: 1)').argParser(speedOf),

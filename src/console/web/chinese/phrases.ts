@@ -61,6 +61,7 @@ export const CHINESE_PHRASES: Readonly<Record<PhraseId, string>> = {
   tooManyRequests: '同时进行的请求过多',
   tooManyLogins: '同时登录过多',
   tooManyTests: '同时进行的测试过多',
+  nothingToReplay: '没有匹配的已记录消息',
   tooManyReplays: '正在运行的回放过多',
   queueMoving: '它的消息正在移动中',
   queueClaimed: '它的接收方仍然存在，请改用清空',

@@ -1,0 +1,132 @@
+// `tidegate ctl recording replay --file`: reads an export line by line, and sends it to the gateway in pieces that last
+// a few seconds. The gateway keeps the gaps within a piece, and this command those between pieces.
+import { createReadStream } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { GatewayError } from '../../base/errors.ts';
+import { isRecord, parseJson } from '../../base/json.ts';
+import { systemErrorText } from '../../base/system-error.ts';
+import { NOT_UTF8, utf16Order } from '../../base/user-text.ts';
+import { readMessageJson, shownNames, writeMessageJson } from '../../mqtt/message-json.ts';
+import { isTopicFilter, isTopicName, matches } from '../../mqtt/topic.ts';
+import { say, type Work } from './work.ts';
+
+/** A piece stays well below the limits of a request. A larger message is a piece of its own. */
+const PIECE_CHARACTERS = 128 * 1024;
+const PIECE_MESSAGES = 200;
+const PIECE_MS = 2000;
+/** setTimeout's longest delay. */
+const LONGEST_SLEEP_MS = 0x7fffffff;
+
+export interface FileReplay {
+  readonly file: string;
+  /** null = every message, also those whose topic begins with $. */
+  readonly filter: string | null;
+  readonly prefix: string;
+  readonly speed: number;
+  readonly retain: boolean;
+}
+
+interface DueMessage {
+  /** Since the start of the replay. */
+  readonly dueMs: number;
+  readonly json: string;
+}
+
+export async function replayFile(work: Work, replay: FileReplay): Promise<void> {
+  const { file, filter, prefix } = replay;
+  if (filter !== null && !isTopicFilter(filter)) throw new GatewayError('CLI-USAGE', `${filter} is not a topic filter`);
+  if (prefix !== '' && (!isTopicName(prefix) || prefix.startsWith('$')))
+    throw new GatewayError('CLI-USAGE', '--prefix must be the beginning of a topic, without wildcards');
+  const totals = { published: 0, refused: 0 };
+  let startedMs: number | null = null;
+  for await (const piece of piecesOf(messagesOf(work, replay))) {
+    startedMs ??= performance.now();
+    const waitMs = startedMs + piece[0].dueMs - performance.now();
+    if (waitMs >= 1) await sleep(Math.min(waitMs, LONGEST_SLEEP_MS));
+    const nowMs = Math.max(performance.now() - startedMs, piece[0].dueMs);
+    const messages = piece.map(({ dueMs, json }) => ({
+      delay_ms: Math.max(0, Math.round(dueMs - nowMs)),
+      message: JSON.parse(json),
+    }));
+    const { data } = await work.call('POST /recording/play', { body: { messages } });
+    totals.published += data.published;
+    totals.refused += data.refused;
+  }
+  if (startedMs === null)
+    throw new GatewayError(
+      'CLI-FAILED',
+      filter === null ? `${file} has no messages` : `no message in ${file} matches ${filter}`,
+    );
+  const refused = totals.refused > 0 ? `, ${totals.refused} refused` : '';
+  say(work, totals, `${totals.published} published${prefix === '' ? '' : ` below ${prefix}`}${refused}\n`);
+}
+
+async function* piecesOf(messages: AsyncIterable<DueMessage>): AsyncIterable<DueMessage[]> {
+  let piece: DueMessage[] = [];
+  let characters = 0;
+  for await (const message of messages) {
+    characters += message.json.length;
+    const isFull = characters > PIECE_CHARACTERS || piece.length >= PIECE_MESSAGES;
+    if (piece.length > 0 && (isFull || message.dueMs - piece[0].dueMs > PIECE_MS)) {
+      yield piece;
+      [piece, characters] = [[], message.json.length];
+    }
+    piece.push(message);
+  }
+  if (piece.length > 0) yield piece;
+}
+
+async function* messagesOf({ io }: Work, replay: FileReplay): AsyncIterable<DueMessage> {
+  const { file, filter, prefix, speed } = replay;
+  const warned = new Set<string>();
+  let [number, dueMs] = [0, 0];
+  let lastMs: number | null = null;
+  const invalid = (problem: string): GatewayError => new GatewayError('CLI-FAILED', `${file}:${number}: ${problem}`);
+  for await (const line of linesOf(file, file === '-' ? io.stdin : createReadStream(file))) {
+    number++;
+    if (line.trim() === '') continue;
+    const members = parseJson(line.trim());
+    if (!isRecord(members)) throw invalid('not a JSON object; only the format jsonl can be replayed');
+    const message = readMessageJson(members);
+    if (typeof message === 'string') throw invalid(message);
+    if (message.topic === null || !isTopicName(message.topic)) throw invalid('topic must be a topic without wildcards');
+    for (const name of shownNames(message.ignored)) {
+      if (!warned.has(name)) io.stderr.write(`${file}:${number}: the member ${JSON.stringify(name)} is ignored\n`);
+      warned.add(name);
+    }
+    if (filter !== null && !matches(filter, message.topic)) continue;
+    // Even the times of a clock that was not set give the gaps. A step back counts as no gap.
+    if (typeof members.time === 'number' && Number.isFinite(members.time)) {
+      if (speed > 0) dueMs += Math.max(0, members.time - (lastMs ?? members.time)) / speed;
+      lastMs = members.time;
+    }
+    const head = {
+      topic: prefix + message.topic,
+      qos: message.qos ?? 0,
+      retain: replay.retain && message.retain === true,
+    };
+    const metadata = { timeMs: message.time?.sinceMs ?? null, properties: message.properties };
+    yield { dueMs, json: writeMessageJson(head, message.payload, metadata) };
+  }
+}
+
+/** The lines of a text in UTF-8, or in UTF-16 as Windows PowerShell writes it. */
+async function* linesOf(file: string, chunks: AsyncIterable<Buffer | string>): AsyncIterable<string> {
+  let decoder: InstanceType<typeof TextDecoder> | null = null;
+  let rest = '';
+  try {
+    for await (const chunk of chunks) {
+      const bytes = Buffer.from(chunk);
+      const order = decoder === null ? utf16Order(bytes.subarray(0, 4)) : null;
+      decoder ??= new TextDecoder(order === null ? 'utf-8' : `utf-16${order}`, { fatal: true });
+      const lines = decoder.decode(bytes, { stream: true }).split('\n');
+      lines[0] = rest + lines[0];
+      rest = lines.pop() ?? '';
+      yield* lines;
+    }
+    yield rest + (decoder?.decode() ?? '');
+  } catch (error) {
+    const problem = error instanceof TypeError ? NOT_UTF8 : systemErrorText(error);
+    throw new GatewayError('CLI-FAILED', `${file}: ${problem}`, error);
+  }
+}
