@@ -216,18 +216,27 @@ export class EmbeddedGateway {
   /**
    * Publishes to all matching subscribers and rules. Resolves once the message is accepted (at QoS 1 and 2 with
    * persistence: stored). Waits first if the gateway is over its memory budget, so awaiting each call gives you
-   * back-pressure. Rejects with GatewayError if the topic is invalid or the message cannot be stored.
+   * back-pressure. The arguments may be reused at once. Rejects with GatewayError if the topic is invalid or the
+   * message cannot be stored.
    */
   async publish(topic: string, payload: Uint8Array | string, options: PublishOptions = {}): Promise<void> {
     if (!isTopicName(topic)) throw new GatewayError('CLI-USAGE', `not a topic name: ${JSON.stringify(topic)}`);
     const client = this.attached();
-    while (this.held !== null) await this.held;
-    this.slowDown(client);
-    while (this.held !== null) await this.held;
-    const bytes = typeof payload === 'string' ? Buffer.from(payload) : payload;
-    const { qos = 0, retain = false, properties = null } = options;
+    const { qos = 0, retain = false, properties: given = null } = options;
     checkQos(qos);
-    if (properties !== null) checkProperties(properties);
+    if (given !== null) checkProperties(given);
+    // A stored message keeps its properties, and the caller may reuse all arguments once this call has returned.
+    const properties = given === null ? null : copyOf(given);
+    const isBehindOthers = this.held !== null;
+    if (!isBehindOthers) this.slowDown(client);
+    const bytes = typeof payload === 'string' || this.held !== null ? Buffer.from(payload) : payload;
+    if (isBehindOthers) {
+      while (this.held !== null) await this.held;
+      this.slowDown(client);
+    }
+    while (this.held !== null) await this.held;
+    // The gateway may have stopped meanwhile.
+    this.attached();
     this.gateway.turn.enter();
     let outcome: ReturnType<LocalClient['publish']>;
     try {
@@ -347,6 +356,14 @@ function checkProperties(properties: Properties): void {
     if (value !== undefined && !isMessageProperty(name, value))
       throw new GatewayError('CLI-USAGE', `invalid message property: ${JSON.stringify(name)}`);
   }
+}
+
+function copyOf(properties: Properties): Properties {
+  const { correlationData, userProperties } = properties;
+  const copy = { ...properties };
+  if (correlationData !== undefined) copy.correlationData = Buffer.from(correlationData);
+  if (userProperties !== undefined) copy.userProperties = userProperties.map(([name, value]) => [name, value]);
+  return copy;
 }
 
 function checkQos(qos: unknown): void {
