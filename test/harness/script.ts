@@ -3,17 +3,22 @@
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { build } from 'esbuild';
+import { build, type OnLoadResult, transform } from 'esbuild';
 import { withBundledThreads } from '../fast-sources.ts';
 import { builtOnce } from './built-once.ts';
 
 const ROOT = path.resolve(import.meta.dirname, '../..');
 
-/** Each file still sees its own place in `import.meta`. */
-function placed(file: string): string {
-  return withBundledThreads(readFileSync(file, 'utf8'), file)
-    .replaceAll('import.meta.url', JSON.stringify(pathToFileURL(file)))
-    .replaceAll('import.meta.dirname', JSON.stringify(path.dirname(file)));
+/** The code of a file that still sees its own place in `import.meta`. */
+async function placed(file: string): Promise<OnLoadResult> {
+  const source = withBundledThreads(readFileSync(file, 'utf8'), file);
+  if (!source.includes('import.meta')) return { contents: source, loader: 'ts' };
+  const define = {
+    'import.meta.url': JSON.stringify(pathToFileURL(file)),
+    'import.meta.dirname': JSON.stringify(path.dirname(file)),
+  };
+  const tsconfigRaw = readFileSync(path.join(ROOT, 'tsconfig.json'), 'utf8');
+  return { contents: (await transform(source, { loader: 'ts', define, tsconfigRaw })).code };
 }
 
 /** Returns the file to give to Node.js in place of `source`. */
@@ -32,7 +37,7 @@ export async function bundledScript(source: string): Promise<string> {
       plugins: [
         {
           name: 'places',
-          setup: (on) => on.onLoad({ filter: /\.ts$/ }, (file) => ({ contents: placed(file.path), loader: 'ts' })),
+          setup: (on) => on.onLoad({ filter: /\.ts$/ }, (file) => placed(file.path)),
         },
       ],
     });
