@@ -8,16 +8,14 @@ import { LONG, RELEASE } from './test/long.ts';
 const SEEDED = fileURLToPath(new URL('test/harness/seeded.ts', import.meta.url));
 const { alone: ALONE, sharing: SHARING } = filesByProcess(fileURLToPath(new URL('.', import.meta.url)));
 const NOT_QUICK = [...configDefaults.exclude, ...LONG, ...RELEASE];
-const SHARED = {
-  // `make test-full` isolates every file, so that none comes to depend on another.
-  isolate: process.env.ALL_ROUNDS === '1',
-  // Most code runs only briefly here. Collecting and optimising less eagerly saves a fifth of the processor time.
-  execArgv: [
-    '--min-semi-space-size=16',
-    '--single-threaded-gc',
-    ...(process.version.startsWith('v20.') ? ['--interrupt-budget=1500000'] : []),
-  ],
-};
+/** Most code runs only briefly here. Collecting and optimising less eagerly saves a fifth of the processor time. */
+const execArgv = [
+  '--min-semi-space-size=16',
+  '--single-threaded-gc',
+  ...(process.version.startsWith('v20.') ? ['--interrupt-budget=1500000'] : []),
+];
+/** `make test-full` isolates every file, so that none comes to depend on another. */
+const isolate = process.env.ALL_ROUNDS === '1';
 
 // With this variable, every start of Node.js parses all root certificates, which takes twice as long as the rest of
 // the start. Only the installations reach a server outside this machine.
@@ -41,9 +39,9 @@ export default defineConfig({
     // They start in the order of their names, so the short files of `quick` fill the time until the last long one ends.
     projects: [
       { name: 'alone', include: ALONE, exclude: NOT_QUICK },
-      { name: 'long', include: [...LONG], exclude: ALONE, ...SHARED },
+      { name: 'long', include: [...LONG], exclude: ALONE, execArgv },
       { name: 'long-alone', include: [...LONG], exclude: SHARING },
-      { name: 'quick', include: ['test/**/*.test.ts'], exclude: [...NOT_QUICK, ...ALONE], ...SHARED },
+      { name: 'quick', include: ['test/**/*.test.ts'], exclude: [...NOT_QUICK, ...ALONE], execArgv, isolate },
       { name: 'release', include: [...RELEASE], env: { NODE_EXTRA_CA_CERTS } },
     ].map((test) => ({ extends: true, test })),
   },

@@ -1,4 +1,5 @@
-// The test files that need a process of their own. The others share processes, which halves their time.
+// The test files that need a process of their own, with the usual settings of Node.js. The other quick ones share
+// processes, which halves their time.
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 
