@@ -12,6 +12,7 @@ import { PBKDF2 } from '../../src/formats/hash-formats.ts';
 import { BINARY, encodeFrame, PING, PONG } from '../../src/transport/ws/frames.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { freePort } from '../harness/port.ts';
+import { sampled } from '../harness/rounds.ts';
 import { START_LIMIT_MS, startTarget, withstands } from './attack.ts';
 import { bytesOf, repeated, spPeer, type WatchedGateway, Wire } from './watch.ts';
 
@@ -84,7 +85,7 @@ describe.skipIf(!hasOpenssl())('floods (needs openssl)', { timeout: 180_000 }, (
     authority.remove();
   });
 
-  test.each(Object.entries(DIAL))('of every packet of a session over %s', (name, dial) =>
+  test.each(sampled(Object.entries(DIAL), 3))('of every packet of a session over %s', (name, dial) =>
     withstands(gateway, async () => {
       for (const flood of FLOODS) {
         const wire = await new Wire(await dial()).login('flood');

@@ -8,6 +8,7 @@ import { Room, type RoomLimits, settled } from '../broker/room.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { storePath, testJournal } from '../harness/journal.ts';
 import { Random } from '../harness/random.ts';
+import { sampled } from '../harness/rounds.ts';
 import { Disk } from '../model/disk.ts';
 
 const DELAY_MS = 250;
@@ -254,7 +255,7 @@ describe('a publisher that waits', () => {
   ];
 
   describe.each([null, 20])('with a receiver that answers after %s ms', (afterMs) => {
-    test.each(manners)('keeps its rate: %o', async (manner) => {
+    test.each(sampled(manners, 2, afterMs === null ? 0 : 1))('keeps its rate: %o', async (manner) => {
       const counts: number[] = [];
       for (const ackDelayMs of [0, DELAY_MS]) {
         const s = await site(ackDelayMs);

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { gatewayProgram, type Program } from '../harness/kill-gateway.ts';
 import { KillRemote } from '../harness/kill-remote.ts';
 import { noPostgres, TestPostgres } from '../harness/postgres.ts';
+import { sampled } from '../harness/rounds.ts';
 import { ALARMS, Outage, READINGS, type RecordedBacklog, SHARED, Worker } from './backlog.ts';
 import { readVector } from './scene.ts';
 import { WITH_BACKLOG } from './stored.ts';
@@ -52,7 +53,7 @@ async function expectWhole(site: Outage, remote: KillRemote): Promise<void> {
   expect(site.gateway.log).not.toMatch(/DAMAGED|FAILED|UNCLAIMED/);
 }
 
-describe.each(WITH_BACKLOG)('the backlog of %s', { timeout: 90_000 }, (release) => {
+describe.each(sampled(WITH_BACKLOG.toReversed(), 3))('the backlog of %s', { timeout: 90_000 }, (release) => {
   const { folder, dump, exports } = readVector<RecordedBacklog>(`backlog-${release}`);
 
   it('is delivered in full from SQLite', async () => {

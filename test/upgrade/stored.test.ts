@@ -5,6 +5,7 @@ import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { hasOpenssl } from '../harness/certificates.ts';
 import { gatewayProgram, type Program } from '../harness/kill-gateway.ts';
+import { sampled } from '../harness/rounds.ts';
 import { hasSlapd } from '../harness/slapd.ts';
 import { readVector } from './scene.ts';
 import { KINDS, openServices, RELEASES, type Recorded, type Services, Site } from './stored.ts';
@@ -21,7 +22,8 @@ describe.skipIf(!hasOpenssl())('the data folder (openssl)', () => {
   });
 
   describe.each(RELEASES)('of %s', (release) => {
-    it.for(Object.entries(readVector<Recorded>(`stored-${release}`)))(
+    const kinds = Object.entries(readVector<Recorded>(`stored-${release}`));
+    it.for(release === RELEASES.at(-1) ? kinds : sampled(kinds, 5, RELEASES.indexOf(release)))(
       'opens whole with %s',
       async ([name, files], { skip }) => {
         skip(KINDS[name].conf.includes('{ldap}') && !hasSlapd);

@@ -1,6 +1,7 @@
 // A sample of `make keys`: the first mode of every block, every sixth other one, and the values of some keys.
 import { afterAll, expect, test } from 'vitest';
 import { hasOpenssl } from '../../harness/certificates.ts';
+import { sampled } from '../../harness/rounds.ts';
 import { hasCommit } from '../../upgrade/checkout.ts';
 import { MODES } from './modes.ts';
 import { openSubject, type Subject } from './subject.ts';
@@ -28,7 +29,7 @@ async function faultsOf(of: Subject | undefined, name: string, patienceMs: numbe
 
 const sample = MODES.filter(({ blocks }, i) => i % 6 === 0 || blocks[0] !== MODES[i - 1].blocks[0]);
 
-test.skipIf(!hasOpenssl()).each(sample.map(({ name }) => name))(
+test.skipIf(!hasOpenssl()).each(sampled(sample, 4).map(({ name }) => name))(
   'every key is read or named in %s (needs openssl)',
   async (name) => {
     expect(await faultsOf(subject, name, PATIENCE_MS)).toEqual([]);
@@ -36,8 +37,9 @@ test.skipIf(!hasOpenssl()).each(sample.map(({ name }) => name))(
 );
 
 const VALUES = /^bridges.* remote_topic|^rules to|ip_addr|dialing/;
+const TRIED = TRIALS.filter(({ key }) => VALUES.test(key));
 
-test.skipIf(!hasOpenssl()).each(TRIALS.filter(({ key }) => VALUES.test(key)))(
+test.skipIf(!hasOpenssl()).each(sampled(TRIED, 2))(
   'every notation works or is pointed out in $key (needs openssl)',
   { timeout: 300_000 },
   async (trial) => {

@@ -1,10 +1,10 @@
 // Every key that a reload can change has the effect that it has after a restart, whatever other features are in use.
-// More: ALL_KEYS=1 MIXES=500 npx vitest run test/gateway/keys. FIRST_MIX is the first seed.
+// More: ALL_ROUNDS=1 ALL_KEYS=1 MIXES=500 npx vitest run test/gateway/keys. FIRST_MIX is the first seed.
 import { beforeAll, describe, expect, test } from 'vitest';
 import { configKeys } from '../../../src/gateway/keys.ts';
 import { freePort } from '../../harness/port.ts';
 import { Random } from '../../harness/random.ts';
-import { rounds } from '../../harness/rounds.ts';
+import { rounds, sampled } from '../../harness/rounds.ts';
 import { type Play, play, type Settings } from './compare.ts';
 import { PROBES, type Probe, UNPROBED } from './probes.ts';
 import type { Spelling } from './stage.ts';
@@ -79,7 +79,9 @@ function keysToTry(probe: Probe, index: number): string[] {
 }
 
 describe.each(PROBES)('$name', (probe) => {
-  test.each(keysToTry(probe, PROBES.indexOf(probe)))(
+  const index = PROBES.indexOf(probe);
+
+  test.each(sampled(keysToTry(probe, index), 4, index))(
     'a reload of %s has an effect, and the one of a restart',
     async (key) => {
       const settings = valuesOf(probe, key).map((value) => ({ ...probe.needs?.[key], [key]: value }));
@@ -94,7 +96,7 @@ describe.each(PROBES)('$name', (probe) => {
     },
   );
 
-  test.each(probe.beside)('is the same with %s', async (name) => {
+  test.each(sampled(probe.beside, 3, index))('is the same with %s', async (name) => {
     const { got, wanted } = await bothWays(probe, {}, {}, FEATURES[name]);
     expect(wanted?.length).toBeGreaterThan(0);
     expect(got).toEqual(wanted);

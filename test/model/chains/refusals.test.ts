@@ -1,6 +1,7 @@
 // Refused means not delivered: single stories of a disk that fails, on the gateways of a chain.
 import { describe, expect, test } from 'vitest';
 import { QUOTA_EXCEEDED } from '../../../src/mqtt/reason.ts';
+import { sampled } from '../../harness/rounds.ts';
 import type { Copy, Device, Outgoing } from '../flows/device.ts';
 import type { CrashChain } from './chain.ts';
 import { ChainJudge } from './judge.ts';
@@ -39,7 +40,7 @@ describe.each([4, 5] as const)('a hub whose writes fail, over version %i', (vers
     [5, 3000],
     [300, 50],
   ])('delivers %i retained values in order, and retains the last, whenever it recovers', async (count, gapMs) => {
-    for (const moreMs of [0, 1700, 3300, 4100])
+    for (const moreMs of sampled([0, 1700, 3300, 4100], 2, version))
       await ChainSite.with(chainOf({ ends: ['live', 'retained'], qos: 1, version }), async (site) => {
         site.last.disk.set('failing');
         await site.run(moreMs);
@@ -56,7 +57,7 @@ describe.each([4, 5] as const)('a hub whose writes fail, over version %i', (vers
     'keeps the order if it restarts around the repair of a %s disk',
     async (state) => {
       for (const isMended of [true, false])
-        for (const moreMs of [0, 700, 1700, 3300])
+        for (const moreMs of sampled([0, 700, 1700, 3300], 2, version))
           await ChainSite.with(chainOf({ ends: ['session'], version }), async (site) => {
             site.last.disk.set(state);
             await publish(site, 60, 50);
