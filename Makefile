@@ -55,7 +55,7 @@ dist/main.js: $(sources) | setup
 setup: ## install npm packages that are missing or outdated
 	@scripts/setup.sh packages
 
-peers: ## install the Debian packages of programs that tests talk to (needs root)
+peers: ## install the programs that tests talk to: Debian packages (needs root), and pynng with micromamba
 	@scripts/setup.sh peers
 
 clean: ## remove build output

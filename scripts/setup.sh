@@ -2,8 +2,9 @@
 # Installs the missing prerequisites of a target. Called by the Makefile:
 #   setup.sh packages   the npm packages of package-lock.json; fails if they are unavailable
 #   setup.sh prepare    the packages and a build, for `npm pack` and for an install from a git URL; called by npm
-#   setup.sh peers      Debian packages of programs that tests and benchmarks talk to. Never fails: without root,
-#                       apt or network, the tests that need them are skipped
+#   setup.sh peers      Debian packages of programs that tests and benchmarks talk to. Also a Python with the
+#                       libraries of the samples, if micromamba is there. Never fails: without root, apt or network,
+#                       the tests that need them are skipped
 # Must not stop or start any service, or reinstall anything that is up to date.
 set -u
 cd "$(dirname "$0")/.."
@@ -110,9 +111,23 @@ peers() {
   return 0
 }
 
+# The libraries of etc/examples, in .python/ unless the system's Python has them. Debian has no package of pynng.
+python_libraries() {
+  local python
+  for python in .python/bin/python python3; do "$python" -c 'import pynng, numpy, paho.mqtt' 2>/dev/null && return 0; done
+  if ! command -v micromamba >/dev/null; then
+    say "not installed: pynng numpy paho-mqtt (micromamba or pip installs them); tests that need them are skipped"
+    return 0
+  fi
+  say "micromamba create .python"
+  rm -rf .python
+  timeout 600 micromamba create -y -q -p "$PWD/.python" -c conda-forge python pynng numpy 'paho-mqtt>=2' </dev/null >micromamba.log 2>&1 ||
+    say "pynng could not be installed (micromamba.log); tests that need it are skipped"
+}
+
 case "${1:-}" in
   packages) packages ;;
   prepare) prepare ;;
-  peers) peers ;;
+  peers) peers; python_libraries ;;
   *) say "usage: setup.sh packages|prepare|peers"; exit 64 ;;
 esac

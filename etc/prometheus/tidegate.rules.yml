@@ -34,7 +34,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Peers of bridge {{ $labels.bridge }} on {{ $labels.instance }} keep disconnecting"
-          description: "A process may be crashing and starting again. The log has each case as NNG-PEER."
+          description: "A process may be crashing and starting again. At log level info, each case is logged as NNG-PEER."
       - alert: TidegateBridgeNotConnected
         expr: tidegate_bridge_connected == 0
         for: 5m

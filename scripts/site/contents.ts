@@ -15,10 +15,10 @@ export const CHAPTERS: readonly Chapter[] = [
   },
   {
     title: 'Guides: connect',
-    pages: within(
-      'guides',
-      'local-workers local-analytics cameras central-broker metered-lines cloud webhooks proxy proxy-topics rest-api embedding',
-    ),
+    pages: [
+      ...within('guides', 'analytics local-workers local-analytics cameras'),
+      ...within('guides', 'central-broker metered-lines cloud webhooks proxy proxy-topics rest-api embedding'),
+    ],
   },
   { title: 'Guides: process messages', pages: within('guides', 'rules topics recording sparkplug') },
   { title: 'Guides: secure', pages: within('guides', 'tls users accounts quotas hardening') },

@@ -108,7 +108,7 @@ test('http_server.tls.enable is a switch, and needs a certificate except in a fi
 
 const EXAMPLES = path.join(import.meta.dirname, '../../etc/examples');
 
-test.each(readdirSync(EXAMPLES).filter((name) => /\.(conf|toml)$/.test(name)))(
+test.each(readdirSync(EXAMPLES, { recursive: true, encoding: 'utf8' }).filter((name) => /\.(conf|toml)$/.test(name)))(
   '%s has no warning, nor has its printed form',
   (name) => {
     const loaded = load(readFileSync(path.join(EXAMPLES, name)), { ext: path.extname(name).slice(1) });

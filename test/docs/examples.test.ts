@@ -6,6 +6,7 @@ import os from 'node:os';
 import path from 'node:path';
 import type { Command } from 'commander';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { DROPS } from '../../src/bridge/counters.ts';
 import { wholeProgram } from '../../src/cli/cli.ts';
 import { loadConfig } from '../../src/config/load.ts';
 
@@ -157,6 +158,36 @@ const codeOf = (text: string): string[] =>
       .filter((line) => line !== '')
       .join('\n'),
   );
+
+describe('the guide to analytics processes', () => {
+  const samples = readdirSync(path.join(ROOT, 'etc/examples'), { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map((entry) => readFileSync(path.join(entry.parentPath, entry.name), 'utf8'));
+  const quotes = inLanguage('hocon', 'python', 'c', 'js').filter(({ where }) => where.includes('/analytics.md:'));
+  it('quotes the samples, which are run', () => {
+    expect(quotes.length).toBeGreaterThan(20);
+    expect(quotes.filter(({ text }) => !samples.some((sample) => sample.includes(text)))).toEqual([]);
+  });
+});
+
+it.each(pages.filter(({ name }) => name.endsWith('/nng-bridges.md')))(
+  '$name lists the reasons for drops',
+  ({ text }) => {
+    const rows = {
+      '`forwards`': DROPS.out,
+      '`subscription`': DROPS.in,
+      '`requests`': DROPS.ask,
+      '`rep`': DROPS.answer,
+    };
+    for (const [rules, reasons] of Object.entries(rows)) {
+      const row = text.split('\n').find((line) => line.includes('`refused`') && line.split('|')[1]?.includes(rules));
+      expect(
+        reasons.filter((reason) => !row?.includes(`\`${reason}\``)),
+        rules,
+      ).toEqual([]);
+    }
+  },
+);
 
 describe('pages in Chinese', () => {
   const chinese = pages.filter(({ name }) => name.startsWith('docs/zh/') && !name.endsWith('/index.md'));

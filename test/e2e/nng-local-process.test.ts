@@ -45,7 +45,7 @@ test('with init local, a process tells the sensors apart, whatever their topics 
   const result = new Promise((resolve) => client.once('message', (topic, body) => resolve([topic, String(body)])));
   sendText(writer.socket, 'result/a4:c1:38##8');
   expect(await result).toEqual(['result/a4:c1:38', '#8']);
-  expect(gateway.messages.filter(({ level }) => level === 'warn')).toEqual([]);
+  expect(logged(gateway, 'NNG-DELIMITER')).toEqual([]);
 });
 
 test.each([

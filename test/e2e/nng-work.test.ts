@@ -1,7 +1,5 @@
-// Acknowledged work as `tidegate init worker` sets it up, with the workers of docs/guides/local-workers.md and a bad
-// one.
-import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+// Acknowledged work as `tidegate init worker` sets it up, with a worker that crashes on one message.
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, afterEach, expect, test } from 'vitest';
@@ -10,19 +8,14 @@ import { Firehose } from '../harness/firehose.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { NngPeers } from '../harness/nng-peer.ts';
 
-const page = readFileSync(new URL('../../docs/guides/local-workers.md', import.meta.url), 'utf8');
-const code = (language: string): string => new RegExp(`\`\`\`${language}\\n([\\s\\S]*?)\`\`\``).exec(page)?.[1] ?? '';
 const folder = mkdtempSync(path.join(tmpdir(), 'work-'));
 const url = `ipc://${folder}/tidegate-work.ipc`;
 const workers = new NngPeers('rep-worker.c');
 const noNng = workers.missing !== null;
-const noNanomsg = spawnSync(process.execPath, ['-e', 'require("nanomsg")']).status !== 0;
-const children: ChildProcess[] = [];
 let gateway: TestGateway;
 let client: Firehose;
 
 afterEach(async () => {
-  for (const child of children.splice(0)) child.kill('SIGKILL');
   await workers.clear();
   client.end();
   await gateway.stop();
@@ -41,28 +34,6 @@ async function queued(payloads: readonly string[]): Promise<void> {
   await client.publish('sensor/kitchen', 1, payloads.length, (i) => Buffer.from(payloads[i]));
   await client.until(() => client.acknowledged === payloads.length);
 }
-
-async function converts(program: string, args: string[], env = {}): Promise<void> {
-  await queued(['25', 'warm', '100']);
-  children.push(spawn(program, [...args, url], { env: { ...process.env, ...env }, stdio: 'inherit' }));
-  await expect.poll(() => client.received.map(String)).toEqual(['77', '212']);
-  expect(gateway.gateway.bridges.get('req', 'worker')).toMatchObject({
-    rules: [{ forwarded: 3 }],
-    waiting: { spooled: 0 },
-  });
-}
-
-test.skipIf(noNng)('the worker in C (needs gcc and libnng-dev)', async () => {
-  writeFileSync(`${folder}/worker.c`, code('c'));
-  execFileSync('gcc', ['-Wall', '-Werror', '-o', `${folder}/worker`, `${folder}/worker.c`, '-lnng']);
-  await converts(`${folder}/worker`, []);
-});
-test.skipIf(noNng)('the worker in Python (needs libnng)', async () => {
-  await converts('python3', ['-B', '-c', code('python')], { PYTHONPATH: path.join(import.meta.dirname, '../harness') });
-});
-test.skipIf(noNanomsg)('the worker in Node.js (needs the package nanomsg)', async () => {
-  await converts(process.execPath, ['--input-type=module', '-e', code('js'), 'worker']);
-});
 
 test.skipIf(noNng)(
   'only the message that crashes workers becomes a dead letter (needs gcc and libnng-dev)',

@@ -1,6 +1,6 @@
 // The recipes of docs/guides/local-analytics.md and etc/examples, verbatim except for their addresses: eKuiper's and
-// Neuron's side is played by libnng, the workers are the page's own code in Python, C and Node.js.
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+// Neuron's side is played by libnng.
+import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -119,36 +119,35 @@ describe.skipIf(peers.missing !== null)(`recipes${peers.missing === null ? '' : 
     expect(await next(1)).toEqual(['analytics/result/average 21.4']);
   });
 
-  async function throughWorker(device: string, expected: string): Promise<void> {
+  test('a rule in front of a pair passes only high temperatures to the process', async () => {
     const { client: mqttClient, next } = await start(example('worker'), 'result/#');
-    await expect.poll(() => gateway?.gateway.bridges.get('pair', 'worker')?.peers.length ?? 0, { interval: 5 }).toBe(1);
-    await mqttClient.publishAsync(`sensor/${device}/data`, '{"temp":10}', { qos: 1 });
-    await mqttClient.publishAsync(`sensor/${device}/data`, '{"temp":25}', { qos: 1 });
-    expect(await next(1)).toEqual([expected]);
-  }
-
-  test('the worker in Python', async () => {
-    const file = path.join(folder, 'worker.py');
-    writeFileSync(file, block('python').replaceAll('ipc:///tmp/tidegate-worker.ipc', url));
-    const PYTHONPATH = path.join(import.meta.dirname, '../harness');
-    children.push(spawn('python3', ['-B', file], { env: { ...process.env, PYTHONPATH }, stdio: 'ignore' }));
-    await throughWorker('k1', 'result/k1 {"device": "k1", "temp": 25, "fahrenheit": 77.0}');
-  });
-  test('the worker in C', async () => {
-    writeFileSync(path.join(folder, 'worker.c'), block('c'));
-    execFileSync('gcc', ['-o', path.join(folder, 'worker'), path.join(folder, 'worker.c'), '-lnng'], { stdio: 'pipe' });
-    children.push(spawn(path.join(folder, 'worker'), [url], { stdio: 'ignore' }));
-    await throughWorker('k2', 'result/c {"device":"c","got":{"device":"k2","temp":25}}');
+    const worker = peers.start('pair0', 'dial', url, '--json');
+    await worker.line('up');
+    await mqttClient.publishAsync('sensor/k1/data', '{"temp":10}', { qos: 1 });
+    await mqttClient.publishAsync('sensor/k1/data', '{"temp":25}', { qos: 1 });
+    await worker.line('ok {"device":"k1","temp":25}');
+    expect(worker.messages).toHaveLength(1);
+    worker.send('{"device":"k1","fahrenheit":77}');
+    expect(await next(1)).toEqual(['result/k1 {"device":"k1","fahrenheit":77}']);
   });
 });
 
-describe('recipe of this library', () => {
-  test('the worker in Node.js waits for a gateway that is down, and redials after a restart', async () => {
+const LIBRARY_WORKER = `import { createGateway } from 'tidegate';
+const socket = createGateway({ tree: { listeners: { tcp: { enable: false } } } }).socket('pair0');
+socket.onMessage((bytes, start, end) => {
+  const message = JSON.parse(Buffer.from(bytes.subarray(start, end)).toString());
+  const answer = Buffer.from(JSON.stringify({ ...message, fahrenheit: message.temp * 1.8 + 32 }));
+  socket.send(new Uint8Array(0), answer, 0, answer.length);
+});
+socket.dial(process.env.WORKER_URL);`;
+
+describe('a socket of this library without a broker', () => {
+  test('waits for a gateway that is down, and redials after a restart', async () => {
     const file = path.join(folder, 'worker.mjs');
     const library = new URL('../../dist/index.js', import.meta.url);
     // The last line reports the first failed dial; its timer does not keep the process alive.
     const report = `setInterval(() => socket.endpoints()[0].state === 'retrying' && console.log('down'), 10).unref();`;
-    writeFileSync(file, `${block('js').replace("'tidegate'", `'${library}'`)}\n${report}`);
+    writeFileSync(file, `${LIBRARY_WORKER.replace("'tidegate'", `'${library}'`)}\n${report}`);
     const worker = spawn(process.execPath, [file], { env: { WORKER_URL: url }, stdio: ['ignore', 'pipe', 'inherit'] });
     children.push(worker);
     await Promise.race([once(worker.stdout, 'data'), once(worker, 'exit')]);

@@ -2,7 +2,7 @@
 // and starts it. FILE is a placeholder for the output file name.
 
 export type DraftKind =
-  'local' | 'worker' | 'ekuiper' | 'central' | 'hub' | 'mosquitto' | 'standby' | keyof typeof UPLINKS;
+  'local' | 'worker' | 'camera' | 'ekuiper' | 'central' | 'hub' | 'mosquitto' | 'standby' | keyof typeof UPLINKS;
 
 export interface StarterConfig {
   readonly about: string;
@@ -66,7 +66,7 @@ ${HEAD}
 listeners.tcp { bind = "127.0.0.1:1883" }
 ${STORE}${CONSOLE}
 # Workers dial this address with a rep0 socket. A message stays in the queue until one of them has replied.
-# Workers in C, Python and Node.js: docs/guides/local-workers.md.
+# Workers in C, Python and Node.js: etc/examples/worker. See docs/guides/analytics.md.
 bridges.nng.req.worker {
   enable  = true
   req_url = "ipc:///tmp/tidegate-work.ipc"
@@ -97,6 +97,34 @@ bridges.nng.rep.publish {
   rep_url = "ipc:///tmp/tidegate-publish.ipc"
   topics  = ["result/#"]
   publish = true
+}
+
+log { level = info }
+`;
+
+const CAMERA = `# Cameras that outrun a model: it gets the newest picture of each camera in turn, and every alarm.
+${HEAD}
+listeners.tcp { bind = "127.0.0.1:1883" }
+${STORE}${CONSOLE}
+# Detectors dial this address with a rep0 socket, and reply to every request. A reply that is not empty is published.
+# A detector in Python, with simulated cameras: etc/examples/camera. See docs/guides/analytics.md.
+bridges.nng.req.detector {
+  enable  = true
+  req_url = "ipc:///tmp/tidegate-camera.ipc"
+  # A worker has one message at a time, so no picture grows old in its socket.
+  window = 1
+  # A request is the time of arrival, a space, the topic, "#" and the payload.
+  work = [ {
+    # Only the newest picture of each camera waits, in memory.
+    local_topic = "camera/+/picture", conflate = true
+    frame = topic, remote_topic = "{time} {topic}", nng_delimiter = "#"
+    result_topic = "detection/{1}", result_qos = 0
+  }, {
+    # Every alarm is stored, and goes ahead of the pictures.
+    local_topic = "alarm/#", priority = 9
+    frame = topic, remote_topic = "{time} {topic}", nng_delimiter = "#"
+    result_topic = "handled/{1}"
+  } ]
 }
 
 log { level = info }
@@ -354,7 +382,12 @@ export const DRAFTS: Readonly<Record<DraftKind, StarterConfig>> = {
   worker: {
     about: 'MQTT with workers of your own, which lose no message',
     text: WORKER,
-    next: [...CHECKED, 'start one or more workers: docs/guides/local-workers.md'],
+    next: [...CHECKED, 'start one or more workers: docs/guides/analytics.md'],
+  },
+  camera: {
+    about: 'a model that gets the newest picture of each camera, and every alarm',
+    text: CAMERA,
+    next: [...CHECKED, 'start one or more detectors: docs/guides/analytics.md'],
   },
   ekuiper: { about: 'MQTT with eKuiper on the same machine', text: EKUIPER, next: CHECKED },
   central: {

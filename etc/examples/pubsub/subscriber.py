@@ -1,0 +1,8 @@
+"""Prints every message below sensor/. Needs: pip install pynng"""
+import pynng
+
+with pynng.Sub0(topics=b"sensor/", recv_max_size=0) as socket:
+    socket.dial("ipc:///tmp/tidegate-out.ipc", block=False)
+    while True:
+        topic, _, payload = socket.recv_msg().bytes.partition(b"#")
+        print(topic.decode(), payload.decode(errors="replace"), flush=True)

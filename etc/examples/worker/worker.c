@@ -1,0 +1,23 @@
+/* Converts °C to °F, for the gateway of `tidegate init worker`. Build: cc -o worker worker.c -lnng */
+#include <nng/nng.h>
+#include <nng/protocol/reqrep0/rep.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+int main(void) {
+  nng_socket socket;
+  int error = nng_rep0_open(&socket);
+  if (error == 0) error = nng_dial(socket, "ipc:///tmp/tidegate-work.ipc", NULL, NNG_FLAG_NONBLOCK);
+  while (error == 0) {
+    char text[64], *end;
+    size_t size = sizeof text - 1;
+    if ((error = nng_recv(socket, text, &size, 0)) != 0) break;
+    text[size < sizeof text ? size : sizeof text - 1] = '\0';
+    double celsius = strtod(text, &end);
+    /* Reply to every request. An empty reply publishes nothing. */
+    int length = end == text ? 0 : snprintf(text, sizeof text, "%g", celsius * 1.8 + 32);
+    error = nng_send(socket, text, (size_t) length, 0);
+  }
+  fprintf(stderr, "%s\n", nng_strerror(error));
+  return 1;
+}

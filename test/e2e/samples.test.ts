@@ -1,0 +1,150 @@
+// The programs of etc/examples with their configurations, their simulated devices and the real libraries.
+import { describe, expect, test } from 'vitest';
+import { PROBATION_MS } from '../../src/bridge/nng/link.ts';
+import { DRAFTS } from '../../src/cli/init/drafts.ts';
+import { LANGUAGES, SampleSite, sampleText } from '../harness/samples.ts';
+import { benchLimit } from '../harness/timing.ts';
+
+const SOON = { interval: 20 };
+const siteOf = (sample: string): Promise<SampleSite> => SampleSite.start(sampleText(`${sample}/tidegate.conf`));
+
+for (const { extension, needs, missing } of LANGUAGES)
+  describe.skipIf(missing)(`*.${extension} (${needs})`, () => {
+    test('the subscriber prints any message, and the publisher counts', async () => {
+      const site = await siteOf('pubsub');
+      const results = await site.watch('result/#');
+      const subscriber = site.run(`pubsub/subscriber.${extension}`);
+      site.run(`pubsub/publisher.${extension}`);
+      await expect.poll(() => site.gateway.gateway.bridges.get('pub', 'local')?.peers.length, SOON).toBe(1);
+      await site.client.publishAsync('sensor/empty', '');
+      await site.client.publishAsync('sensor/a4:c1/t', '#21.5');
+      await expect.poll(() => subscriber.lines, SOON).toEqual(['sensor/empty ', 'sensor/a4:c1/t #21.5']);
+      await expect
+        .poll(() => results[0], SOON)
+        .toEqual({ topic: 'result/count', text: expect.stringMatching(/^\d+$/) });
+    });
+
+    test('the worker converts, and outlives text and an empty payload', async () => {
+      const site = await SampleSite.start(DRAFTS.worker.text);
+      const results = await site.watch('result/kitchen');
+      for (const payload of ['25', 'warm', '', '100'])
+        await site.client.publishAsync('sensor/kitchen', payload, { qos: 1 });
+      site.run(`worker/worker.${extension}`);
+      await expect.poll(() => results.map(({ text }) => text), SOON).toEqual(['77', '212']);
+      expect(site.gateway.gateway.bridges.get('req', 'worker')).toMatchObject({
+        rules: [{ forwarded: 4 }],
+        waiting: { spooled: 0 },
+        disconnects: 0,
+      });
+    });
+  });
+
+/** Forks fresh processes, ten at a time. Each prints how long it took to dial and subscribe, and how much it got. */
+const LATE_STARTERS = `
+import os, time, pynng
+
+def start():
+    pynng.Sub0().close()
+    began = time.monotonic()
+    socket = pynng.Sub0(dial="ipc:///tmp/tidegate-state.ipc", topics=b"", recv_timeout=30000)
+    took_ms, got = (time.monotonic() - began) * 1000, set()
+    try:
+        while len(got) < 20 and took_ms < ${PROBATION_MS}:
+            got.add(socket.recv())
+    except pynng.Timeout:
+        pass
+    os.write(1, b"%d %d\\n" % (took_ms, len(got)))
+
+for i in range(100):
+    if i >= 10:
+        os.wait()
+    if os.fork() == 0:
+        start()
+        os._exit(0)
+for _ in range(10):
+    os.wait()
+`;
+
+describe.skipIf(LANGUAGES[0].missing)(`analytics in Python (${LANGUAGES[0].needs})`, () => {
+  test('the vibration monitor works off a backlog with its times, and skips unusable blocks', async () => {
+    const site = await siteOf('vibration');
+    const [blocks, results] = [await site.watch('vibration/pump'), await site.watch('health/+')];
+    for (const payload of ['', 'odd', Buffer.alloc(16, 0xff)])
+      await site.client.publishAsync('vibration/bad', payload, { qos: 1 });
+    const beganMs = Date.now();
+    site.run('vibration/sensor.py');
+    await expect.poll(() => blocks.length, SOON).toBeGreaterThan(0);
+    const queuedMs = Date.now();
+    site.run('vibration/monitor.py');
+    await expect.poll(() => results.length, SOON).toBeGreaterThan(1);
+    const [fan, pump] = results.map(({ topic, text }) => ({ topic, ...JSON.parse(text) }));
+    expect(fan).toMatchObject({ topic: 'health/fan', peak_hz: 25, alarm: false });
+    expect(pump).toMatchObject({ topic: 'health/pump', peak_hz: 160, rms: expect.closeTo(Math.SQRT2, 1), alarm: true });
+    expect([beganMs <= pump.time, pump.time <= queuedMs]).toEqual([true, true]);
+  });
+
+  test('the detector, which takes 0.3 s, gets new pictures of four cameras in turn, and every alarm', async () => {
+    const site = await SampleSite.start(DRAFTS.camera.text);
+    const [alarms, handled] = [await site.watch('alarm/#'), await site.watch('handled/#')];
+    const detections = await site.watch('detection/+');
+    site.run('camera/detector.py');
+    await expect.poll(() => site.gateway.gateway.bridges.get('req', 'detector')?.peers.length, SOON).toBe(1);
+    const cameras = site.run('camera/cameras.py');
+    await expect.poll(() => detections.length, SOON).toBeGreaterThanOrEqual(12);
+    cameras.child.kill('SIGKILL');
+    await cameras.ended;
+    const unhandled = (): string[] =>
+      alarms.flatMap(({ text }, i) => (JSON.parse(handled[i]?.text ?? '{}').alarm === text ? [] : text));
+    await expect.poll(unhandled, SOON).toEqual([]);
+    expect(alarms.length).toBeGreaterThan(0);
+
+    const served = detections
+      .slice(0, 12)
+      .map(({ topic, text }) => ({ camera: Number(topic.at(-1)), ...JSON.parse(text) }));
+    const oldestMs = Math.max(...served.map((one) => one.age_ms));
+    for (const { camera, object } of served) expect(object[1]).toBe(40 * camera + 10);
+    for (const camera of [1, 2, 3, 4]) expect(served.filter((one) => one.camera === camera).length).toBeGreaterThan(1);
+    // If the cameras have stalled for a whole detection, they queue again in their own order.
+    if (oldestMs < 300) expect(served.map(({ camera }) => camera)).toEqual([1, 2, 3, 4, 1, 2, 3, 4, 1, 2, 3, 4]);
+    benchLimit(oldestMs, 200);
+  });
+
+  test('the overview starts with the state of every machine, and follows changes', async () => {
+    const site = await siteOf('state');
+    const states = await site.watch('machine/press/state');
+    const machines = site.run('state/machines.py');
+    await expect.poll(() => states.length, SOON).toBeGreaterThan(0);
+    machines.child.kill('SIGKILL');
+    await site.client.publishAsync('machine/press/state', 'idle', { qos: 1, retain: true });
+    const overview = site.run('state/overview.py');
+    await expect.poll(() => overview.lines[2], SOON).toMatch(/ since \d\d:\d\d:\d\d; 1 of 3 are running$/);
+    await site.client.publishAsync('machine/saw/state', '', { retain: true });
+    await expect.poll(() => overview.lines[3], SOON).toMatch(/^saw is gone since .*; 1 of 2 are running$/);
+  });
+
+  test('100 fresh processes that subscribe after they have dialled get the whole state', async () => {
+    const site = await siteOf('state');
+    for (let i = 0; i < 20; i++) await site.client.publishAsync(`machine/${i}/state`, 'idle', { qos: 1, retain: true });
+    const starters = site.runText('.py', LATE_STARTERS);
+    expect(await starters.ended).toBe(0);
+    const starts = starters.lines.map((line) => line.split(' ').map(Number));
+    expect(starts).toHaveLength(100);
+    // A busy machine may hold a process up for longer than the gateway waits.
+    expect(starts.filter(([tookMs, got]) => tookMs < PROBATION_MS && got < 20)).toEqual([]);
+    benchLimit(Math.max(...starts.map(([tookMs]) => tookMs)), PROBATION_MS);
+  });
+
+  test('a process asks the meter, and gets its answer with the unit', async () => {
+    const site = await siteOf('ask');
+    const meter = site.run('ask/meter.py');
+    await expect.poll(() => meter.lines, SOON).toEqual(['m1 is ready']);
+    const patient = sampleText('ask/ask.py').replace('TIMEOUT_SECONDS = 5', 'TIMEOUT_SECONDS = 60');
+    const askers = [site.runText('.py', patient), site.runText('.py', patient, ['m1', 'power'])];
+    expect(await Promise.all(askers.map(({ ended }) => ended))).toEqual([0, 0]);
+    expect(askers.map(({ lines }) => lines)).toEqual([['1520.4 kWh'], ['3.2 kW']]);
+  });
+});
+
+test('init camera writes the bridge of the sample', () => {
+  expect(DRAFTS.camera.text).toContain(/^bridges[\s\S]*/m.exec(sampleText('camera/tidegate.conf'))?.[0]);
+});
