@@ -23,6 +23,7 @@ export const LONG: readonly string[] = [
   'test/model/{chains/chains,chains/flapping,chains/refusals,publishers/publishers}.test.ts',
   'test/proxy/crowd.test.ts',
   'test/sites/{alike,brokers,commands,hub,limits,mixes,nat,patches,reports,starts,strand,trials}.test.ts',
+  'test/sites/{back,downgrade}.test.ts',
   'test/upgrade/{backlog,stored}.test.ts',
   'test/store/{ack-delay,libpq,postgres}.test.ts',
   'test/cli/store/store.test.ts',

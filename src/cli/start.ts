@@ -22,11 +22,13 @@ import { loadConfig } from '../config/load.ts';
 import { formatProblem } from '../config/problem.ts';
 import { TRUE } from '../config/schema/keys.ts';
 import { logPath } from '../config/schema/log.ts';
-import type { Fallback, StartAttempt } from '../gateway/changes/fallback.ts';
+import type { StartAttempt } from '../gateway/changes/fallback.ts';
+import type { Fallback } from '../gateway/changes/machine.ts';
 import type { GatewayParts } from '../gateway/gateway.ts';
 import { keptPath, type LoadKept, savedPath } from '../gateway/kept.ts';
 import type { Context, Io } from './command.ts';
 import { nanomqOptions } from './nanomq-options.ts';
+import type { Systemd } from './systemd.ts';
 import { collect, usage } from './usage.ts';
 
 /** How long a clean stop may take before connections are cut. */
@@ -178,13 +180,17 @@ async function openLogger(config: LogConfig, io: Io, parts: StartParts): Promise
 /** Runs a gateway until signalled; returns the exit code. Throws GatewayError if it cannot start. */
 export async function start(options: StartOptions, io: Io, parts: StartParts): Promise<number> {
   const signals = new Signals(parts);
+  // It outlasts a gateway whose trial fails, so that the watchdog stays quiet while the next one starts.
+  const log: Log = (...line) => signals.logger?.log(...line);
+  const { env } = parts;
+  const systemd = env.NOTIFY_SOCKET ? new (await import('./systemd.ts')).Systemd(env, systemClock, log) : null;
   const load: LoadKept = (set = [], kept, from) =>
     readConfig({ ...options, set: [...(options.set ?? []), ...set] }, parts, kept, from);
   const attempt: StartAttempt<number> = async (loaded, fallback) => {
     const logger = await openLogger(loaded.config.log, io, parts);
     signals.logger = logger;
     try {
-      return await run(loaded, parts, { logger, signals, load, fallback });
+      return await run(loaded, parts, { logger, signals, systemd, load, fallback });
     } finally {
       signals.onHangup(null);
       logger.flush();
@@ -193,9 +199,10 @@ export async function start(options: StartOptions, io: Io, parts: StartParts): P
   try {
     const { kept, files } = firstLook(options, parts, load);
     if (kept === null || ![kept, savedPath(kept)].some(existsSync)) return await attempt(files ?? load());
-    const { startLastGood } = await import('../gateway/changes/fallback.ts');
-    return await startLastGood(kept, load, attempt);
+    const { startOnFiles } = await import('../gateway/changes/fallback.ts');
+    return await startOnFiles(kept, files?.config.site?.name, load, attempt);
   } finally {
+    systemd?.stop();
     signals.off();
   }
 }
@@ -222,12 +229,14 @@ type Ending = number | Error;
 interface Running {
   readonly logger: Logger;
   readonly signals: Signals;
+  readonly systemd: Systemd | null;
   readonly load: LoadKept;
   readonly fallback: Fallback | undefined;
 }
 
 /** Returns the exit code. Throws if the gateway cannot start, or if the trial of its start fails. */
-async function run(loaded: Loaded, parts: StartParts, { logger, signals, load, fallback }: Running): Promise<number> {
+async function run(loaded: Loaded, parts: StartParts, running: Running): Promise<number> {
+  const { logger, signals, systemd, load, fallback } = running;
   let end: (how: Ending) => void = () => {};
   const ended = new Promise<Ending>((resolve) => {
     end = resolve;
@@ -273,7 +282,9 @@ async function run(loaded: Loaded, parts: StartParts, { logger, signals, load, f
       gateway.reload().catch((error: unknown) => logger.log('error', 'GW-RELOAD-FAILED', { error }));
     });
     if (!hasMuch) fullSpeed();
-    const how = await runUntil(ended, gateway, parts, logger.log);
+    systemd?.ready();
+    const how = await runUntil(ended, gateway, parts);
+    if (!(how instanceof Error)) systemd?.stop();
     await gateway.stop(STOP_DEADLINE_MS);
     if (how instanceof Error) throw how;
     return how;
@@ -299,20 +310,11 @@ async function begin(gateway: RunnableGateway): Promise<void> {
 }
 
 /** Waits for the end, which may already have arrived during startup. */
-async function runUntil(
-  ended: Promise<Ending>,
-  gateway: RunnableGateway,
-  parts: StartParts,
-  log: Log,
-): Promise<Ending> {
-  const { tidy, env } = parts;
-  const systemd = env.NOTIFY_SOCKET ? new (await import('./systemd.ts')).Systemd(env, systemClock, log) : null;
-  systemd?.ready();
+async function runUntil(ended: Promise<Ending>, gateway: RunnableGateway, { tidy }: StartParts): Promise<Ending> {
   // Keep the process alive: all other timers and listeners may be unreferenced.
   const alive = setInterval(() => {}, 0x7fffffff);
   tidy?.start(() => gateway.ledger?.total ?? 0);
   const how = await ended;
-  systemd?.stop(!(how instanceof Error));
   tidy?.stop();
   clearInterval(alive);
   return how;

@@ -23,6 +23,7 @@ export class Systemd {
   private readonly warn: Log;
   private relay: ChildProcessByStdio<Writable, null, Readable> | null = null;
   private timer: Timer | null = null;
+  private isReady = false;
 
   constructor(env: Env, clock: Clock, log: Log) {
     this.env = env;
@@ -30,8 +31,10 @@ export class Systemd {
     this.warn = limitLog(log, () => clock.mono(), WARN_MS);
   }
 
-  /** The signs of life come from the event loop, so they end when it hangs. */
+  /** The signs of life come from the event loop, so they end when it hangs. They go on until stop(). */
   ready(): void {
+    if (this.isReady) return;
+    this.isReady = true;
     this.send('READY=1');
     const { WATCHDOG_USEC: period, WATCHDOG_PID: pid = String(process.pid) } = this.env;
     const periodMs = Number(period) / 1000;
@@ -39,10 +42,12 @@ export class Systemd {
     this.timer = this.clock.every(periodMs / PINGS, () => this.send('WATCHDOG=1'));
   }
 
-  /** @param isExit false if this process will start another gateway */
-  stop(isExit: boolean): void {
+  /** Does nothing unless the gateway has been ready. */
+  stop(): void {
+    if (!this.isReady) return;
+    this.isReady = false;
     this.timer?.cancel();
-    this.send(isExit ? 'STOPPING=1' : 'WATCHDOG=1');
+    this.send('STOPPING=1');
     this.relay?.stdin.end();
   }
 

@@ -304,6 +304,8 @@ export interface Loaded {
   readonly common?: Tree;
   /** The unconfirmed files that this configuration takes the place of; see gateway/changes/saved.ts. */
   readonly insteadOf?: Loaded;
+  /** It lacks kept changes that cannot work; `whole` has them, if it is valid. See gateway/changes/left-out.ts. */
+  readonly leftOut?: { readonly problem: string; readonly whole: Loaded | null };
   readonly snapshot?: DiskSnapshot;
 }
 

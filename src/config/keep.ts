@@ -2,13 +2,16 @@
 // Reads only that file; gateway/kept.ts writes it.
 import { existsSync } from 'node:fs';
 import type { Tree, TreeValue } from './config.ts';
-import { treeOf } from './load.ts';
+import { readText, treeOf } from './load.ts';
 import { syntaxError } from './problem.ts';
-import { type BlockNode, blockNode, type Member, type ScalarNode } from './text/node.ts';
+import { withNameLeftOpen } from './site-name.ts';
+import { type BlockNode, blockNode, type Member, type Node, type ScalarNode } from './text/node.ts';
 import { writeHocon } from './text/write.ts';
 import { isTree } from './tree.ts';
 
 const PLACE = { file: 'kept', line: 0, column: 0 };
+/** Restores a default, or removes a block. */
+export const NULL_NODE: ScalarNode = { kind: 'scalar', value: null, text: 'null', quoted: false, at: PLACE };
 const HEADER = `# Changes that were kept: by the console, the REST API or tidegate ctl.
 # Read after the main configuration file. The gateway rewrites this file on every change.
 # Comments and references in it would be lost: write your own in another file of this folder.
@@ -31,11 +34,29 @@ export function readKept(path: string, text?: string): BlockNode {
   const lookup = (): undefined => {
     refers = true;
   };
-  const tree = treeOf(text === undefined ? path : { text, dialect: 'hocon' }, '/', lookup, files, []);
+  const found = text ?? readText(path, '/');
+  const open = withNameLeftOpen(found);
+  const source = text === undefined && open === found ? path : ({ text: open, dialect: 'hocon' } as const);
+  const tree = treeOf(source, '/', lookup, files, []);
   if (files.length <= 1 && !refers) return tree;
   // Includes and references would be lost, or replaced by their values, which may be secrets.
   const message = 'a file that the gateway writes cannot contain includes or outside references';
   throw syntaxError({ file: path, line: 1, column: 1 }, message);
+}
+
+/** Whether the gateway could have written this text, as opposed to a person. */
+export function isKeptText(text: string): boolean {
+  try {
+    return keptText(readKept('', text)) === text;
+  } catch {
+    return false;
+  }
+}
+
+/** The values, lists and empty blocks below a node. */
+export function leavesOf(node: Node, path: readonly string[] = []): { path: readonly string[]; node: Node }[] {
+  if (node.kind !== 'block' || node.fields.size === 0) return path.length === 0 ? [] : [{ path, node }];
+  return [...node.fields].flatMap(([key, { value }]) => leavesOf(value, [...path, key]));
 }
 
 export function flagNode(value: boolean): ScalarNode {
@@ -85,10 +106,9 @@ export function difference(document: BlockNode, wanted: Tree, base: Tree): Block
       fields.set(key, { at: PLACE, value: difference(member.value, after, before) });
     } else fields.set(key, member);
   }
-  const none: ScalarNode = { kind: 'scalar', value: null, text: 'null', quoted: false, at: PLACE };
   for (const [key, before] of Object.entries(base)) {
     const after = Object.hasOwn(wanted, key) ? wanted[key] : undefined;
-    if (!document.fields.has(key) && !same(before, after)) fields.set(key, { at: PLACE, value: none });
+    if (!document.fields.has(key) && !same(before, after)) fields.set(key, { at: PLACE, value: NULL_NODE });
   }
   return { kind: 'block', fields, at: PLACE };
 }

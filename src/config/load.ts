@@ -20,7 +20,7 @@ import { applyOverrides } from './overrides.ts';
 import { ConfigError, fileError, type Position, type Problem, syntaxError } from './problem.ts';
 import { type CheckedRoot, ROOT } from './schema/schema.ts';
 import { DEFAULTS, Sink } from './sink.ts';
-import { ANY_SITE, asAnySite, withSiteName } from './site-name.ts';
+import { ANY_SITE, asAnySite, withNameLeftOpen, withSiteName } from './site-name.ts';
 import { DiskSnapshot } from './snapshot.ts';
 import { type IncludeSource, parseHocon } from './text/hocon.ts';
 import { type BlockNode, blockAt, blockNode, MAX_FILE_BYTES, nodeAt, textAt, withNode } from './text/node.ts';
@@ -155,7 +155,7 @@ function wholeTree(
   for (const name of names) {
     const dropIn = join(folder, name);
     const written = name === KEPT_NAME && kept !== undefined ? reader.given(dropIn, kept) : reader.dropIn(dropIn);
-    layOver(root, parseHocon(written, dropIn, reader, warnings));
+    layOver(root, parseHocon(name === KEPT_NAME ? withNameLeftOpen(written) : written, dropIn, reader, warnings));
   }
   return withoutOrphans(resolveTree(root, env), warnings);
 }

@@ -100,6 +100,19 @@ function* keysBelow(path: readonly string[], parent: Key<unknown>, before: Tree,
   else if (!same(was, is)) yield { path, key, restart: path[0] === 'sqlite' || hasRestartKey(key ?? parent) };
 }
 
+/** Whether the key at this path requires a restart, or any key in the block there. */
+export function needsRestartAt(path: readonly string[]): boolean {
+  let key: Key<unknown> = ROOT;
+  for (const name of path) {
+    const inner = memberKey(key, name);
+    // The names inside a map of texts have no keys of their own.
+    if (inner === undefined) return path[0] === 'sqlite' || !!key.doc.restart;
+    key = inner;
+    if (key.doc.restart) return true;
+  }
+  return path[0] === 'sqlite' || hasRestartKey(key);
+}
+
 function namesIn(before: Tree, after: Tree): string[] {
   return [...new Set([...Object.keys(before), ...Object.keys(after)])];
 }

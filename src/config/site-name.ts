@@ -7,6 +7,8 @@ import { type BlockNode, type Node, textAt, textNode } from './text/node.ts';
 /** A valid name that no text of a real configuration contains. */
 export const ANY_SITE = 'any-site-7f3a9c';
 
+const FOR_ANY_SITE = ' # for any site: ';
+
 export function withSiteName(tree: BlockNode): BlockNode {
   const name = textAt(tree, 'site', 'name');
   return name ? (filled(tree, name) as BlockNode) : tree;
@@ -18,6 +20,32 @@ function filled(node: Node, name: string): Node {
     return node.text.includes(SITE_NAME) ? textNode(node.text.split(SITE_NAME).join(name), node.at) : node;
   const fields = [...node.fields].map(([key, one]) => [key, { ...one, value: filled(one.value, name) }] as const);
   return { ...node, fields: new Map(fields) };
+}
+
+/**
+ * The form of 50-console.conf on disk. Version 0.4.0 would take the reference for plain text, so each line that has it
+ * holds the name itself, and then the line with the reference as a comment.
+ */
+export function withNameFilledIn(text: string, name: string): string {
+  const fill = (line: string): string => `${line.split(SITE_NAME).join(name)}${FOR_ANY_SITE}${line.trimStart()}`;
+  return text.replace(/^.*$/gm, (line) => (line.includes(SITE_NAME) ? fill(line) : line));
+}
+
+/** Undoes withNameFilledIn(), whatever the name. A line whose value a person has edited stays as it is. */
+export function withNameLeftOpen(text: string): string {
+  if (!text.includes(FOR_ANY_SITE)) return text;
+  return text.replace(/^( *)(.*)$/gm, (line, indent: string, rest: string) => {
+    // The value may contain the mark too, and then the comment does so as often.
+    const pieces = rest.split(FOR_ANY_SITE);
+    const half = pieces.length / 2;
+    const [filled, open] = [pieces.slice(0, half), pieces.slice(half)].map((some) => some.join(FOR_ANY_SITE));
+    const around = open.split(SITE_NAME);
+    if (around.length < 2) return line;
+    const name = filled
+      .slice(around[0].length)
+      .slice(0, (filled.length - around.join('').length) / (around.length - 1));
+    return /^[^"\\]+$/.test(name) && around.join(name) === filled ? indent + open : line;
+  });
 }
 
 /** The same start for ANY_SITE; null if neither a variable nor `--set` gives the name. */

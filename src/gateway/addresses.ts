@@ -1,7 +1,7 @@
 // The part that makes sure of every address the configuration listens on, before any listener is touched: those of MQTT
 // listeners, proxies and NNG bridges. It prepares last, so a working socket is closed for a new one only when nothing
 // else can refuse the change. An address that cannot be had refuses a change; a start waits for one that does not exist
-// yet, and an NNG bridge that did not listen before waits for any.
+// yet or that only a kept change asks for, and an NNG bridge that did not listen before waits for any.
 import { errorText, GatewayError } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
 import { parseSpUrl } from '../base/sp-url.ts';
@@ -41,12 +41,17 @@ export class Addresses implements Part {
   readonly ports = new Ports();
   private readonly log: Log;
   private readonly spared: readonly string[];
+  private readonly ownConfig: () => Config | null;
   private needs: readonly Need[] = [];
   /** The owners that wait for an address, and why. Valid for the change that is being committed. */
   private waiting: ReadonlyMap<string, string> = new Map();
 
-  /** @param spared addressKeys() that a dry run takes for free */
-  constructor(log: Log, spared: readonly string[] = []) {
+  /**
+   * @param spared addressKeys() that a dry run takes for free
+   * @param ownConfig the configuration without the kept changes; null if there are none
+   */
+  constructor(log: Log, spared: readonly string[] = [], ownConfig: () => Config | null = () => null) {
+    this.ownConfig = ownConfig;
     this.log = log;
     this.spared = spared;
   }
@@ -71,7 +76,10 @@ export class Addresses implements Part {
         const had = this.needs.filter((old) => old.owner === need.owner);
         const isNewBridge = need.retries && had.length === 0 && !shared(need, needs);
         const mayWait =
-          isNewBridge || (transition.before === null ? isAbsent(error) : had.some((old) => keyOf(old) === keyOf(need)));
+          isNewBridge ||
+          (transition.before === null
+            ? isAbsent(error) || this.isKept(need)
+            : had.some((old) => keyOf(old) === keyOf(need)));
         if (!mayWait) {
           await this.ports.abort();
           throw transition.before === null ? error : new Error(`${need.owner}: ${errorText(error)}`, { cause: error });
@@ -92,6 +100,12 @@ export class Addresses implements Part {
         return this.ports.abort();
       },
     };
+  }
+
+  /** Nobody may be there to correct a kept change, and the desk needs a gateway that runs. */
+  private isKept(need: Need): boolean {
+    const own = this.ownConfig();
+    return own !== null && !addressKeys(own).includes(keyOf(need));
   }
 
   private async secure(need: Need, needs: readonly Need[], dryRun: boolean): Promise<void> {
@@ -131,6 +145,12 @@ function refuseTwice(need: Need, needs: readonly Need[]): void {
   if (first === undefined || first === need || !isFixed(need.address)) return;
   const text = `${portText(need.address)}: address already in use (EADDRINUSE), by ${first.owner}`;
   throw new GatewayError('TRANSPORT-BIND', text);
+}
+
+/** Throws if a start would fail because two owners ask for one address. */
+export function refuseDuplicates(config: Config): void {
+  const needs = needsOf(config);
+  for (const need of needs) if (!need.retries || shared(need, needs)) refuseTwice(need, needs);
 }
 
 /** Identifies each address that a configuration listens on. */

@@ -22,14 +22,14 @@ export interface Edit {
   readonly block: EditedBlock | null;
   /** Leaves the other sections the same objects, so that their parts are passed by. */
   readonly config: (config: Config) => Config;
-  /** How it would be written, if it has not been kept. */
-  readonly plan?: EditRequest['plan'];
 }
 
 /** A configuration, and what it is made of. */
 export interface Revision {
   /** The files with `set`. */
   readonly files: Loaded;
+  /** The files without `set`: what a start would make of them. */
+  readonly lasting: Loaded;
   /** Keys set through REST; they override the files until the next restart. */
   readonly set: ReadonlyMap<string, string>;
   /** At most one for each path. */

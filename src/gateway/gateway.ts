@@ -42,18 +42,22 @@
 //   web-hash.ts           Verifies hashed http_server passwords for admin/, which knows no hash formats
 //   webhook.ts            The part that runs the webhook
 // changes/
-//   changes.ts      The way of every request that changes the configuration, after the model of A/B updates
-//   fallback.ts     A start that goes back: if the gateway cannot run with the changes that it has kept itself
-//   file-access.ts  The files that a change over REST or from a desk may name
-//   last-good.ts    Keeps the disk ready for a start at any moment
-//   limits.ts       What a change over REST or from a desk may not do
-//   patch.ts        A patch: a part of a configuration that is laid over the kept changes
-//   preflight.ts    Tries out what only a start would find, for the keys that wait for one
-//   preview.ts      The keys that a dry run would change, each with its old and its new value as a file would have them
-//   proposals.ts    Turns a request into the revision that it asks for: keys that are set
-//   saved.ts        tidegate.d/.previous.json: what a start needs in order to go back to the last good configuration
-//   trial.ts        One trial: whose it is, and whether it has passed, has failed or goes on
-//   trials.ts       Runs the one trial of a gateway: begins it
+//   changes.ts       The way of every request that changes the configuration, after the model of A/B updates
+//   desk-way.ts      A trial proves that the desk reaches the configuration that runs
+//   fallback.ts      A start that goes back
+//   file-access.ts   The files that a change over REST or from a desk may name
+//   left-out.ts      A start without the kept changes that cannot work at present
+//   limits.ts        What a change over REST or from a desk may not do
+//   machine.ts       Trials and the way back, as one pure state machine
+//   patch.ts         A patch: a part of a configuration that is laid over the kept changes
+//   preflight.ts     Tries out what only a start would find, for the keys that wait for one
+//   preview.ts       The keys that a dry run would change
+//   proposals.ts     Turns a request into the revision that it asks for: keys that are set
+//   recorder.ts      Holds the state of machine.ts and makes the disk follow it
+//   restart-keys.ts  The keys in which two texts of 50-console.conf differ and that require a restart
+//   saved.ts         The disk of machine.ts: 50-console.conf, and the record in tidegate.d/.previous.json
+//   trial.ts         One trial, as a part of the state of machine.ts: whose it is, and whether it has passed
+//   trials.ts        Runs machine.ts in a gateway: turns requests
 // cluster/
 //   comparison.ts  What the gateways of a broker must agree on
 //   files.ts       The files that move with the owner: kept changes, run-time accounts
@@ -174,7 +178,7 @@ export class Gateway implements Service {
     if (parts.loop !== undefined) turn.coalescer = new Coalescer(parts.loop, () => clock.mono());
     const ready = (): boolean => this.state === 'ready';
     const budgetBytes = (): number => this.budgetBytes();
-    const addresses = new Addresses(log);
+    const addresses = new Addresses(log, [], () => this.current.withoutKept());
     const { ports } = addresses;
     const transports = spTransports(this.network, parts.transports);
     this.common = common;

@@ -10,7 +10,6 @@ import type { TrialStatus } from '../admin/sites/report.ts';
 import type { Timer } from '../base/clock.ts';
 import type { Cell } from '../base/metrics.ts';
 import { Mutex } from '../base/mutex.ts';
-import { textOrEmpty } from '../base/optional-files.ts';
 import type { Config, Loaded } from '../config/config.ts';
 import { same, valueAt } from '../config/keep.ts';
 import { formatProblem } from '../config/problem.ts';
@@ -55,8 +54,6 @@ export class RunningConfig implements Editor {
   revision: Revision;
   /** The startup configuration, still in effect for settings that require a restart. */
   started: Loaded;
-  /** The text of 50-console.conf in it. */
-  startedKept = '';
   /** null if the configuration is not from a file. */
   readonly keptFile: string | null;
   readonly mutex = new Mutex();
@@ -66,7 +63,8 @@ export class RunningConfig implements Editor {
   private changes: ConfigChanges | null = null;
 
   constructor(loaded: Loaded, parts: RunningConfigParts) {
-    this.revision = { files: loaded, set: new Map(), edits: [], loaded };
+    const files = loaded.leftOut?.whole ?? loaded;
+    this.revision = { files, lasting: files, set: new Map(), edits: [], loaded };
     this.started = loaded;
     this.parts = parts;
     this.keptFile = keptPath(loaded);
@@ -93,12 +91,21 @@ export class RunningConfig implements Editor {
     return this.keptFile === null ? null : dirname(this.keptFile);
   }
 
+  /** The configuration of the files alone; null if there are no kept changes, or it is not valid without them. */
+  withoutKept(): Config | null {
+    try {
+      return this.keptFile !== null && existsSync(this.keptFile) ? this.parts.load([], '').config : null;
+    } catch {
+      return null;
+    }
+  }
+
   /** The change from no configuration. Throws what a part throws. */
   async start(): Promise<void> {
     const { keptFile, parts } = this;
     const startParts = () => parts.lifecycle().change(this.loaded, { reread: true });
-    const hasPast = parts.fallback !== undefined || (keptFile !== null && existsSync(savedPath(keptFile)));
-    if (keptFile !== null) this.startedKept = parts.fallback?.kept ?? textOrEmpty(keptFile);
+    const hasPast =
+      (parts.fallback ?? this.loaded.leftOut) !== undefined || (keptFile !== null && existsSync(savedPath(keptFile)));
     try {
       await this.mutex.run<unknown>(async () => (hasPast ? (await this.load()).start(startParts) : startParts()));
     } catch (error) {
@@ -170,7 +177,8 @@ export class RunningConfig implements Editor {
   read(set: Revision['set'], wanted: Revision['edits'], kept = this.revision.kept): Revision {
     const files = this.parts.load(overridesOf(set), kept);
     const edits = wanted.filter(({ path }) => same(valueAt(this.revision.files.tree, path), valueAt(files.tree, path)));
-    return { files, set, edits, kept, loaded: edits.reduce(edited, files) };
+    const lasting = set.size === 0 ? files : this.lastingOf(files, kept);
+    return { files, lasting, set, edits, kept, loaded: edits.reduce(edited, files) };
   }
 
   /** Applies a revision and reports what that has done. A reload is also logged and counted. Never rejects. */
@@ -242,6 +250,15 @@ export class RunningConfig implements Editor {
   }
 
   // ---- inside
+
+  private lastingOf(files: Loaded, kept: string | undefined): Loaded {
+    try {
+      return this.parts.load([], kept, files);
+    } catch {
+      // The files are valid only with the keys that were set.
+      return this.revision.lasting;
+    }
+  }
 
   private async load(): Promise<ConfigChanges> {
     const { ConfigChanges } = await import('./changes/changes.ts');

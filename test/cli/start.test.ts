@@ -1,12 +1,13 @@
 // `tidegate start` with a stand-in for the gateway: signals, exit codes, last-resort error handling.
 import { EventEmitter, once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { GatewayError } from '../../src/base/errors.ts';
 import type { Fields, Level } from '../../src/base/log.ts';
 import { type RunnableGateway, type StartParts, start } from '../../src/cli/start.ts';
+import { digestOfText } from '../../src/gateway/changes/machine.ts';
 import type { GatewayParts } from '../../src/gateway/gateway.ts';
 import { fakeIo } from '../harness/io.ts';
 
@@ -68,6 +69,40 @@ function bench(gateway: StandIn) {
   };
   return { signals, lines, deaths, logger, parts };
 }
+
+it('keeps the watchdog of systemd quiet while a start goes back', async () => {
+  const [file, heard] = ['a.conf', 'heard'].map((name) => path.join(folder, name));
+  const confirmed = { inForce: '', digests: [digestOfText('log.format = json')], crashes: 0 };
+  mkdirSync(path.join(folder, 'tidegate.d'));
+  writeFileSync(file, '');
+  writeFileSync(path.join(folder, 'tidegate.d/50-console.conf'), 'log.format = json');
+  writeFileSync(path.join(folder, 'tidegate.d/.previous.json'), JSON.stringify({ unproven: confirmed }));
+  writeFileSync(path.join(folder, 'systemd-notify'), `#!/bin/sh\necho "$1" >> ${heard}`, { mode: 0o755 });
+  writeFileSync(heard, '');
+  const messages = (): string[] => readFileSync(heard, 'utf8').trim().split('\n');
+  const gateway = new StandIn();
+  const { parts, signals } = bench(gateway);
+  const env = { NOTIFY_SOCKET: 'unused', WATCHDOG_USEC: '200000', PATH: folder };
+  const ended = start({ config: file }, fakeIo(), { ...parts, env });
+  await once(gateway, 'started');
+  let open = (): void => {};
+  const opening = new Promise<void>((resolve) => {
+    gateway.start = () => {
+      resolve();
+      return new Promise((done) => {
+        open = done;
+      });
+    };
+  });
+  gateway.parts?.host?.fail('its devices are refused');
+  await opening;
+  const before = messages().length;
+  await expect.poll(() => messages().length).toBeGreaterThan(before + 5);
+  open();
+  signals.emit('SIGTERM');
+  expect(await ended).toBe(0);
+  await expect.poll(() => messages().filter((one) => one !== 'WATCHDOG=1')).toEqual(['READY=1', 'STOPPING=1']);
+});
 
 describe('the speed of the engine', () => {
   const speed = async (conf: string): Promise<string[]> => {

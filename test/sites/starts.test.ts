@@ -1,5 +1,5 @@
 // Keys that need a restart: what is refused at once, the start with the last good configuration, and `ctl restart`.
-import { appendFileSync, existsSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { describe, test } from 'vitest';
 import { type Box, comes } from './boxes.ts';
 import { given, hubFor, keptBy, ROLLOUT, running, SLOW, valueAt } from './given.ts';
@@ -27,25 +27,19 @@ describe('a kept change that would stop the next start', SLOW, () => {
   test('is left out of that start, which says why and has the other changes', async (context) => {
     const { box, expect } = await given(context);
     box.write('fails.mjs', FAILS);
-    for (const setting of ['plugins=fails.mjs', 'log.level=info']) await box.ctl(`set --keep ${setting}`);
+    for (const setting of ['plugins=fails.mjs', 'log.level=info', 'persistence.sync=off'])
+      await box.ctl(`set --keep ${setting}`);
     await box.stop();
     await running(box);
     expect((await box.ctl('status')).text).toMatch(/degraded +configuration: .*last good configuration: .*no licence/);
     expect([await box.carries(), await valueAt(box, 'log.level')]).toEqual([true, 'info']);
-    expect(keptBy(box)).not.toContain('fails.mjs');
+    expect([keptBy(box).includes('fails.mjs'), await valueAt(box, 'persistence.sync')]).toEqual([false, 'off']);
     expect(readFileSync(`${box.folder}/tidegate.d/50-console.conf.failed`, 'utf8')).toContain('fails.mjs');
-  });
-
-  test('is left out even if it has worked until then', async (context) => {
-    const { box, expect } = await given(context);
-    box.write('acl', 'topic readwrite #');
-    expect((await box.ctl('set --keep auth.acl_file=acl')).code).toBe(0);
-    rmSync(`${box.folder}/acl`);
-    expect([await box.reboot(), await box.carries(), await comes(() => keptBy(box) === '')]).toEqual([
-      true,
-      true,
-      true,
-    ]);
+    await box.reboot();
+    await box.answers();
+    expect((await box.ctl('status')).text).toContain('no licence');
+    await box.ctl('reload');
+    expect((await box.ctl('status')).text).not.toContain('degraded');
   });
 
   test.for([
@@ -82,15 +76,6 @@ describe('a start without the broker', SLOW, () => {
     expect(await comes(() => box.output.includes('GW-REVERTED') || isProven(box), 11_000)).toBe(false);
     box.cut(false);
     expect([await comes(() => isProven(box)), await valueAt(box, 'persistence.sync')]).toEqual([true, 'off']);
-  });
-
-  test('goes back if the uplink has worked only with a change that was not kept', async (context) => {
-    const { hub, box, expect } = await given(context, '', '9s');
-    await box.ctl(`set bridges.mqtt.up.server=mqtt-tcp://127.0.0.1:${hub.port}`);
-    box.cut(true);
-    expect((await box.ctl('set --keep log.level=info')).code).toBe(0);
-    await box.reboot();
-    expect([await box.carries(), await valueAt(box, 'log.level')]).toEqual([true, 'info']);
   });
 });
 

@@ -106,18 +106,6 @@ describe('a change over the uplink', SLOW, () => {
       expect([keptBy(box), (await box.ctl('status')).text]).toEqual(['', expect.stringContaining('did not answer')]);
     },
   );
-
-  test('to another broker is kept once that broker has taken the site', async (context) => {
-    const { hub, box, expect } = await given(context);
-    const other = await hubFor(context);
-    await hub.run(
-      `ctl --site a set --keep bridges.mqtt.up.server=mqtt-tcp://127.0.0.1:${other.port}`,
-      'anna',
-      undefined,
-      100,
-    );
-    expect(await comes(() => keptBy(box).includes(String(other.port)))).toBe(true);
-  });
 });
 
 describe('a trial', SLOW, () => {

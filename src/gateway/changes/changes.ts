@@ -4,11 +4,11 @@
 //   1. The request becomes a revision (proposals.ts). It must be allowed (limits.ts) and able to start (preflight.ts).
 //   2. It is applied. That begins a trial (trials.ts) if it asks for one, and always if it came over a site's uplink.
 //   3. The trial passes when the site is healthy (sites/health.ts) and the request is confirmed: by its author, or else
-//      by an answer over the uplink. Only then is a change written to 50-console.conf (last-good.ts).
+//      by the author's answer over the uplink. Only then is a change written to 50-console.conf (machine.ts).
 //   4. Otherwise the previous revision returns.
 //
-// A trial can span a restart, and the first start with kept changes is a trial too. From there, the way back is another
-// start (fallback.ts). There is one trial at a time, and it takes no changes of other users.
+// A trial can span a restart, and the first start with a key that has waited for it is a trial too. From there, the way
+// back is another start (fallback.ts). There is one trial at a time, and it takes no changes of other users.
 import type { Caution, ChangeResult, JsonObject } from '../../admin/admin.ts';
 import type { TrialStatus } from '../../admin/sites/report.ts';
 import { within } from '../../base/clock.ts';
@@ -18,13 +18,14 @@ import { formatDuration, parseDuration } from '../../config/values.ts';
 import type { EditRequester, Revision } from '../edits.ts';
 import { checkWritable, invalid, NotKept, unavailable } from '../kept.ts';
 import { type Degradation, faultOf } from '../lifecycle.ts';
-import { LastGood } from './last-good.ts';
+import { checkDeskWay } from './desk-way.ts';
 import { checkLimits } from './limits.ts';
 import { checkStart } from './preflight.ts';
 import { differencesOf } from './preview.ts';
 import { type Proposal, proposeEdit, proposeKeys, proposePatch, type Values } from './proposals.ts';
-import { type ConfigTrial, type TrialRequest, trialRequest } from './trial.ts';
-import { type ChangesParts, type Current, Trials } from './trials.ts';
+import { KeptFiles } from './saved.ts';
+import { belongsTo, type ConfigTrial, type TrialRequest, takes } from './trial.ts';
+import { type ChangesParts, type Current, type TrialRun, Trials, trialRequest, UNCONFIRMED } from './trials.ts';
 
 const LONGEST_TRIAL_MS = 86_400_000;
 /** How long a request waits for another's trial, and a confirmation for the site's health. `ctl` waits 15 s. */
@@ -32,8 +33,6 @@ const PATIENCE_MS = 10_000;
 /** How long the answer to a request waits for the end of its own trial. A desk waits two minutes. */
 const ANSWER_MS = 90_000;
 const NO_TRIAL = 'no change is waiting for a confirmation';
-const UNCONFIRMED =
-  'the files were not confirmed, so the previous configuration runs; correct them, or reload to apply them';
 const UNSUPERVISED =
   'nothing would start the gateway again; if a service manager would, set TIDEGATE_SUPERVISED=1 in its environment';
 
@@ -43,24 +42,25 @@ interface Request {
   /** If the files cannot be loaded for it, that counts as a failed reload. */
   readonly isReload?: boolean;
   readonly isRestart?: boolean;
+  /** Somebody asks for the files as they are, unlike a signal, which log rotation sends too. */
+  readonly isAct?: boolean;
 }
 
 export class ConfigChanges {
   private readonly current: Current;
   private readonly parts: ChangesParts;
-  private readonly lastGood: LastGood;
   private readonly trials: Trials;
 
   constructor(current: Current, parts: ChangesParts) {
     this.current = current;
     this.parts = parts;
-    this.lastGood = new LastGood(current, parts.load);
-    this.trials = new Trials(current, this.lastGood, parts);
+    this.trials = new Trials(current, parts, new KeptFiles(current.keptFile));
   }
 
   /** Whether the running configuration is the one that a start would run. */
   get isConfirmed(): boolean {
-    return this.trials.asked === null && this.lastGood.unconfirmed === null && this.current.revision.kept === undefined;
+    const { kept, loaded } = this.current.revision;
+    return this.trials.asked === null && !this.trials.hasStandIn && kept === undefined && loaded.leftOut === undefined;
   }
 
   start(startParts: () => Promise<unknown>): Promise<void> {
@@ -72,9 +72,12 @@ export class ConfigChanges {
   }
 
   faults(): Degradation[] {
-    const { trials, lastGood } = this;
-    const problem = [trials.failedStart ?? [], lastGood.unconfirmed === null ? [] : UNCONFIRMED].flat().join('; ');
-    return [...faultOf('configuration', problem || null), ...faultOf('trial', trials.asked?.problem()?.text ?? null)];
+    const { trials } = this;
+    const problem = trials.asked && trials.problem();
+    return [
+      ...faultOf('configuration', trials.faults().join('; ') || null),
+      ...faultOf('trial', problem?.text ?? null),
+    ];
   }
 
   status(): TrialStatus {
@@ -85,8 +88,8 @@ export class ConfigChanges {
   reload(caution: Caution, isSignal = false): Promise<ChangeResult> {
     const { current } = this;
     const read = (): Revision =>
-      isSignal && this.isUnconfirmed() ? current.revision : current.read(current.revision.set, []);
-    return this.submit({ caution, isReload: true, propose: () => ({ next: read(), reread: true }) });
+      isSignal && this.trials.isUnconfirmed() ? current.revision : current.read(current.revision.set, []);
+    return this.submit({ caution, isReload: true, isAct: !isSignal, propose: () => ({ next: read(), reread: true }) });
   }
 
   set(values: Values, keep: boolean, caution: Caution): Promise<ChangeResult> {
@@ -98,7 +101,9 @@ export class ConfigChanges {
     const propose = (): Proposal | ChangeResult => {
       const asked = request(this.current.revision.loaded);
       if ('ok' in asked) return asked;
-      return (keep && this.refusalOfFiles()) || proposeEdit(this.current, this.parts.load, asked, keep ? what : null);
+      // A stand-in would not get the edit.
+      if (keep && this.trials.hasStandIn) return invalid(UNCONFIRMED);
+      return proposeEdit(this.current, this.parts.load, asked, keep ? what : null);
     };
     return this.submit({ caution, propose });
   }
@@ -132,15 +137,15 @@ export class ConfigChanges {
     await this.current.mutex.idle();
     const trial = trials.asked;
     if (trial === null) return this.noTrial(caution);
-    if (!trial.belongsTo(caution) || trial.state === 'restarting') return busy(trial);
-    trial.state = 'confirming';
+    if (!belongsTo(trial, caution) || trial.phase === 'restarting') return this.busy(trial);
+    const { run } = trials;
+    trials.setConfirming(true);
     await trials.look();
-    await within(this.parts.clock, PATIENCE_MS, trial.ended);
+    await within(this.parts.clock, PATIENCE_MS, run.ended);
     await this.current.mutex.idle();
-    if (trial.state === 'confirming') trial.state = 'open';
-    return (
-      trial.outcome ?? unavailable(`it is not confirmed: ${trial.problem()?.text ?? 'the site is still settling'}`)
-    );
+    if (run.outcome !== null) return run.outcome;
+    trials.setConfirming(false);
+    return unavailable(`it is not confirmed: ${trials.problem()?.text ?? 'the site is still settling'}`);
   }
 
   /** Any admin may take any trial back. */
@@ -148,9 +153,9 @@ export class ConfigChanges {
     return this.current.mutex.run(async () => {
       const trial = this.trials.asked;
       if (trial === null) return this.noTrial({});
-      if ((caution.trial !== undefined && !trial.belongsTo(caution)) || trial.state === 'restarting')
-        return busy(trial);
-      return this.trials.fail(trial, trial.problem()?.text ?? PHRASES.takenBack);
+      if ((caution.trial !== undefined && !belongsTo(trial, caution)) || trial.phase === 'restarting')
+        return this.busy(trial);
+      return this.trials.fail(this.trials.problem()?.text ?? PHRASES.takenBack);
     });
   }
 
@@ -166,25 +171,32 @@ export class ConfigChanges {
       return invalid('confirm_within: a duration such as 2m expected, at most 24h');
     const endMs = clock.mono() + PATIENCE_MS;
     for (;;) {
-      const [result, trial] = await mutex.run(async () => {
-        const isFree = caution.dryRun === true || this.trials.asked?.takes(caution) !== false;
-        return [isFree ? await this.perform(request, confirmMs) : null, this.trials.asked] as const;
+      const [result, trial, run] = await mutex.run(async () => {
+        const { asked } = this.trials;
+        const isFree = caution.dryRun === true || asked === null || takes(asked, caution);
+        return [isFree ? await this.perform(request, confirmMs) : null, this.trials.asked, this.trials.run] as const;
       });
       if (result !== null)
-        return caution.dryRun === true || trial === null ? result : this.answer(result, trial, caution);
+        return caution.dryRun === true || trial === null ? result : this.answer(result, trial, run, caution);
       if (trial === null) continue;
-      if (trial.request.needsConfirmation || clock.mono() >= endMs) return busy(trial);
-      await within(clock, endMs - clock.mono(), trial.ended);
+      if (trial.request.needsConfirmation || clock.mono() >= endMs) return this.busy(trial);
+      await within(clock, endMs - clock.mono(), run.ended);
     }
   }
 
   /** A trial that confirms itself is waited for, so that the answer says what has become of the change. */
-  private async answer(result: ChangeResult, trial: ConfigTrial, { by }: Caution): Promise<ChangeResult> {
+  private async answer(
+    result: ChangeResult,
+    trial: ConfigTrial,
+    run: TrialRun,
+    { by }: Caution,
+  ): Promise<ChangeResult> {
     if (!result.ok) return result;
-    if (!trial.request.needsConfirmation && trial.state !== 'restarting' && by !== undefined)
-      await within(this.parts.clock, ANSWER_MS, trial.ended);
-    if (trial.outcome !== null) return trial.outcome.ok ? result : trial.outcome;
-    return { ok: true, report: { warnings: [], ...result.report, confirmInMs: trial.leftMs, trial: trial.request.id } };
+    if (!trial.request.needsConfirmation && trial.phase !== 'restarting' && by !== undefined)
+      await within(this.parts.clock, ANSWER_MS, run.ended);
+    if (run.outcome !== null) return run.outcome.ok ? result : run.outcome;
+    const confirmInMs = this.trials.leftMs;
+    return { ok: true, report: { warnings: [], ...result.report, confirmInMs, trial: trial.request.id } };
   }
 
   private async perform(request: Request, confirmMs: number | undefined): Promise<ChangeResult> {
@@ -203,7 +215,7 @@ export class ConfigChanges {
       return current.refuse(error, false);
     }
     const asked = trialRequest(caution, confirmMs, current.revision.loaded.config.remoteChanges.confirmWithinMs);
-    if (caution.dryRun !== true && !isRestart) return this.apply(proposal, asked);
+    if (caution.dryRun !== true && !isRestart) return this.apply(proposal, asked, request.isAct === true);
     const result = await this.dryRun(proposal, caution);
     if (caution.dryRun === true || !result.ok) return result;
     return this.trials.restart(proposal.next, asked).then(
@@ -227,6 +239,7 @@ export class ConfigChanges {
     if (by !== undefined && by.via !== 'socket')
       for (const [before, after] of sides) checkLimits(before, after, paths, load);
     if (keeps === undefined || keptFile === null) return;
+    if (by?.via === 'uplink') checkDeskWay(sides[1][0].tree, sides[1][1].tree, next.loaded.tree, by);
     await checkWritable(keptFile).catch((error: unknown) => Promise.reject(new NotKept(error)));
     await checkStart(started, sides[1][0], sides[1][1]);
   }
@@ -254,27 +267,14 @@ export class ConfigChanges {
     };
   }
 
-  private async apply(proposal: Proposal, asked: TrialRequest): Promise<ChangeResult> {
+  private async apply(proposal: Proposal, asked: TrialRequest, isAct: boolean): Promise<ChangeResult> {
     const { current, trials } = this;
-    const { next, reread, keeps } = proposal;
-    const before = current.revision;
-    const isNew = trials.asked === null;
-    const trial = await trials.enter(asked);
+    const { reread, keeps } = proposal;
     const warnings: string[] = [];
-    let undo: (() => Promise<void>) | undefined;
-    const result = await current.apply(next, { reread }, async () => {
-      // Before the commit, in case the change brings the process down.
-      if (trial !== null && reread) warnings.push(...(await trials.readsFiles(trial)));
-      if (trial === null && keeps !== undefined) undo = await trials.keep(next, false);
-    });
-    if (!result.ok) {
-      await undo?.();
-      if (trial !== null && isNew) await trials.withdraw(trial);
-      return result;
-    }
-    if (next !== before) await trials.applied(proposal, asked);
+    const result = await trials.apply(proposal, asked, isAct, warnings);
+    if (!result.ok) return result;
     // An edit reports only what it has to.
-    const own = reread || trial?.request.needsConfirmation ? result.report : {};
+    const own = reread || trials.asked?.request.needsConfirmation ? result.report : {};
     const report: JsonObject = {
       ...own,
       ...(own?.warnings ? { warnings: [...warnings, ...warningsOf(own)] } : {}),
@@ -293,24 +293,19 @@ export class ConfigChanges {
 
   /** A change on top of files that were taken back would apply them, or make them pass for corrected. */
   private refusalOfFiles(): ChangeResult | null {
-    return this.isUnconfirmed() ? invalid(UNCONFIRMED) : null;
+    return this.trials.isUnconfirmed() ? invalid(UNCONFIRMED) : null;
   }
 
-  private isUnconfirmed(): boolean {
-    const { lastGood } = this;
-    return lastGood.unconfirmed !== null && lastGood.unconfirmed === lastGood.digest(this.current.revision);
+  private busy({ request: { id, by }, phase }: ConfigTrial): ChangeResult {
+    if (phase === 'restarting') return unavailable('the gateway is restarting');
+    const left = formatDuration(Math.ceil(this.trials.leftMs / 1000) * 1000);
+    return unavailable(
+      `the change of another request${by?.name ? ` by ${by.name}` : ''} is on trial for up to ${left}; ` +
+        `wait for it, or end it with "ctl revert" or "ctl confirm --trial ${id}"`,
+    );
   }
 }
 
 function warningsOf(report: JsonObject | undefined): readonly string[] {
   return (report?.warnings as string[] | undefined) ?? [];
-}
-
-function busy({ request: { id, by }, leftMs, state }: ConfigTrial): ChangeResult {
-  if (state === 'restarting') return unavailable('the gateway is restarting');
-  const left = formatDuration(Math.ceil(leftMs / 1000) * 1000);
-  return unavailable(
-    `the change of another request${by?.name ? ` by ${by.name}` : ''} is on trial for up to ${left}; ` +
-      `wait for it, or end it with "ctl revert" or "ctl confirm --trial ${id}"`,
-  );
 }

@@ -1,91 +1,120 @@
-// A start that goes back: if the gateway cannot run with the changes that it has kept itself, it tries what was last in
-// force, and then the last configuration with which it started and reached its broker. Every attempt reads the files
-// that people edit, so an error in those still stops the start. The attempt that succeeds rewrites 50-console.conf.
+// A start that goes back. It tries the texts of 50-console.conf that machine.ts plans: first the file, then the file
+// without the changes that no start has passed with yet. Where a confirmed change fails, left-out.ts does without it.
+// Every attempt reads the files that people edit, so an error in those still stops the start.
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { isPemText } from '../../base/pem.ts';
 import { readRegularFile } from '../../base/regular-file.ts';
 import { decodeText } from '../../base/user-text.ts';
 import type { Loaded, Tree } from '../../config/config.ts';
-import { keptText, readKept, valueAt, withoutNode } from '../../config/keep.ts';
-import type { Node } from '../../config/text/node.ts';
-import { type LoadKept, readIfThere, reasonOf } from '../kept.ts';
-import { digestOfText, type Saved, SavedFile, startsWith } from './saved.ts';
-
-/** As in RAUC: a power cut or two must not cost a change. */
-const MOST_CRASHES = 3;
-const INTERRUPTED = 'the gateway restarted before the change was confirmed';
-
-/** What takes the place of 50-console.conf at a start. */
-export interface Fallback {
-  readonly kept: string;
-  /** Why the start with the file has failed; null if it has not been tried. */
-  readonly reason: string | null;
-  /** The id of the trial that has asked for that start. */
-  readonly trial?: string;
-}
+import { keptText, NULL_NODE, readKept, valueAt, withoutNode } from '../../config/keep.ts';
+import { type Node, withNode } from '../../config/text/node.ts';
+import { type LoadKept, reasonOf } from '../kept.ts';
+import { type Variants, withoutFailing } from './left-out.ts';
+import { type Fallback, planOf, type WayBack } from './machine.ts';
+import { TrialsRecorder } from './recorder.ts';
+import { inForce, KeptFiles, type KeptStorage } from './saved.ts';
 
 /** Runs the gateway until it ends. Throws if its start fails, or the trial of that start. */
 export type StartAttempt<Result> = (loaded: Loaded, fallback?: Fallback) => Promise<Result>;
 
-/** Throws the error of the first attempt if all fail. */
-export async function startLastGood<Result>(
+export interface FallbackParts extends Pick<Variants, 'whyNot'> {
+  readonly storage: KeptStorage;
+  readonly load: LoadKept;
+}
+
+/** startLastGood() on the files of this machine. @param site its name, if the files are valid and make it one */
+export async function startOnFiles<Result>(
   file: string,
+  site: string | undefined,
   load: LoadKept,
   attempt: StartAttempt<Result>,
 ): Promise<Result> {
-  const savedFile = new SavedFile(file);
-  const saved = await savedFile.read();
-  const text = (await readIfThere(file).catch(() => null)) ?? '';
-  const unproven = saved.unproven?.digests.includes(digestOfText(text)) ? saved.unproven : undefined;
-  const trial = unproven?.trial?.id;
-  const earlier = saved.kept === undefined ? [unproven?.inForce, unproven?.started] : [saved.kept ?? ''];
-  // After a restart on trial, the same text may come with the saved configuration in place of a person's files.
-  const texts = [...new Set(earlier)].filter((one) => one !== undefined && (one !== text || trial !== undefined));
-  let reason = texts.length === 0 ? null : whyNotAgain({ ...saved, unproven }, text);
+  const storage = new KeptFiles(file);
+  // Only an older release needs this, so a folder that cannot be written does not stop the start.
+  if (site !== undefined) await storage.renew(site).catch(() => {});
+  const whyNot = async (loaded: Loaded) => (await import('./preflight.ts')).whyNoStart(loaded);
+  return startLastGood({ storage, load, whyNot }, attempt);
+}
+
+/** Throws the error of the first attempt if all fail. */
+export async function startLastGood<Result>(parts: FallbackParts, attempt: StartAttempt<Result>): Promise<Result> {
+  const { storage, load } = parts;
+  const recorder = new TrialsRecorder(storage);
+  await recorder.open();
+  const { text, record } = recorder.state.disk;
+  const trial = record.kept?.trial?.id;
+  // A stand-in has none of the keys that wait for a restart, and holds only as long as the text stays.
+  const isStoodIn = trial === undefined && hasStandIn(parts, record);
+  if (!isStoodIn) recorder.note({ kind: 'booting' });
+  // A full disk must not stop the start.
+  const isCounted = (await recorder.flush()) === null;
+  const plan = planOf({ text, record: isStoodIn ? {} : record }, isCounted);
+  let { reason } = plan;
   const errors: unknown[] = [];
-  await countCrashes(savedFile, (unproven?.crashes ?? 0) + 1);
   try {
-    for (const kept of reason === null ? [undefined, ...texts] : [...texts, undefined]) {
+    for (const { kept } of plan.attempts) {
+      const isOnTrial = trial !== undefined && kept === undefined;
+      let fallback: Fallback | undefined = kept === undefined ? undefined : { kept, failed: text, reason, trial };
       try {
         const files = load([], kept);
-        if (kept !== undefined) return await attempt(await startsWith(files), { kept, reason, trial });
-        const own = withOwnCertificates(file, files);
-        if (own !== null) return await attempt(load([], own), { kept: own, reason: null });
-        return await attempt(trial === undefined ? await startsWith(files) : files);
+        const loaded = isOnTrial ? files : inForce(files, record, storage);
+        const own = loaded === files && trial === undefined ? withOwnCertificates(kept ?? text, files) : null;
+        if (own !== null) fallback = { failed: text, reason: null, ...fallback, kept: own };
+        return await attempt(own === null ? loaded : load([], own), fallback);
       } catch (error) {
         errors.push(error);
         reason ??= reasonOf(error);
       }
+      try {
+        const rest = isOnTrial ? null : await withoutFailing(variantsOf(fallback?.kept ?? text, record, parts));
+        if (rest !== null) return await attempt(rest, fallback);
+      } catch (error) {
+        errors.push(error);
+      }
     }
     throw errors[0];
   } finally {
-    // A restart on trial gets one start, however that ends.
-    if ((await savedFile.read()).unproven?.trial === undefined) await countCrashes(savedFile, 0);
+    await recorder.open();
+    recorder.note({ kind: 'survived' });
+    await recorder.flush();
   }
 }
 
-/** Null if the file deserves a start. */
-function whyNotAgain({ kept, unproven }: Saved, text: string): string | null {
-  const { crashes = 0, trial, inForce } = unproven ?? {};
-  if (kept !== undefined || (trial !== undefined && crashes > 0)) return INTERRUPTED;
-  return crashes >= MOST_CRASHES && inForce !== text
-    ? `the gateway has crashed ${crashes} times since its change`
-    : null;
+function hasStandIn({ load, storage }: FallbackParts, { files }: WayBack): boolean {
+  try {
+    return files !== undefined && storage.standsInFor(files, load());
+  } catch {
+    // The attempt to start reports it.
+    return false;
+  }
 }
 
-/** A full disk must not stop the start. */
-async function countCrashes(file: SavedFile, crashes: number): Promise<void> {
-  const { unproven } = await file.read();
-  if (unproven !== undefined) await file.update({ unproven: { ...unproven, crashes } }).catch(() => {});
+/** Throws if the text cannot be parsed. */
+function variantsOf(text: string, { files: standIn }: WayBack, parts: FallbackParts): Variants {
+  const { load, storage, whyNot } = parts;
+  const kept = readKept('', text);
+  if (standIn !== undefined && hasStandIn({ ...parts, load: () => load([], text) }, { files: standIn })) {
+    const files = load([], text);
+    // A stand-in has no files below it. Its doors can be closed, and behind closed doors `auth` can do with defaults.
+    const variant: Variants['load'] = (omitted, removed, set) =>
+      storage.load(standIn, files, [...omitted.filter(([section]) => section === 'auth'), ...removed], set);
+    return { kept, whyNot, load: variant };
+  }
+  const variant: Variants['load'] = (omitted, removed, set) =>
+    load(
+      set,
+      keptText(removed.reduce((tree, path) => withNode(tree, path, NULL_NODE), omitted.reduce(withoutNode, kept))),
+    );
+  return { kept, whyNot, load: variant };
 }
 
 /**
  * The kept changes without the certificates that were issued for another key, as on a card that was cloned from
  * another box; null if there are none.
  */
-function withOwnCertificates(file: string, { tree }: Loaded): string | null {
+function withOwnCertificates(text: string, { tree }: Loaded): string | null {
   try {
-    const kept = readKept(file);
+    const kept = readKept('', text);
     const foreign = certificatesIn(kept, []).filter((path) => !fits(valueAt(tree, path.slice(0, -1)) as Tree));
     return foreign.length === 0 ? null : keptText(foreign.reduce(withoutNode, kept));
   } catch {

@@ -4,11 +4,11 @@
 import { setImmediate } from 'node:timers/promises';
 import type { Tree } from '../../config/config.ts';
 import { toNode } from '../../config/documents.ts';
-import { keptText, valueAt, withoutNode } from '../../config/keep.ts';
+import { keptText, leavesOf, valueAt, withoutNode } from '../../config/keep.ts';
 import { ConfigError } from '../../config/problem.ts';
 import { Sink } from '../../config/sink.ts';
 import { parsePath } from '../../config/text/hocon.ts';
-import { type BlockNode, blockAt, formatPath, isNull, type Node, nodeAt, withNode } from '../../config/text/node.ts';
+import { type BlockNode, blockAt, formatPath, isNull, nodeAt, withNode } from '../../config/text/node.ts';
 import type { Revision } from '../edits.ts';
 import type { LoadKept } from '../kept.ts';
 
@@ -17,11 +17,6 @@ const MAX_KEYS = 256;
 const NO_EFFECT = 'it is unknown, or the environment, --set or a later file of tidegate.d overrides it';
 
 type Path = readonly string[];
-
-interface Leaf {
-  readonly path: Path;
-  readonly node: Node;
-}
 
 export interface PatchedTree {
   readonly tree: BlockNode;
@@ -40,7 +35,7 @@ export async function patched(
   load: LoadKept,
 ): Promise<PatchedTree> {
   const sink = new Sink();
-  const asked = leavesOf(toNode(patch, '', 0, sink), []).filter(({ path }) => path.length > 0);
+  const asked = leavesOf(toNode(patch, '', 0, sink));
   if (sink.problems.length > 0) throw new ConfigError(sink.problems);
   const count = asked.length + unset.length;
   if (count === 0 || count > MAX_KEYS) throw new Error(`a patch must set 1 to ${MAX_KEYS} keys`);
@@ -87,11 +82,6 @@ function pathOf(key: string): Path {
 function isChanged(path: Path, kept: BlockNode, { set, edits }: Revision): boolean {
   const unkept = [...[...set.keys()].map((name) => name.split('.')), ...edits.map((edit) => edit.path)];
   return nodeAt(kept, path) !== undefined || unkept.some((other) => overlap(path, other));
-}
-
-function leavesOf(node: Node, path: Path): Leaf[] {
-  if (node.kind !== 'block' || node.fields.size === 0) return [{ path, node }];
-  return [...node.fields].flatMap(([key, { value }]) => leavesOf(value, [...path, key]));
 }
 
 /** No key takes a list of lists. If the configuration loads with one at this path, nothing reads that value. */

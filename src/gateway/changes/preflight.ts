@@ -9,6 +9,7 @@ import type { Loaded } from '../../config/config.ts';
 import { same } from '../../config/keep.ts';
 import { isWritten, namedFiles } from '../../config/named-files.ts';
 import { Port } from '../../transport/ports.ts';
+import { refuseDuplicates } from '../addresses.ts';
 import { existingParent } from '../kept.ts';
 import { missingPackages } from '../packages.ts';
 import { tryPlugins } from '../plugins/try-out.ts';
@@ -20,13 +21,8 @@ export async function checkStart(started: Loaded, before: Loaded, next: Loaded):
     return of(next).filter(([, value]) => !known.includes(JSON.stringify(value)));
   };
   for (const [key, message] of fresh(packagesOf)) throw new Error(`${key}: ${message}`);
-  for (const [key, file] of fresh(filesOf)) {
-    try {
-      tryFile(path.resolve(file));
-    } catch (error) {
-      throw new Error(`${key}: ${file} cannot be written: ${systemErrorText(error)}`, { cause: error });
-    }
-  }
+  refuseDuplicates(next.config);
+  tryFiles(fresh(filesOf));
   const taken = serversOf(started).map(([, { port }]) => port);
   for (const [key, address] of fresh(serversOf)) {
     if (taken.includes(address.port)) continue;
@@ -35,6 +31,27 @@ export async function checkStart(started: Loaded, before: Loaded, next: Loaded):
     port.close();
   }
   if (!same(before.config.plugins, next.config.plugins)) await tryPlugins(next);
+}
+
+/** Why a start would fail, as far as that shows without plugins, sockets and the store; null if it does not. */
+export async function whyNoStart(loaded: Loaded): Promise<string | null> {
+  try {
+    refuseDuplicates(loaded.config);
+    tryFiles(filesOf(loaded));
+  } catch (error) {
+    return errorText(error);
+  }
+  return (await import('../dry-start.ts')).startProblem(loaded);
+}
+
+function tryFiles(files: readonly (readonly [string, string])[]): void {
+  for (const [key, file] of files) {
+    try {
+      tryFile(path.resolve(file));
+    } catch (error) {
+      throw new Error(`${key}: ${file} cannot be written: ${systemErrorText(error)}`, { cause: error });
+    }
+  }
 }
 
 /** A bridge that lacks its package only fails itself. */

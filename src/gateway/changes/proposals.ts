@@ -62,7 +62,7 @@ export function proposeEdit(current: Proposing, load: LoadKept, request: EditReq
   if (keeps === null)
     return {
       ...common,
-      next: { ...revision, edits: [...edits, { ...edit, plan }], loaded: edited(revision.loaded, edit) },
+      next: { ...revision, edits: [...edits, edit], loaded: edited(revision.loaded, edit) },
     };
   const planned = plan(keptTree(current), (set, kept = revision.kept) => load(set, kept));
   const kept = keptText(planned.tree);
@@ -70,9 +70,15 @@ export function proposeEdit(current: Proposing, load: LoadKept, request: EditReq
   if (!planned.holds(written)) throw new Error(OVERRULED);
   const set = new Map([...revision.set].filter(([name]) => !overlap(name.split('.'), edit.path)));
   const files = load(overridesOf(set), kept, revision.files);
+  const lasting = set.size === 0 ? files : load([], kept, revision.files);
   const loaded = edited(revision.loaded, planned.edit?.(written) ?? edit);
   const { note } = planned;
-  return { ...common, next: { files, set, edits, kept, loaded }, keeps, report: note === undefined ? {} : { note } };
+  return {
+    ...common,
+    next: { files, lasting, set, edits, kept, loaded },
+    keeps,
+    report: note === undefined ? {} : { note },
+  };
 }
 
 export async function proposePatch(

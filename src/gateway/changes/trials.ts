@@ -1,30 +1,35 @@
-// Runs the one trial of a gateway: begins it, looks at it until trial.ts has judged it, and then keeps its changes or
-// takes them back. Also takes up what the last process has left on disk. Except for look(), the caller holds the mutex.
-import type { ChangeResult } from '../../admin/admin.ts';
+// Runs machine.ts in a gateway: turns requests, the clock and the health of the site into its events, and carries out
+// its verdicts. Except for look(), the caller holds the mutex.
+import { randomBytes } from 'node:crypto';
+import type { Caution, ChangeResult } from '../../admin/admin.ts';
 import type { TrialStatus } from '../../admin/sites/report.ts';
 import { brief } from '../../base/brief.ts';
 import type { Timer } from '../../base/clock.ts';
 import type { Cell } from '../../base/metrics.ts';
 import type { Mutex } from '../../base/mutex.ts';
-import type { Loaded } from '../../config/config.ts';
-import { same, valueAt } from '../../config/keep.ts';
-import type { Revision } from '../edits.ts';
-import { invalid, type LoadKept, reasonOf, unavailable } from '../kept.ts';
+import type { Loaded, Tree } from '../../config/config.ts';
+import { same, valueAt, withValue } from '../../config/keep.ts';
+import { changedKeys } from '../../config/reload.ts';
+import { edited, type Revision } from '../edits.ts';
+import { invalid, type LoadKept, NotKept, reasonOf, unavailable } from '../kept.ts';
 import type { ChangeOptions, Common, Decided } from '../lifecycle.ts';
 import type { SiteHealth } from '../sites/health.ts';
-import type { Fallback } from './fallback.ts';
-import type { LastGood, StartedWith } from './last-good.ts';
+import type { HealthProblem, HealthWatch } from '../sites/watch.ts';
+import { confirmedText, type Fallback, type StandIn, type StartTerms } from './machine.ts';
 import type { Proposal, Proposing } from './proposals.ts';
-import { digestOf, type Unproven } from './saved.ts';
-import { ConfigTrial, type TrialRequest, trialRequest } from './trial.ts';
+import { TrialsRecorder } from './recorder.ts';
+import { digestOf, inForce, type KeptStorage } from './saved.ts';
+import type { ConfigTrial, TrialRequest } from './trial.ts';
 
 const LOOK_MS = 250;
-/** How often going back, or restoring 50-console.conf, is tried again. */
+/** How often going back, a write, or a kept change that was left out is tried again. */
 const RETRY_MS = 5000;
 /** The answer to a request must leave before the gateway ends. */
 const FAREWELL_MS = 500;
 /** A reason is part of every report of a site. */
 const REASON_CHARACTERS = 300;
+export const UNCONFIRMED =
+  'the files were not confirmed, so the previous configuration runs; correct them, or reload to apply them';
 
 /** The process that runs the gateway. */
 export interface GatewayHost {
@@ -48,7 +53,7 @@ export interface ChangesParts extends Pick<Common, 'clock' | 'log' | 'metrics' |
 }
 
 /** The running configuration: see running.ts. */
-export interface Current extends Proposing, StartedWith {
+export interface Current extends Proposing {
   revision: Revision;
   started: Loaded;
   readonly mutex: Mutex;
@@ -58,271 +63,416 @@ export interface Current extends Proposing, StartedWith {
   refuse(cause: unknown, isReload: boolean): ChangeResult;
 }
 
-export class Trials {
-  /** Why this process runs the last good configuration; null once there has been a change. */
-  failedStart: string | null = null;
-  private readonly current: Current;
-  private readonly lastGood: LastGood;
-  private readonly parts: ChangesParts;
-  private open: ConfigTrial | null = null;
-  private reverted: TrialStatus['reverted'];
-  private looking: Timer | null = null;
-  private restoring: Timer | null = null;
+export function trialRequest(caution: Caution, confirmMs: number | undefined, defaultMs: number): TrialRequest {
+  const { trial, by, allowLockout = false } = caution;
+  const id = trial ?? randomBytes(4).toString('hex');
+  const terms = { needsConfirmation: confirmMs !== undefined, allowLockout, windowMs: confirmMs ?? defaultMs };
+  return { id, isNamed: trial !== undefined, by, ...terms };
+}
 
-  constructor(current: Current, lastGood: LastGood, parts: ChangesParts) {
+/** What a trial has in this process besides its state. */
+export class TrialRun {
+  /** Null unless the site's health counts; "missing" if the gateway should run as a site and does not. */
+  watch: HealthWatch | 'missing' | null = null;
+  /** The steps that cannot be undone; they are taken when it has passed. */
+  readonly deferred: (() => void)[] = [];
+  /** Null until it has ended. */
+  outcome: ChangeResult | null = null;
+  resolve = (): void => {};
+  readonly ended = new Promise<void>((resolve) => {
+    this.resolve = resolve;
+  });
+}
+
+export class Trials {
+  /** Of the open trial, or of the last one. */
+  run = new TrialRun();
+  private readonly current: Current;
+  private readonly parts: ChangesParts;
+  private readonly storage: KeptStorage;
+  private readonly recorder: TrialsRecorder<Revision>;
+  private looking: Timer | null = null;
+  private retrying: Timer | null = null;
+  private surviving: Timer | null = null;
+
+  constructor(current: Current, parts: ChangesParts, storage: KeptStorage) {
     this.current = current;
-    this.lastGood = lastGood;
     this.parts = parts;
+    this.storage = storage;
+    this.recorder = new TrialsRecorder(storage, () => current.revision.lasting.config.site?.name);
   }
 
   /** The open trial, unless it is only that of a start. */
-  get asked(): ConfigTrial | null {
+  get asked(): ConfigTrial<Revision> | null {
     return this.open?.isUnasked === false ? this.open : null;
   }
 
-  status(): TrialStatus {
-    const { asked, reverted } = this;
-    if (asked === null) return { confirm_in_ms: null, trial: null, reverted };
-    const { id, by } = asked.request;
-    const problem = asked.problem()?.text;
-    const trial = { id, by: by?.name ?? '', problem: problem === undefined ? null : brief(problem, REASON_CHARACTERS) };
-    return { confirm_in_ms: asked.leftMs, trial };
+  get leftMs(): number {
+    return Math.max(0, Math.round((this.open?.endMs ?? 0) - this.parts.clock.mono()));
   }
 
+  /** Whether something else runs in place of files that were not confirmed. */
+  get hasStandIn(): boolean {
+    return this.recorder.state.disk.record.files !== undefined && this.open?.hasReadFiles !== true && !this.isStart;
+  }
+
+  /** Whether those files are still as they were. */
+  isUnconfirmed(): boolean {
+    const files = this.hasStandIn ? this.filesWith(this.current.revision.kept) : null;
+    return files !== null && digestOf(files) === this.recorder.state.disk.record.files?.digest;
+  }
+
+  /** Why the gateway does not run what it was given. */
+  faults(): string[] {
+    const { loss } = this.recorder.state.disk.record;
+    const { revision, started } = this.current;
+    // A reload does not bring back a key that requires a restart.
+    const isLacking = started.leftOut && !same(this.asStarted(revision.loaded), revision.loaded.tree);
+    const { leftOut } = isLacking ? started : revision.loaded;
+    return [
+      ...(loss === undefined ? [] : [`it has started with its last good configuration: ${loss}`]),
+      ...(leftOut === undefined ? [] : [leftOut.problem]),
+      ...(this.hasStandIn ? [UNCONFIRMED] : []),
+    ];
+  }
+
+  problem(): HealthProblem | null {
+    const [trial, { watch }] = [this.open, this.run];
+    if (trial?.phase === 'restarting') return { text: 'the gateway is restarting', isCertain: false };
+    if (trial === null || watch === null) return null;
+    if (watch === 'missing') return { text: 'the gateway does not run as a site', isCertain: false };
+    // Going offline for a set time is a use of confirm_within.
+    return watch.uplinkProblem(!trial.request.needsConfirmation) ?? watch.workProblem();
+  }
+
+  status(): TrialStatus {
+    const { asked } = this;
+    const short = (text: string): string => brief(text, REASON_CHARACTERS);
+    const { reverted: last } = this.recorder.state;
+    if (asked === null)
+      return { confirm_in_ms: null, trial: null, reverted: last && { ...last, reason: short(last.reason) } };
+    const { id, by } = asked.request;
+    const problem = this.problem();
+    return { confirm_in_ms: this.leftMs, trial: { id, by: by?.name ?? '', problem: problem && short(problem.text) } };
+  }
+
+  /** Takes up what the last process has left on disk. */
   async start(startParts: () => Promise<unknown>): Promise<void> {
-    const { current, lastGood } = this;
-    const { fallback, log } = this.parts;
+    const { current, recorder, storage } = this;
+    const { fallback, log, clock } = this.parts;
+    await recorder.open();
+    const { record } = recorder.state.disk;
+    const isAsked = fallback === undefined && record.kept?.trial !== undefined;
+    if (!isAsked && !current.started.insteadOf && !current.started.leftOut) {
+      const loaded = inForce(current.started, record, storage);
+      current.started = loaded;
+      current.revision = { ...current.revision, files: loaded, lasting: loaded, loaded };
+    }
     current.revision = { ...current.revision, kept: fallback?.kept };
-    const unproven = fallback === undefined ? await lastGood.unproven() : undefined;
-    if (unproven?.trial === undefined) await this.avoidUnconfirmed();
     await startParts();
-    if (unproven !== undefined) this.resume(unproven);
-    if (fallback === undefined) return;
-    if (fallback.reason !== null) {
-      this.failedStart = `it has started with its last good configuration: ${fallback.reason}`;
-      this.noteReverted(fallback.trial ?? '', fallback.reason);
-    } else log('warn', 'CFG-KEPT', { file: current.keptFile, what: 'the certificate for another key is left out' });
-    await this.restore();
+    const { insteadOf, leftOut, config } = current.started;
+    const standIn = insteadOf && this.standInFor(insteadOf, current.revision);
+    const request =
+      insteadOf || leftOut ? null : trialRequest({ trial: '' }, undefined, config.remoteChanges.confirmWithinMs);
+    recorder.note({ kind: 'started', fallback, files: isAsked ? record.files : standIn, request, nowMs: clock.mono() });
+    const { loss } = recorder.state.disk.record;
+    for (const reason of [loss, insteadOf && 'the files were not confirmed', leftOut?.problem])
+      if (reason) this.noteReverted(reason);
+    if (fallback?.reason === null)
+      log('warn', 'CFG-KEPT', { file: current.keptFile, what: 'the certificate for another key is left out' });
+    if (this.open !== null) this.resume(this.open);
+    await this.settle();
   }
 
   stop(): void {
-    this.restoring?.cancel();
-    if (this.open !== null) this.close(this.open, unavailable('the gateway has stopped during the trial'));
+    this.retrying?.cancel();
+    this.surviving?.cancel();
+    if (this.open === null) return;
+    this.recorder.note({ kind: 'ended', reason: null, files: this.recorder.state.disk.record.files });
+    this.close(unavailable('the gateway has stopped during the trial'));
   }
 
-  /** Before a change. Returns the trial that it is part of; null if it needs none. */
-  async enter(request: TrialRequest, isRestart = false): Promise<ConfigTrial | null> {
-    const { current, parts, open } = this;
-    const isRemote = request.by?.via === 'uplink';
-    // The trial of a start cannot go back over a later change.
-    if (open?.isUnasked && open.problem() === null && open.watch?.hasHeard() !== false) await this.pass(open);
-    else if (open?.isUnasked) this.close(open, { ok: true });
-    if (this.open === null && (isRemote || isRestart || request.needsConfirmation))
-      this.begin(new ConfigTrial(request, current.revision, parts.clock));
-    if (this.open !== null && isRemote) this.open.watch ??= parts.health()?.watch() ?? null;
-    return this.open;
-  }
-
-  /** Makes a restart go back, should a person's files be part of the trial. Returns a warning if it cannot. */
-  async readsFiles(trial: ConfigTrial): Promise<string[]> {
-    trial.hasReadFiles = true;
-    try {
-      if (trial.previous !== null) await this.lastGood.guard(trial.previous);
-      return [];
-    } catch (error) {
-      return [`a restart would not return to the previous configuration: ${reasonOf(error)}`];
+  /**
+   * Applies a change, on trial if it needs one. Adds to `warnings` if a restart would not take it back. Never rejects.
+   * @param isReload somebody has asked for the files as they are
+   */
+  async apply(proposal: Proposal, request: TrialRequest, isReload: boolean, warnings: string[]): Promise<ChangeResult> {
+    const { current, recorder } = this;
+    const { log, clock } = this.parts;
+    const { next, reread, keeps, finish } = proposal;
+    const [before, isNew] = [current.revision, this.asked === null];
+    const isAct = isReload || keeps !== undefined;
+    await this.enter(request, false);
+    await recorder.refresh();
+    const { disk, trial } = recorder.state;
+    // The disk is written before the commit, in case the change brings the process down.
+    const result = await current.apply(next, { reread }, async () => {
+      if (next === before) return;
+      if (trial === null) await this.confirm(next, keeps !== undefined, reread, isAct, false);
+      else if (reread) warnings.push(...(await this.guard(trial)));
+    });
+    if (!result.ok) {
+      recorder.state = { ...recorder.state, disk, trial };
+      if (trial !== null && isNew) this.withdraw();
+      else if (trial === null && keeps !== undefined) current.revision = { ...current.revision, kept: disk.text };
+    } else if (next !== before) {
+      const steps = [() => keeps !== undefined && log('warn', 'CFG-KEPT', { file: current.keptFile, what: keeps })];
+      const all = finish === undefined ? steps : [...steps, finish];
+      if (trial === null) for (const step of all) step();
+      else this.run.deferred.push(...all);
+      recorder.note({ kind: 'changed', request, isAct, nowMs: clock.mono() });
+      if (this.open !== null) this.watch?.changed(this.open.request.allowLockout);
+      if (request.needsConfirmation) log('warn', 'GW-UNCONFIRMED', { seconds: request.windowMs / 1000 });
     }
-  }
-
-  /** The change that began the trial was refused. */
-  async withdraw(trial: ConfigTrial): Promise<void> {
-    this.close(trial, { ok: true });
-    await this.lastGood.saveInstead(this.current.revision).catch(() => {});
-  }
-
-  /** After a change. */
-  async applied({ reread, keeps, finish }: Proposal, request: TrialRequest): Promise<void> {
-    const { current, lastGood, open } = this;
-    const { log } = this.parts;
-    const steps = [
-      () => keeps !== undefined && log('warn', 'CFG-KEPT', { file: current.keptFile, what: keeps }),
-      finish,
-    ];
-    this.failedStart = null;
-    if (reread) lastGood.unconfirmed = null;
-    if (open === null) {
-      if (keeps !== undefined) current.revision = { ...current.revision, kept: undefined };
-      if (reread) await lastGood.saveInstead(current.revision).catch(() => {});
-      for (const step of steps) step?.();
-      return;
-    }
-    open.deferred.push(...steps.filter((step) => step !== undefined));
-    open.changed(request);
-    if (request.needsConfirmation) log('warn', 'GW-UNCONFIRMED', { seconds: request.windowMs / 1000 });
-  }
-
-  /** Writes the kept changes of a revision. Returns a function that puts the old ones back. Throws NotKept. */
-  async keep(revision: Revision, allowLockout: boolean): Promise<() => Promise<void>> {
-    const { current, lastGood, parts } = this;
-    const kept = await lastGood.textOf(current.revision);
-    // A standby has no uplink, and that is not its fault.
-    const baseline = parts.cluster === undefined ? (parts.health()?.baseline() ?? null) : null;
-    await lastGood.keep(revision, { baseline, allowLockout });
-    return () => {
-      current.revision = { ...current.revision, kept };
-      return this.restore();
-    };
+    await this.settle();
+    return result;
   }
 
   /** Throws NotKept; the gateway then goes on as it is. */
-  async restart(next: Revision, request: TrialRequest): Promise<void> {
-    const { lastGood } = this;
+  async restart(next: Revision, asked: TrialRequest): Promise<void> {
+    const { recorder } = this;
     const { log, clock, host } = this.parts;
     const isNew = this.asked === null;
-    const trial = (await this.enter(request, true)) as ConfigTrial;
-    trial.extend(request);
-    const { previous, watch } = trial;
-    const { needsConfirmation, by, allowLockout } = trial.request;
-    const isTried = needsConfirmation || (by?.via === 'uplink' && lastGood.differsFromStart(previous ?? next, next));
+    await this.enter(asked, true);
+    await recorder.refresh();
+    recorder.note({ kind: 'changed', request: asked, isAct: false, nowMs: clock.mono() });
+    const { request, previous } = this.open as ConfigTrial<Revision>;
+    const { disk } = recorder.state;
+    const differs = previous === null || !same(this.asStarted(previous.lasting), next.loaded.tree);
     try {
-      const baseline = watch?.baseline ?? null;
-      if (isTried) await lastGood.keepForRestart(next, previous, { baseline, allowLockout, trial: trial.request });
+      if (request.needsConfirmation || (request.by?.via === 'uplink' && differs)) {
+        const terms = { baseline: this.watch?.baseline ?? null, allowLockout: request.allowLockout, trial: request };
+        const files = previous === null ? disk.record.files : this.standInOf(previous, confirmedText(disk), true);
+        await recorder.commit({ kind: 'restarting', text: next.kept, files, terms });
+      }
     } catch (error) {
-      if (isNew) await this.withdraw(trial);
-      throw error;
+      if (isNew) this.withdraw();
+      await this.settle();
+      throw error instanceof NotKept ? error : new NotKept(error);
     }
-    trial.state = 'restarting';
-    log('warn', 'GW-RESTART', { user: request.by?.name });
+    recorder.note({ kind: 'phase', phase: 'restarting' });
+    log('warn', 'GW-RESTART', { user: asked.by?.name });
     clock.after(FAREWELL_MS, () => host?.restart());
+  }
+
+  /** While this is set, a healthy trial passes. */
+  setConfirming(isConfirming: boolean): void {
+    if (this.asked?.phase === (isConfirming ? 'open' : 'confirming'))
+      this.recorder.note({ kind: 'phase', phase: isConfirming ? 'confirming' : 'open' });
   }
 
   /** Ends the trial if it has been decided. */
   async look(): Promise<void> {
-    const trial = this.open;
-    if (trial === null || trial.judge() === null) return;
+    const { run } = this;
+    if (this.judge() === null) return;
     await this.current.mutex.run(async () => {
-      const verdict = this.open === trial && this.parts.ready() ? trial.judge() : null;
-      if (verdict !== null) await (verdict === true ? this.pass(trial) : this.fail(trial, verdict));
+      const verdict = this.run === run && this.parts.ready() ? this.judge() : null;
+      if (verdict !== null) await (verdict === true ? this.pass() : this.fail(verdict));
     });
   }
 
-  /** Takes the changes of the trial back. */
-  async fail(trial: ConfigTrial, reason: string): Promise<ChangeResult> {
-    const { current, lastGood } = this;
+  /** Takes the changes of the open trial back. */
+  async fail(reason: string): Promise<ChangeResult> {
+    const { current, recorder } = this;
     const { log, clock, host } = this.parts;
-    const { previous } = trial;
+    const { previous, hasReadFiles } = this.open as ConfigTrial<Revision>;
     if (previous === null && host !== undefined) {
-      trial.state = 'restarting';
+      recorder.note({ kind: 'phase', phase: 'restarting' });
       clock.after(FAREWELL_MS, () => host.fail(reason));
       return { ok: true };
     }
+    let { files } = recorder.state.disk.record;
     try {
       if (previous !== null) await current.change(previous, { reread: false });
     } catch (cause) {
       const error = reasonOf(cause);
       log('error', 'GW-RELOAD-FAILED', { error });
-      trial.retryIn(RETRY_MS);
+      recorder.note({ kind: 'postponed', endMs: clock.mono() + RETRY_MS });
       return invalid(error);
     }
-    // readsFiles() has reported a folder that cannot be written.
-    if (previous !== null && trial.hasReadFiles) lastGood.unconfirmed = lastGood.editedSince(previous);
-    await lastGood.saveInstead(current.revision).catch(() => {});
-    if (previous !== null) this.noteReverted(trial.request.id, reason);
-    this.close(trial, { ok: false, why: 'reverted', message: reason });
+    try {
+      if (previous !== null && hasReadFiles) files = this.standInOf(previous, previous.kept);
+    } catch {
+      // guard() has warned of it.
+    }
+    recorder.note({ kind: 'ended', reason: previous && reason, files });
+    await this.settle();
+    if (previous !== null) this.noteReverted(reason);
+    this.close({ ok: false, why: 'reverted', message: reason });
     return { ok: true };
   }
 
   // ---- inside
 
-  private begin(trial: ConfigTrial): void {
-    this.open = trial;
-    if (!trial.isUnasked) this.reverted = undefined;
+  private get open(): ConfigTrial<Revision> | null {
+    return this.recorder.state.trial;
+  }
+
+  private get isStart(): boolean {
+    return this.open?.previous === null;
+  }
+
+  private get watch(): HealthWatch | null {
+    return this.run.watch === 'missing' ? null : this.run.watch;
+  }
+
+  /** Before a change: begins the trial that it needs, unless one is open. */
+  private async enter(request: TrialRequest, isRestart: boolean): Promise<void> {
+    const { current, parts, recorder } = this;
+    const isRemote = request.by?.via === 'uplink';
+    // The trial of a start cannot go back over a later change.
+    if (this.open?.isUnasked && this.problem() === null && this.watch?.hasHeard() !== false) await this.pass();
+    else if (this.open?.isUnasked) this.withdraw();
+    if (this.open === null && (isRemote || isRestart || request.needsConfirmation)) {
+      recorder.note({ kind: 'began', request, previous: current.revision, nowMs: parts.clock.mono() });
+      this.beginRun();
+    }
+    if (this.open !== null && isRemote) this.run.watch ??= parts.health()?.watch() ?? null;
+  }
+
+  private beginRun(): void {
+    this.run = new TrialRun();
     this.looking = this.parts.clock.every(LOOK_MS, () => void this.look());
   }
 
-  private async pass(trial: ConfigTrial): Promise<void> {
-    const { current, lastGood } = this;
-    const { previous, request, isUnasked } = trial;
-    try {
-      if (previous === null) await lastGood.proven();
-      await lastGood.saveInstead(current.revision);
-      if (current.revision.kept !== previous?.kept) {
-        await this.keep(current.revision, request.allowLockout);
-        current.revision = { ...current.revision, kept: undefined };
-      }
-    } catch (error) {
-      if (!isUnasked) return void (await this.fail(trial, reasonOf(error)));
+  /** The trial of a start. */
+  private resume({ isUnasked, request }: ConfigTrial): void {
+    const { current, recorder } = this;
+    const { health, clock } = this.parts;
+    const { baseline = null, allowLockout = false } = recorder.state.disk.record.kept ?? {};
+    this.beginRun();
+    if (baseline !== null && (current.started.config.site !== null || !isUnasked)) {
+      // Weeks later, the same clients and peers need not be there.
+      const expected = isUnasked ? { ...baseline, clients: [], peers: {}, forwardedShare: 0 } : baseline;
+      this.run.watch = health()?.watch(expected) ?? 'missing';
     }
+    this.watch?.changed(allowLockout);
+    if (!isUnasked || this.run.watch === 'missing') return;
+    // The uplink is confirmed, so neither a silent broker nor a later power cut is the fault of the changes.
+    recorder.note({ kind: 'postponed', endMs: Number.POSITIVE_INFINITY });
+    this.surviving = clock.after(request.windowMs, () => {
+      void current.mutex.run(() => {
+        recorder.note({ kind: 'survived' });
+        return this.settle();
+      });
+    });
+  }
+
+  private judge(): ConfigTrial['verdict'] {
+    const { open, watch, recorder } = this;
+    if (open === null) return null;
+    const isHeard = watch?.hasHeard(open.request.by) !== false;
+    const look = { problem: this.problem(), hasWork: watch?.hasWork === true, isHeard };
+    recorder.note({ kind: 'looked', look, nowMs: this.parts.clock.mono() });
+    return this.open?.verdict ?? null;
+  }
+
+  private async pass(): Promise<void> {
+    const { revision } = this.current;
+    const { previous, request, isUnasked, hasReadFiles, isAct } = this.open as ConfigTrial<Revision>;
+    const keeps = revision.kept !== undefined && revision.kept !== previous?.kept;
+    try {
+      await this.confirm(revision, keeps && !isUnasked, hasReadFiles, isAct, request.allowLockout);
+    } catch (error) {
+      return void (await this.fail(reasonOf(error)));
+    }
+    await this.settle();
     if (request.needsConfirmation) this.parts.log('warn', 'GW-CONFIRMED');
-    this.close(trial, { ok: true });
-    for (const step of trial.deferred) step();
+    this.close({ ok: true });
+    for (const step of this.run.deferred) step();
   }
 
-  private close(trial: ConfigTrial, outcome: ChangeResult): void {
-    this.open = null;
+  /** Throws NotKept. */
+  private confirm(next: Revision, keeps: boolean, hasReadFiles: boolean, isAct: boolean, allowLockout: boolean) {
+    const { cluster, health } = this.parts;
+    // A standby has no uplink, and that is not its fault.
+    const baseline = keeps && cluster === undefined ? (health()?.baseline() ?? null) : null;
+    const terms: StartTerms = { baseline, allowLockout };
+    return this.recorder.commit({ kind: 'confirmed', text: keeps ? next.kept : undefined, terms, hasReadFiles, isAct });
+  }
+
+  /** Makes a restart go back, should a person's files be part of the trial. Returns a warning if it cannot. */
+  private async guard({ previous }: ConfigTrial<Revision>): Promise<string[]> {
+    const { recorder } = this;
+    let { files } = recorder.state.disk.record;
+    let error: unknown = null;
+    try {
+      if (previous !== null) files = this.standInOf(previous, previous.kept);
+    } catch (cause) {
+      error = new NotKept(cause);
+    }
+    recorder.note({ kind: 'rereading', files });
+    if (files !== undefined) error ??= await recorder.flush();
+    return error === null ? [] : [`a restart would not return to the previous configuration: ${reasonOf(error)}`];
+  }
+
+  /** Ends the trial without a verdict. */
+  private withdraw(): void {
+    this.recorder.note({ kind: 'ended', reason: null, files: this.recorder.state.disk.record.files });
+    this.close({ ok: true });
+  }
+
+  private close(outcome: ChangeResult): void {
     this.looking?.cancel();
-    trial.end(outcome);
+    this.watch?.stop(outcome.ok);
+    this.run.outcome = outcome;
+    this.run.resolve();
   }
 
-  private noteReverted(id: string, reason: string): void {
-    this.reverted = { id, reason: brief(reason, REASON_CHARACTERS) };
+  private noteReverted(reason: string): void {
     this.current.ok.value = 0;
     this.parts.log('error', 'GW-REVERTED', { reason });
   }
 
-  /** The trial of the first start with kept changes. */
-  private resume({ trial: request, baseline, allowLockout, inForce }: Unproven): void {
-    const { clock, health } = this.parts;
-    const { loaded } = this.current.revision;
-    const unasked = trialRequest({}, undefined, loaded.config.remoteChanges.confirmWithinMs);
-    const trial = new ConfigTrial(request ?? unasked, null, clock, request === undefined);
-    const good = request === undefined ? this.lastGood.loadedWith(inForce) : null;
-    const isSame = (path: readonly string[]): boolean =>
-      !!good && same(valueAt(good.tree, path), valueAt(loaded.tree, path));
-    const { site } = loaded.config;
-    if (baseline !== null && (site !== null || request !== undefined)) {
-      // Weeks later, the same clients and peers need not be there.
-      const expected = request === undefined ? { ...baseline, clients: [], peers: {}, forwardedShare: 0 } : baseline;
-      trial.watch = health()?.watch(expected) ?? null;
-      trial.lacksSite = trial.watch === null;
-    }
-    trial.watch?.changed(allowLockout || isSame([]));
-    // With the uplink that was last in force, a broker that does not answer is not the fault of the changes.
-    const isSameUplink = !trial.lacksSite && isSame(['site']) && isSame(['bridges', 'mqtt', site?.bridge ?? '']);
-    if (isSameUplink || isSame([])) trial.endMs = Number.POSITIVE_INFINITY;
-    this.begin(trial);
+  /**
+   * What a start needs in order to run `previous`; undefined if the files with these kept changes say that anyway.
+   * @param isRestart the keys that wait for a restart count too
+   */
+  private standInOf(previous: Revision, kept: string | undefined, isRestart = false): StandIn | undefined {
+    const files = this.filesWith(kept);
+    if (files === null) return this.recorder.state.disk.record.files;
+    const wanted = isRestart ? this.asStarted(previous.lasting) : previous.lasting.tree;
+    return same(files.tree, wanted) ? undefined : this.standInFor(files, previous);
   }
 
-  private async avoidUnconfirmed(): Promise<void> {
-    const { current, lastGood } = this;
-    const { log } = this.parts;
-    try {
-      const files = current.started.insteadOf ?? current.started;
-      const loaded = await lastGood.saved.insteadOf(files);
-      if (loaded !== null) {
-        lastGood.unconfirmed = digestOf(files);
-        current.revision = { ...current.revision, files: loaded, loaded };
-        current.started = loaded;
-        current.ok.value = 0;
-        log('error', 'GW-REVERTED', { reason: 'the files were not confirmed' });
-      }
-      await lastGood.saveInstead(current.revision).catch(() => {});
-    } catch (error) {
-      log('error', 'GW-INTERNAL', { part: 'previous configuration', error: reasonOf(error) });
-    }
+  private standInFor(files: Loaded, { lasting }: Revision): StandIn {
+    return this.storage.standIn(files, this.asStarted(lasting), lasting);
   }
 
-  /** Brings 50-console.conf in line with what runs, now or when the disk has room. */
-  private async restore(): Promise<void> {
-    const { current, lastGood } = this;
-    const { kept } = current.revision;
-    if (kept === undefined) return;
+  /** The files as they are now; null if they are invalid. */
+  private filesWith(kept: string | undefined): Loaded | null {
     try {
-      if (this.open !== null) throw new Error('a trial is open');
-      await lastGood.restore(kept);
-      current.revision = { ...current.revision, kept: undefined };
+      return this.parts.load([], kept);
     } catch {
-      this.restoring = this.parts.clock.after(RETRY_MS, () => void current.mutex.run(() => this.restore()));
+      return null;
     }
+  }
+
+  /** The tree with the values that are really in force for the keys that wait for a restart. */
+  private asStarted({ tree }: Loaded): Tree {
+    const started = this.current.started.tree;
+    const waiting = changedKeys(started, tree).filter(({ restart }) => restart);
+    return waiting.reduce((rest, { path }) => withValue(rest, path, valueAt(started, path)), tree);
+  }
+
+  /** Brings the disk in line with what runs, and what runs with what was kept: now, or as soon as that is possible. */
+  private async settle(isRetry = false): Promise<void> {
+    const { current, recorder } = this;
+    const lags = recorder.lags && (await recorder.flush()) !== null;
+    const { files, edits, loaded } = current.revision;
+    if (isRetry && this.open === null && loaded.leftOut?.whole) {
+      const whole = { ...current.revision, loaded: edits.reduce(edited, files) };
+      // The fault goes on saying why it fails.
+      await current.change(whole, { reread: true }).then(
+        () => Object.assign(current.ok, { value: 1 }),
+        () => {},
+      );
+    }
+    if (!lags && this.asked === null) current.revision = { ...current.revision, kept: undefined };
+    this.retrying?.cancel();
+    if (!lags && !current.revision.loaded.leftOut?.whole) return;
+    this.retrying = this.parts.clock.after(RETRY_MS, () => {
+      if (this.parts.ready()) void current.mutex.run(() => this.settle(true));
+    });
   }
 }

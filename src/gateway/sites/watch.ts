@@ -197,18 +197,11 @@ export class HealthWatch {
     return isLoop ? { text: 'the uplink leads to the gateway itself', isCertain: true } : null;
   }
 
-  /**
-   * An answer of the operator proves the whole way. Only where the desk cannot be expected to answer, at another broker
-   * or after a start, does the broker's own answer suffice.
-   */
+  /** Only an answer of the operator proves the way: a wrong broker may accept the site too. */
   hasHeard(operator?: Author): boolean {
-    const { before, parts } = this;
-    const [uplink, config] = [parts.uplink(), parts.config()];
+    const uplink = this.parts.uplink();
     if (uplink === null) return false;
-    if (operator !== undefined && uplink.hasAnswered(operator, this.since.ms)) return true;
-    if (before === null) return uplink.isReachable;
-    const isSameSite = changesOf(before, config).every(({ part }) => part !== 'site');
-    return isSameSite && uplinkOf(before)?.server !== uplinkOf(config)?.server && uplink.isReachable;
+    return operator?.via === 'uplink' ? uplink.hasAnswered(operator, this.since.ms) : uplink.isReachable;
   }
 
   workProblem(): HealthProblem | null {

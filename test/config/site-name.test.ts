@@ -1,0 +1,29 @@
+// 50-console.conf on disk: any release reads the name of the site, and this one reads the reference.
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { keptText, readKept } from '../../src/config/keep.ts';
+import { treeOf } from '../../src/config/load.ts';
+import { withNameFilledIn, withNameLeftOpen } from '../../src/config/site-name.ts';
+import { textAt, textNode, withNode } from '../../src/config/text/node.ts';
+import { SITE_NAME } from '../../src/mqtt/site-topics.ts';
+
+const EMPTY = readKept('', '');
+const keeping = (value: string): string => keptText(withNode(EMPTY, ['a', 'b'], textNode(value, EMPTY.at)));
+
+test('a kept value has the name filled in, and reads back with the reference', () => {
+  const pieces = fc.array(fc.constantFrom(SITE_NAME, 'plant-1', '/', '"', '\n', '$&', ' # for any site: '));
+  fc.assert(
+    fc.property(pieces, (some) => {
+      const [value, text] = [some.join(''), keeping(some.join(''))];
+      const onDisk = withNameFilledIn(text, 'plant-1');
+      const plain = treeOf({ text: onDisk, dialect: 'hocon' }, '/', () => undefined, [], []);
+      expect(textAt(plain, 'a', 'b')).toBe(value.replaceAll(SITE_NAME, 'plant-1'));
+      expect(withNameLeftOpen(onDisk)).toBe(text);
+    }),
+  );
+});
+
+test('a value that a person has edited counts, not the comment behind it', () => {
+  const edited = withNameFilledIn(keeping(`plants/${SITE_NAME}/#`), 'plant-1').replace('plants', 'works');
+  expect(textAt(readKept('', edited), 'a', 'b')).toBe('works/plant-1/#');
+});

@@ -1,0 +1,18 @@
+// The three promises of going back, over drawn sequences (sequence.ts). SEQUENCES=10000 searches longer.
+import { expect, test } from 'vitest';
+import { Sequence } from './sequence.ts';
+
+const FIRST = Number(process.env.SEED ?? 1);
+const SEQUENCES = Number(process.env.SEQUENCES ?? 500);
+
+test('a start after any write runs what was confirmed, and the desk reaches it', { timeout: 1_800_000 }, async () => {
+  let cuts = 0;
+  for (let seed = FIRST; seed < FIRST + SEQUENCES; seed++) {
+    const sequence = new Sequence(seed);
+    await sequence
+      .run()
+      .catch((error: Error) => expect.fail(`SEED=${seed}: ${error.message}\n${sequence.steps.join('\n')}`));
+    cuts += sequence.cuts;
+  }
+  expect(cuts).toBeGreaterThan(5 * SEQUENCES);
+});
