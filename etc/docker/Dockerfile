@@ -25,6 +25,8 @@ LABEL org.opencontainers.image.title="tidegate" \
 RUN groupadd --gid 10001 tidegate \
  && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /var/lib/tidegate --shell /usr/sbin/nologin tidegate \
  && install -d -o 10001 -g 10001 -m 0750 /var/lib/tidegate /run/tidegate \
+ && install -d /etc/tidegate \
+ && install -d -o 10001 -g 10001 -m 0700 /etc/tidegate/tidegate.d \
  && rm -rf /usr/local/lib/node_modules /usr/local/bin/npm /usr/local/bin/npx /usr/local/bin/corepack /opt/yarn-* \
       /usr/local/bin/yarn /usr/local/bin/yarnpkg
 COPY --from=build /out/tidegate /usr/lib/tidegate

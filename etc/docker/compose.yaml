@@ -14,12 +14,16 @@ services:
     environment:
       TIDEGATE_LISTEN: "0.0.0.0"
       TIDEGATE_PASSWORD_FILE: /run/secrets/tidegate_password
+      TIDEGATE_SUPERVISED: "1"
     secrets: [tidegate_password]
     ports: ["127.0.0.1:1883:1883", "127.0.0.1:8081:8081"]
-    volumes: ["state:/var/lib/tidegate", "ipc:/run/tidegate"]
+    volumes: ["state:/var/lib/tidegate", "kept:/etc/tidegate/tidegate.d", "ipc:/run/tidegate"]
+    # For the control socket of `tidegate ctl`.
+    tmpfs: [/tmp]
     stop_grace_period: 15s
 secrets:
   tidegate_password: { file: ./password.txt }
 volumes:
   state: {}
+  kept: {}
   ipc: {}

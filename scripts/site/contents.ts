@@ -26,7 +26,7 @@ export const CHAPTERS: readonly Chapter[] = [
     title: 'Guides: operate',
     pages: within(
       'guides',
-      'console monitoring tracing changes sites backup failing-disk standby upgrade troubleshooting message-path',
+      'console monitoring tracing changes sites backup failing-disk standby upgrade updaters troubleshooting message-path',
     ),
   },
   {

@@ -172,6 +172,8 @@ export class EventFeed {
   /** Responds with the requested stream, or with an error. */
   open(kinds: ReadonlySet<Kind>): Answer<'readers'> {
     if (this.readers.size >= MAX_READERS) return fail('readers');
+    // Without http_server, nothing is followed until somebody asks.
+    this.start();
     return {
       status: 200,
       contentType: 'text/event-stream',

@@ -71,7 +71,7 @@ export const MESSAGES = {
   'REC-MISSED': 'messages were not recorded because the disk was too slow',
   'SPB-PROBLEM': 'a Sparkplug message could not be tracked',
   'WEB-UP': 'HTTP server is listening',
-  'WEB-CONTROL': 'no control socket: `tidegate ctl` needs the address and a user of the REST API',
+  'WEB-CONTROL': 'no control socket: `tidegate ctl` needs an `http_server` block, with its address and a user',
   'WEB-DENIED': 'HTTP request refused: wrong credentials',
   'WEB-LOCKED': 'too many failed logins from one address; it must wait',
   'WEB-BUSY': 'HTTP request refused: too many others are in progress',

@@ -1,17 +1,24 @@
 // Locates the folders that hold the control sockets of local gateways. The callers must check whether a folder can be
 // trusted. Source: systemd.exec(5) RUNTIME_DIRECTORY, the XDG Base Directory Specification.
 
+import { existsSync, realpathSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { isAbsolute, join } from 'node:path';
 import { namesOrEmpty } from './optional-files.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 
-/** A control socket is named after its process id. */
-export const SOCKET_NAME = /^([1-9]\d{0,9})\.sock$/;
+/** A control socket is named after its process id. Without http_server, the mark of the configuration follows. */
+export const SOCKET_NAME = /^([1-9]\d{0,9})(?:-([0-9a-f]{1,8}))?\.sock$/;
 
 export const SERVICE_FOLDER = '/run/tidegate';
 const USERS = '/run/user';
+
+/** Tells the gateways of one machine apart by their main file: FNV-1a of its real path, or of "" without a file. */
+export function markOf(file: string | undefined): string {
+  const path = file !== undefined && existsSync(file) ? realpathSync(file) : (file ?? '');
+  return (Buffer.from(path).reduce((hash, byte) => Math.imul(hash ^ byte, 0x01000193), 0x811c9dc5) >>> 0).toString(16);
+}
 
 function absolute(path: string | undefined): string | null {
   return path !== undefined && isAbsolute(path) ? path : null;

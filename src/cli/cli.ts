@@ -52,6 +52,7 @@
 //   top.ts           `tidegate ctl top`: live counters from the gateway's event stream
 //   topics.ts        `tidegate ctl topics` and the busiest topics in `ctl top`: per-topic rates and totals
 //   user.ts          `tidegate ctl users` and `ctl user`: console and REST API users and their roles
+//   wait.ts          `tidegate ctl wait`: waits until the gateway is healthy
 //   work.ts          Helpers shared by the `tidegate ctl` subcommands: paging, documents, changes and output
 // doctor/
 //   database.ts    `tidegate doctor` for persistence.url: whether PostgreSQL answers

@@ -110,6 +110,7 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   ],
   'ctl unset': ['tidegate ctl unset log.level'],
   'ctl restart': ['tidegate ctl --site plant-7 restart'],
+  'ctl wait': ['tidegate ctl wait', 'tidegate ctl wait --timeout 5m --for 30s --ignore bridges.nng'],
   'ctl confirm': ['tidegate ctl confirm'],
   'ctl revert': ['tidegate ctl revert'],
   'ctl drops': ['tidegate ctl drops', 'tidegate ctl drops --search plant/line1 --limit 10'],

@@ -1,6 +1,6 @@
 // Wires up the HTTP servers: console and REST API (http_server), Prometheus (metrics). Loaded only when one is
-// configured at the start, or for a site. Adapts the running gateway to the seam of admin/, which makes all
-// authorization decisions.
+// configured at the start, for a site, or when `ctl` first connects. Adapts the running gateway to the seam of admin/,
+// which makes all authorization decisions.
 import { hostname } from 'node:os';
 import type { SparkplugAccess } from '../addons/sparkplug/sparkplug.ts';
 import type { AuditFile } from '../admin/access/audit-file.ts';
@@ -25,7 +25,7 @@ import { version } from '../base/version.ts';
 import type { Engine } from '../broker/broker.ts';
 import type { Config, HttpServerConfig, MetricsConfig } from '../config/config.ts';
 import type { Proxies } from '../proxy/proxies.ts';
-import { isAbsent } from '../transport/ports.ts';
+import { isAbsent, isInUse } from '../transport/ports.ts';
 import type { AccountsService } from './accounts.ts';
 import type { ArchiveWiring } from './archive.ts';
 import { explainer } from './explain.ts';
@@ -37,6 +37,8 @@ import type { RunningConfig } from './running.ts';
 export interface WebParts extends Common {
   /** null if no log lines are kept for display. */
   readonly tail: LogTail | null;
+  /** When the gateway was made; the API may be loaded much later. */
+  readonly startedMono: number;
   readonly current: RunningConfig;
   readonly broker: Engine;
   readonly access: AccessControl;
@@ -60,7 +62,7 @@ export interface WebParts extends Common {
   readonly sites: SitesControl;
 }
 
-/** The settings of a site without http_server. Its API has no address and no users, and admin/sites limits it. */
+/** The settings without http_server. The API then has no address and no users, and admin/sites limits requests. */
 const UNBOUND: HttpSettings = {
   host: '',
   port: 0,
@@ -104,6 +106,8 @@ export class Web {
   /** The servers whose address does not exist yet, and the error. */
   private readonly waiting = new Map<string, string>();
   private isSampled = false;
+  private isMeasuring = false;
+  private making: Promise<HttpServer> | null = null;
   private auditFile: AuditFile | null = null;
 
   constructor(first: Config, parts: WebParts) {
@@ -127,6 +131,7 @@ export class Web {
     // With a key that cannot be read, nobody could log in to correct it.
     const keyFile = this.first.httpServer?.authType === 'jwt' ? next.config.httpServer?.jwtPublicKeyfile : null;
     if (keyFile) (await import('../admin/access/jwt.ts')).readKey(keyFile);
+    if (!dryRun) await this.measureLatency(next.config);
     if (!dryRun) await this.open();
     return {
       commit: () => {
@@ -158,10 +163,13 @@ export class Web {
     return server;
   }
 
-  private async api(): Promise<HttpServer> {
-    this.process ??= await this.measure();
-    this.consoleServer ??= await this.console(this.first.httpServer, this.process);
-    return this.consoleServer;
+  api(): Promise<HttpServer> {
+    this.making ??= (async () => {
+      this.process ??= await this.measure();
+      this.consoleServer = await this.console(this.first.httpServer, this.process);
+      return this.consoleServer;
+    })();
+    return this.making;
   }
 
   /** Starts the servers that are not running yet. */
@@ -181,19 +189,33 @@ export class Web {
     } catch (cause) {
       await server.stop(0);
       const [error, waited] = [errorText(cause), this.waiting.has(part)];
-      if (!waited && !isAbsent(cause)) throw cause;
+      if (!waited && !isAbsent(cause) && !(isInUse(cause) && this.hasKeptPort(part))) throw cause;
       if (!waited) this.parts.log('error', 'LSN-WAITING', { part, error });
       this.waiting.set(part, error);
       return null;
     }
   }
 
-  private async measure(): Promise<ProcessMetrics> {
+  /** Whether a kept change has chosen the server's port. As for a listener, the start then waits for it. */
+  private hasKeptPort(part: string): boolean {
+    const portOf = (config: Config) => (part === 'metrics' ? config.metrics : config.httpServer)?.port;
+    const own = this.parts.current.withoutKept();
+    return own !== null && portOf(own) !== portOf(this.first);
+  }
+
+  /** It costs time for each message, so a local `ctl` alone does not turn it on. */
+  private async measureLatency({ site }: Config): Promise<void> {
+    if (this.isMeasuring || (this.first.httpServer ?? this.first.metrics ?? site) === null) return;
     const { clock, metrics, turn } = this.parts;
-    const { ProcessMetrics } = await import('../admin/metrics/process.ts');
     const { latencyHistogram } = await import('../admin/metrics/latency.ts');
     turn.measure(clock, latencyHistogram(metrics));
-    const process = new ProcessMetrics(metrics, clock, version);
+    this.isMeasuring = true;
+  }
+
+  private async measure(): Promise<ProcessMetrics> {
+    const { clock, metrics } = this.parts;
+    const { ProcessMetrics } = await import('../admin/metrics/process.ts');
+    const process = new ProcessMetrics(metrics, clock, version, this.parts.startedMono);
     await process.start();
     return process;
   }

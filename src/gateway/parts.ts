@@ -1,12 +1,16 @@
 // The parts of a gateway, wired to each other, in the one order in which lifecycle.ts prepares and commits them; they
 // stop in reverse. Opens nothing. Parts reach each other through functions, when they need to, so that any of them can
 // be made later than the others.
+import type { Socket } from 'node:net';
 import type { Happenings } from '../addons/archive/happenings.ts';
+import type { ControlSocket } from '../admin/http/control-socket.ts';
 import type { AccessControl } from '../auth/chain.ts';
+import { errorText } from '../base/errors.ts';
 import { watchMissing } from '../base/packages.ts';
+import { markOf } from '../base/run-folder.ts';
 import { Taps } from '../bridge/nng/taps.ts';
 import type { Engine } from '../broker/broker.ts';
-import type { Config, LogConfig } from '../config/config.ts';
+import type { Config, Loaded, LogConfig } from '../config/config.ts';
 import type { SpDriver } from '../sp/sp.ts';
 import { AccessPart, sessionsPart } from './access.ts';
 import { AccountsPart } from './accounts.ts';
@@ -73,9 +77,11 @@ export class PartList {
   web: Web | null = null;
   private hooks: ProgramHooks | null = null;
   private readonly around: Surroundings;
+  private readonly startedMono: number;
 
   constructor(around: Surroundings) {
     this.around = around;
+    this.startedMono = around.common.clock.mono();
     const { common, current, addresses, happenings, native } = around;
     const broker = (): Engine => this.engine.broker;
     const access = (): AccessControl => this.access.control;
@@ -173,6 +179,7 @@ export class PartList {
         () => this.rules.releaseThrottled(),
       ),
       this.webPart(),
+      this.controlPart(),
       startStop(
         'clients',
         () => {},
@@ -203,8 +210,8 @@ export class PartList {
       reads: ['httpServer', 'site'],
       prepare: async (transition) => {
         const { config } = transition.next;
-        if (transition.before === null) this.web = await this.makeWeb(config);
-        else this.web ??= await this.makeWeb({ ...config, httpServer: null, metrics: null });
+        if (transition.before === null) this.web = needsWeb(config) ? await this.makeWeb(config) : null;
+        else if (config.site !== null) await this.unboundWeb(config);
         return this.web?.prepare(transition) ?? {};
       },
       pending: () => this.web?.pending() ?? [],
@@ -212,13 +219,48 @@ export class PartList {
     };
   }
 
-  private async makeWeb(config: Config): Promise<Web | null> {
-    if (config.httpServer === null && config.metrics === null && config.site === null) return null;
+  /** The control socket of a gateway without http_server. The REST API is loaded when the first connection comes. */
+  private controlPart(): Part {
+    const { common, current, controlFolder, ready } = this.around;
+    let control: ControlSocket | null = null;
+    const fail = (error: unknown): void => common.log('info', 'WEB-CONTROL', { error: errorText(error) });
+    const serve = async (socket: Socket): Promise<void> => {
+      try {
+        // Before that, and after the stop has begun, there are no parts to ask.
+        if (ready()) (await (await this.unboundWeb(current.config)).api()).serveLocal(socket);
+        else socket.destroy();
+      } catch (error) {
+        socket.destroy();
+        fail(error);
+      }
+    };
+    const open = async ({ config, files }: Loaded): Promise<void> => {
+      if (controlFolder === null || config.httpServer !== null) return;
+      const { ControlSocket } = await import('../admin/http/control-socket.ts');
+      control = new ControlSocket(controlFolder, markOf(files[0]));
+      await control.start((socket) => void serve(socket)).catch(fail);
+    };
+    return {
+      name: 'control socket',
+      prepare: ({ before, next }) => (before === null ? { commit: () => open(next) } : {}),
+      stop: () => control?.stop(),
+    };
+  }
+
+  /** The servers need a restart, so a Web that is made later has none. */
+  private async unboundWeb(config: Config): Promise<Web> {
+    const web = this.web ?? (await this.makeWeb({ ...config, httpServer: null, metrics: null }));
+    this.web ??= web;
+    return this.web;
+  }
+
+  private async makeWeb(config: Config): Promise<Web> {
     const { Web } = await import('./console.ts');
     const { common, current, addresses, tail, ready, faults, controlFolder } = this.around;
     return new Web(config, {
       ...common,
       tail,
+      startedMono: this.startedMono,
       current,
       ready,
       faults,
@@ -253,6 +295,10 @@ function packagesPart({ log }: Common): Part {
     },
     stop: () => unwatch(),
   };
+}
+
+function needsWeb({ httpServer, metrics, site }: Config): boolean {
+  return (httpServer ?? metrics ?? site) !== null;
 }
 
 /** A step of the start and its counterpart in the stop, which is left out if the start did not get that far. */

@@ -6,6 +6,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
+import { loadConfig } from '../../src/config/load.ts';
 
 const root = path.join(import.meta.dirname, '../..');
 const docker = path.join(root, 'etc/docker');
@@ -115,7 +116,7 @@ describe('the Dockerfile', () => {
 });
 
 describe('the compose files', () => {
-  it.each(['compose.yaml', 'compose.analytics.yaml', 'compose.monitoring.yaml'])(
+  it.each(['compose.yaml', 'compose.analytics.yaml', 'compose.monitoring.yaml', 'compose.site.yaml'])(
     '%s names files that exist',
     (name) => {
       const { services } = parse(readFileSync(path.join(docker, name), 'utf8'));
@@ -129,6 +130,23 @@ describe('the compose files', () => {
       }
     },
   );
+
+  it.each(['compose.yaml', 'compose.site.yaml'])('%s can restart, keep changes and answer ctl', (name) => {
+    const { tidegate } = parse(readFileSync(path.join(docker, name), 'utf8')).services;
+    expect(tidegate).toMatchObject({
+      restart: 'unless-stopped',
+      environment: { TIDEGATE_SUPERVISED: '1' },
+      tmpfs: ['/tmp'],
+    });
+    expect(tidegate.volumes).toContain('kept:/etc/tidegate/tidegate.d');
+    // A new volume gets the owner of that folder in the image.
+    expect(readFileSync(path.join(docker, 'Dockerfile'), 'utf8')).toMatch(/-o 10001 .* \/etc\/tidegate\/tidegate\.d/);
+  });
+
+  it('the configuration of the site is valid', () => {
+    const env = { SITE: 'plant-1', BROKER: 'tls+mqtt-tcp://central.example.com:8883' };
+    expect(loadConfig({ file: path.join(docker, 'site.conf'), env }).config.site).toMatchObject({ name: 'plant-1' });
+  });
 
   it('the gateway is published on loopback, with a secret, on a read-only root without capabilities', () => {
     const { services, secrets } = parse(readFileSync(path.join(docker, 'compose.yaml'), 'utf8'));

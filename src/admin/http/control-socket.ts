@@ -1,14 +1,12 @@
 // The control socket: the REST API over a Unix socket, for a local `tidegate ctl`. It needs no address or password, and
 // only the gateway's user and root can write to its folder. Connecting requires write permission on the socket file
 // (mode 0600); a process that has it could also read the passwords in the configuration. Source: unix(7), "Pathname
-// socket ownership and permissions".
+// socket ownership and permissions". It only accepts connections, so a gateway that is never asked loads no HTTP code.
 import { chmodSync, lstatSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, type Stats } from 'node:fs';
-import { createServer, type RequestListener } from 'node:http';
-import { connect, type Server, type Socket } from 'node:net';
+import { connect, createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { SOCKET_NAME } from '../../base/run-folder.ts';
 import { systemErrorText } from '../../base/system-error.ts';
-import { SERVER_OPTIONS } from './listening.ts';
 
 /** Enough for local scripts, each making one call at a time. */
 const MAX_CONNECTIONS = 64;
@@ -16,27 +14,28 @@ const MAX_CONNECTIONS = 64;
 export class ControlSocket {
   readonly path: string;
   private readonly folder: string;
-  private readonly locals: WeakSet<Socket>;
+  private readonly sockets = new Set<Socket>();
   private server: Server | null = null;
   private made: Stats | null = null;
 
-  /** @param locals collects every connection accepted here */
-  constructor(folder: string, locals: WeakSet<Socket>) {
+  /** @param mark see markOf(); null for a gateway with http_server, which `ctl -c` reaches by its address */
+  constructor(folder: string, mark: string | null) {
     this.folder = folder;
-    this.locals = locals;
-    this.path = join(folder, `${process.pid}.sock`);
+    this.path = join(folder, `${process.pid}${mark === null ? '' : `-${mark}`}.sock`);
   }
 
-  /** Binds. Throws an Error with the reason on failure. */
-  async start(listener: RequestListener): Promise<void> {
-    const { folder, locals } = this;
+  /** Binds. Throws an Error with the reason on failure. @param serve gets each connection, paused */
+  async start(serve: (socket: Socket) => void): Promise<void> {
+    const { folder, sockets } = this;
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     const unsafe = unsafeFolder(lstatSync(folder));
     if (unsafe !== null) throw new Error(`${folder} ${unsafe}`);
     await sweep(folder);
-    const server = createServer(SERVER_OPTIONS, listener);
+    const server = createServer({ allowHalfOpen: true, pauseOnConnect: true }, (socket) => {
+      sockets.add(socket.on('error', () => {}).on('close', () => sockets.delete(socket)));
+      serve(socket);
+    });
     server.maxConnections = MAX_CONNECTIONS;
-    server.prependListener('connection', (socket: Socket) => locals.add(socket));
     // Bind in a private folder, so that the socket is unreachable until its mode is set.
     const hidden = mkdtempSync(join(folder, '.'));
     try {
@@ -58,8 +57,7 @@ export class ControlSocket {
     if (made !== null && now?.ino === made.ino && now.dev === made.dev) rmSync(this.path, { force: true });
     await new Promise<void>((resolve) => {
       server.close(() => resolve());
-      if ('closeAllConnections' in server && typeof server.closeAllConnections === 'function')
-        server.closeAllConnections();
+      for (const socket of this.sockets) socket.destroy();
     });
   }
 }

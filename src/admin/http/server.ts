@@ -4,6 +4,7 @@
 // configuration.
 import { createServer, type RequestListener, type Server } from 'node:http';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:https';
+import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Timer } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
@@ -40,7 +41,7 @@ export class HttpServer implements Service {
   private https: HttpsContext | null = null;
   private listening: Listening | null = null;
   private control: ControlSocket | null = null;
-  /** Parses the requests of serve(); it listens nowhere. */
+  /** Parses the requests of serve() and serveLocal(); it listens nowhere. */
   private unbound: Server | null = null;
   private readonly logins: LoginFile | null;
   private keeping: Timer | null = null;
@@ -84,7 +85,7 @@ export class HttpServer implements Service {
     server.timeout = SILENT_MS;
     server.on('checkContinue', this.onContinue(listener));
     this.listening = await Listening.open(server, settings.host, settings.port, 'http_server', MAX_CONNECTIONS);
-    await this.openControl(listener);
+    await this.openControl();
     this.feed.start();
     this.options.log('info', 'WEB-UP', {
       address: this.address,
@@ -95,13 +96,21 @@ export class HttpServer implements Service {
 
   /** Answers the request on a connection whose caller is known already. It needs no start(). */
   serve(connection: Duplex, caller: Caller): void {
-    this.unbound ??= createServer(
-      SERVER_OPTIONS,
-      this.whenAsked(() => this.app.listener()),
-    );
     this.feed.start();
     this.app.signers.set(connection, caller);
-    this.unbound.emit('connection', connection);
+    this.parser().emit('connection', connection);
+  }
+
+  /** Answers the requests on a connection of the control socket. It needs no start(). */
+  serveLocal(socket: Socket): void {
+    this.app.locals.add(socket);
+    this.parser().emit('connection', socket);
+    socket.resume();
+  }
+
+  private parser(): Server {
+    this.unbound ??= createServer(SERVER_OPTIONS, oneAtATime(this.whenAsked(() => this.app.listener())));
+    return this.unbound;
   }
 
   /** Has the key of tokens read again. Certificates follow their files by themselves. */
@@ -158,12 +167,12 @@ export class HttpServer implements Service {
   }
 
   /** Failure is harmless: `ctl` then needs an address and password. */
-  private async openControl(listener: RequestListener): Promise<void> {
+  private async openControl(): Promise<void> {
     const { controlFolder = null, log } = this.options;
     if (controlFolder === null) return;
-    const control = new ControlSocket(controlFolder, this.app.locals);
+    const control = new ControlSocket(controlFolder, null);
     try {
-      await control.start(listener);
+      await control.start((socket) => this.serveLocal(socket));
       this.control = control;
     } catch (error) {
       log('info', 'WEB-CONTROL', { error: errorText(error) });

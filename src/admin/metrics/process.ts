@@ -43,11 +43,12 @@ export class ProcessMetrics implements Service {
   private share = 0;
   private highestShare = 0;
 
-  constructor(metrics: Metrics, clock: Clock, version: string) {
+  /** @param startedMono when the gateway has started */
+  constructor(metrics: Metrics, clock: Clock, version: string, startedMono = clock.mono()) {
     this.version = version;
     this.metrics = metrics;
     this.clock = clock;
-    this.startedMono = clock.mono();
+    this.startedMono = startedMono;
     this.cpuAt = this.startedMono;
   }
 

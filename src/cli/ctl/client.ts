@@ -17,6 +17,7 @@ import {
   requestOf,
 } from '../../admin/client.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
+import { markOf } from '../../base/run-folder.ts';
 import { systemErrorText } from '../../base/system-error.ts';
 import { SYSTEM_TLS } from '../../base/system-tls.ts';
 import { basicAuthorization, hostOf, portOf, urlHost } from '../../base/url.ts';
@@ -33,6 +34,9 @@ import { printableLines } from './table.ts';
 /** Response timeout and size limit. */
 const ANSWER_MS = 15_000;
 const MAX_ANSWER_BYTES = 256 * 1024 * 1024;
+const NO_GATEWAY =
+  'the configuration has no http_server, and no control socket of a gateway that runs it was found; ' +
+  'start the gateway, and run ctl as its user or as root';
 const DEFAULT_URL = 'http://127.0.0.1:8081';
 
 /** The options of `ctl` itself, as parsed by commander. */
@@ -82,8 +86,7 @@ function configured(options: CtlOptions, env: Env): HttpServerConfig | null {
   const asked = options.config !== undefined || (options.set?.length ?? 0) > 0;
   try {
     const { config } = loadConfig({ file: options.config, set: options.set, env });
-    if (config.httpServer === null && asked)
-      throw new GatewayError('CLI-FAILED', 'the configuration has no http_server');
+    if (config.httpServer === null && asked) throw new GatewayError('CLI-FAILED', NO_GATEWAY);
     return config.httpServer;
   } catch (error) {
     if (!asked && error instanceof GatewayError && error.code === 'CFG-READ') return null;
@@ -98,13 +101,19 @@ function configuredUser(server: HttpServerConfig | null, name: string | null): W
   return readable.find(({ role }) => role === 'admin') ?? readable[0];
 }
 
-/** The control socket of the only local gateway; null if there is none, or a target or credentials were given. */
+/**
+ * The control socket of the only local gateway, or of the one that runs the named file without http_server. Null if
+ * there is none, or an address or credentials were given.
+ */
 async function localSocket(options: CtlOptions, env: Env): Promise<string | null> {
   const { url, config, set = [], user, password, passwordFile, token } = options;
-  const asked = [url, config, user, password, passwordFile, token, env.TIDEGATE_URL, env.TIDEGATE_USER];
-  if (set.length > 0 || [...asked, env.TIDEGATE_TOKEN].some((word) => word !== undefined)) return null;
-  const found = await localGateways(env);
-  const open = found.filter((gateway) => gateway.open && gateway.trusted);
+  const asked = [url, user, password, passwordFile, token, env.TIDEGATE_URL, env.TIDEGATE_USER, env.TIDEGATE_TOKEN];
+  if (asked.some((word) => word !== undefined) || (config === undefined && set.length > 0)) return null;
+  const found = await localGateways(env, undefined, config === undefined ? undefined : markOf(config));
+  const usable = found.filter((gateway) => gateway.open && gateway.trusted);
+  // A gateway with http_server is the one that scripts have always meant.
+  const served = usable.filter(({ mark }) => mark === undefined);
+  const open = served.length > 0 ? served : usable;
   if (open.length === 1) return open[0].path;
   if (open.length > 1) {
     const pids = open.map(({ pid }) => pid).join(', ');
@@ -217,7 +226,7 @@ export class CtlClient {
       if (tunnel !== undefined && error instanceof GatewayError) throw error;
       const cause = error instanceof GatewayError ? (error.cause ?? error) : error;
       const refused = (cause as NodeJS.ErrnoException).code === 'ECONNREFUSED';
-      const hint = refused ? '; ctl needs a running gateway with an http_server block' : '';
+      const hint = refused ? '; ctl needs a running gateway, with an http_server block unless it is your own' : '';
       throw new GatewayError('CLI-FAILED', `${this.address} does not answer: ${systemErrorText(cause)}${hint}`, cause);
     }
   }

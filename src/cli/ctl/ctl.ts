@@ -31,6 +31,7 @@ import { type Column, column, facts, mqttVersion, sizeColumn, sizeText, type Tab
 import { top } from './top.ts';
 import { addTopicCommand } from './topics.ts';
 import { addUserCommands } from './user.ts';
+import { addWaitCommand } from './wait.ts';
 import {
   type Adder,
   collect,
@@ -328,7 +329,10 @@ export function registerCtl(
   const ctl = program
     .command('ctl')
     .description('inspect and control a running gateway through its REST API')
-    .option('-c, --config <file>', 'take address and credentials from http_server of this configuration')
+    .option(
+      '-c, --config <file>',
+      'the gateway of this configuration: by its http_server, or else by its control socket',
+    )
     .option('--set <key=value>', 'set one key of it, literally; may be repeated', collect, [])
     .option('--url <url>', 'address of the REST API (TIDEGATE_URL)')
     .option('--user <name>', 'user name (TIDEGATE_USER)')
@@ -343,6 +347,7 @@ export function registerCtl(
   deskOptions(ctl);
   const add = adder(ctl, context, env);
   addLists(ctl, add);
+  addWaitCommand(ctl, context.io, (work) => withClient(ctl.opts<TargetOptions>(), env, context, work));
   addBridgeCommands(ctl, add, context);
   addQueueCommands(ctl, add);
   addRuleCommands(ctl, add);

@@ -8,6 +8,8 @@ import { runFolders, SERVICE_FOLDER, SOCKET_NAME } from '../../base/run-folder.t
 export interface LocalGateway {
   readonly pid: number;
   readonly path: string;
+  /** Of its main file (markOf); absent if it has an http_server. */
+  readonly mark?: string;
   /** Whether this user may connect. */
   readonly open: boolean;
   /** Whether secrets may be sent there. Root also finds the sockets of other users, who could pose as a gateway. */
@@ -18,17 +20,22 @@ export type Env = Readonly<Record<string, string | undefined>>;
 
 const PROBE_MS = 2000;
 
-/** Running gateways, sorted by process id. */
-export async function localGateways(env: Env, uid: number = process.getuid?.() ?? -1): Promise<LocalGateway[]> {
+/** Running gateways, sorted by process id. @param wanted only those with this mark */
+export async function localGateways(
+  env: Env,
+  uid: number = process.getuid?.() ?? -1,
+  wanted?: string,
+): Promise<LocalGateway[]> {
   const found: LocalGateway[] = [];
   for (const folder of runFolders(env, uid)) {
     const chosen = folder === SERVICE_FOLDER || folder === env.TIDEGATE_RUN;
     for (const { name, owner } of socketsIn(folder, uid)) {
       const trusted = chosen || owner === uid || owner === 0 || String(owner) === env.SUDO_UID;
       const path = join(folder, name);
+      const [, pid, mark] = SOCKET_NAME.exec(name) ?? [];
+      if (wanted !== undefined && mark !== wanted) continue;
       const outcome = await probe(path);
-      if (outcome !== 'gone')
-        found.push({ pid: Number(SOCKET_NAME.exec(name)?.[1]), path, open: outcome === 'open', trusted });
+      if (outcome !== 'gone') found.push({ pid: Number(pid), path, mark, open: outcome === 'open', trusted });
     }
   }
   return found.sort((a, b) => a.pid - b.pid);

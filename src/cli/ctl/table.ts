@@ -112,9 +112,14 @@ export function durationText(seconds: number): string {
 
 /** Shortens REST's NanoMQ-style "3 Hours, 2 minutes, 1 seconds"; other values are unchanged. */
 export function uptimeText(text: unknown): unknown {
+  const seconds = uptimeSeconds(text);
+  return seconds === null ? text : durationText(seconds);
+}
+
+/** Null unless the text is an uptime of the REST API. */
+export function uptimeSeconds(text: unknown): number | null {
   const found = typeof text === 'string' ? /^(\d+) Hours, (\d+) minutes, (\d+) seconds$/.exec(text) : null;
-  if (found === null) return text;
-  return durationText(Number(found[1]) * 3600 + Number(found[2]) * 60 + Number(found[3]));
+  return found && Number(found[1]) * 3600 + Number(found[2]) * 60 + Number(found[3]);
 }
 
 /** The MQTT version of a protocol level. */

@@ -60,7 +60,7 @@ function adviceFor(code: string, port: number, owner: { pid: number; name: strin
   return 'choose another address';
 }
 
-/** A gateway without http_server has no control socket, so it is known by its command line. */
+/** A gateway whose control socket is missing or out of reach is known by its command line. */
 function isGateway(pid: number): boolean {
   const words = textOrEmpty(`/proc/${pid}/cmdline`).split('\0');
   return words.some((word, i) => /(?:^|\/)(?:tidegate|dist\/main\.js)$/.test(word) && words[i + 1] === 'start');

@@ -91,7 +91,7 @@ describe('the control socket', () => {
     renameSync(path.join(folder, 'moved'), path.join(folder, '2.sock'));
     await new Promise((resolve) => dead.close(resolve));
     expect(existsSync(path.join(folder, '2.sock'))).toBe(true);
-    const socket = new ControlSocket(folder, new WeakSet());
+    const socket = new ControlSocket(folder, null);
     await socket.start(() => {});
     expect(readdirSync(folder).sort()).toEqual(['1.sock', path.basename(socket.path)].sort());
     await expect(ctl('status')).rejects.toThrow(/2 gateways run here/);

@@ -96,7 +96,7 @@ describe('address and credentials', () => {
     await expect(run(['status'], { TIDEGATE_URL: 'http://127.0.0.1:1' })).rejects.toMatchObject({
       code: 'CLI-FAILED',
       exit: 1,
-      message: expect.stringMatching(/http:\/\/127.0.0.1:1 .* needs a running gateway with an http_server block/),
+      message: expect.stringMatching(/http:\/\/127.0.0.1:1 .* needs a running gateway, with an http_server block/),
     });
   });
 
