@@ -12,6 +12,15 @@ import { Administrator, CONTROL, type Command, dial, INITIAL, login } from '../h
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { Mosquitto, programPath } from '../harness/mosquitto.ts';
 
+/** The reason codes of the UNSUBACK. unsubscribeAsync() rejects without them if one is a refusal. */
+function unsubscribeCodes(client: MqttClient, filters: string[]): Promise<number[]> {
+  return new Promise((resolve, reject) => {
+    client.unsubscribe(filters, (error, packet) =>
+      packet?.cmd === 'unsuback' ? resolve(packet.granted) : reject(error),
+    );
+  });
+}
+
 const run = promisify(execFile);
 const PLUGIN = ['/usr/lib/x86_64-linux-gnu', '/usr/lib/aarch64-linux-gnu', '/usr/lib']
   .map((folder) => path.join(folder, 'mosquitto_dynamic_security.so'))
@@ -263,7 +272,7 @@ describe.skipIf(missing)('permissions beside those in mosquitto (needs mosquitto
     const publish = await succeeds(client.publishAsync('x', '', { qos: 1 }));
     const subscribe = await succeeds(client.on('message', received).subscribeAsync('x'));
     await writer.publishAsync('x', '', { qos: 1 });
-    const { granted: unsubscribe } = (await client.unsubscribeAsync('x')) as { granted: number[] };
+    const unsubscribe = await unsubscribeCodes(client, ['x']);
     await Promise.all([writer.endAsync(true), client.endAsync(true)]);
     return { username, publish, subscribe, received: received.mock.calls.length, unsubscribe: unsubscribe[0] < 0x80 };
   }
@@ -390,7 +399,7 @@ describe('a change of users over MQTT', () => {
     });
     const client = await user('kept', 'kept');
     await client.subscribeAsync(['t/1', 'u/1']);
-    expect(await client.unsubscribeAsync(['t/1', 'u/1'])).toMatchObject({ granted: [135, 0] });
+    expect(await unsubscribeCodes(client, ['t/1', 'u/1'])).toEqual([135, 0]);
     expect([...gateway.gateway.broker.subscriptions('c-kept')].map((one) => one.topicFilter)).toEqual(['t/1']);
     await client.endAsync(true);
   });
