@@ -128,31 +128,41 @@ function whole(value: number): string {
   return Number.isFinite(value) ? Math.round(value).toLocaleString('en-US') : '-';
 }
 
-function cell(load: FleetLoad, figures: FleetFigures | null): string {
-  if (figures === null) return '-';
-  const { messageUs, peakMb, p99Us, connectUs, connectSeconds, lost } = figures;
-  const storm = load.storm ? `; all connected in ${whole(connectSeconds)} s` : '';
-  return [messageUs, peakMb, p99Us, connectUs].map(whole).join('/') + storm + (lost > 0 ? `, ${whole(lost)} lost` : '');
+const COLUMNS = [
+  'of one core',
+  'processor microseconds a message',
+  'peak MB',
+  'p99 latency, microseconds',
+  'processor microseconds a connection',
+];
+
+function row(load: FleetLoad, name: string, figures: FleetFigures): string {
+  const { rate, messageUs, peakMb, p99Us, connectUs, connectSeconds, lost } = figures;
+  const notes = [
+    ...(load.rate === 0 ? [`${whole(rate)}/s`] : []),
+    ...(load.storm ? [`all connected in ${whole(connectSeconds)} s`] : []),
+    ...(lost > 0 ? [`${whole(lost)} lost`] : []),
+  ];
+  const numbers = [`${whole((rate * messageUs) / 1e4)} %`, ...[messageUs, peakMb, p99Us, connectUs].map(whole)];
+  return `| ${[load.text, name, ...numbers, notes.join('; ')].join(' | ')} |`;
 }
 
-/** The first contender is the gateway; its losses fail the run. */
+/** One row for each load and contender. The first contender is the gateway; its losses fail the run. */
 export async function fleetLines(
   contenders: readonly Contender[],
   loads: readonly FleetLoad[],
   rounds: number,
   seconds: number,
 ): Promise<string[]> {
-  const names = contenders.map(({ name }) => name);
-  const lines = [`| load | of one core | ${names.join(' | ')} |`, `|---|--:|${'---|'.repeat(names.length)}`];
+  const lines = [`| load | broker | ${COLUMNS.join(' | ')} | notes |`, `|---|---|${'--:|'.repeat(COLUMNS.length)}---|`];
   for (const load of loads) {
-    const figures = await compareFleet(contenders, load, rounds, seconds);
-    const [ours] = figures;
-    if (ours === null) continue;
-    const text = load.rate === 0 ? `${load.text}: ${whole(ours.rate)}/s` : load.text;
-    const share = `${whole((ours.rate * ours.messageUs) / 1e4)} %`;
-    lines.push(`| ${[text, share, ...figures.map((one) => cell(load, one))].join(' | ')} |`);
-    console.error(lines.at(-1));
-    if (ours.lost > 0) process.exitCode = 1;
+    const all = await compareFleet(contenders, load, rounds, seconds);
+    for (const [n, figures] of all.entries()) {
+      if (figures === null) continue;
+      lines.push(row(load, contenders[n].name, figures));
+      console.error(lines.at(-1));
+      if (n === 0 && figures.lost > 0) process.exitCode = 1;
+    }
   }
   return lines;
 }

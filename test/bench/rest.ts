@@ -1,6 +1,6 @@
 // The `make bench` rows for memory: at startup, idle, and with idle clients. The built gateway is started like the
 // packaged service. Rounds are interleaved, figures are medians. Called by run.ts; standalone:
-//   npx tsx test/bench/rest.ts [--rounds N] [--node PROGRAM]
+//   npx tsx test/bench/rest.ts [--rounds N] [--node PROGRAM] [--against COMMIT or a built tree]
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
@@ -8,6 +8,7 @@ import path from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
+import { checkout } from './checkout.ts';
 import { devices, local } from './device.ts';
 import { median } from './scenarios.ts';
 
@@ -28,6 +29,8 @@ const SERVICE = `persistence.path = "{dir}/a.db"\nhttp_server { ip_addr = "127.0
 interface Setup {
   readonly text: string;
   readonly conf: string;
+  /** Another built tree than this one. */
+  readonly tree?: string;
 }
 export const SETUPS: readonly Setup[] = [
   { text: 'a listener and two bridges', conf: `${LISTENER}persistence.enable = false\n${BRIDGES}` },
@@ -49,11 +52,11 @@ class Resting {
   private readonly child: ChildProcess;
   private readonly ready: Promise<void>;
 
-  constructor(program: string, conf: string) {
+  constructor(program: string, tree: string, conf: string) {
     const file = path.join(this.folder, 'a.conf');
     writeFileSync(file, conf.replaceAll('{dir}', this.folder));
     const begin = performance.now();
-    this.child = spawn(program, [path.join(root, 'dist/main.js'), 'start', '-c', file], {
+    this.child = spawn(program, [path.join(tree, 'dist/main.js'), 'start', '-c', file], {
       cwd: this.folder,
       // Like the service, without the caller's variables: NODE_EXTRA_CA_CERTS alone can add 90 ms and 2 MB to Node.js.
       env: { PATH: process.env.PATH, XDG_RUNTIME_DIR: this.folder },
@@ -108,8 +111,8 @@ interface Rest {
   readonly crowdMb: number;
 }
 
-async function measure(program: string, { conf }: Setup): Promise<Rest> {
-  const gateway = new Resting(program, conf);
+async function measure(program: string, { conf, tree = root }: Setup): Promise<Rest> {
+  const gateway = new Resting(program, tree, conf);
   await gateway.started();
   const { readyMs, startCpuMs } = gateway;
   await pause(REST_MS);
@@ -123,16 +126,17 @@ async function measure(program: string, { conf }: Setup): Promise<Rest> {
 }
 
 /** The table of startup and idle figures. */
-export async function restLines(program: string, rounds: number): Promise<string[]> {
-  const found = SETUPS.map((): Rest[] => []);
+export async function restLines(program: string, rounds: number, setups = SETUPS): Promise<string[]> {
+  const found = setups.map((): Rest[] => []);
   for (let round = 0; round < rounds; round++)
-    for (const [i, setup] of SETUPS.entries()) found[i].push(await measure(program, setup));
-  const of = (rests: readonly Rest[], key: keyof Rest): string => median(rests.map((one) => one[key])).toFixed(0);
+    for (const [i, setup] of setups.entries()) found[i].push(await measure(program, setup));
+  const of = (rests: readonly Rest[], key: keyof Rest): string =>
+    median(rests.map((one) => one[key])).toFixed(key.endsWith('Mb') ? 1 : 0);
   const version = execFileSync(program, ['--version'], { encoding: 'utf8' }).trim();
   return [
     `| start and rest, Node.js ${version} | until ready | processor time | at rest | private part | with 1,000 clients at rest |`,
     '|---|---|---|---|---|---|',
-    ...SETUPS.map(
+    ...setups.map(
       ({ text }, i) =>
         `| ${text} | ${of(found[i], 'readyMs')} ms | ${of(found[i], 'startCpuMs')} ms | ${of(found[i], 'restMb')} MB | ${of(found[i], 'ownMb')} MB | ${of(found[i], 'crowdMb')} MB |`,
     ),
@@ -144,7 +148,16 @@ if (process.argv[1] !== undefined && import.meta.url === pathToFileURL(process.a
     options: {
       rounds: { type: 'string', default: '5' },
       node: { type: 'string', default: process.execPath },
+      against: { type: 'string' },
     },
   });
-  console.log((await restLines(values.node, Number(values.rounds))).join('\n'));
+  const older = values.against === undefined ? null : checkout(values.against);
+  const setups = SETUPS.flatMap((setup) =>
+    older === null ? [setup] : [setup, { ...setup, text: `${setup.text}: ${values.against}`, tree: older.folder }],
+  );
+  try {
+    console.log((await restLines(values.node, Number(values.rounds), setups)).join('\n'));
+  } finally {
+    older?.remove();
+  }
 }

@@ -1,10 +1,11 @@
 // One broker under measurement: a process on free ports, its start-up time, its memory and processor time. Used by
 // run.ts and check.ts for the built gateway, the bare loop and mosquitto. Stops only its own processes.
 import { type ChildProcess, spawn } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
+import { buildSync } from 'esbuild';
 import { freePort } from '../harness/port.ts';
 
 const READY_MS = 60_000;
@@ -88,11 +89,17 @@ ${withPorts(more, { pairOut, pairIn, tls, ws })}
     });
   }
 
-  /** The lower bound: bare.ts. */
+  /** The lower bound: bare.ts. It is bundled like the gateway, or the TypeScript loader would count as its memory. */
   static async bare(root: string): Promise<Server> {
     const port = await freePort();
-    const args = ['--import', import.meta.resolve('tsx'), path.join(root, 'test/bench/bare.ts'), String(port)];
-    return new Server('bare loop', [port], process.execPath, () => args);
+    return new Server('bare loop', [port], process.execPath, (folder) => {
+      const outfile = path.join(folder, 'bare.mjs');
+      const entryPoints = [path.join(root, 'test/bench/bare.ts')];
+      buildSync({ entryPoints, outfile, bundle: true, format: 'esm', platform: 'node', external: ['koffi'] });
+      // The optional package is looked up from the bundle's folder.
+      symlinkSync(path.join(root, 'node_modules'), path.join(folder, 'node_modules'));
+      return [outfile, String(port)];
+    });
   }
 
   /** mosquitto at its fastest: no in-flight or queue limits, and Nagle's algorithm off. */
