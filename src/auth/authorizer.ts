@@ -3,7 +3,7 @@
 // security commands. Verdicts are fast and not cached here; callers that cache them compare `version`.
 
 import type { Clock } from '../base/clock.ts';
-import { type AccountAction, allowsByDefault } from './accounts/judge.ts';
+import type { AccountAction } from './accounts/judge.ts';
 import type { Explanation } from './acl/file.ts';
 import type { Action } from './acl/rules.ts';
 import { READ, WRITE } from './acl/tree.ts';
@@ -46,7 +46,7 @@ function decide(realm: Realm, identity: Identity, action: AccountAction, topic: 
   if (isGoverned(realm, identity, action)) return 'others';
   // A user without an account gets no default access, except to use and end subscriptions that another source grants.
   const follows = (action === 'deliver' || action === 'unsubscribe') && isGoverned(realm, identity, 'subscribe');
-  return follows && allowsByDefault(accounts.book, action, topic) ? 'others' : 'nobody';
+  return follows && accounts.allowsByDefault(action, topic) ? 'others' : 'nobody';
 }
 
 /** Whether a source other than the accounts could grant this action to this client. */

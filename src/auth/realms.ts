@@ -1,6 +1,7 @@
 // Reads every file that the options name and builds the realms of all listeners from them. Everything is read before
 // anything is built; the first error, in the order of the keys, is thrown as AUTH-SOURCE. Changes nothing but the
-// remote sources in Tools, which chain.ts puts back unless it commits.
+// remote sources in Tools, which chain.ts puts back unless it commits. The code of each optional source is
+// loaded when the options name it.
 
 import type { Clock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
@@ -8,22 +9,21 @@ import type { Ledger } from '../base/ledger.ts';
 import type { Log } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';
 import type { Book } from '../formats/accounts.ts';
-import { Accounts, type Reading } from './accounts/accounts.ts';
-import { AccountUsers, withoutAccounts } from './accounts/users.ts';
+import type { Accounts, Reading } from './accounts/accounts.ts';
 import { type AclFile, loadAclFile } from './acl/file.ts';
 import { AclRules } from './acl/rules.ts';
 import type { Gate } from './gate.ts';
 import type { Hooks } from './hooks.ts';
 import type { HttpAuth } from './http/http.ts';
-import { JwtAuth, TOKEN_PERIOD_MS } from './jwt/jwt.ts';
-import { type FetchKeys, RemoteKeys } from './jwt/remote-keys.ts';
+import type { JwtAuth } from './jwt/jwt.ts';
+import type { FetchKeys, RemoteKeys } from './jwt/remote-keys.ts';
 import type { Directory, Memberships } from './ldap/directory.ts';
 import type { FailureLimits } from './limits.ts';
 import type { AuthOptions, ListenerAuthOptions } from './options.ts';
 import { loadPasswordFile, type PasswordFile } from './password-file.ts';
 import type { Realm } from './realm.ts';
-import { ScramMethod } from './scram/exchange.ts';
-import { loadScramFile, type ScramKeys } from './scram/scram.ts';
+import type { ScramMethod } from './scram/exchange.ts';
+import type { ScramKeys } from './scram/scram.ts';
 import type { Rights } from './source.ts';
 import { Users } from './users.ts';
 
@@ -127,34 +127,40 @@ async function readAccounts(options: AuthOptions, tools: Tools): Promise<RealmsS
   const { accountsFile = null } = options;
   if (accountsFile === null) return null;
   const { gate, deps } = tools;
+  const { Accounts } = await import('./accounts/accounts.ts');
   const kept = tools.accounts?.path === accountsFile ? tools.accounts : null;
   const accounts = kept ?? new Accounts(accountsFile, { log: deps.log, gate });
   return { accounts, reading: await accounts.read(), served: options.accountsControl ?? false };
 }
 
 async function baseRealm(options: AuthOptions, files: Files, tools: Tools, accounts: Accounts | null): Promise<Realm> {
-  const { clock } = tools.deps;
   const file = fileAt(files.passwords, options.passwordFile);
-  const scram = typeof options.scramFile === 'string' ? await loadScramFile(options.scramFile) : null;
+  const scram = await storedKeysFor(options);
   const known = file !== null || options.passwords !== null || scram !== null;
-  const jwt = options.jwt ? await JwtAuth.load(options.jwt, clock, await remoteKeysFor(options, tools)) : null;
+  const jwt = await jwtFor(options, tools);
   const directory = await directoryFor(options, tools);
   const groupsOf = directory?.groupsOf.bind(directory);
   const http = await httpFor(options, tools);
   const hook = tools.deps.hooks?.given.authenticate === undefined ? null : tools.deps.hooks;
-  const scrams = scramFor(options, file, scram, tools);
+  const scrams = await scramFor(options, file, scram, tools);
   const asksAll = http?.authenticates === true && options.http?.ask === 'all';
-  const methods = accounts === null ? scrams : scrams.map((method) => withoutAccounts(method, accounts));
-  const users = known ? new Users({ file, passwords: options.passwords, scram }, tools.gate) : null;
+  const table = known ? new Users({ file, passwords: options.passwords, scram }, tools.gate) : null;
+  let users: Realm['users'] = table;
+  let methods: Realm['enhanced'] = scrams;
+  if (accounts !== null) {
+    const { AccountUsers, withoutAccounts } = await import('./accounts/users.ts');
+    users = new AccountUsers(accounts, table, tools.gate);
+    methods = scrams.map((method) => withoutAccounts(method, accounts));
+  }
   const rights: Rights[] = [];
   if (jwt !== null) rights.push(jwt);
   if (directory !== null) rights.push(directory);
   if (http?.authorizes) rights.push(http);
-  const periods = [...(jwt === null ? [] : [TOKEN_PERIOD_MS]), ...(http?.authorizes ? [http.periodMs] : [])];
+  const periods = [...(jwt === null ? [] : [jwt.periodMs]), ...(http?.authorizes ? [http.periodMs] : [])];
   return {
     name: '',
     allowAnonymous: options.allowAnonymous,
-    users: accounts === null ? users : new AccountUsers(accounts, users, tools.gate),
+    users,
     accounts,
     token: jwt,
     directory,
@@ -174,6 +180,18 @@ async function baseRealm(options: AuthOptions, files: Files, tools: Tools, accou
     periodMs: periods.length === 0 ? 0 : Math.min(...periods),
     denyAction: options.denyAction,
   };
+}
+
+async function storedKeysFor({ scramFile }: AuthOptions): Promise<ReadonlyMap<string, ScramKeys> | null> {
+  if (typeof scramFile !== 'string') return null;
+  const { loadScramFile } = await import('./scram/scram.ts');
+  return loadScramFile(scramFile);
+}
+
+async function jwtFor(options: AuthOptions, tools: Tools): Promise<JwtAuth | null> {
+  if (!options.jwt) return null;
+  const { JwtAuth } = await import('./jwt/jwt.ts');
+  return JwtAuth.load(options.jwt, tools.deps.clock, await remoteKeysFor(options, tools));
 }
 
 async function directoryFor({ ldap }: AuthOptions, { deps, memberships }: Tools): Promise<Directory | null> {
@@ -207,6 +225,7 @@ async function remoteKeysFor(options: AuthOptions, tools: Tools): Promise<Remote
     const { fetchKeys, clock, log } = tools.deps;
     if (fetchKeys === undefined)
       throw new GatewayError('AUTH-SOURCE', 'auth.jwt: fetching keys by URL is not available');
+    const { RemoteKeys } = await import('./jwt/remote-keys.ts');
     keys = new RemoteKeys(remote, { fetch: fetchKeys, clock, log }, await import('jose'));
     void keys.refresh();
   }
@@ -215,13 +234,14 @@ async function remoteKeysFor(options: AuthOptions, tools: Tools): Promise<Remote
 }
 
 /** SCRAM-SHA-256 for users with a known password or stored keys. Names in the password file are excluded. */
-function scramFor(
+async function scramFor(
   options: AuthOptions,
   file: PasswordFile | null,
   stored: ReadonlyMap<string, ScramKeys> | null,
   tools: Tools,
-): ScramMethod[] {
+): Promise<ScramMethod[]> {
   if (options.passwords === null && stored === null) return [];
+  const { ScramMethod } = await import('./scram/exchange.ts');
   const without = <T>(users: ReadonlyMap<string, T> | null): ReadonlyMap<string, T> | null =>
     users === null || file === null ? users : new Map([...users].filter(([name]) => !file.users.has(name)));
   const passwords = without(options.passwords);

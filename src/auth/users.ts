@@ -6,7 +6,7 @@ import { type PasswordHash, verifyHash } from '../formats/password-hash.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY } from '../mqtt/reason.ts';
 import type { Asker, Gate } from './gate.ts';
 import type { PasswordFile } from './password-file.ts';
-import { type ScramKeys, verifyScram } from './scram/scram.ts';
+import type { ScramKeys } from './scram/scram.ts';
 import type { SourceAnswer } from './source.ts';
 
 export type Secret =
@@ -115,7 +115,8 @@ export class Users implements UserTable {
   }
 
   private verify(secret: Exclude<Secret, { kind: 'plain' }>, password: Uint8Array): Promise<boolean> {
-    return secret.kind === 'scram' ? verifyScram(secret.keys, password) : verifyHash(secret.hash, password);
+    if (secret.kind === 'hash') return verifyHash(secret.hash, password);
+    return import('./scram/scram.ts').then(({ verifyScram }) => verifyScram(secret.keys, password));
   }
 
   private digest(password: string | Uint8Array): Buffer {

@@ -52,6 +52,7 @@
 //   bridge.ts     The bridge options of mosquitto.conf
 //   broker.ts     Converts broker-wide settings: limits, sessions, persistence, the log
 //   choices.ts    Intentional differences between mosquitto and this gateway, regardless of configuration
+//   detect.ts     Recognises a mosquitto.conf
 //   draft.ts      A mosquitto.conf with its lines grouped by scope: broker, listener, bridge, plugin
 //   dynsec.ts     Converts the JSON file of mosquitto_dynamic_security.so to that of auth.dynamic_security
 //   general.ts    The broker-wide, security and log options of mosquitto.conf
@@ -70,6 +71,7 @@
 //   bridges.ts      Rewrites NanoMQ's bridges.aws and the cache of its bridges as keys of bridges.mqtt
 //   choices.ts      Intentional differences between NanoMQ and this gateway, regardless of configuration
 //   commas.ts       Decides whether a space may stand for a comma: it may in a file for NanoMQ
+//   detect.ts       Recognises NanoMQ's key=value format
 //   environment.ts  Applies NanoMQ's environment variables (NANOMQ_*) to a tree
 //   keyvalue.ts     Reads NanoMQ's pre-0.14 format: one key=value per line, # for comments
 //   nanomq.ts       Rewrites NanoMQ's notation before the schema reads the tree

@@ -1,6 +1,6 @@
 // Detects formats that only `tidegate convert` reads: mosquitto.conf, NanoMQ's old key=value.
-import { looksLikeMosquitto } from './mosquitto/mosquitto.ts';
-import { looksLikeKeyValue } from './nanomq/keyvalue.ts';
+import { looksLikeMosquitto } from './mosquitto/detect.ts';
+import { looksLikeKeyValue } from './nanomq/detect.ts';
 import { syntaxError } from './problem.ts';
 
 export type ForeignForm = 'mosquitto' | 'keyvalue';

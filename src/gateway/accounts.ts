@@ -1,23 +1,16 @@
-// Wires run-time users, groups and roles into the gateway. Accepts commands over MQTT ($CONTROL/dynamic-security/v1)
-// and REST, and enforces revocations immediately. The logic is in auth/accounts/. Source: the interface of
-// mosquitto's dynamic security plugin.
+// Wires run-time users, groups and roles into the gateway, and enforces revocations immediately, also those of an LDAP
+// directory. The logic is in auth/accounts/, and account-commands.ts takes the commands.
 
-import type { AccountsControl, AccountsOutcome, ClusterControl, JsonObject } from '../admin/admin.ts';
-import type { Accounts, AccountsChange, Changer, CommandsOutcome } from '../auth/accounts/accounts.ts';
-import { MOST_COMMANDS, MOST_REQUEST_BYTES } from '../auth/accounts/accounts.ts';
-import { members } from '../auth/accounts/commands.ts';
-import { shownAccount, shownGroup, shownRole } from '../auth/accounts/shown.ts';
-import { CONTROL_RESPONSE, CONTROL_TOPIC } from '../auth/authorizer.ts';
+import type { AccountsControl, ClusterControl } from '../admin/admin.ts';
+import type { AccountsChange } from '../auth/accounts/accounts.ts';
+import { CONTROL_TOPIC } from '../auth/authorizer.ts';
 import type { AccessControl } from '../auth/chain.ts';
 import { errorText } from '../base/errors.ts';
-import { parseJson } from '../base/json.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Engine, LocalClient } from '../broker/broker.ts';
-import { DEFAULTS, objectOf } from '../formats/accounts.ts';
-import { BookError } from '../formats/accounts-file.ts';
 import type { Publication } from '../mqtt/message.ts';
-import { QUOTA_EXCEEDED, UNSPECIFIED_ERROR } from '../mqtt/reason.ts';
-import { type Common, type Part, type Prepared, started } from './lifecycle.ts';
+import type { AccountCommands } from './account-commands.ts';
+import { type Common, type Part, type Prepared, started, type Transition } from './lifecycle.ts';
 
 type Noted = (change: AccountsChange) => void;
 
@@ -35,8 +28,9 @@ export class AccountsPart implements Part {
     return started(this.made);
   }
 
-  prepare(): Prepared {
+  async prepare({ next }: Transition): Promise<Prepared> {
     this.made ??= this.make();
+    if (next.config.auth.dynamicSecurity !== null) await this.made.load();
     return { commit: () => this.service.renew() };
   }
 
@@ -51,6 +45,7 @@ export class AccountsService {
   private readonly broker: Engine;
   private readonly warn: Log;
   private readonly cluster: ClusterControl | undefined;
+  private commands: AccountCommands | null = null;
   private client: LocalClient | null = null;
   private readonly noted = new Set<Noted>();
 
@@ -59,6 +54,12 @@ export class AccountsService {
     this.access = access;
     this.broker = broker;
     this.warn = limitLog(log, monoMs, 1000);
+  }
+
+  /** Must have finished before a configuration with accounts is applied. */
+  async load(): Promise<void> {
+    const { AccountCommands } = await import('./account-commands.ts');
+    this.commands ??= new AccountCommands(this.broker, this.warn, this.cluster);
   }
 
   /** Applies the current configuration; called at start and after each reload. */
@@ -75,7 +76,9 @@ export class AccountsService {
       bridge: null,
       trusted: false,
     });
-    const receiver = { control: true, receive: (publication: Publication) => this.receive(publication) };
+    const commands = started(this.commands);
+    const receive = (publication: Publication): void => commands.receive(this.access.accounts, publication);
+    const receiver = { control: true, receive };
     client.subscribe({ topicFilter: CONTROL_TOPIC, qos: 2, receiver, retainHandling: 2 });
     this.client = client;
   }
@@ -88,41 +91,7 @@ export class AccountsService {
   /** For the REST API; null if accounts are not configured. */
   control(): AccountsControl | null {
     const { accounts } = this.access;
-    if (accounts === null) return null;
-    const { book } = accounts;
-    return {
-      path: accounts.path,
-      user: (name) => {
-        const account = accounts.get(name);
-        if (account === undefined) return undefined;
-        return { ...(shownAccount(name, account) as JsonObject), has_password: account.hash !== null };
-      },
-      users: () => book.accounts.keys(),
-      group: (name) => {
-        const group = book.groups.get(name);
-        return group === undefined ? undefined : (shownGroup(name, group, members(book, name)) as JsonObject);
-      },
-      groups: () => book.groups.keys(),
-      role: (name) => {
-        const role = book.roles.get(name);
-        return role === undefined ? undefined : (shownRole(name, role) as JsonObject);
-      },
-      roles: () => book.roles.keys(),
-      defaults: () => ({
-        ...Object.fromEntries(DEFAULTS.map((kind) => [kind, book.defaults[kind]])),
-        anonymous_group: book.anonymousGroup,
-      }),
-      run: async (commands, by, whole) => told(await accounts.run(commands, { ...by, via: 'http' }, whole)),
-      text: () => accounts.text(),
-      replace: async (text, by) => {
-        try {
-          return told(await accounts.replace(text, { ...by, via: 'http' }));
-        } catch (error) {
-          if (error instanceof BookError) return { ok: false, why: 'invalid', message: error.message };
-          throw error;
-        }
-      },
-    };
+    return accounts === null ? null : started(this.commands).control(accounts);
   }
 
   /** Calls `note` for each change made over MQTT, until the returned function is called. */
@@ -161,80 +130,7 @@ export class AccountsService {
     await broker.endSubscriptions((identity, filter) => access.deniesSubscription(identity, filter));
   }
 
-  private receive(publication: Publication): void {
-    const { accounts } = this.access;
-    const { origin } = publication;
-    if (origin.kind !== 'client' || accounts === null) return;
-    const bytes = publication.payloadEnd - publication.payloadStart;
-    const by: Changer = { user: origin.username ?? '', remote: origin.arrival?.remoteAddress ?? '', via: 'mqtt' };
-    // Ignore wills, and client ids that now belong to another user.
-    if (this.broker.client(origin.clientId)?.username !== origin.username) return;
-    if (bytes > MOST_REQUEST_BYTES) {
-      this.reply(origin.clientId, failed(`Payload larger than ${MOST_REQUEST_BYTES} bytes`));
-      return;
-    }
-    const commands = commandsOf(Buffer.from(publication.payload()).toString());
-    if (!Array.isArray(commands)) {
-      this.reply(origin.clientId, commands);
-      return;
-    }
-    this.run(accounts, commands, by, origin.clientId, publication);
-  }
-
-  /** The publisher's acknowledgement waits until the change is on the disk. */
-  private run(
-    accounts: Accounts,
-    commands: readonly unknown[],
-    by: Changer,
-    clientId: string,
-    publication: Publication,
-  ): void {
-    const hold = publication.qos > 0 ? publication.hold() : null;
-    hold?.add();
-    void this.runEverywhere(accounts, commands, by).then(
-      (outcome) => {
-        if (!outcome.ok) this.warn('warn', 'AUTH-NOT-KEPT', { error: outcome.message });
-        this.reply(clientId, outcome.ok ? { responses: outcome.responses } : failed(outcome.message));
-        hold?.done(outcome.ok ? 0 : QUOTA_EXCEEDED);
-      },
-      (error: unknown) => {
-        this.internal(error);
-        this.reply(clientId, failed('Internal error'));
-        hold?.done(UNSPECIFIED_ERROR);
-      },
-    );
-  }
-
-  /** With a standby, a change counts as kept once the database has it. */
-  private async runEverywhere(accounts: Accounts, commands: readonly unknown[], by: Changer): Promise<CommandsOutcome> {
-    const outcome = await accounts.run(commands, by);
-    if (!outcome.ok || this.cluster === undefined || (await this.cluster.settle())) return outcome;
-    return { ok: false, why: 'unwritable', message: 'the database has not confirmed the change' };
-  }
-
   private internal(error: unknown): void {
     this.warn('error', 'GW-INTERNAL', { error: errorText(error) });
   }
-
-  private reply(clientId: string, value: object): void {
-    this.broker.answer?.(clientId, CONTROL_RESPONSE, Buffer.from(JSON.stringify(value)));
-  }
-}
-
-function failed(error: string): object {
-  return { responses: [{ command: 'Unknown command', error }] };
-}
-
-/** Returns a request's commands, or an error response. */
-function commandsOf(text: string): unknown[] | object {
-  const root = parseJson(text, false);
-  if (root === undefined) return failed('Payload not valid JSON');
-  const commands = objectOf(root)?.commands;
-  if (!Array.isArray(commands)) return failed('Invalid/missing commands');
-  return commands.length > MOST_COMMANDS ? failed(`More than ${MOST_COMMANDS} commands`) : commands;
-}
-
-function told(outcome: CommandsOutcome): AccountsOutcome {
-  if (!outcome.ok) return outcome;
-  return { ok: true, responses: outcome.responses as readonly JsonObject[] };
 }

@@ -3,7 +3,8 @@
 //
 // Map (made by `make docs`):
 //   access.ts             The part that holds users and permissions
-//   accounts.ts           Wires run-time users, groups and roles into the gateway
+//   account-commands.ts   Takes commands for run-time users, groups and roles over MQTT
+//   accounts.ts           Wires run-time users, groups and roles into the gateway, and enforces revocations immediately
 //   addresses.ts          The part that makes sure of every address the configuration listens on
 //   archive.ts            Wires up the history: recorded messages, metrics and events
 //   bridge-rights.ts      Warns in advance about bridges that lack permission to publish their incoming messages

@@ -6,6 +6,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import http from 'node:http';
 import os from 'node:os';
 import path from 'node:path';
+import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 
 const MAIN = path.join(import.meta.dirname, '../../dist/main.js');
@@ -85,4 +86,32 @@ it('the code that every start needs is in few files', () => {
   follow('run.js');
   expect(files.size).toBeGreaterThan(2);
   expect(files.size).toBeLessThan(16);
+});
+
+it('every start needs no importer, and nothing of accounts, tokens or SCRAM', async () => {
+  const { metafile } = await build({
+    entryPoints: ['src/cli/run.ts'],
+    absWorkingDir: path.join(import.meta.dirname, '../..'),
+    bundle: true,
+    write: false,
+    metafile: true,
+    format: 'esm',
+    platform: 'node',
+    packages: 'external',
+    plugins: [
+      {
+        name: 'static-imports',
+        setup: (bundler) =>
+          bundler.onResolve({ filter: /^\./ }, ({ kind }) => (kind === 'dynamic-import' ? { external: true } : null)),
+      },
+    ],
+  });
+  const optional = /mosquitto\/|keyvalue|auth\/(accounts|jwt|scram)\/|formats\/accounts|account-commands/;
+  // What recognises a mosquitto.conf, and the secret that the chain owns.
+  const detection = ['bridge', 'detect', 'general', 'lines', 'listener', 'option', 'options'];
+  expect(
+    Object.keys(metafile.inputs)
+      .filter((file) => optional.test(file))
+      .sort(),
+  ).toEqual(['src/auth/scram/secret.ts', ...detection.map((name) => `src/config/mosquitto/${name}.ts`)]);
 });

@@ -14,7 +14,7 @@ import type { Subject } from '../acl/placeholder.ts';
 import type { Gate } from '../gate.ts';
 import { answerAll, type CommandResult } from './commands.ts';
 import { BookDraft } from './draft.ts';
-import { type AccountAction, Judge } from './judge.ts';
+import { type AccountAction, allowsByDefault, Judge } from './judge.ts';
 import { KeptText, type ReadText } from './kept-text.ts';
 
 /** Limits on commands per request and on queued requests. */
@@ -129,6 +129,11 @@ export class Accounts {
   /** The verdict of the roles, or null to leave the decision to other sources. */
   verdict(who: Subject, action: AccountAction, topic: string): Explanation | null {
     return this.judge.judge(who, action, topic);
+  }
+
+  /** Whether the default access allows an action. */
+  allowsByDefault(action: AccountAction, topic: string): boolean {
+    return allowsByDefault(this.book, action, topic);
   }
 
   /** Why the account bars this client, whichever source authenticated it; null if it does not. */

@@ -23,7 +23,7 @@ const MOST_TOPICS = 500;
 /** RFC 7518 section 3.2: at least as long as the digest. */
 const SHORTEST_SECRET_BYTES = 32;
 /** Interval for rechecking permissions, so that they expire with the token. */
-export const TOKEN_PERIOD_MS = 5000;
+const TOKEN_PERIOD_MS = 5000;
 const ACL = 'acl';
 
 const FITTING: ReadonlyMap<string, readonly string[]> = new Map([
@@ -176,6 +176,7 @@ function rulesOf(claim: unknown): AclRules | string {
 type Verify = (password: Uint8Array | null) => Promise<JWTPayload> | null;
 
 export class JwtAuth implements UserSource, Rights {
+  readonly periodMs = TOKEN_PERIOD_MS;
   private readonly options: JwtOptions;
   /** null if the password is not a token. */
   private readonly verify: Verify;

@@ -1,14 +1,11 @@
 // SEAM of config/mosquitto/: imports a mosquitto.conf. Its lines become an equivalent tree for this gateway;
-// differences are reported with line and consequence, and anything that would weaken security is refused. Called by
-// config/converting.ts and, to detect the format, by config/foreign.ts. Sources: mosquitto.conf(5) of 2.0.11, the
-// options of 2.1, observed behaviour of both where they differ.
+// differences are reported with line and consequence, and anything that would weaken security is refused. Sources:
+// mosquitto.conf(5) of 2.0.11, the options of 2.1, observed behaviour of both where they differ.
 
 import { Report } from '../report.ts';
 import type { BlockNode } from '../text/node.ts';
 import { blockNode } from '../text/node.ts';
 import { placeBroker } from './broker.ts';
-import { linesOf } from './lines.ts';
-import { optionNamed } from './options.ts';
 import { placeListeners } from './place.ts';
 import { type Files, readDraft } from './read.ts';
 import { placeBridges } from './remote.ts';
@@ -35,20 +32,4 @@ export function importMosquitto(
   placeBroker(draft, tree, report);
   placeBridges(draft, tree, parts.hostname, report);
   return { tree, report };
-}
-
-/** Lines examined to detect the format, which shows early in a file. */
-const LOOK_LINES = 400;
-
-/**
- * Whether a text is a mosquitto.conf rather than HOCON: some line has a mosquitto key and a value with no operator
- * between them, and no line has brackets or an assignment. O(LOOK_LINES).
- */
-export function looksLikeMosquitto(text: string): boolean {
-  const { lines } = linesOf(text.split('\n', LOOK_LINES).join('\n'), '');
-  const isKnown = (key: string): boolean => optionNamed(key) !== undefined;
-  // The value of a mosquitto key may begin with [ or ::, as in `bind_address ::1`.
-  const operator = (key: string): RegExp => (isKnown(key) ? /^[={]|^:(?!:)|^\+=/ : /^[=:{[]|^\+=/);
-  const isHocon = lines.some(({ key, value }) => /[={}[\]]|:$/.test(key) || operator(key).test(value));
-  return !isHocon && lines.some(({ key, value }) => value !== '' && isKnown(key));
 }

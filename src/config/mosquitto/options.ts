@@ -1,4 +1,4 @@
-// All options of mosquitto.conf by name. Serves read.ts and mosquitto.ts.
+// All options of mosquitto.conf by name.
 import { BRIDGE } from './bridge.ts';
 import { GENERAL } from './general.ts';
 import { LISTENER } from './listener.ts';

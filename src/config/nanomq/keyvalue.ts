@@ -8,44 +8,13 @@ import type { Report } from '../report.ts';
 import { append, child, listOf, type NodeValue, put } from '../text/grow.ts';
 import { type BlockNode, blockAt, blockNode, FORBIDDEN_KEY, type Node, textNode } from '../text/node.ts';
 import { readSql } from '../text/rule-sql.ts';
+import { anyKey, COMMENT, SETTING, TUNING_KEYS } from './detect.ts';
 import { listenerOf } from './environment.ts';
-
-const SETTING = /^[ \t]*([a-z][A-Za-z0-9_.-]*)[ \t]*=[ \t]*(.*?)[ \t]*$/s;
-const COMMENT = /^[ \t]*(?:#|\/\/|$)/;
-const TUNING_KEYS =
-  /daemon|num_taskq_thread|max_taskq_thread|parallel|property_size|client_max_packet_size|qos_duration/;
-
-/** Matches a whole key against any of `patterns`. */
-function anyKey(...patterns: RegExp[]): RegExp {
-  return new RegExp(`^(?:${patterns.map(({ source }) => source).join('|')})$`);
-}
-
-/** Top-level keys unique to this format. */
-const OWN = anyKey(
-  TUNING_KEYS,
-  /url|msq_len|keepalive_backoff|allow_anonymous|auth_enable|acl_[a-z_]+|acl\.rule\.\d+|enable_acl_cache/,
-  /tls\.[a-z_]+|websocket\.[a-z_]+|web\.hook\..+|bridge\.mqtt\..+|aws\.bridge\..+/,
-  /auth\.\d+\..+|auth\.http\..+|rule_option.*|rule\.repub\..+/,
-);
 
 const SWITCH = /(?:[._]enable|allow_anonymous|bridge_mode|clean_start|verify_peer|fail_if_no_peer_cert)$/;
 
 /** Of a key, and of the JSON in a value. Together they stay below the depth that a HOCON file may have. */
 const MOST_LEVELS = 24;
-
-const LOOK_LINES = 600;
-
-/** Whether a text is in this format: only assignments, with at least one key that NanoMQ's HOCON files lack. */
-export function looksLikeKeyValue(text: string): boolean {
-  let own = false;
-  for (const row of text.split('\n', LOOK_LINES).map(asItLooks)) {
-    if (COMMENT.test(row)) continue;
-    const found = SETTING.exec(row);
-    if (found === null || found[2] === '{') return false;
-    own ||= OWN.test(found[1]);
-  }
-  return own;
-}
 
 interface Line {
   readonly at: Position;
