@@ -22,7 +22,7 @@
 //   in-order.ts         Releases responses in request order, each once it has settled
 //   json.ts             JSON with exact integers
 //   ledger.ts           Central accounting of the memory that peers make the gateway hold, by kind
-//   libc.ts             The socket calls of libc, for what Node.js cannot do with a socket
+//   libc.ts             The calls of libc for what Node.js cannot do, mostly with sockets
 //   line-writer.ts      Writes lines to a file descriptor without blocking
 //   linear-pattern.ts   A linear-engine regex with bounded run time
 //   log-file.ts         A log file that is rotated by size, or by another program followed by reopen()

@@ -1,4 +1,4 @@
-// The socket calls of libc, for what Node.js cannot do with a socket. Loads the optional package koffi on first use.
+// The calls of libc for what Node.js cannot do, mostly with sockets. Loads the optional package koffi on first use.
 import { createRequire } from 'node:module';
 import { constants } from 'node:os';
 import { type FeatureName, reportMissing } from './packages.ts';
@@ -11,6 +11,8 @@ export interface Libc {
   connect(fd: number, address: Uint8Array, bytes: number): number;
   getsockopt(fd: number, level: number, name: number, value: Uint8Array, bytes: Uint32Array): number;
   setsockopt(fd: number, level: number, name: number, value: Uint8Array, bytes: number): number;
+  /** Gives freed memory back to the system. Does nothing with another libc than GNU's. */
+  trim(): void;
   /** After a call has failed: closes `fd` and returns an error whose `code` is the name of errno. */
   failure(call: string, fd: number): Error;
 }
@@ -23,8 +25,11 @@ type Koffi = typeof import('koffi').default;
 /** The outcome of the first call of optionalLibc(). */
 let optional: Libc | { readonly error: unknown } | undefined;
 
-/** For tuning that cannot wait for an import. null on other systems than Linux, and without koffi, which is logged. */
-export function optionalLibc(feature: FeatureName): Libc | null {
+/**
+ * For tuning that cannot wait for an import. null on other systems than Linux, and without koffi.
+ * @param feature what the log names if koffi is missing; absent = nothing is logged
+ */
+export function optionalLibc(feature?: FeatureName): Libc | null {
   if (process.platform !== 'linux') return null;
   try {
     optional ??= libcOf(createRequire(import.meta.url)('koffi'));
@@ -32,7 +37,7 @@ export function optionalLibc(feature: FeatureName): Libc | null {
     optional = { error };
   }
   if (!('error' in optional)) return optional;
-  reportMissing(feature, 'koffi', optional.error);
+  if (feature !== undefined) reportMissing(feature, 'koffi', optional.error);
   return null;
 }
 
@@ -68,6 +73,13 @@ function libcOf(koffi: Koffi): Libc {
     connect: call('int connect(int fd, const uint8_t *address, uint32_t bytes)'),
     getsockopt: call('int getsockopt(int fd, int level, int name, uint8_t *value, uint32_t *bytes)'),
     setsockopt: call('int setsockopt(int fd, int level, int name, const uint8_t *value, uint32_t bytes)'),
+    trim: () => {
+      try {
+        call('int malloc_trim(size_t pad)')(0);
+      } catch {
+        // musl has no such function, and keeps little.
+      }
+    },
     failure,
   };
 }

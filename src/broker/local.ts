@@ -152,6 +152,7 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
       return admission.admit(publication, clearance, this.recourse, known);
     } finally {
       this.routing = routing;
+      publication.release();
     }
   }
 

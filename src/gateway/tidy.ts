@@ -8,6 +8,7 @@ import { performance } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { Backoff } from '../base/backoff.ts';
 import { type Clock, processCpuMs, type Timer } from '../base/clock.ts';
+import { optionalLibc } from '../base/libc.ts';
 import { LARGE_MESSAGES } from '../base/partial-message.ts';
 
 const LOOK_MS = 5000;
@@ -33,6 +34,9 @@ export interface TidyParts {
   readonly clock: Clock;
   /** Runs a full garbage collection; null if the runtime does not allow it. */
   readonly collect: (() => Promise<void> | undefined) | null;
+  /** Makes the allocator give back what is free. */
+  readonly trim: () => void;
+  /** The resident memory of the process, which includes buffers, and the used part of V8's heap. */
   readonly heap: () => { readonly total: number; readonly used: number };
   /** Microseconds of processor time that this process has used. */
   readonly cpuUs: () => number;
@@ -44,7 +48,7 @@ export class Tidy {
   private cpuUs = 0;
   private lookedMs = 0;
   private quiet = 0;
-  /** Heap size after the last collection, or at startup. */
+  /** The least resident memory since the last collection, or since startup. */
   private settled = 0;
   /** Peak of `counted` since then. */
   private mostCounted = 0;
@@ -74,11 +78,12 @@ export class Tidy {
     const share = this.share();
     this.quiet = share < LITTLE ? this.quiet + 1 : 0;
     if (this.pause > 0) this.pause--;
-    // Memory released by peers is garbage that does not show as heap growth.
+    // Memory released by peers is garbage that does not show as growth.
     this.mostCounted = Math.max(this.mostCounted, counted);
     const freed = this.mostCounted - counted;
     if (collect === null || this.quiet < QUIET_LOOKS || this.pause > 0) return;
     const before = heap();
+    this.settled = Math.min(this.settled, before.total);
     const gain = Math.max(freed, before.total - this.settled);
     if (gain < Math.max(this.settled * (WORTH - 1), WORTH_BYTES)) return;
     if (before.used - freed > SMALL_BYTES && share > NOTHING) return;
@@ -86,6 +91,8 @@ export class Tidy {
     this.pause = FIRST_PAUSE;
     const collecting = collect();
     if (collecting !== undefined) await collecting;
+    // glibc keeps freed buffers that lie below one in use. Trimming loads a package, so it has to be worth that.
+    if (Math.max(freed, heap().total - this.settled) > WORTH_BYTES) this.parts.trim();
     const after = heap();
     this.settled = after.total;
     const useless = after.total * WORTH > before.total;
@@ -170,10 +177,8 @@ export function processParts(clock: Clock): TidyParts {
     clock,
     // Node's permission model forbids the inspector.
     collect: process.features.inspector && !('permission' in process) ? collectAll : null,
-    heap: () => {
-      const { total_heap_size: total, used_heap_size: used } = getHeapStatistics();
-      return { total, used };
-    },
+    trim: () => optionalLibc()?.trim(),
+    heap: () => ({ total: process.memoryUsage.rss(), used: getHeapStatistics().used_heap_size }),
     cpuUs: () => processCpuMs() * 1000,
   };
 }

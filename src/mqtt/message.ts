@@ -303,6 +303,14 @@ export class Publication {
     this.shared = null;
   }
 
+  /** Call when it has been handled, if it is kept for reuse: an idle owner would otherwise hold its last message. */
+  release(): void {
+    this.buffer = NOTHING;
+    this.shared = null;
+    this.kept = null;
+    this.properties = null;
+  }
+
   /** `shared` if the payload is large and fills most of it; not for messages in a run or dwarfed by properties. */
   get large(): SharedBytes | null {
     const { shared } = this;

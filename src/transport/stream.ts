@@ -12,6 +12,7 @@ import { formatHostPort, plainAddress } from './address.ts';
 import { ReadBuffer, readInto } from './read-buffers.ts';
 import { FULL_READ_BYTES, ReadShare } from './read-share.ts';
 import { FIRST_LIMIT_BYTES, limitSendBuffer, type SendBuffer } from './send-buffer.ts';
+import { sliceWrites } from './sliced-writes.ts';
 import type { CloseReason, Connection, Intake, LentReader, ReadBuffers, TlsInfo, TransportKind } from './transport.ts';
 
 /** The addresses of a connection, formatted for display. */
@@ -119,6 +120,7 @@ export class StreamConnection implements Connection {
     this.descriptor = this.offers && carrier === socket ? descriptorOf(socket) : -1;
     // A paused TLS socket reads on until it holds this much, if need be in records of one byte.
     if (kind === 'tls') Reflect.get(socket, '_readableState').highWaterMark = FULL_READ_BYTES;
+    if (isEncrypted(socket)) sliceWrites(socket, () => this.watch());
     socket.on('error', (error) => this.failed(error));
     socket.on('end', () => this.peerEnded());
     socket.on('close', () => this.closed());

@@ -10,28 +10,29 @@
 //  - pause() stops onData soon (a chunk already read may still come); resume() goes on.
 //
 // Map (made by `make docs`):
-//   abstract.ts      Abstract Unix sockets with byte-exact names
-//   acceptor.ts      Accepts, counts and limits the incoming sockets of a listener's port (ports.ts)
-//   address.ts       Parses and formats "host:port", and normalizes IPv6 and dual-stack addresses
-//   descriptors.ts   Tracks how close this process is to its file descriptor limit
-//   dial.ts          Outgoing connections of every kind, on the sockets of outbound/
-//   dns-query.ts     A DNS query that returns the TTLs that Node's resolver hides
-//   duplex.ts        A Connection over any Node.js Duplex from an embedding program: tunnel, serial line, worker
-//   handshake.ts     A socket between accept and becoming a Connection: PROXY protocol header, TLS, WebSocket
-//   layer.ts         The base of a connection that runs on top of another
-//   liveness.ts      Asks the kernel whether a TCP peer still acknowledges
-//   memory.ts        In-process connections: a pair for tests, and named endpoints for inproc:// and memory
-//   ports.ts         Listening sockets, held apart from the listeners that serve them
-//   proxy-line.ts    The PROXY protocol header, versions 1 and 2: read from clients, written to upstreams
-//   pushback.ts      Wraps a partly read connection so that a new reader sees it from the start
-//   read-buffers.ts  Reusable read buffers, for readers that are done with a chunk when they return
-//   read-share.ts    One socket's share of the event loop
-//   send-buffer.ts   Limits what waits in the kernel for a slow peer
-//   socket-file.ts   Binds a Unix socket: a file or, on Linux, an abstract name
-//   stream.ts        A Connection over a Node socket; tcp, tls and unix differ only in their kind
-//   tcp.ts           The TCP listener
-//   udp.ts           Datagram sockets for the proxy's `protocol = udp`
-//   unix.ts          Unix socket listeners: files and, on Linux, abstract names
+//   abstract.ts       Abstract Unix sockets with byte-exact names
+//   acceptor.ts       Accepts, counts and limits the incoming sockets of a listener's port (ports.ts)
+//   address.ts        Parses and formats "host:port", and normalizes IPv6 and dual-stack addresses
+//   descriptors.ts    Tracks how close this process is to its file descriptor limit
+//   dial.ts           Outgoing connections of every kind, on the sockets of outbound/
+//   dns-query.ts      A DNS query that returns the TTLs that Node's resolver hides
+//   duplex.ts         A Connection over any Node.js Duplex from an embedding program: tunnel, serial line, worker
+//   handshake.ts      A socket between accept and becoming a Connection: PROXY protocol header, TLS, WebSocket
+//   layer.ts          The base of a connection that runs on top of another
+//   liveness.ts       Asks the kernel whether a TCP peer still acknowledges
+//   memory.ts         In-process connections: a pair for tests, and named endpoints for inproc:// and memory
+//   ports.ts          Listening sockets, held apart from the listeners that serve them
+//   proxy-line.ts     The PROXY protocol header, versions 1 and 2: read from clients, written to upstreams
+//   pushback.ts       Wraps a partly read connection so that a new reader sees it from the start
+//   read-buffers.ts   Reusable read buffers, for readers that are done with a chunk when they return
+//   read-share.ts     One socket's share of the event loop
+//   send-buffer.ts    Limits what waits in the kernel for a slow peer
+//   sliced-writes.ts  Passes large writes to a TLS socket in slices
+//   socket-file.ts    Binds a Unix socket: a file or, on Linux, an abstract name
+//   stream.ts         A Connection over a Node socket; tcp, tls and unix differ only in their kind
+//   tcp.ts            The TCP listener
+//   udp.ts            Datagram sockets for the proxy's `protocol = udp`
+//   unix.ts           Unix socket listeners: files and, on Linux, abstract names
 // tls/
 //   certificate.ts      TLS contexts and peer certificates
 //   der.ts              A minimal ASN.1 DER reader for revocation lists: one-byte tags and definite lengths

@@ -15,6 +15,9 @@ class Engine {
   counted = 0;
   /** Memory left after a collection. */
   least = 40 * MB;
+  /** What the allocator keeps of the collected memory. */
+  untrimmed = 0;
+  trims = 0;
   private cpuUs = 0;
 
   constructor() {
@@ -22,8 +25,12 @@ class Engine {
       clock: this.clock,
       collect: () => {
         this.collections++;
-        this.total = this.least;
+        this.total = this.least + this.untrimmed;
         return undefined;
+      },
+      trim: () => {
+        this.trims++;
+        this.total = this.least;
       },
       heap: () => this,
       cpuUs: () => this.cpuUs,
@@ -49,6 +56,19 @@ test('a heap that has grown is collected when there is little to do, once', () =
   expect(engine.collections).toBe(1);
   engine.pass(600);
   expect(engine.collections).toBe(1);
+});
+
+test('the allocator is trimmed only if a collection leaves much behind', () => {
+  const engine = new Engine();
+  for (const [untrimmed, trims] of [
+    [0, 0],
+    [300 * MB, 1],
+  ]) {
+    engine.total = 380 * MB;
+    engine.untrimmed = untrimmed;
+    engine.pass(60);
+    expect([engine.total, engine.trims]).toEqual([40 * MB, trims]);
+  }
 });
 
 test('a heap that has not grown is left alone', () => {

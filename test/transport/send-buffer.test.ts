@@ -170,6 +170,8 @@ describe.runIf(process.platform === 'linux')('in Linux', () => {
         await expect.poll(() => limitOf(carrier, kind), { timeout: 20_000 }).toBe(16 * KB);
         // Without the limit, TCP takes more than 2 MB.
         expect(connection.sentBytes).toBeLessThan(MB);
+        // TLS has encrypted only what is about to leave.
+        if (kind === 'tls') expect(Reflect.get(carrier, '_handle').bytesWritten).toBeLessThan(MB);
         connection.end(60_000);
         let bytes = 0;
         for await (const chunk of reader) bytes += chunk.length;

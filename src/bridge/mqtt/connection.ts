@@ -371,6 +371,7 @@ export class RemoteConnection {
       const code = error instanceof ProtocolError ? error.reasonCode : PROTOCOL_ERROR;
       this.fail({ kind: 'protocol', reason: errorText(error), reasonCode: 0 }, code);
     }
+    this.publication.release();
     if (this.open) this.events.writable();
     turn.noteRead(this.writer, chunk.length, beganMs, Number(this.writer.queuedBytes > queuedBytes));
     turn.leave();

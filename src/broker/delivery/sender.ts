@@ -2,6 +2,7 @@
 // each connection. Writes to the client's output buffer; independent of queues and sessions. Sources: MQTT 5.0 sections
 // 3.1.2.11.4, 3.3 and 3.6, 3.1.1 sections 3.3 and 3.6.
 import type { Clock } from '../../base/clock.ts';
+import { PIECE_BYTES } from '../../base/slab.ts';
 import type { Writer } from '../../base/writer.ts';
 import { ACK_BYTES, encodeAck, writeAck } from '../../mqtt/codec/ack.ts';
 import { encodedPropertiesBytes } from '../../mqtt/codec/property.ts';
@@ -14,6 +15,8 @@ import { SUCCESS } from '../../mqtt/reason.ts';
 import { AliasTable } from './alias.ts';
 import type { Peer, Target } from './delivery.ts';
 import type { Tally } from './tally.ts';
+
+const NO_BYTES = new Uint8Array(0);
 
 export class Sender {
   readonly writer: Writer;
@@ -43,9 +46,11 @@ export class Sender {
 
   /** A kept message in the form that publish() takes; valid until the next call. */
   view(message: Message): Publication {
+    // The reused view holds its last message for as long as the client is idle, so it gets only small ones.
     this.stored ??= new Publication(message.origin);
-    this.stored.load(message);
-    return this.stored;
+    const view = message.bytes > PIECE_BYTES ? new Publication(message.origin) : this.stored;
+    view.load(message);
+    return view;
   }
 
   /** False if publish() would fail, as far as that is known beforehand. */
@@ -149,7 +154,6 @@ export class Sender {
     parts.topicBytes = parts.topicUtf8 === null ? Buffer.byteLength(parts.topic) : parts.topicUtf8.length;
     parts.properties = this.five ? this.outgoing(publication, identifiers, alias) : null;
     parts.propertyBytes = parts.properties === null ? 0 : encodedPropertiesBytes(parts.properties, PUBLISH);
-    parts.payload = publication.buffer;
     parts.payloadStart = publication.payloadStart;
     parts.payloadEnd = publication.payloadEnd;
     return parts;
@@ -176,8 +180,11 @@ export class Sender {
     const shared = publication.large;
     const copied = shared === null ? bytes : bytes - payloadBytes;
     writer.reserve(copied);
+    parts.payload = publication.buffer;
     if (shared === null) writePublish(writer.block, writer.at, parts);
     else writePublishHead(writer.block, writer.at, parts);
+    parts.payload = NO_BYTES;
+    parts.properties = null;
     writer.advance(copied);
     if (shared !== null) writer.refer(shared, parts.payloadStart, parts.payloadEnd);
     this.tally.wrote(1, bytes);

@@ -106,6 +106,8 @@ export class Inbound {
   publish(buffer: Buffer, frame: Frame, end: number, shared: SharedBytes | null): number {
     const next = this.handle(buffer, frame, end, shared);
     if (this.names.done()) this.publication.topic = '';
+    this.publication.release();
+    this.decoded = null;
     return next;
   }
 
