@@ -12,10 +12,12 @@ const isRoot = process.geteuid?.() === 0;
 const NAMESPACES = isRoot ? '-nm' : '-rnm';
 const isolated = spawnSync('unshare', [NAMESPACES, 'ip', 'link', 'set', 'lo', 'up']).status === 0;
 
+const program = isolated ? await bundledScript(`${import.meta.dirname}/names.ts`) : '';
+
 /** Resolves only once the program has ended by itself. */
 async function play(scene: string, rows: readonly Row[] = []): Promise<unknown> {
   const words = [scene, JSON.stringify(rows), readlinkSync('/proc/self/ns/mnt')];
-  const script = [await bundledScript(`${import.meta.dirname}/names.ts`), ...words];
+  const script = [program, ...words];
   const { stdout } = await promisify(execFile)('unshare', [NAMESPACES, process.execPath, ...script], {
     timeout: 80_000,
   });
