@@ -1,7 +1,7 @@
 // What `check` says of keys and values that do not do what they look like. effects/ searches for those that it misses.
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { undeclaredKeys } from '../../scripts/check/keys.ts';
 import { willAdvice } from '../../src/bridge/mqtt/connect.ts';
 import type { Tree } from '../../src/config/config.ts';
@@ -13,6 +13,7 @@ import { withUnits } from '../../src/config/schema/units.ts';
 import { ALWAYS, is } from '../../src/config/schema/when.ts';
 import type { ConnectPacket } from '../../src/mqtt/packet.ts';
 import { siteTopics } from '../../src/mqtt/site-topics.ts';
+import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { load, problems, warnings } from '../harness/config-files.ts';
 
 const said = (text: string): string[] => warnings(text).map((line) => line.replace(/^\S+ /, ''));
@@ -96,6 +97,17 @@ test.each([
 ])('with the rule %s, drop_topics %s: %s', (rule, filter, wanted) => {
   const text = `bridges.mqtt.b { server = "mqtt://h", forwards = [{ ${rule} }], drop_topics = ["${filter}"] }`;
   expect(said(text)).toEqual(wanted === null ? [] : [expect.stringContaining(wanted)]);
+});
+
+test.skipIf(!hasOpenssl())('cacertfile is not questioned where it completes the chain (needs openssl)', () => {
+  const root = new Authority();
+  const middle = new Authority('Middle', root);
+  onTestFinished(() => void [root, middle].map((one) => one.remove()));
+  const leaf = middle.issue({ name: 'localhost' });
+  const count = (cert: string, ca: string): number =>
+    said(`listeners.ssl { bind = "127.0.0.1:1", keyfile = k, certfile = "${cert}", cacertfile = "${ca}" }`).length;
+  expect([middle.ca, root.together(middle), root.ca].map((ca) => count(leaf.cert, ca))).toEqual([0, 0, 1]);
+  expect(count(middle.chain(leaf).cert, middle.ca)).toBe(1);
 });
 
 test('http_server.tls.enable is a switch, and needs a certificate except in a file for NanoMQ', () => {

@@ -21,7 +21,7 @@ export const LATE: readonly (readonly [pattern: RegExp, event: string])[] = [
   [/^proxy\.\*\.(routes\.\[\]\.)?split\.\[\]\./, 'a client whose hash falls into that share'],
   [/\.health\.passes /, 'a server that recovers'],
   [/^upstreams\.\*\.(dns_refresh|discover\.(port|weight_label)) in .*: (dns|srv|file|https?|consul)$/, 'a found name'],
-  [/^http_server\.(users\.\*\.role |username in .*tls$)/, 'a login of that user'],
+  [/^http_server\.(users\.\*\.role |username in .*(tls|https)$)/, 'a login of that user'],
   [/^remote_changes\./, 'a change over REST'],
   [/^tracing\.parents /, 'a message with a traceparent'],
   [/^persistence\.on_corrupt /, 'a damaged file'],

@@ -301,6 +301,11 @@ function services(): Mode[] {
         'mutual tls': { tls: MUTUAL_TLS },
       }),
     ),
+    ...modes(
+      'http_server',
+      { own: { ...web, tls: SERVER_TLS }, visit: [`https://${OWN}/api/v4/brokers`] },
+      { https: {} },
+    ),
     ...modes('metrics', { own: { bind: '127.0.0.1:<other>' }, conf: { http_server: web } }),
     ...modes(
       'webhook',

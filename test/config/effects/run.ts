@@ -1,8 +1,10 @@
-// `make keys`: all keys in all modes (sweep.ts) and all values (values.ts), with their figures. Exits 1 at any fault.
+// `make keys`: all keys in all modes (sweep.ts, reverse.ts) and all values (values.ts), with their figures. Exits 1 at
+// any fault.
 // Usage: run.ts [--against COMMIT] [--only PATTERN] [--patience MS]
 import { parseArgs } from 'node:util';
 import { leavesOf } from './changes.ts';
 import { MODES } from './modes.ts';
+import { reverse } from './reverse.ts';
 import { openSubject } from './subject.ts';
 import { sweep } from './sweep.ts';
 import { TRIALS, tryValue } from './values.ts';
@@ -15,6 +17,7 @@ const [subject, world] = [await openSubject(given.against), await World.open()];
 const neverRead = new Set([...leavesOf(subject.root, {}, [])].map(({ name }) => name));
 const keyCount = neverRead.size;
 const [ofKeys, ofValues] = [new Map<string, number>(), new Map<string, number>()];
+const claims = { unbuilt: 0, compared: 0 };
 let faults = 0;
 
 function count(counts: Map<string, number>, outcome: string): void {
@@ -62,6 +65,13 @@ async function work(): Promise<void> {
 }
 try {
   await Promise.all([work(), work()]);
+  // One at a time, because the servers of the world cannot tell which gateway has called them.
+  for (const mode of MODES.filter(({ name }) => only.test(`reverse ${name}`))) {
+    const result = await reverse(subject, world, mode, patienceMs);
+    claims.unbuilt += result?.unbuilt ?? 0;
+    claims.compared += result?.compared ?? 0;
+    for (const one of result?.faults ?? []) fault(mode.name, 'has an effect', [one]);
+  }
 } finally {
   await world.close();
   subject.remove();
@@ -69,5 +79,6 @@ try {
 const figures = (counts: Map<string, number>): string => [...counts].map(([what, n]) => `${n} ${what}`).join(', ');
 console.log(`${keyCount} keys, ${modes.length} modes: ${figures(ofKeys)}`);
 console.log(`values of ${trials.length} keys: ${figures(ofValues)}`);
+console.log(`said to have no effect: ${claims.unbuilt} not built, ${claims.compared} compared by their peers`);
 if (modes.length === MODES.length) console.log(`read in no mode: ${[...neverRead].join(' ')}`);
 process.exit(faults > 0 ? 1 : 0);

@@ -4,6 +4,7 @@ import { hasOpenssl } from '../../harness/certificates.ts';
 import { sampled } from '../../harness/rounds.ts';
 import { hasCommit } from '../../upgrade/checkout.ts';
 import { MODES } from './modes.ts';
+import { reverse } from './reverse.ts';
 import { openSubject, type Subject } from './subject.ts';
 import { sweep } from './sweep.ts';
 import { TRIALS, tryValue } from './values.ts';
@@ -33,6 +34,16 @@ test.skipIf(!hasOpenssl()).each(sampled(sample, 4).map(({ name }) => name))(
   'every key is read or named in %s (needs openssl)',
   async (name) => {
     expect(await faultsOf(subject, name, PATIENCE_MS)).toEqual([]);
+  },
+);
+
+test.skipIf(!hasOpenssl()).each(['listeners.ssl.x: memory', 'http_server: https', 'bridges.mqtt.x: 3.1.1'])(
+  'no peer notices the keys that are said to have no effect in %s (needs openssl)',
+  async (name) => {
+    const [mode] = MODES.filter((one) => one.name === name);
+    const result = await reverse(subject as Subject, world as World, mode, PATIENCE_MS);
+    expect(result?.faults).toEqual([]);
+    expect(result?.compared).toBeGreaterThan(0);
   },
 );
 

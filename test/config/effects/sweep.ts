@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { Loaded, Problem } from '../../../src/config/config.ts';
-import { type Doc, documentOf, type Leaf, leavesOf, valueAt, valuesFor, withValue } from './changes.ts';
+import { type Doc, documentOf, type Leaf, leavesOf, type Path, valueAt, valuesFor, withValue } from './changes.ts';
 import { LATE } from './late.ts';
 import { COMMON, type Mode } from './modes.ts';
 import { Run, type Subject } from './subject.ts';
@@ -29,7 +29,7 @@ export function tryLoad({ load }: Subject, doc: Doc): Loaded | readonly Problem[
   }
 }
 
-function differences(a: Doc, b: Doc, place: string, found: string[] = []): string[] {
+export function differences(a: Doc, b: Doc, place: string, found: string[] = []): string[] {
   if (a?.column !== undefined || typeof a === 'function') return found;
   const [x, y] = [a, b].map((one) => (one instanceof Map ? Object.fromEntries(one) : one));
   const isBlock = (one: Doc): boolean => one?.constructor === Object;
@@ -39,13 +39,13 @@ function differences(a: Doc, b: Doc, place: string, found: string[] = []): strin
   return found;
 }
 
-function pathText({ path: steps }: Leaf): string {
+export function pathText(steps: Path): string {
   return steps.join('.').replace(/\.0\b/g, '[0]');
 }
 
 /** Whether a warning says of this key, or of a block around it, that it has no effect. */
 function isNamed(leaf: Leaf, warnings: readonly Problem[]): boolean {
-  const own = pathText(leaf);
+  const own = pathText(leaf.path);
   return warnings.some(
     ({ key, message }) => `${own}.`.startsWith(`${key}.`) && /no effect|not supported|always on/.test(message),
   );

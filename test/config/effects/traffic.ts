@@ -42,7 +42,7 @@ export async function exercise(traffic: Traffic, places: Places, isDone: () => b
   await peer?.stop();
 }
 
-function loadBalancer({ own, other }: Places): Server {
+export function loadBalancer({ own, other }: Places): Server {
   return createServer((client) => {
     const server = connectSocket(Number(own), '127.0.0.1');
     server.write(`PROXY TCP4 127.0.0.1 127.0.0.1 9 ${own}\r\n`);
@@ -63,7 +63,7 @@ function request(url: string): [] {
   return [];
 }
 
-function tlsOf(url: string, places: Places): object {
+export function tlsOf(url: string, places: Places): object {
   if (!/^(mqtts|wss)/.test(url)) return {};
   const [ca, key, cert] = [places.ca, places.key, places.cert].map((file) => readFileSync(file));
   const psk = {

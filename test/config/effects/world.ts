@@ -33,6 +33,8 @@ const FILES = {
 
 export class World {
   readonly places: Record<string, string | number> = {};
+  /** The requests that its HTTP servers have got. */
+  readonly calls = new Set<string>();
   private readonly undo: (() => unknown)[] = [];
 
   static async open(): Promise<World> {
@@ -57,13 +59,17 @@ export class World {
 
   private async openServers(): Promise<void> {
     const authority = new Authority();
-    this.undo.push(() => rmSync(authority.folder, { recursive: true }));
-    const { key, cert } = authority.issue({ name: 'localhost', alt: ['IP:127.0.0.1', 'DNS:localhost'] });
+    // As from a real authority: the certificate comes from an intermediate one, and its file has no chain.
+    const middle = new Authority('Middle', authority);
+    this.undo.push(() => [authority, middle].map((one) => one.remove()));
+    const { key, cert } = middle.issue({ name: 'localhost', alt: ['IP:127.0.0.1', 'DNS:localhost'] });
+    const [ca, chain, crl] = [authority.together(middle), middle.chain({ key, cert }).cert, middle.revoke()];
     const pub = path.join(authority.folder, 'public.pem');
     const { publicKey, privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
     writeFileSync(pub, publicKey.export({ type: 'spki', format: 'pem' }));
     const answer: RequestListener = (request, response) => {
       request.resume();
+      this.calls.add(`${request.method} ${request.url?.split('?')[0]}`);
       const keys = { keys: [publicKey.export({ format: 'jwk' })] };
       const found = [{ targets: [`127.0.0.1:${this.places.tcp}`], labels: {} }];
       const issuer = `http://127.0.0.1:${this.places.http}`;
@@ -88,7 +94,7 @@ export class World {
     const secret = 's'.repeat(40);
     const [hs256, rs256] = [await token('HS256').sign(Buffer.from(secret)), await token('RS256').sign(privateKey)];
     Object.assign(this.places, { secret, hs256, rs256 });
-    Object.assign(this.places, { ca: authority.ca, key, cert, pub, http, https, tcp, ssl, ws, wss });
+    Object.assign(this.places, { root: authority.ca, ca, chain, crl, key, cert, pub, http, https, tcp, ssl, ws, wss });
   }
 
   private async openDatabases(): Promise<void> {
