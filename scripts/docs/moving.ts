@@ -118,13 +118,14 @@ export function fromMosquitto(): string {
 
 const NANOMQ_INTRO = `# From NanoMQ
 
-A nanomq.conf starts unchanged: \`tidegate start -c nanomq.conf\`. Keys have NanoMQ's names, units and meaning. Keys of features that are not
+A nanomq.conf starts unchanged: \`tidegate start -c nanomq.conf\`. Keys have NanoMQ's names, units and meaning; where a value means something
+else here, \`tidegate check\` says so. Keys of features that are not
 supported cause a warning with their line number; keys that are not needed share one warning. Empty strings such as \`response_topic = ""\` mean "not given",
 \`retain = 2\` keeps the flag. The first HOCON form (0.14: \`mqtt.session\`, \`bridges.mqtt.nodes\`, \`authorization\`) is read as well. The
 older \`key=value\` form is recognised: \`tidegate convert nanomq.conf -o tidegate.conf\` converts it line by line.
 
-Where NanoMQ is open by default, Tidegate listens on loopback: MQTT without \`listeners\`, \`http_server\` without \`ip_addr\`,
-anonymous clients without \`allow_anonymous\`. One warning at start and in \`check\` lists these restrictions. \`--nanomq-defaults\` (start,
+Where NanoMQ is open by default, Tidegate listens on loopback: MQTT without \`listeners\`, \`http_server\` without \`ip_addr\`. Without
+\`allow_anonymous\`, anonymous clients get in only while all listeners are on loopback and there is no source of users. One warning at start and in \`check\` lists these restrictions. \`--nanomq-defaults\` (start,
 check, convert) takes NanoMQ's defaults instead. The warning appears if the file has "nanomq" in its name or a key that only NanoMQ has.
 
 \`start\`, \`check\` and \`doctor\` take the options of \`nanomq start\`: \`--conf\`, \`--url\` (without a \`listeners\` block, only these URLs are

@@ -72,6 +72,7 @@
 //   choices.ts      Intentional differences between NanoMQ and this gateway, regardless of configuration
 //   commas.ts       Decides whether a space may stand for a comma: it may in a file for NanoMQ
 //   detect.ts       Recognises NanoMQ's key=value format
+//   differences.ts  Warns where a key of a file for NanoMQ means something else here, on purpose
 //   environment.ts  Applies NanoMQ's environment variables (NANOMQ_*) to a tree
 //   keyvalue.ts     Reads NanoMQ's pre-0.14 format: one key=value per line, # for comments
 //   nanomq.ts       Rewrites NanoMQ's notation before the schema reads the tree

@@ -154,6 +154,7 @@ describe("a file of NanoMQ's", () => {
       'sqlite.resend_interval',
     ]);
     expect(loud.map(([, key]) => key)).toEqual([
+      'mqtt.max_packet_size',
       'http_server.jwt',
       'rules.sqlite',
       'preset.session.s.topic[1].stream_id',

@@ -2,13 +2,17 @@
 // not modified. Source: the verdicts of NanoMQ in test/vectors/nanomq-auth.json.
 import { ACCESS, type Sink } from '../sink.ts';
 import { type BlockNode, blockAt, isNull, type Node, nodeAt, textAt, textNode, withNode } from '../text/node.ts';
-import { isOn } from './tidy.ts';
+import { change, isOn } from './tidy.ts';
 
 /** NanoMQ reads only the first of these that a rule has; inside `and` and `or`, the order is another. */
 const CONDITIONS = ['ipaddr', 'ipaddrs', 'username', 'clientid', 'and', 'or'];
 const INNER_CONDITIONS = ['clientid', 'username', 'ipaddr', 'ipaddrs'];
 
-export function withNanomqAuth(tree: BlockNode, sink: Sink): BlockNode {
+export function withNanomqAuth(given: BlockNode, sink: Sink): BlockNode {
+  // NanoMQ fills in the Protocol Name of the CONNECT, in capitals.
+  const tree = change(given, ['auth', 'http_auth', '*', 'params', '*'], (member) =>
+    textAt(member.value) === '%r' ? { ...member, value: textNode('MQTT', member.value.at) } : member,
+  );
   const auth = blockAt(tree, 'auth');
   if (auth === null) return tree;
   if (isOn(auth, 'acl')) checkRules(itemsAt(auth, 'acl', 'rules'), textAt(auth, 'no_match') !== 'deny', sink);

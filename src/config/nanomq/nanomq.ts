@@ -9,6 +9,7 @@ import { type BlockNode, blockAt, blockNode, joinPath, type Member, nodeAt, text
 import { parseSize } from '../values.ts';
 import { withNanomqAuth } from './auth.ts';
 import { withAws, withCache } from './bridges.ts';
+import { warnOfDifferences } from './differences.ts';
 import { change, isOn, withoutEmpty } from './tidy.ts';
 import { adaptFirstForm } from './v014.ts';
 
@@ -33,7 +34,9 @@ export function adaptNanomq(given: BlockNode, sink: Sink, defaults = false): Blo
   tree = withHttp(tree, sink);
   tree = withCache(dropValues(tree, ['bridges', 'mqtt'], sink), sink);
   if (!defaults && !isNanomq) return tree;
-  return withDefaults(withNanomqAuth(withoutBareTls(tree, sink), sink), sink, defaults);
+  tree = withoutBareTls(tree, sink);
+  warnOfDifferences(tree, sink);
+  return withDefaults(withNanomqAuth(tree, sink), sink, defaults);
 }
 
 /** NanoMQ ignores http_server.tls, so its files may have that block without a certificate. */

@@ -68,6 +68,8 @@ function findClaims(subject: Subject, mode: Mode, doc: Doc, places: Places, resu
       const part = claimedPart(leaf.path, loaded);
       if (part === undefined && typeof value === 'boolean') continue;
       if (part === undefined || !claims.every((claim) => claimedPart(claim.named, loaded))) break;
+      // A required key cannot be removed: the warning is about its value.
+      if (part.length === leaf.path.length && leaf.key.doc.default === undefined) break;
       let whole = part;
       const isAlone = (): boolean => Object.keys(valueAt(changed, whole.slice(0, -1))).length === 1;
       while (whole.length > 1 && isAlone() && valueAt(doc, whole.slice(0, -1)) === undefined) whole = whole.slice(0, -1);
