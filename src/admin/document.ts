@@ -28,8 +28,12 @@ export interface Caution {
   readonly confirmWithin?: string;
   /** The id of a trial. A trial that is begun with one takes only the requests that carry it. */
   readonly trial?: string;
-  /** The trial does not fail for devices and peers that cannot work as before. */
+  /** Over the uplink: accepts what the dry run lists as cut. */
   readonly allowLockout?: boolean;
+  /** Limits `allowLockout` to the cuts with these ids. */
+  readonly accept?: readonly string[];
+  /** For a patch: it takes the place of all kept changes, except renewed certificates. */
+  readonly exact?: boolean;
   /** Absent for a signal and for the embedding program. */
   readonly by?: Author;
 }

@@ -19,6 +19,7 @@
 //   lineage.ts        Recognizes sets of users and listeners across configurations
 //   options.ts        The options of auth/ as plain data
 //   password-file.ts  The mosquitto password file: `username:hash` lines
+//   preview.ts        What a realm would say to a client that has logged in before, for comparing two configurations
 //   realm.ts          A snapshot of one listener's user sources, permission sources and anonymous rule
 //   realms.ts         Reads every file that the options name and builds the realms of all listeners from them
 //   source-health.ts  Logs the outages of a remote source of users, keys or rights: its failures

@@ -42,6 +42,8 @@ export interface AuthChange {
   readonly usersChanged: number;
   /** Whether a client must be disconnected: its user was removed or changed, or anonymous access was turned off. */
   revoked(listener: string, username: string | null, via?: Via): boolean;
+  /** The realm that a listener would have, for a change that is then aborted. */
+  preview(listener: string): Realm;
   commit(): void;
   abort(): void;
 }
@@ -251,8 +253,15 @@ export class AccessControl {
       throw error instanceof GatewayError ? error : new GatewayError('AUTH-SOURCE', errorText(error), error);
     }
     const ended = next.reading?.accounts.endedBy(next.reading.reading) ?? new Set();
+    let unread = next.reading?.accounts === tools.accounts ? null : next.reading;
     return {
       ...difference(before, next),
+      preview: (listener) => {
+        // Accounts in another file are used by nobody yet.
+        unread?.accounts.adopt(unread.reading);
+        unread = null;
+        return next.listeners.get(listener) ?? realmOf(next, listener);
+      },
       revoked: (listener, username, via) =>
         next.closed?.has(listener) === true ||
         (username !== null && ended.has(username) && realmOf(next, listener).accounts !== null) ||
@@ -274,6 +283,10 @@ export class AccessControl {
     };
   }
 
+  realm(listener: string): Realm {
+    return realmOf(this.state, listener);
+  }
+
   /** Users, groups and roles managed at run time; null if not configured. */
   get accounts(): Accounts | null {
     return this.state.base.accounts;
@@ -284,7 +297,7 @@ export class AccessControl {
     return this.state.base.directory;
   }
 
-  /** Invalidates cached verdicts after accounts or the directory have changed. */
+  /** Invalidates cached verdicts, such as after accounts or the directory have changed. */
   accountsChanged(): void {
     this.versions.current++;
   }

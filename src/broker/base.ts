@@ -19,7 +19,7 @@ import { ADMINISTRATIVE_ACTION, NOT_AUTHORIZED } from '../mqtt/reason.ts';
 import { QueueRegistry } from '../queue/queues.ts';
 import type { Journal } from '../store/store.ts';
 import type { Connection } from '../transport/transport.ts';
-import type { PathWatch } from './admission/admission.ts';
+import type { PathWatch, TrafficWitness } from './admission/admission.ts';
 import { Pipeline } from './admission/pipeline.ts';
 import { BootClock } from './boot-clock.ts';
 import type {
@@ -289,6 +289,10 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
 
   follow(watch: PathWatch): () => void {
     return this.core.admission.follow(watch);
+  }
+
+  setWitness(witness: TrafficWitness | null): void {
+    this.core.admission.witness = witness;
   }
 
   traffic(): TopicTraffic {

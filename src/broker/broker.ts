@@ -62,7 +62,7 @@ import type { Properties } from '../mqtt/property.ts';
 import type { Queue, QueueSet } from '../queue/queue.ts';
 import type { Journal, Restored } from '../store/store.ts';
 import type { Connection } from '../transport/transport.ts';
-import type { PathWatch, Recourse } from './admission/admission.ts';
+import type { PathWatch, Recourse, TrafficWitness } from './admission/admission.ts';
 import type { Policies, Quotas, QuotaView } from './policy/policy.ts';
 import type { LastMessage, TopicView } from './router/router.ts';
 import type { SessionLimits } from './session/limits.ts';
@@ -183,6 +183,8 @@ export interface LocalClient {
   lacksStore?(topic: string, payload: Uint8Array, qos: Qos, retain: boolean, properties: Properties | null): boolean;
   /** False if publishSoon() would deliver a message of this size at once instead. */
   batches?(topic: string, bytes: number): boolean;
+  /** See TrafficWitness.received(). */
+  noteFrame?(bytes: Uint8Array, start: number, headEnd: number, end: number): void;
   /** A topic denied to this client within the last minute, or null. */
   deniedTopic(): string | null;
   /** Call periodically while publishing from a source: pauses it briefly if the memory budget is exceeded. */
@@ -236,6 +238,8 @@ export interface SubscriptionView {
   readonly topicFilter: string;
   /** Only for an exclusive subscription: its filter without $exclusive/. */
   readonly exclusiveFilter?: string;
+  /** The filter before it was rewritten, below the mount point; empty or absent if it was not. */
+  readonly asked?: string | null;
   readonly qos: Qos;
   readonly noLocal: boolean;
   readonly retainAsPublished: boolean;
@@ -368,6 +372,9 @@ export interface Engine extends Broker {
   setPolicies?(policies: Policies | null): void;
   /** Replaces the quotas; native engine only. */
   setQuotas?(quotas: Quotas | null): void;
+  setWitness(witness: TrafficWitness | null): void;
+  /** The gateway's end of a client's connection, as in Connection; undefined if it is not connected. */
+  localAddress(clientId: string): string | undefined;
   /** Sets the $SYS publishing interval; 0 = off. */
   setSysInterval(intervalMs: number): void;
   /** Publishes the $SYS values of the bridges without waiting for the interval. */

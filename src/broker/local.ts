@@ -91,6 +91,14 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
     this.publication = new Publication(origin);
   }
 
+  get origin(): Origin {
+    return this.publication.origin;
+  }
+
+  noteFrame(bytes: Uint8Array, start: number, headEnd: number, end: number): void {
+    this.core.admission.witness?.received(this, bytes, start, headEnd, end);
+  }
+
   access(): Access | null {
     return this.options.trusted ? null : this.localAccess();
   }

@@ -16,6 +16,7 @@
 //   engine.ts       Refuses settings that the aedes engine does not support, at their position
 //   foreign.ts      Detects formats that only `tidegate convert` reads: mosquitto.conf, NanoMQ's old key=value
 //   keep.ts         tidegate.d/50-console.conf as a tree: computes what to write to persist a change
+//   kept-digest.ts  The digest by which a desk sees whether the kept changes of a site are those of a file
 //   listeners.ts    Types of the effective listener and TLS configuration, as exported by config.ts
 //   load.ts         Loads a configuration: finds, parses and checks the files and builds the frozen Config
 //   locks.ts        The patterns of remote_changes.locked

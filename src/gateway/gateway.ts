@@ -68,6 +68,18 @@
 //   rehearsal.ts   A standby's proof that it can take over: the prepare() of every part
 //   role.ts        What a gateway needs to know of its place in a cluster
 //   settings.ts    The settings of a broker in PostgreSQL, from the `persistence` block
+// cuts/
+//   compare.ts   What a change would cut: the recent traffic
+//   list.ts      The cuts of a change as a list for people
+//   lockouts.ts  The first step of a comparison: which clients
+//   losses.ts    The second step of a comparison
+//   outlets.ts   The receivers and sources that a configuration itself names: bridges, rules and the webhook
+//   part.ts      The part that says what a change would cut, and refuses a cut from a desk unless the desk accepts it
+//   reach.ts     Whether someone who has connected to one address would find another
+//   routing.ts   Admission and routing under one configuration, without a broker
+//   sides.ts     What the steps of a comparison share: the running gateway, and the two configurations
+//   store.ts     What would stay behind in the store if the next start used another store, or none
+//   traffic.ts   The traffic of the last day
 // plugins/
 //   extensions.ts  Third-party code: merges the hooks of plugins and an embedding program
 //   hooks.ts       Hooks of an embedding program: validates them and dispatches events
@@ -82,11 +94,10 @@
 // sites/
 //   agent.ts   A gateway as a site: joins its reporter and its responder to the side channel of its uplink
 //   digest.ts  The digest by which a desk sees whether sites have the same settings
-//   doors.ts   Whether the clients that are connected could connect again under another configuration
 //   facts.ts   Gathers the report of a site from the running gateway
-//   health.ts  How a site normally works: which clients it admits, what it drops, how much it forwards
+//   health.ts  How a site normally works: which clients it admits, and what it drops
 //   part.ts    The part that runs `site` and `sites`
-//   watch.ts   Whether a site still works during a trial: its desk can reach it
+//   watch.ts   Whether a site still works during a trial
 import { Happenings } from '../addons/archive/happenings.ts';
 import type { Caution, ChangeResult } from '../admin/admin.ts';
 import type { AccessControl } from '../auth/chain.ts';
@@ -190,6 +201,7 @@ export class Gateway implements Service {
       host: parts.host,
       lifecycle: () => this.lifecycle,
       health: () => this.list.sites.health,
+      review: (...change) => this.list.cuts.review(...change),
       ready,
     });
     this.extensions = new Extensions(parts.hooks ?? null, common);

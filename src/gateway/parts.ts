@@ -19,6 +19,7 @@ import { BridgesControl } from './bridges.ts';
 import { BridgesPart, bridgeValues } from './bridging.ts';
 import { CertificatesPart } from './certificates.ts';
 import type { Web } from './console.ts';
+import { CutsPart } from './cuts/part.ts';
 import { EnginePart } from './engine.ts';
 import { HistoryPart } from './history.ts';
 import { type Common, type Degradation, faultOf, type Part, started } from './lifecycle.ts';
@@ -70,6 +71,7 @@ export class PartList {
   readonly rules: RulesControl;
   readonly bridges: BridgesPart;
   readonly sites: SitesPart;
+  readonly cuts: CutsPart;
   readonly queues: QueuesPart;
   readonly certificates: CertificatesPart;
   readonly listeners: Listeners;
@@ -110,6 +112,9 @@ export class PartList {
       editor: current,
     });
     this.queues = new QueuesPart(common, broker);
+    const bridges = () => this.bridges.supervisor?.list() ?? [];
+    const health = () => this.sites.health;
+    this.cuts = new CutsPart({ ...common, current, broker, access, bridges, health, queues: this.queues });
     this.sites = new SitesPart({
       ...common,
       broker,
@@ -119,7 +124,7 @@ export class PartList {
       faults: around.faults,
       certificates: () => this.certificates.watch.list(),
       api: () => started(this.web).siteApi(),
-      bridges: () => this.bridges.supervisor?.list() ?? [],
+      bridges,
       proxies: () => this.proxies.proxies,
     });
     this.bridges = new BridgesPart({ ...common, broker, taps, native, channelUser: this.sites });
@@ -163,6 +168,7 @@ export class PartList {
       ),
       this.accounts,
       sessionsPart(this.access, broker),
+      this.cuts,
       // These four outlive the bridges that feed them, and subscribe before any message comes in.
       this.history,
       this.sparkplug,

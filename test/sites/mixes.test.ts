@@ -27,7 +27,7 @@ describe.skipIf(!hasCommit(RELEASE))('0.4.0 (needs the history)', SLOW, () => {
     ])
       expect(await run(`ctl --site a ${words}`)).toMatchObject({ code: 0 });
     const { code, text } = await run(`${ROLLOUT} --set auth.allow_anonymous=false`);
-    expect([code, text]).toEqual([1, expect.stringContaining('it runs its previous configuration again')]);
+    expect([code, text]).toEqual([1, expect.stringContaining('client "device" could not connect again')]);
     expect([await box.carries(), await valueAt(box, 'log.level')]).toEqual([true, 'error']);
   });
 

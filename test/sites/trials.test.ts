@@ -6,28 +6,28 @@ import { given, hubFor, keptBy, ROLLOUT, running, SLOW, valueAt } from './given.
 
 describe('a roll-out that locks out devices', SLOW, () => {
   test.for([
-    ['auth.allow_anonymous=false', /client device is refused \(anonymous\)/],
-    ['listeners.tcp.enable=false', /nothing listens at the address of listeners.tcp/],
-  ] as const)('with %s stops at the first box, which goes back', async ([setting, why], context) => {
+    ['auth.allow_anonymous=false', /cut: client "device" could not connect again: anonymous clients would be refused/],
+    ['listeners.tcp.enable=false', /cut: client "device" could not connect again: nothing would listen/],
+  ] as const)('with %s changes no box, unless the list is accepted', async ([setting, why], context) => {
     const { hub, box, expect } = await given(context);
     const other = await running((await hub.box('b')).configure());
     const { code, text } = await hub.run(`${ROLLOUT} --set ${setting}`);
     expect(text).toMatch(why);
-    expect([code, text]).toEqual([1, expect.stringContaining('configuration again\nstopped: 1 failed, 1 pending')]);
+    expect([code, text]).toEqual([1, expect.stringContaining('stopped: 1 failed, 1 pending')]);
     expect([await box.carries(), keptBy(box), keptBy(other)]).toEqual([true, '', '']);
     expect((await hub.run(`${ROLLOUT} --set ${setting} --allow-lockout`)).text).toContain('done: 2 changed');
   });
 });
 
 describe('a change over the uplink', SLOW, () => {
-  test('is taken back if a connected device could not work as before', async (context) => {
+  test('is refused if a connected device could not work as before', async (context) => {
     const { box, expect } = await given(context);
     box.device({ clientId: 'second' });
     for (const [setting, why] of [
       ['mqtt.clientid_prefix=x', 'lacks the required prefix'],
       ['listeners.tcp.max_connections=1', 'max_connections'],
-      ['mqtt.max_qos=0', 'is disconnected'],
-      ['mqtt.max_payload_size=1', 'messages on s/x are dropped'],
+      ['mqtt.max_qos=0', 's/x from client "device", client "second" would no longer reach bridge "up"'],
+      ['mqtt.max_payload_size=1', 'would no longer reach'],
       ['mqtt.max_packet_size=700', 'no request fits'],
     ]) {
       expect(await box.ctl(`set --keep ${setting}`)).toEqual({ code: 1, text: expect.stringContaining(why) });
@@ -36,22 +36,22 @@ describe('a change over the uplink', SLOW, () => {
     expect(keptBy(box)).toBe('');
   });
 
-  test('is taken back if a device keeps its limits only until it connects again', async (context) => {
+  test('is refused if a device keeps its limits only until it connects again', async (context) => {
     const box = await running((await (await hubFor(context)).box('a')).configure());
     box.device({ protocolVersion: 5 });
     await box.carries();
-    context.expect((await box.ctl('set mqtt.max_qos=0')).text).toContain('above the new limits');
+    context.expect((await box.ctl('set mqtt.max_qos=0')).text).toContain('would no longer reach');
   });
 
-  test('is taken back if a device, a peer or their messages stay away', async (context) => {
+  test('is not kept if a device, a peer or their messages stay away', async (context) => {
     const { box, expect } = await given(context, '', '8s');
     const peer = box.peer();
     await comes(() => peer.isConnected);
     for (const [words, why] of [
-      ['set listeners.tcp.proxy_protocol=true', 'client device did not return'],
-      ['bridge disable out', 'the peers of bridges.nng.pub.out did not return'],
-      ['set listeners.tcp.mount_point=elsewhere/', 'no bridge forwards'],
-      ['set bridges.mqtt.up.max_message_rate=1', 'the uplink does not keep up'],
+      ['set listeners.tcp.proxy_protocol=true', 'no client or peer has connected through listeners.tcp'],
+      ['bridge disable out', 'peers of bridge "out" could not connect again'],
+      ['set listeners.tcp.mount_point=elsewhere/', 'would no longer reach bridge "up"'],
+      ['set bridges.mqtt.up.max_message_rate=1', 'bridge "up" would fall behind'],
     ]) {
       expect(await box.ctl(words)).toEqual({ code: 1, text: expect.stringContaining(why) });
       expect([await box.carries(), await comes(() => peer.isConnected)]).toEqual([true, true]);
@@ -68,7 +68,7 @@ describe('a change over the uplink', SLOW, () => {
     await box.carries();
     box.write('change', 'upstreams.u.servers = [{ addr = "127.0.0.1:1" }]');
     const { text } = await hub.run(`${ROLLOUT} ${box.folder}/change --confirm-within 12s`);
-    context.expect([text, await box.carries()]).toEqual([context.expect.stringContaining('of proxy.p did not'), true]);
+    context.expect([text, await box.carries()]).toEqual([context.expect.stringContaining('through proxy.p'), true]);
   });
 
   test('that does no harm is kept when its command ends, and leaves the devices connected', async (context) => {
@@ -89,6 +89,14 @@ describe('a change over the uplink', SLOW, () => {
     await box.reboot();
     await box.answers();
     expect(await valueAt(box, 'mqtt.max_qos')).toBe(1);
+  });
+
+  test('with a restart is kept although one device is slow to return', async (context) => {
+    const { hub, box, expect } = await given(context);
+    const slow = box.device({ clientId: 'slow', reconnectPeriod: 3_600_000 });
+    await comes(() => slow.client.connected);
+    const { text } = await hub.run(`${ROLLOUT} --restart --set log.format=json`);
+    expect([text, slow.client.connected]).toEqual([expect.stringContaining('done: 1 changed'), false]);
   });
 
   test('by the role operator that disables the uplink is taken back', async (context) => {
@@ -123,7 +131,7 @@ describe('a trial', SLOW, () => {
 
   test('that fails cannot be confirmed', async (context) => {
     const { box, expect } = await given(context);
-    await box.ctl('set --keep auth.allow_anonymous=false --confirm-within 1h');
+    await box.ctl('set --keep listeners.tcp.proxy_protocol=true --confirm-within 8s');
     expect([(await box.ctl('confirm')).code, await box.carries(), keptBy(box)]).toEqual([1, true, '']);
   });
 

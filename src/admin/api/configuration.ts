@@ -23,7 +23,7 @@ import {
   type TypeOf,
   whole,
 } from '../http/schema.ts';
-import { CHANGE_QUERY, caution, cautionOf, DIFFERENCE, TRIAL_QUERY } from './keeping.ts';
+import { CHANGE_QUERY, CUT, caution, cautionOf, DIFFERENCE, TRIAL_QUERY } from './keeping.ts';
 import { bridgeNodes } from './mqtt-bridges.ts';
 
 /** The placeholder for a secret. */
@@ -229,6 +229,8 @@ export const RELOAD_REPORT = component(
     /** For a patch: the keys that it would remove or hand back, and that are not there. */
     missing: v.optional(arrayOf(TEXT)),
     differences: v.optional(arrayOf(DIFFERENCE)),
+    /** What a dry run has found, or what allow_lockout has accepted. */
+    cuts: v.optional(arrayOf(CUT)),
     confirm_in_ms: v.optional(INT),
     /** The id of the trial that it is part of. */
     trial: v.optional(TEXT),

@@ -17,6 +17,24 @@ export const DIFFERENCE = component(
 );
 export type DifferenceJson = TypeOf<typeof DIFFERENCE>;
 
+/** Something that works now and would not after a change. Its lists are shortened to 20 entries. */
+export const CUT = component(
+  'Cut',
+  v.object({
+    /** The same for as long as the text names the same things. */
+    id: TEXT,
+    /** trial: it could not be computed, and has made the last trial fail. */
+    kind: v.picklist(['lockout', 'lost', 'renamed', 'subscription', 'rate', 'store', 'trial', 'more']),
+    text: TEXT,
+    /** As they are published, or the filters of a subscription. */
+    topics: arrayOf(TEXT),
+    /** These two are named as in the list of drops. For a lockout, `sources` could not connect. */
+    sources: arrayOf(TEXT),
+    receivers: arrayOf(TEXT),
+  }),
+);
+export type CutJson = TypeOf<typeof CUT>;
+
 /** Where a change was written, if it was kept; what a dry run found; the time left to confirm it. */
 export const KEPT = component(
   'Kept',
@@ -25,6 +43,7 @@ export const KEPT = component(
     note: v.optional(TEXT),
     dry_run: v.optional(FLAG),
     differences: v.optional(arrayOf(DIFFERENCE)),
+    cuts: v.optional(arrayOf(CUT)),
     restarts: v.optional(arrayOf(TEXT)),
     confirm_in_ms: v.optional(INT),
     /** The id of the trial that it is part of. */
@@ -36,7 +55,7 @@ export type KeptJson = TypeOf<typeof KEPT>;
 
 /** The query of a change that is always kept, and of a restart. */
 export const TRIAL_QUERY = {
-  dry_run: parameter('only says what would change, what would restart and who would be disconnected', FLAG, false),
+  dry_run: parameter('only says what would change, what would restart and what would be cut', FLAG, false),
   // A trial keeps everyone else from making changes for that long.
   confirm_within: forAdmins(
     parameter(
@@ -50,11 +69,8 @@ export const TRIAL_QUERY = {
       v.pipe(TEXT, v.regex(/^[\w-]{1,40}$/, 'up to 40 letters, digits, _ and -')),
     ),
   ),
-  allow_lockout: parameter(
-    'over the uplink of a site: keep it even if devices or NNG peers cannot return',
-    FLAG,
-    false,
-  ),
+  allow_lockout: parameter('over the uplink of a site: accept what the dry run lists as cut', FLAG, false),
+  accept: parameter('limits allow_lockout to the cuts with these ids, separated by commas', TEXT),
 };
 
 export const CHANGE_QUERY = { keep: KEEP, ...TRIAL_QUERY };
@@ -70,7 +86,14 @@ interface ChangeCall {
 export function cautionOf({ query, caller }: ChangeCall): Caution {
   const { dry_run: dryRun, confirm_within: confirmWithin, trial, allow_lockout: allowLockout } = query;
   const via = caller.via === 'key' ? 'uplink' : caller.via === 'socket' ? 'socket' : 'http';
-  return { dryRun, confirmWithin, trial, allowLockout, by: { name: caller.username, role: caller.role, via } };
+  return {
+    dryRun,
+    confirmWithin,
+    trial,
+    allowLockout,
+    accept: query.accept?.split(','),
+    by: { name: caller.username, role: caller.role, via },
+  };
 }
 
 /** The last arguments of a change. */

@@ -16,6 +16,7 @@ import {
   given,
   mapOf,
   open,
+  parameter,
   SCALAR,
   TEXT,
   type TypeOf,
@@ -93,12 +94,17 @@ export const SETTING_ROUTES = [
   route('POST /config/patch', {
     text: 'keeps a part of a configuration, which may hold lists; `unset` hands keys back to the configuration file',
     role: 'admin',
-    query: TRIAL_QUERY,
+    query: {
+      ...TRIAL_QUERY,
+      exact: parameter('the patch takes the place of all kept changes, except renewed certificates', FLAG, false),
+    },
     body: annotated(v.object({ patch: v.optional(ANY_OBJECT, {}), unset: v.optional(arrayOf(TEXT), []) }), {
       example: { patch: { log: { level: 'info' } } },
     }),
     reply: { data: v.optional(RELOAD_REPORT) },
-    handle: async (call, { config }) =>
-      changed((await config.patch?.(call.body.patch, call.body.unset, cautionOf(call))) ?? UNSUPPORTED, 'unavailable'),
+    handle: async ({ query, caller, body }, { config }) => {
+      const care = { ...cautionOf({ query, caller }), exact: query.exact };
+      return changed((await config.patch?.(body.patch, body.unset, care)) ?? UNSUPPORTED, 'unavailable');
+    },
   }),
 ];

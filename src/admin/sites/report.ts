@@ -33,6 +33,8 @@ export const SITE_REPORT = component(
     time: TIME,
     uptime_ms: COUNT,
     config_digest: TEXT,
+    /** Of its kept changes; absent up to 0.5.0, and if they cannot be read. */
+    kept_digest: v.optional(TEXT),
     ...TRIAL_STATUS.entries,
     /** Another gateway uses the same name. */
     duplicate: v.optional(FLAG),

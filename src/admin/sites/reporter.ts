@@ -61,6 +61,7 @@ function stateOf(report: SiteReport): string {
   const magnitude = (count: number): number => Math.ceil(Math.log10(count + 1));
   return JSON.stringify([
     report.config_digest,
+    report.kept_digest,
     report.confirm_in_ms === null,
     report.duplicate,
     report.degraded.map(({ part }) => part),

@@ -124,6 +124,7 @@ export class NngIn {
     const { options, parts } = this;
     const { type } = options;
     this.extractor = new Extractor(options.subscription, options.compat, type === 'sub');
+    this.extractor.onNewHead = (bytes, start, headEnd, end) => this.client?.noteFrame?.(bytes, start, headEnd, end);
     this.plain = options.subscription.every((rule) => !rule.enable || isPlain(rule));
     this.rules = options.subscription.map((rule, index) => ({
       counters: this.countersOf(type === 'pair' ? `subscription.${index}` : String(index)),

@@ -112,6 +112,8 @@ export class Extractor {
   template: Template | null = null;
   extracted = '';
   suffix = '';
+  /** Gets each frame whose head is not in the cache. */
+  onNewHead: ((bytes: Uint8Array, start: number, headEnd: number, end: number) => void) | null = null;
   private readonly compat: Compat;
   /** In the order of precedence. */
   private readonly rules: CompiledRule[];
@@ -154,7 +156,7 @@ export class Extractor {
         this.take(rule, '', headEnd);
         return 'empty-payload';
       }
-      return this.publishTo(rule, bytes, start, rule.topicless ? start : delimiterAt, headEnd);
+      return this.publishTo(rule, bytes, start, rule.topicless ? start : delimiterAt, headEnd, end);
     }
     return this.compat === '0.25.5' ? this.leftOver(bytes, start, end) : 'unmatched';
   }
@@ -177,6 +179,7 @@ export class Extractor {
     start: number,
     topicEnd: number,
     headEnd: number,
+    end: number,
   ): Extraction {
     if (rule.open) {
       this.take(rule, '', rule.keepsTag ? start : headEnd);
@@ -184,6 +187,7 @@ export class Extractor {
     }
     const known = this.heads.find(rule, bytes, start, headEnd);
     if (known !== null) return this.takeHead(known, start);
+    this.onNewHead?.(bytes, start, headEnd, end);
     const topic = makeTopic(rule, bytes.subarray(start, topicEnd));
     const head = bytes.subarray(start, headEnd);
     return this.takeHead(this.heads.add(new FrameHead(rule, head, topic, this.decides(rule, head))), start);

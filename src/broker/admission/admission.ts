@@ -14,7 +14,7 @@
 
 import type { Access, Identity } from '../../auth/auth.ts';
 import type { DropCause } from '../../base/drops.ts';
-import type { Publication } from '../../mqtt/message.ts';
+import type { Origin, Publication } from '../../mqtt/message.ts';
 import type { Deferred, PublishOutcome, Rejected } from '../../mqtt/outcome.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { BoxView } from '../broker.ts';
@@ -25,11 +25,21 @@ import type { Route } from '../router/router.ts';
 export interface Submitter {
   readonly identity: Identity;
   /** Its permissions; null if it may publish anywhere. */
-  access(): Access | null;
+  access(): Pick<Access, 'authorizer' | 'vouches'> | null;
   /** What the policies make of its topics; null if they are final. */
   readonly policy: { plan(topic: string): TopicPlan | null } | null;
   /** It left the message behind, so its user must still exist. */
   readonly absent: boolean;
+  /** Absent for a client. */
+  readonly origin?: Origin;
+}
+
+/** Learns who publishes what. Sources cache their clearances, so it is not called for each message. */
+export interface TrafficWitness {
+  /** @param topic as published */
+  published(submitter: Submitter, topic: string, qos: Qos, retain: boolean): void;
+  /** An NNG bridge has received the frame bytes[start, end), whose head it has not seen lately. */
+  received(submitter: Submitter, bytes: Uint8Array, start: number, headEnd: number, end: number): void;
 }
 
 /** The verdict on one publisher and topic. */
@@ -114,6 +124,7 @@ export interface BatchUnpacker {
 export interface Admitter {
   /** null until topics.unpack is set. */
   unpacker: BatchUnpacker | null;
+  witness: TrafficWitness | null;
   /** The clearances of a topic without a plan. Sources compare with them to cache a verdict as one bit. */
   readonly allowed: Clearance;
   readonly denied: Clearance;

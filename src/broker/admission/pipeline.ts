@@ -33,7 +33,16 @@ import {
 import { exceedsLevels, isTopicName } from '../../mqtt/topic.ts';
 import type { TopicPlan } from '../policy/policy.ts';
 import type { Core } from '../session/session.ts';
-import type { Admitter, BatchUnpacker, Clearance, PathWatch, Recourse, RouteSlot, Submitter } from './admission.ts';
+import type {
+  Admitter,
+  BatchUnpacker,
+  Clearance,
+  PathWatch,
+  Recourse,
+  RouteSlot,
+  Submitter,
+  TrafficWitness,
+} from './admission.ts';
 import { Follower } from './follow.ts';
 
 const DENIED: Rejected = { kind: 'rejected', reason: 'denied', reasonCode: NOT_AUTHORIZED };
@@ -141,6 +150,7 @@ export class Pipeline implements Admitter {
   /** Set by the engine before the first message: the pipeline is itself a part of it. */
   declare core: Core;
   unpacker: BatchUnpacker | null = null;
+  witness: TrafficWitness | null = null;
   private readonly warn: Log;
   private follower: Follower | null = null;
 
@@ -154,13 +164,20 @@ export class Pipeline implements Admitter {
     return this.core.limits.maxPayloadSize || 0x3fff_ffff;
   }
 
-  clear(submitter: Submitter, asked: string, qos: Qos, retain: boolean): Clearance | Promise<Clearance> {
+  clear(
+    submitter: Submitter,
+    asked: string,
+    qos: Qos,
+    retain: boolean,
+    limits = this.core.limits,
+  ): Clearance | Promise<Clearance> {
     if (!isTopicName(asked)) return INVALID;
+    this.witness?.published(submitter, asked, qos, retain);
     const plan = submitter.policy?.plan(asked) ?? null;
     if (plan !== null && plan.refusal !== 0)
       return { rejection: { kind: 'rejected', reason: 'invalid-topic', reasonCode: plan.refusal }, plan, asked };
     const topic = plan === null ? asked : plan.topic;
-    const levels = this.core.limits.maxTopicLevels;
+    const levels = limits.maxTopicLevels;
     if (levels > 0 && exceedsLevels(topic, levels) && !(submitter.identity.internal && topic.startsWith('$SYS/')))
       return plan === null ? INVALID : { rejection: INVALID_TOPIC, plan, asked };
     const access = submitter.access();

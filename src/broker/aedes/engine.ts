@@ -213,6 +213,10 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
     });
   }
 
+  localAddress(clientId: string): string | undefined {
+    return this.sessions.get(clientId)?.front?.connection.local;
+  }
+
   protected view(session: AedesSession): ClientView {
     return aedesView(session);
   }

@@ -321,6 +321,10 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     });
   }
 
+  localAddress(clientId: string): string | undefined {
+    return this.sessions.get(clientId)?.client?.connection.local;
+  }
+
   protected view(session: Session): ClientView {
     return nativeView(session);
   }

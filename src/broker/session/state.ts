@@ -172,6 +172,6 @@ export class Session implements OutboxOwner {
 }
 
 /** Whether a topic is strictly below the mount point. */
-function isBelow(topic: string, mount: string): boolean {
+export function isBelow(topic: string, mount: string): boolean {
   return mount === '' || (topic.length > mount.length && topic.startsWith(mount));
 }

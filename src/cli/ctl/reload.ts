@@ -11,7 +11,9 @@ import {
   cautionOptions,
   changeQuery,
   confirmFacts,
+  cutLines,
   differenceLines,
+  otherWarnings,
   say,
   type Work,
 } from './work.ts';
@@ -23,7 +25,7 @@ const TRIAL_OPTION = ['--trial <id>', 'the id of the trial, as `ctl status` show
 
 export function reloadText(report: Partial<ReloadReportJson> = {}): string {
   const list = (names: readonly string[] = []): string => (names.length > 0 ? names.join(' ') : '-');
-  const { dry_run: isDry = false, restarts = [], disconnects = [], warnings = [] } = report;
+  const { dry_run: isDry = false, restarts = [], disconnects = [], cuts = [] } = report;
   const whole = list(report.failed) === '-' && list(report.need_restart) === '-';
   const { users_added: added = 0, users_removed: gone = 0, users_changed: changed = 0 } = report;
   return (
@@ -34,8 +36,9 @@ export function reloadText(report: Partial<ReloadReportJson> = {}): string {
       ['users', `${added} new, ${gone} gone, ${changed} changed`],
       [isDry ? 'would disconnect' : 'disconnected', report.clients_dropped ?? 0],
       ...(isDry ? disconnects : []).map(({ client_id, reason }) => ['client', `${client_id}: ${reason}`] as const),
+      ...cuts.map(({ text }) => ['cut', text] as const),
       ['need a restart', list(report.need_restart)],
-      ...warnings.map((text) => ['warning', text] as const),
+      ...otherWarnings(report).map((text) => ['warning', text] as const),
       ...(isDry ? [] : [['failed', list(report.failed)] as const]),
       ...confirmFacts(report.confirm_in_ms, report.trial),
     ]) +
@@ -53,7 +56,8 @@ async function restart(work: Work, options: CautionOptions): Promise<void> {
       .map(([, text]) => `${text}\n`)
       .join('');
   if (options.dryRun === true) return say(work, data, reloadText(data));
-  if (!work.json) for (const text of data.warnings ?? []) say(work, null, `warning: ${text}\n`);
+  const notes = [...cutLines(data.cuts), ...otherWarnings(data).map((text) => `warning: ${text}`)];
+  if (!work.json) for (const note of notes) say(work, null, `${note}\n`);
   if (work.client.isTrusted) return say(work, data, `restarting\n${waiting(data.confirm_in_ms)}`);
   for (const endMs = performance.now() + (data.confirm_in_ms ?? 0) + RETURN_MS; performance.now() < endMs; ) {
     await pause(LOOK_MS);

@@ -4,7 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { type Command, InvalidArgumentError, type OptionValues } from 'commander';
-import type { DifferenceJson, KeptJson } from '../../admin/api/keeping.ts';
+import type { CutJson, DifferenceJson, KeptJson } from '../../admin/api/keeping.ts';
 import type { PageJson } from '../../admin/api/paging.ts';
 import type { ApiCall, InputOf } from '../../admin/client.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
@@ -113,7 +113,7 @@ export interface CautionOptions {
 
 export function cautionOptions(command: Command): Command {
   return command
-    .option('--dry-run', 'only say what would change, what would restart and who would be disconnected')
+    .option('--dry-run', 'only say what would change, what would restart and what would be cut')
     .option('--confirm-within <duration>', 'return to the previous configuration unless `ctl confirm` follows in time')
     .option('--trial <id>', 'name the trial, so that only commands with this id can add to it or confirm it')
     .option(...LOCKOUT_OPTION);
@@ -135,6 +135,15 @@ export function differenceLines(differences: readonly DifferenceJson[]): string[
   });
 }
 
+/** A site repeats its cuts as warnings, for the desks that know no cuts. */
+export function otherWarnings({ warnings = [], cuts = [] }: Pick<KeptJson, 'warnings' | 'cuts'>): string[] {
+  return warnings.filter((warning) => !cuts.some(({ text }) => text === warning));
+}
+
+export function cutLines(cuts: readonly CutJson[] = []): string[] {
+  return cuts.map(({ text }) => `cut: ${text}`);
+}
+
 export interface KeepOptions extends CautionOptions {
   readonly keep?: boolean;
 }
@@ -152,18 +161,20 @@ export function changeQuery({
 
 /** A result such as "created", plus where the change was saved and whether it must be confirmed. */
 export function outcome(word: string, data: KeptJson = {}): string {
-  const { kept, note, differences = [], dry_run: isDry, restarts = [], warnings = [], confirm_in_ms: leftMs } = data;
-  const warned = warnings.map((warning) => `warning: ${warning}`);
+  const { kept, note, differences = [], dry_run: isDry, restarts = [], confirm_in_ms: leftMs } = data;
+  const warned = otherWarnings(data).map((warning) => `warning: ${warning}`);
   const lines = isDry
     ? [
         `not ${word}, this was a dry run`,
         `would restart: ${restarts.join(' ') || '-'}`,
         ...differenceLines(differences),
+        ...cutLines(data.cuts),
         ...warned,
       ]
     : [
         kept === undefined ? word : `${word}, kept in ${kept}${leftMs === undefined ? '' : ' once it is confirmed'}`,
         ...(note === undefined ? [] : [note]),
+        ...cutLines(data.cuts),
         ...confirmFacts(leftMs, data.trial).flatMap(([, text]) => [...warned, text]),
       ];
   return `${lines.join('\n')}\n`;
@@ -195,10 +206,7 @@ export type Adder = <Options extends OptionValues>(
 ) => Command;
 
 export const KEEP_OPTION = ['--keep', 'write it to tidegate.d, so that it survives a restart'] as const;
-export const LOCKOUT_OPTION = [
-  '--allow-lockout',
-  'on a site: keep it even if devices or NNG peers cannot return',
-] as const;
+export const LOCKOUT_OPTION = ['--allow-lockout', 'on a site: accept what the dry run lists as cut'] as const;
 export const LIMIT_OPTION = ['--limit <rows>', 'maximum number of rows', wholeNumber] as const;
 export const SEARCH_OPTION = ['--search <text>', 'part of the name'] as const;
 

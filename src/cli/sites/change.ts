@@ -8,10 +8,13 @@ import type { Json, JsonObject } from '../../admin/admin.ts';
 import { GatewayError } from '../../base/errors.ts';
 import { holdsPrivateKey } from '../../base/pem.ts';
 import { decodeText } from '../../base/user-text.ts';
+import { toNode } from '../../config/documents.ts';
+import { keptText, readKept } from '../../config/keep.ts';
+import { keptDigest } from '../../config/kept-digest.ts';
 import { treeOf } from '../../config/load.ts';
 import { applyOverrides } from '../../config/overrides.ts';
 import { ConfigError, type Problem } from '../../config/problem.ts';
-import { DEFAULTS } from '../../config/sink.ts';
+import { DEFAULTS, Sink } from '../../config/sink.ts';
 import { type BlockNode, blockNode, formatPath, type Node } from '../../config/text/node.ts';
 import { SITE_NAME } from '../../mqtt/site-topics.ts';
 import { cannotRead, usage } from '../usage.ts';
@@ -25,6 +28,8 @@ export interface ChangeSources {
   readonly file?: string;
   readonly set: readonly string[];
   readonly unset: readonly string[];
+  /** It takes the place of all kept changes. */
+  readonly exact?: boolean;
   /** A folder with NAME.pem for each site, and the key to put it in if not the uplink's. */
   readonly certificates?: string;
   readonly certificateFor?: string;
@@ -42,10 +47,12 @@ export class SiteChange {
 
   /** Throws ConfigError or GatewayError for what is wrong whatever the site. */
   static read(sources: ChangeSources, warnings: Problem[]): SiteChange {
-    const { certificates: folder, certificateFor } = sources;
+    const { certificates: folder, certificateFor, exact = false } = sources;
+    if (exact && (sources.file === undefined || sources.set.length + sources.unset.length > 0 || folder !== undefined))
+      throw usage('--exact needs a file, and goes with none of --set, --unset and --certificates');
     if (folder === undefined && certificateFor !== undefined) throw usage('--certificate-for needs --certificates');
     const change = new SiteChange(sources, folder === undefined ? null : certificateFiles(folder));
-    if (change.treeWith([], warnings).fields.size + sources.unset.length === 0 && folder === undefined)
+    if (change.treeWith([], warnings).fields.size + sources.unset.length === 0 && folder === undefined && !exact)
       throw usage('there is nothing to change: give a file with keys, --set, --unset or --certificates');
     return change;
   }
@@ -57,6 +64,17 @@ export class SiteChange {
 
   get unset(): readonly string[] {
     return this.sources.unset;
+  }
+
+  get isExact(): boolean {
+    return this.sources.exact === true;
+  }
+
+  /** What a site reports whose kept changes are this change and no other. */
+  digest(): string {
+    const patch = toNode(this.patchFor('', ''), '', 0, new Sink()) as BlockNode;
+    // The site reads its values back from a file.
+    return keptDigest(readKept('', keptText(patch)));
   }
 
   /**

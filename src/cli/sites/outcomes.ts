@@ -1,7 +1,7 @@
 // The outcomes of a roll-out as text: sites with equal outcomes share their lines. Pure.
 import { phrase } from '../../base/phrases.ts';
 import { SITE_NAME, withoutName } from '../../mqtt/site-topics.ts';
-import { differenceLines } from '../ctl/work.ts';
+import { cutLines, differenceLines } from '../ctl/work.ts';
 import type { SiteTrial } from './trial.ts';
 
 /** A line about a harmless outcome names this many sites. */
@@ -27,14 +27,15 @@ export function outcomeLines(
     const head = result === 'pending' ? detail : detail === '' ? result : `${result}: ${detail}`;
     return textOf(site, [head, ...differenceLines(differences)]);
   });
-  const warnings = trials.flatMap(({ site, outcome: { warnings = [], missing = [] } }) => {
+  const warnings = trials.flatMap(({ site, outcome: { warnings = [], missing = [], cuts } }) => {
     const absent = missing.map((name) =>
       unset.includes(name) ? phrase('notChanged', { name }) : phrase('notThere', { name }),
     );
-    return [...warnings, ...absent].map((warning) => textOf(site, [`warning: ${warning}`]));
+    const warned = [...warnings, ...absent].map((warning) => `warning: ${warning}`);
+    return [...cutLines(cuts), ...warned].map((line) => textOf(site, [line]));
   });
   return [...grouped(outcomes), ...grouped(warnings)].flatMap(([text, sites]) => {
-    const named = /^(failed|offline)/.test(text) ? sites : sites.slice(0, NAMED_SITES);
+    const named = /^(failed|offline|cut)/.test(text) ? sites : sites.slice(0, NAMED_SITES);
     const more = named.length < sites.length ? ` and ${sites.length - named.length} more` : '';
     return `${named.join(' ')}${more}: ${text}`.split('\n');
   });

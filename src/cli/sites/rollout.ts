@@ -44,6 +44,9 @@ export async function rollOut(trials: readonly SiteTrial[], plan: RolloutPlan): 
     print(printable(`nothing was changed: ${unknown} does not exist on any site that has answered`));
     return 1;
   }
+  // Otherwise each site would have to fail its own trial before it could accept the same loss.
+  const tried = trials.flatMap(({ outcome }) => outcome.cuts?.filter(({ kind }) => kind === 'trial') ?? []);
+  for (const { accepted } of trials) accepted?.push(...new Set(tried.map(({ id }) => id)));
   for (let number = 1; !plan.dryRun && goesOn() && having('failed').length === 0; number++) {
     // The sites that can check their devices go first.
     const pending = having('pending').sort((a, b) => Number(a.isOld) - Number(b.isOld));

@@ -1,5 +1,6 @@
 // `tidegate sites`: lists the gateways that report to a broker, rolls a change out to them, and forgets one. Exit
-// codes: 0 success, 1 failed, 64 usage error, 75 a roll-out has left offline sites, 78 an invalid change.
+// codes: 0 success, 1 failed or a site is not as expected, 64 usage error, 75 a roll-out has left offline sites, 78 an
+// invalid change.
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { SITE_STATES, type SiteRow } from '../../admin/sites/report.ts';
 import { GatewayError } from '../../base/errors.ts';
@@ -21,6 +22,10 @@ interface SitesOptions extends DeskOptions {
   readonly only: readonly string[];
   readonly except: readonly string[];
   readonly json?: boolean;
+}
+
+interface SitesListOptions extends SitesOptions {
+  readonly expect?: string;
 }
 
 interface RolloutOptions extends SitesOptions, ChangeSources {
@@ -99,6 +104,35 @@ function list(options: SitesOptions, env: Env, io: Io): Promise<void> {
   });
 }
 
+/** Why a site does not have exactly the expected changes, by its latest report; null if it has. */
+function deviation({ report }: SiteRow, digest: string): string | null {
+  if (report?.kept_digest === undefined) return 'unknown: it does not report its kept changes';
+  if (report.kept_digest !== digest) return 'different';
+  return report.confirm_in_ms === null ? null : 'not confirmed';
+}
+
+function expect(file: string, options: SitesOptions, env: Env, { io, exit }: Context): Promise<void> {
+  const digest = readChange({ file, set: [], unset: [], exact: true }, io).digest();
+  return Desk.use(options, env, io, async (desk) => {
+    const all = chosen(await desk.list(options.only), options);
+    if (all.length === 0) throw new GatewayError('CLI-FAILED', 'there is no site to compare');
+    const rows = all.map((row) => ({ ...row, deviation: deviation(row, digest) })).filter((row) => row.deviation);
+    const shown = COLUMNS.filter(({ title }) => ['SITE', 'STATE', 'VERSION', 'REPORTED'].includes(title));
+    const columns: Column<(typeof rows)[number]>[] = [...shown, column('KEPT CHANGES', 'deviation')];
+    const summary = `${sitesText(all.length)}, ${all.length - rows.length} as expected\n`;
+    if (options.json === true) printJson(io, rows);
+    else io.stdout.write(rows.length === 0 ? summary : table(columns, rows) + summary);
+    exit(rows.length === 0 ? 0 : 1);
+  });
+}
+
+function readChange(sources: ChangeSources, io: Io): SiteChange {
+  const warnings: Problem[] = [];
+  const change = SiteChange.read(sources, warnings);
+  for (const warning of warnings) io.stderr.write(`${formatProblem(warning)} (warning)\n`);
+  return change;
+}
+
 function forget(name: string, options: SitesOptions, env: Env, io: Io): Promise<void> {
   return Desk.use(options, env, io, async (desk) => {
     const isListed = async (): Promise<boolean> => (await desk.list([name])).some((row) => row.name === name);
@@ -116,9 +150,7 @@ function rollout(options: RolloutOptions, env: Env, context: Context): Promise<v
   const { confirmWithin: confirmMs, settle: settleMs, wave: waveSize, dryRun = false, json = false } = options;
   const { allowLockout = false, restart = false } = options;
   if (confirmMs <= 2 * settleMs) throw usage('--confirm-within must be more than twice as long as --settle');
-  const warnings: Problem[] = [];
-  const change = SiteChange.read(options, warnings);
-  for (const warning of warnings) io.stderr.write(`${formatProblem(warning)} (warning)\n`);
+  const change = readChange(options, io);
   const key = privateKeyOf(options, env);
   return Desk.use(options, env, io, async (desk) => {
     const goesOn = (): boolean => desk.isOpen;
@@ -160,9 +192,12 @@ export function registerSites(program: Command, context: Context, env: Env = pro
     .option('--password-file <file>', 'its password (TIDEGATE_BROKER_PASSWORD_FILE, TIDEGATE_BROKER_PASSWORD)')
     .option('--only <names>', 'only these sites, separated by commas; * stands for any text', collectNames, [])
     .option('--except <names>', 'not these sites', collectNames, [])
+    .option('--expect <file>', 'list the sites whose kept changes are not those of this file; exit 1 if there is one')
     .option('--json', 'print JSON')
     .enablePositionalOptions(false)
-    .action((options: SitesOptions) => list(options, env, context.io));
+    .action((options: SitesListOptions) =>
+      options.expect === undefined ? list(options, env, context.io) : expect(options.expect, options, env, context),
+    );
   sites
     .command('rollout')
     .description('change the configuration of the sites: a dry run, one site, then waves')
@@ -170,11 +205,12 @@ export function registerSites(program: Command, context: Context, env: Env = pro
     .configureHelp({ ...program.configureHelp(), showGlobalOptions: true })
     .option('--set <key=value>', 'change one key, literally; may be repeated', collect, [])
     .option('--unset <key>', "hand a key or block back to the site's own file; may be repeated", collect, [])
+    .option('--exact', "make the file the whole of each site's kept changes, apart from renewed certificates")
     .option('--certificates <folder>', 'send each site NAME.pem, a renewed certificate for the key that it has')
     .option('--certificate-for <key>', "the key that takes the certificate (default: the uplink's ssl.certfile)")
     .option('--dry-run', 'only say what would change')
     .option('--restart', 'restart each site whose change needs that, as a part of its trial')
-    .option('--allow-lockout', 'keep the change even if devices or NNG peers cannot return')
+    .option('--allow-lockout', 'accept what the dry run lists as cut, and no more')
     .option('--wave <sites>', 'sites that are changed at a time, after the first', whole(1, 1000), 10)
     .addOption(durationOption('--settle <duration>', 'how long a site must be healthy before it is confirmed', '20s'))
     .addOption(durationOption('--confirm-within <duration>', 'after this, an unconfirmed site goes back', '2m'))

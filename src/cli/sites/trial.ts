@@ -3,12 +3,13 @@
 // or to this process, the site's own timer takes the change back.
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ReloadReportJson } from '../../admin/api/configuration.ts';
-import type { DifferenceJson } from '../../admin/api/keeping.ts';
+import type { CutJson, DifferenceJson } from '../../admin/api/keeping.ts';
 import { type ApiCall, ApiError, type InputOf } from '../../admin/client.ts';
 import type { SiteReport, SiteRow } from '../../admin/sites/report.ts';
 import { errorText } from '../../base/errors.ts';
 import { PHRASES } from '../../base/phrases.ts';
 import { durationText } from '../ctl/table.ts';
+import { otherWarnings } from '../ctl/work.ts';
 import { randomId, SiteUnreachable } from './call.ts';
 import type { SiteChange } from './change.ts';
 
@@ -16,6 +17,8 @@ const LOOK_MS = 1000;
 /** How long after its deadline a site is waited for, to see that it is back. */
 const RETURN_MS = 60_000;
 const SILENT = 'it stopped answering';
+const LOOSE = 'its version does not know --exact, so its other kept changes stay';
+const CUTS = 'the change would cut what works now; --allow-lockout accepts this list';
 
 export interface TrialTerms {
   readonly change: SiteChange;
@@ -32,7 +35,8 @@ export interface TrialTerms {
 export interface SiteOutcome {
   readonly result: 'changed' | 'up-to-date' | 'pending' | 'offline' | 'failed';
   readonly detail: string;
-  /** These three are what the dry run has found. */
+  /** These four are what the dry run has found. */
+  readonly cuts?: readonly CutJson[];
   readonly differences?: readonly DifferenceJson[];
   readonly warnings?: readonly string[];
   /** What the change would remove, and the site does not have. */
@@ -44,9 +48,12 @@ export class SiteTrial {
   outcome: SiteOutcome = { result: 'offline', detail: '' };
   /** Version 0.4.0 knows nothing of named trials, restarts and the health of devices. */
   isOld = false;
+  /** The ids of the cuts that --allow-lockout accepts; null if the site's version lists none. */
+  accepted: string[] | null = null;
   private readonly row: SiteRow;
   private readonly call: ApiCall;
   private readonly id = randomId().slice(0, 12).replaceAll('-', '_');
+  private exact: true | undefined;
   private body: InputOf<'POST /config/patch'>['body'] = {};
 
   constructor(row: SiteRow, call: ApiCall) {
@@ -59,27 +66,40 @@ export class SiteTrial {
   rehearse({ change, restart, allowLockout }: TrialTerms): Promise<void> {
     return this.decide(async () => {
       const { site } = this;
-      const { bridge, trial } = await this.reportAtRest();
+      const { bridge, trial, kept_digest } = await this.reportAtRest();
       this.isOld = trial === undefined;
       if (this.isOld && change.unset.length > 0) throw new Error(PHRASES.cannotUnset);
+      // An older site takes the file as an ordinary patch.
+      this.exact = change.isExact && kept_digest !== undefined ? true : undefined;
       this.body = { patch: change.patchFor(site, bridge, this.isOld ? site : undefined), unset: [...change.unset] };
+      const loose = change.isExact && !this.exact ? [LOOSE] : [];
+      const isEmpty = Object.keys(this.body.patch ?? {}).length === 0;
+      if (loose.length > 0 && isEmpty) return { result: 'up-to-date', detail: '', warnings: loose };
       const found = await this.dryRun();
       const { changed = [], need_restart = [], restarts = [], clients_dropped, differences, missing } = found;
       const restartsSite = restart && need_restart.length > 0;
-      if (found.up_to_date === true && !restartsSite) return { result: 'up-to-date', detail: '', missing };
+      if (found.up_to_date === true && !restartsSite)
+        return { result: 'up-to-date', detail: '', missing, warnings: loose };
       const untried = changed.filter((part) => need_restart.includes(part));
       if (restartsSite && this.isOld) throw new Error('it needs a restart, and its version has no command for that');
-      if (restartsSite) await this.call('POST /restart', { dry_run: true });
-      else if (untried.length > 0) throw new Error(`the change of ${untried.join(' ')} needs a restart; add --restart`);
+      if (!restartsSite && untried.length > 0)
+        throw new Error(`the change of ${untried.join(' ')} needs a restart; add --restart`);
+      const ofRestart = restartsSite ? (await this.call('POST /restart', { dry_run: true })).data?.cuts : [];
+      const cuts = [...new Map([...(found.cuts ?? []), ...(ofRestart ?? [])].map((cut) => [cut.text, cut])).values()];
+      this.accepted = found.cuts === undefined ? null : cuts.map(({ id }) => id);
       const restarted = restartsSite ? 'the gateway' : restarts.join(' ');
       const changes = `would change ${changed.join(' ') || 'only its files'}`;
       const detail = restarted === '' ? changes : `${changes}; would restart ${restarted}`;
       const warnings = [
         ...(clients_dropped ? [`it would disconnect ${clients_dropped} of its clients`] : []),
-        ...(found.warnings ?? []),
+        ...otherWarnings(found),
+        ...loose,
         ...(this.isOld && !allowLockout ? ['its version cannot check that its devices return'] : []),
       ];
-      return { result: 'pending', detail, differences, warnings, missing };
+      const seen = { cuts, differences, warnings, missing };
+      return cuts.length === 0 || allowLockout
+        ? { result: 'pending', detail, ...seen }
+        : { result: 'failed', detail: CUTS, ...seen };
     });
   }
 
@@ -89,7 +109,7 @@ export class SiteTrial {
       const before = await this.reportAtRest();
       const startMs = performance.now();
       try {
-        await this.call('POST /config/patch', { ...this.queryOf(terms), body: this.body });
+        await this.call('POST /config/patch', { ...this.queryOf(terms), exact: this.exact, body: this.body });
       } catch (error) {
         // The answer to a change of the uplink may be lost although the change works.
         if (!(error instanceof SiteUnreachable)) throw error;
@@ -142,11 +162,13 @@ export class SiteTrial {
 
   private queryOf({ confirmMs, allowLockout }: TrialTerms): Omit<InputOf<'POST /restart'>, 'dry_run'> {
     const query = { confirm_within: `${confirmMs}ms` };
-    return this.isOld ? query : { ...query, trial: this.id, allow_lockout: allowLockout };
+    // A query drops an empty value, and no list would accept every cut.
+    const accept = allowLockout && this.accepted !== null ? this.accepted.join(',') || 'none' : undefined;
+    return this.isOld ? query : { ...query, trial: this.id, allow_lockout: allowLockout, accept };
   }
 
   private async dryRun(): Promise<Partial<ReloadReportJson>> {
-    return (await this.call('POST /config/patch', { dry_run: true, body: this.body })).data ?? {};
+    return (await this.call('POST /config/patch', { dry_run: true, exact: this.exact, body: this.body })).data ?? {};
   }
 
   private async report(): Promise<SiteReport> {

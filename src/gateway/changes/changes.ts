@@ -15,6 +15,7 @@ import { within } from '../../base/clock.ts';
 import { PHRASES } from '../../base/phrases.ts';
 import type { Tree } from '../../config/config.ts';
 import { formatDuration, parseDuration } from '../../config/values.ts';
+import type { Review } from '../cuts/part.ts';
 import type { EditRequester, Revision } from '../edits.ts';
 import { checkWritable, invalid, NotKept, unavailable } from '../kept.ts';
 import { type Degradation, faultOf } from '../lifecycle.ts';
@@ -112,8 +113,7 @@ export class ConfigChanges {
     const { current, parts } = this;
     // Only one of the twins would get it, and a roll-out would take that for done.
     if (caution.by?.via === 'uplink' && parts.health()?.hasTwin) return unavailable(PHRASES.twin);
-    const propose = () =>
-      this.refusalOfFiles() ?? proposePatch(current, parts.load, patch, unset, caution.dryRun === true);
+    const propose = () => this.refusalOfFiles() ?? proposePatch(current, parts.load, patch, unset, caution);
     return this.submit({ caution, propose });
   }
 
@@ -209,14 +209,20 @@ export class ConfigChanges {
       return current.refuse(error, isReload && caution.dryRun !== true);
     }
     if ('ok' in proposal) return proposal;
+    let review: Review;
     try {
       await this.check(proposal, request);
+      const { loaded, lasting } = proposal.next;
+      const starts = proposal.keeps === undefined ? undefined : ([current.revision.lasting, lasting] as const);
+      review = await this.parts.review(loaded, caution, isRestart, starts);
     } catch (error) {
       return current.refuse(error, false);
     }
+    const warnings = [...(proposal.warnings ?? []), ...review.warnings];
+    proposal = { ...proposal, warnings, report: { ...proposal.report, ...review.report } };
     const asked = trialRequest(caution, confirmMs, current.revision.loaded.config.remoteChanges.confirmWithinMs);
     if (caution.dryRun !== true && !isRestart) return this.apply(proposal, asked, request.isAct === true);
-    const result = await this.dryRun(proposal, caution);
+    const result = await this.dryRun(proposal);
     if (caution.dryRun === true || !result.ok) return result;
     return this.trials.restart(proposal.next, asked).then(
       () => ({ ok: true, report: { ...result.report, dryRun: false } }),
@@ -255,12 +261,11 @@ export class ConfigChanges {
     }
   }
 
-  private async dryRun({ next, reread, report, warnings: own = [] }: Proposal, { by }: Caution): Promise<ChangeResult> {
+  private async dryRun({ next, reread, report, warnings: own = [] }: Proposal): Promise<ChangeResult> {
     const before = this.current.revision.loaded;
     const result = await this.current.apply(next, { reread, dryRun: true });
     if (!result.ok) return result;
-    const lockouts = by?.via === 'uplink' ? (this.parts.health()?.warnings(next.loaded.config) ?? []) : [];
-    const warnings = [...warningsOf(result.report), ...own, ...lockouts];
+    const warnings = [...warningsOf(result.report), ...own];
     return {
       ok: true,
       report: { ...result.report, ...report, warnings, differences: differencesOf(before, next.loaded) },

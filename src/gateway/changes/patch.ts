@@ -2,13 +2,23 @@
 // or a list replaces the old one, and null restores a default or removes a named block. Keys can also be taken out of
 // the kept changes, which hands them back to the files.
 import { setImmediate } from 'node:timers/promises';
+import { isPemText } from '../../base/pem.ts';
 import type { Tree } from '../../config/config.ts';
 import { toNode } from '../../config/documents.ts';
 import { keptText, leavesOf, valueAt, withoutNode } from '../../config/keep.ts';
 import { ConfigError } from '../../config/problem.ts';
 import { Sink } from '../../config/sink.ts';
 import { parsePath } from '../../config/text/hocon.ts';
-import { type BlockNode, blockAt, formatPath, isNull, nodeAt, withNode } from '../../config/text/node.ts';
+import {
+  type BlockNode,
+  blockAt,
+  blockNode,
+  formatPath,
+  isNull,
+  type Node,
+  nodeAt,
+  withNode,
+} from '../../config/text/node.ts';
 import type { Revision } from '../edits.ts';
 import type { LoadKept } from '../kept.ts';
 
@@ -66,6 +76,24 @@ export async function patched(
       throw new Error(`${formatPath(path)} would have no effect: ${NO_EFFECT}`);
   }
   return { tree, paths: [...paths, ...leaves.map(({ path }) => path)], missing };
+}
+
+/** The patch as the whole of the kept changes. A renewed certificate stays for as long as its key takes one. */
+export async function replaced(kept: BlockNode, running: Revision, patch: Tree, load: LoadKept): Promise<PatchedTree> {
+  const empty = blockNode(kept.at);
+  const asked = Object.keys(patch).length === 0 ? null : await patched(empty, running, patch, [], load);
+  let tree = asked?.tree ?? empty;
+  // A removal is kept even where there is nothing to remove, so that all sites have the same changes.
+  for (const { path, node } of leavesOf(toNode(patch, '', 0, new Sink())))
+    if (isNull(node)) tree = withNode(tree, path, node);
+  const result = load([], keptText(tree)).tree;
+  const isPem = (node: Node | undefined): boolean => node?.kind === 'scalar' && isPemText(node.text);
+  const old = leavesOf(kept);
+  for (const { path, node } of old)
+    if (path.at(-1) === 'certfile' && isPem(node) && !isPem(nodeAt(tree, path)) && valueAt(result, path))
+      tree = withNode(tree, path, node);
+  const dropped = old.flatMap(({ path }) => (nodeAt(tree, path) === undefined ? [path] : []));
+  return { tree, paths: [...(asked?.paths ?? []), ...dropped], missing: [] };
 }
 
 /** Whether one key is the other, or lies inside it. */

@@ -1,15 +1,16 @@
 // Turns a request into the revision that it asks for: keys that are set, an edit of a bridge or rule, or a patch. A
 // change that is to be kept comes with the new text of 50-console.conf, and only if the files then really have it.
 // Changes and writes nothing. Every function throws like loadConfig, or with the reason for a refusal.
-import type { JsonObject } from '../../admin/admin.ts';
+import type { Caution, JsonObject } from '../../admin/admin.ts';
 import { phrase } from '../../base/phrases.ts';
 import type { Tree } from '../../config/config.ts';
 import { keptText, readKept, same } from '../../config/keep.ts';
+import { keptForm } from '../../config/kept-digest.ts';
 import { diffConfig } from '../../config/reload.ts';
 import { type BlockNode, formatPath, textNode, withNode } from '../../config/text/node.ts';
 import { type EditRequest, edited, overridesOf, type Revision } from '../edits.ts';
 import type { LoadKept } from '../kept.ts';
-import { overlap, patched } from './patch.ts';
+import { overlap, patched, replaced } from './patch.ts';
 
 const OVERRULED = 'the environment, --set or a later file of tidegate.d overrides it: it would not survive a restart';
 const NO_FILE = 'changes can be kept only by a gateway that was started with a configuration file';
@@ -86,10 +87,12 @@ export async function proposePatch(
   load: LoadKept,
   patch: Tree,
   unset: readonly string[],
-  dryRun: boolean,
+  { dryRun = false, exact = false }: Caution,
 ): Promise<Proposal> {
   const { revision } = current;
-  const { tree, paths, missing } = await patched(keptTree(current), revision, patch, unset, load);
+  const { tree, paths, missing } = exact
+    ? await replaced(keptTree(current), revision, patch, load)
+    : await patched(keptTree(current), revision, patch, unset, load);
   const isLeft = (path: readonly string[]): boolean => !paths.some((other) => overlap(path, other));
   const set = new Map([...revision.set].filter(([name]) => isLeft(name.split('.'))));
   const edits = revision.edits.filter(({ path }) => isLeft(path));
@@ -102,7 +105,9 @@ export async function proposePatch(
   const kept = keptText(tree);
   const next = current.read(set, edits, kept);
   const upToDate = kept === keptText(keptTree(current)) || same(load([], revision.kept).tree, load([], kept).tree);
-  const isDone = upToDate && diffConfig(revision.loaded, next.loaded).length === 0;
+  // A kept key that has the value of the file still hides a later edit of that file.
+  const isExact = !exact || keptForm(keptTree(current)) === keptForm(readKept('', kept));
+  const isDone = upToDate && isExact && diffConfig(revision.loaded, next.loaded).length === 0;
   const report = { ...(dryRun ? { upToDate: isDone } : {}), ...(missing.length > 0 ? { missing } : {}) };
   return { next, reread: true, paths, keeps: dryRun && isDone ? undefined : paths.map(formatPath).join(' '), report };
 }

@@ -10,6 +10,7 @@ import type { Mutex } from '../../base/mutex.ts';
 import type { Loaded, Tree } from '../../config/config.ts';
 import { same, valueAt, withValue } from '../../config/keep.ts';
 import { changedKeys } from '../../config/reload.ts';
+import type { CutsPart } from '../cuts/part.ts';
 import { edited, type Revision } from '../edits.ts';
 import { invalid, type LoadKept, NotKept, reasonOf, unavailable } from '../kept.ts';
 import type { ChangeOptions, Common, Decided } from '../lifecycle.ts';
@@ -46,6 +47,7 @@ export interface ChangesParts extends Pick<Common, 'clock' | 'log' | 'metrics' |
   readonly ready: () => boolean;
   /** Null unless the gateway is a site, or has been one. */
   readonly health: () => SiteHealth | null;
+  readonly review: CutsPart['review'];
   /** Absent in an embedding program. */
   readonly host?: GatewayHost;
   /** Set if this start does not use 50-console.conf. */

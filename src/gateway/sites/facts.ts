@@ -3,7 +3,10 @@ import type { CertificateView, Json, QueueControl } from '../../admin/admin.ts';
 import type { SiteReport } from '../../admin/sites/report.ts';
 import { version } from '../../base/version.ts';
 import type { Loaded } from '../../config/config.ts';
+import { readKept } from '../../config/keep.ts';
+import { keptDigest } from '../../config/kept-digest.ts';
 import { daysLeft } from '../certificates.ts';
+import type { Revision } from '../edits.ts';
 import type { Common, Degradation } from '../lifecycle.ts';
 import type { RunningConfig } from '../running.ts';
 import { storeView } from '../store-view.ts';
@@ -33,6 +36,7 @@ export class SiteFacts {
   private readonly sources: SiteSources;
   private readonly hasTwin: () => boolean;
   private cached: SlowFacts | null = null;
+  private kept: { readonly revision: Revision; readonly digest: string | undefined } | null = null;
 
   constructor(name: string, sources: SiteSources, hasTwin: () => boolean) {
     this.hasTwin = hasTwin;
@@ -51,6 +55,7 @@ export class SiteFacts {
       time,
       uptime_ms: Math.round(process.uptime() * 1000),
       config_digest: digest,
+      kept_digest: this.keptDigest(),
       ...current.trialStatus(),
       duplicate: this.hasTwin() || undefined,
       bridge: current.config.site?.bridge ?? '',
@@ -77,6 +82,19 @@ export class SiteFacts {
     if (this.cached?.loaded !== loaded || atMs - this.cached.atMs >= CERTIFICATES_MS)
       this.cached = { loaded, atMs, digest: configDigest(loaded, this.name), certificates: certificates() };
     return this.cached;
+  }
+
+  private keptDigest(): string | undefined {
+    const { revision, keptFile } = this.sources.current;
+    if (this.kept?.revision === revision) return this.kept.digest;
+    let digest: string | undefined;
+    try {
+      if (keptFile !== null) digest = keptDigest(readKept(keptFile, revision.kept));
+    } catch {
+      // A file that a person has filled with references cannot be compared.
+    }
+    this.kept = { revision, digest };
+    return digest;
   }
 
   /** The fullest first. Those of sessions are summed, as in the metrics: client ids are not the broker's business. */

@@ -1,30 +1,28 @@
-// How a site normally works: which clients it admits, what it drops, how much it forwards. A trial (watch.ts) compares
-// the site with this baseline, so a fault that it had before the change does not count against the change.
+// How a site normally works: which clients it admits, and what it drops. A trial (watch.ts) compares the site with this
+// baseline, so a fault that it had before the change does not count against the change. It also remembers why the
+// trials of the latest change have failed, so that the next dry run can list that, and a desk can accept it.
 import type { Timer } from '../../base/clock.ts';
 import { remember } from '../../base/lru.ts';
 import type { BrokerEvent } from '../../broker/broker.ts';
-import type { Config } from '../../config/config.ts';
-import { judgeDoors } from './doors.ts';
+import type { Loaded } from '../../config/config.ts';
+import { same } from '../../config/keep.ts';
 import {
   type Baseline,
   breaksLimit,
+  causesIn,
   connectedClients,
-  flowOf,
-  forwardedSince,
+  type Expectation,
   type HealthParts,
   HealthWatch,
   loginOf,
-  type MessageFlow,
   peersOf,
-  proxiesIn,
 } from './watch.ts';
 
-/** Clients that are remembered, and that must return after a restart. */
+/** Clients that are remembered. */
 const MOST_CLIENTS = 1000;
 /** A refusal or a drop that has happened this recently is nothing new. */
 const KNOWN_MS = 3_600_000;
-/** The share of messages that is forwarded is taken over one or two of these periods. */
-const SAMPLE_MS = 30_000;
+const LOOK_MS = 500;
 
 export class SiteHealth {
   private readonly parts: HealthParts;
@@ -33,14 +31,15 @@ export class SiteHealth {
   private readonly refused = new Map<string, number>();
   /** Drops before this wall-clock time may be the work of a trial that was taken back. */
   private cleanSince = 0;
-  private samples: readonly [MessageFlow, MessageFlow];
   private current: HealthWatch | null = null;
-  private timer: Timer | null = null;
+  private expectation: Expectation | null = null;
+  /** The latest change from a desk, and the causes for which its trials have failed. */
+  private tried: { readonly tree: Loaded['tree']; readonly causes: Set<string> } | null = null;
+  private probing: Timer | null = null;
   private unsubscribe = (): void => {};
 
   constructor(parts: HealthParts) {
     this.parts = parts;
-    this.samples = [flowOf(parts), flowOf(parts)];
   }
 
   get hasTwin(): boolean {
@@ -48,15 +47,11 @@ export class SiteHealth {
   }
 
   start(): void {
-    const { parts } = this;
-    this.unsubscribe = parts.broker().onEvent((event) => this.note(event));
-    this.timer = parts.clock.every(SAMPLE_MS, () => {
-      this.samples = [this.samples[1], flowOf(parts)];
-    });
+    this.unsubscribe = this.parts.broker().onEvent((event) => this.note(event));
   }
 
   stop(): void {
-    this.timer?.cancel();
+    this.probing?.cancel();
     this.unsubscribe();
   }
 
@@ -65,11 +60,10 @@ export class SiteHealth {
     const { clock, metrics } = parts;
     const isKnown = (login: string): boolean => clock.mono() - (refused.get(login) ?? -KNOWN_MS) < KNOWN_MS;
     const since = Math.max(this.cleanSince, clock.now() - KNOWN_MS);
-    const [then, now] = [this.samples[0], flowOf(parts)];
     return {
       logins: [...this.admitted.keys()].filter((login) => !isKnown(login)),
       drops: [...new Set(metrics.drops.latest().flatMap(({ reason, time }) => (time > since ? reason : [])))],
-      forwardedShare: Math.min(1, forwardedSince(then, now) / Math.max(1, now.received - then.received)),
+      forwardedShare: 0,
       clients: connectedClients(parts)
         .slice(0, MOST_CLIENTS)
         .map((client) => [client.clientId, loginOf(client)]),
@@ -77,15 +71,20 @@ export class SiteHealth {
     };
   }
 
-  /** What a trial of this configuration would certainly find. */
-  warnings(next: Config): string[] {
-    const { parts } = this;
-    const doors = judgeDoors(parts.config(), next, connectedClients(parts), proxiesIn(peersOf(parts)));
-    const tested = [
-      ...doors.testers.map(({ listener }) => `listeners.${listener}`),
-      ...doors.proxies.map((name) => `proxy.${name}`),
-    ];
-    return [...doors.obstacles, ...tested.map((door) => `one client of ${door} has to connect again, as a test`)];
+  /**
+   * Why trials of this very change have failed.
+   * @param reverted the reason for the latest return to a previous configuration, which outlasts a start
+   */
+  failuresOf({ tree }: Loaded, isRestart: boolean, reverted = ''): string[] {
+    const { tried } = this;
+    if (tried === null) return isRestart ? causesIn(reverted) : [];
+    return same(tried.tree, tree) ? [...tried.causes] : [];
+  }
+
+  /** Call before a change from a desk. */
+  expect({ tree }: Loaded, expectation: Expectation): void {
+    this.expectation = expectation;
+    if (!same(this.tried?.tree, tree)) this.tried = { tree, causes: new Set() };
   }
 
   /**
@@ -94,19 +93,33 @@ export class SiteHealth {
    */
   watch(saved?: Baseline): HealthWatch {
     const { parts } = this;
-    this.current = new HealthWatch(parts, saved ?? this.baseline(), saved !== undefined, (hasPassed) => {
-      if (!hasPassed) this.cleanSince = parts.clock.now();
-      else if (this.current?.allowsLockout) this.samples = [flowOf(parts), flowOf(parts)];
-      this.current = null;
+    const watch = new HealthWatch(parts, saved ?? this.baseline(), saved !== undefined, {
+      takeExpectation: () => {
+        const { expectation } = this;
+        this.expectation = null;
+        return expectation;
+      },
+      ended: (hasPassed, finding) => {
+        if (!hasPassed) this.cleanSince = parts.clock.now();
+        if (hasPassed) this.tried?.causes.clear();
+        else if (finding !== null) this.tried?.causes.add(finding.cause);
+        this.probing?.cancel();
+        this.current = null;
+      },
     });
-    return this.current;
+    this.current = watch;
+    this.probing?.cancel();
+    this.probing = parts.clock.every(LOOK_MS, () => watch.probe());
+    return watch;
   }
 
   private note(event: BrokerEvent): void {
     const nowMs = this.parts.clock.mono();
-    this.current?.note(event);
     if (event.kind === 'connected') remember(this.admitted, loginOf(event.client), nowMs, MOST_CLIENTS);
-    if (this.current?.allowsLockout === false) return;
+    if (this.current !== null) {
+      this.current.note(event);
+      return;
+    }
     const refused =
       event.kind === 'refused' ? event : event.kind === 'disconnected' && breaksLimit(event) && event.client;
     if (refused) remember(this.refused, loginOf(refused), nowMs, MOST_CLIENTS);

@@ -1,50 +1,27 @@
-// Whether a site still works during a trial: its desk can reach it, its devices and peers could return, and their
-// messages go where they went. In doubt it reports a problem, since going back is safe.
+// Whether a site still works during a trial. What a change would cut has been computed before (cuts/compare.ts), so
+// this watches only for what cannot be: a connection with new settings, such as a certificate, and a refusal or a drop
+// that depends on a password or a payload. One client or peer that connects shows that the others can.
 import type { Author } from '../../admin/admin.ts';
 import type { Clock } from '../../base/clock.ts';
-import { DROP_REASONS, type DropCause } from '../../base/drops.ts';
+import { DROP_REASONS, type Drop, type DropCause, isIntended } from '../../base/drops.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import type { BridgeStatus } from '../../bridge/bridge.ts';
-import type { MessagePath } from '../../broker/admission/admission.ts';
 import type { BrokerEvent, ClientView, Engine } from '../../broker/broker.ts';
-import { mostQos } from '../../broker/session/connect/checks.ts';
 import type { Config, MqttBridgeConfig } from '../../config/config.ts';
-import { type Change, diffConfig } from '../../config/reload.ts';
 import * as codes from '../../mqtt/reason.ts';
 import type { Proxies } from '../../proxy/proxies.ts';
-import { sessionLimits } from '../options.ts';
-import { judgeDoors, named } from './doors.ts';
+import { triedCut } from '../cuts/list.ts';
 
-/** Drops that a change can cause, as opposed to load or an outage. */
-const HARMS: readonly DropCause[] = [
-  'denied',
-  'undecided',
-  'forbidden',
-  'invalid-topic',
-  'payload-too-large',
-  'payload-check',
-  'quota',
-  'retain-unavailable',
-  'store-full',
-  'unmatched',
-  'dead-letter',
-];
-/** Ends of a connection that are the client's own doing. */
-const OWN_ENDS: readonly number[] = [codes.UNSPECIFIED_ERROR, codes.KEEP_ALIVE_TIMEOUT, codes.SESSION_TAKEN_OVER];
-/** Ends of a connection that a client would meet again and again. */
-const LIMITS: readonly number[] = [
-  codes.TOPIC_NAME_INVALID,
-  codes.PACKET_TOO_LARGE,
-  codes.QUOTA_EXCEEDED,
-  codes.RETAIN_NOT_SUPPORTED,
-  codes.QOS_NOT_SUPPORTED,
-];
-/** Refusals that may end by themselves. */
-const PASSING: readonly number[] = [codes.SERVER_BUSY, codes.CONNECTION_RATE_EXCEEDED];
-/** With fewer messages due, it may be chance that none was forwarded. */
-const DUE_MESSAGES = 3;
+/** While nobody has connected, a further client is disconnected after this time, up to this many. */
+const PROBE_MS = 2000;
+const MOST_PROBES = 5;
 /** A request that undoes a change must still fit. */
 const LEAST_PACKET_BYTES = 2048;
+/** The reasons for which a bridge gives up a message because of its payload or of the far end. */
+const UNSENDABLE: readonly DropCause[] = ['dead-letter', 'invalid-topic', 'missing-field', 'store-full'];
+/** After a start, these stand for all listeners, and for all bridges and proxies. */
+const ANY_LISTENER = 'any listener';
+const ANY_PEER = 'any bridge or proxy';
 
 export interface HealthParts {
   readonly clock: Clock;
@@ -75,13 +52,21 @@ export interface HealthProblem {
   readonly isCertain: boolean;
 }
 
-/** How the site worked before. It is saved over a restart. */
-export interface Baseline {
+/** What the comparison before a change has left to its trial: see Comparison. */
+export interface Expectation {
+  readonly untested: readonly string[];
+  readonly excused: readonly string[];
+  /** The ids of the cuts that the desk has accepted. */
+  readonly accepted: readonly string[];
+}
+
+/** How the site worked before. It is saved over a restart, and 0.5.0 must be able to read it. */
+export interface Baseline extends Partial<Pick<Expectation, 'excused' | 'accepted'>> {
   /** Those that it admits; see loginOf(). */
   readonly logins: readonly string[];
   /** The reasons for which it drops messages anyway. */
   readonly drops: readonly string[];
-  /** Of the messages that clients publish, the part that MQTT bridges take. */
+  /** Used only by 0.5.0. */
   readonly forwardedShare: number;
   /** Connected, by client id and login. */
   readonly clients: readonly (readonly [string, string])[];
@@ -89,96 +74,104 @@ export interface Baseline {
   readonly peers: Readonly<Record<string, number>>;
 }
 
-/** Messages so far: from clients, and into the queue of each MQTT bridge. */
-export interface MessageFlow {
-  readonly received: number;
-  readonly offered: ReadonlyMap<string, number>;
-  /** Those that wait for the uplink now. */
-  readonly backlog: number;
+/** `cause` leaves out the names of clients and topics, so that it is the same in the next trial and on other sites. */
+export interface TrialFinding extends HealthProblem {
+  readonly cause: string;
+}
+
+/** A listener, proxy or bridge through which somebody has yet to connect. */
+interface Probe {
+  /** The connections of a proxy that were there before, and were left alone. */
+  others: number;
+  ended: number;
+  nextMs: number;
+}
+
+export interface WatchOwner {
+  /** That of the latest change; each is handed out once. */
+  takeExpectation(): Expectation | null;
+  ended(hasPassed: boolean, finding: TrialFinding | null): void;
 }
 
 export class HealthWatch {
-  readonly baseline: Baseline;
-  allowsLockout = false;
   private readonly parts: HealthParts;
-  private readonly ended: (hasPassed: boolean) => void;
+  private readonly owner: WatchOwner;
+  private readonly past: Baseline;
   /** Null in the trial of a start. */
   private readonly before: Config | null;
-  private readonly clients: readonly ClientView[];
   private readonly clientIds: ReadonlySet<string>;
-  /** The logins of the clients that have yet to return, by client id. */
-  private readonly awaited = new Map<string, string>();
+  private readonly excused: Set<string>;
+  private readonly accepted: Set<string>;
+  private readonly awaited = new Map<string, Probe>();
   /** By login. */
-  private readonly refusals = new Map<string, HealthProblem>();
-  private obstacle: string | null = null;
-  /** The keys of the bridges and proxies whose peers must return. */
-  private disturbed: readonly string[] = [];
-  private since: { readonly ms: number; readonly flow: MessageFlow; readonly drops: readonly number[] };
-  private unfollow = (): void => {};
+  private readonly refusals = new Map<string, TrialFinding>();
+  private obstacle: TrialFinding | null = null;
+  /** The latest problem, which outlasts the way back. */
+  private finding: TrialFinding | null = null;
+  private isWaived = false;
+  private since: { readonly ms: number; readonly time: number };
 
-  constructor(parts: HealthParts, baseline: Baseline, isStart: boolean, ended: HealthWatch['ended']) {
+  constructor(parts: HealthParts, baseline: Baseline, isStart: boolean, owner: WatchOwner) {
     this.parts = parts;
-    this.baseline = baseline;
-    this.ended = ended;
+    this.past = baseline;
+    this.owner = owner;
     this.before = isStart ? null : parts.config();
-    this.clients = isStart ? [] : connectedClients(parts);
-    this.clientIds = new Set([...baseline.clients.map(([id]) => id), ...this.clients.map(({ clientId }) => clientId)]);
-    this.since = this.now();
+    this.clientIds = new Set(isStart ? [] : connectedClients(parts).map(({ clientId }) => clientId));
+    this.excused = new Set(baseline.excused);
+    this.accepted = new Set(baseline.accepted);
+    this.since = { ms: parts.clock.mono(), time: parts.clock.now() };
+  }
+
+  /** For the trial of a restart. */
+  get baseline(): Baseline {
+    this.expect();
+    return { ...this.past, excused: [...this.excused], accepted: [...this.accepted] };
   }
 
   /** Whether there is anyone whom a change could lock out. */
   get hasWork(): boolean {
-    const { logins, clients, peers } = this.baseline;
-    return !this.allowsLockout && logins.length + clients.length + Object.keys(peers).length > 0;
+    const { logins, clients, peers } = this.past;
+    return !this.isWaived && logins.length + clients.length + Object.keys(peers).length + this.awaited.size > 0;
   }
 
-  /** Call after each change, and after the start. */
+  /**
+   * Call after each change, and after the start.
+   * @param allowLockout waives the checks of a start for which nobody knows what was accepted
+   */
   changed(allowLockout: boolean): void {
-    const { parts, before, baseline } = this;
-    this.allowsLockout = allowLockout;
-    this.since = this.now();
+    const { parts, past, excused } = this;
+    this.since = { ms: parts.clock.mono(), time: parts.clock.now() };
     this.refusals.clear();
     this.obstacle = null;
-    this.unfollow();
     parts.uplink()?.prompt();
-    if (allowLockout) return;
-    if (before === null) {
-      for (const [clientId, login] of baseline.clients) this.awaited.set(clientId, login);
-      for (const client of connectedClients(parts)) this.note({ kind: 'connected', client });
-      this.disturbed = Object.keys(baseline.peers);
+    if (this.before !== null) {
+      const peers = peersOf(parts);
+      for (const key of this.expect()) this.awaited.set(key, { others: peers[key] ?? 0, ended: 0, nextMs: 0 });
+      this.probe();
       return;
     }
-    const after = parts.config();
-    const doors = judgeDoors(before, after, this.clients, proxiesIn(baseline.peers));
-    const changes = changesOf(before, after);
-    const bridges = changes.flatMap(({ part, name }) => (part.startsWith('bridges.nng') ? `${part}.${name}` : []));
-    this.obstacle = doors.obstacles[0] ?? null;
-    this.disturbed = [...bridges, ...doors.proxies.map((name) => `proxy.${name}`)];
-    for (const { clientId } of doors.testers) parts.broker().kick(clientId, false);
-    for (const name of doors.proxies) parts.proxies()?.endOne(name);
-    if (changes.some(({ part }) => part === 'mqtt' || part === 'listeners')) this.followMessages(before, after);
+    this.isWaived = allowLockout && past.accepted === undefined;
+    const hadClients = past.clients.some(([clientId]) => !excused.has(`client:${clientId}`));
+    const none = { others: 0, ended: MOST_PROBES, nextMs: 0 };
+    if (hadClients && connectedClients(parts).length === 0) this.awaited.set(ANY_LISTENER, none);
+    if (Object.keys(past.peers).some((key) => !excused.has(key))) this.awaited.set(ANY_PEER, none);
   }
 
   note(event: BrokerEvent): void {
     if (event.kind === 'connected') {
-      const { clientId } = event.client;
-      const login = loginOf(event.client);
-      this.refusals.delete(login);
-      // Many devices make up a new client id for each connection.
-      const former = this.clientIds.has(clientId) ? clientId : [...this.awaited].find(([, one]) => one === login)?.[0];
-      this.awaited.delete(former ?? '');
-    } else if (event.kind === 'disconnected') {
-      const { client, reason, reasonCode } = event;
-      if (breaksLimit(event) && !this.allowsLockout && this.baseline.logins.includes(loginOf(client)))
-        this.obstacle ??= `client ${client.clientId} is disconnected (${reason})`;
-      if (this.clientIds.has(client.clientId) && reasonCode >= 0x80 && !OWN_ENDS.includes(reasonCode))
-        this.awaited.set(client.clientId, loginOf(client));
-    } else if (event.kind === 'refused') {
+      const { listener } = event.client;
+      this.refusals.delete(loginOf(event.client));
+      // A proxy that hands its clients to the broker is their listener.
+      for (const key of [ANY_LISTENER, `listeners.${listener}`, listener]) this.awaited.delete(key);
+    } else if (event.kind === 'disconnected' && breaksLimit(event) && this.isKnown(event.client)) {
+      const text = `client ${event.client.clientId} is disconnected (${event.reason})`;
+      this.obstacle ??= this.unlessAccepted({ cause: 'clients are disconnected over a limit', text, isCertain: true });
+    } else if (event.kind === 'refused' && this.isKnown(event)) {
       const { clientId, reason, reasonCode } = event;
-      const login = this.awaited.get(clientId) ?? loginOf(event);
+      const isCertain = reasonCode !== codes.SERVER_BUSY && reasonCode !== codes.CONNECTION_RATE_EXCEEDED;
       const text = `client ${clientId} is refused (${reason})`;
-      if (this.awaited.has(clientId) || this.baseline.logins.includes(login))
-        this.refusals.set(login, { text, isCertain: !PASSING.includes(reasonCode) });
+      const refusal = this.unlessAccepted({ cause: `clients are refused (${reason})`, text, isCertain });
+      if (refusal !== null) this.refusals.set(loginOf(event), refusal);
     }
   }
 
@@ -205,79 +198,113 @@ export class HealthWatch {
   }
 
   workProblem(): HealthProblem | null {
-    if (this.allowsLockout) return null;
-    const certain = this.obstacle ?? this.newDrop();
+    if (this.isWaived) return null;
+    this.obstacle ??= this.newDrop();
     const [refusal] = this.refusals.values();
-    const problem = certain === null ? (refusal ?? this.absence()) : { text: certain, isCertain: true };
-    return problem && { ...problem, text: `${problem.text} (--allow-lockout accepts that)` };
+    this.finding = this.obstacle ?? refusal ?? this.absence();
+    if (this.finding === null) return null;
+    const { text, isCertain } = this.finding;
+    return { text: `${text} (if you mean that, try again with --allow-lockout)`, isCertain };
+  }
+
+  /** Disconnects a client where nobody has connected yet. Call from time to time. */
+  probe(): void {
+    const { parts, excused } = this;
+    const nowMs = parts.clock.mono();
+    for (const [key, probe] of this.stillAwaited()) {
+      if (probe.ended >= MOST_PROBES || nowMs < probe.nextMs) continue;
+      probe.ended++;
+      probe.nextMs = nowMs + PROBE_MS;
+      if (key.startsWith('proxy.') && probe.others > 0) {
+        probe.others--;
+        parts.proxies()?.endOne(key.slice('proxy.'.length));
+      }
+      const { listeners } = parts.config();
+      const isRenamed = (name: string): boolean => !listeners.some((one) => one.name === name);
+      const own = connectedClients(parts).filter(
+        ({ clientId, listener }) =>
+          key.startsWith('listeners.') &&
+          (key === `listeners.${listener}` || isRenamed(listener)) &&
+          !excused.has(`client:${clientId}`),
+      );
+      // Disconnecting a client publishes its will.
+      const tester = own.find(({ willTopic }) => willTopic === null) ?? own.at(0);
+      if (tester !== undefined) parts.broker().kick(tester.clientId, false);
+    }
   }
 
   stop(hasPassed: boolean): void {
-    this.unfollow();
-    this.ended(hasPassed);
+    this.owner.ended(hasPassed, this.finding);
   }
 
-  private now(): HealthWatch['since'] {
-    const { clock, metrics } = this.parts;
-    return { ms: clock.mono(), flow: flowOf(this.parts), drops: HARMS.map((reason) => metrics.drops.count(reason)) };
+  /** Takes over what the latest change has left to the trial, and returns what is to be tested. */
+  private expect(): readonly string[] {
+    const { excused = [], accepted = [], untested = [] } = this.owner.takeExpectation() ?? {};
+    for (const one of excused) this.excused.add(one);
+    for (const id of accepted) this.accepted.add(id);
+    return untested;
   }
 
-  private newDrop(): string | null {
-    const { drops } = this.parts.metrics;
-    const isNew = (reason: DropCause, i: number): boolean =>
-      drops.count(reason) > this.since.drops[i] && !this.baseline.drops.includes(reason);
-    const reason = HARMS.find(isNew);
-    const topic = reason && drops.latest().find((drop) => drop.reason === reason)?.topic;
-    return reason === undefined ? null : `messages on ${topic} are dropped: ${DROP_REASONS[reason].text}`;
+  private isKnown(client: Pick<ClientView, 'username' | 'remote'>): boolean {
+    return this.past.logins.includes(loginOf(client)) && !this.excused.has(loginOf(client));
   }
 
-  private absence(): HealthProblem | null {
-    const { parts, baseline, awaited } = this;
-    const waiting = (text: string): HealthProblem => ({ text, isCertain: false });
-    if (awaited.size > 0)
-      return waiting(`${named([...awaited.keys()].map((clientId) => ({ clientId })))} did not return`);
-    const peers = peersOf(parts);
-    // A peer may return through another bridge or proxy of the same kind.
-    const kindOf = (key: string): string => /^(?:proxy|bridges\.nng\.\w+)\./.exec(key)?.[0] ?? '';
-    const gained = (kind: string): number =>
-      Object.keys(peers).reduce(
-        (sum, key) => sum + (key.startsWith(kind) ? Math.max(0, peers[key] - (baseline.peers[key] ?? 0)) : 0),
-        0,
-      );
-    const short = this.disturbed.find((key) => (peers[key] ?? 0) + gained(kindOf(key)) < (baseline.peers[key] ?? 0));
-    if (short !== undefined) return waiting(`the peers of ${short} did not return`);
-    const [then, now] = [this.since.flow, flowOf(parts)];
-    const isDue = (now.received - then.received) * baseline.forwardedShare >= DUE_MESSAGES;
-    const forwarded = forwardedSince(then, now);
-    if (isDue && forwarded === 0) return waiting('no bridge forwards the messages of its clients');
-    const fallsBehind =
-      then.backlog <= DUE_MESSAGES && now.backlog - then.backlog > Math.max(DUE_MESSAGES, forwarded / 2);
-    const isTooSlow = fallsBehind && parts.uplink()?.isReachable === true;
-    return isTooSlow ? waiting('the uplink does not keep up with the messages of its clients') : null;
+  private unlessAccepted(finding: TrialFinding): TrialFinding | null {
+    return this.accepted.has(triedCut(finding.cause).id) ? null : finding;
   }
 
-  /** A connected client keeps the limits that it was granted, and would lose its next connection over new ones. */
-  private followMessages(before: Config, after: Config): void {
-    const broker = this.parts.broker();
-    const [fitted, fits] = [before, after].map((config) => {
-      const limits = sessionLimits(config);
-      return (listener: string, qos: number, bytes: number): boolean =>
-        qos <=
-          mostQos(
-            limits,
-            config.listeners.find(({ name }) => name === listener),
-          ) && bytes <= (limits.maxPacketSize || bytes);
+  /** A message that is refused on its way in, or that a bridge cannot send. Other drops come from load or outages. */
+  private newDrop(): TrialFinding | null {
+    const { excused } = this;
+    const isNew = ({ time, reason, topic, source, receiver }: Drop): boolean =>
+      time > this.since.time &&
+      (receiver === '' || UNSENDABLE.includes(reason)) &&
+      !(isIntended(reason) || this.past.drops.includes(reason) || excused.has(topic) || excused.has(source));
+    const findings = this.parts.metrics.drops.latest().flatMap((drop) => {
+      const why = `dropped: ${DROP_REASONS[drop.reason].text}`;
+      const finding = { cause: `messages are ${why}`, text: `messages on ${drop.topic} are ${why}`, isCertain: true };
+      return (isNew(drop) && this.unlessAccepted(finding)) || [];
     });
-    const take = ({ source, topic, message }: MessagePath): void => {
-      const client = source.startsWith('client:') ? broker.client(source.slice('client:'.length)) : undefined;
-      if (client === undefined || message === null) return;
-      const facts = [client.listener, message.qos, message.bytes + topic.length] as const;
-      if (fitted(...facts) && !fits(...facts))
-        this.obstacle ??= `client ${client.clientId} publishes on ${topic} with a QoS or a size above the new limits`;
-    };
-    const hasRoom = (): boolean => this.obstacle === null;
-    this.unfollow = broker.follow?.({ topicFilter: null, parties: null, hasRoom, take }) ?? (() => {});
+    return findings[0] ?? null;
   }
+
+  private absence(): TrialFinding | null {
+    const [key] = this.stillAwaited().keys();
+    return key === undefined ? null : { cause: absenceText(key), text: absenceText(key), isCertain: false };
+  }
+
+  private stillAwaited(): Map<string, Probe> {
+    const { awaited, parts } = this;
+    if (awaited.size === 0) return awaited;
+    const peers = peersOf(parts);
+    const linked = parts
+      .bridges()
+      .flatMap(({ type, name, state }) => (type === 'mqtt' && state === 'connected' ? name : []));
+    return new Map(
+      [...awaited].filter(([key, { others }]) => {
+        if (this.accepted.has(triedCut(absenceText(key)).id)) return false;
+        if (key === ANY_PEER) return Object.keys(peers).length === 0;
+        if (key.startsWith('bridges.mqtt.')) return !linked.includes(key.slice('bridges.mqtt.'.length));
+        // A bridge that has restarted has none of its old peers.
+        return (peers[key] ?? 0) <= (key.startsWith('proxy.') ? others : 0);
+      }),
+    );
+  }
+}
+
+function absenceText(key: string): string {
+  return `no client or peer has connected through ${key}`;
+}
+
+/** What the trial of a start has found, given the reason for which an earlier process has gone back. */
+export function causesIn(reason: string): string[] {
+  const refused = /is refused (\(.*?\))/.exec(reason)?.[1];
+  const dropped = /are (dropped: .*?) \(if you/.exec(reason)?.[1];
+  return [
+    ...[ANY_LISTENER, ANY_PEER].map(absenceText).filter((text) => reason.includes(text)),
+    ...(refused === undefined ? [] : [`clients are refused ${refused}`]),
+    ...(dropped === undefined ? [] : [`messages are ${dropped}`]),
+  ];
 }
 
 /** Identifies a device even if its client id changes: the user name and the address without the port. */
@@ -285,8 +312,10 @@ export function loginOf({ username, remote }: Pick<ClientView, 'username' | 'rem
   return `${username ?? ''}@${remote.replace(/:\d+$/, '')}`;
 }
 
+/** From 0x90 on, the codes of DISCONNECT object to what the client sends, so it would meet them again and again. */
 export function breaksLimit(event: BrokerEvent): boolean {
-  return event.kind === 'disconnected' && LIMITS.includes(event.reasonCode);
+  if (event.kind !== 'disconnected') return false;
+  return event.reasonCode >= codes.TOPIC_NAME_INVALID && event.reasonCode !== codes.ADMINISTRATIVE_ACTION;
 }
 
 export function connectedClients({ broker }: HealthParts): ClientView[] {
@@ -304,31 +333,6 @@ export function peersOf({ bridges, config, metrics }: HealthParts): Record<strin
     ]),
   ];
   return Object.fromEntries(counts.filter(([, count]) => count !== 0));
-}
-
-export function proxiesIn(peers: Baseline['peers']): string[] {
-  return Object.keys(peers).flatMap((key) => (key.startsWith('proxy.') ? key.slice('proxy.'.length) : []));
-}
-
-export function flowOf({ broker, config, metrics }: HealthParts): MessageFlow {
-  const queues = [...broker().queues.all()].filter(({ name }) => name.startsWith('mqtt:'));
-  const uplink = uplinkOf(config());
-  // Messages wait for a batch on purpose.
-  const prompt = uplink?.batch ? undefined : queues.find(({ name }) => name === `mqtt:${uplink?.name}`);
-  return {
-    received: metrics.value('tidegate_publish_received_total') ?? 0,
-    offered: new Map(queues.map(({ name, totals }) => [name, totals.offered - totals.inherited])),
-    backlog: prompt?.length ?? 0,
-  };
-}
-
-export function forwardedSince(then: MessageFlow, now: MessageFlow): number {
-  return [...now.offered].reduce((sum, [name, count]) => sum + Math.max(0, count - (then.offered.get(name) ?? 0)), 0);
-}
-
-/** Which of them need a restart is left open. */
-function changesOf(before: Config, after: Config): Change[] {
-  return diffConfig({ config: before, tree: {} }, { config: after, tree: {} });
 }
 
 function uplinkOf({ site, bridges }: Config): MqttBridgeConfig | undefined {

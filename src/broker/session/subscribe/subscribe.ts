@@ -45,6 +45,9 @@ const SEARCHED_AT_ONCE = 16;
 /** A request with its effective filter. `asked`: the filter before rewriting, below the mount point, if it differs. */
 type Placed = SubscriptionRequest & { readonly asked?: string };
 
+/** What the checks of a request need of the broker. */
+type Checker = Pick<Core, 'limits' | 'policies'> & { readonly stats: Pick<Core['stats'], 'rewrittenSubscribe'> };
+
 /** A request that passed the checks, with the filter the router takes. */
 interface Checked {
   readonly request: Placed;
@@ -59,7 +62,7 @@ interface Checked {
  * Validates one request; `policy`, if set, may rewrite its filter. Returns a failure code if no client could be granted
  * it. Throws for errors that close the connection.
  */
-function check(core: Core, policy: ClientPolicy | null, asked: SubscriptionRequest): Checked | number {
+export function checkRequest(core: Checker, policy: ClientPolicy | null, asked: SubscriptionRequest): Checked | number {
   const limits = core.limits;
   if (isShared(asked.topicFilter)) {
     if (asked.noLocal) throw new ProtocolError(PROTOCOL_ERROR, 'No Local on a shared subscription'); // [MQTT-3.8.3-4]
@@ -81,7 +84,7 @@ function check(core: Core, policy: ClientPolicy | null, asked: SubscriptionReque
 }
 
 /** The request with its filter rewritten by the policy, or a reason code. */
-function placed(core: Core, policy: ClientPolicy | null, asked: SubscriptionRequest): Placed | number {
+function placed(core: Checker, policy: ClientPolicy | null, asked: SubscriptionRequest): Placed | number {
   const topicFilter = policy === null ? asked.topicFilter : policy.filter(asked.topicFilter);
   if (typeof topicFilter === 'number') return topicFilter;
   if (topicFilter === asked.topicFilter) return asked;
@@ -99,7 +102,7 @@ function malformed(topicFilter: string): ProtocolError {
 /** A filter can be 64 KB long. */
 const SHOWN_CHARACTERS = 100;
 
-function checkFilter(core: Core, found: Omit<Checked, 'exclusive'>, exclusive = false): Checked | number {
+function checkFilter(core: Checker, found: Omit<Checked, 'exclusive'>, exclusive = false): Checked | number {
   const limits = core.limits;
   const { filter } = found;
   if (limits.maxTopicLevels > 0 && exceedsLevels(filter, limits.maxTopicLevels)) return TOPIC_FILTER_INVALID;
@@ -137,7 +140,7 @@ export function subscribe(
   const checked: (Checked | number)[] = [];
   const verdicts: (boolean | Promise<boolean>)[] = [];
   const ask = (i: number): void => {
-    const one = check(core, policy, requests[i]);
+    const one = checkRequest(core, policy, requests[i]);
     checked.push(one);
     if (typeof one === 'number') verdicts.push(false);
     else {

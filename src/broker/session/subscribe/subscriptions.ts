@@ -114,13 +114,13 @@ export function suspendShares(core: Core, session: Session, suspended: boolean):
 }
 
 /** Splits off a $share or $exclusive prefix. Returns the prefix and the filter. */
-export function split(core: Core, topicFilter: string): readonly [string, string] {
+export function split(core: Pick<Core, 'policies'>, topicFilter: string): readonly [string, string] {
   const inner = parseShare(topicFilter)?.topicFilter ?? judgedBy(core, topicFilter);
   return [topicFilter.slice(0, topicFilter.length - inner.length), inner];
 }
 
 /** The filter used to authorize a subscription. */
-export function judgedBy(core: Core, topicFilter: string): string {
+export function judgedBy(core: Pick<Core, 'policies'>, topicFilter: string): string {
   const exclusive = core.policies?.exclusive === true && topicFilter.startsWith(EXCLUSIVE_PREFIX);
   return exclusive ? topicFilter.slice(EXCLUSIVE_PREFIX.length) : topicFilter;
 }

@@ -95,6 +95,7 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   'Apply anyway': '仍然应用',
   'Would change': '将更改',
   'Would restart': '将重启',
+  'Would cut': '将中断',
   'Would disconnect': '将断开',
   'Waits for a restart': '重启后生效',
   Preview: '预览',

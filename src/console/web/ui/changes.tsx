@@ -27,10 +27,20 @@ export function problemsText(error: unknown): string {
   return listed.length > 0 ? listed.map(answerText).join('\n') : textOf(error);
 }
 
+function CutList({ cuts }: { readonly cuts: NonNullable<ChangeReport['cuts']> }) {
+  return (
+    <ul class="plain">
+      {cuts.map(({ text }) => (
+        <li key={text}>{answerText(text)}</li>
+      ))}
+    </ul>
+  );
+}
+
 /** What a change would do. */
 export function Preview({ report }: { readonly report: ChangeReport }) {
   const { changed, restarts, need_restart: pending, disconnects = [], clients_dropped: count = 0 } = report;
-  const { differences = [] } = report;
+  const { differences = [], cuts = [] } = report;
   const list = (names: readonly string[] = []): string => (names.length > 0 ? names.join(', ') : '–');
   const clients = disconnects.slice(0, NAMED_CLIENTS).map(({ client_id }) => client_id);
   return (
@@ -40,6 +50,7 @@ export function Preview({ report }: { readonly report: ChangeReport }) {
         ...differences.map(({ key, before, after }): [string, string] => [key, `${before ?? '–'} → ${after ?? '–'}`]),
         [t('Would restart'), list(restarts)],
         [t('Would disconnect'), count > clients.length ? `${list(clients)} … (${count})` : list(clients)],
+        [t('Would cut'), cuts.length === 0 ? '–' : <CutList key="cuts" cuts={cuts} />],
         [t('Waits for a restart'), list(pending)],
       ]}
     />
@@ -54,7 +65,7 @@ interface SwitchOnProps {
   readonly children?: ComponentChildren;
 }
 
-/** Sets keys. If that would disconnect clients, it shows which and waits for a second click. */
+/** Sets keys. If that would disconnect clients or cut traffic, it shows that and waits for a second click. */
 export function SwitchOn({ label, values, onDone, children }: SwitchOnProps) {
   const asked = JSON.stringify(values);
   const [shown, setShown] = useState<{ readonly asked: string; readonly report: ChangeReport } | null>(null);
@@ -63,7 +74,8 @@ export function SwitchOn({ label, values, onDone, children }: SwitchOnProps) {
     (await call('POST /config', { ...query, body: { values } })).data ?? {};
   const { error, run } = useAction(async () => {
     const report = await post({ dry_run: true });
-    if (warned === null && (report.clients_dropped ?? 0) > 0) return setShown({ asked, report });
+    if (warned === null && (report.clients_dropped ?? 0) + (report.cuts?.length ?? 0) > 0)
+      return setShown({ asked, report });
     const { need_restart: pending = [] } = await post({ keep: kept() });
     if (pending.length > 0) tell(t('Requires a restart: {n}', { n: pending.join(', ') }), true);
     onDone();

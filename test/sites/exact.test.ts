@@ -1,0 +1,81 @@
+// A desired state at the desk: `sites rollout --exact` and `sites --expect`.
+import { readFileSync } from 'node:fs';
+import { expect, onTestFinished, test } from 'vitest';
+import { readKept } from '../../src/config/keep.ts';
+import { keptDigest } from '../../src/config/kept-digest.ts';
+import type { Site } from '../gateway/site.ts';
+import { Authority, hasOpenssl } from '../harness/certificates.ts';
+import { Fleet, PATIENT, reportOf } from './fleet.ts';
+
+const SLOW = { timeout: 180_000 };
+const ROLLOUT = 'sites rollout --settle 0';
+const WANTED = `log.level = info, mqtt { max_qos = 1, max_packet_size = 2MB }, auth.password.u = 0123
+  site.operators.gone = null, site.operators.vic = null, auth.allow_anonymous = true
+  bridges.mqtt.up.forwards = [{ local_topic = "s/#", remote_topic = "p/"\${site.name}"/#", qos = 1 }]`;
+
+const keptBy = ({ folder }: Site): string => readFileSync(`${folder}/tidegate.d/50-console.conf`, 'utf8');
+
+test('a file becomes the whole of the kept changes, and --expect lists the sites that differ', SLOW, async () => {
+  const fleet = await Fleet.start();
+  const [a, b] = [await fleet.site('a'), await fleet.site('b')];
+  const file = fleet.hub.write('wanted.conf', WANTED);
+  const differing = async (): Promise<string[]> => {
+    const rows = JSON.parse((await fleet.run(`sites --expect ${file} --json`)).text) as Record<string, string>[];
+    return rows.map(({ name, deviation }) => `${name} ${deviation}`).sort();
+  };
+  await fleet.run('ctl --site a set --keep mqtt.max_mqueue_len=7 log.level=error');
+  expect(await differing()).toEqual(['a different', 'b different']);
+  const { text } = await fleet.run(`${ROLLOUT} ${file} --exact`);
+  expect(text).toMatch(/mqtt.max_mqueue_len: 7 -> .*done: 2 changed/s);
+  expect([keptBy(a), keptBy(a).includes('max_mqueue_len')]).toEqual([keptBy(b), false]);
+  await expect.poll(differing, PATIENT).toEqual([]);
+  expect(await fleet.run(`sites --expect ${file}`)).toEqual({ code: 0, text: '2 sites, 2 as expected\n' });
+  expect((await fleet.run(`${ROLLOUT} ${file} --exact`)).text).toContain('done: 2 up-to-date');
+  // It changes nothing today, but would hide a later edit of the site's file.
+  await fleet.run('ctl --site b set --keep mqtt.retain_available=true');
+  await expect.poll(differing, PATIENT).toEqual(['b different']);
+  expect((await fleet.run(`${ROLLOUT} ${file} --exact`)).text).toContain('done: 1 changed, 1 up-to-date');
+  expect((await fleet.run(`${ROLLOUT} ${fleet.hub.write('none.conf', '')} --exact`)).text).toContain('done: 2 changed');
+  expect(keptBy(a)).not.toContain('=');
+});
+
+test('--expect judges offline and older sites by their last reports', SLOW, async () => {
+  const fleet = await Fleet.start();
+  const reportWith = (kept: string, more = {}) => reportOf({ kept_digest: keptDigest(readKept('', kept)), ...more });
+  await fleet.simulate({
+    'off-same': reportWith('mqtt { max_qos = "1" }\nauth.password.u = a'),
+    'off-secret': reportWith('mqtt.max_qos = 1, auth.password.u = b'),
+    'off-trial': reportWith('mqtt.max_qos = 1, auth.password.u = a', { confirm_in_ms: 1 }),
+    old: reportOf(),
+  });
+  const file = fleet.hub.write('wanted.toml', '[auth.password]\nu = "a"\n[mqtt]\nmax_qos = 1');
+  const { code, text } = await fleet.run(`sites --expect ${file}`);
+  expect([code, ...text.trim().split('\n').slice(1).sort()]).toEqual([
+    1,
+    '4 sites, 1 as expected',
+    expect.stringMatching(/^off-secret +offline .* different$/),
+    expect.stringMatching(/^off-trial +offline .* not confirmed$/),
+    expect.stringMatching(/^old +ok .* unknown/),
+  ]);
+  expect((await fleet.run(`${ROLLOUT} --exact --set log.level=info`)).code).toBe(64);
+});
+
+test.skipIf(!hasOpenssl())(
+  '--exact leaves a renewed certificate while its key takes one (needs openssl)',
+  SLOW,
+  async () => {
+    const authority = new Authority();
+    onTestFinished(() => authority.remove());
+    const { key, cert } = authority.issue({ name: 'a' });
+    const listener = (name: string, certfile: string): string =>
+      `listeners.ssl.${name} { bind = "127.0.0.1:0", keyfile = "${key}", certfile = ${JSON.stringify(certfile)} }\n`;
+    const fleet = await Fleet.start();
+    const site = await fleet.site('a', listener('own', cert));
+    const pem = /-----BEGIN.*/s.exec(readFileSync(cert, 'utf8'))?.[0] ?? '';
+    await fleet.run(`${ROLLOUT} ${fleet.hub.write('renew', listener('own', pem) + listener('added', pem))}`);
+    const file = fleet.hub.write('wanted.conf', 'log.level = info');
+    expect((await fleet.run(`${ROLLOUT} ${file} --exact`)).text).toContain('done: 1 changed');
+    expect(keptBy(site).match(/own {|added|keyfile|BEGIN/g)).toEqual(['own {', 'BEGIN']);
+    await expect.poll(async () => (await fleet.run(`sites --expect ${file}`)).code, PATIENT).toBe(0);
+  },
+);
