@@ -51,10 +51,10 @@ import type { MqttBridgeOptions, MqttParts } from './options.ts';
 
 /** Packet ids 1 to 65,000 belong to queued messages; those above to requests.ts. */
 export const PUBLISH_IDS = 65_000;
-/** Limit on unsent bytes. Beyond it QoS 0 is dropped; QoS 1 and 2 wait. */
+/** Limit on unsent bytes. Beyond it, messages wait in the queue or its backlog. */
 export const WRITE_BUFFER = 4 * 1024 * 1024;
 /** A PINGREQ follows this much output that asks for no answer, so that a slow line shows its progress. */
-const MARKER_BYTES = 64 * 1024;
+export const MARKER_BYTES = 64 * 1024;
 /** Interval between timeout checks. */
 const TICK_MS = 250;
 const ORIGIN = { kind: 'bridge', clientId: '', username: null, bridge: null } as const;
@@ -150,6 +150,8 @@ export class RemoteConnection {
   private readonly keepAlive: KeepAlive;
   private readonly startedMs: number;
   private timer: Timer | null = null;
+  /** Whether it has answered one on this connection. */
+  answersPings = false;
   private paused = false;
   /** Positions in the output: of the unanswered pings, of the next marker, of the last packet without an answer. */
   private readonly pings = new Fifo<number>();
@@ -460,6 +462,7 @@ export class RemoteConnection {
         this.events.acknowledged(SUBACK, packet.packetId, packet.reasonCodes[0] ?? 0x80);
         return;
       case PINGRESP:
+        this.answersPings = true;
         this.confirm(this.pings.shift() ?? 0);
         return;
       case DISCONNECT: {

@@ -4,7 +4,6 @@
 // The queue holds a message as it was published. Topic, QoS and RETAIN are worked out when it is sent, so new settings
 // apply to the backlog. Each entry also carries its rule as a label, in case that rule is gone by then.
 
-import { WINDOW_BYTES } from '../../base/fair-backlog.ts';
 import type { Log } from '../../base/log.ts';
 import type { Cell } from '../../base/metrics.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
@@ -82,7 +81,7 @@ export interface ForwardsHost {
   readonly clientId: string;
   readonly sender: Pick<BridgeSender, 'pump' | 'length' | 'bytes'>;
   /** The way past the queue; null if messages wait for their batch. */
-  readonly direct: Pick<RemoteSender, 'passable' | 'pass' | 'ready' | 'sendNow'> | null;
+  readonly direct: Pick<RemoteSender, 'backedUp' | 'passable' | 'pass' | 'ready' | 'sendNow'> | null;
   /** null unless the bridge has `batch` or `timestamps`. */
   readonly stamper: Stamper | null;
   /** null unless it has `batch`. */
@@ -178,8 +177,6 @@ export class Forwards implements GuardUser, ReturnPath {
   loopError: string | null = null;
   readonly queue: Queue;
   readonly overload: Overload;
-  /** Whether a message may overtake or replace another, which it can only while that is not in the writer. */
-  private reorders = false;
   private options: MqttBridgeOptions;
   private readonly parts: MqttParts;
   private readonly warn: Log;
@@ -232,7 +229,6 @@ export class Forwards implements GuardUser, ReturnPath {
   take(options: MqttBridgeOptions, client: LocalClient | null): void {
     this.options = options;
     this.earlier.clear();
-    this.reorders = options.forwards.some(({ priority = 0, conflate }) => priority > 0 || conflate === true);
     this.rules = options.forwards.map((_, i) => {
       const counters = new RuleCounters(this.parts.metrics, options.name, 'mqtt', `forwards.${i}`, DROPS.forward);
       return new ForwardRule(i, options.forwards, counters, this);
@@ -280,8 +276,7 @@ export class Forwards implements GuardUser, ReturnPath {
     if (guard.holds(publication, rule.index)) return;
     rule.counters.matched.value++;
     const qos = rule.qos(publication.qos);
-    const unsentBytes = host.link?.unsentBytes ?? 0;
-    if (qos === 0 && host.direct?.passable === true && (!this.reorders || unsentBytes < WINDOW_BYTES)) {
+    if (qos === 0 && host.direct?.passable === true) {
       this.pass(rule, publication);
       return;
     }
@@ -297,7 +292,10 @@ export class Forwards implements GuardUser, ReturnPath {
       this.drop(rule, unwanted, topic, origin);
       return;
     }
-    if (conflate || (qos === 0 && host.link !== null && host.direct !== null && this.overload.sheds(unsentBytes))) {
+    if (
+      conflate ||
+      (qos === 0 && host.link !== null && host.direct !== null && this.overload.sheds(host.direct.backedUp))
+    ) {
       if (!this.toBacklog(rule, publication.message(), qos)) return;
     } else {
       const outcome = queue.offer(publication, this.envelopeOf(rule, qos, publication));

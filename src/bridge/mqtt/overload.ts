@@ -1,7 +1,7 @@
 // Decides whether a QoS 0 message for a connected remote waits in the backlog, where it may be dropped, or in the queue
 // with the others. The backlog is for a line that is slower than its sources. A line is also full while it catches up
 // after an outage, but then the queue shrinks, and nothing needs to be dropped.
-import { roomBeside, WINDOW_BYTES } from '../../base/fair-backlog.ts';
+import { roomBeside } from '../../base/fair-backlog.ts';
 import type { Queue, Shedding } from '../../queue/queue.ts';
 import { WRITE_BUFFER } from './connection.ts';
 
@@ -18,13 +18,13 @@ export class Overload {
     this.owedBytes = this.queuedBytes;
   }
 
-  /** @param unsentBytes in the connection's writer */
-  sheds(unsentBytes: number): boolean {
+  sheds(lineIsFull: boolean): boolean {
     const { queuedBytes, owedBytes } = this;
     this.owedBytes = queuedBytes > owedBytes + WRITE_BUFFER ? 0 : Math.min(owedBytes, queuedBytes);
-    return this.owedBytes === 0 && (unsentBytes >= WINDOW_BYTES || this.queue.backlogLength > 0);
+    return this.owedBytes === 0 && (lineIsFull || this.queue.backlogLength > 0);
   }
 
+  /** @param unsentBytes in the connection's writer */
   shedding(unsentBytes: number): Shedding {
     return { maxBytes: roomBeside(unsentBytes, WRITE_BUFFER), dropsNewest: false, reason: 'slow' };
   }

@@ -22,6 +22,8 @@ import { BridgeSender, FAILURES, type Obstacle, TOO_LARGE } from './bridge-sende
 import { Bursts } from './bursts.ts';
 import { type ConnectionEnd, PUBLISH_IDS, type RemoteConnection, type RemoteMessage } from './connection.ts';
 import { ProvenFeatures } from './features.ts';
+import { LineLimit } from './line-limit.ts';
+import type { MqttBridgeOptions } from './options.ts';
 
 /** Limit on the size of the messages in flight. */
 const INFLIGHT_BYTES = 8 * 1024 * 1024;
@@ -72,6 +74,9 @@ class Exchange implements RemoteMessage {
 export class RemoteSender extends BridgeSender {
   inflight = 0;
   private bursts: Bursts | null = null;
+  /** Whether a message may overtake or replace another, which it can only while that has not left. */
+  private reorders = reorders(this.options);
+  private limit: LineLimit | null = null;
   private held = false;
   /** By packet id, oldest first. */
   private readonly exchanges = new Map<number, Exchange>();
@@ -104,6 +109,11 @@ export class RemoteSender extends BridgeSender {
     return this.queue.depth - this.provisional.size;
   }
 
+  override configure(options: MqttBridgeOptions): void {
+    this.reorders = reorders(options);
+    super.configure(options);
+  }
+
   // ---- the connection
 
   attach(connection: RemoteConnection, resumed: boolean, discards: boolean): void {
@@ -111,6 +121,7 @@ export class RemoteSender extends BridgeSender {
     this.held = false;
     this.queue.online = true;
     this.bursts = this.mostQueueingMs === null ? null : new Bursts(connection, this.mostQueueingMs);
+    this.limit = new LineLimit(connection, () => this.clock.mono());
     this.window.open(connection.receiveMaximum, connection.roundTripMs, discards);
     if (!resumed) {
       // After a crash, "received" would cause a PUBREL for a message that the remote does not have.
@@ -190,8 +201,17 @@ export class RemoteSender extends BridgeSender {
 
   // ---- past the queue
 
+  /** Whether the line holds as much as it should. */
+  get backedUp(): boolean {
+    return (this.connection?.unsentBytes ?? 0) >= WINDOW_BYTES || (this.reorders && this.limit?.hasRoom() === false);
+  }
+
   /** Whether a QoS 0 message may go out now, without queueing. */
   get passable(): boolean {
+    return this.isClear && !(this.reorders && this.backedUp);
+  }
+
+  private get isClear(): boolean {
     const { connection, window } = this;
     if (connection === null || !connection.room || this.queue.length + this.pending.length > 0) return false;
     return this.open && this.bursts?.hasRoom !== false && (!window.paced || window.delayMs() === 0);
@@ -209,7 +229,7 @@ export class RemoteSender extends BridgeSender {
   /** Whether a QoS 1 message may go out now, without waiting in the queue. */
   get ready(): boolean {
     const { queue } = this;
-    if (!this.passable || !this.dispatcher.flowing || !queue.accepting || queue.fullBy !== null) return false;
+    if (!this.isClear || !this.dispatcher.flowing || !queue.accepting || queue.fullBy !== null) return false;
     return this.hasRoom && this.admits(1);
   }
 
@@ -233,6 +253,7 @@ export class RemoteSender extends BridgeSender {
     const { connection, pending, window, inflight } = this;
     if (connection === null || !this.open || !this.hasRoom) return false;
     if (together === 1) return this.exchanges.size === 0 && connection.fence();
+    if ((entry.qos === 0 || entry.flow !== null) && this.backedUp) return false;
     const first = pending.peek();
     if (first !== undefined)
       return first.commits > 0 && inflight + pending.length < Math.min(window.size, MOST_PENDING);
@@ -635,6 +656,10 @@ export class RemoteSender extends BridgeSender {
     this.abandon(exchange);
     this.drop(exchange.delivery.entry, obstacle);
   }
+}
+
+function reorders({ forwards }: MqttBridgeOptions): boolean {
+  return forwards.some(({ priority = 0, conflate }) => priority > 0 || conflate === true);
 }
 
 /** 5.0 allows a retransmission only on a new connection [MQTT-4.4.0-1]; some brokers close on one at QoS 2. */

@@ -1,7 +1,8 @@
 // QoS 0 and conflated messages on an uplink whose line is full: src/bridge/mqtt/overload.ts and the queue's backlog.
 import { expect, test } from 'vitest';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
-import { PUBLISH } from '../../../src/mqtt/packet-type.ts';
+import { encodePacket } from '../../../src/mqtt/codec/packet.ts';
+import { PINGREQ, PINGRESP, PUBLISH } from '../../../src/mqtt/packet-type.ts';
 import { MqttBench, mqttForward, PUBACK, type Received } from '../../harness/mqtt-remote.ts';
 
 const PICTURE = 'x'.repeat(200_000);
@@ -73,7 +74,7 @@ test('an alarm with a priority waits behind two pictures at most', async () => {
   expect(got.findIndex(({ topic }) => topic === 'alarm')).toBe(2);
 });
 
-test('the newest conflated message of each topic outlasts an outage, is never stored, and has QoS 1 at most', async () => {
+test('the newest conflated messages outlast an outage, are never stored, and have QoS 1 at most', async () => {
   const { b, got, connect, drain } = uplink({ forwards: [mqttForward('#', '', { conflate: true })] });
   const holds = ['a1', 'b1', 'a2', 'b2', 'a3'].map((text) => b.publish(text[0], text, 2));
   expect([holds.filter((hold) => hold?.open), b.spool.all]).toEqual([[], []]);
@@ -82,3 +83,43 @@ test('the newest conflated message of each topic outlasts an outage, is never st
   expect(got.map(({ payload, qos }) => `${payload} ${qos}`)).toEqual(['a3 1', 'b2 1']);
   expect([b.dropped('conflated'), b.metrics.drops.lost, b.spool.all]).toEqual([3, 0, []]);
 });
+
+test.each([
+  [1e6, 20, 200_000, 1000],
+  [1e6, 20, 5000, 1000],
+  [4e6, 600, 200_000, 2000],
+])(
+  'a tunnel of %i B/s and %i ms stays full of messages of %i bytes, and delays alarms by %i ms at most',
+  async (rate, roundTripMs, bytes, lateMs) => {
+    const STEP_MS = 20;
+    const forwards = [mqttForward('cam'), mqttForward('alarm', '', { priority: 9 })];
+    const { b } = uplink({ forwards });
+    void b.bridge.start();
+    const call = await b.call();
+    let freeMs = 0;
+    let carried = 0;
+    const delays: number[] = [];
+    await b.run(roundTripMs, STEP_MS);
+    const fromMs = b.clock.mono() + 6000;
+    const untilMs = fromMs + 4000;
+    call.script = (packet) => {
+      const { topic, payload = '' } = packet as Received;
+      freeMs = Math.max(freeMs, b.clock.mono()) + (payload.length * 1000) / rate;
+      if (freeMs > fromMs && freeMs <= untilMs) carried += payload.length;
+      if (topic === 'alarm' && Number(payload) > fromMs) delays.push(freeMs + roundTripMs / 2 - Number(payload));
+      if (packet.type === PINGREQ)
+        b.clock.after(freeMs + roundTripMs - b.clock.mono(), () => call.send(encodePacket(4, { type: PINGRESP })));
+    };
+    call.accept();
+    await b.state('connected');
+    for (let step = 0, sent = 0; b.clock.mono() < untilMs; step++) {
+      for (; sent < (step * STEP_MS * 1.5 * rate) / 1000; sent += bytes) b.publish('cam', PICTURE.slice(0, bytes));
+      if (step % 10 === 0) b.publish('alarm', String(b.clock.mono()));
+      await b.run(STEP_MS, STEP_MS);
+      await new Promise(setImmediate);
+    }
+    expect(carried / (4 * rate)).toBeGreaterThan(0.9);
+    expect(delays.length).toBeGreaterThan(15);
+    expect(Math.max(...delays)).toBeLessThan(lateMs);
+  },
+);

@@ -288,7 +288,7 @@ test('a conflated job of a worker that crashes is sent again only if it is still
   await second.reply('a2');
   expect([second.seen, conflated(), queued()]).toEqual([['b1', 'a2'], 1, 0]);
 });
-test('conflated jobs do not count against the limits of the queue, and do not replace those of another rule', async () => {
+test('conflated jobs are outside the limits of the queue, and do not replace those of another rule', async () => {
   const work = [...CONFLATED, { ...RULE, conflate: true, payload: 'base64' as const }];
   await start({ work, queue: { ...NO_LIMITS, maxCount: 1, overflow: 'drop_oldest' } });
   await queue('a1', 'b1', 'a2', 'b2');
