@@ -27,7 +27,7 @@ test('a file becomes the whole of the kept changes, and --expect lists the sites
   expect(await differing()).toEqual(['a different', 'b different']);
   const { text } = await fleet.run(`${ROLLOUT} ${file} --exact`);
   expect(text).toMatch(/mqtt.max_mqueue_len: 7 -> .*done: 2 changed/s);
-  expect([keptBy(a), keptBy(a).includes('max_mqueue_len')]).toEqual([keptBy(b), false]);
+  expect([keptBy(a), keptBy(a).includes('max_mqueue_len')]).toEqual([keptBy(b).replace('p/b/', 'p/a/'), false]);
   await expect.poll(differing, PATIENT).toEqual([]);
   expect(await fleet.run(`sites --expect ${file}`)).toEqual({ code: 0, text: '2 sites, 2 as expected\n' });
   expect((await fleet.run(`${ROLLOUT} ${file} --exact`)).text).toContain('done: 2 up-to-date');
