@@ -356,7 +356,31 @@ const BRIDGE: Scene = {
   },
 };
 
-export const SCENES: readonly Scene[] = [...MQTT, ...LISTENERS, ...AUTH, ...HTTP_AUTH, WEB, WEBHOOK, BRIDGE];
+const OUTAGE: Scene = {
+  keys: ['max_send_queue_len', 'retry_qos_0', 'no_local_v4'].map((key) => `bridges.mqtt.<name>.${key}`),
+  values: ['max_send_queue_len = 32, retry_qos_0 = false', 'retry_qos_0 = true, no_local_v4 = false'],
+  conf: (keys) => `${OPEN}
+    bridges.mqtt.emqx1 { server = "mqtt-tcp://127.0.0.1:<far>", proto_ver = 4, clientid = b, cancel_timeout = 60000
+      resend_interval = 1000, forwards = [{ remote_topic = a, local_topic = a }], ${keys} }`,
+  async look(stage) {
+    const far = await stage.accept(4);
+    const { bridgeMode = false } = await far.next('connect');
+    const client = await stage.join();
+    client.send({ cmd: 'publish', topic: 'a', payload: 'QoS 0', qos: 0 });
+    await client.publish('a', 'QoS 1');
+    await client.state();
+    far.send({ cmd: 'connack', returnCode: 0, sessionPresent: false });
+    const kept = new Set<string>();
+    while (!kept.has('QoS 1')) {
+      const { cmd, payload } = await far.next('publish');
+      if (cmd !== 'publish') break;
+      kept.add(String(payload));
+    }
+    return { 'bridge bit': bridgeMode, 'kept until the CONNACK': [...kept] };
+  },
+};
+
+export const SCENES: readonly Scene[] = [...MQTT, ...LISTENERS, ...AUTH, ...HTTP_AUTH, WEB, WEBHOOK, BRIDGE, OUTAGE];
 
 export const TAKES: readonly { readonly name: string; readonly scene: Scene; readonly value: string }[] =
   SCENES.flatMap((scene) =>

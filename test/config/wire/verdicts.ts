@@ -38,6 +38,8 @@ export const VERDICTS: readonly WireVerdict[] = [
     why: 'an empty text means none, and an empty Response Topic is not valid',
   },
   { about: /other values: .*requestProblemInformation/, here: false, why: 'NanoMQ overlooks the 0 in the file' },
+  { about: /retry_qos_0 = false: kept/, here: ['QoS 1'], why: 'NanoMQ loses what comes before the first CONNACK' },
+  { about: /retry_qos_0 = true.*: kept/, here: ['QoS 0', 'QoS 1'], why: 'the same loss' },
 ];
 
 /** Keys without a scene, and why. */
@@ -51,8 +53,5 @@ export const NOT_COMPARED: readonly (readonly [RegExp, string])[] = [
   [/^bridges\.nng\./, 'their differences are chosen with bridges.nng.compat, which has tests of its own'],
   [/^preset\./, 'NanoMQ 0.25.5 delivered nothing to a preset session in this set-up'],
   [/^sqlite\.|\.cache$|^bridges\.aws$|^rules$|jwt/, 'needs an option that the recorded build of NanoMQ lacks'],
-  [
-    /^webhook\.enable|^bridges\.mqtt\.<name>\.(enable|transparent|retry_qos_0|no_local_v4|ssl|tcp|max_send|hybrid)/,
-    'no scene',
-  ],
+  [/^webhook\.enable|^bridges\.mqtt\.<name>\.(enable|transparent|ssl|tcp|hybrid)/, 'no scene'],
 ];
