@@ -10,8 +10,8 @@ import { HELLO } from '../harness/raw-sp.ts';
 
 const PEERS = 12;
 const PICTURE = Buffer.alloc(1 << 20);
-/** The last buffers of the broker, of a bridge and of a rule, whatever the number of peers. */
-const FIXED_PICTURES = 4;
+/** Read buffers and free blocks of output. One kind of peer that kept its picture would add PEERS. */
+const FIXED_PICTURES = PEERS / 2;
 
 const ports = { tcp: 0, ws: 0, proxy: 0, pull: 0 };
 let running: TestGateway;
@@ -102,45 +102,42 @@ async function together(
   }
 }
 
-/** Pictures' worth of buffers that are in use and not in the pool of free ones, which is counted and shrinks. */
-function pictures(): number {
-  return (collect().arrayBuffers - (running.gateway.ledger?.of('caches') ?? 0)) / PICTURE.length;
-}
-
 const many = <T>(make: (index: number) => Promise<T>): Promise<T[]> =>
   Promise.all(Array.from({ length: PEERS }, (_, index) => make(index)));
 
-test.each([
-  ['tcp', 4, 0],
-  ['tcp', 4, 1],
-  ['tcp', 5, 0],
-  ['ws', 5, 1],
-  ['proxy', 4, 0],
-] as const)('cameras and subscribers over %s, of version %i at QoS %i', async (carrier, version, qos) => {
+async function overMqtt(carrier: Carrier, version: 4 | 5, qos: 0 | 1): Promise<void> {
   const topic = (index: number): string => `${carrier}/${version}/${qos}/${index}`;
   const viewers = await many((index) => client(carrier, version, topic(index), qos));
-  const cameras = await many(() => client(carrier, 4));
-  const before = pictures();
   await together(
-    cameras,
+    await many(() => client(carrier, 4)),
     (index) => picture(topic(index), qos),
     async (index) => {
       await viewers[index].receive(PICTURE.length + topic(index).length + 6);
       if (qos === 1) await viewers[index].send(bytes('40 02 0001'));
     },
   );
-  await expect.poll(() => pictures() - before, { timeout: 10_000 }).toBeLessThan(FIXED_PICTURES);
-});
+}
 
-test('processes that push to a bridge', async () => {
+async function fromProcesses(): Promise<void> {
   const viewer = await client('tcp', 4, 'in');
-  const cameras = await many(async () => new Peer(await dial({ kind: 'tcp', host: '127.0.0.1', port: ports.pull })));
-  const before = pictures();
   const head = bytes(`${HELLO.push} ${(PICTURE.length + 3).toString(16).padStart(16, '0')} 696e2f`);
   await together(
-    cameras,
+    await many(async () => new Peer(await dial({ kind: 'tcp', host: '127.0.0.1', port: ports.pull }))),
     () => Buffer.concat([head, PICTURE]),
     () => viewer.receive(PICTURE.length),
   );
-  await expect.poll(() => pictures() - before, { timeout: 10_000 }).toBeLessThan(FIXED_PICTURES);
-});
+}
+
+// One test, because a held buffer shows only after the pool of free ones has emptied, which takes two seconds.
+test('idle cameras, subscribers and processes hold no picture', async () => {
+  const pictures = (): number => collect().arrayBuffers / PICTURE.length;
+  const before = pictures();
+  await overMqtt('tcp', 4, 0);
+  await overMqtt('tcp', 4, 1);
+  await overMqtt('tcp', 5, 0);
+  await overMqtt('ws', 5, 1);
+  await overMqtt('proxy', 4, 0);
+  await fromProcesses();
+  await expect.poll(() => running.gateway.ledger?.of('caches'), { timeout: 30_000 }).toBeLessThan(PICTURE.length);
+  expect(pictures() - before).toBeLessThan(FIXED_PICTURES);
+}, 180_000);
