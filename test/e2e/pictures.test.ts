@@ -3,6 +3,7 @@
 import { connectAsync } from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { SharedBytes } from '../../src/base/shared-bytes.ts';
+import { Message } from '../../src/mqtt/message.ts';
 import { folder } from '../harness/config-files.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { Cameras, drawPicture, framesOf, type Picture } from '../harness/pictures.ts';
@@ -151,5 +152,8 @@ test('a buffer that is given back while a socket holds it is found', async () =>
 test('a buffer that is given back while a queue refers to it is found', async () => {
   const forgetful = vi.spyOn(SharedBytes.prototype, 'keep').mockImplementation(() => {});
   onTestFinished(() => forgetful.mockRestore());
+  // A waiting message is copied unless it fills its buffer, and which free buffer it gets depends on timing.
+  const uncopied = vi.spyOn(Message.prototype, 'settle').mockImplementation(() => {});
+  onTestFinished(() => uncopied.mockRestore());
   expect(await wronged(1, false)).toEqual(expect.arrayContaining(['queue', 'spool', 'retained']));
 });
