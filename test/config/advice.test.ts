@@ -49,6 +49,11 @@ const ADVICE: readonly (readonly [text: string, words: string, line: string])[] 
   ['tracing { url = "http://collector:4318", headers.a = b }', 'https://', 'tracing.url = "https://collector:4318"'],
   [`${NANOMQ}\nmqtt.max_packet_size = 1KB`, 'Write 256MB', 'mqtt.max_packet_size = 256MB'],
   [`${NANOMQ}\nmqtt.max_inflight_window = 2`, 'Write 0', 'mqtt.max_inflight_window = 0'],
+  [
+    `${BRIDGE}\nbridges.mqtt.b { server = "mqtts://h", ssl.enable = false }`,
+    'scheme decides',
+    'bridges.mqtt.b.ssl = null',
+  ],
   ['log.to = [syslog]', 'console and file', 'log.to = [console]'],
   ['auth.acl.rules = []', 'auth.no_match is allow', 'auth.no_match = deny'],
 ];

@@ -365,6 +365,10 @@ function mqttWill({ properties, ...will }: WillKeys): NonNullable<MqttBridgeConf
 function mqttTls(block: MqttKeys, kind: BrokerUrl['kind'] | null, sink: Sink): TlsClientConfig | null {
   const { ssl } = block;
   if (kind !== 'tls' && kind !== 'wss') return null;
+  if (ssl?.enable === false && block.enable) {
+    const text = 'does not turn TLS off with such a server, whose scheme decides; it only disables the rest of ssl';
+    sink.doubt(ssl, 'enable', text);
+  }
   if (ssl === null || !ssl.enable) return DEFAULT_TLS;
   const { psk, psk_identity: pskIdentity } = ssl;
   if ((psk === null) !== (pskIdentity === null))

@@ -24,7 +24,6 @@ const SECURE_SERVER = where(
   'without a server that begins with tls+mqtt-tcp://, mqtts:// or wss://',
   isSecure,
 );
-const PLAIN_SERVER = where<string>('server', '', (server) => !isSecure(server) || server.startsWith('mqtt-quic:'));
 const CERTIFICATES = isUnset('psk');
 const VERIFIES = [CERTIFICATES, guarding(is('verify_peer', true))];
 const ALWAYS_ON = never('here: it is always on');
@@ -279,8 +278,8 @@ const BRIDGE = block(
       {
         enable: flag({
           default: true,
-          text: 'Whether TLS is used.',
-          when: anyOf('with such a server, whose scheme decides', [isNot('enable', false), PLAIN_SERVER]),
+          text: 'Whether these settings are used. The scheme of server decides on TLS.',
+          when: ALWAYS,
         }),
         key_password: only(isSet('keyfile'), TLS_CLIENT.key_password),
         keyfile: TLS_CLIENT.key,

@@ -159,7 +159,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Content Type.': 'Content Type。',
   'Response Topic.': 'Response Topic。',
   'Correlation Data.': 'Correlation Data。',
-  'Whether TLS is used.': '是否使用 TLS。',
+  'Whether these settings are used. The scheme of server decides on TLS.':
+    '是否使用这些设置。是否使用 TLS 由 server 的协议决定。',
   'Pre-shared key in hexadecimal, instead of certificates. Requires psk_identity.':
     '十六进制的预共享密钥，代替证书。需要 psk_identity。',
   'Identity that psk belongs to.': 'psk 所属的标识。',
