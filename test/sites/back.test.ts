@@ -116,6 +116,15 @@ describe('a change that was not kept', SLOW, () => {
   });
 });
 
+describe('a kept change on trial', SLOW, () => {
+  test('cannot be hidden by a further change that is not kept', async (context) => {
+    const { hub, box, expect } = await alone(context);
+    await box.ctl('set --keep bridges.mqtt.up.keepalive=20s --confirm-within 1h');
+    const { text } = await box.ctl(`set bridges.mqtt.up.server=mqtt-tcp://127.0.0.1:${hub.port}`);
+    expect(text).toContain('bridges.mqtt.up has changes that were not kept');
+  });
+});
+
 describe('a change to another broker', SLOW, () => {
   test('is taken back although that broker lets the site in', async (context) => {
     const { box, expect } = await alone(context, '', '6s');

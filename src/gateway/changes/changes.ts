@@ -238,6 +238,7 @@ export class ConfigChanges {
     const { revision, started, keptFile } = current;
     const { load } = this.parts;
     if (isRestart) return checkStart(started, started, next.loaded);
+    this.trials.checkAddition(next);
     if (paths === undefined) return;
     // What a person has changed in the files meanwhile is not the request's doing.
     const sides = [[reread ? this.reread().loaded : revision.loaded, next.loaded]];

@@ -16,6 +16,7 @@ import { invalid, type LoadKept, NotKept, reasonOf, unavailable } from '../kept.
 import type { ChangeOptions, Common, Decided } from '../lifecycle.ts';
 import type { SiteHealth } from '../sites/health.ts';
 import type { HealthProblem, HealthWatch } from '../sites/watch.ts';
+import { checkDeskWay } from './desk-way.ts';
 import { confirmedText, type Fallback, type StandIn, type StartTerms } from './machine.ts';
 import type { Proposal, Proposing } from './proposals.ts';
 import { TrialsRecorder } from './recorder.ts';
@@ -255,6 +256,14 @@ export class Trials {
     recorder.note({ kind: 'phase', phase: 'restarting' });
     log('warn', 'GW-RESTART', { user: asked.by?.name });
     clock.after(FAREWELL_MS, () => host?.restart());
+  }
+
+  /** Throws if a further change would hide from the open trial what its kept changes do to the desk. */
+  checkAddition(next: Revision): void {
+    const { asked, current } = this;
+    if (asked?.request.by?.via !== 'uplink' || next.kept === undefined) return;
+    const confirmed = asked.previous?.lasting ?? current.started;
+    checkDeskWay(confirmed.tree, next.lasting.tree, next.loaded.tree, asked.request.by);
   }
 
   /** While this is set, a healthy trial passes. */

@@ -146,7 +146,11 @@ export class Sequence {
     let asked = this.told;
     let isOpen = false;
     for (let left = asking.needsConfirmation ? 1 + random.below(2) : 1; left > 0; left--) {
-      const drawn = random.below(12) === 0 ? {} : random.pick(CHANGES);
+      // Changes of one section can hide each other.
+      const unkept = [...this.running.revision.set.keys()].map((key) => key.split('.')[0]);
+      const near = CHANGES.filter((one) => unkept.includes(Object.keys(one)[0].split('.')[0]));
+      const isNear = near.length > 0 && random.below(2) === 0;
+      const drawn = random.below(12) === 0 ? {} : random.pick(isNear ? near : CHANGES);
       const keys = Object.keys(drawn);
       // At the box itself, an admin may cut the desk off.
       const settings = isLocal && keys.some((key) => /^(site|bridges)/.test(key)) ? {} : drawn;

@@ -235,6 +235,7 @@ export class Process implements Current {
     }
     const next = this.read(set, [], keep ? keptText(tree) : revision.kept);
     try {
+      trials.checkAddition(next);
       if (keep && request.by)
         checkDeskWay(world.loadKept([], revision.kept).tree, next.lasting.tree, next.loaded.tree, request.by);
     } catch {
