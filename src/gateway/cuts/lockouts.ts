@@ -104,7 +104,8 @@ export class Lockouts {
       const party = `client:${identity.clientId}`;
       const old = before.listener(identity.listener);
       const ends = { local, remote: visit.remote };
-      if (state === 'gone' && !this.isAdmitted(identity, old, ends)) continue;
+      if (state === 'gone' && (!this.isAdmitted(identity, old, ends) || before.refusal(identity, visit) !== null))
+        continue;
       const listener = old && listenerFor(old, ends, after.config);
       const next = { ...identity, listener: listener?.name ?? identity.listener };
       const proxy =

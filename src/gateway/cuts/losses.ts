@@ -54,6 +54,7 @@ export class Losses {
   private readonly results = new Map<string, string[][]>();
   private readonly losses = new Map<string, Loss>();
   private readonly counts = new Map<string, TopicView>();
+  private countsAll = false;
   /** The counted topics that each MQTT bridge would get, by its key. */
   private readonly loads = new Map<string, Set<TopicView>>();
 
@@ -67,7 +68,9 @@ export class Losses {
 
   async find(): Promise<CutDraft[]> {
     const { sides, lockouts, outlets } = this;
-    for (const view of sides.parts.broker().traffic?.().topics ?? []) this.counts.set(view.topic, view);
+    const counted = sides.parts.broker().traffic?.();
+    this.countsAll = counted?.others.messages === 0 && sides.parts.current.started.config.broker.engine === 'native';
+    for (const view of counted?.topics ?? []) this.counts.set(view.topic, view);
     for (const [bridge, next] of lockouts.bridges) {
       if (lockouts.idle.has(bridge)) continue;
       outlets[0].push(bridgeOutlet(bridge, bridgeKey(bridge)));
@@ -131,6 +134,8 @@ export class Losses {
     const isTrusted = identity.internal && bridge === undefined;
     const place = this.before.admit(was, published, 0, isTrusted);
     const count = place === null ? undefined : this.counts.get(place.topic);
+    // The router has seen no message on it, so a check of the payload has refused them all.
+    if (this.countsAll && !count?.messages && place?.isBatch !== true) return;
     const bytes = count?.messages ? Math.floor(count.bytes / count.messages) : 0;
     if (place === null || this.before.admit(was, published, bytes, isTrusted) === null) return;
     const message = { topic: place.topic, retain: published.retain, source: party };

@@ -23,7 +23,7 @@ export interface Review {
 
 export class CutsPart implements Part {
   readonly name = 'cuts';
-  readonly reads = ['site', 'httpServer'] as const;
+  readonly reads = ['site', 'httpServer', 'bridges'] as const;
   private readonly parts: CutsParts;
   private traffic: RecentTraffic | null = null;
 
@@ -31,11 +31,23 @@ export class CutsPart implements Part {
     this.parts = parts;
   }
 
-  async prepare({ next: { config } }: Transition): Promise<Prepared> {
+  async prepare({ before, next: { config }, changes }: Transition): Promise<Prepared> {
     if (config.site === null && config.httpServer === null) return { commit: () => this.stop() };
     const { RecentTraffic } = await import('./traffic.ts');
+    const changed = changes.flatMap(({ part, name, kind }) =>
+      part === 'bridges.mqtt' && kind === 'changed' ? [name] : [],
+    );
+    const outlets = changed.length === 0 ? null : await import('./outlets.ts');
     return {
       commit: () => {
+        // The remote topic is inferred from the local one, which holds only under the rule that has made it.
+        for (const name of changed) {
+          const [was, is] = [before?.config, config].map((one) =>
+            one?.bridges.mqtt.find((bridge) => bridge.name === name),
+          );
+          const inputsOf = was && is && outlets?.inletOf(was, is, []);
+          if (inputsOf) this.traffic?.keepTopics(`mqtt:${name}`, (topic) => inputsOf(topic).flat().includes(topic));
+        }
         if (this.traffic !== null) return;
         this.traffic = new RecentTraffic(this.parts);
         this.traffic.start();

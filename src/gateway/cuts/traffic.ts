@@ -59,6 +59,8 @@ export class TrafficSource {
   readonly topics = new Map<string, number>();
   /** Each filter before rewriting and below the mount point, with the hour of its SUBSCRIBE. */
   filters: Map<string, number> | null = null;
+  /** They are from an earlier connection, and its next SUBSCRIBE replaces them. */
+  hasOldFilters = false;
   /** For an NNG bridge: the start of one frame for each head, both as latin1. */
   frames: Map<string, string> | null = null;
 
@@ -141,6 +143,14 @@ export class RecentTraffic implements TrafficWitness {
     if (!source.frames.has(head) && this.takes(source, head)) source.frames.set(head, frame.toString('latin1'));
   }
 
+  /** Forgets those topics of a bridge that its new rules do not make. */
+  keepTopics(party: string, stays: (topic: string) => boolean): void {
+    const topics = this.others.get(party)?.topics;
+    for (const topic of topics?.keys() ?? []) if (!stays(topic) && topics?.delete(topic)) this.entries--;
+    // Should the old rules return, their topics must be cleared again.
+    this.parts.access().accountsChanged();
+  }
+
   // ---- inside
 
   private note(event: BrokerEvent): void {
@@ -157,6 +167,11 @@ export class RecentTraffic implements TrafficWitness {
     const broker = this.parts.broker();
     const identity = broker.localAddress(clientId) === undefined ? undefined : broker.identity(clientId);
     const source = identity === undefined ? null : this.sourceOf(identity, undefined);
+    if (source?.hasOldFilters) {
+      this.entries -= source.filters?.size ?? 0;
+      source.filters = null;
+      source.hasOldFilters = false;
+    }
     if (source === null || (source.filters?.size ?? 0) >= MOST_FILTERS) return;
     let filter = topicFilter;
     if (this.parts.current.config.topics.rewrite.length > 0) {
@@ -210,6 +225,7 @@ export class RecentTraffic implements TrafficWitness {
   private depart(source: TrafficSource, client: ClientView): void {
     const { identity, topics, filters } = source;
     source.visit = visitOf(client);
+    source.hasOldFilters = true;
     const login = [identity.listener, identity.username, identity.remoteAddress];
     const traffic = source.size > MOST_ALIKE ? [client.clientId] : [...topics.keys(), ...(filters?.keys() ?? [])];
     source.likeness = [...login, ...traffic].join('\0');

@@ -205,9 +205,15 @@ export class Plant {
     await this.sendFrames();
     for (const actor of wires.keys())
       for (const topic of actor.topics) {
+        const wire = wires.get(actor) as Wire;
+        await this.site.drain(wire, actor.clientId).then((lines) => wire.messages.push(...lines));
+        await wire.publish(topic, payloadOf(actor.clientId, topic));
+        if (wire.open) continue;
         // A message over a limit ends the connection.
-        if (wires.get(actor)?.open !== true) wires.set(actor, (await this.connect(actor)) as Wire);
-        await wires.get(actor)?.publish(topic, payloadOf(actor.clientId, topic));
+        const next = (await this.connect(actor)) as Wire;
+        await next.ping();
+        next.messages.push(...wire.messages);
+        wires.set(actor, next);
       }
     for (const [{ clientId, leaves }, wire] of wires) {
       for (const line of await site.drain(wire, clientId))
