@@ -86,6 +86,10 @@ export class Lockouts {
     });
     const gone = [...(recent?.values() ?? [])].flatMap(({ identity, visit, local, filters }): Client[] => {
       if (visit === null || broker.identity(identity.clientId) !== undefined) return [];
+      const { listener } = current(identity);
+      // A listener at another port may have inherited the users of one that has closed.
+      if (listener !== identity.listener && local?.endsWith(`:${this.before.listener(listener)?.port}`) !== true)
+        return [];
       const subscriptions = [...(filters?.keys() ?? [])].map((topicFilter) => ({ topicFilter, noLocal: false }));
       return [{ identity: current(identity), visit, local, subscriptions, state: 'gone' }];
     });

@@ -121,6 +121,9 @@ interface Actor {
 export interface Observed {
   /** The parties that have got in. */
   readonly admitted: Set<string>;
+  /** How many subscriptions were refused, and the clients that have left without getting any. */
+  refused: number;
+  readonly idle: Set<string>;
   /** Each as JSON: payload, receiver, name. */
   readonly deliveries: Set<string>;
   /** The source and the topic of each payload that was routed. */
@@ -180,7 +183,13 @@ export class Plant {
 
   async observe(): Promise<Observed> {
     const { site, hub } = this;
-    const seen: Observed = { admitted: new Set(), deliveries: new Set(), origins: new Map() };
+    const seen: Observed = {
+      admitted: new Set(),
+      refused: 0,
+      idle: new Set(),
+      deliveries: new Set(),
+      origins: new Map(),
+    };
     const got = (payload: string, receiver: string, name: string): unknown =>
       seen.deliveries.add(JSON.stringify([payload, receiver, name]));
     await this.disconnect();
@@ -198,7 +207,10 @@ export class Plant {
       if (wire === null) continue;
       seen.admitted.add(`client:${actor.clientId}`);
       wires.set(actor, wire);
-      for (const filter of actor.filters) await wire.subscribe(filter);
+      let granted = 0;
+      for (const filter of actor.filters) if (/^suback [01]$/.test(await wire.subscribe(filter))) granted++;
+      seen.refused += actor.filters.length - granted;
+      if (actor.leaves && granted + actor.topics.length === 0) seen.idle.add(`client:${actor.clientId}`);
     }
     if (sink !== null) seen.admitted.add('sink');
     await this.sendCommands(spies[0]);
