@@ -170,6 +170,9 @@ docs: setup ## write etc/*.reference.*, docs/reference and the pages on moving i
 	npx tsx scripts/conformance.ts
 	npx tsx scripts/maps.ts
 
+translated: setup ## record that docs/zh is up to date with the English pages
+	npx tsx test/docs/translations.ts
+
 site: setup ## the documentation as a site in dist/docs, which the console serves at /docs
 	npx tsx scripts/site/site.ts
 
