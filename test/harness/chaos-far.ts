@@ -12,6 +12,7 @@ import type { Companion, KillCrew } from './kill-crew.ts';
 import type { KillGateway } from './kill-gateway.ts';
 import { Mosquitto } from './mosquitto.ts';
 import { SP_DEFAULTS, testDriver, Watch } from './sp-sockets.ts';
+import { lossesFrom } from './tally.ts';
 
 interface Path {
   readonly name: string;
@@ -271,10 +272,7 @@ bridges.nng.push.work {
       if (ordered && before === 0 && n < highest) crew.reordered([`${name}: ${clientId} ${n} came after ${highest}`]);
       highest = Math.max(highest, n);
     }
-    for (let n = this.from(p); n <= p.last; n++) {
-      if (counts.has(n)) continue;
-      crew.lost([`${name}: ${clientId} ${n} is lost${p.acknowledged.has(n) ? ' and was acknowledged' : ''}`]);
-    }
+    crew.lost(lossesFrom(p, this.from(p), `the way ${name}`, counts.keys()));
     this.checked.set(p, p.last);
   }
 }

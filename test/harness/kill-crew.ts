@@ -12,7 +12,7 @@ import { KillClient, type KillClientOptions, type Received, SLOW_MS } from './ki
 import type { KillGateway } from './kill-gateway.ts';
 import type { KillRemote } from './kill-remote.ts';
 import { HELLO, RawSp } from './raw-sp.ts';
-import { checkDelivery, newTally } from './tally.ts';
+import { checkDelivery, lossesFrom, newTally } from './tally.ts';
 
 const SETTLE_MS = 60_000;
 const PAD = 'x'.repeat(3000);
@@ -278,11 +278,7 @@ export class KillCrew {
       seen.add(n);
       highest = Math.max(highest, n);
     }
-    for (let n = this.from(p); n <= p.last; n++) {
-      if (seen.has(n)) continue;
-      this.tally.lost++;
-      this.fault(`${bridge}: ${n} is lost${p.acknowledged.has(n) ? ' and was acknowledged' : ''}`);
-    }
+    this.lost(lossesFrom(p, this.from(p), bridge, seen));
   }
 
   /** A stored value is never older than the last one that was acknowledged; `exactly`: it is the last one sent. */

@@ -1,4 +1,5 @@
 // Compares acknowledged messages with delivered ones. Used by kill-crew.ts and chaos-redis.ts.
+import { lossesOf } from './delivery-ledger.ts';
 import type { KillClient } from './kill-client.ts';
 
 export interface Tally {
@@ -53,15 +54,19 @@ export function checkDelivery(
       highest = Math.max(highest, m.n);
     }
   }
-  for (let n = first; n <= p.last; n++) {
-    const times = seen.get(n) ?? 0;
-    if (times === 0 && !p.refused.has(n)) {
-      tally.lost++;
-      faults.push(`${who}: ${name} ${n} is lost${p.acknowledged.has(n) ? ' and was acknowledged' : ''}`);
-    } else if (times > 1 && exact) {
-      tally.duplicatesQos2++;
-      faults.push(`${who}: ${name} ${n} at QoS 2 came ${times} times`);
-    }
+  for (const [n, times] of seen) {
+    if (n < first || times === 1 || !exact) continue;
+    tally.duplicatesQos2++;
+    faults.push(`${who}: ${name} ${n} at QoS 2 came ${times} times`);
   }
-  return faults;
+  const losses = lossesFrom(p, first, who, seen.keys());
+  tally.lost += losses.length;
+  return [...faults, ...losses];
+}
+
+/** Describes what `who` lacks of the messages of `p` from `first` on. A publisher repeats those without an answer. */
+export function lossesFrom(p: KillClient, first: number, who: string, arrived: Iterable<number>): string[] {
+  const idOf = (n: number): string => `${p.options.clientId} ${n}${p.acknowledged.has(n) ? ' (acknowledged)' : ''}`;
+  const sent = Array.from({ length: p.last - first + 1 }, (_, i) => first + i);
+  return lossesOf(who, sent.filter((n) => !p.refused.has(n)).map(idOf), [...arrived].map(idOf));
 }

@@ -39,15 +39,18 @@ export class Client {
     this.note = note;
   }
 
-  async connect(subject: Subject, clientId: string): Promise<void> {
+  async connect(subject: Subject, clientId: string, written: (packet: IPublishPacket) => void): Promise<void> {
     const { link, login } = this;
     const { listener = 'main' } = login;
     const packets = parser({ protocolVersion: this.version });
     packets.on('packet', (packet) => this.receive(packet));
     packets.on('error', (error) => this.note({ is: 'broken', text: `${link} cannot read a packet: ${error}` }));
+    const sent = parser({ protocolVersion: this.version });
+    sent.on('packet', (packet) => packet.cmd === 'publish' && written(packet)).on('error', () => {});
     this.wire = await subject.dial(listener, {
       onData: (bytes) => packets.parse(bytes),
       onClose: () => this.end('closed'),
+      onWritten: (bytes) => sent.parse(bytes),
     });
     this.note({ is: 'opened', link, listener });
     this.send(connectPacket(login, clientId, `will-${link}`));

@@ -5,6 +5,7 @@ import { report, tryGateway } from './trial.ts';
 import { a, b, loginA, loginB, publish, SHARED, subscribe } from './words.ts';
 
 const qos0: Action = { do: 'publish', qos: 0 };
+const large2 = { do: 'publish', qos: 2, size: 'large' } as const;
 const sideDenies = { access: { rules: ['side - deny #'] } };
 
 const SCRIPTS: Record<string, Script> = {
@@ -84,6 +85,33 @@ const SCRIPTS: Record<string, Script> = {
       loginA({}),
       loginB({ clean: true }),
     ],
+  },
+  'a shared QoS 2 message that is too large for a member that leaves reaches another after a restart': {
+    clients: { a: { small: true } },
+    steps: [
+      b(subscribe(SHARED)), b({ do: 'disconnect' }),
+      a(subscribe(SHARED)),
+      a(large2, { do: 'disconnect' }),
+      { do: 'stop' },
+    ],
+  },
+  'a shared QoS 2 message that is too large for a member reaches another after a kill at its PUBREC': {
+    clients: { a: { small: true } },
+    steps: [b(subscribe(SHARED)), b({ do: 'disconnect' }), a(subscribe(SHARED)), { do: 'send and kill', action: large2 }],
+  },
+  'a member that could not take a shared message gets it when it has returned without a limit': {
+    steps: [
+      b(subscribe(SHARED)), b({ do: 'disconnect' }),
+      loginA({ small: true }),
+      a(subscribe(SHARED)),
+      a({ do: 'publish', size: 'large' }),
+      loginA({}),
+      loginB({ small: true }),
+    ],
+  },
+  'a full store costs a connected client no QoS 0 message, even if its window is full': {
+    clients: { a: { receiveMaximum: 1, slow: true } },
+    steps: [a(subscribe()), b(publish, publish), { do: 'disk', full: true }, b(qos0, { do: 'publish', qos: 0, properties: true })],
   },
 };
 

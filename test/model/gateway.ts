@@ -11,7 +11,7 @@ import { memoryPair } from '../../src/transport/memory.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { Disk } from './disk.ts';
 import type { Access, Listener, Settings } from './script.ts';
-import { accessFiles, type Machine, type Subject, type Wire, type WireEvents } from './subject.ts';
+import { accessFiles, type Machine, type Subject, type WaitingCopy, type Wire, type WireEvents } from './subject.ts';
 import type { DiskState } from './trace.ts';
 
 const DAY_MS = 86_400_000;
@@ -41,6 +41,7 @@ function configuration({ limits, anyOwner }: Settings, access: Access, folder: s
 export class GatewaySubject implements Subject, Machine {
   readonly machine = this;
   readonly errors: string[] = [];
+  onDrop: Machine['onDrop'] = () => {};
   private readonly settings: Settings;
   private readonly folder = mkdtempSync(join(tmpdir(), 'model-'));
   private readonly disk = new Disk();
@@ -70,6 +71,11 @@ export class GatewaySubject implements Subject, Machine {
       near.end();
     });
     near.onClose(events.onClose);
+    const write = far.write.bind(far);
+    far.write = (bytes, done) => {
+      events.onWritten(Buffer.from(bytes));
+      write(bytes, done);
+    };
     this.gateway?.accept(far, `tcp.${listener}`);
     return { write: (bytes) => near.write(bytes, () => {}), drop: () => near.destroy() };
   }
@@ -99,7 +105,20 @@ export class GatewaySubject implements Subject, Machine {
     await this.gateway?.reload();
   }
 
+  async waiting(): Promise<WaitingCopy[]> {
+    const { broker } = this.gateway as Gateway;
+    const copies: WaitingCopy[] = [];
+    for (const queue of [...(broker.sessionQueues?.() ?? []), ...broker.queues.all()])
+      for await (const { label, message } of queue.browse())
+        copies.push({
+          receiver: label ?? queue.name.replace('client:', ''),
+          payload: Buffer.from(message.payload).toString(),
+        });
+    return copies;
+  }
+
   kill(): void {
+    if (this.gateway !== null) this.gateway.metrics.drops.report = () => {};
     this.disk.cut();
   }
 
@@ -123,6 +142,13 @@ export class GatewaySubject implements Subject, Machine {
     };
     const gateway = createGateway(load(), { log, clock, load, relog: () => {} });
     this.gateway = gateway;
+    const { drops } = gateway.metrics;
+    const report = drops.report.bind(drops);
+    drops.report = (reason, topic, source, receiver, count = 1) => {
+      report(reason, topic, source, receiver, count);
+      const queued = new Map([...gateway.broker.clients()].map((client) => [client.clientId, client.queued]));
+      this.onDrop({ reason, topic, receiver, count, queued, atMs: this.nowMs });
+    };
     await this.disk.mount(() => gateway.start());
   }
 

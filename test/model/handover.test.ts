@@ -19,6 +19,8 @@ const FATES: Record<string, Step[]> = {
   'starts clean': [loginA({ clean: true })],
   'takes one message and starts clean': [loginA({ receiveMaximum: 1 }), loginA({ clean: true })],
   expires: [{ do: 'wait', seconds: 120 }],
+  'returns for small packets after a restart': [{ do: 'stop' }, loginA({ small: true })],
+  'starts clean after a restart': [{ do: 'stop' }, loginA({ clean: true })],
 };
 const cases = Object.keys(ENDS).flatMap((end) => Object.keys(FATES).map((fate) => [end, fate]));
 
@@ -27,14 +29,13 @@ test.each(cases)('each shared QoS 2 message reaches one member if the first %s a
   const outcome = await tryGateway({
     clients: { a: { slow: true, expiry: 60 } },
     steps: [
-      b(subscribe(SHARED), { do: 'disconnect' }),
+      b(subscribe(SHARED)), b({ do: 'disconnect' }),
       a(subscribe(SHARED)),
       ...ENDS[end]([message, message]),
       ...FATES[fate],
     ],
   });
   expect(outcome.finding, report(outcome)).toBeNull();
-  // The model lets a broker drop what is too large for an absent member, so the deliveries are counted here.
   const deliveries = outcome.trace.flatMap((entry) =>
     entry.is === 'received' && entry.packet.cmd === 'publish' ? [[entry.link[0], String(entry.packet.payload)]] : [],
   );

@@ -4,7 +4,7 @@ import { follow } from './broker/broker.ts';
 import { Crash } from './broker/crash.ts';
 import { Difference, Model } from './broker/state.ts';
 import type { Settings } from './script.ts';
-import type { Entry } from './trace.ts';
+import type { Entry, Written } from './trace.ts';
 
 /** Readings without progress after which a difference stands. Too few give false alarms; they never hide a fault. */
 const PATIENCE = 200;
@@ -25,7 +25,12 @@ interface Reading {
 }
 
 /** Null if the whole trace is explained. */
-function read(settings: Settings, trace: readonly Entry[], affirmed: readonly string[]): Reading | null {
+function read(
+  settings: Settings,
+  trace: readonly Entry[],
+  affirmed: readonly string[],
+  written?: Written,
+): Reading | null {
   const guesses: { guess: string; payload?: string }[] = [];
   let at = 0;
   let number = 0;
@@ -40,6 +45,7 @@ function read(settings: Settings, trace: readonly Entry[], affirmed: readonly st
     return trace.slice(at + 1, end).filter((entry) => 'link' in entry && entry.link === name);
   };
   const model = new Model(settings, perhaps, ahead, () => trace.slice(at + 1));
+  if (written !== undefined) model.wasWritten = (clientId, payload) => written.has(`${clientId} ${payload}`);
   try {
     for (let crash: Crash | null = null; at < trace.length; at++, number = 0) {
       // The kill may have come before the end of this connection was stored.
@@ -66,8 +72,8 @@ function read(settings: Settings, trace: readonly Entry[], affirmed: readonly st
 }
 
 /** The first thing in the trace that a correct broker would not have done, or null. */
-export function judge(settings: Settings, trace: readonly Entry[]): Finding | null {
-  const first = read(settings, trace, []);
+export function judge(settings: Settings, trace: readonly Entry[], written?: Written): Finding | null {
+  const first = read(settings, trace, [], written);
   if (first === null) return null;
   const readings = [first];
   /** Those that ended where their origin did: the guess probably does not matter. They get every fourth turn. */
@@ -83,7 +89,7 @@ export function judge(settings: Settings, trace: readonly Entry[]): Finding | nu
     const affirmed = others.length < base.affirmed.length ? others : [...others, guess].sort();
     if (seen.has(affirmed.join())) continue;
     seen.add(affirmed.join());
-    const next = read(settings, trace, affirmed);
+    const next = read(settings, trace, affirmed, written);
     if (next === null) return null;
     left = next.finding.at > readings[0].finding.at ? PATIENCE : left - 1;
     // A guess that led to an earlier failure may still be right, if one that follows from it is changed too.

@@ -94,6 +94,9 @@ function timeless(this: object, key: string, value: unknown): unknown {
 
 export const tryMosquitto: Trial = async (script) => {
   const settings = { access: script.settings?.access ?? {}, anyOwner: true };
-  const trace = await play(JSON.parse(JSON.stringify(script, timeless)), await MosquittoSubject.open(settings.access));
+  const { trace } = await play(
+    JSON.parse(JSON.stringify(script, timeless)),
+    await MosquittoSubject.open(settings.access),
+  );
   return { trace, finding: judge(settings, trace) };
 };

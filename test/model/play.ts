@@ -1,10 +1,11 @@
 // Runs a script against a broker and records a trace. One client acts at a time and the broker finishes its work in
 // between, so the order of the trace is the order in which the broker saw things.
 import { setImmediate as turn } from 'node:timers/promises';
+import { Auditor } from './auditor.ts';
 import { Client, type Unfinished } from './client.ts';
 import { type Action, CLIENTS, type ClientName, type Login, type Script, type Step } from './script.ts';
 import type { Machine, Subject } from './subject.ts';
-import type { DiskState, Entry, Fact } from './trace.ts';
+import type { DiskState, Entry, Fact, Written } from './trace.ts';
 
 /** Silence after which the broker owes nothing: the store holds a write back for 8 ms at most. */
 const QUIET_MS = 13;
@@ -15,6 +16,9 @@ const ANSWER_TURNS = 130;
 
 class Player {
   readonly trace: Entry[] = [];
+  readonly written = new Set<string>();
+  losses: string[] = [];
+  private readonly auditor: Auditor;
   private readonly script: Script;
   private readonly subject: Subject;
   private readonly connections: Client[] = [];
@@ -26,6 +30,8 @@ class Player {
   constructor(script: Script, subject: Subject) {
     this.script = script;
     this.subject = subject;
+    this.auditor = new Auditor(script.settings ?? {});
+    if (subject.machine !== null) subject.machine.onDrop = (drop) => this.auditor.dropped(drop);
   }
 
   async run(): Promise<void> {
@@ -35,6 +41,8 @@ class Player {
       (await this.connected(name)).slow = false;
       await this.settle();
     }
+    const { machine } = this.subject;
+    if (machine !== null) this.losses = this.auditor.losses(await machine.waiting());
     for (const text of this.subject.errors) this.note({ is: 'broken', text });
     for (const client of this.connections) client.drop(null);
   }
@@ -95,7 +103,9 @@ class Player {
   }
 
   private note(fact: Fact): void {
-    this.trace.push({ ...fact, atMs: this.subject.nowMs });
+    const entry = { ...fact, atMs: this.subject.nowMs };
+    this.trace.push(entry);
+    this.auditor.follow(entry);
     this.watch?.(fact);
   }
 
@@ -108,7 +118,11 @@ class Player {
     const client = new Client(link, login, unfinished, (fact) => this.note(fact));
     this.connections.push(client);
     this.latest.set(name, client);
-    await client.connect(this.subject, clientId);
+    await client.connect(this.subject, clientId, ({ qos, payload }) => {
+      if (qos < 2) return;
+      this.written.add(`${clientId} ${payload}`);
+      this.auditor.written(clientId, String(payload));
+    });
     return client;
   }
 
@@ -178,13 +192,20 @@ class Player {
   }
 }
 
-/** The trace of a script. Closes the subject. */
-export async function play(script: Script, subject: Subject): Promise<Entry[]> {
+export interface Played {
+  readonly trace: Entry[];
+  /** These two are empty unless the subject has a machine. */
+  readonly written: Written;
+  readonly losses: readonly string[];
+}
+
+/** Closes the subject. */
+export async function play(script: Script, subject: Subject): Promise<Played> {
   const player = new Player(script, subject);
   try {
     await player.run();
   } finally {
     await subject.close();
   }
-  return player.trace;
+  return player;
 }

@@ -13,6 +13,26 @@ export interface Wire {
 export interface WireEvents {
   onData(bytes: Buffer): void;
   onClose(): void;
+  /** Gets what the broker writes, even if it never arrives. Only a subject with a `machine` calls it. */
+  onWritten(bytes: Buffer): void;
+}
+
+/** A drop that the gateway has counted. */
+export interface CountedDrop {
+  readonly reason: string;
+  /** "" if unknown. */
+  readonly topic: string;
+  readonly receiver: string;
+  readonly count: number;
+  readonly atMs: number;
+  /** The length of each session's queue at that moment. */
+  readonly queued: ReadonlyMap<string, number>;
+}
+
+/** A message in a queue, for a client id or for the filter of a shared subscription. */
+export interface WaitingCopy {
+  readonly receiver: string;
+  readonly payload: string;
 }
 
 export interface Subject {
@@ -29,6 +49,8 @@ export interface Subject {
 }
 
 export interface Machine {
+  onDrop: (drop: CountedDrop) => void;
+  waiting(): Promise<WaitingCopy[]>;
   /** Lets time pass until the next timer has fired, at most until `untilMs`. */
   tick(untilMs: number): void;
   setClock(days: number): void;

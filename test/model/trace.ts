@@ -21,6 +21,9 @@ export type Fact =
 export type DiskState = 'ok' | 'full' | 'failing';
 export type Entry = Fact & { atMs: number };
 
+/** "<client id> <payload>" for each PUBLISH of QoS 2 that the broker has written, whether it was read or not. */
+export type Written = ReadonlySet<string>;
+
 const NOISE = new Set(['is', 'atMs', 'link', 'cmd', 'length', 'protocolId', 'password']);
 
 function brief(key: string, value: unknown): unknown {

@@ -15,8 +15,9 @@ export type Trial = (script: Script) => Promise<Outcome>;
 
 export const tryGateway: Trial = async (script) => {
   const { settings = {} } = script;
-  const trace = await play(script, await GatewaySubject.open(settings));
-  return { trace, finding: judge(settings, trace) };
+  const { trace, written, losses } = await play(script, await GatewaySubject.open(settings));
+  if (losses.length > 0) return { trace, finding: { at: trace.length, clause: 'ledger', text: losses[0] } };
+  return { trace, finding: judge(settings, trace, written) };
 };
 
 /** The trace up to the difference, and the difference. */

@@ -6,7 +6,7 @@ import { checkDelivered, excuseUndeliverable, receivePublish, receivePubrel } fr
 import { isRefusing, QUOTA_EXCEEDED, request } from './requests.ts';
 import { isWelcome } from './rights.ts';
 import { loseRecentRetained } from './routing.ts';
-import { advance, close, connect, restart } from './sessions.ts';
+import { advance, close, connect, kill, restart } from './sessions.ts';
 import { Difference, demand, Link, type Model } from './state.ts';
 
 /** How late a silent client may be disconnected. */
@@ -34,7 +34,10 @@ export function follow(model: Model, entry: Entry): void {
       if (link.session && !isWelcome(model, link.session.owner)) close(model, link, [0x87], 'authentication.md');
     }
   }
-  if (entry.is === 'killed') loseRecentRetained(model);
+  if (entry.is === 'killed') {
+    kill(model);
+    loseRecentRetained(model);
+  }
   const asks = entry.is === 'sent' && (entry.packet.cmd === 'connect' || entry.packet.cmd === 'subscribe');
   if (asks || entry.is === 'reloaded') excuseUndeliverable(model);
 }

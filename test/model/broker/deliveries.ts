@@ -3,7 +3,16 @@
 import type { IPublishPacket } from 'mqtt-packet';
 import { may } from './rights.ts';
 import { canTake, copyFor, excuse, forwarded } from './routing.ts';
-import { type Copy, Difference, demand, type Link, type Message, type Model, type Offer, type Session } from './state.ts';
+import {
+  type Copy,
+  Difference,
+  demand,
+  type Link,
+  type Message,
+  type Model,
+  type Offer,
+  type Session,
+} from './state.ts';
 
 const label = ({ payload, topic }: Message): string => `"${payload}" on ${topic}`;
 const asSet = (numbers: readonly number[]): string => [...new Set(numbers)].sort().join();

@@ -15,7 +15,7 @@ export function matches(filter: string, topic: string): boolean {
   return wanted.length === levels.length;
 }
 
-export function may(model: Model, who: Identity, action: 'read' | 'write', topic: string): boolean {
+export function may(model: Pick<Model, 'access'>, who: Identity, action: 'read' | 'write', topic: string): boolean {
   if (!model.access.rules?.some((rule) => rule.startsWith(`${who.listener} ${who.user ?? '-'} `))) return true;
   const rules = rulesOf(model.access, who.listener, who.user).filter(([, filter]) => matches(filter, topic));
   return rules.every(([access]) => access !== 'deny') && rules.some(([access]) => access.includes(action));
@@ -24,6 +24,6 @@ export function may(model: Model, who: Identity, action: 'read' | 'write', topic
 /** A user name together with the set of users that it belongs to. */
 export const account = (who: Identity): string => `${who.listener === 'outer' ? 'outer' : 'main'} ${who.user}`;
 
-export function isWelcome({ access }: Model, who: Identity): boolean {
+export function isWelcome({ access }: Pick<Model, 'access'>, who: Identity): boolean {
   return who.user === undefined ? !access.noAnonymous : !access.removed?.includes(account(who));
 }

@@ -53,17 +53,14 @@ export function enqueue(model: Model, session: Session, copy: Copy): void {
   const crowded = waiting.length + (link === null ? flights.filter((one) => one.due).length : 0) >= room;
   const certain = waiting.filter((one) => one.qos > 0 && !(one.optional || one.maybeSent || one.offer || one.foundBy));
   const dropped = copy.qos === 0 ? link === null && !keepsQos0 : certain.length >= Math.max(limit, room);
-  // Behind a backlog on disk, QoS 0 has to be written too.
-  const noRoom = copy.qos === 0 && model.disk === 'full' && waiting.length + flights.length > 0 && mayWait(session);
+  // QoS 0 is written only if it is queued behind a backlog on disk, which it takes a restart to get.
+  const isQueued = copy.qos === 0 && keepsQos0 && (link === null || mayWait(session));
+  const noRoom = isQueued && model.disk === 'full' && session.restored && waiting.length + flights.length > 0;
   if (dropped || crowded || noRoom) excuse(copy);
   // Which of several copies of one message finds the queue full is unspecified.
   if (crowded) waiting.filter((one) => one.message === copy.message).forEach(excuse);
-  if (!canTake(model, session, copy.message)) {
-    // QoS 2 waits for a commit, and stays with a member that leaves before it.
-    const stays = copy.qos === 2 && link && model.ahead(link).some(({ is }) => is === 'closed' || is === 'dropped');
-    if (mayWait(session) || stays) excuse(copy);
-    copy.optional = true;
-  }
+  // A member that cannot take it is passed over, so that is no excuse for the group.
+  if (!canTake(model, session, copy.message)) copy.optional = true;
   if (!dropped) waiting.push(copy);
 }
 

@@ -3,7 +3,7 @@
 import type { IConnectPacket, IDisconnectPacket } from 'mqtt-packet';
 import { PASSWORD } from '../script.ts';
 import { account, isWelcome, may } from './rights.ts';
-import { exceedsRetained, excuse, handOver, messageOf, retain, route } from './routing.ts';
+import { canTake, exceedsRetained, excuse, handOver, messageOf, retain, route } from './routing.ts';
 import type { Identity, Link, Model, Session } from './state.ts';
 
 /** After a crash, for the will of a client without keep alive. */
@@ -135,7 +135,8 @@ function endSession(model: Model, session: Session): void {
   }
   for (const copy of session.waiting) {
     if (copy.offer === undefined) continue;
-    if (copy.maybeSent && copy.qos === 2) excuse(copy);
+    const hasLeft = copy.maybeSent && model.wasWritten(session.owner.clientId, copy.message.payload);
+    if (copy.qos === 2 && (hasLeft || copy.maybeRecorded)) excuse(copy);
     handOver(model, copy.offer);
   }
   if (!willFirst) publishWill(model, session);
@@ -157,6 +158,13 @@ export function advance(model: Model, toMs: number): void {
   model.nowMs = toMs;
 }
 
+/** The broker is killed. It records a QoS 2 message as sent before it sends it. */
+export function kill(model: Model): void {
+  for (const session of model.sessions.values())
+    for (const copy of session.waiting)
+      copy.maybeRecorded ||= session.link === null ? copy.maybeSent : canTake(model, session, copy.message);
+}
+
 /** The broker restarts from its stored state. */
 export function restart(model: Model): void {
   model.state = 'running';
@@ -166,6 +174,7 @@ export function restart(model: Model): void {
   for (const [clientId, session] of model.sessions) {
     const { link, will } = session;
     session.searches = [];
+    session.restored = true;
     for (const copy of session.waiting) if (copy.qos === 0 || copy.foundBy || session.expiryMs === 0) excuse(copy);
     // Its will is journaled after a second, and committed a little later.
     const lasted = will !== null && model.nowMs - will.connectedMs >= 1000;

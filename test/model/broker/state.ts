@@ -51,6 +51,8 @@ export interface Copy {
   optional?: boolean;
   /** The broker may have sent it into a connection that was ending. */
   maybeSent?: boolean;
+  /** A kill may have come between recording it as sent and sending it. */
+  maybeRecorded?: boolean;
 }
 
 /** A copy that has been sent at QoS 1 or 2. */
@@ -79,6 +81,8 @@ export interface Session {
   expiryMs: number;
   /** It was resumed, so its queue may be in the store even if the session no longer is. */
   resumed: boolean;
+  /** It has lived through a restart. */
+  restored?: boolean;
   endsMs: number;
   will: Will | null;
   readonly subscriptions: Map<string, Subscription>;
@@ -165,6 +169,9 @@ export class Model {
 
   /** The rest of the trace. Only for the order in which guesses are tried. */
   readonly future: () => Entry[];
+
+  /** Whether the broker has written this payload to a client at QoS 2, read or not. Assumed where that is unknown. */
+  wasWritten: (clientId: string, payload: string) => boolean = () => true;
 
   constructor(settings: Settings, perhaps: Model['perhaps'], ahead: Model['ahead'], future: Model['future']) {
     this.future = future;

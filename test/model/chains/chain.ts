@@ -21,7 +21,11 @@ export interface CrashChain {
   readonly overflow?: 'drop_oldest' | 'drop_newest';
   /** Messages named `alarm` have a higher priority between the gateways. All others must be named `a`. */
   readonly alarms?: boolean;
+  /** Every bridge has a rule for each name, with these priorities. The rules for `picture` conflate. */
+  readonly priorities?: Readonly<Record<'a' | 'b' | typeof PICTURE, number>>;
 }
+
+export const PICTURE = 'picture';
 
 /** Where the gateways of a chain find their files and peers. */
 export interface ChainPlaces {
@@ -59,6 +63,31 @@ export function drawChain(random: Random): CrashChain {
     qos: random.pick([1, 2]),
     ...rest,
   };
+}
+
+/** Gives every other chain a camera, unless its queue is short. */
+export function drawPriorities(chain: CrashChain, random: Random): CrashChain {
+  if (chain.overflow || random.below(2) === 0 || conflaters(chain).length === 0) return chain;
+  const draw = (): number => random.pick([0, 0, 5, 9]);
+  return { ...chain, priorities: { a: draw(), b: draw(), picture: draw() } };
+}
+
+/** The receivers on the way to `ends` whose rules can conflate, as they are named in reports of drops. */
+export function conflaters({ links, ends: all }: CrashChain, ends = all): string[] {
+  return [
+    ...links.flatMap((link, i) => (link === 'work' ? `nng:w${i}` : isHop(link) ? 'mqtt:next' : [])),
+    ...ends.flatMap((end) => (end === 'uplink' ? 'mqtt:up' : end === 'spool' ? 'nng:s' : [])),
+  ];
+}
+
+/** One rule for all names, or one for each. `rule` gets the last level of the filter. */
+function rulesFor({ priorities }: CrashChain, rule: (name: string) => object): object[] {
+  if (priorities === undefined) return [rule('#')];
+  return Object.entries(priorities).map(([name, priority]) => ({
+    ...rule(name),
+    priority,
+    conflate: name === PICTURE,
+  }));
 }
 
 export function isHop(link: ChainLink): boolean {
@@ -100,11 +129,16 @@ export function configurationOf(chain: CrashChain, gateway: number, places: Chai
     if (gatewayAfter(chain, i) !== gateway) continue;
     const from = `${levelAfter(chain, i)}/#`;
     const to = prefixAfter(chain, i + 1);
-    const work = [{ local_topic: from, result_topic: `${to}/{1}`, result_qos: qos, result_retain: retain }];
+    const work = rulesFor(chain, (name) => ({
+      local_topic: from.replace('#', name),
+      result_topic: `${to}/${name.replace('#', '{1}')}`,
+      result_qos: qos,
+      result_retain: retain,
+    }));
     if (link === 'rule') rules[`r${i}`] = { from, to: `${to}/{1}`, retain };
     if (link === 'work') req[`w${i}`] = { enable: true, req_url: `inproc://w${i}`, mode: 'listen', work, ...order };
     if (!isHop(link)) continue;
-    const named = (name: string, priority: number): object => ({
+    const named = (name: string, priority?: number): object => ({
       local_topic: from.replace('#', name),
       remote_topic: `${to}/${name}`,
       priority,
@@ -112,7 +146,7 @@ export function configurationOf(chain: CrashChain, gateway: number, places: Chai
     mqtt.next = {
       ...bridgeTo(places.gateways[gateway + 1], chain.version),
       forwards: [
-        ...(chain.alarms ? [named('a', 0), named('alarm', 5)] : [{ local_topic: from, remote_topic: `${to}/#` }]),
+        ...(chain.alarms ? [named('a', 0), named('alarm', 5)] : rulesFor(chain, named)),
         { local_topic: 'batches/#' },
         { local_topic: 'secret/#' },
       ],
@@ -122,7 +156,8 @@ export function configurationOf(chain: CrashChain, gateway: number, places: Chai
   }
   const subscription = [{ remote_topic: 'far/#', local_topic: `${prefixAfter(chain, 0)}/#`, qos, retain }];
   if (source === 'downlink' && gateway === 0) mqtt.down = { ...bridgeTo(places.down), subscription };
-  if (ends.includes('uplink')) mqtt.up = { ...bridgeTo(places.up), forwards: [{ local_topic: last, qos }] };
+  const forwards = rulesFor(chain, (name) => ({ local_topic: last.replace('#', name), qos }));
+  if (ends.includes('uplink')) mqtt.up = { ...bridgeTo(places.up), forwards };
   const webhook = { url: 'http://127.0.0.1:1/', events: [{ event: 'on_message_publish', topic: last }] };
   const spool = { enable: true, push_url: 'inproc://spool', mode: 'listen', spool: '1MB' };
   return JSON.stringify({
@@ -133,7 +168,7 @@ export function configurationOf(chain: CrashChain, gateway: number, places: Chai
     topics: { delayed: { enable: true }, unpack: ['batches/+'] },
     rules,
     bridges: {
-      nng: { req, push: ends.includes('spool') ? { s: { ...spool, forwards: [{ local_topic: last, qos }] } } : {} },
+      nng: { req, push: ends.includes('spool') ? { s: { ...spool, forwards } } : {} },
       mqtt,
     },
     webhook: ends.includes('webhook') ? webhook : undefined,

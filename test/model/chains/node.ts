@@ -17,12 +17,22 @@ export interface Life {
   state: 'starting' | 'running' | 'over';
 }
 
+export interface ChainDrop {
+  readonly reason: string;
+  /** "" if unknown. */
+  readonly topic: string;
+  readonly receiver: string;
+  readonly count: number;
+}
+
 export class ChainNode {
   /** Its state also holds for PostgreSQL, which reports a full disk like any other failure. */
   readonly disk = new Disk();
   /** Statements that PostgreSQL has yet to answer. The fake clock waits for them. */
   readonly statements = new Set<Promise<unknown>>();
   readonly postgres: { readonly db: PostgresConnection; readonly lease: Lease } | null = null;
+  /** Gets what any of its lives counts before its kill. */
+  onDrop: (drop: ChainDrop) => void = () => {};
   declare life: Life;
   private readonly build: Build;
   private readonly loaded: ReturnType<Build['loadConfig']>;
@@ -49,7 +59,14 @@ export class ChainNode {
       process.env.CHAIN_LOG && console.log(clock.mono(), JSON.stringify(line));
     const parts = { log, clock, load: () => loaded, relog: () => {}, cluster: await this.claim() };
     const gateway = this.build.createGateway(loaded, parts);
-    this.life = { gateway, hangUps: [], state: 'starting' };
+    const life: Life = { gateway, hangUps: [], state: 'starting' };
+    this.life = life;
+    const { drops } = gateway.metrics;
+    const report = drops.report.bind(drops);
+    drops.report = (reason, topic, source, receiver, count = 1) => {
+      report(reason, topic, source, receiver, count);
+      if (life.state !== 'over') this.onDrop({ reason, topic, receiver, count });
+    };
     await this.disk.mount(() => gateway.start());
     this.life.state = 'running';
   }

@@ -3,8 +3,9 @@
 import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
 import { batched, batchOf } from '../../harness/batches.ts';
 import { Random } from '../../harness/random.ts';
-import { drawChain, isHop } from './chain.ts';
+import { drawChain, drawPriorities, isHop, PICTURE } from './chain.ts';
 import { ChainJudge } from './judge.ts';
+import { isPicture } from './losses.ts';
 import type { ChainNode } from './node.ts';
 import { ChainSite, type ChainWorld } from './site.ts';
 
@@ -17,7 +18,7 @@ const COMMIT_MS = 600;
 /** Returns the breaches of the first round that has any, one of each kind, or null. */
 export function playChain(seed: number, world?: ChainWorld): Promise<string | null> {
   const random = new Random(seed);
-  const chain = drawChain(random);
+  const chain = drawPriorities(drawChain(random), new Random(seed + 1));
   const play = async (site: ChainSite): Promise<string | null> => {
     const player = new Player(site, random);
     for (let round = 0; round < ROUNDS; round++) {
@@ -57,8 +58,10 @@ class Player {
     if (fault === 'outage') await this.outage();
     const healed = fault === 'failing' || fault === 'full' ? await this.diskFault(node, fault) : false;
     const victim = random.below(4) === 0 ? random.pick(site.nodes) : node;
-    await this.kill(victim);
-    if (random.below(5) === 0) {
+    // Pictures have no promise across a kill, so some rounds judge them without one.
+    const isSpared = site.chain.priorities !== undefined && random.below(2) === 0;
+    if (!isSpared) await this.kill(victim);
+    if (!isSpared && random.below(5) === 0) {
       await site.run(2500, random.below(60));
       await this.crash(victim);
     }
@@ -69,7 +72,7 @@ class Player {
     if (fault === 'full' && site.chain.version === 4 && node !== site.nodes[0])
       await site.retryDeadLetters(site.nodes[site.nodes.indexOf(node) - 1]);
     const [at, killed] = [node, victim].map((one) => site.nodes.indexOf(one));
-    return `${fault} at ${at}${healed ? ' and healed' : ''}, kill of ${killed}`;
+    return `${fault} at ${at}${healed ? ' and healed' : ''}, ${isSpared ? 'no kill' : `kill of ${killed}`}`;
   }
 
   private publish(answerMs = this.random.pick(ANSWER_MS)): void {
@@ -78,6 +81,7 @@ class Player {
     site.workMs = random.pick([1, 1, ...ANSWER_MS]);
     this.marks.push({ atMs: site.clock.mono(), count: site.copiesAt('live').length });
     for (let count = random.pick([1, 1, 1, 3]); count > 0; count--) site.publish(random.pick(['a', 'a', 'b']));
+    if (site.chain.priorities) for (let count = random.pick([0, 1, 3]); count > 0; count--) site.publish(PICTURE);
   }
 
   private async traffic(messages: number): Promise<void> {
@@ -134,6 +138,7 @@ class Player {
     const { site, judge } = this;
     const unsettled = site.sent.slice(this.first).map(({ payload }) => payload);
     for (const { payload, answer } of site.sent) if (answer === undefined) judge.interrupted.add(payload);
+    for (const one of site.sent.slice(this.first)) if (isPicture(one)) judge.picturesMayMiss.add(one.payload);
     // The source repeats QoS 1 as a new message.
     if (node !== site.last && site.chain.qos === 1) for (const payload of unsettled) judge.liveMayRepeat.add(payload);
     if (node === site.last) for (const payload of unsettled) judge.liveMayMiss.add(payload);

@@ -24,7 +24,7 @@ import {
   levelAfter,
   prefixAfter,
 } from './chain.ts';
-import { ChainNode, type Life } from './node.ts';
+import { type ChainDrop, ChainNode, type Life } from './node.ts';
 
 /** As on a real machine, the times that are stored are whole milliseconds. */
 class WholeClock extends FakeClock {
@@ -61,6 +61,8 @@ export class ChainSite {
   batchesSent = 0;
   readonly chain: CrashChain;
   readonly sent: Outgoing[] = [];
+  /** `sentCount`: the messages that had been published by then. */
+  readonly drops: (ChainDrop & { readonly sentCount: number })[] = [];
   readonly nodes: ChainNode[] = [];
   readonly clock = new WholeClock();
   /** The clients that stay disconnected, and `line` for the bridges between the gateways. */
@@ -230,6 +232,7 @@ export class ChainSite {
       writeFileSync(join(folder, `${i}.conf`), configurationOf(chain, i, places));
       const postgresUrl = chain.postgres === i ? url : undefined;
       nodes.push(new ChainNode(builds[i % builds.length], join(folder, `${i}.conf`), this.clock, postgresUrl));
+      nodes[i].onDrop = (drop) => this.drops.push({ ...drop, sentCount: this.sent.length });
     }
     const filter = `${levelAfter(chain)}/#`;
     const add = (name: string, filter: string, stored: boolean): unknown =>
