@@ -33,6 +33,7 @@ export class Handovers implements SharedHandover {
   private placing: Message | null = null;
   private timer: Timer | null = null;
   private scheduled = false;
+  private stopped = false;
 
   constructor(parts: HandoverParts) {
     this.parts = parts;
@@ -64,15 +65,18 @@ export class Handovers implements SharedHandover {
     this.scheduled = true;
     this.parts.later(() => {
       this.scheduled = false;
-      this.pump();
+      if (!this.stopped) this.pump();
     });
   }
 
   stop(): void {
+    this.stopped = true;
+    this.disarm();
+  }
+
+  private disarm(): void {
     this.timer?.cancel();
     this.timer = null;
-    this.inMemory.clear();
-    this.inStore.clear();
   }
 
   private open(share: string, stored: boolean): Queue {
@@ -83,7 +87,7 @@ export class Handovers implements SharedHandover {
     const line = queues.open(endedName(share), unlimited, stored);
     line.user = { readable: () => this.wake(), dropped: () => {} };
     line.online = true;
-    this.timer ??= clock.every(RETRY_MS, () => this.wake());
+    if (!this.stopped) this.timer ??= clock.every(RETRY_MS, () => this.wake());
     return line;
   }
 
@@ -96,7 +100,7 @@ export class Handovers implements SharedHandover {
         this.parts.queues.remove(line.name);
       }
     }
-    if (this.inMemory.size + this.inStore.size === 0) this.stop();
+    if (this.inMemory.size + this.inStore.size === 0) this.disarm();
   }
 
   private pumpLine(share: string, line: Queue): void {
