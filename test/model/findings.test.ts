@@ -89,7 +89,8 @@ const SCRIPTS: Record<string, Script> = {
   'a shared QoS 2 message that is too large for a member that leaves reaches another after a restart': {
     clients: { a: { small: true } },
     steps: [
-      b(subscribe(SHARED)), b({ do: 'disconnect' }),
+      b(subscribe(SHARED)),
+      b({ do: 'disconnect' }),
       a(subscribe(SHARED)),
       a(large2, { do: 'disconnect' }),
       { do: 'stop' },
@@ -97,11 +98,17 @@ const SCRIPTS: Record<string, Script> = {
   },
   'a shared QoS 2 message that is too large for a member reaches another after a kill at its PUBREC': {
     clients: { a: { small: true } },
-    steps: [b(subscribe(SHARED)), b({ do: 'disconnect' }), a(subscribe(SHARED)), { do: 'send and kill', action: large2 }],
+    steps: [
+      b(subscribe(SHARED)),
+      b({ do: 'disconnect' }),
+      a(subscribe(SHARED)),
+      { do: 'send and kill', action: large2 },
+    ],
   },
   'a member that could not take a shared message gets it when it has returned without a limit': {
     steps: [
-      b(subscribe(SHARED)), b({ do: 'disconnect' }),
+      b(subscribe(SHARED)),
+      b({ do: 'disconnect' }),
       loginA({ small: true }),
       a(subscribe(SHARED)),
       a({ do: 'publish', size: 'large' }),
@@ -111,7 +118,12 @@ const SCRIPTS: Record<string, Script> = {
   },
   'a full store costs a connected client no QoS 0 message, even if its window is full': {
     clients: { a: { receiveMaximum: 1, slow: true } },
-    steps: [a(subscribe()), b(publish, publish), { do: 'disk', full: true }, b(qos0, { do: 'publish', qos: 0, properties: true })],
+    steps: [
+      a(subscribe()),
+      b(publish, publish),
+      { do: 'disk', full: true },
+      b(qos0, { do: 'publish', qos: 0, properties: true }),
+    ],
   },
 };
 

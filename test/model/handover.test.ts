@@ -29,7 +29,8 @@ test.each(cases)('each shared QoS 2 message reaches one member if the first %s a
   const outcome = await tryGateway({
     clients: { a: { slow: true, expiry: 60 } },
     steps: [
-      b(subscribe(SHARED)), b({ do: 'disconnect' }),
+      b(subscribe(SHARED)),
+      b({ do: 'disconnect' }),
       a(subscribe(SHARED)),
       ...ENDS[end]([message, message]),
       ...FATES[fate],

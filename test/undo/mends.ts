@@ -7,13 +7,17 @@ export interface Mend {
   readonly folder: string;
   readonly now: string;
   readonly before: string;
-  /** Arguments for vitest that run a generator; absent = random scripts against the model. */
+  /** Arguments for vitest that run a generator or fixed cases; absent = random scripts against the model. */
   readonly tests?: readonly string[];
   /** The fault costs time outside our code, which only the benchmark of test/limits measures. */
   readonly timed?: true;
 }
 
 const LEDGER = ['test/limits/ledger.test.ts'];
+const HANDOVERS = ['test/model/handover.test.ts'];
+const finding = (words: string): string[] => ['test/model/findings.test.ts', '-t', words];
+const chains = (words: string): string[] => ['test/model/chains/chains.test.ts', '-t', words];
+const refusals = (words: string): string[] => ['test/model/chains/refusals.test.ts', '-t', words];
 const RANDOM_BRIDGES = ['test/e2e/move-in-bridge.test.ts', '-t', 'random bridges'];
 
 export const MENDS: readonly Mend[] = [
@@ -74,8 +78,9 @@ export const MENDS: readonly Mend[] = [
   {
     fault: 'a shared message that is too large for one member is lost',
     folder: 'broker/delivery',
-    now: 'if (share === null || hasExpired(message, this.clock)) return false;',
-    before: 'if (share === null || message.bytes > 0) return false;',
+    now: 'if (share === null || hasExpired(message, this.clock))',
+    before: 'if (share === null || message.bytes > 0)',
+    tests: HANDOVERS,
   },
   {
     fault: 'QoS 2 that a full store refuses reaches some subscribers',
@@ -112,6 +117,8 @@ export const MENDS: readonly Mend[] = [
     folder: 'broker/session',
     now: 'known.subscriptions.size > 0 && !sameArrival(known.identity, identity)',
     before: 'false',
+    // Few random scripts move a session between listeners whose rights differ on a topic in use.
+    tests: finding('continues on a listener'),
   },
   {
     fault: 'a retained QoS 2 message arrives twice',
@@ -167,8 +174,7 @@ export const MENDS: readonly Mend[] = [
     folder: 'base',
     now: 'return count > most;',
     before: 'return false;',
-    tests: ['test/limits/documents.test.ts', '-t', 'wide object.*NNG'],
-    timed: true,
+    tests: ['test/limits/documents.test.ts', '-t', 'JSON at the limit'],
   },
   {
     fault: 'an imported mosquitto bridge loses its session',
@@ -176,5 +182,184 @@ export const MENDS: readonly Mend[] = [
     now: "settings.flag('cleansession') === true, clean",
     before: "settings.flag('cleansession') !== false, clean",
     tests: RANDOM_BRIDGES,
+  },
+  {
+    fault: "a crash loses a rule's output on the result of a job",
+    folder: 'broker/admission',
+    now: 'for (const deriver of publication.derivers) deriver.flush();',
+    before: 'void 0;',
+    tests: chains('a job of QoS'),
+  },
+  {
+    fault: 'the repeats after a crash end on an older message',
+    folder: 'store/journal',
+    now: 'this.committer.awaitRemoval(event, slot.removal);',
+    before: '',
+    tests: chains('never end on an older message'),
+  },
+  {
+    fault: 'a receiver that fails by chance makes dead letters of good messages',
+    folder: 'queue/retry',
+    now: ' && atMs >= (this.flakyUntilMs.get(failure) ?? 0);',
+    before: ';',
+    tests: ['test/queue/simulation/simulation.test.ts', '-t', 'one broken server'],
+  },
+  {
+    fault: 'a device that repeats a value is taken for a loop',
+    folder: 'bridge/mqtt',
+    now: 'hold?.add();\n      if (hold !== null) this.withheldAcks.push(hold);',
+    before: '',
+    tests: ['test/bridge/mqtt/loops.test.ts'],
+  },
+  {
+    fault: 'a power cut loses the will of a clean session',
+    folder: 'broker/session',
+    now: 'else this.kept.set(session, clock.after(STORE_AFTER_MS, store));',
+    before: '',
+    tests: ['test/broker/session/clean-wills.test.ts'],
+  },
+  {
+    fault: 'deleting a session beyond 2^32 deletes another queue',
+    folder: 'store/format',
+    now: 'this.f64(slot);',
+    before: 'this.f64(slot >>> 0);',
+    tests: ['test/store/slots.test.ts'],
+  },
+  {
+    fault: 'an answer is lost across a bridge that renames topics',
+    folder: 'bridge/mqtt',
+    now: 'out.properties = forResponder(out.properties, this.host.subscriptions);',
+    before: '',
+    tests: ['test/e2e/nng-requests.test.ts', '-t', 'caller gets the answer of a'],
+  },
+  {
+    fault: 'a queued request leaves before the SUBACK for its answer',
+    folder: 'bridge/mqtt',
+    now: 'this.singly || this.subscribingUntilMs > 0',
+    before: 'this.singly',
+    tests: ['test/bridge/mqtt/responses.test.ts'],
+  },
+  {
+    fault: 'the clients of a renamed listener escape its quotas',
+    folder: 'broker/session',
+    now: 'of(core.absentees.current(session.identity), core.clock',
+    before: 'of(session.identity, core.clock',
+    tests: ['test/gateway/reload.test.ts', '-t', 'a renamed listener, under a quota'],
+  },
+  {
+    fault: "a rule's result reaches the webhook although a check has refused it",
+    folder: 'addons/rules',
+    now: "toWebhook && outcome.kind !== 'rejected'",
+    before: 'toWebhook',
+    tests: ['test/e2e/rules.test.ts', '-t', 'does not reach the webhook either'],
+  },
+  {
+    fault: 'messages are acknowledged but not written after a start on a read-only disk',
+    folder: 'store/sqlite',
+    now: 'else applier.queues.sweepEmptySessions();',
+    before: '',
+    tests: ['test/faults/disk.test.ts', '-t', 'stores into emptied queues'],
+  },
+  {
+    fault: 'libsql stores a large message without its contents',
+    folder: 'store/sqlite',
+    now: '(hasLarge ? this.forLarge(values) : this.raw).run(values);',
+    before: 'this.raw.run(values);',
+    tests: ['test/faults/libsql.test.ts'],
+  },
+  {
+    fault: 'a change from afar writes to any file',
+    folder: 'gateway/changes',
+    now: 'checkFileAccess(before, after, () => withoutChanges(before, load));',
+    before: '',
+    tests: ['test/sites/limits.test.ts', '-t', 'writes outside the folders'],
+  },
+  {
+    fault: 'a nanomq.conf admits clients without asking auth_req',
+    folder: 'config/nanomq',
+    now: "textNode('all', request.at)",
+    before: "textNode('unknown', request.at)",
+    tests: ['test/auth/nanomq/verdicts.test.ts'],
+  },
+  {
+    fault: 'a hub publishes a batch and then refuses it',
+    folder: 'broker/admission',
+    now: 'repeatable && journal.durable && !(yield* this.storeWrites())',
+    before: 'false',
+    tests: refusals('whenever it recovers'),
+  },
+  {
+    fault: "a rule's input is delivered and then refused for its output",
+    folder: 'addons/rules',
+    now: 'return chain.client.lacksStore?.(topic, payload, outQos, retain, this.propertiesOf(input)) === true;',
+    before: 'return false;',
+    tests: refusals('makes no copies of the input'),
+  },
+  {
+    fault: 'a batch inside a batch publishes beyond the rights of its sender',
+    folder: 'broker/admission',
+    now: 'isBatch(publication.payload()) ? BAD_BATCH : null',
+    before: 'false ? BAD_BATCH : null',
+    tests: refusals('a batch inside a batch'),
+  },
+  {
+    fault: 'a hub reports no gap for what a box dropped before a restart',
+    folder: 'bridge/mqtt',
+    now: '? [] : this.batching.losses.next();',
+    before: '? [] : [];',
+    tests: refusals('a hub reports the 500'),
+  },
+  {
+    fault: 'a batched backlog overruns a quick reader',
+    folder: 'broker/admission',
+    now: 'if (this.repeatable && crowded.size > 0) yield backpressure.relieved(crowded);',
+    before: '',
+    tests: ['test/bridge/mqtt/batches.test.ts', '-t', 'a quick reader loses nothing'],
+  },
+  {
+    fault: 'a shared QoS 2 message that was never sent stays with a member that has left',
+    folder: 'broker/delivery',
+    now: 'if (again || !this.isOpen(entry)) continue;',
+    before: 'continue;',
+    tests: HANDOVERS,
+  },
+  {
+    fault: 'a shared QoS 2 message is recorded as sent to a member that it is too large for',
+    folder: 'broker/delivery',
+    now: 'this.maximumPacketSize === Number.POSITIVE_INFINITY || this.fits(publication, qos, identifiers)',
+    before: 'true',
+    tests: finding('after a kill at its PUBREC'),
+  },
+  {
+    fault: 'a member that could not take a shared message is never offered it again',
+    folder: 'broker/router',
+    now: "if (position === 'unfit') return UNFIT;",
+    before:
+      'const refused = (publication.message().refused ??= new Set());\n' +
+      "if (position === 'unfit' || refused.has(receiver)) return refused.add(receiver) && UNFIT;",
+    tests: finding('a member that could not take'),
+  },
+  {
+    fault: 'a full store drops QoS 0 for a connected client whose window is full',
+    folder: 'broker/delivery',
+    now: 'else if (peer === null || this.hasQos0)',
+    before:
+      "else if (!this.journal.accepting && !this.ready) tally.drop('store-full', publication);\n" +
+      'else if (peer === null || this.hasQos0)',
+    tests: finding('a full store costs'),
+  },
+  {
+    fault: 'a shared message goes to a member without room',
+    folder: 'broker/router',
+    now: 'receiver.positionFor?.(publication, target, handedOver) ?? ',
+    before: '',
+    tests: ['test/broker/delivery/shared.test.ts', '-t', 'hangs'],
+  },
+  {
+    fault: 'a hand-over does not wait for room',
+    folder: 'broker/delivery',
+    now: "if (outcome !== 'full') return outcome;",
+    before: "return outcome === 'full' ? 'nobody' : outcome;",
+    tests: ['test/broker/delivery/shared.test.ts', '-t', 'dies'],
   },
 ];

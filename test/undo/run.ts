@@ -55,7 +55,7 @@ function attempt(mend: Mend): { found: boolean; text: string } {
   writeFileSync(file, source);
   if (passed) return { found: false, text: 'the generator passed' };
   // A copy that does not compile or start proves nothing.
-  const evidence = /--seed (\d+): .*|AssertionError: .*/.exec(output);
+  const evidence = /--seed (\d+): .*|AssertionError: .*|(?<=FAIL .*\.test\.ts > ).*/.exec(output);
   if (evidence === null) return { found: false, text: `no verdict:\n${output.slice(-1500)}` };
   const control = mend.tests ? search : [...MODEL, `--seed=${evidence[1]}`, '--scripts=1'];
   if (!sound.has(control.join()) && !node(control, mend).passed)
