@@ -23,12 +23,12 @@ import { Backlogs } from './backlogs.ts';
 import type {
   Backlog,
   DeliveryBooks,
+  MemberPosition,
   OutboxLimits,
   OutboxOptions,
   OutboxOwner,
   OutboxServices,
   Peer,
-  MemberPosition,
   Redelivery,
   SessionOutbox,
   Target,

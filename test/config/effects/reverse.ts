@@ -72,7 +72,8 @@ function findClaims(subject: Subject, mode: Mode, doc: Doc, places: Places, resu
       if (part.length === leaf.path.length && leaf.key.doc.default === undefined) break;
       let whole = part;
       const isAlone = (): boolean => Object.keys(valueAt(changed, whole.slice(0, -1))).length === 1;
-      while (whole.length > 1 && isAlone() && valueAt(doc, whole.slice(0, -1)) === undefined) whole = whole.slice(0, -1);
+      while (whole.length > 1 && isAlone() && valueAt(doc, whole.slice(0, -1)) === undefined)
+        whole = whole.slice(0, -1);
       const without = load(withValue(changed, whole, undefined));
       if (!('config' in without)) result.faults.push(`${pathText(part)}: the file is refused without it`);
       else if (differences(loaded.config, without.config, '').length === 0) result.unbuilt++;
