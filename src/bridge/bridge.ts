@@ -22,6 +22,7 @@
 //   features.ts        What a remote broker has shown that it takes
 //   forwards.ts        Local to remote: subscribes locally by the `forwards` rules
 //   keep-alive.ts      Decides when to send PINGREQ and when a connection is dead
+//   line-limit.ts      Limits the bytes that a remote has not read yet, for messages that no acknowledgement holds back
 //   lockout.ts         Recognizes the refusals that last until a person acts
 //   loops.ts           Keeps messages from circling between brokers
 //   losses.ts          The numbered messages that a batching bridge has given up
