@@ -7,6 +7,8 @@ export interface Mend {
   readonly folder: string;
   readonly now: string;
   readonly before: string;
+  /** A second edit in the same file, for a fix with two parts of which either suffices. */
+  readonly also?: readonly [now: string, before: string];
   /** Arguments for vitest that run a generator or fixed cases; absent = random scripts against the model. */
   readonly tests?: readonly string[];
   /** The fault costs time outside our code, which only the benchmark of test/limits measures. */
@@ -15,6 +17,7 @@ export interface Mend {
 
 const LEDGER = ['test/limits/ledger.test.ts'];
 const HANDOVERS = ['test/model/handover.test.ts'];
+const TRIALS = ['test/gateway/trials/model.test.ts'];
 const finding = (words: string): string[] => ['test/model/findings.test.ts', '-t', words];
 const chains = (words: string): string[] => ['test/model/chains/chains.test.ts', '-t', words];
 const refusals = (words: string): string[] => ['test/model/chains/refusals.test.ts', '-t', words];
@@ -293,6 +296,7 @@ export const MENDS: readonly Mend[] = [
     folder: 'addons/rules',
     now: 'return chain.client.lacksStore?.(topic, payload, outQos, retain, this.propertiesOf(input)) === true;',
     before: 'return false;',
+    also: ['this.parts.metrics.drops.diskScarce && input.qos > 0 && qos > 0', 'false'],
     tests: refusals('makes no copies of the input'),
   },
   {
@@ -361,5 +365,34 @@ export const MENDS: readonly Mend[] = [
     now: "if (outcome !== 'full') return outcome;",
     before: "return outcome === 'full' ? 'nobody' : outcome;",
     tests: ['test/broker/delivery/shared.test.ts', '-t', 'dies'],
+  },
+  {
+    fault: 'a start that fails takes back a revocation',
+    folder: 'gateway/changes',
+    now: 'await withoutFailing(variantsOf(fallback?.kept ?? text, record, parts))',
+    before: "load([], '')",
+    tests: TRIALS,
+  },
+  {
+    fault: 'a mistyped ACL file opens the box',
+    folder: 'gateway/changes',
+    now: 'units.some(closesAll) || ',
+    before: '',
+    tests: TRIALS,
+  },
+  {
+    fault: 'a key that was not kept locks the desk out',
+    folder: 'gateway/changes',
+    now: 'differs(operators, before, after) &&',
+    before: 'false &&',
+    tests: TRIALS,
+  },
+  {
+    fault: 'a password that was not kept outlives a start',
+    folder: 'gateway/changes',
+    now: 'text: keeps ? next.kept : undefined',
+    before:
+      "text: keeps ? next.kept + [...next.set].map(([k, v]) => k + '=' + JSON.stringify(v) + '\\n').join('') : undefined",
+    tests: TRIALS,
   },
 ];

@@ -50,7 +50,8 @@ function attempt(mend: Mend): { found: boolean; text: string } {
   if (file === null) return { found: false, text: 'stale: its text is not in the sources exactly once' };
   const source = readFileSync(file, 'utf8');
   const search = mend.tests ? [...VITEST, ...mend.tests] : [...MODEL, '--seed=1', `--seconds=${LIMIT_SECONDS}`];
-  writeFileSync(file, source.split(mend.now).join(mend.before));
+  const undone = source.split(mend.now).join(mend.before);
+  writeFileSync(file, mend.also ? undone.replace(...mend.also) : undone);
   const { passed, output, seconds } = node(search, mend);
   writeFileSync(file, source);
   if (passed) return { found: false, text: 'the generator passed' };

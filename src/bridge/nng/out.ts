@@ -204,7 +204,8 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   inject(publication: Publication, qos: Qos): void {
     if (this.injected === null) {
       const first = this.options.forwards.findIndex((rule) => rule.enable);
-      this.injected = this.rules.make(first, { ...(this.options.forwards[first] ?? PAYLOAD_ALONE), qos: 2 });
+      const format = this.options.forwards[first] ?? PAYLOAD_ALONE;
+      this.injected = this.rules.make(first, { ...format, qos: 2, conflate: false });
     }
     this.injected.counters.matched.value++;
     this.injected.forward(publication, qos);

@@ -191,3 +191,9 @@ test("a gateway rule's output during a worker replacement reaches the next peer"
   const { watch } = await bench.peer('pull0', 'inproc://p-pub');
   await expect.poll(() => watch.bodies).toEqual(['r:forwarded', 'r:']);
 });
+test("a gateway rule's output is not conflated, although the first rule of its bridge is", async () => {
+  bench = new BridgeBench(push([forward('a', 'r', ':', { conflate: true })]));
+  await bench.supervisor.start();
+  for (let i = 0; i < 3; i++) bench.supervisor.inject('p', new Publication(CLIENT), 0);
+  expect(bench.supervisor.get('push', 'p')?.waiting?.frames).toBe(3);
+});
