@@ -109,7 +109,8 @@ describe('a change over the uplink', SLOW, () => {
     'that cuts off its author, as %s does, is taken back',
     async (setting, context) => {
       const { box, expect } = await given(context, '', '4s');
-      await box.ctl(`set --keep ${setting}`);
+      // Another name also changes the topics, which would be refused before any trial.
+      await box.ctl(`set --keep ${setting}${setting.startsWith('site.name') ? ' --allow-lockout' : ''}`);
       expect(await comes(async () => (await box.ctl('audit')).code === 0)).toBe(true);
       expect([keptBy(box), (await box.ctl('status')).text]).toEqual(['', expect.stringContaining('did not answer')]);
     },
