@@ -47,7 +47,8 @@ describe.skipIf(missing !== null)(`the shipped configuration${missing === null ?
     await device.connect('anonymous-device');
     await show('MQTT users');
     await press('Switch on MQTT users');
-    await page.getByText('anonymous-device').waitFor();
+    await page.getByText('anonymous-device', { exact: true }).waitFor();
+    await page.getByText('client "anonymous-device" could not connect again').waitFor();
     await picture(page, 'switch-on-users');
     expect([await faults(page), await device.ping()]).toEqual([[], true]);
     await press('Apply anyway');
