@@ -181,6 +181,7 @@ export class RemoteSender extends BridgeSender {
   /** Ends all exchanges and returns their deliveries. */
   private disconnect(): Delivery[] {
     this.connection = null;
+    this.limit = null;
     this.queue.online = false;
     this.pacing?.cancel();
     this.pacing = null;
