@@ -207,7 +207,7 @@ describe('the keys that name files', () => {
       'listeners.ssl.certfile c read idle',
       'listeners.ssl.two.keyfile k2 secret',
       'listeners.ssl.two.certfile c2 read',
-      'listeners.ssl.two.cacertfile ca read idle',
+      'listeners.ssl.two.cacertfile ca read',
       'listeners.ssl.two.certificates[0].keyfile k3 secret',
       'listeners.ssl.two.certificates[0].certfile c3 read',
       'bridges.nng.pub.p.pub_url /run/p socket',

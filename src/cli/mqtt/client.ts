@@ -104,8 +104,9 @@ export async function openClient(
   const lost = new Promise<never>((_resolve, reject) => {
     client.on('error', (error) => {
       if (error instanceof Unacknowledged) return;
-      // Refusals and network errors have a code; decoder errors do not.
-      why = 'code' in error ? systemErrorText(error) : `the response is not MQTT (${error.message})`;
+      // Refusals and network errors have a code. So have decoder errors, which only their text tells from a refusal.
+      const isUndecodable = !('code' in error) || error.message.startsWith('Malformed Packet:');
+      why = isUndecodable ? `the response is not MQTT (${error.message})` : systemErrorText(error);
       // Refused by CONNACK or a protocol error: trying again would not help.
       if (state === 'connecting') reject(failure());
     });
