@@ -98,7 +98,8 @@ describe('files in etc', () => {
     ]);
   });
 
-  for (const name of readdirSync(new URL('examples/', etc))) {
+  const examples = readdirSync(new URL('examples/', etc), { recursive: true, encoding: 'utf8' });
+  for (const name of examples.filter((one) => /\.(conf|toml)$/.test(one))) {
     test(`examples/${name} is valid and needs no warning`, () => {
       const ext = name.endsWith('.toml') ? 'toml' : 'conf';
       expect(warnings(readFileSync(new URL(`examples/${name}`, etc), 'utf8'), { ext })).toEqual([]);
