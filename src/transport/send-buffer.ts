@@ -13,6 +13,8 @@ export const FIRST_LIMIT_BYTES = 128 * 1024;
 const LEAST_BYTES = 16 * 1024;
 /** Bounds the wait when a fast peer turns slow, since the kernel gives nothing back. */
 const MOST_BYTES = 1024 * 1024;
+/** Above Linux's own limit. Only a TCP peer that has taken that much in a period gets more than MOST_BYTES. */
+const MOST_TCP_BYTES = 16 * 1024 * 1024;
 
 const [SOL_SOCKET, SO_SNDBUF] = [1, 7];
 const [IPPROTO_TCP, TCP_NOTSENT_LOWAT] = [6, 25];
@@ -32,6 +34,8 @@ export class SendBuffer {
   private limitBytes: number;
   private mostBytes: number;
   private timer: Timer | null = null;
+  /** At the start of the running period. */
+  private sentBefore = 0;
   private state: 'open' | 'closed' = 'open';
 
   /** @param bytes the limit now in force, and the highest */
@@ -44,7 +48,14 @@ export class SendBuffer {
 
   /** Call after a write that the kernel may not have taken whole. */
   watch(): void {
-    if (this.timer === null && this.state === 'open' && this.output.backedUp) this.measure(true);
+    if (this.state === 'closed') return;
+    if (this.timer === null) {
+      if (this.output.backedUp) this.measure(true);
+      return;
+    }
+    // A quick peer need not wait for the end of the period.
+    const taken = this.output.sentBytes - this.sentBefore;
+    if (taken > 2 * this.limitBytes) this.limit(taken);
   }
 
   /** Lets a Unix socket grow if messages of this size would not leave in one write. Linux does so only for TCP. */
@@ -65,15 +76,15 @@ export class SendBuffer {
 
   /** @param first whether output has only just backed up */
   private measure(first: boolean): void {
-    const before = this.output.sentBytes;
+    this.sentBefore = this.output.sentBytes;
     this.timer = this.clock.after(PERIOD_MS, () => {
       this.timer = null;
-      const taken = this.output.sentBytes - before;
+      const taken = this.output.sentBytes - this.sentBefore;
       if (this.output.backedUp) {
         // An average, because a peer that reads whole messages takes all or nothing in a period.
         this.limit((this.limitBytes + taken) / 2);
         this.measure(false);
-      } else if (first) this.limit(Math.max(2 * this.limitBytes, taken));
+      } else if (first) this.limit(Math.max(Math.min(2 * this.limitBytes, MOST_BYTES), taken));
     });
   }
 
@@ -105,7 +116,7 @@ export function limitSendBuffer(
   };
   if (family === 'tcp') {
     const apply = (bytes: number): boolean => set(IPPROTO_TCP, TCP_NOTSENT_LOWAT, bytes);
-    return apply(FIRST_LIMIT_BYTES) ? new SendBuffer(output, clock, apply, [FIRST_LIMIT_BYTES, MOST_BYTES]) : null;
+    return apply(FIRST_LIMIT_BYTES) ? new SendBuffer(output, clock, apply, [FIRST_LIMIT_BYTES, MOST_TCP_BYTES]) : null;
   }
   if (libc.getsockopt(descriptor(), SOL_SOCKET, SO_SNDBUF, value, Uint32Array.of(value.length)) !== 0) return null;
   // Linux grants twice what is asked for, up to twice net.core.wmem_max.
