@@ -116,7 +116,7 @@ function BridgeCard({ bridge, live, onEdit, onRemove, onChanged }: CardProps) {
 function Dropping({ bridge: { dropping = [] } }: { readonly bridge: BridgeActivity }) {
   const line = (conflated: boolean, words: (topics: string) => string) => {
     const topics = dropping.filter(({ reason }) => (reason === 'conflated') === conflated).map(({ topic }) => topic);
-    return topics.length > 0 && <p class={conflated ? 'note' : 'note warn-text'}>{words(topics.sort().join(', '))}</p>;
+    return topics.length > 0 && <p class={conflated ? 'note' : 'small warn-text'}>{words(topics.sort().join(', '))}</p>;
   };
   return (
     <>
