@@ -53,7 +53,10 @@ for (const [type, protocol] of [
       const sent = client.publish('b/1', qos, total, numbered(10_000));
       const waiting = () => running.gateway.bridges.get(type, 'p')?.waiting ?? { frames: 0, bytes: 0 };
       // 80 MB are pending; the gateway reads at most one client's limit plus one chunk.
-      await expect.poll(() => waiting().bytes).toBeGreaterThan(4_000_000);
+      // The kernel may take more frames after the pause, which lasts until half of that limit is acknowledged.
+      const readBytes = () => 10_000 * (running.gateway.bridges.get(type, 'p')?.rules[0].matched ?? 0);
+      await expect.poll(readBytes).toBeGreaterThan(4_000_000);
+      await expect.poll(() => waiting().bytes).toBeGreaterThan(2_000_000);
       await expect
         .poll(async () => {
           const before = waiting().frames;
