@@ -17,7 +17,7 @@
 //   errors.ts           The table of errors: stable code, exit code and message
 //   fair-backlog.ts     The messages that wait in memory for one slow receiver, and the one rule for dropping them: 1
 //   frame-tag.ts        The notation of a tag, the fixed bytes at the start of an SP frame
-//   heap.ts             An indexed binary heap: each item knows its position
+//   heap.ts             An indexed heap: each item knows its position
 //   http-abort.ts       Ends the connection of an HTTP request together with the requests that were pipelined behind it
 //   in-order.ts         Releases responses in request order, each once it has settled
 //   json.ts             JSON with exact integers

@@ -80,6 +80,7 @@ class Flow<T> implements HeapItem {
   /** Oldest first, from `head` on. */
   items: (T | undefined)[] = [];
   head = 0;
+  count = 0;
   bytes = 0;
   ahead = 0;
   behind = 0;
@@ -94,17 +95,32 @@ class Flow<T> implements HeapItem {
     this.turn = turn;
   }
 
-  get count(): number {
-    return this.items.length - this.head;
-  }
-
   get oldest(): T {
     return this.items[this.head] as T;
   }
+
+  append(item: T): void {
+    // A literal has no spare slots, and most topics never get a second message.
+    if (this.count++ === 0) this.items = [item];
+    else this.items.push(item);
+  }
+
+  /** Moves the rest within its array: with many topics, new arrays would live long enough to burden the collector. */
+  takeOldest(): T {
+    const { items, oldest } = this;
+    items[this.head++] = undefined;
+    const count = --this.count;
+    const { head } = this;
+    if (head < count) return oldest;
+    for (let i = 0; i < count; i++) items[i] = items[head + i];
+    items.length = count;
+    this.head = 0;
+    return oldest;
+  }
 }
 
-function isFatter<T>(a: Flow<T>, b: Flow<T>): boolean {
-  return a.bytes === b.bytes ? a.turn > b.turn : a.bytes > b.bytes;
+function hasLaterTurn<T>(a: Flow<T>, b: Flow<T>): boolean {
+  return a.turn > b.turn;
 }
 
 /** The messages of one priority. */
@@ -115,8 +131,8 @@ class Band<T> {
   readonly line = new Fifo<Flow<T>>();
   /** The caller's number for each place in `line`. */
   readonly serials = new Fifo<number>();
-  readonly plain = new Heap<Flow<T>>(isFatter);
-  readonly conflated = new Heap<Flow<T>>(isFatter);
+  readonly plain = new Heap<Flow<T>>(hasLaterTurn);
+  readonly conflated = new Heap<Flow<T>>(hasLaterTurn);
   count = 0;
   /** With `dropsNewest`: it has been full. */
   closed = false;
@@ -292,9 +308,7 @@ export class FairBacklog<T> {
       band.line.push(flow);
       band.serials.push(serial);
     }
-    // A literal has no spare slots, and most topics never get a second message.
-    if (flow.items.length === 0) flow.items = [item];
-    else flow.items.push(item);
+    flow.append(item);
     this.book(band, flow, item, 1);
     return flow;
   }
@@ -340,12 +354,7 @@ export class FairBacklog<T> {
   }
 
   private remove(band: Band<T>, flow: Flow<T>): T {
-    const item = flow.oldest;
-    flow.items[flow.head++] = undefined;
-    if (flow.head * 2 >= flow.items.length) {
-      flow.items = flow.items.slice(flow.head);
-      flow.head = 0;
-    }
+    const item = flow.takeOldest();
     this.book(band, flow, item, -1);
     if (band.count === 0) this.bands.splice(this.bands.indexOf(band), 1);
     else if (band.line.length > 2 * band.count + VOID_PLACES) band.compact();
@@ -360,7 +369,7 @@ export class FairBacklog<T> {
     const before = heap.length;
     flow.bytes += bytes;
     if (flow.count === 0) heap.remove(flow);
-    else heap.place(flow);
+    else heap.place(flow, flow.bytes);
     band.count += sign;
     account.count += sign;
     account.bytes += bytes;

@@ -1,4 +1,7 @@
-// An indexed binary heap: each item knows its position, so that any item can be moved or removed in O(log n).
+// An indexed heap: each item knows its position, so that any item can be moved or removed in O(log n).
+// A large heap spends its time on cache misses. So it is wide and shallow, and the weights lie together in one array.
+
+const CHILDREN = 8;
 
 export interface HeapItem {
   /** -1 while it is in no heap. Only the heap changes it. */
@@ -7,49 +10,70 @@ export interface HeapItem {
 
 export class Heap<T extends HeapItem> {
   private readonly items: T[] = [];
-  private readonly precedes: (a: T, b: T) => boolean;
+  private readonly weights: number[] = [];
+  private readonly winsTie: (a: T, b: T) => boolean;
 
-  constructor(precedes: (a: T, b: T) => boolean) {
-    this.precedes = precedes;
+  /** @param winsTie whether `a` comes before `b` of the same weight */
+  constructor(winsTie: (a: T, b: T) => boolean) {
+    this.winsTie = winsTie;
   }
 
   get length(): number {
     return this.items.length;
   }
 
-  /** The item that precedes all others. The heap must not be empty. */
+  /** The heaviest item. The heap must not be empty. */
   get top(): T {
     return this.items[0];
   }
 
   /** Adds an item, or moves one whose rank has changed. */
-  place(item: T): void {
-    const { items, precedes } = this;
-    let at = item.heapIndex < 0 ? items.push(item) - 1 : item.heapIndex;
-    for (let parent = (at - 1) >> 1; at > 0 && precedes(item, items[parent]); parent = (at - 1) >> 1) {
-      this.put(items[parent], at);
-      at = parent;
+  place(item: T, weight: number): void {
+    const { items, weights } = this;
+    const from = item.heapIndex < 0 ? items.push(item) - 1 : item.heapIndex;
+    weights[from] = weight;
+    let at = from;
+    while (at > 0) {
+      const parent = ((at - 1) / CHILDREN) | 0;
+      if (!this.precedes(at, parent)) break;
+      at = this.swap(at, parent);
     }
-    for (let child = 2 * at + 1; child < items.length; child = 2 * at + 1) {
-      if (child + 1 < items.length && precedes(items[child + 1], items[child])) child++;
-      if (!precedes(items[child], item)) break;
-      this.put(items[child], at);
-      at = child;
+    while (at >= from && CHILDREN * at + 1 < items.length) {
+      let child = CHILDREN * at + 1;
+      const end = Math.min(child + CHILDREN, items.length);
+      for (let other = child + 1; other < end; other++) if (this.precedes(other, child)) child = other;
+      if (!this.precedes(child, at)) break;
+      at = this.swap(at, child);
     }
-    this.put(item, at);
+    item.heapIndex = at;
   }
 
   remove(item: T): void {
     const last = this.items.pop() as T;
+    const weight = this.weights.pop() as number;
     if (last !== item) {
       last.heapIndex = item.heapIndex;
-      this.place(last);
+      this.items[last.heapIndex] = last;
+      this.place(last, weight);
     }
     item.heapIndex = -1;
   }
 
-  private put(item: T, at: number): void {
-    this.items[at] = item;
-    item.heapIndex = at;
+  private precedes(a: number, b: number): boolean {
+    const { items, weights } = this;
+    return weights[a] === weights[b] ? this.winsTie(items[a], items[b]) : weights[a] > weights[b];
+  }
+
+  /** Exchanges the item that is being placed with another one, and returns its new position. */
+  private swap(at: number, to: number): number {
+    const { items, weights } = this;
+    const other = items[to];
+    const weight = weights[to];
+    items[to] = items[at];
+    weights[to] = weights[at];
+    items[at] = other;
+    weights[at] = weight;
+    other.heapIndex = at;
+    return to;
   }
 }

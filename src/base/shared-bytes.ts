@@ -3,11 +3,11 @@
 //
 // The rule. A buffer belongs to the reader that filled it, and is lent to the handlers of its message until they
 // return. A handler that needs the bytes for longer does one of three things:
-//   hold   until a known moment: BlockPool.hold(), then letGo(). Writers and the queues of SP peers do.
+//   pin    until a known moment: BlockPool.pin(), then letGo(). Writers and the queues of SP peers do.
 //   keep   for an unknown time: keep(), and the buffer is left to the collector. Publication.message() does, for
 //          queues, spools, windows and retained messages.
 //   copy   everybody else, such as rules, recordings and plugins: as with a small message in a read buffer.
-// The buffer is reused when its owner has called handled(), nobody holds it and nobody has kept it.
+// The buffer is reused when its owner has called handled(), nobody has it pinned and nobody has kept it.
 
 /** Smaller pieces are copied, which is cheaper than sending a second buffer (make bench, 16 KB). */
 export const SHARE_BYTES = 16_384;
@@ -61,7 +61,7 @@ export class SpareBuffers {
     return loan;
   }
 
-  /** The loan, if `bytes` is its buffer. So a handler can hold or keep what has reached it as plain bytes. */
+  /** The loan, if `bytes` is its buffer. So a handler can pin or keep what has reached it as plain bytes. */
   lent(bytes: Uint8Array): SharedBytes | null {
     return this.loan?.bytes === bytes ? this.loan : null;
   }

@@ -70,7 +70,7 @@ export class BlockPool {
   }
 
   /** Adds a reference to shared bytes, which count as used while referenced. */
-  hold(shared: SharedBytes): void {
+  pin(shared: SharedBytes): void {
     if (shared.holders++ === 0) this.usedBytes += shared.bytes.length;
   }
 
@@ -167,7 +167,7 @@ export class Writer implements Flushable, Requester {
   /** Appends shared.bytes[start, end) without a copy. */
   refer(shared: SharedBytes, start: number, end: number): void {
     this.closeBlock();
-    this.pool.hold(shared);
+    this.pool.pin(shared);
     this.full.push({ bytes: shared.bytes.subarray(start, end), block: null, shared });
     this.queuedBytes += end - start;
     if (!this.dirty) this.turn.touch(this);

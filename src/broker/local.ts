@@ -312,7 +312,7 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
 
   relieve(source: Source): void {
     const { budget } = this.core;
-    if (budget.exceeded) budget.hold(source);
+    if (budget.exceeded) budget.throttle(source);
   }
 
   relieved(source: Source): void {

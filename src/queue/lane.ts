@@ -167,7 +167,7 @@ export class Lane {
     }
     if (!this.owner.online || this.head.length >= SHORT_QUEUE) entry.message.settle();
     this.head.push(entry);
-    this.hold(entry, 1);
+    this.bookMemory(entry, 1);
   }
 
   record(entry: Entry): void {
@@ -176,9 +176,9 @@ export class Lane {
   }
 
   /** Books an entry's memory. */
-  hold(entry: Entry, sign: 1 | -1): void {
+  bookMemory(entry: Entry, sign: 1 | -1): void {
     const { owner } = this;
-    owner.account.hold(entry.message, sign);
+    owner.account.bookMemory(entry.message, sign);
     if (owner.store === null) return;
     const bytes = sign * (entry.message.bytes + ENTRY_BYTES);
     this.memory += bytes;
@@ -187,7 +187,7 @@ export class Lane {
 
   /** Forgets an entry that has left `head` or `returned`. */
   remove(entry: Entry, handedOver: boolean): void {
-    this.hold(entry, -1);
+    this.bookMemory(entry, -1);
     if (entry.stored) this.owner.store?.messageDone(this.key, entry.sequence, handedOver);
   }
 
@@ -230,7 +230,7 @@ export class Lane {
   }
 
   shelve(entry: Entry, onto: ShelvedRun | null): ShelvedRun {
-    this.hold(entry, -1);
+    this.bookMemory(entry, -1);
     return (this.shelf ??= new Shelf()).put(entry, onto);
   }
 
@@ -245,7 +245,7 @@ export class Lane {
       const entries = found.map((stored) => entryOf({ ...stored, state: 'queued', packetId: 0 }));
       for (const entry of entries) {
         entry.message.settle();
-        this.hold(entry, 1);
+        this.bookMemory(entry, 1);
       }
       shelf.reading = false;
       then(entries);
@@ -283,7 +283,7 @@ export class Lane {
       for (let entry = this.head.shift(); entry !== undefined; entry = this.head.shift()) {
         this.spilled++;
         this.spilledBytes += entry.size;
-        this.hold(entry, -1);
+        this.bookMemory(entry, -1);
       }
     }
     this.settle();
@@ -319,7 +319,7 @@ export class Lane {
     this.cancelRead();
     this.spilled--;
     this.spilledBytes -= shown.size;
-    this.hold(shown, 1);
+    this.bookMemory(shown, 1);
     return this.reserve(shown);
   }
 
@@ -378,7 +378,7 @@ export class Lane {
       this.spilled--;
       this.spilledBytes -= entry.size;
       this.spilledAt = entry.queuedAt;
-      this.hold(entry, 1);
+      this.bookMemory(entry, 1);
       if (entry.state === 'queued') this.head.push(entry);
       else sent.push(entry);
     }

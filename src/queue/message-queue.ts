@@ -312,7 +312,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     this.backlog ??= new QueueBacklog((dropped, reason) => this.dropFromBacklog(dropped, reason));
     if (!this.connected || this.backlogLength >= SHORT_QUEUE) message.settle();
     this.totals.offered++;
-    this.account.hold(message, 1);
+    this.account.bookMemory(message, 1);
     this.entered(1, entry.size);
     if (!this.watched && (message.expiresAt > 0 || this.current.maxAgeMs > 0)) this.watch();
     return this.backlog.push(entry, conflate, shedding, parts.conflatedBytes());
@@ -327,7 +327,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     entry.state = 'sent';
     entry.packetId = packetId;
     if (this.store !== null && entry.qos > 0) lane.record(entry);
-    lane.hold(entry, 1);
+    lane.bookMemory(entry, 1);
     this.taken++;
     this.takenBytes += size;
     this.totals.offered++;
@@ -398,8 +398,8 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     else {
       this.backlog?.shift();
       // From now on it is an entry of its lane.
-      lane.hold(entry, 1);
-      this.account.hold(entry.message, -1);
+      lane.bookMemory(entry, 1);
+      this.account.bookMemory(entry.message, -1);
     }
     return this.took(lane, entry);
   }
@@ -889,7 +889,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
 
   /** Drops an entry that has just left the backlog. That makes no room for the publishers that wait. */
   private dropFromBacklog(entry: Entry, reason: QueueDrop): void {
-    this.account.hold(entry.message, -1);
+    this.account.bookMemory(entry.message, -1);
     this.backlog?.forget(entry);
     this.left(1, entry.size, 0);
     this.dropped(reason, 1, entry.message, entry);

@@ -182,7 +182,7 @@ export interface QueueConsumer {
 /** Where a queue books its memory and its messages. */
 export interface QueueAccount {
   /** A message has entered (1) or left (-1) the memory of a queue. */
-  hold(message: Message, sign: 1 | -1): void;
+  bookMemory(message: Message, sign: 1 | -1): void;
   /** The number of waiting and taken messages has changed. */
   count(by: number): void;
 }

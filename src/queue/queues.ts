@@ -106,7 +106,7 @@ export class QueueRegistry implements QueueSet, QueueAccount {
 
   // ---- the account of the named queues
 
-  hold(message: Message, sign: 1 | -1): void {
+  bookMemory(message: Message, sign: 1 | -1): void {
     this.memoryBytes += sign * message.bytes;
   }
 

@@ -98,7 +98,7 @@ export class FrameQueue implements BacklogOwner<Frame> {
   ): boolean {
     const stored = bytes > TEXT_BYTES ? block : block.toString('latin1', 0, bytes);
     if (stored !== block) this.pool.give(block);
-    if (shared !== null) this.pool.hold(shared);
+    if (shared !== null) this.pool.pin(shared);
     this.storedBytes += bytes;
     const frame = shared === null && typeof stored === 'string' ? stored : new QueuedFrame(stored, shared, start, end);
     const queued = this.backlog.push(frame, label, limits);

@@ -93,7 +93,7 @@ export class BatchSender extends BridgeSender {
     if (this.outages.unreachable()) this.dispatcher.unavailable([], reason);
   }
 
-  hold(): void {
+  stopSending(): void {
     this.state = 'held';
   }
 

@@ -133,7 +133,7 @@ export abstract class BridgeSender implements DispatchTarget {
   abstract tick(nowMs: number): string | null;
 
   /** Stops sending on this connection; messages in flight can still be acknowledged. */
-  abstract hold(): void;
+  abstract stopSending(): void;
 
   /** Called during a stop, which has this much time left. */
   abstract hurry(leftMs: number): void;

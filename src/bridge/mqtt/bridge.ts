@@ -332,7 +332,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   private async drained(deadlineMs: number, replaced: boolean): Promise<void> {
     const { sender, parts } = this;
     const endMs = parts.clock.mono() + Math.max(0, deadlineMs - GOODBYE_MS);
-    if (replaced) sender.hold();
+    if (replaced) sender.stopSending();
     while (this.link !== null && parts.clock.mono() < endMs) {
       const left = replaced || (this.blockage !== null && this.queue.durable) ? sender.inflight : sender.length;
       if (left + this.link.unsentBytes + (this.receiver?.unanswered ?? 0) === 0) return;
@@ -499,7 +499,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   /** Replaces the connection before its token runs out, at a moment when no message is in flight. */
   private renew(nowMs: number): void {
     const { sender } = this;
-    sender.hold();
+    sender.stopSending();
     if (sender.inflight + (this.receiver?.unanswered ?? 0) > 0 && nowMs < this.renewMs + RENEW_DRAIN_MS) return;
     this.hangUp();
     this.subscriptions.detach(true);

@@ -161,7 +161,7 @@ export class RemoteSender extends BridgeSender {
     return true;
   }
 
-  hold(): void {
+  stopSending(): void {
     this.held = true;
   }
 

@@ -99,7 +99,7 @@ export class Publishing {
     else if (held === null) settle(null);
     else held.whenDone((code) => settle(code === 0 ? null : new Error(`not accepted: 0x${code.toString(16)}`)));
     if (from !== null && this.core.budget.exceeded)
-      this.core.budget.hold({ pause: () => from.hold(), resume: () => from.go() });
+      this.core.budget.throttle({ pause: () => from.hold(), resume: () => from.go() });
   }
 
   /** Routes a message from another gateway, which has already queued it. */

@@ -71,7 +71,7 @@ export class Qos0Overflow implements BacklogOwner<OverflowMessage> {
   }
 
   private book(message: Message, sign: 1 | -1): void {
-    this.tally.hold(message, sign);
+    this.tally.bookMemory(message, sign);
     this.tally.count(sign);
   }
 }

@@ -90,7 +90,7 @@ export class Tally implements QueueAccount, DeliveryBooks {
   }
 
   /** A message that several sessions have in memory counts once, plus one entry for each. */
-  hold(message: Message, sign: 1 | -1): void {
+  bookMemory(message: Message, sign: 1 | -1): void {
     const { stats } = this;
     if (sign === 1 ? message.holders++ === 0 : --message.holders === 0) stats.queuedBytes += sign * message.bytes;
     stats.queuedBytes += sign * ENTRY_BYTES;

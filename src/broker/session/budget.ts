@@ -14,7 +14,7 @@ export class Budget {
   private readonly used: () => number;
   private readonly clock: Clock;
   private readonly log: Log;
-  private readonly held = new Set<Source>();
+  private readonly throttled = new Set<Source>();
   private timer: Timer | null = null;
 
   constructor(clock: Clock, log: Log, used: () => number) {
@@ -28,9 +28,9 @@ export class Budget {
   }
 
   /** Pauses a source for up to DRIP_MS. */
-  hold(source: Source): void {
+  throttle(source: Source): void {
     source.pause();
-    this.held.add(source);
+    this.throttled.add(source);
     if (this.timer !== null) return;
     this.log('warn', 'GW-BUDGET', { usedBytes: this.used(), limitBytes: this.limit });
     this.arm();
@@ -38,17 +38,17 @@ export class Budget {
 
   /** The source has ended. */
   release(source: Source): void {
-    this.held.delete(source);
+    this.throttled.delete(source);
   }
 
   private arm(): void {
     this.timer = this.clock.after(DRIP_MS, () => {
       this.timer = null;
-      const held = [...this.held];
-      this.held.clear();
-      for (const source of held) source.resume();
-      // If still over budget, a source calls hold() again after its next chunk.
-      if (this.held.size > 0 && this.timer === null) this.arm();
+      const paused = [...this.throttled];
+      this.throttled.clear();
+      for (const source of paused) source.resume();
+      // If still over budget, a source calls throttle() again after its next chunk.
+      if (this.throttled.size > 0 && this.timer === null) this.arm();
     });
   }
 }

@@ -175,7 +175,7 @@ export class Reader implements Intake {
     const { budget } = this.core;
     const room = this.handler.room();
     if (room !== null) this.suspend(room, () => {});
-    else if (budget.exceeded) budget.hold(this.connection);
+    else if (budget.exceeded) budget.throttle(this.connection);
   }
 
   private filled(bytes: number): void {

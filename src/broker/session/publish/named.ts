@@ -85,7 +85,7 @@ export class NamedTopics implements Submitter {
     }
     this.answered = null;
     if (goesBy !== this.topic) {
-      this.hold(longBytes(goesBy) - this.longHeld);
+      this.bookMemory(longBytes(goesBy) - this.longHeld);
       this.longHeld = longBytes(goesBy);
       this.topic = goesBy;
     }
@@ -123,7 +123,7 @@ export class NamedTopics implements Submitter {
    */
   done(): boolean {
     if (this.topic?.transient !== true) return false;
-    this.hold(-this.longHeld);
+    this.bookMemory(-this.longHeld);
     this.longHeld = 0;
     this.topic = null;
     return true;
@@ -133,7 +133,7 @@ export class NamedTopics implements Submitter {
   close(): void {
     this.verdicts.close();
     this.forgetPlans();
-    this.hold(-this.bytes);
+    this.bookMemory(-this.bytes);
   }
 
   // ---- inside
@@ -173,12 +173,12 @@ export class NamedTopics implements Submitter {
 
   private assign(alias: number, topic: KnownTopic): void {
     const before = this.aliases[alias];
-    this.hold(topicBytes(topic) - (before === undefined ? 0 : topicBytes(before)));
+    this.bookMemory(topicBytes(topic) - (before === undefined ? 0 : topicBytes(before)));
     this.aliases[alias] = topic; // [MQTT-3.3.2-12]
   }
 
   /** Accounts for the connection's cached names. Throws ProtocolError if the global limit is exceeded. */
-  private hold(bytes: number): void {
+  private bookMemory(bytes: number): void {
     if (bytes === 0) return;
     const { ledger, limits } = this.core;
     const limit = bytes > 0 ? namesLimit(limits) : 0;
