@@ -41,12 +41,18 @@ export function installAddons(folder: string, arch: Architecture, hasSqlite: boo
     for (const name of readdirSync(from, { recursive: true, encoding: 'utf8' })) {
       const file = path.join(from, name);
       if (LEFT_OUT.test(`/${name}`) || !KEPT.test(`/${name}`) || !statSync(file).isFile()) continue;
+      if (isCommand(file)) continue;
       if (name.endsWith('.node') && !isBuiltFor(file, arch)) throw new Error(`${name} is not built for ${arch}`);
       cpSync(file, path.join(folder, 'node_modules', name));
     }
   } finally {
     rmSync(stage, { recursive: true, force: true });
   }
+}
+
+/** A package's build scripts and benchmarks. The gateway runs none, and a Debian package must not ship them. */
+function isCommand(file: string): boolean {
+  return readFileSync(file).toString('latin1', 0, 2) === '#!';
 }
 
 function checkVersions(stage: string): void {
