@@ -142,7 +142,7 @@ churn: setup ## soak test: connection churn for MINUTES=10, then a check for lea
 limits: setup ## run all known attacks on memory (all kinds at once) and on the event loop (ten times each)
 	FULL=1 FIGURES=1 VITEST_MAX_WORKERS=1 npx vitest run test/limits
 
-undo: setup peers ## undo past fixes in a scratch copy; a generator must find each within 60 s (UNDO=word for some)
+undo: setup peers ## undo past fixes in a scratch copy; a generator or a test must find each (UNDO=word for some)
 	npx tsx test/undo/run.ts $(UNDO)
 
 ##@ Measure, on a quiet machine

@@ -1,5 +1,5 @@
 // `make undo`: shows that the generators find real faults. Undoes one fix of mends.ts at a time in a scratch copy and
-// runs its generator, which has to fail within the limit, and to pass the same input with the fix in place.
+// runs its generator, which has to fail, and to pass the same input with the fix in place.
 // Arguments are words: only faults that contain one of them are tried. Exit code 1 unless all are found.
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -7,9 +7,9 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { MENDS, type Mend } from './mends.ts';
 
-/** In CPU time, so that a busy machine gives the same verdict. */
-const LIMIT_SECONDS = 60;
-const MODEL = ['--import', 'tsx', 'test/model/run.ts', '--no-shrink'];
+/** A search is bound by runs, not by time, so that every machine gives the same verdict. */
+const MODEL_SCRIPTS = 150;
+const MODEL = ['--import', 'tsx', 'test/model/run.ts', '--core', '--no-shrink'];
 const VITEST = ['node_modules/vitest/vitest.mjs', 'run', '--bail=1', '--maxWorkers=1'];
 
 const root = resolve(import.meta.dirname, '../..');
@@ -49,7 +49,7 @@ function attempt(mend: Mend): { found: boolean; text: string } {
   const file = placeOf(mend);
   if (file === null) return { found: false, text: 'stale: its text is not in the sources exactly once' };
   const source = readFileSync(file, 'utf8');
-  const search = mend.tests ? [...VITEST, ...mend.tests] : [...MODEL, '--seed=1', `--seconds=${LIMIT_SECONDS}`];
+  const search = mend.tests ? [...VITEST, ...mend.tests] : [...MODEL, '--seed=1', `--scripts=${MODEL_SCRIPTS}`];
   const undone = source.split(mend.now).join(mend.before);
   writeFileSync(file, mend.also ? undone.replace(...mend.also) : undone);
   const { passed, output, seconds } = node(search, mend);
@@ -63,7 +63,7 @@ function attempt(mend: Mend): { found: boolean; text: string } {
     return { found: false, text: 'it fails with the fix too' };
   sound.add(control.join());
   const text = `${seconds.toFixed(0)} s, ${mend.tests?.[0] ?? 'model'} ${evidence[0].slice(0, 100)}`;
-  return { found: seconds <= LIMIT_SECONDS, text };
+  return { found: true, text };
 }
 
 try {
@@ -79,7 +79,7 @@ try {
     if (found) count++;
     process.stdout.write(`${found ? 'found ' : 'MISSED'} ${mend.fault}\n       ${text}\n`);
   }
-  process.stdout.write(`${count} of ${chosen.length} found within ${LIMIT_SECONDS} s\n`);
+  process.stdout.write(`${count} of ${chosen.length} found\n`);
   process.exitCode = count > 0 && count === chosen.length ? 0 : 1;
 } finally {
   rmSync(scratch, { recursive: true });
