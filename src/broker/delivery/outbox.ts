@@ -354,7 +354,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     const peer = this.peer;
     if (peer === null || this.window === 0) return;
     // The two take turns, so that neither a flood of QoS 0 nor one of QoS 1 and 2 shuts out the other.
-    if (this.overflow !== null && !this.hasRoom(peer, WINDOW_BYTES)) return;
+    if (this.overflow !== null && !this.hasRoomForOverflow(peer)) return;
     this.pumping = true;
     try {
       if (this.overflow !== null) this.pumpOverflow(peer, this.overflow);
@@ -432,9 +432,13 @@ export class Outbox implements SessionOutbox, FlightOwner {
     this.owner.roomMade();
   }
 
-  private hasRoom({ writer }: Sender, mostBytes = Number.POSITIVE_INFINITY): boolean {
-    const { writeBuffer } = this.current;
-    return writeBuffer === 0 || (writer.queuedBytes < writeBuffer && writer.queuedBytes < mostBytes);
+  private hasRoom(peer: Sender): boolean {
+    return this.current.writeBuffer === 0 || peer.writer.queuedBytes < this.current.writeBuffer;
+  }
+
+  /** What is written can no longer be overtaken or dropped, so postponed messages are written a few at a time. */
+  private hasRoomForOverflow(peer: Sender): boolean {
+    return this.hasRoom(peer) && (this.current.writeBuffer === 0 || peer.writer.queuedBytes < WINDOW_BYTES);
   }
 
   private keepsUp(peer: Sender): boolean {
@@ -447,7 +451,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
   }
 
   private pumpOverflow(peer: Sender, overflow: Qos0Overflow): void {
-    while (this.peer === peer && this.hasRoom(peer, WINDOW_BYTES) && this.sendPostponed(peer, overflow.shift()));
+    while (this.peer === peer && this.hasRoomForOverflow(peer) && this.sendPostponed(peer, overflow.shift()));
   }
 
   /** Returns false if there is none. */
