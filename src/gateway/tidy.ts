@@ -24,6 +24,8 @@ const QUIET_LOOKS = 2;
 /** Minimum growth that justifies a collection: as a factor, and in bytes. */
 const WORTH = 1.2;
 const WORTH_BYTES = 8 * 1024 * 1024;
+/** Growth outside V8 that justifies trimming, which loads a package. The optimiser alone accounts for half of it. */
+const TRIM_BYTES = 24 * 1024 * 1024;
 /** A used heap of this size is collected in about 100 ms. */
 const SMALL_BYTES = 64 * 1024 * 1024;
 /** Checks to skip after an ineffective collection; doubles each time. */
@@ -36,8 +38,9 @@ export interface TidyParts {
   readonly collect: (() => Promise<void> | undefined) | null;
   /** Makes the allocator give back what is free. */
   readonly trim: () => void;
-  /** The resident memory of the process, which includes buffers, and the used part of V8's heap. */
+  /** V8's heap together with its buffers, and the used part of the heap. */
   readonly heap: () => { readonly total: number; readonly used: number };
+  readonly residentBytes: () => number;
   /** Microseconds of processor time that this process has used. */
   readonly cpuUs: () => number;
 }
@@ -48,10 +51,12 @@ export class Tidy {
   private cpuUs = 0;
   private lookedMs = 0;
   private quiet = 0;
-  /** The least resident memory since the last collection, or since startup. */
+  /** The least size of heap and buffers since the last collection, or since startup. */
   private settled = 0;
   /** Peak of `counted` since then. */
   private mostCounted = 0;
+  /** The least resident memory outside of those since the allocator was last trimmed. */
+  private settledOutside = 0;
   private pause = 0;
   private readonly pauses = new Backoff({ firstMs: FIRST_PAUSE * LOOK_MS, maxMs: LONGEST_PAUSE * LOOK_MS });
 
@@ -65,6 +70,7 @@ export class Tidy {
     this.cpuUs = cpuUs();
     this.lookedMs = clock.mono();
     this.settled = heap().total;
+    this.settledOutside = this.outsideBytes();
     this.timer = clock.every(LOOK_MS, () => void this.look(counted()));
   }
 
@@ -81,7 +87,9 @@ export class Tidy {
     // Memory released by peers is garbage that does not show as growth.
     this.mostCounted = Math.max(this.mostCounted, counted);
     const freed = this.mostCounted - counted;
-    if (collect === null || this.quiet < QUIET_LOOKS || this.pause > 0) return;
+    if (this.quiet < QUIET_LOOKS) return;
+    this.trimIfGrown();
+    if (collect === null || this.pause > 0) return;
     const before = heap();
     this.settled = Math.min(this.settled, before.total);
     const gain = Math.max(freed, before.total - this.settled);
@@ -91,13 +99,24 @@ export class Tidy {
     this.pause = FIRST_PAUSE;
     const collecting = collect();
     if (collecting !== undefined) await collecting;
-    // glibc keeps freed buffers that lie below one in use. Trimming loads a package, so it has to be worth that.
-    if (Math.max(freed, heap().total - this.settled) > WORTH_BYTES) this.parts.trim();
     const after = heap();
     this.settled = after.total;
     const useless = after.total * WORTH > before.total;
     if (!useless) this.pauses.reset();
     this.pause = useless ? this.pauses.next() / LOOK_MS : FIRST_PAUSE;
+  }
+
+  /** glibc keeps freed buffers that lie below one in use. Unlike a collection, trimming costs no optimised code. */
+  private trimIfGrown(): void {
+    const bytes = this.outsideBytes();
+    this.settledOutside = Math.min(this.settledOutside, bytes);
+    if (bytes - this.settledOutside < TRIM_BYTES) return;
+    this.parts.trim();
+    this.settledOutside = this.outsideBytes();
+  }
+
+  private outsideBytes(): number {
+    return this.parts.residentBytes() - this.parts.heap().total;
   }
 
   /** CPU use since the last check, as a fraction of one core. */
@@ -178,7 +197,11 @@ export function processParts(clock: Clock): TidyParts {
     // Node's permission model forbids the inspector.
     collect: process.features.inspector && !('permission' in process) ? collectAll : null,
     trim: () => optionalLibc()?.trim(),
-    heap: () => ({ total: process.memoryUsage.rss(), used: getHeapStatistics().used_heap_size }),
+    heap: () => {
+      const { total_heap_size: heap, external_memory: buffers, used_heap_size: used } = getHeapStatistics();
+      return { total: heap + buffers, used };
+    },
+    residentBytes: () => process.memoryUsage.rss(),
     cpuUs: () => processCpuMs() * 1000,
   };
 }

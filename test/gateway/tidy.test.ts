@@ -15,8 +15,10 @@ class Engine {
   counted = 0;
   /** Memory left after a collection. */
   least = 40 * MB;
-  /** What the allocator keeps of the collected memory. */
+  /** What the allocator keeps of freed memory. */
   untrimmed = 0;
+  /** The program's own pages. */
+  code = 40 * MB;
   trims = 0;
   private cpuUs = 0;
 
@@ -25,14 +27,15 @@ class Engine {
       clock: this.clock,
       collect: () => {
         this.collections++;
-        this.total = this.least + this.untrimmed;
+        this.total = this.least;
         return undefined;
       },
       trim: () => {
         this.trims++;
-        this.total = this.least;
+        this.untrimmed = 0;
       },
       heap: () => this,
+      residentBytes: () => this.total + this.untrimmed + this.code,
       cpuUs: () => this.cpuUs,
     }).start(() => this.counted);
   }
@@ -58,17 +61,28 @@ test('a heap that has grown is collected when there is little to do, once', () =
   expect(engine.collections).toBe(1);
 });
 
-test('the allocator is trimmed only if a collection leaves much behind', () => {
+test('memory that the allocator keeps is trimmed when there is little to do, once and without a collection', () => {
   const engine = new Engine();
-  for (const [untrimmed, trims] of [
-    [0, 0],
-    [300 * MB, 1],
-  ]) {
-    engine.total = 380 * MB;
-    engine.untrimmed = untrimmed;
-    engine.pass(60);
-    expect([engine.total, engine.trims]).toEqual([40 * MB, trims]);
-  }
+  Object.assign(engine, { untrimmed: 300 * MB, busy: 0.6 });
+  engine.pass(60);
+  expect(engine.trims).toBe(0);
+  engine.busy = 0;
+  engine.pass(600);
+  expect([engine.trims, engine.collections]).toEqual([1, 0]);
+});
+
+test('the pages that the optimiser loads cause neither a collection, which would discard its work, nor a trim', () => {
+  const engine = new Engine();
+  engine.code += 15 * MB;
+  engine.pass(600);
+  expect([engine.trims, engine.collections]).toEqual([0, 0]);
+});
+
+test('growth that trimming cannot undo is tried once', () => {
+  const engine = new Engine();
+  engine.code += 100 * MB;
+  engine.pass(600);
+  expect(engine.trims).toBe(1);
 });
 
 test('a heap that has not grown is left alone', () => {
