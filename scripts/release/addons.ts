@@ -1,7 +1,7 @@
 // Installs the optional packages that a release ships, for one processor, in the versions of package-lock.json. The
 // Debian packages, the archives and, through them, the image all get theirs here. Needs the npm registry.
 import { execFileSync } from 'node:child_process';
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { OPTIONAL_FEATURES, type OptionalFeature } from '../../src/base/packages.ts';
@@ -43,6 +43,8 @@ export function installAddons(folder: string, arch: Architecture, hasSqlite: boo
       if (LEFT_OUT.test(`/${name}`) || !KEPT.test(`/${name}`) || !statSync(file).isFile()) continue;
       if (isCommand(file)) continue;
       if (name.endsWith('.node') && !isBuiltFor(file, arch)) throw new Error(`${name} is not built for ${arch}`);
+      // Some addons come as executable, which Debian forbids for a shared library.
+      chmodSync(file, 0o644);
       cpSync(file, path.join(folder, 'node_modules', name));
     }
   } finally {
