@@ -88,7 +88,11 @@ coverage: setup ## name the files of COVER=src with the most lines that the quic
 	@code=0; node_modules/.bin/vitest run $(or $(TESTS),$(quick)) --coverage --coverage.include='$(COVER)/**/*.ts' || code=$$?; \
 	node scripts/test/least-tested.mjs coverage/coverage-summary.json; exit $$code
 
-test-all: setup peers build ## what CI runs: the quick tests, and floods, faults, models and browsers
+test-ci: export ONLY_GATES = 1
+test-ci: setup peers build ## what CI runs: the quick tests, and the long suites that guard the hard promises
+	$(call vitest,$(cached) $(all))
+
+test-all: setup peers build ## the quick tests and all long suites: floods, faults, models and browsers
 	$(call vitest,$(cached) $(all) $(TESTS))
 
 test-full: export ALL_ROUNDS = 1

@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { configDefaults, defineConfig } from 'vitest/config';
 import { filesByProcess } from './test/alone.ts';
 import { fastSources } from './test/fast-sources.ts';
-import { LONG, RELEASE } from './test/long.ts';
+import { GATES, LONG, RELEASE } from './test/long.ts';
 
 const SEEDED = fileURLToPath(new URL('test/harness/seeded.ts', import.meta.url));
 const { alone: ALONE, sharing: SHARING } = filesByProcess(fileURLToPath(new URL('.', import.meta.url)));
@@ -16,6 +16,7 @@ const execArgv = [
 ];
 /** `make test-full` isolates every file, so that none comes to depend on another. */
 const isolate = process.env.ALL_ROUNDS === '1';
+const long = process.env.ONLY_GATES === '1' ? GATES : LONG;
 
 // With this variable, every start of Node.js parses all root certificates, which takes twice as long as the rest of
 // the start. Only the installations reach a server outside this machine.
@@ -39,8 +40,8 @@ export default defineConfig({
     // They start in the order of their names, so the short files of `quick` fill the time until the last long one ends.
     projects: [
       { name: 'alone', include: ALONE, exclude: NOT_QUICK },
-      { name: 'long', include: [...LONG], exclude: ALONE, execArgv },
-      { name: 'long-alone', include: [...LONG], exclude: SHARING },
+      { name: 'long', include: [...long], exclude: ALONE, execArgv },
+      { name: 'long-alone', include: [...long], exclude: SHARING },
       { name: 'quick', include: ['test/**/*.test.ts'], exclude: [...NOT_QUICK, ...ALONE], execArgv, isolate },
       { name: 'release', include: [...RELEASE], env: { NODE_EXTRA_CA_CERTS } },
     ].map((test) => ({ extends: true, test })),

@@ -18,7 +18,7 @@ const REPORT = {
 /** `failing` is the target of make that fails. */
 function run(failing: string): { status: number | null; lines: string[] } {
   const cwd = folder({
-    make: `#!/bin/sh\necho make "$@"\n[ "$1" != test-all ] || cp report test-report.json\n[ "$1" != "${failing}" ]\n`,
+    make: `#!/bin/sh\necho make "$@"\n[ "$1" != test-ci ] || cp report test-report.json\n[ "$1" != "${failing}" ]\n`,
     npx: '#!/bin/sh\n',
     report: JSON.stringify(REPORT),
   });
@@ -39,6 +39,6 @@ test('a run ends with the twenty slowest files and the count', () => {
   expect([status, ...lines.slice(-21).map((line) => line.trim())]).toEqual([0, ...slowest, '25 passed, 0 failed']);
 });
 
-test('a failure of make test-all fails the run, whatever the report says', () => {
-  expect(run('test-all').status).toBe(1);
+test('a failure of make test-ci fails the run, whatever the report says', () => {
+  expect(run('test-ci').status).toBe(1);
 });
