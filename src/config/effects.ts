@@ -39,7 +39,8 @@ export function checkEffects(key: Key<unknown>, value: unknown, sink: Sink): voi
 
 function visit({ inside }: Key<unknown>, value: unknown, outer: BlockScope | null, sink: Sink, name?: string): void {
   if (inside === null || value === null || sink.full) return;
-  if (inside.kind === 'fields') visitBlock(inside.fields, new BlockScope(value as Values, outer, name), sink);
+  if (inside.kind === 'fields')
+    visitBlock(inside.fields, new BlockScope(value as Values, outer, name), inside.optional === true, sink);
   else if (inside.kind === 'list') for (const item of value as unknown[]) visit(inside.item, item, outer, sink);
   else {
     const { own = null, named } = value instanceof Map ? { named: value } : (value as Group);
@@ -53,7 +54,7 @@ interface Group {
   readonly named: ReadonlyMap<string, unknown>;
 }
 
-function visitBlock(fields: BlockKeys, scope: BlockScope, sink: Sink): void {
+function visitBlock(fields: BlockKeys, scope: BlockScope, isOptional: boolean, sink: Sink): void {
   const { block } = scope;
   for (const name of isOff(block, sink) ? ['enable'] : sink.chosen(block)) {
     const key = Object.hasOwn(fields, name) ? fields[name] : undefined;
@@ -65,9 +66,16 @@ function visitBlock(fields: BlockKeys, scope: BlockScope, sink: Sink): void {
     if (unmet === undefined) {
       checkNotation(key, name, scope, sink);
       visit(key, value, scope, sink);
-    } else if (isMeant(key, value, unmet, () => isPrinted(fields, block, sink), sink))
-      report(block, name, unmet, isBlock ? sink.chosen(value as Values) : [], sink);
+    } else if (isMeant(key, value, unmet, () => isPrinted(fields, block, sink), sink)) {
+      const isOnlyKey = isOptional && sink.chosen(block).length === 1;
+      report(block, name, isOnlyKey ? keepingBlock(unmet) : unmet, isBlock ? sink.chosen(value as Values) : [], sink);
+    }
   }
+}
+
+/** The line `tls.key_password = x` is also what switches `tls` on, so removing all of it would have an effect. */
+function keepingBlock(unmet: Condition): Condition {
+  return { ...unmet, advice: unmet.advice ?? 'if you remove it, keep its block as {}' };
 }
 
 function isOff(block: Values, sink: Sink): boolean {

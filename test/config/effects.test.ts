@@ -26,6 +26,15 @@ test('a key that does not declare its effect is found, also inside a block that 
   expect(undeclaredKeys(ROOT)).toEqual([]);
 });
 
+test('a key without effect that alone switches its block on comes with the advice to keep the block', () => {
+  const upstream = (tls: string): string[] =>
+    said(`upstreams.p { servers = [{ addr = "127.0.0.1:1884" }], ${tls} }
+      proxy.x { bind = "127.0.0.1:1885", default = p }`).filter((line) => line.includes('key_password'));
+  const warning = 'upstreams.p.tls.key_password: has no effect without key';
+  expect(upstream('tls.key_password = x')).toEqual([`${warning}: if you remove it, keep its block as {}`]);
+  expect(upstream('tls { key_password = x, servername = a }')).toEqual([warning]);
+});
+
 describe('a listening NNG bridge', () => {
   const bridge = (tls: string): string => `bridges.nng.pub.p { enable = true, pub_url = "tls+tcp://127.0.0.1:9900"
     forwards = [{ local_topic = a }], tls { keyfile = k, certfile = c, ${tls} } }`;

@@ -14,7 +14,7 @@ import { fill, type Places, type World } from './world.ts';
 /** A key or block that `check` calls ineffective. */
 interface Claim {
   readonly named: Path;
-  /** The key, or the outermost block that holds nothing else. */
+  /** The key, or the outermost block that holds nothing else, unless the warning says to keep that. */
   readonly path: Path;
   readonly value: unknown;
 }
@@ -72,7 +72,10 @@ function findClaims(subject: Subject, mode: Mode, doc: Doc, places: Places, resu
       if (part.length === leaf.path.length && leaf.key.doc.default === undefined) break;
       let whole = part;
       const isAlone = (): boolean => Object.keys(valueAt(changed, whole.slice(0, -1))).length === 1;
-      while (whole.length > 1 && isAlone() && valueAt(doc, whole.slice(0, -1)) === undefined)
+      const keeps = loaded.warnings.some(
+        ({ key, message }) => key === pathText(part) && /keep its block/.test(message),
+      );
+      while (!keeps && whole.length > 1 && isAlone() && valueAt(doc, whole.slice(0, -1)) === undefined)
         whole = whole.slice(0, -1);
       const without = load(withValue(changed, whole, undefined));
       if (!('config' in without)) result.faults.push(`${pathText(part)}: the file is refused without it`);
