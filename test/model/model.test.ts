@@ -55,6 +55,7 @@ test('shrinking leaves only the steps that a failure needs', async () => {
 test.each([
   ['equal copies of a message that was published twice', 2129],
   ['a will that fills a queue before shared messages are handed on', 3095],
+  ['a message that expires in a full queue and makes room for a will', 900698],
 ])(
   'the model explains %s',
   async (_, seed) => {

@@ -51,7 +51,8 @@ export function enqueue(model: Model, session: Session, copy: Copy): void {
   const room = limit + (link === null ? 0 : link.window - flights.length);
   // Retransmissions that exceed a smaller window wait in the queue, and stay there if the client leaves.
   const crowded = waiting.length + (link === null ? flights.filter((one) => one.due).length : 0) >= room;
-  const certain = waiting.filter((one) => one.qos > 0 && !(one.optional || one.maybeSent || one.offer || one.foundBy));
+  const alive = waiting.filter((one) => one.qos > 0 && one.message.expiresMs > model.nowMs);
+  const certain = alive.filter((one) => !(one.optional || one.maybeSent || one.offer || one.foundBy));
   const dropped = copy.qos === 0 ? link === null && !keepsQos0 : certain.length >= Math.max(limit, room);
   // QoS 0 is written only if it is queued behind a backlog on disk, which it takes a restart to get.
   const isQueued = copy.qos === 0 && keepsQos0 && (link === null || mayWait(session));
