@@ -56,6 +56,8 @@ test.each([
   ['equal copies of a message that was published twice', 2129],
   ['a will that fills a queue before shared messages are handed on', 3095],
   ['a message that expires in a full queue and makes room for a will', 900698],
+  ['empty messages of several publishers that wait both as plain and as shared copies', 2000459],
+  ['a retained message that was on its way when its publisher lost the right', 2000792],
 ])(
   'the model explains %s',
   async (_, seed) => {

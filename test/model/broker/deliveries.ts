@@ -47,7 +47,8 @@ function identify(model: Model, link: Link, packet: IPublishPacket, copies: read
   narrow('3.3.1-12', 'wrong RETAIN', (copy) => copy.retain === packet.retain);
   narrow('3.3.1-3', 'DUP on a first delivery', (copy) => !packet.dup || copy.maybeSent);
   narrow('3.3.2-5', 'an expired message', (copy) => packet.dup || copy.message.expiresMs >= model.nowMs);
-  narrow('rights.md', 'its publisher may not write it', (copy) => packet.dup || !isWithdrawn(model, copy));
+  // One that was on its way when the connection ended has been checked. It lacks DUP if it had not been written yet.
+  narrow('rights.md', 'its publisher may not write it', (copy) => copy.maybeSent || !isWithdrawn(model, copy));
   if (link.version < 5) return left;
   const { subscriptionIdentifier = [], messageExpiryInterval = Infinity } = packet.properties ?? {};
   const identifiers = asSet([subscriptionIdentifier].flat());
@@ -107,7 +108,8 @@ export function receivePublish(model: Model, link: Link, session: Session, raw: 
   for (const other of model.sessions.values()) passOn(model, other, String(packet.payload));
   for (const offer of model.handedOver)
     if (offer.state !== 'taken' && offer.message.payload === String(packet.payload)) inherit(session, offer);
-  const doubt = (copy: Copy): number => (copy.optional ? 2 : 0) + (copy.offer ? 1 : 0);
+  const isTooEarly = (copy: Copy): boolean => overtakenBy(session, copy).some(({ optional }) => !optional);
+  const doubt = (copy: Copy): number => (isTooEarly(copy) ? 4 : 0) + (copy.optional ? 2 : 0) + (copy.offer ? 1 : 0);
   const candidates = [...identify(model, link, packet, session.waiting)].sort((a, b) => doubt(a) - doubt(b));
   if (link.version < 5 && qos > 0 && candidates.length > 1) preferAsSentAgain(model, session, packet, candidates);
   // A choice that overtakes other messages rules them out, so it concerns more than this one.
