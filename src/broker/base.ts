@@ -297,7 +297,8 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
 
   traffic(): TopicTraffic {
     const { topics } = this.core.router;
-    return { limit: COUNTED_TOPICS, windowMs: topics.windowMs, topics: topics.list(), others: topics.others() };
+    const { windowMs, totalMs } = topics;
+    return { limit: COUNTED_TOPICS, windowMs, totalMs, topics: topics.list(), others: topics.others() };
   }
 
   lastMessage(topic: string, mostBytes: number): LastMessage | null {

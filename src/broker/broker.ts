@@ -252,6 +252,8 @@ export interface TopicTraffic {
   readonly limit: number;
   /** Averaging window of the rates, in milliseconds. */
   readonly windowMs: number;
+  /** The time since counting began, in milliseconds. */
+  readonly totalMs: number;
   /** Individually tracked topics, in no particular order. */
   readonly topics: Iterable<TopicView>;
   /** Totals for all other topics: over the limit, very long, or evicted while idle. Its topic is "". */

@@ -172,7 +172,7 @@ export class BrokerStandIn implements Broker {
 
   traffic(): TopicTraffic {
     const others = { topic: '', messages: 7, bytes: 70, messageRate: 0.5, byteRate: 5 };
-    return { limit: 20_000, windowMs: 6000.4, topics: this.topicList, others };
+    return { limit: 20_000, windowMs: 6000.4, totalMs: 60_000, topics: this.topicList, others };
   }
 
   kick(clientId: string, dropSession: boolean): boolean {

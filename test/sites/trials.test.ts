@@ -43,6 +43,18 @@ describe('a change over the uplink', SLOW, () => {
     context.expect((await box.ctl('set mqtt.max_qos=0')).text).toContain('would no longer reach');
   });
 
+  test('is refused if the uplink would fall behind', async (context) => {
+    const { box, expect } = await given(context);
+    const rate = async (): Promise<number> =>
+      JSON.parse((await box.ctl('topics --filter s/x --json')).text)[0].messages_rate;
+    // The seconds before the device connected count too.
+    expect(await comes(async () => (await rate()) > 3)).toBe(true);
+    expect([await box.ctl('set bridges.mqtt.up.max_message_rate=1'), await box.carries()]).toEqual([
+      { code: 1, text: expect.stringContaining('bridge "up" would fall behind') },
+      true,
+    ]);
+  });
+
   test('is not kept if a device, a peer or their messages stay away', async (context) => {
     const { box, expect } = await given(context, '', '8s');
     const peer = box.peer();
@@ -51,7 +63,6 @@ describe('a change over the uplink', SLOW, () => {
       ['set listeners.tcp.proxy_protocol=true', 'no client or peer has connected through listeners.tcp'],
       ['bridge disable out', 'peers of bridge "out" could not connect again'],
       ['set listeners.tcp.mount_point=elsewhere/', 'would no longer reach bridge "up"'],
-      ['set bridges.mqtt.up.max_message_rate=1', 'bridge "up" would fall behind'],
     ]) {
       expect(await box.ctl(words)).toEqual({ code: 1, text: expect.stringContaining(why) });
       expect([await box.carries(), await comes(() => peer.isConnected)]).toEqual([true, true]);

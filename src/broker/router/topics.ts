@@ -101,6 +101,7 @@ export class TopicCounts {
   private crowded = false;
   /** Windows since topics were last evicted. */
   private sinceEviction = EVICTION_WINDOWS;
+  private readonly beganMs: number;
   private lastMs: number;
   private oldMs: number;
 
@@ -112,8 +113,9 @@ export class TopicCounts {
   constructor(clock: Clock) {
     this.clock = clock;
     this.values = new LastValues(clock, COUNTED_TOPICS);
-    this.lastMs = clock.mono();
-    this.oldMs = this.lastMs;
+    this.beganMs = clock.mono();
+    this.lastMs = this.beganMs;
+    this.oldMs = this.beganMs;
   }
 
   /** A topic's count, or the shared overflow count. Valid until turn() returns true. */
@@ -190,6 +192,11 @@ export class TopicCounts {
   /** The period that the current rates cover, in milliseconds. */
   get windowMs(): number {
     return this.clock.mono() - this.oldMs;
+  }
+
+  /** The time since counting began, in milliseconds. */
+  get totalMs(): number {
+    return this.clock.mono() - this.beganMs;
   }
 
   /** Individually counted topics, in no particular order. */

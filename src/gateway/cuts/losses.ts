@@ -83,7 +83,7 @@ export class Losses {
         await sides.pause();
       }
     }
-    return [...this.overloads(), ...this.lost(), ...this.silenced()];
+    return [...this.overloads(counted?.totalMs ?? 0), ...this.lost(), ...this.silenced()];
   }
 
   /** Each rule comes after the sources of its input. */
@@ -231,17 +231,20 @@ export class Losses {
     }));
   }
 
-  private overloads(): CutDraft[] {
+  /** The present rate misses devices that send in bursts, and the average since the start misses a recent rise. */
+  private overloads(totalMs: number): CutDraft[] {
     return [...this.lockouts.bridges].flatMap(([was, is]) => {
       // The limits of a bridge with batches do not count single messages.
       if ('type' in was || is === undefined || 'type' in is || is.batch) return [];
       const load = [...(this.loads.get(bridgeKey(was)) ?? [])];
       const limits = [
-        ['max_message_rate', was.maxMessageRate, is.maxMessageRate, 'messageRate'],
-        ['max_byte_rate', was.maxByteRate, is.maxByteRate, 'byteRate'],
+        ['max_message_rate', was.maxMessageRate, is.maxMessageRate, 'messageRate', 'messages'],
+        ['max_byte_rate', was.maxByteRate, is.maxByteRate, 'byteRate', 'bytes'],
       ] as const;
-      return limits.flatMap(([key, old, limit, figure]): CutDraft[] => {
-        const rate = load.reduce((sum, count) => sum + count[figure], 0);
+      return limits.flatMap(([key, old, limit, present, total]): CutDraft[] => {
+        const sumOf = (figure: typeof present | typeof total): number =>
+          load.reduce((sum, one) => sum + one[figure], 0);
+        const rate = Math.max(sumOf(present), totalMs > 0 ? (1000 * sumOf(total)) / totalMs : 0);
         if (limit === 0 || rate <= limit || (old > 0 && old <= limit)) return [];
         const sentence: CutDraft['sentence'] = (named) => phrase('cutRate', { ...named, key });
         return [{ kind: 'rate', receivers: [bridgeParty(was)], detail: key, sentence }];

@@ -135,6 +135,22 @@ describe('a dry run', SLOW, () => {
     ]);
   });
 
+  test.for([
+    ['max_message_rate', 1],
+    ['max_byte_rate', 100],
+  ] as const)('lists a %s that is too low, also between two bursts', async ([key, perMessage]) => {
+    const clock = new FakeClock();
+    const conf = `${BASE}${IN}${AWAY}mqtt.sys_interval = 0\n`;
+    const site = await started(conf, clock);
+    const lists = (rate: number) => listed(site, `${conf}bridges.mqtt.up.${key} = ${rate * perMessage}`);
+    const cut = [`bridge "up" would fall behind: its messages come faster than ${key} allows`];
+    await peer(site, 'in', HELLO.push, ...Array(150).fill(`s/m:${'x'.repeat(100)}`));
+    await clock.advanceAsync(5000);
+    expect([await lists(20), await lists(40)]).toEqual([cut, []]);
+    await clock.advanceAsync(55_000);
+    expect([await lists(2), await lists(3)]).toEqual([cut, []]);
+  });
+
   test('remembers a topic for a day after its last message, also on a connection that stays open', async () => {
     const clock = new HourlyClock();
     const conf = (filter: string): string => `${BASE}mqtt.sys_interval = 0\nrules.r { from = "${filter}", to = r }`;
