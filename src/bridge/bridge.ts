@@ -28,6 +28,7 @@
 //   losses.ts          The numbered messages that a batching bridge has given up
 //   notifications.ts   The state of a bridge (1 or 0) as a retained message at QoS 1, locally and at the remote broker
 //   options.ts         Options and dependencies of an MQTT bridge
+//   orphans.ts         The packet ids of dead letters that the remote's session may still hold
 //   outages.ts         Tells a sender of batches which failures to put down to its hub
 //   overload.ts        Decides whether a QoS 0 message for a connected remote waits in the backlog
 //   presets.ts         What the presets of MQTT bridges do beyond their defaults (config/schema/preset.ts)

@@ -367,6 +367,13 @@ export const MENDS: readonly Mend[] = [
     tests: ['test/broker/delivery/shared.test.ts', '-t', 'dies'],
   },
   {
+    fault: 'the packet id of a dead letter is used again while the remote holds it',
+    folder: 'bridge/mqtt',
+    now: 'if (entry.qos === 2 && this.isInSession(entry)) this.orphans.add(entry.packetId);',
+    before: '',
+    tests: ['test/bridge/mqtt/recovery.test.ts', '-t', 'holds its packet id'],
+  },
+  {
     fault: 'a start that fails takes back a revocation',
     folder: 'gateway/changes',
     now: 'await withoutFailing(variantsOf(fallback?.kept ?? text, record, parts))',

@@ -198,7 +198,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
       this.sender = new BatchSender(options, sending, { ...batch, topic, stamper: this.stamper, losses: this.losses });
     } else {
       this.stamper = timestamps ? new Stamper(times, false) : null;
-      this.sender = this.direct = new RemoteSender(options, sending);
+      this.sender = this.direct = new RemoteSender(options, sending, session.orphans);
     }
     this.queueUser = {
       readable: () => this.writable(),

@@ -18,12 +18,13 @@ import type { Properties } from '../../mqtt/property.ts';
 import { reasonText } from '../../mqtt/reason.ts';
 import { Delivery } from '../../queue/delivery.ts';
 import type { Entry, Envelope } from '../../queue/queue.ts';
-import { BridgeSender, FAILURES, type Obstacle, TOO_LARGE } from './bridge-sender.ts';
+import { BridgeSender, type BridgeSenderParts, FAILURES, type Obstacle, TOO_LARGE } from './bridge-sender.ts';
 import { Bursts } from './bursts.ts';
 import { type ConnectionEnd, PUBLISH_IDS, type RemoteConnection, type RemoteMessage } from './connection.ts';
 import { ProvenFeatures } from './features.ts';
 import { LineLimit } from './line-limit.ts';
 import type { MqttBridgeOptions } from './options.ts';
+import { MOST_ORPHANS, type OrphanedIds } from './orphans.ts';
 
 /** Limit on the size of the messages in flight. */
 const INFLIGHT_BYTES = 8 * 1024 * 1024;
@@ -91,6 +92,7 @@ export class RemoteSender extends BridgeSender {
   private answeredAt = 0;
   /** By packet id: entries back in the queue that the remote's session may hold. */
   private readonly interrupted = new Map<number, Entry>();
+  private readonly orphans: OrphanedIds;
   /** Whether the remote still has the session in which an earlier instance left entries. */
   private inherited = true;
   private readonly features = new ProvenFeatures();
@@ -104,6 +106,11 @@ export class RemoteSender extends BridgeSender {
   private gathering: Timer | null = null;
   private pacing: Timer | null = null;
   private trusting: Timer | null = null;
+
+  constructor(options: MqttBridgeOptions, parts: BridgeSenderParts, orphans: OrphanedIds) {
+    super(options, parts);
+    this.orphans = orphans;
+  }
 
   override get length(): number {
     return this.queue.depth - this.provisional.size;
@@ -313,8 +320,10 @@ export class RemoteSender extends BridgeSender {
   }
 
   override givenUp(delivery: Delivery): void {
+    const { entry } = delivery;
     super.givenUp(delivery);
-    this.forget(delivery.entry);
+    if (entry.qos === 2 && this.isInSession(entry)) this.orphans.add(entry.packetId);
+    this.forget(entry);
   }
 
   // ---- sending
@@ -326,7 +335,8 @@ export class RemoteSender extends BridgeSender {
   private get hasRoom(): boolean {
     const { connection, queue } = this;
     if (connection === null || connection.unsentBytes >= WINDOW_BYTES) return false;
-    return queue.depthBytes - queue.bytes < INFLIGHT_BYTES && this.exchanges.size + this.interrupted.size < PUBLISH_IDS;
+    const hasFreeId = this.exchanges.size + this.interrupted.size + MOST_ORPHANS < PUBLISH_IDS;
+    return hasFreeId && queue.depthBytes - queue.bytes < INFLIGHT_BYTES;
   }
 
   /** A feature that the remote has said it lacks is not used, so it explains nothing. */
@@ -409,6 +419,12 @@ export class RemoteSender extends BridgeSender {
     exchange.sinceMs = -1;
   }
 
+  /** Only after a PUBREC: a remote that takes no QoS 2, or none at present, may close the connection on PUBREL too. */
+  private releaseOrphans(): void {
+    for (let id = this.orphans.nextToRelease(); id !== undefined; id = this.orphans.nextToRelease())
+      this.connection?.acknowledge(PUBREL, id);
+  }
+
   // ---- answers
 
   acknowledged(type: number, packetId: number, reasonCode: number): void {
@@ -419,6 +435,7 @@ export class RemoteSender extends BridgeSender {
       // Complete an exchange that only the remote knows about.
       if (type === PUBREC && reasonCode < 0x80 && !this.interrupted.has(packetId))
         this.connection?.acknowledge(PUBREL, packetId);
+      if (type === PUBCOMP) this.orphans.delete(packetId);
       return;
     }
     if (exchange.state === 'received') {
@@ -442,6 +459,7 @@ export class RemoteSender extends BridgeSender {
       return;
     }
     this.window.received();
+    this.releaseOrphans();
     if (exchange.state === 'pending') this.inflight++;
     exchange.state = 'received';
     this.record(exchange, 'received');
@@ -556,7 +574,7 @@ export class RemoteSender extends BridgeSender {
 
   private freeId(): number {
     do this.lastId = (this.lastId % PUBLISH_IDS) + 1;
-    while (this.exchanges.has(this.lastId) || this.interrupted.has(this.lastId));
+    while (this.exchanges.has(this.lastId) || this.interrupted.has(this.lastId) || this.orphans.has(this.lastId));
     return this.lastId;
   }
 

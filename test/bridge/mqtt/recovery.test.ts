@@ -511,6 +511,68 @@ describe('a 3.1.1 remote that acknowledges and discards while it holds too many 
   });
 });
 
+describe('a QoS 2 message that becomes a dead letter while the remote holds its packet id', () => {
+  /** The remote keeps a message until its PUBREL, and takes another one with that id for a duplicate. */
+  async function afterDeadLetter(closesOn: typeof PUBLISH | typeof PUBREL, answersPubrel = true) {
+    const b = new MqttBench({ forwards: [mqttForward('up/#')], cleanStart: false, maxSendQueueLen: null }, [], true);
+    const held = new Map<number, string>();
+    const got: string[] = [];
+    let calls = 0;
+    b.onCall = (call) => {
+      call.pongs = true;
+      call.script = (packet) => {
+        const { packetId, payload, qos } = packet as Received;
+        if (packet.type === PUBLISH && qos === 2 && !held.has(packetId)) held.set(packetId, payload);
+        const isBad = held.get(packetId) === 'bad';
+        if (isBad && packet.type === closesOn && (closesOn === PUBREL || payload === 'bad')) {
+          call.script = () => {};
+          call.drop();
+        } else if (packet.type === PUBLISH) call.ack(qos === 2 ? PUBREC : PUBACK, packetId);
+        else if (packet.type === PUBREL && (answersPubrel || !isBad)) {
+          got.push(held.get(packetId) ?? 'unknown');
+          held.delete(packetId);
+          call.ack(PUBCOMP, packetId);
+        }
+      };
+      call.accept(null, calls++ > 0);
+    };
+    b.bridge.take();
+    void b.bridge.start();
+    b.publish('up/bad', 'bad', 2);
+    const isDead = (): boolean => b.lines.some(({ id }) => id === 'QUE-DEAD-LETTER');
+    for (let seconds = 0; seconds < 120 && !isDead(); seconds++) {
+      b.publish('up/a', 'witness', 1);
+      await b.run(1000);
+    }
+    expect([isDead(), [...held.values()]]).toEqual([true, ['bad']]);
+    await b.run(5000);
+    const [badId] = held.keys();
+    /** Sends a message when the ids have come round to that of the dead letter. */
+    const sendInItsTurn = async (text: string): Promise<void> => {
+      Object.assign(b.bridge.sender, { lastId: badId - 1 });
+      b.publish('up/a', text, 2);
+      await b.run(5000);
+    };
+    return { held, got, sendInItsTurn, calls: () => calls };
+  }
+
+  test('is released, and no later message is taken for its duplicate', async () => {
+    const { held, got, sendInItsTurn } = await afterDeadLetter(PUBLISH);
+    for (const text of ['first', 'second']) await sendInItsTurn(text);
+    expect([got.toSorted(), held.size]).toEqual([['bad', 'first', 'second'], 0]);
+  });
+
+  test.each([
+    ['closes on its PUBREL', PUBREL, true, 1],
+    ['ignores its PUBREL', PUBLISH, false, 0],
+  ] as const)('keeps that id out of use if the remote %s', async (_name, closesOn, answersPubrel, closes) => {
+    const { got, sendInItsTurn, calls } = await afterDeadLetter(closesOn, answersPubrel);
+    const before = calls();
+    for (const text of numbers(3)) await sendInItsTurn(text);
+    expect([got, calls() - before]).toEqual([numbers(3), closes]);
+  });
+});
+
 describe('a metered line', () => {
   test.each([
     ['messages', { maxMessageRate: 100 }, 100],
