@@ -20,6 +20,8 @@ export class ChainJudge {
   readonly picturesMayMiss = new Set<string>();
   /** Payloads that were on their way at a kill. They may have been delivered before their repeat is refused. */
   readonly interrupted = new Set<string>();
+  /** Dead letters that an operator has retried. Each is a new message for a hub that may have kept the first. */
+  readonly retried = new Set<string>();
   /** False once a probe or a repeated backlog may have changed the order. */
   ordered = true;
   private readonly site: ChainSite;
@@ -76,7 +78,7 @@ export class ChainJudge {
       const isFinal = answer >= 0x80 && chain.qos === 2 && !this.interrupted.has(payload);
       if (count > 0 && isFinal) found.push(`refused: ${end} has ${payload}`);
       // A conflated message travels with QoS 1 at most.
-      if (count > 1 && !isConflated({ topic }) && this.arrivesOnce(end, payload))
+      if (count > (this.retried.has(payload) ? 2 : 1) && !isConflated({ topic }) && this.arrivesOnce(end, payload))
         found.push(`twice: ${end} has ${payload} again`);
     }
     // A message that its publisher repeats may go to another member of a group, so a group has no order.

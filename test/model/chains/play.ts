@@ -68,11 +68,22 @@ class Player {
     if (node.disk.state !== 'ok') await this.traffic(random.below(4));
     node.disk.set('ok');
     site.comeBack();
-    // Over 3.1.1, a hub whose full disk refuses only some topics makes dead letters. An operator retries them.
-    if (fault === 'full' && site.chain.version === 4 && node !== site.nodes[0])
-      await site.retryDeadLetters(site.nodes[site.nodes.indexOf(node) - 1]);
+    if (this.makesDeadLetters(node, fault))
+      for (const payload of await site.retryDeadLetters(site.nodes[site.nodes.indexOf(node) - 1]))
+        this.judge.retried.add(payload);
     const [at, killed] = [node, victim].map((one) => site.nodes.indexOf(one));
     return `${fault} at ${at}${healed ? ' and healed' : ''}, ${isSpared ? 'no kill' : `kill of ${killed}`}`;
+  }
+
+  /**
+   * Over 3.1.1, a hub that refuses only some messages makes dead letters of them (docs/guides/failing-disk.md). A full
+   * disk refuses some topics. A failing one refuses QoS 2, and lets the pictures pass, which have QoS 1.
+   */
+  private makesDeadLetters(node: ChainNode, fault: string): boolean {
+    const { chain, nodes } = this.site;
+    const entrance = chain.links.filter(isHop)[nodes.indexOf(node) - 1];
+    const isMixed = entrance === 'bridge' && chain.qos === 2 && chain.priorities !== undefined;
+    return chain.version === 4 && entrance !== undefined && (fault === 'full' || (fault === 'failing' && isMixed));
   }
 
   private publish(answerMs = this.random.pick(ANSWER_MS)): void {

@@ -1,5 +1,6 @@
 // The gateways of one chain and their peers, on the fake clock. Each gateway can be killed between any two turns of the
 // event loop, and its peers outlive it. Bridges dial over loopback, everything else is in memory.
+
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
@@ -10,6 +11,7 @@ import { sleep } from '../../../src/base/clock.ts';
 import type { Will } from '../../../src/mqtt/packet.ts';
 import { CONNECT, SUBSCRIBE } from '../../../src/mqtt/packet-type.ts';
 import type { HttpCall, HttpResult } from '../../../src/outbound/http.ts';
+import type { Entry } from '../../../src/queue/queue.ts';
 import { memoryPair } from '../../../src/transport/memory.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { SP_DEFAULTS } from '../../harness/sp-sockets.ts';
@@ -170,16 +172,19 @@ export class ChainSite {
     return this.unfinished;
   }
 
-  /** Puts the dead letters of the bridge to the next gateway back into its queue, once that has settled. */
-  async retryDeadLetters({ life }: ChainNode): Promise<void> {
+  /** Retries the dead letters of the bridge to the next gateway, once that has settled, and returns their payloads. */
+  async retryDeadLetters({ life }: ChainNode): Promise<string[]> {
     await this.settle();
     const queue = life.gateway.broker.queues?.find('mqtt:next');
+    const payloads: string[] = [];
+    const note = ({ message }: Entry): boolean => payloads.push(Buffer.from(message.payload).toString()) > 0;
     let moving = true;
-    const moved = Promise.resolve(queue?.deadLetters?.moveTo(queue)).finally(() => {
+    const moved = Promise.resolve(queue?.deadLetters?.moveTo(queue, note)).finally(() => {
       moving = false;
     });
     while (moving) await this.run(5);
     await moved;
+    return payloads;
   }
 
   /** What has arrived, in order. `watcher` reads `secret/#` at the last gateway. */
