@@ -44,7 +44,8 @@ export function checkDelivery(
     for (const m of r.received) {
       if (m.from !== name) continue;
       seen.set(m.n, (seen.get(m.n) ?? 0) + 1);
-      if (own.has(m.n)) continue;
+      // One before `first` has arrived by an earlier check, so this is a repeat too.
+      if (own.has(m.n) || m.n < first) continue;
       own.add(m.n);
       // A repeated QoS 1 publish may go to the other member of a group: only QoS 2 is ordered there.
       if (m.n < highest && (receivers.length === 1 || exact)) {
@@ -54,8 +55,9 @@ export function checkDelivery(
       highest = Math.max(highest, m.n);
     }
   }
-  for (const [n, times] of seen) {
-    if (n < first || times === 1 || !exact) continue;
+  for (const [n, now] of seen) {
+    const times = n < first ? now + 1 : now;
+    if (times === 1 || !exact) continue;
     tally.duplicatesQos2++;
     faults.push(`${who}: ${name} ${n} at QoS 2 came ${times} times`);
   }
