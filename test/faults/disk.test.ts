@@ -4,11 +4,12 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { openArchive } from '../../src/addons/archive/file.ts';
 import { QUOTA_EXCEEDED } from '../../src/mqtt/reason.ts';
 import { openStore } from '../../src/store/sqlite/open.ts';
 import { DISK_FAULTS, DiskChaos } from '../harness/chaos-disk.ts';
 import { gatewayProgram, type Program } from '../harness/kill-gateway.ts';
-import { canMount } from '../harness/mounts.ts';
+import { canMount, TestDisk } from '../harness/mounts.ts';
 import { ALL_PATHS, RECEIVERS, SickSite, type SitePath } from '../harness/sick-site.ts';
 
 let program: Program;
@@ -230,6 +231,18 @@ describe.skipIf(!canMount())('a disk that fails (needs root and loop devices)', 
     const { db, readOnly } = openStore({ path, synchronous: 'full', checkpointBytes: 0, driver: 'node:sqlite' });
     db.close();
     expect(readOnly).toContain('EROFS');
+  });
+
+  it('opens no recording in the last kilobytes of a disk with small blocks, where SQLite would crash', () => {
+    const disk = new TestDisk();
+    onTestFinished(() => disk.remove());
+    const file = join(disk.folder, 'archive.db');
+    for (const kilobytes of [12, 20, 28, 36]) {
+      disk.fill(kilobytes << 10);
+      expect(() => openArchive(file, false)).toThrow('the disk is full');
+      disk.restore();
+    }
+    expect(() => openArchive(file, false).db.close()).not.toThrow();
   });
 
   it('does not start with a store that it has no permission to write', async () => {

@@ -19,6 +19,7 @@ export class DiskChaos {
   private readonly site: SickSite;
   private readonly tally = newTally();
   private running = true;
+  private startedReadOnly = false;
 
   constructor(options: ChaosOptions<DiskFault>) {
     this.options = options;
@@ -63,6 +64,9 @@ export class DiskChaos {
     const { site, random } = this;
     const { disk } = site;
     disk.restore();
+    // Such a gateway opens its store again, and the files of fail() would then have wrong permissions.
+    if (fault === 'disk fails' && this.startedReadOnly) await site.storeIs('ok');
+    this.startedReadOnly = fault === 'disk read-only' || (this.startedReadOnly && fault !== 'disk fails');
     if (fault === 'disk read-only') await this.restart(() => disk.readOnly());
     else if (fault === 'disk fails') disk.fail();
     else if (fault !== 'disk back') disk.fill(fault === 'disk full' ? 0 : 2 << 20);

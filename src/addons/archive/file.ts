@@ -60,6 +60,11 @@ const CHECKPOINT_PAGES = 1000;
 const KEPT_EVENTS = 8000;
 /** Disk space left free (a quarter of a small disk): more than the store needs to accept messages. */
 const RESERVE_BYTES = 64 << 20;
+/**
+ * Free space that opening needs, with a margin. SQLite maps the index of the write-ahead log into memory, and allocates
+ * only one block in every 4 KB of it. With smaller blocks, a full disk then ends the whole process with SIGBUS.
+ */
+const OPENING_BYTES = 256 << 10;
 
 /** The file cannot be opened; the message is human-readable. */
 export class ArchiveRefused extends Error {}
@@ -69,6 +74,7 @@ export function openArchive(file: string, small: boolean): { db: Database; note:
   const path = resolve(file);
   try {
     mkdirSync(dirname(path), { recursive: true });
+    if (roomIn(dirname(path)).freeBytes < OPENING_BYTES) throw new ArchiveRefused(`${path}: the disk is full`);
     // Owner only: the file contains clients' messages.
     closeSync(openSync(path, 'a', 0o600));
     return { db: preparedTwice(path, small), note: '' };
