@@ -20,7 +20,7 @@ export class ChainJudge {
   readonly picturesMayMiss = new Set<string>();
   /** Payloads that were on their way at a kill. They may have been delivered before their repeat is refused. */
   readonly interrupted = new Set<string>();
-  /** Dead letters that an operator has retried. Each is a new message for a hub that may have kept the first. */
+  /** Dead letters that an operator has retried. Each comes late, and the hub may have kept its first copy. */
   readonly retried = new Set<string>();
   /** False once a probe or a repeated backlog may have changed the order. */
   ordered = true;
@@ -61,6 +61,7 @@ export class ChainJudge {
     const values = lastByName(await this.site.retained());
     return [...lastByName(this.acknowledged)]
       .filter(([name, newest]) => (values.get(name) ?? -1) < newest && !this.picturesMayMiss.has(String(newest)))
+      .filter(([name]) => !this.retried.has(String(values.get(name))))
       .map(([name, newest]) => `older: ${values.get(name)} is retained, not ${newest}`);
   }
 

@@ -133,6 +133,9 @@ class Player {
     node.disk.set('ok');
     site.comeBack();
     await site.settle();
+    // The hub has waited for a picture that was replaced after it was refused (docs/guides/failing-disk.md).
+    const hasGap = node.life.gateway.broker.boxes?.().some(({ missing }) => missing > 0);
+    if (hasGap && site.chain.priorities) judge.ordered = false;
     return true;
   }
 
