@@ -27,7 +27,7 @@ export class RetainedOrder {
 
   /**
    * The remote has the entry, or may get it. Call before it leaves the queue. Returns whether that is being stored.
-   * @param overtakes an older message is still in flight
+   * @param overtakes an older message may be in flight, or behind it in the line
    */
   passed(topic: string, entry: Entry, overtakes: boolean): boolean {
     const { queue, tables, table } = this;

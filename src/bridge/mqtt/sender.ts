@@ -56,6 +56,8 @@ class Exchange implements RemoteMessage {
   state: 'pending' | 'sent' | 'received' | 'provisional' | 'done' = 'pending';
   /** The remote's session may have it, so the next PUBLISH is a retransmission. */
   dup = false;
+  /** An older message may wait in the queue: after a restart, sent messages go before refused ones. */
+  mayOvertake = false;
   /** At QoS 2: the remote may hold it, and PUBREL has not been sent. */
   unreleased = false;
   /** Commits that its next packet waits for. */
@@ -278,6 +280,7 @@ export class RemoteSender extends BridgeSender {
     const open = resumed && entry.qos === 2;
     const obstacle = this.events.shape(entry, exchange) ?? (expired && !open ? EXPIRED : null);
     exchange.dup = resumed;
+    exchange.mayOvertake = resumed || delivery.history.failure !== null;
     if (together === 1) {
       const stale = delivery.history.failures > 0 && delivery.history.strikes === 0 && this.queue.length === 0;
       this.alone = exchange;
@@ -470,7 +473,7 @@ export class RemoteSender extends BridgeSender {
   private supersede(exchange: Exchange): void {
     if (!exchange.retain) return;
     const [oldest] = this.exchanges.values();
-    this.retained.passed(exchange.topic, exchange.delivery.entry, oldest !== exchange);
+    this.retained.passed(exchange.topic, exchange.delivery.entry, exchange.mayOvertake || oldest !== exchange);
   }
 
   private complete(exchange: Exchange, provisionally: boolean): void {

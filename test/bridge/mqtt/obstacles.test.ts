@@ -146,6 +146,28 @@ describe('a message refused with Quota exceeded', () => {
     await arrived(b, call);
     expect(await arrived(b, call, 300)).toMatchObject([{ payload: 'old', retain: false }]);
   });
+
+  test.each([
+    ['accepted', [0]],
+    ['refused first', [0x97, 0]],
+  ])('does not replace a newer one that goes first after a restart, and is %s', async (_name, codes) => {
+    const before = await open({ protoVer: 5, subscription: [] });
+    for (const payload of ['old', 'new']) before.b.publish('up/a', payload, 1, true);
+    before.call.ack(PUBACK, (await before.call.publish()).packetId, 0x97);
+    await arrived(before.b, before.call);
+    const b = new MqttBench({ ...before.b.bridge.options, maxInflight: 1 }, before.b.spool.entries, true);
+    b.bridge.take();
+    await b.bridge.start();
+    const call = await subscribed(b, true);
+    const taken: string[] = [];
+    for (const code of [...codes, 0]) {
+      const [{ payload, retain, packetId }] = await arrived(b, call, 300);
+      call.ack(PUBACK, packetId, code);
+      if (code === 0) taken.push(`${payload} ${retain}`);
+      await b.run(1);
+    }
+    expect(taken).toEqual(['new true', 'old false']);
+  });
 });
 
 test('PUBACK 0x95, which mosquitto sends beyond message_size_limit, is a refusal', async () => {
