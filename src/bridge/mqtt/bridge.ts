@@ -56,6 +56,7 @@ import { BridgeTrail } from './loops.ts';
 import { UnreportedLosses } from './losses.ts';
 import { notifyLocally, remoteNotification } from './notifications.ts';
 import type { MqttForward, MqttParts, MqttSubscription } from './options.ts';
+import { OrphanedIds } from './orphans.ts';
 import { credentialsOf, dialectOf } from './presets.ts';
 import { RemoteReceiver } from './receiver.ts';
 import { type DialEvents, Reconnector } from './reconnect.ts';
@@ -198,7 +199,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
       this.sender = new BatchSender(options, sending, { ...batch, topic, stamper: this.stamper, losses: this.losses });
     } else {
       this.stamper = timestamps ? new Stamper(times, false) : null;
-      this.sender = this.direct = new RemoteSender(options, sending, session.orphans);
+      this.sender = this.direct = new RemoteSender(options, sending, new OrphanedIds(tables, queue.name));
     }
     this.queueUser = {
       readable: () => this.writable(),

@@ -136,6 +136,7 @@ export class RemoteSender extends BridgeSender {
       // After a crash, "received" would cause a PUBREL for a message that the remote does not have.
       for (const entry of this.interrupted.values()) this.queue.mark(entry, 'queued', 0);
       this.interrupted.clear();
+      this.orphans.clear();
       this.inherited = false;
     }
     this.pump();

@@ -5,7 +5,6 @@
 // sections 4.1 and 4.3.3.
 import { Hold } from '../../mqtt/message.ts';
 import type { Journal, RestoredSession } from '../../store/store.ts';
-import { OrphanedIds } from './orphans.ts';
 
 export type SessionJournal = Pick<
   Journal,
@@ -38,7 +37,6 @@ const NO_OPTIONS = {
 export class RemoteSession {
   /** The filters that the remote may have: each from its SUBSCRIBE until its UNSUBACK. */
   readonly filters: Set<string>;
-  readonly orphans = new OrphanedIds();
   private readonly key: string;
   readonly journal: SessionJournal;
   private readonly inbound: Set<number>;
@@ -138,7 +136,6 @@ export class RemoteSession {
     this.filters.clear();
     this.inbound.clear();
     this.takers.clear();
-    this.orphans.clear();
     this.identity = null;
     if (this.journal.durable) this.journal.sessionDelete(this.key);
   }
@@ -157,6 +154,5 @@ export class RemoteSession {
     if (this.journal.durable) for (const packetId of this.inbound) this.journal.inboundDelete(this.key, packetId);
     this.inbound.clear();
     this.takers.clear();
-    this.orphans.clear();
   }
 }
