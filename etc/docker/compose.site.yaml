@@ -25,9 +25,11 @@ services:
       - ipc:/run/tidegate
     # For the control socket of `tidegate ctl`.
     tmpfs: [/tmp]
-    # A restart would not bring an uplink back, so bridges do not count here.
+    # balena restarts an unhealthy container. That mends no line and no queue, so the gateway only has to answer.
     healthcheck:
-      test: [CMD, tidegate, ctl, -c, /etc/tidegate/tidegate.conf, wait, --timeout=10s, --for=0, --ignore=bridges, --ignore=trial]
+      test: [CMD, tidegate, ctl, -c, /etc/tidegate/tidegate.conf, status]
+      # Opening or migrating a large store on a slow disk takes minutes.
+      start_period: 15m
       interval: 1m
       timeout: 30s
     stop_grace_period: 15s

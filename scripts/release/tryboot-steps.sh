@@ -41,9 +41,12 @@ if [ ! -e $conf ]; then
   say "ok: names are resolved by a helper within the sandbox"
   sed -i '$d' $conf
   echo 'broker.profile = small' >>$conf
+  sed -i '/^http_server/d' $conf
   kill -9 "$pid"
   await replaced "$pid"
   expect "restarted after a kill" "$(shown NRestarts)" 1
+  expect "an updater's check passes without http_server" "$(tidegate ctl wait --timeout 5m)" healthy
+  expect "also as the gateway's user" "$(runuser -u tidegate -- tidegate ctl -c $conf wait --timeout 5m)" healthy
   pid=$(shown MainPID)
   touch /run/tidegate/worker.ipc
   watchdog=$(shown WatchdogTimestampMonotonic)

@@ -229,7 +229,7 @@ export class PartList {
   private controlPart(): Part {
     const { common, current, controlFolder, ready } = this.around;
     let control: ControlSocket | null = null;
-    const fail = (error: unknown): void => common.log('info', 'WEB-CONTROL', { error: errorText(error) });
+    const fail = (error: unknown): void => common.log('warn', 'WEB-CONTROL', { error: errorText(error) });
     const serve = async (socket: Socket): Promise<void> => {
       try {
         // Before that, and after the stop has begun, there are no parts to ask.

@@ -36,8 +36,8 @@ export class ControlSocket {
       serve(socket);
     });
     server.maxConnections = MAX_CONNECTIONS;
-    // Bind in a private folder, so that the socket is unreachable until its mode is set.
-    const hidden = mkdtempSync(join(folder, '.'));
+    // Bind in a private folder, so that the socket is unreachable until its mode is set. join() would drop the dot.
+    const hidden = mkdtempSync(`${folder}/.`);
     try {
       await listen(server, join(hidden, 's'));
       this.server = server;

@@ -1,5 +1,15 @@
 // The control socket: access, discovery by `tidegate ctl`, and stale sockets after a kill.
-import { chmodSync, chownSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  utimesSync,
+} from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
@@ -45,6 +55,13 @@ describe('the control socket', () => {
     await stage.stop();
     stage = null;
     expect(readdirSync(folder)).toEqual([]);
+  });
+
+  it('writes nothing above its folder, where a service may not write', async () => {
+    mkdirSync(folder, { mode: 0o700 });
+    utimesSync(path.dirname(folder), 0, 0);
+    stage = await new ConsoleStage({ controlFolder: folder }).start();
+    expect([existsSync(own()), statSync(path.dirname(folder)).mtimeMs]).toEqual([true, 0]);
   });
 
   it('grants nothing over TCP: the same request is refused there', async () => {
