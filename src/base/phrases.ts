@@ -127,6 +127,10 @@ export const PHRASES = {
   cutSessions: 'the subscriptions of {receivers} would stay behind in the old store',
   cutRetained: '{n} retained messages would stay behind in the old store',
   cutTrial: 'in the last trial, {problem}',
+  knowsMinute: 'it knows less than a minute of traffic (topics: {n}), so it may miss cuts',
+  knowsHour: 'it knows less than an hour of traffic (topics: {n}), so it may miss cuts',
+  knowsDay: 'it knows less than a day of traffic (topics: {n}), so it may miss cuts',
+  ruleGoes: 'the rule for {rule} would be removed',
   cutMore: 'and {n} more cuts',
   // Who gets in
   anybodyReachable: 'anybody who reaches a listener that is not on loopback can connect',

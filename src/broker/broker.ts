@@ -375,8 +375,8 @@ export interface Engine extends Broker {
   /** Replaces the quotas; native engine only. */
   setQuotas?(quotas: Quotas | null): void;
   setWitness(witness: TrafficWitness | null): void;
-  /** The gateway's end of a client's connection, as in Connection; undefined if it is not connected. */
-  localAddress(clientId: string): string | undefined;
+  /** How a client is connected; undefined if it is not connected. */
+  connectionOf(clientId: string): Pick<Connection, 'local' | 'tls'> | undefined;
   /** Sets the $SYS publishing interval; 0 = off. */
   setSysInterval(intervalMs: number): void;
   /** Publishes the $SYS values of the bridges without waiting for the interval. */

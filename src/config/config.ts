@@ -309,7 +309,14 @@ export interface Loaded {
   /** The unconfirmed files that this configuration takes the place of; see gateway/changes/saved.ts. */
   readonly insteadOf?: Loaded;
   /** It lacks kept changes that cannot work; `whole` has them, if it is valid. See gateway/changes/left-out.ts. */
-  readonly leftOut?: { readonly problem: string; readonly whole: Loaded | null };
+  readonly leftOut?: {
+    readonly problem: string;
+    readonly whole: Loaded | null;
+    /** Set if it lacks its plugins, which only a start loads: the overrides that keep a later configuration closed. */
+    readonly closing?: (next: Tree) => string[];
+  };
+  /** The kept keys that are ignored, because remote_changes.locked covers them. */
+  readonly lockedOut?: readonly (readonly string[])[];
   readonly snapshot?: DiskSnapshot;
 }
 

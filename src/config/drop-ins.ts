@@ -2,10 +2,11 @@
 // MAX_FILES; the files share the main file's size limit.
 import { readdirSync } from 'node:fs';
 import { GatewayError } from '../base/errors.ts';
+import type { KeptLeaf } from './locks.ts';
 import { change } from './nanomq/tidy.ts';
 import { fileError, type Problem } from './problem.ts';
 import type { DiskSnapshot } from './snapshot.ts';
-import type { BlockNode, Node } from './text/node.ts';
+import { type BlockNode, blockNode, type Node } from './text/node.ts';
 import { put, type Raw, type RawBlock } from './text/raw.ts';
 
 /** Beside the main file. */
@@ -69,4 +70,22 @@ function rawValue(node: Node): Raw {
   if (node.kind === 'block') return rawOf(node);
   if (node.kind === 'list') return { kind: 'list', items: node.items.map(rawValue), at: node.at };
   return node;
+}
+
+/** As leavesOf(), before references are resolved. A value that is not a scalar is given as an empty block. */
+export function rawLeaves({ fields }: RawBlock, above: readonly string[] = []): KeptLeaf[] {
+  return [...fields].flatMap(([key, { entries }]) =>
+    entries.flatMap((entry) => {
+      const path = [...above, key];
+      if (entry.kind === 'block' && entry.fields.size > 0) return rawLeaves(entry, path);
+      return { path, node: entry.kind === 'scalar' ? entry : blockNode(entry.at) };
+    }),
+  );
+}
+
+/** Removes a key, and the blocks that this leaves empty. */
+export function removeRaw({ fields }: RawBlock, [key, ...rest]: readonly string[]): void {
+  const entries = rest.length === 0 ? [] : (fields.get(key)?.entries ?? []);
+  for (const entry of entries) if (entry.kind === 'block') removeRaw(entry, rest);
+  if (entries.every((entry) => entry.kind === 'block' && entry.fields.size === 0)) fields.delete(key);
 }

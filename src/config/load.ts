@@ -10,9 +10,10 @@ import { readBounded } from '../base/regular-file.ts';
 import { decodeText, hasByteOrderMark, plainLines } from '../base/user-text.ts';
 import { buildConfig } from './build/build.ts';
 import type { Config, Loaded, LoadOptions, Tree } from './config.ts';
-import { dropInNames, FOLDER, KEPT_NAME, layOver, rawOf, withoutOrphans } from './drop-ins.ts';
+import { dropInNames, FOLDER, KEPT_NAME, layOver, rawLeaves, rawOf, removeRaw, withoutOrphans } from './drop-ins.ts';
 import { checkEffects } from './effects.ts';
 import { refuseForeign } from './foreign.ts';
+import { covers, type KeptLeaf, lockedOut, lockPath } from './locks.ts';
 import { type Pass, withOrWithoutCommas } from './nanomq/commas.ts';
 import { applyNanomqEnvironment, nanomqFile, type Variables } from './nanomq/environment.ts';
 import { adaptNanomq } from './nanomq/nanomq.ts';
@@ -23,7 +24,17 @@ import { DEFAULTS, Sink } from './sink.ts';
 import { ANY_SITE, asAnySite, withNameLeftOpen, withSiteName } from './site-name.ts';
 import { DiskSnapshot } from './snapshot.ts';
 import { type IncludeSource, parseHocon } from './text/hocon.ts';
-import { type BlockNode, blockAt, blockNode, MAX_FILE_BYTES, nodeAt, textAt, withNode } from './text/node.ts';
+import {
+  type BlockNode,
+  blockAt,
+  blockNode,
+  formatPath,
+  MAX_FILE_BYTES,
+  nodeAt,
+  textAt,
+  withNode,
+} from './text/node.ts';
+import type { RawBlock } from './text/raw.ts';
 import { type EnvLookup, resolveTree } from './text/resolve.ts';
 import { parseToml } from './text/toml.ts';
 
@@ -62,7 +73,8 @@ export function loadWithSource(options: LoadOptions): { loaded: Loaded; source: 
     snapshot.once('main', () => findFile(cwd));
   const main = typeof source === 'string' ? source : null;
   const how = { ...options, cwd, env, snapshot, nanomqDefaults };
-  const written = source === null ? blockNode(DEFAULTS) : readMain(source, how, { files, warnings: sink.warnings });
+  const { tree: written, ...locked } =
+    source === null ? { tree: blockNode(DEFAULTS) } : readMain(source, how, { files, warnings: sink.warnings });
   const withVariables = applyNanomqEnvironment(written, env, nanomqDefaults, sink);
   const tree = adaptNanomq(applyOverrides(withVariables, env, set, cwd, sink.problems, snapshot), sink, nanomqDefaults);
   const { root, config } = checkTree(tree, env, sink);
@@ -72,6 +84,7 @@ export function loadWithSource(options: LoadOptions): { loaded: Loaded; source: 
     file: main,
     files,
     snapshot,
+    ...locked,
     tree: ROOT.show(root, false) as Tree,
     masked: ROOT.show(root, true) as Tree,
   };
@@ -95,18 +108,49 @@ type Source = string | { readonly text: string; readonly dialect: 'hocon' | 'tom
 
 type ReadOptions = LoadOptions & Required<Pick<LoadOptions, 'cwd' | 'env' | 'snapshot' | 'nanomqDefaults'>>;
 
+interface WrittenTree extends Pick<Loaded, 'lockedOut'> {
+  readonly tree: BlockNode;
+}
+
 /** Earlier warnings are reported with the first error: a value cut short by a comment is often the cause. */
-function readMain(main: Source, options: ReadOptions, into: Omit<Pass, 'commas'>): BlockNode {
+function readMain(main: Source, options: ReadOptions, into: Omit<Pass, 'commas'>): WrittenTree {
   const { cwd, env, kept, snapshot, nanomqDefaults } = options;
   const lookup: EnvLookup = (name) => own(env, name);
   try {
-    return withOrWithoutCommas(nameOf(main), nanomqDefaults, into, (pass) =>
-      typeof main === 'string' ? wholeTree(main, cwd, lookup, pass, kept, snapshot) : oneTree(main, cwd, lookup, pass),
+    const read = (text: string | undefined, onKept: (raw: RawBlock) => void, notes: typeof into): BlockNode =>
+      withOrWithoutCommas(nameOf(main), nanomqDefaults, notes, (pass) =>
+        typeof main === 'string'
+          ? wholeTree(main, cwd, lookup, pass, text, snapshot, onKept)
+          : oneTree(main, cwd, lookup, pass),
+      );
+    let leaves: KeptLeaf[] = [];
+    let files: BlockNode | undefined;
+    const tree = read(
+      kept,
+      (raw) => {
+        leaves = rawLeaves(raw);
+      },
+      into,
     );
+    const ignored = lockedOut(leaves, locksIn(tree), () => (files ??= read('', () => {}, { files: [], warnings: [] })));
+    if (ignored.length === 0) return { tree };
+    const message = 'this kept change is ignored, because the key is locked; "ctl unset" removes it';
+    for (const { path, node } of leaves)
+      if (ignored.some((one) => covers(one, path))) into.warnings.push({ at: node.at, key: formatPath(path), message });
+    const leaveOut = (raw: RawBlock): void => {
+      for (const path of ignored) removeRaw(raw, path);
+    };
+    return { tree: read(kept, leaveOut, { files: [], warnings: [] }), lockedOut: ignored };
   } catch (error) {
     if (error instanceof ConfigError) throw new ConfigError([...error.problems, ...into.warnings]);
     throw error;
   }
+}
+
+function locksIn(tree: BlockNode): (readonly string[])[] {
+  const locked = nodeAt(tree, ['remote_changes', 'locked']);
+  const patterns = locked?.kind === 'list' ? locked.items : [locked];
+  return patterns.flatMap((node) => (node?.kind === 'scalar' ? [lockPath(node.text)] : []));
 }
 
 function nameOf(source: Source): string {
@@ -134,6 +178,7 @@ function oneTree(source: Source, cwd: string, env: EnvLookup, { files, warnings,
 /**
  * The tree of the main file plus every tidegate.d/*.conf next to it, in name order, as if included at its end.
  * @param kept replaces tidegate.d/50-console.conf; "" = as if that file did not exist
+ * @param onKept may change what that file says, before it is laid over the others
  */
 function wholeTree(
   file: string,
@@ -142,6 +187,7 @@ function wholeTree(
   { files, warnings, commas }: Pass,
   kept: string | undefined,
   snapshot: DiskSnapshot,
+  onKept: (raw: RawBlock) => void,
 ): BlockNode {
   const path = resolve(cwd, file);
   const reader = new Reader(path, file, files, snapshot);
@@ -155,7 +201,9 @@ function wholeTree(
   for (const name of names) {
     const dropIn = join(folder, name);
     const written = name === KEPT_NAME && kept !== undefined ? reader.given(dropIn, kept) : reader.dropIn(dropIn);
-    layOver(root, parseHocon(name === KEPT_NAME ? withNameLeftOpen(written) : written, dropIn, reader, warnings));
+    const raw = parseHocon(name === KEPT_NAME ? withNameLeftOpen(written) : written, dropIn, reader, warnings);
+    if (name === KEPT_NAME) onKept(raw);
+    layOver(root, raw);
   }
   return withoutOrphans(resolveTree(root, env), warnings);
 }

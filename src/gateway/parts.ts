@@ -118,6 +118,7 @@ export class PartList {
     this.sites = new SitesPart({
       ...common,
       broker,
+      access,
       current,
       queues: this.queues,
       ready: around.ready,

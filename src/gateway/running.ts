@@ -178,7 +178,9 @@ export class RunningConfig implements Editor {
     const files = this.parts.load(overridesOf(set), kept);
     const edits = wanted.filter(({ path }) => same(valueAt(this.revision.files.tree, path), valueAt(files.tree, path)));
     const lasting = set.size === 0 ? files : this.lastingOf(files, kept);
-    return { files, lasting, set, edits, kept, loaded: edits.reduce(edited, files) };
+    const off = this.started.leftOut?.closing?.(files.tree) ?? [];
+    const allowed = off.length === 0 ? files : this.parts.load([...overridesOf(set), ...off], kept, files);
+    return { files, lasting, set, edits, kept, loaded: edits.reduce(edited, allowed) };
   }
 
   /** Applies a revision and reports what that has done. A reload is also logged and counted. Never rejects. */

@@ -70,6 +70,18 @@ describe('a start that cannot run a kept change', SLOW, () => {
     expect((await box.ctl('status')).text).not.toContain('configuration');
   });
 
+  test('lets nobody in while a kept plugin fails, whatever is reloaded, and opens once it works', async (context) => {
+    const { box, reboot, expect } = await alone(context);
+    box.write('login.mjs', "export default () => { throw new Error('no licence'); };");
+    await box.ctl('set --keep plugins=login.mjs persistence.sync=off');
+    await reboot();
+    expect([(await box.ctl('set --keep log.level=info')).code, await admits(box)]).toEqual([0, false]);
+    expect((await box.ctl('status')).text).toMatch(/degraded +configuration: .*lets no client.*no licence/);
+    box.write('login.mjs', 'export default { authenticate: () => true };');
+    await box.ctl('restart');
+    expect([await comes(() => admits(box)), await valueAt(box, 'persistence.sync')]).toEqual([true, 'off']);
+  });
+
   test('switches off an operator whose new key has gone, and does not return to the old key', async (context) => {
     const { hub, box, rollOut, reboot, expect } = await alone(context);
     box.write('bob.pub', readFileSync(`${hub.folder}/vic.pub`, 'utf8'));
@@ -84,9 +96,8 @@ describe('a start that cannot run a kept change', SLOW, () => {
 describe('a change that was not kept', SLOW, () => {
   test('ends at a power cut, whatever was kept or tried after it', async (context) => {
     const { box, rollOut, reboot, expect } = await alone(context, 'auth.password.ola = new');
-    box.write('fails.mjs', "export default () => { throw new Error('no'); };");
     for (const later of [
-      () => rollOut('mqtt.max_qos = 1').then(() => box.ctl('set --keep plugins=fails.mjs')),
+      () => rollOut('mqtt.max_qos = 1').then(() => box.ctl('set --keep persistence.sync=off')),
       () => box.configure('auth.password.ola = new, log.level = info', '1m').ctl('reload --confirm-within 1h'),
     ]) {
       await box.ctl('set auth.password.eve=old');

@@ -5,7 +5,7 @@ import { readKept } from '../../src/config/keep.ts';
 import { keptDigest } from '../../src/config/kept-digest.ts';
 import type { Site } from '../gateway/site.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
-import { Fleet, PATIENT, reportOf } from './fleet.ts';
+import { Fleet, KEYS, PATIENT, publicText, reportOf } from './fleet.ts';
 
 const SLOW = { timeout: 180_000 };
 const ROLLOUT = 'sites rollout --settle 0';
@@ -35,8 +35,54 @@ test('a file becomes the whole of the kept changes, and --expect lists the sites
   await fleet.run('ctl --site b set --keep mqtt.retain_available=true');
   await expect.poll(differing, PATIENT).toEqual(['b different']);
   expect((await fleet.run(`${ROLLOUT} ${file} --exact`)).text).toContain('done: 1 changed, 1 up-to-date');
-  expect((await fleet.run(`${ROLLOUT} ${fleet.hub.write('none.conf', '')} --exact`)).text).toContain('done: 2 changed');
-  expect(keptBy(a)).not.toContain('=');
+  const empty = await fleet.run(`${ROLLOUT} ${fleet.hub.write('none.conf', '# nothing')} --exact`);
+  expect(empty).toEqual({ code: 64, text: expect.stringContaining('has no keys') });
+});
+
+test('--exact undoes no revocation until that is handed back', SLOW, async () => {
+  const fleet = await Fleet.start();
+  await fleet.site('a', 'auth { allow_anonymous = true, password { eve = old, ola = old } }');
+  const run = (text: string, more = '') => fleet.run(`${ROLLOUT} ${fleet.hub.write('change', text)}${more}`);
+  const revocations = [
+    'site.operators.vic = null',
+    'auth.password.eve = null',
+    'auth.password.ola = new',
+    'auth.allow_anonymous = false',
+    'listeners.tcp.enable = false',
+  ];
+  expect((await run([...revocations, 'site.operators.gone = null'].join('\n'))).text).toMatch(
+    /warning: site.operators.gone .*1 changed/s,
+  );
+  const refusal = (key: string) => ({ code: 1, text: expect.stringContaining(`in again by changing ${key};`) });
+  for (const [i, line] of revocations.entries())
+    expect(await run(revocations.toSpliced(i, 1).join('\n'), ' --exact')).toEqual(refusal(line.split(' ')[0]));
+  const stale = revocations.with(0, `site.operators.vic.public_key = ${publicText(KEYS.vic)}`).join('\n');
+  expect(await run(stale, ' --exact')).toEqual(refusal('site.operators.vic'));
+  expect((await fleet.run('ctl --site a bridges', 'vic')).code).toBe(1);
+  await fleet.run(`${ROLLOUT} --unset site.operators.vic`);
+  expect((await run(stale, ' --exact')).code).toBe(0);
+});
+
+test('a lock ends what a desk has added, and no revocation', SLOW, async () => {
+  const fleet = await Fleet.start();
+  const site = await fleet.site('a');
+  const change = `site.operators { vic = null, new.public_key = ${publicText(KEYS.stranger)} }
+    bridges.mqtt.other { server = "mqtt-tcp://127.0.0.1:1", enable = false }, auth.allow_anonymous = false`;
+  await fleet.run(`${ROLLOUT} ${fleet.hub.write('change', change)}`);
+  const codes = () =>
+    Promise.all(
+      (['anna', 'vic', 'stranger'] as const).map(async (name) => (await fleet.run('ctl --site a bridges', name)).code),
+    );
+  expect(await codes()).toEqual([0, 1, 0]);
+  const result = await site.reload(
+    fleet.conf('a', 'remote_changes.locked = [site.operators, auth, "bridges.mqtt.*.server"]'),
+  );
+  expect(JSON.stringify(result)).toMatch(/site.operators.new.public_key: this kept change is ignored/);
+  expect([await codes(), site.gateway.bridges.list().length]).toEqual([[0, 1, 1], 1]);
+  expect(await site.wire().connect('anonymous', null)).not.toMatch(/^0 /);
+  expect((await fleet.run('ctl --site a unset site.operators')).text).toContain('is locked');
+  await fleet.run('ctl --site a unset site.operators.new');
+  expect(keptBy(site)).not.toContain('public_key');
 });
 
 test('--expect judges offline and older sites by their last reports', SLOW, async () => {

@@ -63,8 +63,8 @@ describe('a roll-out', SLOW, () => {
     await running((await hub.box('b')).configure());
     box.write('typo', 'site.operators.ana = null');
     expect(await hub.run(`${ROLLOUT} ${box.folder}/typo`)).toEqual({
-      code: 1,
-      text: expect.stringContaining('site.operators.ana does not exist on any site'),
+      code: 0,
+      text: expect.stringContaining('warning: site.operators.ana does not exist'),
     });
     box.write('change', 'bridges.mqtt.second = null');
     expect((await hub.run(`${ROLLOUT} ${box.folder}/change`)).text).toMatch(

@@ -25,44 +25,39 @@ describe('a kept change that would stop the next start', SLOW, () => {
   });
 
   test('is left out of that start, which says why and has the other changes', async (context) => {
-    const { box, expect } = await given(context);
-    box.write('fails.mjs', FAILS);
-    for (const setting of ['plugins=fails.mjs', 'log.level=info', 'persistence.sync=off'])
+    const { box, expect } = await given(context, '', '12s');
+    for (const setting of ['persistence.url=postgres://u@127.0.0.1:1/d', 'log.level=info'])
       await box.ctl(`set --keep ${setting}`);
-    await box.stop();
-    await running(box);
-    expect((await box.ctl('status')).text).toMatch(/degraded +configuration: .*last good configuration: .*no licence/);
-    expect([await box.carries(), await valueAt(box, 'log.level')]).toEqual([true, 'info']);
-    expect([keptBy(box).includes('fails.mjs'), await valueAt(box, 'persistence.sync')]).toEqual([false, 'off']);
-    expect(readFileSync(`${box.folder}/tidegate.d/50-console.conf.failed`, 'utf8')).toContain('fails.mjs');
+    await box.reboot();
+    expect([await box.answers(), await box.carries(), await valueAt(box, 'log.level')]).toEqual([true, true, 'info']);
+    expect(keptBy(box)).not.toContain('postgres');
+    expect(readFileSync(`${box.folder}/tidegate.d/50-console.conf.failed`, 'utf8')).toContain('postgres');
     await box.reboot();
     await box.answers();
-    expect((await box.ctl('status')).text).toContain('no licence');
+    expect((await box.ctl('status')).text).toMatch(/degraded +configuration: .*last good configuration/);
     await box.ctl('reload');
     expect((await box.ctl('status')).text).not.toContain('degraded');
   });
 
-  test.for([
-    ['locks out the devices', 'plugins=code.mjs', REFUSES],
-    ['ends the process', 'plugins=code.mjs', 'export default () => process.exit(1);'],
-    ['makes it wait for a database', 'persistence.url=postgres://u@127.0.0.1:1/d', ''],
-  ])('is left out if it %s', async ([, setting, code], context) => {
-    const { box, expect } = await given(context, '', '12s');
-    box.write('code.mjs', code);
-    expect((await box.ctl(`set --keep ${setting}`)).code).toBe(0);
+  test('leaves the box closed if it is a plugin that ends the process, until that is handed back', async (context) => {
+    const { box, device, expect } = await given(context);
+    box.write('code.mjs', 'export default () => process.exit(1);');
+    await box.ctl('set --keep plugins=code.mjs');
     await box.reboot();
-    expect([await comes(() => !keptBy(box).includes('=')), await box.carries(), await box.answers()]).toEqual([
-      true,
-      true,
-      true,
-    ]);
+    expect([await box.answers(), device.client.connected]).toEqual([true, false]);
+    expect((await box.ctl('status')).text).toContain('crashed 3 times');
+    await box.ctl('unset plugins');
+    expect(await box.carries()).toBe(true);
   });
 
   test.for(['site.conf', 'tidegate.d/50-console.conf'])('by a person in %s still stops it', async (file, context) => {
     const { box, expect } = await given(context);
     await box.ctl('set --keep log.level=info');
     await box.stop();
-    appendFileSync(`${box.folder}/${file}`, '\nplugins = ["missing.mjs"]');
+    appendFileSync(
+      `${box.folder}/${file}`,
+      file === 'site.conf' ? '\nplugins = ["missing.mjs"]' : '\nbroker.engine = none',
+    );
     expect([await box.start(), box.exitCode, keptBy(box)]).toEqual([false, 78, expect.stringContaining('info')]);
   });
 });
@@ -92,8 +87,8 @@ describe('ctl restart', SLOW, () => {
     context.expect(text).toMatch(/a: failed: nothing would start/);
   });
 
-  test('applies what waits for it, and takes back what fails', async (context) => {
-    const { box, expect } = await given(context);
+  test('applies what waits for it, and keeps a plugin that refuses a client', async (context) => {
+    const { box, device, expect } = await given(context);
     await box.ctl('set --keep persistence.sync=off');
     expect(await box.ctl('restart')).toEqual({ code: 0, text: 'restarted\n' });
     expect([isProven(box), (await box.ctl('reload --dry-run')).text]).toEqual([
@@ -102,8 +97,17 @@ describe('ctl restart', SLOW, () => {
     ]);
     box.write('code.mjs', REFUSES);
     await box.ctl('set --keep plugins=code.mjs');
-    expect(await box.ctl('restart')).toEqual({ code: 1, text: expect.stringContaining('client device is refused') });
-    expect([await box.carries(), await valueAt(box, 'persistence.sync')]).toEqual([true, 'off']);
+    expect([(await box.ctl('restart')).code, await comes(() => isProven(box))]).toEqual([0, true]);
+    expect([device.client.connected, keptBy(box)]).toEqual([false, expect.stringContaining('code.mjs')]);
+  });
+
+  test('that has failed counts against the same change only', async (context) => {
+    const { hub, box, expect } = await given(context);
+    box.write('code.mjs', REFUSES);
+    const run = async (words: string) => (await hub.run(`${ROLLOUT} --restart --set ${words}`)).text;
+    expect(await run('plugins=code.mjs')).toContain('client device is refused');
+    expect(await run('plugins=code.mjs --dry-run')).toContain('cut: in the last trial');
+    expect(await run('persistence.sync=off')).toContain('done: 1 changed');
   });
 
   test("goes back from a person's files that cut the uplink", async (context) => {

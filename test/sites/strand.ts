@@ -1,9 +1,11 @@
 // Searches for commands from the desk that strand a box. Each sequence gives a fresh box a few drawn commands
 // (draws.ts) of any role, some by two operators at once, with power cuts, a cut line and a full disk. After the time of
 // a trial, and again after a restart, the box must answer an admin, and must carry the messages of its device and have
-// its NNG peer, unless a command had --allow-lockout. Prints each sequence that fails, and exits with 1.
+// its NNG peer, unless a command had --allow-lockout or has kept a plugin that admits nobody. Prints each sequence that
+// fails, and exits with 1.
 // Usage: unshare -rnm node --import tsx strand.ts [--runs N] [--seed N] [--at-once N] [--box MAIN] [--desk MAIN]
 // [--all]. MAIN is the main.js of another build; --all prints the sequences that pass too.
+
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { readFileSync, rmSync, symlinkSync } from 'node:fs';
@@ -13,6 +15,7 @@ import { parseArgs } from 'node:util';
 import { Random } from '../harness/random.ts';
 import { type Box, comes, Hub, MAIN, type Operator, type Peer } from './boxes.ts';
 import { drawCommand } from './draws.ts';
+import { keptBy } from './given.ts';
 
 const WINDOW_S = 5;
 /** A desk that takes longer is left alone, or killed if it is a process. */
@@ -25,6 +28,7 @@ const PLUGINS = {
   throws: "export default () => { throw new Error('no'); };",
   exits: 'export default () => { setTimeout(() => process.exit(1), 300); return { connected() {} }; };',
 };
+const BAD_PLUGIN = /^plugins\b.*(?:refuses|throws|exits)/m;
 
 const text = (fallback: string) => ({ type: 'string', default: fallback }) as const;
 const { values: options } = parseArgs({
@@ -47,6 +51,8 @@ class Sequence {
   private readonly box: Box;
   private readonly peer: Peer;
   private mayLockOut = false;
+  /** Unlike a roll-out, `set --keep` does not try a plugin. */
+  private hasSetPlugin = false;
 
   constructor(seed: number, hub: Hub, box: Box) {
     this.random = new Random(seed);
@@ -100,6 +106,7 @@ class Sequence {
     const { code, text } = await this.hub.run(words, operator, options.desk, DESK_MS);
     const isRefused = code === 64 || /invalid value|role of this user|^dry run.*\n.*failed/.test(text);
     this.mayLockOut ||= words.includes('--allow-lockout') && !isRefused;
+    this.hasSetPlugin ||= words.includes('--keep') && words.some((word) => BAD_PLUGIN.test(word));
     const shown = words.map((word) =>
       word.includes('/../') ? `{ ${readFileSync(word, 'utf8').replaceAll('\n', ', ')} }` : word,
     );
@@ -133,7 +140,7 @@ class Sequence {
   private async fault(): Promise<string | null> {
     const { box } = this;
     if (!(await box.answers(RECOVERY_MS))) return box.exitCode === null ? 'it does not answer' : 'it does not start';
-    if (this.mayLockOut) return null;
+    if (this.mayLockOut || (this.hasSetPlugin && BAD_PLUGIN.test(keptBy(box)))) return null;
     if (!(await box.carries(RECOVERY_MS))) return 'it carries no message of its device';
     return (await comes(() => this.peer.isConnected, RECOVERY_MS)) ? null : 'its NNG peer cannot connect';
   }

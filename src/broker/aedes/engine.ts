@@ -213,8 +213,8 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
     });
   }
 
-  localAddress(clientId: string): string | undefined {
-    return this.sessions.get(clientId)?.front?.connection.local;
+  connectionOf(clientId: string): Pick<Connection, 'local' | 'tls'> | undefined {
+    return this.sessions.get(clientId)?.front?.connection;
   }
 
   protected view(session: AedesSession): ClientView {

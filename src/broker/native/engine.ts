@@ -321,8 +321,8 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     });
   }
 
-  localAddress(clientId: string): string | undefined {
-    return this.sessions.get(clientId)?.client?.connection.local;
+  connectionOf(clientId: string): Pick<Connection, 'local' | 'tls'> | undefined {
+    return this.sessions.get(clientId)?.client?.connection;
   }
 
   protected view(session: Session): ClientView {

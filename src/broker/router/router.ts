@@ -44,6 +44,8 @@ export interface TopicCount {
   messages: number;
   /** Payload bytes. */
   bytes: number;
+  /** The largest payload of the present day. */
+  largestBytes: number;
   /** Whether to call keep(). */
   readonly keeping: boolean;
   /** Saves the message just counted, with payload buffer[start, end), as the topic's last value. */
@@ -208,6 +210,8 @@ export interface TopicView {
   readonly messages: number;
   /** Of payloads. */
   readonly bytes: number;
+  /** The largest payload of the last one to two days. */
+  readonly largestBytes?: number;
   /** Per second, averaged over the window. */
   readonly messageRate: number;
   readonly byteRate: number;

@@ -157,7 +157,9 @@ export class Routes implements Router {
     this.stats.received++;
     const { count } = route;
     count.messages++;
-    count.bytes += publication.payloadEnd - publication.payloadStart;
+    const payloadBytes = publication.payloadEnd - publication.payloadStart;
+    count.bytes += payloadBytes;
+    if (payloadBytes > count.largestBytes) count.largestBytes = payloadBytes;
     if (count.keeping) {
       const { buffer, payloadStart, payloadEnd, origin, qos, retain } = publication;
       count.keep(buffer, payloadStart, payloadEnd, origin, qos, retain);

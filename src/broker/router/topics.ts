@@ -12,13 +12,14 @@ import type { LastMessage, TopicCount, TopicView } from './router.ts';
 export const COMMANDS = '$CONTROL/';
 
 /** Memory of a count with a typical topic. */
-const COUNT_BYTES = 224;
+const COUNT_BYTES = 240;
 /** Maximum number of topics counted individually. */
 export const COUNTED_TOPICS = 20_000;
 /** Longer topics are counted together. */
 const LONG_CHARACTERS = 256;
 /** The interval at which to call turn(); rates cover the last one to two windows. */
 export const WINDOW_MS = 5000;
+const DAY_WINDOWS = 86_400_000 / WINDOW_MS;
 /** Idle windows after which a topic is evicted when space is needed: first pass, second pass. */
 const SILENT_WINDOWS = [12, 1] as const;
 /** Try to free at least a tenth, since eviction invalidates all routes. */
@@ -33,6 +34,9 @@ const QUIET_MESSAGES = 8;
 class Count implements TopicCount {
   messages = 0;
   bytes = 0;
+  largestBytes = 0;
+  /** Of the day before. */
+  oldLargestBytes = 0;
   keeping = false;
   value: LastValue | null = null;
   /** Snapshots from the last two calls to turn(). */
@@ -101,6 +105,7 @@ export class TopicCounts {
   private crowded = false;
   /** Windows since topics were last evicted. */
   private sinceEviction = EVICTION_WINDOWS;
+  private windows = 0;
   private readonly beganMs: number;
   private lastMs: number;
   private oldMs: number;
@@ -140,6 +145,8 @@ export class TopicCounts {
     this.lastMs = nowMs;
     this.rest.turn();
     for (const count of this.counts.values()) count.turn();
+    if (++this.windows % DAY_WINDOWS === 0)
+      for (const count of this.counts.values()) [count.oldLargestBytes, count.largestBytes] = [count.largestBytes, 0];
     if (++this.sinceEviction < EVICTION_WINDOWS || !this.crowded || !this.makeRoom()) return false;
     this.sinceEviction = 0;
     return true;
@@ -218,6 +225,7 @@ function ratesOf(count: Count, seconds: number): TopicView {
     topic,
     messages,
     bytes,
+    largestBytes: Math.max(count.largestBytes, count.oldLargestBytes),
     messageRate: seconds > 0 ? (messages - count.oldMessages) / seconds : 0,
     byteRate: seconds > 0 ? (bytes - count.oldBytes) / seconds : 0,
   };

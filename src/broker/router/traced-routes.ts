@@ -78,7 +78,7 @@ export class TracedRoutes extends Routes {
     const { buffer, shared } = publication;
     const traced = this.tracer.chosen(publication);
     // Its topic has been counted with the run.
-    const once = { ...route, count: { messages: 0, bytes: 0, keeping: false, keep: () => {} } };
+    const once = { ...route, count: { messages: 0, bytes: 0, largestBytes: 0, keeping: false, keep: () => {} } };
     const receivers = super.publish(publication, traced === null ? once : watched(once, traced));
     traced?.routed(publication);
     publication.buffer = buffer;

@@ -66,6 +66,10 @@ export class SiteChange {
     return this.sources.unset;
   }
 
+  get isEmpty(): boolean {
+    return this.treeWith([], []).fields.size === 0;
+  }
+
   get isExact(): boolean {
     return this.sources.exact === true;
   }

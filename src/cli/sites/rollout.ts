@@ -39,11 +39,6 @@ export async function rollOut(trials: readonly SiteTrial[], plan: RolloutPlan): 
   await Promise.all(Array.from({ length: DRY_RUNS.atOnce }, rehearse));
   await Promise.all(begun);
   printOutcomes(trials, plan);
-  const unknown = unknownEverywhere(trials, plan);
-  if (unknown !== undefined) {
-    print(printable(`nothing was changed: ${unknown} does not exist on any site that has answered`));
-    return 1;
-  }
   // Otherwise each site would have to fail its own trial before it could accept the same loss.
   const tried = trials.flatMap(({ outcome }) => outcome.cuts?.filter(({ kind }) => kind === 'trial') ?? []);
   for (const { accepted } of trials) accepted?.push(...new Set(tried.map(({ id }) => id)));
@@ -69,13 +64,6 @@ export async function rollOut(trials: readonly SiteTrial[], plan: RolloutPlan): 
 
 export function sitesText(count: number): string {
   return count === 1 ? '1 site' : `${count} sites`;
-}
-
-/** A name that no site has is a mistake. A key that no site has to hand back is what a second run finds. */
-function unknownEverywhere(trials: readonly SiteTrial[], { change }: RolloutPlan): string | undefined {
-  const answered = trials.map(({ outcome }) => outcome).filter(({ result }) => result !== 'offline');
-  const isUnknown = (key: string): boolean => answered.every(({ missing }) => missing?.includes(key));
-  return answered[0]?.missing?.find((key) => !change.unset.includes(key) && isUnknown(key));
 }
 
 function printOutcomes(trials: readonly SiteTrial[], { change, print }: RolloutPlan): void {

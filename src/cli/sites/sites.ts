@@ -151,6 +151,8 @@ function rollout(options: RolloutOptions, env: Env, context: Context): Promise<v
   const { allowLockout = false, restart = false } = options;
   if (confirmMs <= 2 * settleMs) throw usage('--confirm-within must be more than twice as long as --settle');
   const change = readChange(options, io);
+  if (change.isExact && change.isEmpty)
+    throw usage(`${options.file} has no keys, so --exact would end all kept changes; use --unset for that`);
   const key = privateKeyOf(options, env);
   return Desk.use(options, env, io, async (desk) => {
     const goesOn = (): boolean => desk.isOpen;

@@ -1,6 +1,7 @@
 // A change on one site: its dry run, and its trial. The site applies the change on trial. The desk confirms it once
 // the site has answered, with nothing newly degraded, for the whole settling time. Whatever else happens, to the line
 // or to this process, the site's own timer takes the change back.
+
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ReloadReportJson } from '../../admin/api/configuration.ts';
 import type { CutJson, DifferenceJson } from '../../admin/api/keeping.ts';
@@ -8,6 +9,10 @@ import { type ApiCall, ApiError, type InputOf } from '../../admin/client.ts';
 import type { SiteReport, SiteRow } from '../../admin/sites/report.ts';
 import { errorText } from '../../base/errors.ts';
 import { PHRASES } from '../../base/phrases.ts';
+import type { Tree } from '../../config/config.ts';
+import { valueAt } from '../../config/keep.ts';
+import { isOperator, isPassword, readmissionText } from '../../config/revocations.ts';
+import { parsePath } from '../../config/text/hocon.ts';
 import { durationText } from '../ctl/table.ts';
 import { otherWarnings } from '../ctl/work.ts';
 import { randomId, SiteUnreachable } from './call.ts';
@@ -73,10 +78,9 @@ export class SiteTrial {
       this.exact = change.isExact && kept_digest !== undefined ? true : undefined;
       this.body = { patch: change.patchFor(site, bridge, this.isOld ? site : undefined), unset: [...change.unset] };
       const loose = change.isExact && !this.exact ? [LOOSE] : [];
-      const isEmpty = Object.keys(this.body.patch ?? {}).length === 0;
-      if (loose.length > 0 && isEmpty) return { result: 'up-to-date', detail: '', warnings: loose };
       const found = await this.dryRun();
       const { changed = [], need_restart = [], restarts = [], clients_dropped, differences, missing } = found;
+      if (this.exact) checkReturns(differences ?? [], this.body.patch ?? {});
       const restartsSite = restart && need_restart.length > 0;
       if (found.up_to_date === true && !restartsSite)
         return { result: 'up-to-date', detail: '', missing, warnings: loose };
@@ -198,6 +202,16 @@ export class SiteTrial {
 }
 
 class TakenBack extends Error {}
+
+/** A site of version 0.6.0 does not guard its revocations, but its dry run shows who would return unasked. */
+function checkReturns(differences: readonly DifferenceJson[], patch: Tree): void {
+  const returning = differences.filter(({ key, after }) => {
+    const path = parsePath(key) ?? [];
+    const isLogin = path.length === 3 && (isOperator(path) || isPassword(path));
+    return isLogin && after !== null && valueAt(patch, path) === undefined;
+  });
+  if (returning.length > 0) throw new Error(readmissionText(returning.map(({ key }) => key)));
+}
 
 /** A site's refusal in its own words. */
 function reasonOf(error: unknown): string {

@@ -1,6 +1,7 @@
 // A start that goes back. It tries the texts of 50-console.conf that machine.ts plans: first the file, then the file
 // without the changes that no start has passed with yet. Where a confirmed change fails, left-out.ts does without it.
 // Every attempt reads the files that people edit, so an error in those still stops the start.
+
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { isPemText } from '../../base/pem.ts';
 import { readRegularFile } from '../../base/regular-file.ts';
@@ -9,8 +10,9 @@ import type { Loaded, Tree } from '../../config/config.ts';
 import { keptText, NULL_NODE, readKept, valueAt, withoutNode } from '../../config/keep.ts';
 import { type Node, withNode } from '../../config/text/node.ts';
 import { type LoadKept, reasonOf } from '../kept.ts';
-import { type Variants, withoutFailing } from './left-out.ts';
-import { type Fallback, planOf, type WayBack } from './machine.ts';
+import { PluginsFailed } from '../plugins/own-error.ts';
+import { type Variants, withoutFailing, withoutPlugins } from './left-out.ts';
+import { type Fallback, planOf, pluginCrashes, type WayBack } from './machine.ts';
 import { TrialsRecorder } from './recorder.ts';
 import { inForce, KeptFiles, type KeptStorage } from './saved.ts';
 
@@ -45,12 +47,24 @@ export async function startLastGood<Result>(parts: FallbackParts, attempt: Start
   const trial = record.kept?.trial?.id;
   // A stand-in has none of the keys that wait for a restart, and holds only as long as the text stays.
   const isStoodIn = trial === undefined && hasStandIn(parts, record);
-  if (!isStoodIn) recorder.note({ kind: 'booting' });
+  if (!isStoodIn || record.kept?.hasNewPlugins) recorder.note({ kind: 'booting' });
   // A full disk must not stop the start.
   const isCounted = (await recorder.flush()) === null;
   const plan = planOf({ text, record: isStoodIn ? {} : record }, isCounted);
   let { reason } = plan;
   const errors: unknown[] = [];
+  const crashes = pluginCrashes({ text, record });
+  const openOrClosed: StartAttempt<Result> = async (loaded, fallback) => {
+    const variants = (): Variants => variantsOf(fallback?.kept ?? text, record, parts);
+    if (crashes !== null) return attempt(await withoutPlugins(variants(), crashes), fallback);
+    try {
+      return await attempt(loaded, fallback);
+    } catch (error) {
+      const isKept = (): boolean => record.kept?.hasNewPlugins ?? variants().kept.fields.has('plugins');
+      if (!(error instanceof PluginsFailed && isKept())) throw error;
+      return attempt(await withoutPlugins(variants(), reasonOf(error)), fallback);
+    }
+  };
   try {
     for (const { kept } of plan.attempts) {
       const isOnTrial = trial !== undefined && kept === undefined;
@@ -60,14 +74,14 @@ export async function startLastGood<Result>(parts: FallbackParts, attempt: Start
         const loaded = isOnTrial ? files : inForce(files, record, storage);
         const own = loaded === files && trial === undefined ? withOwnCertificates(kept ?? text, files) : null;
         if (own !== null) fallback = { failed: text, reason: null, ...fallback, kept: own };
-        return await attempt(own === null ? loaded : load([], own), fallback);
+        return await (isOnTrial ? attempt : openOrClosed)(own === null ? loaded : load([], own), fallback);
       } catch (error) {
         errors.push(error);
         reason ??= reasonOf(error);
       }
       try {
         const rest = isOnTrial ? null : await withoutFailing(variantsOf(fallback?.kept ?? text, record, parts));
-        if (rest !== null) return await attempt(rest, fallback);
+        if (rest !== null) return await openOrClosed(rest, fallback);
       } catch (error) {
         errors.push(error);
       }

@@ -2,14 +2,14 @@
 // They were confirmed, so older values must not take their place where those decide who gets in: whatever such a key
 // belongs to is switched off instead. Nothing is written, so the next start tries everything again.
 import type { Loaded, Tree, TreeValue } from '../../config/config.ts';
-import { leavesOf, valueAt } from '../../config/keep.ts';
+import { leavesOf, same, valueAt } from '../../config/keep.ts';
 import { type BlockNode, formatPath } from '../../config/text/node.ts';
 import { isTree } from '../../config/tree.ts';
 import { reasonOf } from '../kept.ts';
 
 type Path = readonly string[];
 
-/** Without these, the gateway would use another store or skip the checks of a plugin. They stop the start. */
+/** Without these, the gateway would use another store or skip the checks of a plugin. They are never units. */
 const ESSENTIAL: readonly string[] = ['persistence', 'sqlite', 'plugins', 'broker'];
 /** These admit nobody, so the values of the files can take their place. */
 const HARMLESS: readonly string[] = ['log', 'record', 'webhook', 'tracing', 'sparkplug', 'sites', 'rules', 'site'];
@@ -61,6 +61,22 @@ export async function withoutFailing(variants: Variants): Promise<Loaded | null>
   return { ...best.loaded, leftOut: { problem, whole: whole.loaded } };
 }
 
+/** Nobody knows whom the plugins would refuse, so all that carries messages is switched off. Throws like loadConfig. */
+export async function withoutPlugins(variants: Variants, why: string): Promise<Loaded> {
+  const load: Variants['load'] = (omitted, removed, set) => {
+    const off = carriersOf(variants.load(omitted, removed, set).tree).map(switchOff);
+    return variants.load(omitted, [...removed, ['plugins']], [...set, ...off]);
+  };
+  const loaded = (await withoutFailing({ ...variants, load })) ?? load([], [], []);
+  const closing = (next: Tree): string[] =>
+    same(next.plugins, loaded.tree.plugins) ? [] : carriersOf(next).map(switchOff);
+  const problems = [
+    `it runs without its plugins, and lets no client or peer in: ${why}`,
+    loaded.leftOut?.problem ?? [],
+  ];
+  return { ...loaded, leftOut: { problem: problems.flat().join('; '), whole: variants.load([], [], []), closing } };
+}
+
 function unitsOf(kept: BlockNode): Unit[] {
   const units = new Map<string, Unit>();
   for (const { path: key } of leavesOf(kept)) {
@@ -89,12 +105,8 @@ function closesAll({ path: [section] }: Unit): boolean {
 function without(units: readonly Unit[], whole: Loaded | null, variants: Variants): Loaded {
   const omitted = units.flatMap(({ keys }) => keys);
   const { tree } = variants.load(omitted, [], []);
-  const isIn = (door: Path, path: Path): boolean => path.every((name, i) => name === door[i]);
   const isAffected = (door: Path): boolean =>
     units.some(({ path, keys }) => (path.length === door.length ? [path] : keys).some((one) => isIn(door, one)));
-  // The uplink stays: it obeys only signed requests, and the desk has to repair the box through it.
-  const uplink = ['bridges', 'mqtt', String(valueAt(tree, ['site', 'bridge']))];
-  const carriers = ['listeners', 'proxy', 'bridges'].flatMap((name) => switchesIn(tree[name], [name]));
   // Without any listener of its own, a configuration gets the default one.
   const isDefault = (door: Path): boolean =>
     whole === null
@@ -102,13 +114,29 @@ function without(units: readonly Unit[], whole: Loaded | null, variants: Variant
         omitted.some(([section]) => section === 'listeners' || section === 'proxy')
       : valueAt(whole.tree, [...door, 'enable']) === undefined;
   const off = [
-    ...carriers.filter((door) => !isIn(door, uplink) && (units.some(closesAll) || isAffected(door) || isDefault(door))),
+    ...carriersOf(tree).filter((door) => units.some(closesAll) || isAffected(door) || isDefault(door)),
     ...(isTree(tree.http_server) ? [['http_server']] : []).filter(isAffected),
   ];
   const operators = Object.keys(valueAt(tree, ['site', 'operators']) ?? {}).map((name) => ['site', 'operators', name]);
   const removed = [...operators, ...(isTree(tree.metrics) ? [['metrics']] : [])].filter(isAffected);
-  const set = off.map((door) => `${[...door, 'enable'].map((name) => JSON.stringify(name)).join('.')}=false`);
+  const set = off.map(switchOff);
   return off.length + removed.length === 0 ? variants.load(omitted, [], []) : variants.load(omitted, removed, set);
+}
+
+/** The uplink is not among them: it obeys only signed requests, and the desk has to repair the box through it. */
+function carriersOf(tree: Tree): Path[] {
+  const uplink = ['bridges', 'mqtt', String(valueAt(tree, ['site', 'bridge']))];
+  return ['listeners', 'proxy', 'bridges']
+    .flatMap((name) => switchesIn(tree[name], [name]))
+    .filter((door) => !isIn(door, uplink));
+}
+
+function isIn(door: Path, path: Path): boolean {
+  return path.every((name, i) => name === door[i]);
+}
+
+function switchOff(door: Path): string {
+  return `${[...door, 'enable'].map((name) => JSON.stringify(name)).join('.')}=false`;
 }
 
 /** The paths of the blocks that have the key `enable`. */

@@ -2,12 +2,12 @@
 // files of its choice (file-access.ts).
 import type { Loaded, Tree, TreeValue } from '../../config/config.ts';
 import { same, valueAt } from '../../config/keep.ts';
-import { lockPath } from '../../config/locks.ts';
+import { covers, lockedText, lockPath } from '../../config/locks.ts';
 import { changedKeys } from '../../config/reload.ts';
-import { formatPath } from '../../config/text/node.ts';
 import { isTree } from '../../config/tree.ts';
 import type { LoadKept } from '../kept.ts';
 import { checkFileAccess } from './file-access.ts';
+import { overlap } from './patch.ts';
 
 type Path = readonly string[];
 
@@ -17,16 +17,11 @@ type Path = readonly string[];
  */
 export function checkLimits(before: Loaded, after: Loaded, named: readonly Path[], load: LoadKept): void {
   const changed = changedKeys(before.tree, after.tree).flatMap(({ path }) => leavesAt(path, before.tree, after.tree));
-  // NanoMQ's sqlite block stands for persistence.
-  const paths = [...named, ...changed].map((path) => (path[0] === 'sqlite' ? ['persistence'] : path));
-  for (const pattern of ['remote_changes', ...before.config.remoteChanges.locked]) {
-    const lock = lockPath(pattern);
-    const covers = (path: Path): boolean =>
-      (path.length >= lock.length || path[0] === 'persistence') &&
-      lock.every((name, i) => i >= path.length || name === '*' || name === path[i]);
-    const path = paths.find(covers);
-    if (path !== undefined)
-      throw new Error(`${formatPath(path)} is locked (remote_changes.locked); change it in the configuration file`);
+  // A kept key that a lock has voided may be handed back.
+  const inForce = named.filter((path) => !before.lockedOut?.some((other) => overlap(path, other)));
+  for (const lock of ['remote_changes', ...before.config.remoteChanges.locked].map(lockPath)) {
+    const path = [...inForce, ...changed].find((one) => covers(lock, one));
+    if (path !== undefined) throw new Error(lockedText(path));
   }
   checkFileAccess(before, after, () => withoutChanges(before, load));
 }

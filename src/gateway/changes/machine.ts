@@ -2,12 +2,13 @@
 // disk follows. trials.ts runs it in a gateway, and fallback.ts before there is one. Invariants:
 //  - There is one thing to go back to: the newest confirmed configuration. A key that requires a restart is confirmed
 //    by the first start that passes with it. Nothing older is stored, so going back cannot undo a revocation.
+//    Plugins are confirmed when they are kept. If they fail, the gateway starts closed (left-out.ts).
 //  - The disk holds only what was to be kept. A change without `keep` never reaches the machine.
 //  - 50-console.conf gets a change that is on trial only when that is confirmed, or just before its restart.
 //  - After any prefix of the writes of a step, a start runs the configuration from before the step or from after it.
 import { createHash } from 'node:crypto';
 import type { Baseline } from '../sites/watch.ts';
-import { waitingSections, withRestartKeysOf } from './restart-keys.ts';
+import { changesPlugins, waitingSections, withRestartKeysOf } from './restart-keys.ts';
 import { type ConfigTrial, extended, judged, type Look, newTrial, type TrialRequest } from './trial.ts';
 
 /** As in RAUC: a power cut or two must not cost a change. */
@@ -43,6 +44,8 @@ export interface UntriedKept extends StartTerms {
   readonly digests: readonly string[];
   /** Starts with them that have not ended in good order. */
   readonly crashes: number;
+  /** `confirmed` has plugins with which no start has passed. */
+  readonly hasNewPlugins?: true;
 }
 
 /** Files that a person has edited were applied on trial. They are never rewritten, so something must stand in. */
@@ -153,7 +156,13 @@ export function step<Previous>(state: TrialsState<Previous>, event: TrialEvent<P
       return { ...state, trial: trying({ endMs: event.endMs, since: null, verdict: null }) };
     case 'restarting': {
       const { text = disk.text, terms } = event;
-      const untried = { ...terms, confirmed: confirmedText(disk), digests: digestsOf(text, disk), crashes: 0 };
+      const untried = {
+        ...terms,
+        hasNewPlugins: kept?.hasNewPlugins,
+        confirmed: confirmedText(disk),
+        digests: digestsOf(text, disk),
+        crashes: 0,
+      };
       return { ...state, disk: withRecord({ ...disk, text }, { kept: untried, files: event.files }) };
     }
     case 'confirmed': {
@@ -163,7 +172,12 @@ export function step<Previous>(state: TrialsState<Previous>, event: TrialEvent<P
         files: isStart || event.hasReadFiles ? undefined : files,
         loss: event.isAct || (isStart && !trial.isUnasked) ? undefined : loss,
       });
-      return { ...state, trial: null, disk: event.text === undefined ? rest : keeping(rest, event.text, event.terms) };
+      if (event.text === undefined) return { ...state, trial: null, disk: rest };
+      return {
+        ...state,
+        trial: null,
+        disk: keeping(rest, event.text, event.terms, changesPlugins(disk.text, event.text)),
+      };
     }
     case 'ended': {
       const { reason } = event;
@@ -221,10 +235,16 @@ export function confirmedText({ text, record }: KeptDisk): string {
   return record.kept?.confirmed ?? text;
 }
 
-/** The sections that a start may take back by itself. A plugin may refuse clients, so it is the last to go. */
+/** Why a start must do without the plugins; null if it may try them. Other suspects get their turn first. */
+export function pluginCrashes(disk: KeptDisk): string | null {
+  const { hasNewPlugins, crashes = 0 } = disk.record.kept ?? {};
+  const isGivenUp = hasNewPlugins && crashes >= MOST_CRASHES + Math.min(1, suspectsOf(disk).length);
+  return isGivenUp ? `the gateway has crashed ${crashes} times with them` : null;
+}
+
+/** The sections that a start may take back by itself. */
 function suspectsOf(disk: KeptDisk): string[] {
-  const sections = waitingSections(confirmedText(disk), disk.text).filter((name) => !SERVERS.includes(name));
-  return sections.sort((a, b) => Number(a === 'plugins') - Number(b === 'plugins'));
+  return waitingSections(confirmedText(disk), disk.text).filter((name) => !SERVERS.includes(name));
 }
 
 function started<Previous>(
@@ -242,14 +262,19 @@ function started<Previous>(
   const asked = disk.record.kept?.trial;
   if (asked !== undefined) return { disk, trial: newTrial<Previous>(asked, null, nowMs) };
   if (request === null) return { disk, trial: null, reverted };
-  if (suspectsOf(disk).length === 0) return { disk: withRecord(disk, { kept: undefined }), trial: null, reverted };
+  if (suspectsOf(disk).length === 0 && !disk.record.kept?.hasNewPlugins)
+    return { disk: withRecord(disk, { kept: undefined }), trial: null, reverted };
   return { disk, trial: { ...newTrial<Previous>(request, null, nowMs), isUnasked: true }, reverted };
 }
 
 /** Everything in `text` is confirmed, except the keys that wait for a restart. */
-function keeping(disk: KeptDisk, text: string, terms: StartTerms): KeptDisk {
+function keeping(disk: KeptDisk, text: string, terms: StartTerms, addsPlugins = false): KeptDisk {
+  const hasNewPlugins = addsPlugins || disk.record.kept?.hasNewPlugins;
   const confirmed = withRestartKeysOf(confirmedText(disk), text);
-  const kept = confirmed === text ? undefined : { ...terms, confirmed, digests: digestsOf(text, disk), crashes: 0 };
+  const kept =
+    confirmed === text && !hasNewPlugins
+      ? undefined
+      : { ...terms, hasNewPlugins, confirmed, digests: digestsOf(text, disk), crashes: 0 };
   return withRecord({ ...disk, text }, { kept });
 }
 

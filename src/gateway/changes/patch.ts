@@ -1,12 +1,15 @@
 // A patch: a part of a configuration that is laid over the kept changes. As between files, blocks are merged, a value
 // or a list replaces the old one, and null restores a default or removes a named block. Keys can also be taken out of
 // the kept changes, which hands them back to the files.
+
 import { setImmediate } from 'node:timers/promises';
 import { isPemText } from '../../base/pem.ts';
-import type { Tree } from '../../config/config.ts';
+import type { Loaded, Tree } from '../../config/config.ts';
 import { toNode } from '../../config/documents.ts';
 import { keptText, leavesOf, valueAt, withoutNode } from '../../config/keep.ts';
+import { lockedText } from '../../config/locks.ts';
 import { ConfigError } from '../../config/problem.ts';
+import { mayReadmit, readmissionText } from '../../config/revocations.ts';
 import { Sink } from '../../config/sink.ts';
 import { parsePath } from '../../config/text/hocon.ts';
 import {
@@ -68,10 +71,11 @@ export async function patched(
     if (node.kind === 'scalar' && node.value === '***') throw new Error(`${formatPath(path)}: *** is a masked secret`);
     if (node.kind !== 'block' || blockAt(tree, ...path) === null) tree = withNode(tree, path, node);
   }
-  const result = load([], keptText(tree)).tree;
+  const result = load([], keptText(tree));
   for (const { path, node } of leaves) {
     await setImmediate();
-    const isRemoved = isNull(node) && valueAt(result, path) === undefined;
+    refuseLocked(result, [path]);
+    const isRemoved = isNull(node) && valueAt(result.tree, path) === undefined;
     if (!isRemoved && !isRead(tree, path, load))
       throw new Error(`${formatPath(path)} would have no effect: ${NO_EFFECT}`);
   }
@@ -94,6 +98,23 @@ export async function replaced(kept: BlockNode, running: Revision, patch: Tree, 
       tree = withNode(tree, path, node);
   const dropped = old.flatMap(({ path }) => (nodeAt(tree, path) === undefined ? [path] : []));
   return { tree, paths: [...(asked?.paths ?? []), ...dropped], missing: [] };
+}
+
+/** Throws if new kept changes could undo a revocation. A timer may have sent them, so they prove no intent. */
+export function checkRevocations(kept: BlockNode, running: Revision, next: Revision, load: LoadKept): void {
+  const lasting = load([], keptText(kept)).tree;
+  const unkept = [...running.set.keys()].map((name) => name.split('.'));
+  const undone = [
+    ...leavesOf(kept).flatMap(({ path }) => (mayReadmit(path, lasting, next.lasting.tree) ? [path] : [])),
+    ...unkept.filter((path) => mayReadmit(path, running.files.tree, next.files.tree)),
+  ];
+  if (undone.length > 0) throw new Error(readmissionText(undone.map(formatPath)));
+}
+
+/** Throws if the kept changes of `loaded` set one of these keys in vain. */
+export function refuseLocked({ lockedOut = [] }: Loaded, paths: readonly Path[]): void {
+  const path = paths.find((one) => lockedOut.some((other) => overlap(one, other)));
+  if (path !== undefined) throw new Error(lockedText(path));
 }
 
 /** Whether one key is the other, or lies inside it. */

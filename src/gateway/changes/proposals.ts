@@ -10,7 +10,7 @@ import { diffConfig } from '../../config/reload.ts';
 import { type BlockNode, formatPath, textNode, withNode } from '../../config/text/node.ts';
 import { type EditRequest, edited, overridesOf, type Revision } from '../edits.ts';
 import type { LoadKept } from '../kept.ts';
-import { overlap, patched, replaced } from './patch.ts';
+import { checkRevocations, overlap, patched, refuseLocked, replaced } from './patch.ts';
 
 const OVERRULED = 'the environment, --set or a later file of tidegate.d overrides it: it would not survive a restart';
 const NO_FILE = 'changes can be kept only by a gateway that was started with a configuration file';
@@ -48,7 +48,9 @@ export function proposeKeys(current: Proposing, load: LoadKept, values: Values, 
   let tree = keptTree(current);
   for (const [name, text] of texts) tree = withNode(tree, name.split('.'), textNode(text, tree.at));
   const kept = keptText(tree);
-  if (!same(load([], kept).tree, load(overridesOf(texts), kept).tree)) throw new Error(OVERRULED);
+  const written = load([], kept);
+  refuseLocked(written, paths);
+  if (!same(written.tree, load(overridesOf(texts), kept).tree)) throw new Error(OVERRULED);
   // Keys that are written to the file no longer need their run-time overrides.
   const set = new Map([...revision.set].filter(([name]) => !texts.has(name)));
   return { next: current.read(set, revision.edits, kept), reread: true, paths, keeps: [...texts.keys()].join(' ') };
@@ -68,7 +70,10 @@ export function proposeEdit(current: Proposing, load: LoadKept, request: EditReq
   const planned = plan(keptTree(current), (set, kept = revision.kept) => load(set, kept));
   const kept = keptText(planned.tree);
   const written = load([], kept);
-  if (!planned.holds(written)) throw new Error(OVERRULED);
+  if (!planned.holds(written)) {
+    refuseLocked(written, [edit.path]);
+    throw new Error(OVERRULED);
+  }
   const set = new Map([...revision.set].filter(([name]) => !overlap(name.split('.'), edit.path)));
   const files = load(overridesOf(set), kept, revision.files);
   const lasting = set.size === 0 ? files : load([], kept, revision.files);
@@ -104,6 +109,7 @@ export async function proposePatch(
     );
   const kept = keptText(tree);
   const next = current.read(set, edits, kept);
+  if (exact) checkRevocations(keptTree(current), revision, next, load);
   const upToDate = kept === keptText(keptTree(current)) || same(load([], revision.kept).tree, load([], kept).tree);
   // A kept key that has the value of the file still hides a later edit of that file.
   const isExact = !exact || keptForm(keptTree(current)) === keptForm(readKept('', kept));

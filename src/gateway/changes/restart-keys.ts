@@ -1,4 +1,5 @@
-// The keys in which two texts of 50-console.conf differ and that require a restart. Pure.
+// The keys in which two texts of 50-console.conf differ and that require a restart. `plugins` is not among
+// them: a plugin may refuse clients, so once it is kept, no start takes it back. Pure.
 import { keptText, leavesOf, readKept, withoutNode } from '../../config/keep.ts';
 import { needsRestartAt } from '../../config/reload.ts';
 import { type BlockNode, blockNode, type Node, nodeAt, withNode } from '../../config/text/node.ts';
@@ -24,8 +25,16 @@ export function withRestartKeysOf(before: string, text: string, sections?: reado
   return tree.fields.size === 0 ? '' : keptText(tree);
 }
 
+export function changesPlugins(before: string, text: string): boolean {
+  return differs(readKept('', before), readKept('', text), ['plugins']);
+}
+
 function waiting(was: BlockNode, is: BlockNode): Path[] {
-  const written = (node?: Node): string => (node ? writeHocon(withNode(blockNode(node.at), ['key'], node)) : '');
   const paths = [...leavesOf(was), ...leavesOf(is)].map(({ path }) => path);
-  return paths.filter((path) => needsRestartAt(path) && written(nodeAt(was, path)) !== written(nodeAt(is, path)));
+  return paths.filter((path) => path[0] !== 'plugins' && needsRestartAt(path) && differs(was, is, path));
+}
+
+function differs(was: BlockNode, is: BlockNode, path: Path): boolean {
+  const written = (node?: Node): string => (node ? writeHocon(withNode(blockNode(node.at), ['key'], node)) : '');
+  return written(nodeAt(was, path)) !== written(nodeAt(is, path));
 }

@@ -144,6 +144,8 @@ export class Trials {
     if (trial?.phase === 'restarting') return { text: 'the gateway is restarting', isCertain: false };
     if (trial === null || watch === null) return null;
     if (watch === 'missing') return { text: 'the gateway does not run as a site', isCertain: false };
+    // A new plugin may be meant to refuse clients.
+    if (this.triesPlugins) return null;
     // Going offline for a set time is a use of confirm_within.
     return watch.uplinkProblem(!trial.request.needsConfirmation) ?? watch.workProblem();
   }
@@ -183,7 +185,10 @@ export class Trials {
       if (reason) this.noteReverted(reason);
     if (fallback?.reason === null)
       log('warn', 'CFG-KEPT', { file: current.keptFile, what: 'the certificate for another key is left out' });
+    const failed = fallback?.reason ? this.filesWith(fallback.failed) : null;
+    if (failed !== null) this.parts.health()?.noteFailedStart(failed, fallback?.reason ?? '');
     if (this.open !== null) this.resume(this.open);
+    else if (record.kept !== undefined) this.surviveAfter(config.remoteChanges.confirmWithinMs);
     await this.settle();
   }
 
@@ -241,7 +246,7 @@ export class Trials {
     recorder.note({ kind: 'changed', request: asked, isAct: false, nowMs: clock.mono() });
     const { request, previous } = this.open as ConfigTrial<Revision>;
     const { disk } = recorder.state;
-    const differs = previous === null || !same(this.asStarted(previous.lasting), next.loaded.tree);
+    const differs = previous === null || !same(this.asConfirmed(previous.lasting), next.loaded.tree);
     try {
       if (request.needsConfirmation || (request.by?.via === 'uplink' && differs)) {
         const terms = { baseline: this.watch?.baseline ?? null, allowLockout: request.allowLockout, trial: request };
@@ -323,6 +328,10 @@ export class Trials {
     return this.open?.previous === null;
   }
 
+  private get triesPlugins(): boolean {
+    return this.open?.isUnasked === true && this.recorder.state.disk.record.kept?.hasNewPlugins === true;
+  }
+
   private get watch(): HealthWatch | null {
     return this.run.watch === 'missing' ? null : this.run.watch;
   }
@@ -349,7 +358,7 @@ export class Trials {
   /** The trial of a start. */
   private resume({ isUnasked, request }: ConfigTrial): void {
     const { current, recorder } = this;
-    const { health, clock } = this.parts;
+    const { health } = this.parts;
     const { baseline = null, allowLockout = false } = recorder.state.disk.record.kept ?? {};
     this.beginRun();
     if (baseline !== null && (current.started.config.site !== null || !isUnasked)) {
@@ -361,7 +370,12 @@ export class Trials {
     if (!isUnasked || this.run.watch === 'missing') return;
     // The uplink is confirmed, so neither a silent broker nor a later power cut is the fault of the changes.
     recorder.note({ kind: 'postponed', endMs: Number.POSITIVE_INFINITY });
-    this.surviving = clock.after(request.windowMs, () => {
+    this.surviveAfter(request.windowMs);
+  }
+
+  private surviveAfter(ms: number): void {
+    const { current, recorder } = this;
+    this.surviving = this.parts.clock.after(ms, () => {
       void current.mutex.run(() => {
         recorder.note({ kind: 'survived' });
         return this.settle();
@@ -373,7 +387,7 @@ export class Trials {
     const { open, watch, recorder } = this;
     if (open === null) return null;
     const isHeard = watch?.hasHeard(open.request.by) !== false;
-    const look = { problem: this.problem(), hasWork: watch?.hasWork === true, isHeard };
+    const look = { problem: this.problem(), hasWork: watch?.hasWork === true || this.triesPlugins, isHeard };
     recorder.note({ kind: 'looked', look, nowMs: this.parts.clock.mono() });
     return this.open?.verdict ?? null;
   }
@@ -442,12 +456,12 @@ export class Trials {
   private standInOf(previous: Revision, kept: string | undefined, isRestart = false): StandIn | undefined {
     const files = this.filesWith(kept);
     if (files === null) return this.recorder.state.disk.record.files;
-    const wanted = isRestart ? this.asStarted(previous.lasting) : previous.lasting.tree;
+    const wanted = isRestart ? this.asConfirmed(previous.lasting) : previous.lasting.tree;
     return same(files.tree, wanted) ? undefined : this.standInFor(files, previous);
   }
 
   private standInFor(files: Loaded, { lasting }: Revision): StandIn {
-    return this.storage.standIn(files, this.asStarted(lasting), lasting);
+    return this.storage.standIn(files, this.asConfirmed(lasting), lasting);
   }
 
   /** The files as they are now; null if they are invalid. */
@@ -466,12 +480,18 @@ export class Trials {
     return waiting.reduce((rest, { path }) => withValue(rest, path, valueAt(started, path)), tree);
   }
 
+  /** The same, but plugins that were kept stay although they do not run yet. */
+  private asConfirmed(lasting: Loaded): Tree {
+    const waits = this.recorder.state.disk.record.kept?.hasNewPlugins ?? this.current.started.leftOut?.closing;
+    return waits ? withValue(this.asStarted(lasting), ['plugins'], lasting.tree.plugins) : this.asStarted(lasting);
+  }
+
   /** Brings the disk in line with what runs, and what runs with what was kept: now, or as soon as that is possible. */
   private async settle(isRetry = false): Promise<void> {
     const { current, recorder } = this;
     const lags = recorder.lags && (await recorder.flush()) !== null;
     const { files, edits, loaded } = current.revision;
-    if (isRetry && this.open === null && loaded.leftOut?.whole) {
+    if (isRetry && this.open === null && canHeal(loaded)) {
       const whole = { ...current.revision, loaded: edits.reduce(edited, files) };
       // The fault goes on saying why it fails.
       await current.change(whole, { reread: true }).then(
@@ -481,9 +501,14 @@ export class Trials {
     }
     if (!lags && this.asked === null) current.revision = { ...current.revision, kept: undefined };
     this.retrying?.cancel();
-    if (!lags && !current.revision.loaded.leftOut?.whole) return;
+    if (!lags && !canHeal(current.revision.loaded)) return;
     this.retrying = this.parts.clock.after(RETRY_MS, () => {
       if (this.parts.ready()) void current.mutex.run(() => this.settle(true));
     });
   }
+}
+
+/** Whether what a start has left out can return without another start. */
+function canHeal({ leftOut }: Loaded): boolean {
+  return leftOut !== undefined && leftOut.whole !== null && leftOut.closing === undefined;
 }

@@ -5,15 +5,18 @@
 //   1. Each client and peer must find its address and get in (lockouts.ts). A lockout stands for its traffic too.
 //   2. Each topic of each source must reach the same receivers under the same names (losses.ts).
 //   3. Nothing may be left behind in a store (store.ts).
+
 import { setImmediate } from 'node:timers/promises';
 import type { CutJson } from '../../admin/api/keeping.ts';
 import { Metrics } from '../../base/metrics.ts';
+import { phrase } from '../../base/phrases.ts';
 import type { Config } from '../../config/config.ts';
 import { authOptions } from '../options.ts';
 import { buildPolicies } from '../policies.ts';
 import { cutOf } from './list.ts';
 import { Lockouts } from './lockouts.ts';
 import { Losses } from './losses.ts';
+import { ruleNames } from './outlets.ts';
 import { Routing } from './routing.ts';
 import type { CompareParts } from './sides.ts';
 import { leftBehind } from './store.ts';
@@ -22,6 +25,12 @@ import type { RecentTraffic } from './traffic.ts';
 /** A comparison lets messages pass after this time. */
 const SLICE_MS = 10;
 const PARTIAL = 'there are too many topics or clients to remember them all, so the list of cuts may be incomplete';
+/** Coarse, so that sites which have started together give the same warning. */
+const AGES = [
+  [60_000, 'knowsMinute'],
+  [3_600_000, 'knowsHour'],
+  [86_400_000, 'knowsDay'],
+] as const;
 
 export interface Comparison {
   readonly cuts: readonly CutJson[];
@@ -59,9 +68,26 @@ export async function compare(
       cuts: cuts.map((cut) => cutOf(cut, lockouts.logins)),
       untested: [...lockouts.untested],
       excused: [...lockouts.excused, ...losses.excused],
-      warnings: traffic?.isPartial === true ? [PARTIAL] : [],
+      warnings: [
+        ...(traffic?.isPartial === true ? [PARTIAL] : []),
+        ...shortMemory(parts),
+        ...removedRules(current.config, next),
+      ],
     };
   } finally {
     change.abort();
   }
+}
+
+function shortMemory({ broker }: CompareParts): string[] {
+  const { totalMs = 0, topics = [] } = broker().traffic?.() ?? {};
+  const age = AGES.find(([ms]) => totalMs < ms);
+  if (age === undefined) return [];
+  return [phrase(age[1], { n: [...topics].filter(({ topic, messages }) => messages > 0 && topic[0] !== '$').length })];
+}
+
+/** No traffic shows the loss of a rule for rare messages, such as alarms. */
+function removedRules(before: Config, after: Config): string[] {
+  const staying = new Set(ruleNames(after));
+  return ruleNames(before).flatMap((rule) => (staying.has(rule) ? [] : phrase('ruleGoes', { rule })));
 }

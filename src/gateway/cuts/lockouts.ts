@@ -22,6 +22,7 @@ interface Client {
   readonly identity: Identity;
   readonly visit: Visit;
   readonly local: string | undefined;
+  readonly tlsVersion: string | undefined;
   readonly subscriptions: readonly AskedFilter[];
   readonly state: 'connected' | 'stored' | 'gone';
 }
@@ -80,18 +81,20 @@ export class Lockouts {
         topicFilter: asked || topicFilter,
         noLocal,
       }));
-      const local = broker.localAddress(clientId) ?? recent?.get(clientId)?.local;
+      const connection = broker.connectionOf(clientId);
+      const tlsVersion = connection?.tls?.version ?? recent?.get(clientId)?.tlsVersion;
+      const local = connection?.local ?? recent?.get(clientId)?.local;
       const state = connected ? 'connected' : 'stored';
-      return [{ identity: current(identity), visit: visitOf(view), local, subscriptions, state }];
+      return [{ identity: current(identity), visit: visitOf(view), local, tlsVersion, subscriptions, state }];
     });
-    const gone = [...(recent?.values() ?? [])].flatMap(({ identity, visit, local, filters }): Client[] => {
+    const gone = [...(recent?.values() ?? [])].flatMap(({ identity, visit, local, tlsVersion, filters }): Client[] => {
       if (visit === null || broker.identity(identity.clientId) !== undefined) return [];
       const { listener } = current(identity);
       // A listener at another port may have inherited the users of one that has closed.
       if (listener !== identity.listener && local?.endsWith(`:${this.before.listener(listener)?.port}`) !== true)
         return [];
       const subscriptions = [...(filters?.keys() ?? [])].map((topicFilter) => ({ topicFilter, noLocal: false }));
-      return [{ identity: current(identity), visit, local, subscriptions, state: 'gone' }];
+      return [{ identity: current(identity), visit, local, tlsVersion, subscriptions, state: 'gone' }];
     });
     return [...present, ...gone];
   }
@@ -120,8 +123,12 @@ export class Lockouts {
           : undefined;
       const [was, is] = [before.realm(identity.listener), after.realm(next.listener)];
       const count = connections.get(identity.listener)?.length ?? 0;
+      // A handshake chooses the newest version that both sides speak.
+      const isTooOld = (door?: ListenerConfig): boolean =>
+        client.tlsVersion === 'TLSv1.2' && door?.tls?.minVersion === 'TLSv1.3';
       const refusal =
         (old && !listener && !proxy ? CLOSED : null) ??
+        (isTooOld(listener) && !isTooOld(old) ? 'TLS 1.2 would be refused' : null) ??
         loginRefusal(was, is, identity) ??
         (before.refusal(identity, visit) === null ? after.refusal(next, visit) : null) ??
         (exceeds(count, old?.maxConnections, listener?.maxConnections) ? 'not all fit into max_connections' : null) ??

@@ -1,5 +1,5 @@
 // The second step of a comparison: which receivers each recent topic of each source would no longer reach, or reach
-// under another name. The size and the rate of a topic's messages are the averages that the router counts.
+// under another name. The router counts the largest size and the average rate of a topic's messages.
 import type { Identity } from '../../auth/auth.ts';
 import { phrase } from '../../base/phrases.ts';
 import type { TopicView } from '../../broker/router/router.ts';
@@ -17,6 +17,7 @@ import {
   chainOf,
   inletOf,
   type Routed,
+  replyInlet,
   resultTopic,
 } from './outlets.ts';
 import type { Placement, RoutedCopy, Routing } from './routing.ts';
@@ -121,7 +122,9 @@ export class Losses {
     const bridge = this.bridgeOf(party);
     if (bridge === undefined) return () => [];
     const next = this.lockouts.bridges.get(bridge);
-    return next === undefined ? () => [[]] : inletOf(bridge, next, frames?.values() ?? []);
+    if (next === undefined) return () => [[]];
+    if ('work' in bridge && 'work' in next) return replyInlet(bridge, next, this.counts.keys());
+    return inletOf(bridge, next, frames?.values() ?? []);
   }
 
   /** @param inputs for each input that has led to this topic, the topics that it would lead to */
@@ -136,8 +139,10 @@ export class Losses {
     const count = place === null ? undefined : this.counts.get(place.topic);
     // The router has seen no message on it, so a check of the payload has refused them all.
     if (this.countsAll && !count?.messages && place?.isBatch !== true) return;
-    const bytes = count?.messages ? Math.floor(count.bytes / count.messages) : 0;
-    if (place === null || this.before.admit(was, published, bytes, isTrusted) === null) return;
+    // An earlier change may have cut the largest messages already.
+    const sizes = count?.messages ? [count.largestBytes ?? 0, Math.floor(count.bytes / count.messages)] : [0];
+    const bytes = sizes.find((size) => this.before.admit(was, published, size, isTrusted) !== null);
+    if (place === null || bytes === undefined) return;
     const message = { topic: place.topic, retain: published.retain, source: party };
     const arrivals = this.arrivalsOf(0, message, place);
     for (const topics of inputs) {

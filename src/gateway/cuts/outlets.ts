@@ -1,16 +1,19 @@
 // The receivers and sources that a configuration itself names: bridges, rules and the webhook. Their rules are matched
 // and their topics mapped by their own code. Payloads are not known, so conditions on them are taken to hold.
+
 import { TopicMapper } from '../../bridge/mqtt/topic.ts';
 import { escapeBytes } from '../../bridge/nng/in.ts';
 import { Outgoing } from '../../bridge/nng/outgoing.ts';
+import { ResultTopic } from '../../bridge/nng/results.ts';
 import { Extractor } from '../../bridge/nng/rules.ts';
 import type { NngBridgeConfig } from '../../config/bridges.ts';
-import type { Config, MqttBridgeConfig } from '../../config/config.ts';
+import type { Config, MqttBridgeConfig, NngReqConfig } from '../../config/config.ts';
 import { nngBridges } from '../../config/nng-bridges.ts';
 import type { RuleConfig } from '../../config/rules.ts';
 import { capturesOf, fillTemplate, parseTemplate, wildcardCount } from '../../mqtt/template.ts';
 import { matches, parseShare } from '../../mqtt/topic.ts';
 import type { RoutedCopy } from './routing.ts';
+import { groupBy } from './sides.ts';
 
 export type AnyBridge = NngBridgeConfig | MqttBridgeConfig;
 
@@ -70,6 +73,9 @@ function remoteTopics({ forwards, dropTopics, firstMatch }: MqttBridgeConfig): (
 }
 
 function frameHeads(bridge: NngBridgeConfig): (message: Routed) => string[] {
+  // Its peers can read the retained messages.
+  if (bridge.type === 'rep')
+    return ({ topic, retain }) => (retain && bridge.topics.some((filter) => matches(filter, topic)) ? [topic] : []);
   const written =
     'forwards' in bridge ? bridge.forwards : 'requests' in bridge ? [...bridge.requests, ...bridge.work] : [];
   const rules = written
@@ -132,6 +138,11 @@ export function resultTopic(rule: RuleConfig, message: Routed): string | null | 
  */
 export function inletOf(before: AnyBridge, after: AnyBridge, frames: Iterable<string>): (topic: string) => string[][] {
   if (!('type' in before) && !('type' in after)) return remoteInlet(before, after);
+  if ('publish' in before && 'publish' in after) {
+    const taken = ({ publish, topics }: typeof after, topic: string): string[] =>
+      publish && topics.some((filter) => matches(filter, topic)) ? [topic] : [];
+    return (topic) => taken(before, topic).map(() => taken(after, topic));
+  }
   const results = new Map<string, string[][]>();
   let isKnown = false;
   if ('type' in before && 'subscription' in before && 'type' in after && 'subscription' in after) {
@@ -148,6 +159,51 @@ export function inletOf(before: AnyBridge, after: AnyBridge, frames: Iterable<st
   const readsPayload =
     'subscription' in before && before.subscription.some(({ localTopic }) => localTopic.includes('{json:'));
   return (topic) => results.get(topic) ?? (isKnown && !readsPayload ? [] : [[topic]]);
+}
+
+/** As inletOf(), for the results and responses of a req bridge. @param topics those that may have been requests */
+export function replyInlet(
+  before: NngReqConfig,
+  after: NngReqConfig,
+  topics: Iterable<string>,
+): (topic: string) => string[][] {
+  const [was, is] = [before, after].map(({ work, requests }) => {
+    const responses = requests.map((rule) => ({
+      ...rule,
+      resultTopic: rule.responseTopic,
+      resultQos: rule.qos,
+      resultRetain: false,
+    }));
+    const rules = [...work, ...responses].flatMap((rule) => (rule.enable ? new ResultTopic(rule) : []));
+    return (topic: string): string[] =>
+      rules.flatMap((one) => (matches(one.rule.localTopic, topic) && one.of(topic)) || []);
+  });
+  const pairs = [...topics].flatMap((topic) => was(topic).map((reply) => ({ reply, next: is(topic) })));
+  const replies = groupBy(pairs, ({ reply }) => reply);
+  // Any other topic was chosen by a requester.
+  return (topic) => replies.get(topic)?.map(({ next }) => next) ?? [[topic]];
+}
+
+/** Every enabled rule, by its list and by what it takes. */
+export function ruleNames(config: Config): string[] {
+  const ofBridges = enabledBridges(config).flatMap((bridge) => {
+    const lists = {
+      forwards: 'forwards' in bridge ? bridge.forwards : [],
+      subscription: 'subscription' in bridge ? bridge.subscription : [],
+      requests: 'requests' in bridge ? bridge.requests : [],
+      work: 'work' in bridge ? bridge.work : [],
+    };
+    return Object.entries(lists).flatMap(([list, rules]) =>
+      rules.flatMap((rule) => {
+        const taken = list === 'subscription' ? rule.remoteTopic : rule.localTopic;
+        return 'enable' in rule && !rule.enable ? [] : `"${taken}" in ${bridgeKey(bridge)}.${list}`;
+      }),
+    );
+  });
+  return [
+    ...ofBridges,
+    ...config.rules.flatMap(({ enable, name, from }) => (enable ? from.map((one) => `"${one}" in rules.${name}`) : [])),
+  ];
 }
 
 function remoteInlet(before: MqttBridgeConfig, after: MqttBridgeConfig): (topic: string) => string[][] {

@@ -83,7 +83,7 @@ export class CutsPart implements Part {
       const others = new Set([...known, ...(await cutsOf(starts[0]))].map(({ text }) => text));
       known.push(...(await cutsOf(starts[1])).filter(({ kind, text }) => kind !== 'store' && !others.has(text)));
     }
-    const failures = health?.failuresOf(next, isRestart, this.parts.current.trialStatus().reverted?.reason) ?? [];
+    const failures = health?.failuresOf(next) ?? [];
     const tried = failures.map(triedCut);
     const cuts = listed(known);
     const all = [...cuts, ...tried];

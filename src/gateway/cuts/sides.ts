@@ -1,6 +1,5 @@
 // What the steps of a comparison share: the running gateway, and the two configurations.
 import type { QueueControl } from '../../admin/admin.ts';
-import type { TrialStatus } from '../../admin/sites/report.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import type { BridgeStatus } from '../../bridge/bridge.ts';
 import type { Config, Loaded } from '../../config/config.ts';
@@ -13,7 +12,6 @@ export interface CompareParts extends TrafficParts {
     readonly config: Config;
     readonly started: Loaded;
     readonly folder: string | null;
-    trialStatus(): TrialStatus;
   };
   readonly bridges: () => readonly BridgeStatus[];
   readonly queues: QueueControl;

@@ -51,6 +51,7 @@ export class TrafficSource {
   identity: Identity;
   /** For a client: the gateway's end of its last connection. */
   local: string | undefined;
+  tlsVersion: string | undefined;
   /** For a client that is not connected. */
   visit: Visit | null = null;
   /** Shared by the clients that have left and differ only in their client id. */
@@ -160,12 +161,18 @@ export class RecentTraffic implements TrafficWitness {
     if (source === undefined) return;
     this.leaveTables(source);
     if (event.kind === 'disconnected') this.depart(source, event.client);
-    else source.local = this.parts.broker().localAddress(event.client.clientId);
+    else this.noteConnection(source);
+  }
+
+  private noteConnection(source: TrafficSource): void {
+    const connection = this.parts.broker().connectionOf(source.identity.clientId);
+    source.local = connection?.local;
+    source.tlsVersion = connection?.tls?.version;
   }
 
   private subscribed(clientId: string, topicFilter: string): void {
     const broker = this.parts.broker();
-    const identity = broker.localAddress(clientId) === undefined ? undefined : broker.identity(clientId);
+    const identity = broker.connectionOf(clientId) === undefined ? undefined : broker.identity(clientId);
     const source = identity === undefined ? null : this.sourceOf(identity, undefined);
     if (source?.hasOldFilters) {
       this.entries -= source.filters?.size ?? 0;
@@ -194,7 +201,7 @@ export class RecentTraffic implements TrafficWitness {
     if (source === undefined) {
       if (!this.hasRoom(null)) return null;
       source = new TrafficSource(origin === undefined ? `client:${clientId}` : key, identity);
-      if (origin === undefined) source.local = this.parts.broker().localAddress(clientId);
+      if (origin === undefined) this.noteConnection(source);
       table.set(key, source);
       this.entries++;
     }

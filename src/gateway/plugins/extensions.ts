@@ -5,7 +5,7 @@ import type { HookDeps } from '../../auth/hooks.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Loaded } from '../../config/config.ts';
 import { type GatewayHooks, ProgramHooks } from './hooks.ts';
-import { isOfFile } from './own-error.ts';
+import { isOfFile, PluginsFailed } from './own-error.ts';
 import type { Plugin } from './plugins.ts';
 
 export class Extensions {
@@ -27,7 +27,9 @@ export class Extensions {
     const { log, metrics, clock } = deps;
     const folder = file === null ? process.cwd() : path.dirname(path.resolve(file));
     const loading = (plugin: Plugin): void => void this.plugins.push(plugin);
-    const hooks = await loadPlugins(config.plugins, folder, { log, metrics, mono: () => clock.mono(), loading });
+    const hooks = await loadPlugins(config.plugins, folder, { log, metrics, mono: () => clock.mono(), loading }).catch(
+      (error: unknown) => Promise.reject(new PluginsFailed(error)),
+    );
     const all = together([...hooks, ...(own === null ? [] : [own])]);
     return all === null ? null : new ProgramHooks(all, deps);
   }

@@ -1,9 +1,10 @@
 // How a site normally works: which clients it admits, and what it drops. A trial (watch.ts) compares the site with this
 // baseline, so a fault that it had before the change does not count against the change. It also remembers why the
 // trials of the latest change have failed, so that the next dry run can list that, and a desk can accept it.
+import { couldKnow } from '../../auth/realm.ts';
 import type { Timer } from '../../base/clock.ts';
 import { remember } from '../../base/lru.ts';
-import type { BrokerEvent } from '../../broker/broker.ts';
+import type { BrokerEvent, ClientView } from '../../broker/broker.ts';
 import type { Loaded } from '../../config/config.ts';
 import { same } from '../../config/keep.ts';
 import {
@@ -24,10 +25,15 @@ const MOST_CLIENTS = 1000;
 const KNOWN_MS = 3_600_000;
 const LOOK_MS = 500;
 
+interface AdmittedLogin extends Pick<ClientView, 'username' | 'listener'> {
+  /** Stands for the password that the user had. */
+  readonly mark: unknown;
+}
+
 export class SiteHealth {
   private readonly parts: HealthParts;
-  /** When each login was last admitted, and last refused outside a trial. */
-  private readonly admitted = new Map<string, number>();
+  private readonly admitted = new Map<string, AdmittedLogin>();
+  /** When each login was last refused outside a trial. */
   private readonly refused = new Map<string, number>();
   /** Drops before this wall-clock time may be the work of a trial that was taken back. */
   private cleanSince = 0;
@@ -61,7 +67,7 @@ export class SiteHealth {
     const isKnown = (login: string): boolean => clock.mono() - (refused.get(login) ?? -KNOWN_MS) < KNOWN_MS;
     const since = Math.max(this.cleanSince, clock.now() - KNOWN_MS);
     return {
-      logins: [...this.admitted.keys()].filter((login) => !isKnown(login)),
+      logins: [...this.admitted].flatMap(([login, one]) => (isKnown(login) || this.isRevoked(one) ? [] : login)),
       drops: [...new Set(metrics.drops.latest().flatMap(({ reason, time }) => (time > since ? reason : [])))],
       forwardedShare: 0,
       clients: connectedClients(parts)
@@ -71,14 +77,15 @@ export class SiteHealth {
     };
   }
 
-  /**
-   * Why trials of this very change have failed.
-   * @param reverted the reason for the latest return to a previous configuration, which outlasts a start
-   */
-  failuresOf({ tree }: Loaded, isRestart: boolean, reverted = ''): string[] {
+  /** Why trials of this very change have failed. */
+  failuresOf({ tree }: Loaded): string[] {
     const { tried } = this;
-    if (tried === null) return isRestart ? causesIn(reverted) : [];
-    return same(tried.tree, tree) ? [...tried.causes] : [];
+    return tried !== null && same(tried.tree, tree) ? [...tried.causes] : [];
+  }
+
+  /** This start has gone back from that configuration. */
+  noteFailedStart({ tree }: Loaded, reason: string): void {
+    this.tried = { tree, causes: new Set(causesIn(reason)) };
   }
 
   /** Call before a change from a desk. */
@@ -99,7 +106,8 @@ export class SiteHealth {
         this.expectation = null;
         return expectation;
       },
-      ended: (hasPassed, finding) => {
+      ended: (hasPassed, finding, excused) => {
+        if (hasPassed) for (const login of excused) this.admitted.delete(login);
         if (!hasPassed) this.cleanSince = parts.clock.now();
         if (hasPassed) this.tried?.causes.clear();
         else if (finding !== null) this.tried?.causes.add(finding.cause);
@@ -113,9 +121,25 @@ export class SiteHealth {
     return watch;
   }
 
+  private markOf({ username, listener }: Omit<AdmittedLogin, 'mark'>): unknown {
+    return username === null ? null : (this.parts.access().realm(listener).users?.mark(username) ?? null);
+  }
+
+  private isRevoked(login: AdmittedLogin): boolean {
+    return !couldKnow(this.parts.access().realm(login.listener), login.username) || this.markOf(login) !== login.mark;
+  }
+
   private note(event: BrokerEvent): void {
     const nowMs = this.parts.clock.mono();
-    if (event.kind === 'connected') remember(this.admitted, loginOf(event.client), nowMs, MOST_CLIENTS);
+    if (event.kind === 'connected') {
+      const { username, listener } = event.client;
+      remember(
+        this.admitted,
+        loginOf(event.client),
+        { username, listener, mark: this.markOf(event.client) },
+        MOST_CLIENTS,
+      );
+    }
     if (this.current !== null) {
       this.current.note(event);
       return;

@@ -1,7 +1,9 @@
 // Whether a site still works during a trial. What a change would cut has been computed before (cuts/compare.ts), so
 // this watches only for what cannot be: a connection with new settings, such as a certificate, and a refusal or a drop
 // that depends on a password or a payload. One client or peer that connects shows that the others can.
+
 import type { Author } from '../../admin/admin.ts';
+import type { AccessControl } from '../../auth/chain.ts';
 import type { Clock } from '../../base/clock.ts';
 import { DROP_REASONS, type Drop, type DropCause, isIntended } from '../../base/drops.ts';
 import type { Metrics } from '../../base/metrics.ts';
@@ -27,6 +29,7 @@ export interface HealthParts {
   readonly clock: Clock;
   readonly metrics: Metrics;
   readonly broker: () => Engine;
+  readonly access: () => AccessControl;
   readonly config: () => Config;
   readonly bridges: () => readonly BridgeStatus[];
   readonly proxies: () => Proxies | null;
@@ -90,7 +93,7 @@ interface Probe {
 export interface WatchOwner {
   /** That of the latest change; each is handed out once. */
   takeExpectation(): Expectation | null;
-  ended(hasPassed: boolean, finding: TrialFinding | null): void;
+  ended(hasPassed: boolean, finding: TrialFinding | null, excused: Iterable<string>): void;
 }
 
 export class HealthWatch {
@@ -234,7 +237,7 @@ export class HealthWatch {
   }
 
   stop(hasPassed: boolean): void {
-    this.owner.ended(hasPassed, this.finding);
+    this.owner.ended(hasPassed, this.finding, this.excused);
   }
 
   /** Takes over what the latest change has left to the trial, and returns what is to be tested. */

@@ -151,6 +151,72 @@ describe('a dry run', SLOW, () => {
     expect([await lists(2), await lists(3)]).toEqual([cut, []]);
   });
 
+  test('lists a typo in the result_topic of work', async () => {
+    const conf = (topic: string): string => `${BASE}${AWAY}bridges.nng.req.model { enable = true
+      req_url = "ipc://{dir}/model", work = [{ local_topic = "job/+", result_topic = "${topic}" }] }`;
+    const site = await started(conf('s/{1}'));
+    const worker = new RawSp(`${site.folder}/model`);
+    onTestFinished(() => worker.destroy());
+    worker.write(HELLO.rep);
+    await worker.take(8);
+    await (await client(site, 'camera')).publish('job/1', 'x');
+    const head = await worker.take(9);
+    worker.write(head + (await worker.take(Number.parseInt(head.slice(2), 16))));
+    await expect
+      .poll(() => listed(site, conf('ss/{1}')), PATIENT)
+      .toEqual(['s/1 from bridge "model" would no longer reach bridge "up"']);
+    expect(await listed(site, conf('s/1'))).toEqual([]);
+  });
+
+  test('lists a typo in the topics of a rep bridge', async () => {
+    const conf = (filter: string): string => `${BASE}${AWAY}bridges.nng.rep.api { enable = true
+      rep_url = "ipc://{dir}/api", publish = true, topics = ["${filter}"] }`;
+    const site = await started(conf('s/#'));
+    const program = new RawSp(`${site.folder}/api`);
+    onTestFinished(() => program.destroy());
+    // The first four bytes are the id of the request.
+    program.write(HELLO.req + frameHex('....{"topic":"s/r","payload":"1"}', true).replace('2e', '80'));
+    await expect
+      .poll(() => listed(site, conf('ss/#')), PATIENT)
+      .toEqual(['s/r from bridge "api" would no longer reach bridge "up"']);
+    expect(await listed(site, conf('s/+'))).toEqual([]);
+  });
+
+  test.for(['max_packet_size', 'max_payload_size'])('lists a %s below the largest picture', async (key) => {
+    const site = await started(BASE + AWAY);
+    const camera = await client(site, 'camera');
+    for (const bytes of [10, 9000, 10, 10]) await camera.publish('s/p', 'x'.repeat(bytes));
+    expect(await listed(site, `${BASE}${AWAY}mqtt.${key} = 8000`)).toHaveLength(1);
+    expect(await listed(site, `${BASE}${AWAY}mqtt.${key} = 9100`)).toEqual([]);
+  });
+
+  test.skipIf(!hasOpenssl())('lists the devices that speak only TLS 1.2 (needs openssl)', async () => {
+    const authority = new Authority();
+    onTestFinished(() => authority.remove());
+    const [{ key, cert }, port] = [authority.issue({ name: 'box', alt: ['IP:127.0.0.1'] }), await freePort()];
+    const conf = `${BASE}listeners.ssl { bind = "127.0.0.1:${port}", keyfile = "${key}", certfile = "${cert}" }\n`;
+    const site = await started(conf);
+    for (const maxVersion of ['TLSv1.2', 'TLSv1.3']) {
+      const options = { ca: readFileSync(authority.ca), clientId: maxVersion, maxVersion };
+      const device = await connectAsync(`mqtts://127.0.0.1:${port}`, options);
+      onTestFinished(() => device.endAsync(true));
+    }
+    expect(await listed(site, `${conf}listeners.ssl.min_version = "tlsv1.3"`)).toEqual([
+      'client "TLSv1.2" could not connect again: TLS 1.2 would be refused',
+    ]);
+  });
+
+  test('says how little it knows after a start, and names a quiet rule that goes', async () => {
+    const site = await started(BASE + AWAY, new FakeClock());
+    const warnings = expect.arrayContaining([
+      'it knows less than a minute of traffic (topics: 0), so it may miss cuts',
+      'the rule for "s/#" in bridges.mqtt.up.forwards would be removed',
+    ]);
+    expect(await site.reload(BASE + AWAY + up('t/#'), { dryRun: true })).toMatchObject({
+      report: { cuts: [], warnings },
+    });
+  });
+
   test('remembers a topic for a day after its last message, also on a connection that stays open', async () => {
     const clock = new HourlyClock();
     const conf = (filter: string): string => `${BASE}mqtt.sys_interval = 0\nrules.r { from = "${filter}", to = r }`;
@@ -218,9 +284,7 @@ describe('from a desk', SLOW, () => {
     await peer(site, 'in', HELLO.push, 's/k1:1');
     const file = fleet.hub.write('typo', up('ss/#'));
     const refused = await fleet.run(`${ROLLOUT} ${file}`);
-    expect(refused.text).toContain(
-      '  a: cut: s/k1 from bridge "in" would no longer reach bridge "up"\nstopped: 1 failed',
-    );
+    expect(refused.text).toContain('  a: cut: s/k1 from bridge "in" would no longer reach bridge "up"\n');
     expect([refused.code, site.logged.filter(({ id }) => id === 'GW-RELOAD')]).toEqual([1, []]);
     expect((await fleet.run(`${ROLLOUT} ${file} --allow-lockout`)).text).toContain('done: 1 changed');
   });
@@ -236,6 +300,16 @@ describe('from a desk', SLOW, () => {
     expect(JSON.stringify(await site.gateway.reload({ ...DESK, allowLockout: true, accept }))).toMatch(
       /s\/later .*the dry run has not listed that/,
     );
+  });
+
+  test('a removed user and an old password do not count against a later trial', async () => {
+    const fleet = await Fleet.start();
+    const site = await fleet.site('a', 'auth.password { eve = pw-eve, ola = pw-ola }');
+    for (const name of ['eve', 'ola']) await (await client(site, name, name)).end();
+    await site.reload(fleet.conf('a', 'auth.password.ola = new'));
+    await fleet.run('ctl --site a set log.level=info --confirm-within 1h');
+    for (const name of ['eve', 'ola']) expect(await site.wire().connect(name, name)).not.toMatch(/^0 /);
+    expect(await fleet.run('ctl --site a confirm')).toEqual({ code: 0, text: 'confirmed\n' });
   });
 
   test('what could not be computed is accepted only after a trial has shown it', async () => {

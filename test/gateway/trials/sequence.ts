@@ -3,6 +3,7 @@
 //  1. It admits nobody whom the newest confirmed configuration refuses, and lacks nothing but what fails.
 //  2. It runs nothing that was not kept.
 //  3. The desk reaches it with the key that it was last told is valid.
+// Neither --exact, nor a lock, nor a plugin that fails lets anybody in whom the last explicit command has shut out.
 import assert from 'node:assert/strict';
 import type { Loaded, Tree } from '../../../src/config/config.ts';
 import { same } from '../../../src/config/keep.ts';
@@ -13,6 +14,7 @@ import {
   at,
   BASE,
   isOnline,
+  LOCKING_EDIT,
   operatorsOf,
   Process,
   remembered,
@@ -55,8 +57,8 @@ interface Told {
   readonly key: string;
 }
 
-/** Without the keys that require a restart. */
-const live = ({ plugins, log, ...rest }: Tree): Tree => rest;
+/** Without the keys that a start may take back. */
+const live = ({ log, ...rest }: Tree): Tree => rest;
 
 /** Everyone who gets in, and whether they may use any topic. */
 const admitted = remembered((tree: Tree): string[] => {
@@ -65,6 +67,7 @@ const admitted = remembered((tree: Tree): string[] => {
     ...(at(tree, 'auth.allow_anonymous') === 'false' ? [] : ['anyone']),
   ];
   const rights = at(tree, 'auth.acl_file') === undefined ? [...users, 'any topic'] : users;
+  if (tree.plugins === undefined) rights.push('those whom a plugin refuses');
   const doors = ['tcp', 'ws'].filter((name) => at(tree, `listeners.${name}.enable`) === 'true');
   return [...operatorsOf(tree), ...doors.flatMap((door) => rights.map((right) => `${right} at ${door}`))];
 });
@@ -156,14 +159,24 @@ export class Sequence {
       const settings = isLocal && keys.some((key) => /^(site|bridges)/.test(key)) ? {} : drawn;
       const keep =
         Object.values(settings).includes(null) || (settings === drawn && keys.length > 0 && random.below(3) > 0);
-      const tree = keep ? withSettings(asked.tree, settings) : asked.tree;
+      // It would end the person's edit of 50-console.conf too.
+      const isExact = keep && !isLocal && this.handEdit > world.edit && random.below(4) === 0;
+      const tree = keep ? withSettings(isExact ? BASE : asked.tree, settings) : asked.tree;
       const isNewKey = !same(at(tree, 'site') as Tree, at(asked.tree, 'site') as Tree);
       const next = { tree, edit: world.edit, rejected: null, key: (isNewKey && operator) || asked.key };
       const applied = hasTrial ? { ...this.told, rejected: world.edit } : next;
-      this.note(keep ? 'keep' : 'set', [settings, asking]);
+      this.note(isExact ? 'exact' : keep ? 'keep' : 'set', [settings, asking]);
       await this.during([applied], async () => {
-        if (await this.running.ask(settings, keep, asking)) [this.told, asked, isOpen] = [applied, next, hasTrial];
+        if (!(await this.running.ask(settings, keep, asking, isExact))) return;
+        const returning = admitted(BASE).filter(
+          (who) => admitted(tree).includes(who) && !admitted(asked.tree).includes(who),
+        );
+        assert.deepEqual(returning, [], 'a revocation is undone');
+        [this.told, asked, isOpen] = [applied, next, hasTrial];
       });
+      const { started, revision } = this.running;
+      if (started.leftOut?.closing && revision.files.tree.plugins)
+        assert.deepEqual(admitted(this.running.tree), operatorsOf(this.running.tree), 'a change opens a closed box');
       if (isOpen && random.below(10) === 0) this.personEdits();
       if (!hasTrial && random.below(4) === 0) return this.reboot(false);
     }
@@ -282,7 +295,10 @@ export class Sequence {
 
   private treeOf({ tree, edit }: Told): Tree {
     const trees = this.editsOf(tree);
-    trees[edit] ??= withSettings(withEdit(tree, edit), edit < this.handEdit ? {} : { 'mqtt.max_qos': '1' });
+    trees[edit] ??= withSettings(withEdit(tree, edit), {
+      ...(edit < this.handEdit ? {} : { 'mqtt.max_qos': '1' }),
+      ...(edit < LOCKING_EDIT ? {} : { 'auth.password.guest': null }),
+    });
     return trees[edit];
   }
 
@@ -303,6 +319,8 @@ export class Sequence {
     if (strangers.length > 0) assert.fail(`a start admits ${strangers.join(', ')}: ${shown()}`);
     if (told === undefined) assert.fail(`a start does not run what was confirmed: ${shown()}`);
     if (!isOnline(tree) || !operatorsOf(tree).includes(told.key)) assert.fail(`${told.key} is locked out: ${shown()}`);
+    const hasCrashed = (disk.record.kept?.crashes ?? 0) >= 3;
+    if (leftOut?.closing && (hasCrashed || ['throws', 'exits'].includes(String(confirmed.plugins)))) return told;
     const isLeft = (who: string): boolean =>
       who.endsWith(' at ws') ? broken.length > 0 : who.includes(' at ') && broken.includes('acl');
     if (admitted(confirmed).some((who) => !admitted(tree).includes(who) && !isLeft(who)))

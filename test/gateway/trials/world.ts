@@ -1,24 +1,31 @@
 // A box in memory for the model of trials: the real machine, its runner and its fall-back, on a disk that records every
 // state that it passes through, with a configuration that is only a tree and a gateway that only holds one.
+
 import type { Author, ChangeResult } from '../../../src/admin/admin.ts';
 import { Mutex } from '../../../src/base/mutex.ts';
 import type { Loaded, Tree } from '../../../src/config/config.ts';
 import { keptText, leavesOf, readKept, valueAt, withValue } from '../../../src/config/keep.ts';
+import { covers, type KeptLeaf, lockedOut, lockPath } from '../../../src/config/locks.ts';
 import { parsePath } from '../../../src/config/text/hocon.ts';
 import { isNull, type ScalarNode, textNode, withNode } from '../../../src/config/text/node.ts';
 import { checkDeskWay } from '../../../src/gateway/changes/desk-way.ts';
 import { startLastGood } from '../../../src/gateway/changes/fallback.ts';
 import type { Fallback, KeptDisk } from '../../../src/gateway/changes/machine.ts';
+import { checkRevocations } from '../../../src/gateway/changes/patch.ts';
 import { digestOf, type KeptStorage } from '../../../src/gateway/changes/saved.ts';
 import { type ChangesParts, type Current, Trials, trialRequest } from '../../../src/gateway/changes/trials.ts';
 import { overridesOf, type Revision } from '../../../src/gateway/edits.ts';
 import { invalid, reasonOf } from '../../../src/gateway/kept.ts';
+import { PluginsFailed } from '../../../src/gateway/plugins/own-error.ts';
 import { FakeClock } from '../../harness/clock.ts';
 
 /** By key; null removes a block. */
 export type Settings = Readonly<Record<string, string | null>>;
 
 const WINDOW_MS = 750;
+/** From this edit on, the person's file locks the passwords. */
+export const LOCKING_EDIT = 2;
+const LOCK = 'auth.password';
 const FILES: Settings = {
   'site.bridge': 'up',
   'site.operators.anna.role': 'admin',
@@ -30,7 +37,6 @@ const FILES: Settings = {
   'auth.allow_anonymous': 'true',
   'auth.password.old': 'secret',
   'log.format': 'text',
-  plugins: 'none',
 };
 
 /** The model spends most of its time on these. */
@@ -80,11 +86,17 @@ function treeOf(edit: number, text: string, set: readonly string[]): Tree {
     withValue(tree, path, isNull(node) ? undefined : (node as ScalarNode).text);
   const tree =
     trees.get(key) ??
-    (set.length > 0
-      ? over(treeOf(edit, text, []), set)
-      : leavesOf(readKept('', text)).reduce(read, withEdit(BASE, edit)));
+    (set.length > 0 ? over(treeOf(edit, text, []), set) : leavesInForce(edit, text).reduce(read, withEdit(BASE, edit)));
   trees.set(key, tree);
   return tree;
+}
+
+function leavesInForce(edit: number, text: string): KeptLeaf[] {
+  const leaves = leavesOf(readKept('', text));
+  const ignored = lockedOut(leaves, edit < LOCKING_EDIT ? [] : [lockPath(LOCK)], () =>
+    readKept('', JSON.stringify(BASE)),
+  );
+  return leaves.filter(({ path }) => !ignored.some((one) => covers(one, path)));
 }
 
 function over(tree: Tree, set: readonly string[]): Tree {
@@ -143,7 +155,8 @@ export class World implements KeptStorage {
   start<Result>(run: (loaded: Loaded, fallback?: Fallback) => Promise<Result>): Promise<Result> {
     return new Promise((resolve, reject) => {
       const attempt = async (loaded: Loaded, fallback?: Fallback): Promise<Result> => {
-        const problem = loaded.tree.plugins === 'throws' ? 'the plugin throws' : await this.whyNot(loaded);
+        if (loaded.tree.plugins === 'throws') throw new PluginsFailed('the plugin throws');
+        const problem = await this.whyNot(loaded);
         if (problem !== null) throw new Error(problem);
         if (loaded.tree.plugins !== 'exits') return run(loaded, fallback);
         if (this.room <= 0) this.room = Number.POSITIVE_INFINITY;
@@ -191,7 +204,7 @@ export class Process implements Current {
     };
     const parts = {
       ...{ clock: this.clock, log: nothing, load: world.loadKept, ready: () => true, fallback },
-      health: () => ({ baseline: () => ({}), watch: () => watch }),
+      health: () => ({ baseline: () => ({}), watch: () => watch, noteFailedStart: nothing }),
       host: { isSupervised: true, restart: end, fail: end },
     };
     this.trials = new Trials(this, parts as unknown as ChangesParts, world);
@@ -203,7 +216,9 @@ export class Process implements Current {
 
   read(set: Revision['set'], edits: Revision['edits'], kept = this.revision.kept): Revision {
     const files = this.world.loadKept(overridesOf(set), kept);
-    return { files, lasting: this.world.loadKept([], kept, files), set, edits, kept, loaded: files };
+    const off = this.started.leftOut?.closing?.(files.tree) ?? [];
+    const loaded = this.world.loadKept([...overridesOf(set), ...off], kept);
+    return { files, lasting: this.world.loadKept([], kept, files), set, edits, kept, loaded };
   }
 
   async change(next: Revision, _?: unknown, decided?: () => Promise<void> | void): Promise<void> {
@@ -222,11 +237,12 @@ export class Process implements Current {
   }
 
   /** As changes.ts does it; no settings are a reload. Returns whether it was applied. */
-  async ask(settings: Settings, keep: boolean, asking: Asking): Promise<boolean> {
+  async ask(settings: Settings, keep: boolean, asking: Asking, isExact = false): Promise<boolean> {
     const { world, revision, trials } = this;
     const [entries, request] = [Object.entries(settings), requestOf(asking)];
     if (entries.length > 0 && trials.isUnconfirmed()) return false;
-    let tree = readKept('', revision.kept ?? world.disk.text);
+    const kept = readKept('', revision.kept ?? world.disk.text);
+    let tree = isExact ? readKept('', '') : kept;
     const set = new Map(revision.set);
     for (const [key, value] of entries) {
       for (const name of set.keys()) if (name.startsWith(key)) set.delete(name);
@@ -235,6 +251,8 @@ export class Process implements Current {
     }
     const next = this.read(set, [], keep ? keptText(tree) : revision.kept);
     try {
+      if (world.edit >= LOCKING_EDIT && entries.some(([key]) => key.startsWith(LOCK))) return false;
+      if (isExact) checkRevocations(kept, revision, next, world.loadKept);
       trials.checkAddition(next);
       if (keep && request.by)
         checkDeskWay(world.loadKept([], revision.kept).tree, next.lasting.tree, next.loaded.tree, request.by);

@@ -29,6 +29,7 @@ export class Run {
   /** Route lookups in this run. */
   private found = 0;
   private topic: KnownTopic | null = null;
+  private largestBytes = 0;
   private counts: TopicCount | null = null;
   /** Messages and payload bytes not yet added to `counts`. */
   private messages = 0;
@@ -92,6 +93,7 @@ export class Run {
       lastPayloadAt = payloadAt;
       this.messages++;
       this.payloadBytes += next - payloadAt;
+      if (next - payloadAt > this.largestBytes) this.largestBytes = next - payloadAt;
       if (next - at > longest) longest = next - at;
       at = next;
       count++;
@@ -111,6 +113,7 @@ export class Run {
     this.counts = route === null ? null : route.count;
     this.messages = 1;
     this.payloadBytes = payloadBytes;
+    this.largestBytes = payloadBytes;
   }
 
   /** Switches to another topic and returns its count; null if it cannot join the run. */
@@ -133,6 +136,8 @@ export class Run {
   private settle(buffer: Buffer, start: number, end: number): void {
     const { counts } = this;
     if (counts === null) return;
+    if (this.largestBytes > counts.largestBytes) counts.largestBytes = this.largestBytes;
+    this.largestBytes = 0;
     counts.messages += this.messages;
     counts.bytes += this.payloadBytes;
     if (counts.keeping) counts.keep(buffer, start, end, this.origin, 0, false);
