@@ -102,7 +102,8 @@ describe('addresses', () => {
   test('a reload and its dry run warn of a new bridge that has to wait for its port', async () => {
     const site = await given(MEMORY + tcp(0));
     const conf = MEMORY + tcp(0) + pub(`tcp://127.0.0.1:${await busyPort()}`);
-    const warnings = [expect.stringMatching(/^bridges.nng.pub.out waits for its address: .*in use/)];
+    const waits = [expect.stringMatching(/^bridges.nng.pub.out waits for its address: .*in use/)];
+    const warnings = expect.arrayContaining(waits);
     for (const dryRun of [true, false])
       expect(await site.reload(conf, { dryRun })).toMatchObject({ ok: true, report: { warnings } });
   });

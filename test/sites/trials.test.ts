@@ -163,12 +163,12 @@ describe('a trial', SLOW, () => {
     await box.answers();
     expect([keptBy(box), (await box.ctl('reload')).code]).toEqual([before, 0]);
     // The same for a start that has to go back.
-    box.write('fails.mjs', "export default () => { throw new Error('no'); };");
-    await box.ctl('set --keep plugins=fails.mjs');
+    await box.ctl('set --keep persistence.path=data/moved/site.db');
     await box.stop();
+    box.write('data/moved', 'a file in the place of the folder');
     disk.fill();
     await running(box);
-    expect([keptBy(box), (await box.ctl('reload')).code]).toEqual([expect.stringContaining('fails.mjs'), 0]);
+    expect([keptBy(box), (await box.ctl('reload')).code]).toEqual([expect.stringContaining('data/moved'), 0]);
     disk.restore();
     expect(await comes(() => keptBy(box) === before)).toBe(true);
   });
