@@ -19,7 +19,7 @@
 //   kept-digest.ts  The digest by which a desk sees whether the kept changes of a site are those of a file
 //   listeners.ts    Types of the effective listener and TLS configuration, as exported by config.ts
 //   load.ts         Loads a configuration: finds, parses and checks the files and builds the frozen Config
-//   locks.ts        The patterns of remote_changes.locked
+//   locks.ts        The patterns of remote_changes.locked, and the kept changes that they void
 //   loops.ts        Loop detection for NNG bridges
 //   named-files.ts  The files that a configuration names, found by the `file` of their keys in the schema
 //   nng-bridges.ts  All NNG bridges of a configuration as one list, in the order in which they start
@@ -29,6 +29,7 @@
 //   proxy.ts        Types of the effective proxy configuration: proxy.<name>, routes, filters, upstreams.<name>
 //   reload.ts       Diffs two configurations and determines what applying each change requires
 //   report.ts       The report of an import: settings changed, omitted, refused as less secure, or invalid
+//   revocations.ts  Whether a change of a key could let somebody in again
 //   rules.ts        Types of the effective rule configuration, as exported by config.ts
 //   sink.ts         Collects configuration problems and tracks the source position of checked blocks
 //   site-name.ts    The name of a site inside its configuration

@@ -15,7 +15,9 @@ describe('a dry run', { timeout: 120_000 }, () => {
       'change',
       `log.level = info, bridges.mqtt.up { username = "of-"\${site.name}, password = new-secret }`,
     );
-    expect((await fleet.run(`${ROLLOUT} ${file} --dry-run`)).text).toMatchInlineSnapshot(`
+    const { text } = await fleet.run(`${ROLLOUT} ${file} --dry-run`);
+    // That warning depends on how long the sites have run.
+    expect(text.replaceAll(/.*it knows less than.*\n/g, '')).toMatchInlineSnapshot(`
       "dry run on 4 sites
         a b up: would change log bridges.mqtt.up; would restart bridges.mqtt.up
           bridges.mqtt.up.username: null -> "of-\${site.name}"
