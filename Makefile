@@ -137,6 +137,9 @@ simulate: setup ## 2,000 runs of queues at real size against busy and refusing r
 chaos-work: setup ## 100,000 messages for libnng workers that are killed 50 times, the gateway 10 times
 	npx tsx test/chaos/work.ts $(CHAOS)
 
+compare: setup ## 500 drawn bursts for slow receivers, against the last two releases: COMPARE="--draws N --seed N"
+	npx tsx test/search/releases/run.ts $(COMPARE)
+
 strand: build ## 500 drawn sequences of commands from the desk, with kills, cuts and a full disk: STRAND="--seed N"
 	unshare -rnm node --import tsx test/sites/strand.ts $(STRAND)
 

@@ -16,6 +16,7 @@
 //   drops.ts            The one table of reasons why a message was not delivered, and the one call that reports it
 //   errors.ts           The table of errors: stable code, exit code and message
 //   fair-backlog.ts     The messages that wait in memory for one slow receiver, and the one rule for dropping them: 1
+//   flood.ts            Finds the flood among waiting messages, and the message that it loses next:
 //   frame-tag.ts        The notation of a tag, the fixed bytes at the start of an SP frame
 //   heap.ts             An indexed heap: each item knows its position
 //   http-abort.ts       Ends the connection of an HTTP request together with the requests that were pipelined behind it

@@ -1,33 +1,24 @@
 // The messages that wait in memory for one slow receiver, and the one rule for dropping them:
-//   1. Messages leave by priority, and within a priority in the order of their places in the line.
-//   2. A full backlog drops from the lowest priority, and within it from the topic that holds the most bytes, as
-//      fq_codel does (RFC 8290, section 4.1). So a flood displaces only itself.
-//   3. That topic loses its oldest message, but keeps its earliest place. Otherwise, of several equal sources, the
-//      one whose turn comes next would always lose it.
-//   4. A conflated topic has one waiting message, which a newer one replaces. Such topics have a limit of their own.
-// The messages of a topic always leave in order. A limit is exceeded by at most one message, which is its topic's only
-// one. push() and shift() cost O(log topics).
-//
-// A topic's messages and its places are kept apart, so that nothing has to be removed from the middle of the line:
-//
-//   places of a topic   `ahead` void | its earliest | `behind` void | one for each further message
-import { Heap, type HeapItem } from './heap.ts';
-import { Fifo } from './queue.ts';
+//   1. Messages leave by priority, and within a priority in the order in which they came. A drop only leaves a gap.
+//   2. A full backlog drops from the lowest priority, and within it from the flood (flood.ts).
+//   3. A conflated topic has one waiting message, whose place a newer one takes. Such topics have a limit of their own.
+//   4. While the gateway has memory to spare, the backlog also holds what the kernel would have held for the receiver.
+// A limit is exceeded by at most one message, which is its topic's only one. A lowered limit is approached gradually.
+import { FloodIndex, type FloodMember, type TopicGroup } from './flood.ts';
 
 /** What a backlog hands to a writer at a time: nothing can overtake it there, yet it keeps any link busy. */
 export const WINDOW_BYTES = 256 * 1024;
 
-/** The memory of a place and of a slot for its message; that of a topic. */
-const PLACE_BYTES = 48;
-const FLOW_BYTES = 224;
-/** That memory may be as large as the limit, and always this large. */
-const LEAST_OVERHEAD_BYTES = 1 << 20;
-/** A line is rebuilt when its void places outnumber the others by this much. */
-const VOID_PLACES = 1024;
+/** When memory is short, the backlog's own may be twice its limit, and always this large. */
+const LEAST_OVERHEAD_BYTES = 2 << 20;
+/** One message displaces at most this many, unless they are together less than twice its size. */
+const MOST_DISPLACED = 16;
 
 /** What decides a message's turn. The backlog copies what it needs. */
 export interface FlowLabel {
   readonly topic: string;
+  /** Its client id. */
+  readonly publisher: string;
   readonly priority: number;
   /** Set if a newer message of the topic replaces it. Names its rule, since another rule's copy must not. */
   readonly conflate: string | null;
@@ -35,21 +26,35 @@ export interface FlowLabel {
 
 export interface BacklogLimits {
   readonly maxBytes: number;
+  /** The room of rule 4, in bytes on the wire. */
+  readonly burstBytes: number;
+  readonly hasSpareMemory: boolean;
   readonly conflatedBytes: number;
-  /** In place of rules 2 and 3 within a priority: new messages are dropped until that priority has emptied. */
+  /** In place of rule 2 within a priority: new messages are dropped until that priority has emptied. */
   readonly dropsNewest: boolean;
 }
 
+/** The sizes of a message must not change while it waits. */
 export interface BacklogOwner<T> {
-  /** What the message counts against its limit; must not change while it waits. */
+  /** What the message counts against `maxBytes`. */
   sizeOf(item: T): number;
+  /** Its size on the wire, if that is less. */
+  wireSizeOf?(item: T): number;
   /** The backlog is consistent during this call. */
   dropped(item: T, topic: string, cause: 'full' | 'conflated'): void;
 }
 
+/** The priority that new rules give to a topic's waiting messages. */
+export type Reprioritize = (topic: string, priority: number) => number;
+
 /** The limit of a backlog that shares `bufferBytes` with a writer. Even beside a full one, small messages find room. */
 export function roomBeside(unsentBytes: number, bufferBytes: number): number {
   return Math.max(bufferBytes / 4, bufferBytes - unsentBytes);
+}
+
+/** What Linux would hold for a slow peer without transport/send-buffer.ts: the default tcp_wmem and wmem_default. */
+export function kernelBytesOf(transport: string): number {
+  return transport === 'memory' ? 0 : transport === 'unix' ? 208 * 1024 : 4 * 1024 * 1024;
 }
 
 /** The key of a conflated topic. No topic contains U+0000. */
@@ -61,79 +66,30 @@ export function flowKey({ topic, conflate }: FlowLabel): string {
 class Account {
   count = 0;
   bytes = 0;
-  flows = 0;
+  wireBytes = 0;
+  overheadBytes = 0;
 
-  get overheadBytes(): number {
-    return this.count * PLACE_BYTES + this.flows * FLOW_BYTES;
-  }
-
-  hasRoomForOverhead(maxBytes: number): boolean {
-    return this.overheadBytes <= Math.max(maxBytes, LEAST_OVERHEAD_BYTES);
+  isCrowded(maxBytes: number): boolean {
+    return this.overheadBytes > Math.max(2 * maxBytes, LEAST_OVERHEAD_BYTES);
   }
 }
 
-/** The messages of one topic. */
-class Flow<T> implements HeapItem {
-  readonly key: string;
-  readonly topic: string;
-  readonly conflated: boolean;
-  /** Oldest first, from `head` on. */
-  items: (T | undefined)[] = [];
-  head = 0;
-  count = 0;
-  bytes = 0;
-  ahead = 0;
-  behind = 0;
-  /** Counts up when it appears or is served. Of equally large topics, the one with the latest turn gives way. */
-  turn: number;
-  heapIndex = -1;
-
-  constructor(key: string, { topic, conflate }: FlowLabel, turn: number) {
-    this.key = key;
-    this.topic = topic;
-    this.conflated = conflate !== null;
-    this.turn = turn;
-  }
-
-  get oldest(): T {
-    return this.items[this.head] as T;
-  }
-
-  append(item: T): void {
-    // A literal has no spare slots, and most topics never get a second message.
-    if (this.count++ === 0) this.items = [item];
-    else this.items.push(item);
-  }
-
-  /** Moves the rest within its array: with many topics, new arrays would live long enough to burden the collector. */
-  takeOldest(): T {
-    const { items, oldest } = this;
-    items[this.head++] = undefined;
-    const count = --this.count;
-    const { head } = this;
-    if (head < count) return oldest;
-    for (let i = 0; i < count; i++) items[i] = items[head + i];
-    items.length = count;
-    this.head = 0;
-    return oldest;
-  }
-}
-
-function hasLaterTurn<T>(a: Flow<T>, b: Flow<T>): boolean {
-  return a.turn > b.turn;
+interface Place<T> extends FloodMember<Place<T>> {
+  item: T;
+  /** flowKey() if it is conflated. */
+  readonly key: string | null;
+  previous: Place<T> | null;
+  next: Place<T> | null;
 }
 
 /** The messages of one priority. */
 class Band<T> {
   readonly priority: number;
-  /** A flow without messages stays here for as long as it keeps its place. */
-  readonly flows = new Map<string, Flow<T>>();
-  readonly line = new Fifo<Flow<T>>();
-  /** The caller's number for each place in `line`. */
-  readonly serials = new Fifo<number>();
-  readonly plain = new Heap<Flow<T>>(hasLaterTurn);
-  readonly conflated = new Heap<Flow<T>>(hasLaterTurn);
-  count = 0;
+  first: Place<T> | null = null;
+  private last: Place<T> | null = null;
+  readonly plain = new FloodIndex<Place<T>>();
+  readonly conflated = new FloodIndex<Place<T>>();
+  readonly replaceable = new Map<string, Place<T>>();
   /** With `dropsNewest`: it has been full. */
   closed = false;
 
@@ -141,47 +97,36 @@ class Band<T> {
     this.priority = priority;
   }
 
-  heapOf(conflated: boolean): Heap<Flow<T>> {
+  indexOf(conflated: boolean): FloodIndex<Place<T>> {
     return conflated ? this.conflated : this.plain;
   }
 
-  /** The flow whose turn it is. The band must have a message. */
-  front(): Flow<T> {
-    for (;;) {
-      const flow = this.line.peek() as Flow<T>;
-      if (flow.ahead === 0 && flow.count > 0) return flow;
-      this.passPlace();
-    }
+  append(place: Place<T>): void {
+    place.previous = this.last;
+    if (this.last === null) this.first = place;
+    else this.last.next = place;
+    this.last = place;
   }
 
-  /** Removes the void places, and those kept for topics that have no message. */
-  compact(): void {
-    for (let left = this.line.length; left > 0; left--) {
-      const flow = this.line.peek() as Flow<T>;
-      const serial = this.serials.peek() as number;
-      if (!this.passPlace()) continue;
-      this.line.push(flow);
-      this.serials.push(serial);
-    }
+  unlink(place: Place<T>): void {
+    const { previous, next, key } = place;
+    if (previous === null) this.first = next;
+    else previous.next = next;
+    if (next === null) this.last = previous;
+    else next.previous = previous;
+    // Or garbage in the old generation would keep young places alive.
+    place.previous = place.next = null;
+    if (key !== null && this.replaceable.get(key) === place) this.replaceable.delete(key);
   }
+}
 
-  forget(flow: Flow<T>): void {
-    if (this.flows.get(flow.key) === flow) this.flows.delete(flow.key);
-  }
+function groupOf<T>({ group }: Place<T>): TopicGroup<Place<T>> {
+  return group as TopicGroup<Place<T>>;
+}
 
-  /** Removes the first place, and returns whether it had a message. */
-  private passPlace(): boolean {
-    const flow = this.line.shift() as Flow<T>;
-    this.serials.shift();
-    if (flow.ahead > 0) {
-      flow.ahead--;
-      return false;
-    }
-    flow.ahead = flow.behind;
-    flow.behind = 0;
-    if (flow.count === 0) this.forget(flow);
-    return flow.count > 0;
-  }
+function topicOf<T>(place: Place<T>): string {
+  const { key } = place;
+  return key === null ? groupOf(place).name : key.slice(0, key.indexOf('\0'));
 }
 
 export class FairBacklog<T> {
@@ -190,7 +135,10 @@ export class FairBacklog<T> {
   private readonly conflated = new Account();
   /** Those with messages, highest priority first. */
   private readonly bands: Band<T>[] = [];
-  private turns = 0;
+  private newest: Place<T> | null = null;
+  private serials = 0;
+  /** Counts the messages that have left since the first drop, from 1. Without drops, turns do not matter. */
+  private turn = 0;
 
   constructor(owner: BacklogOwner<T>) {
     this.owner = owner;
@@ -209,6 +157,11 @@ export class FairBacklog<T> {
     return this.plain.overheadBytes + this.conflated.overheadBytes;
   }
 
+  /** Whether it has displaced a message since it was last empty. */
+  get overloaded(): boolean {
+    return this.turn > 0;
+  }
+
   /** The priority of the next message; -1 if there is none. */
   get priority(): number {
     return this.bands.length === 0 ? -1 : this.bands[0].priority;
@@ -216,66 +169,79 @@ export class FairBacklog<T> {
 
   /** The `serial` of the place that peek() has just shown. */
   get serial(): number {
-    return this.bands[0].serials.peek() as number;
+    return (this.bands[0].first as Place<T>).serial;
   }
 
   /** Whether a message that is not conflated can be added without a drop. */
-  fits(bytes: number, maxBytes: number): boolean {
-    const { plain } = this;
-    return plain.count === 0 || (plain.bytes + bytes <= maxBytes && plain.hasRoomForOverhead(maxBytes));
+  fits(bytes: number, limits: BacklogLimits): boolean {
+    return this.plain.count === 0 || this.holds(false, bytes, limits);
   }
 
   /**
    * Adds a message, and drops what exceeds the limits. Returns false if that includes the message itself.
-   * @param serial marks its place, for a caller that merges the backlog with another line
+   * @param serial marks its place, for a caller that merges the backlog with another line; rises within a priority
    */
-  push(item: T, label: FlowLabel, limits: BacklogLimits, serial = 0): boolean {
-    const conflated = label.conflate !== null;
-    const refuses = limits.dropsNewest && !conflated;
-    if (refuses && !this.admits(this.owner.sizeOf(item), label.priority, limits.maxBytes)) {
+  push(item: T, label: FlowLabel, limits: BacklogLimits, serial = ++this.serials): boolean {
+    const key = label.conflate === null ? null : flowKey(label);
+    const refuses = limits.dropsNewest && key === null;
+    const bytes = this.owner.sizeOf(item);
+    if (refuses && !this.admits(bytes, label.priority, limits)) {
       this.owner.dropped(item, label.topic, 'full');
       return false;
     }
     const band = this.bandOf(label.priority) ?? this.addBand(label.priority);
-    const flow = this.add(band, label, item, serial);
-    if (conflated && flow.count > 1) this.evict(band, flow, 'conflated');
-    if (!refuses) this.shrink(conflated, conflated ? limits.conflatedBytes : limits.maxBytes);
-    return flow.count > 0;
+    const taken = key === null ? undefined : band.replaceable.get(key);
+    const place = taken ?? { item, key, serial, previous: null, next: null, group: null, nextOfTopic: null };
+    const replaced = place.item;
+    if (taken !== undefined) this.leave(band, taken, 0);
+    else band.append(place);
+    if (key !== null) band.replaceable.set(key, place);
+    place.item = item;
+    this.enter(band, place, label.publisher, label.topic);
+    this.newest = place;
+    if (taken !== undefined) this.owner.dropped(replaced, label.topic, 'conflated');
+    if (!refuses) this.shrink(key !== null, bytes, limits);
+    return place.group !== null;
   }
 
   peek(): T | undefined {
-    return this.bands.length === 0 ? undefined : this.bands[0].front().oldest;
+    return this.bands.length === 0 ? undefined : this.bands[0].first?.item;
   }
 
   shift(): T | undefined {
-    return this.bands.length === 0 ? undefined : this.serve(this.bands[0], this.bands[0].front());
+    if (this.bands.length === 0) return undefined;
+    const band = this.bands[0];
+    return this.remove(band, band.first as Place<T>, this.overloaded ? ++this.turn : 0);
   }
 
-  /** Takes the oldest message of a topic out of its turn, if it has one and that is wanted. */
-  shiftOf(label: FlowLabel, wanted: (item: T) => boolean): T | undefined {
-    const band = this.bandOf(label.priority);
-    const flow = band?.flows.get(flowKey(label));
-    if (band === undefined || flow === undefined || flow.count === 0 || !wanted(flow.oldest)) return undefined;
-    return this.serve(band, flow);
+  /** Replaces the message that push() has just accepted by another form of the same size. */
+  amend<Amended extends T>(change: (item: T) => Amended): Amended {
+    const place = this.newest as Place<T>;
+    return (place.item = change(place.item));
   }
 
-  /** Replaces the newest message of a topic, which must have one, by another form of the same size. */
-  amend<Amended extends T>(label: FlowLabel, change: (item: T) => Amended): Amended {
-    const items = this.bandOf(label.priority)?.flows.get(flowKey(label))?.items ?? [];
-    const amended = change(items[items.length - 1] as T);
-    items[items.length - 1] = amended;
-    return amended;
+  /**
+   * After a change of rules: lines the messages up by their new priorities, and lets nothing replace them any more. So
+   * no later message of a topic gets ahead of them. Only without serials of the caller's own. O(n log n).
+   */
+  reprioritize(priorityOf: Reprioritize): void {
+    const moves: { place: Place<T>; group: TopicGroup<Place<T>>; priority: number }[] = [];
+    while (this.bands.length > 0) {
+      const band = this.bands[0];
+      const place = band.first as Place<T>;
+      moves.push({ place, group: groupOf(place), priority: priorityOf(topicOf(place), band.priority) });
+      this.remove(band, place, 0);
+    }
+    for (const { place, group, priority } of moves.sort((a, b) => a.place.serial - b.place.serial)) {
+      const band = this.bandOf(priority) ?? this.addBand(priority);
+      band.append(place);
+      this.enter(band, place, group.publisher.name, group.name);
+    }
   }
 
-  /** A message of this topic waits in another line. Later ones must not take the places before it. */
-  seal(topic: string, priority: number): void {
-    this.bandOf(priority)?.flows.delete(topic);
-  }
-
-  /** All messages, by priority and topic. */
+  /** All messages, in the order in which they would leave. */
   *[Symbol.iterator](): Iterator<T> {
-    for (const band of this.bands)
-      for (const flow of new Set(band.line)) yield* flow.items.slice(flow.head) as readonly T[];
+    for (const band of this.bands) for (let place = band.first; place !== null; place = place.next) yield place.item;
   }
 
   // ---- inside
@@ -296,83 +262,84 @@ export class FairBacklog<T> {
   /** The lowest priority that has messages of this kind. */
   private lowest(conflated: boolean): Band<T> | undefined {
     const { bands } = this;
-    for (let i = bands.length - 1; i >= 0; i--) if (bands[i].heapOf(conflated).length > 0) return bands[i];
+    for (let i = bands.length - 1; i >= 0; i--) if (bands[i].indexOf(conflated).count > 0) return bands[i];
     return undefined;
   }
 
-  private add(band: Band<T>, label: FlowLabel, item: T, serial: number): Flow<T> {
-    const key = flowKey(label);
-    let flow = band.flows.get(key);
-    if (flow === undefined || flow.count > 0) {
-      if (flow === undefined) band.flows.set(key, (flow = new Flow<T>(key, label, ++this.turns)));
-      band.line.push(flow);
-      band.serials.push(serial);
-    }
-    flow.append(item);
-    this.book(band, flow, item, 1);
-    return flow;
+  /** Whether the messages of one kind would be within their limit with `moreBytes`. */
+  private holds(conflated: boolean, moreBytes: number, limits: BacklogLimits): boolean {
+    const account = conflated ? this.conflated : this.plain;
+    const maxBytes = conflated ? limits.conflatedBytes : limits.maxBytes;
+    const excess = account.bytes + moreBytes - maxBytes;
+    if (excess <= 0 && !account.isCrowded(maxBytes)) return true;
+    return !conflated && excess * account.wireBytes <= limits.burstBytes * account.bytes && limits.hasSpareMemory;
   }
 
   /** With `dropsNewest`: makes room at the cost of lower priorities, and returns whether there is room. */
-  private admits(bytes: number, priority: number, maxBytes: number): boolean {
+  private admits(bytes: number, priority: number, limits: BacklogLimits): boolean {
     const own = this.bandOf(priority);
-    if (own?.closed === true && own.plain.length > 0) return false;
-    while (!this.fits(bytes, maxBytes)) {
+    if (own?.closed === true && own.plain.count > 0) return false;
+    while (!this.fits(bytes, limits)) {
       const band = this.lowest(false);
       if (band === undefined || band.priority >= priority) break;
-      this.evict(band, band.plain.top, 'full');
+      this.evict(band, band.plain.victim());
     }
-    const fits = this.fits(bytes, maxBytes);
+    const fits = this.fits(bytes, limits);
     if (own !== undefined) own.closed = !fits;
     return fits;
   }
 
-  private shrink(conflated: boolean, maxBytes: number): void {
+  private shrink(conflated: boolean, addedBytes: number, limits: BacklogLimits): void {
     const account = conflated ? this.conflated : this.plain;
-    while (account.count > 1) {
-      const crowded = !account.hasRoomForOverhead(maxBytes);
-      if (account.bytes <= maxBytes && !crowded) return;
+    const enoughBytes = account.bytes - 2 * addedBytes;
+    for (let count = 0; account.count > 1 && !this.holds(conflated, 0, limits); count++) {
+      if (count >= MOST_DISPLACED && account.bytes <= enoughBytes) return;
       const band = this.lowest(conflated) as Band<T>;
-      const flow = band.heapOf(conflated).top;
+      const victim = band.indexOf(conflated).victim();
       // Or a message near the size of the limit could never wait beside another.
-      if (flow.count === 1 && account.bytes - flow.bytes < maxBytes && !crowded) return;
-      this.evict(band, flow, 'full');
+      if (groupOf(victim).count === 1 && this.holds(conflated, 1 - this.owner.sizeOf(victim.item), limits)) return;
+      this.evict(band, victim);
     }
   }
 
-  private evict(band: Band<T>, flow: Flow<T>, cause: 'full' | 'conflated'): void {
-    if (flow.count > 1) flow.behind++;
-    this.owner.dropped(this.remove(band, flow), flow.topic, cause);
+  private evict(band: Band<T>, place: Place<T>): void {
+    const topic = topicOf(place);
+    this.turn ||= 1;
+    this.owner.dropped(this.remove(band, place, 0), topic, 'full');
   }
 
-  private serve(band: Band<T>, flow: Flow<T>): T {
-    flow.ahead += 1 + flow.behind;
-    flow.behind = 0;
-    flow.turn = ++this.turns;
-    if (flow.count === 1) band.forget(flow);
-    return this.remove(band, flow);
+  private remove(band: Band<T>, place: Place<T>, turn: number): T {
+    this.leave(band, place, turn);
+    band.unlink(place);
+    if (place === this.newest) this.newest = null;
+    if (band.first === null) this.bands.splice(this.bands.indexOf(band), 1);
+    if (this.bands.length === 0) this.turn = 0;
+    return place.item;
   }
 
-  private remove(band: Band<T>, flow: Flow<T>): T {
-    const item = flow.takeOldest();
-    this.book(band, flow, item, -1);
-    if (band.count === 0) this.bands.splice(this.bands.indexOf(band), 1);
-    else if (band.line.length > 2 * band.count + VOID_PLACES) band.compact();
-    return item;
+  private enter(band: Band<T>, place: Place<T>, publisher: string, topic: string): void {
+    const index = band.indexOf(place.key !== null);
+    const { overheadBytes } = index;
+    index.add(place, this.wireSizeOf(place.item), publisher, place.key ?? topic);
+    this.book(place, 1, index.overheadBytes - overheadBytes);
   }
 
-  /** The flow has gained (1) or lost (-1) this message. */
-  private book(band: Band<T>, flow: Flow<T>, item: T, sign: 1 | -1): void {
-    const account = flow.conflated ? this.conflated : this.plain;
-    const heap = band.heapOf(flow.conflated);
-    const bytes = sign * this.owner.sizeOf(item);
-    const before = heap.length;
-    flow.bytes += bytes;
-    if (flow.count === 0) heap.remove(flow);
-    else heap.place(flow, flow.bytes);
-    band.count += sign;
+  private leave(band: Band<T>, place: Place<T>, turn: number): void {
+    const index = band.indexOf(place.key !== null);
+    const { overheadBytes } = index;
+    index.remove(place, this.wireSizeOf(place.item), turn);
+    this.book(place, -1, index.overheadBytes - overheadBytes);
+  }
+
+  private book({ item, key }: Place<T>, sign: 1 | -1, overheadBytes: number): void {
+    const account = key === null ? this.plain : this.conflated;
     account.count += sign;
-    account.bytes += bytes;
-    account.flows += heap.length - before;
+    account.bytes += sign * this.owner.sizeOf(item);
+    account.wireBytes += sign * this.wireSizeOf(item);
+    account.overheadBytes += overheadBytes;
+  }
+
+  private wireSizeOf(item: T): number {
+    return this.owner.wireSizeOf?.(item) ?? this.owner.sizeOf(item);
   }
 }

@@ -27,6 +27,11 @@ export class Heap<T extends HeapItem> {
     return this.items[0];
   }
 
+  /** The item after the heaviest. The heap must have two. */
+  get runnerUp(): T {
+    return this.items[this.heaviestChild(0)];
+  }
+
   /** Adds an item, or moves one whose rank has changed. */
   place(item: T, weight: number): void {
     const { items, weights } = this;
@@ -39,9 +44,7 @@ export class Heap<T extends HeapItem> {
       at = this.swap(at, parent);
     }
     while (at >= from && CHILDREN * at + 1 < items.length) {
-      let child = CHILDREN * at + 1;
-      const end = Math.min(child + CHILDREN, items.length);
-      for (let other = child + 1; other < end; other++) if (this.precedes(other, child)) child = other;
+      const child = this.heaviestChild(at);
       if (!this.precedes(child, at)) break;
       at = this.swap(at, child);
     }
@@ -57,6 +60,13 @@ export class Heap<T extends HeapItem> {
       this.place(last, weight);
     }
     item.heapIndex = -1;
+  }
+
+  private heaviestChild(parent: number): number {
+    let child = CHILDREN * parent + 1;
+    const end = Math.min(child + CHILDREN, this.items.length);
+    for (let other = child + 1; other < end; other++) if (this.precedes(other, child)) child = other;
+    return child;
   }
 
   private precedes(a: number, b: number): boolean {

@@ -86,6 +86,8 @@ export class Ledger {
   keptLimit = 0;
   /** Byte limit for all kinds together, on top of each kind's own limit; 0 = no limit. */
   totalLimit = 0;
+  /** Up to this many bytes of waiting messages, backlogs may grow beyond their own limits; 0 = no limit. */
+  spareLimit = 0;
   readonly accounts: Readonly<Record<Kind, LedgerAccount>> = newAccounts();
   private readonly sources: { readonly kind: Kind; readonly read: () => number }[] = [];
 
@@ -114,6 +116,10 @@ export class Ledger {
     const trees = this.of('subscriptions') + this.of('retained');
     if (kind !== 'sessions' && trees + bytes > TREES_SHARE * limit) return false;
     return trees + this.of('sessions') + bytes <= limit;
+  }
+
+  get hasSpareMemory(): boolean {
+    return this.spareLimit === 0 || this.of('unsent') + this.of('queued') < this.spareLimit;
   }
 
   /** Whether adding `bytes` would exceed totalLimit. */

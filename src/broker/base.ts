@@ -372,6 +372,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
       store: options.journal.durable ? options.journal : null,
       budget: () => this.core.limits.memoryBudget || Number.POSITIVE_INFINITY,
       drops: options.metrics.drops,
+      ledger,
     });
     ledger.watch('queued', () => delivery.queuedBytes + queues.memoryBytes);
     ledger.watch('caches', () => slab.spare.bytes);
@@ -437,7 +438,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
       delayed,
       exclusives: new Exclusives(),
       suspendedShares: 0,
-      makeOutbox: (outbox, resumable) => new Outbox(outbox, resumable, { queues, drops }),
+      makeOutbox: (outbox, resumable) => new Outbox(outbox, resumable, { queues, drops, ledger }),
       emit: (event) => this.emit(event),
     };
     admission.core = core;
@@ -450,6 +451,8 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     core.budget.limit = limits.memoryBudget;
     core.ledger.keptLimit = limits.keptBudget;
     core.ledger.totalLimit = totalLimit(limits);
+    // The other half keeps one burst from slowing down all publishers.
+    core.ledger.spareLimit = limits.memoryBudget / 2;
     core.held.limit = heldLimit(limits);
     core.router.retainedLimits = limits.retained;
     core.router.topics.keepValues(limits.lastValueBytes ?? 0);

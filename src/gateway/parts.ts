@@ -37,8 +37,8 @@ import { TracingPart } from './tracing.ts';
 import { checkDescriptors } from './transports.ts';
 import { WebhookPart } from './webhook.ts';
 
-/** Share of the stop deadline allowed for clients' final acknowledgements. */
-const CLIENTS_SHARE = 0.4;
+/** Share of the stop deadline allowed for clients' last messages. Bridges go on sending meanwhile. */
+const CLIENTS_SHARE = 0.6;
 
 /** What the gateway gives its parts. */
 export interface Surroundings {

@@ -5,6 +5,14 @@ import type { Entry, QueueDrop, Shedding } from './queue.ts';
 
 /** What an entry counts beside its payload, so that the limit also bounds small messages. */
 const ENTRY_BYTES = 150;
+/** Roughly the least that a frame or a packet has beside its payload. */
+const HEAD_BYTES = 16;
+
+export interface BacklogMemory {
+  /** The byte limit for the conflated messages of one queue. */
+  conflatedBytes(): number;
+  hasSpareMemory(): boolean;
+}
 
 export class QueueBacklog implements BacklogOwner<Entry> {
   readonly line = new FairBacklog<Entry>(this);
@@ -20,9 +28,16 @@ export class QueueBacklog implements BacklogOwner<Entry> {
   }
 
   /** Returns false if the entry was dropped at once. */
-  push(entry: Entry, conflate: boolean, { maxBytes, dropsNewest, reason }: Shedding, conflatedBytes: number): boolean {
+  push(entry: Entry, conflate: boolean, shedding: Shedding, memory: BacklogMemory): boolean {
+    const { maxBytes, burstBytes = 0, dropsNewest, reason } = shedding;
     const label = labelOf(entry, conflate);
-    const limits: BacklogLimits = { maxBytes, dropsNewest, conflatedBytes };
+    const limits: BacklogLimits = {
+      maxBytes,
+      burstBytes,
+      hasSpareMemory: memory.hasSpareMemory(),
+      conflatedBytes: memory.conflatedBytes(),
+      dropsNewest,
+    };
     if (conflate) this.latest.set((entry.flow = flowKey(label)), entry);
     this.reason = reason;
     this.bytes += entry.size;
@@ -46,7 +61,11 @@ export class QueueBacklog implements BacklogOwner<Entry> {
   }
 
   sizeOf({ message }: Entry): number {
-    return message.payloadBytes + message.topic.length + ENTRY_BYTES;
+    return message.payloadBytes + Math.max(message.topic.length, ENTRY_BYTES);
+  }
+
+  wireSizeOf({ message }: Entry): number {
+    return message.payloadBytes + HEAD_BYTES;
   }
 
   dropped(entry: Entry, _topic: string, cause: 'full' | 'conflated'): void {
@@ -57,5 +76,10 @@ export class QueueBacklog implements BacklogOwner<Entry> {
 
 /** An entry's label in a backlog. Its tag names its rule. */
 export function labelOf({ message, priority, tag }: Entry, conflate: boolean): FlowLabel {
-  return { topic: message.topic, priority, conflate: conflate ? String(tag) : null };
+  return {
+    topic: message.topic,
+    publisher: message.origin.clientId,
+    priority,
+    conflate: conflate ? String(tag) : null,
+  };
 }

@@ -170,6 +170,12 @@ export class Lane {
     this.bookMemory(entry, 1);
   }
 
+  /** A new entry is taken at once, ahead of those that wait. */
+  overtake(entry: Entry): void {
+    if (this.spilled > 0) (this.extracted ??= new Map()).set(entry.sequence, entry);
+    this.reserve(entry);
+  }
+
   record(entry: Entry): void {
     entry.stored = true;
     this.owner.store?.messageQueued(this.key, entry, this.owner.online);

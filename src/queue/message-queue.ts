@@ -8,7 +8,7 @@ import type { Hold, Message, Publication } from '../mqtt/message.ts';
 import { laneKey, storedSize } from '../mqtt/queued.ts';
 import { QUOTA_EXCEEDED } from '../mqtt/reason.ts';
 import type { Envelope, QueueCursor, QueuedState, QueueStore } from '../store/store.ts';
-import { QueueBacklog } from './backlog.ts';
+import { type BacklogMemory, QueueBacklog } from './backlog.ts';
 import { Lane, type LaneOwner, newEntry, SHORT_QUEUE } from './lane.ts';
 import type { Pager } from './pager.ts';
 import type {
@@ -51,7 +51,7 @@ function shareOf(freeBytes: number): number {
 }
 
 /** What the queues of a gateway share. */
-export interface QueueParts {
+export interface QueueParts extends BacklogMemory {
   readonly clock: Clock;
   readonly log: Log;
   readonly drops: Drops;
@@ -59,8 +59,6 @@ export interface QueueParts {
   readonly set: Pick<QueueSet, 'onGrown'>;
   /** The byte limit of a queue that has neither a store nor a limit of its own. */
   memoryBytes(queue: MessageQueue): number;
-  /** The byte limit for the conflated messages of one queue. */
-  conflatedBytes(): number;
   /** Calls sweep() of this queue from time to time, until that returns false. */
   watch(queue: MessageQueue): void;
   /** Creates the queue for this one's dead letters. */
@@ -114,6 +112,8 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   private readonly lanes: Lane[] = [];
   /** Created on first use. */
   private backlog: QueueBacklog | null = null;
+  /** An empty queue takes one message above its byte limit, which then leaves the whole limit to those behind it. */
+  private oversized: { readonly lane: Lane; readonly sequence: number; readonly size: number } | null = null;
   /** While old entries have to make room: the bytes to get down to. Otherwise -1. */
   private evictTo = -1;
   /** The highest priority that gives way for that. */
@@ -148,6 +148,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     this.carry.offered += cursor.count;
     this.entered(cursor.count, cursor.bytes);
     this.soundWeight = this.weight;
+    if (this.isOversized(cursor.bytes)) this.lane(priority).load();
     this.watch();
   }
 
@@ -286,13 +287,14 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     if (queuedAt > 0 && this.staleness(queuedAt, 0, this.parts.clock.steady()) !== null)
       return this.turnAway('max-age', message, envelope, 'dropped');
     if (this.deadLetters !== null && !promised) this.displaceDeadLetters(this.deadLetters, size);
-    const way = this.isFull(size) ? this.overflowFor(lane, size, hold) : null;
+    const oversized = this.isOversized(size) && this.usedCount === 0;
+    const way = !oversized && this.isFull(size) ? this.overflowFor(lane, size, hold) : null;
     if (way === 'drop_newest') return this.turnAway('queue-full', message, envelope, 'dropped');
     if (way === 'refuse') return this.turnAway('queue-full', message, envelope, 'refused');
     if (!promised && (durable || lane.spills) && !this.accepting)
       return this.turnAway('store-full', message, envelope, durable ? 'refused' : 'dropped');
     if (way === 'drop_oldest') this.planEviction(lane, size);
-    this.backlog?.line.seal(message.topic, envelope.priority);
+    if (oversized) this.oversized = { lane, sequence: lane.nextSequence, size };
     lane.push(newEntry(lane.nextSequence++, message, envelope, size, queuedAt || this.parts.clock.steady()), durable);
     this.entered(1, size);
     if (way === 'block' && hold !== null) {
@@ -315,7 +317,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     this.account.bookMemory(message, 1);
     this.entered(1, entry.size);
     if (!this.watched && (message.expiresAt > 0 || this.current.maxAgeMs > 0)) this.watch();
-    return this.backlog.push(entry, conflate, shedding, parts.conflatedBytes());
+    return this.backlog.push(entry, conflate, shedding, parts);
   }
 
   pass(message: Message, envelope: Envelope, packetId: number): Entry {
@@ -327,6 +329,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     entry.state = 'sent';
     entry.packetId = packetId;
     if (this.store !== null && entry.qos > 0) lane.record(entry);
+    if (this.length > 0) lane.overtake(entry);
     lane.bookMemory(entry, 1);
     this.taken++;
     this.takenBytes += size;
@@ -539,6 +542,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
 
   purge(reason: QueueDrop = 'purged', keeps: (entry: Entry) => boolean = () => false): number {
     const count = this.length;
+    this.oversized = null;
     for (let entry = this.backlog?.shift(); entry !== undefined; entry = this.backlog?.shift())
       this.dropFromBacklog(entry, reason);
     for (const lane of [...this.lanes]) {
@@ -644,6 +648,8 @@ export class MessageQueue implements SessionQueue, LaneOwner {
 
   loaded(lost: number, lostBytes: number): void {
     this.left(lost, lostBytes);
+    if (lost > 0) this.oversized = null;
+    for (const lane of this.lanes) this.noteOversized(lane, lane.returned.peek() ?? lane.head.peek());
     if (lost > 0) {
       this.parts.log('error', 'QUE-DAMAGED', { queue: this.name, messages: lost });
       this.dropped('damaged', lost, null, null);
@@ -700,7 +706,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   }
 
   private get usedBytes(): number {
-    const { laneBytes } = this;
+    const laneBytes = this.laneBytes - (this.oversized?.size ?? 0);
     if (this.current.withTaken) return laneBytes + this.takenBytes;
     const length = this.length - this.backlogLength;
     // The sizes of entries in the store are not known one by one.
@@ -748,6 +754,22 @@ export class MessageQueue implements SessionQueue, LaneOwner {
 
   private sizeOf(message: Message): number {
     return this.store === null ? message.bytes : storedSize(message);
+  }
+
+  private isOversized(size: number): boolean {
+    const { maxBytes, overflow } = this.current;
+    // A queue that blocks takes it anyway, and makes its publisher wait.
+    return size > maxBytes && maxBytes > 0 && overflow !== 'block' && this.setup.dead !== true;
+  }
+
+  /** The store does not know which entry is the oversized one, and one that was taken may come back. */
+  private noteOversized(lane: Lane, entry: Entry | undefined): void {
+    if (entry !== undefined && this.isOversized(entry.size))
+      this.oversized ??= { lane, sequence: entry.sequence, size: entry.size };
+  }
+
+  private forgetOversized(lane: Lane, { sequence }: Entry): void {
+    if (this.oversized?.sequence === sequence && this.oversized.lane === lane) this.oversized = null;
   }
 
   /** Whether there is no room for one more message of this size. */
@@ -881,6 +903,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   private drop(lane: Lane, entry: Entry, reason: QueueDrop): void {
     if (entry.parked) this.setParked(entry, false);
     lane.remove(entry, false);
+    this.forgetOversized(lane, entry);
     this.backlog?.forget(entry);
     this.consumer?.left?.(entry);
     this.left(1, entry.size);
@@ -921,6 +944,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     this.bytes -= entry.size;
     this.taken++;
     this.takenBytes += entry.size;
+    if (!this.current.withTaken) this.forgetOversized(lane, entry);
     lane.prefetch();
     if (this.blocked !== null && !this.current.withTaken) this.unblock(1);
     return entry;
@@ -929,6 +953,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   private untake(entry: Entry): void {
     entry.queuedAt ||= this.parts.clock.steady();
     entry.message.settle();
+    this.noteOversized(this.lane(entry.priority), entry);
     this.taken--;
     this.takenBytes -= entry.size;
     this.length++;
@@ -977,7 +1002,9 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     this.takenBytes -= entry.size;
     this.totals.bytesOut += entry.size;
     this.account.count(-1);
-    this.lane(entry.priority).remove(entry, handedOver);
+    const lane = this.lane(entry.priority);
+    lane.remove(entry, handedOver);
+    this.forgetOversized(lane, entry);
     this.backlog?.forget(entry);
     this.consumer?.left?.(entry);
     if (this.length > 0) for (let i = 0; i < this.lanes.length; i++) this.lanes[i].prefetch();

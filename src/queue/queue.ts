@@ -148,6 +148,8 @@ export type QueueDrop =
 /** The limit of a queue's backlog, as in base/fair-backlog.ts, and the reason that its drops are counted under. */
 export interface Shedding {
   readonly maxBytes: number;
+  /** As in BacklogLimits; absent = 0. */
+  readonly burstBytes?: number;
   readonly dropsNewest: boolean;
   readonly reason: 'slow' | 'overflow';
 }
@@ -270,7 +272,7 @@ export interface Queue {
    * @param conflate it replaces a waiting one with the same topic and tag, and counts against the memory budget
    */
   appendToBacklog(message: Message, envelope: Envelope, conflate: boolean, shedding: Shedding): boolean;
-  /** append(), take() and mark() as sent in one step, without limits. Only while no entry is waiting. */
+  /** append(), take() and mark() as sent in one step, without limits. It overtakes the entries that wait. */
   pass(message: Message, envelope: Envelope, packetId: number): Entry;
 
   /** The next entry, after dropping those that are too old; null if there is none, or none in memory yet. */

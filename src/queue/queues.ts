@@ -1,6 +1,7 @@
 // The queues of one gateway: creates and restores them, and sweeps out what has waited too long.
 import type { Clock, Timer } from '../base/clock.ts';
 import type { Drops } from '../base/drops.ts';
+import type { Ledger } from '../base/ledger.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Message } from '../mqtt/message.ts';
 import { laneKey, laneOfKey } from '../mqtt/queued.ts';
@@ -22,6 +23,8 @@ export interface QueuesOptions {
   /** The gateway's memory budget in bytes. */
   readonly budget: () => number;
   readonly drops: Drops;
+  /** Absent = memory is never short. */
+  readonly ledger?: Ledger;
 }
 
 export class QueueRegistry implements QueueSet, QueueAccount {
@@ -44,6 +47,7 @@ export class QueueRegistry implements QueueSet, QueueAccount {
       // The queues of sessions share one limit, which their outboxes check.
       memoryBytes: (queue) => (queue.account === this ? budget() / 4 : Number.POSITIVE_INFINITY),
       conflatedBytes: () => budget() / 4,
+      hasSpareMemory: () => options.ledger?.hasSpareMemory !== false,
       drops,
       set: this,
       watch: (queue) => this.watch(queue),

@@ -1,6 +1,12 @@
 // The wire frames that wait for one slow pipe. base/fair-backlog.ts decides their order and which are dropped; this
 // file keeps their bytes. Of a large frame it stores only the beginning, and the body is held where it lies.
-import { type BacklogLimits, type BacklogOwner, FairBacklog, type FlowLabel } from '../base/fair-backlog.ts';
+import {
+  type BacklogLimits,
+  type BacklogOwner,
+  FairBacklog,
+  type FlowLabel,
+  type Reprioritize,
+} from '../base/fair-backlog.ts';
 import type { SharedBytes } from '../base/shared-bytes.ts';
 import type { BlockPool, Writer } from '../base/writer.ts';
 import type { Receipt } from './pattern.ts';
@@ -77,8 +83,13 @@ export class FrameQueue implements BacklogOwner<Frame> {
     return this.backlog.priority;
   }
 
-  fits(bytes: number, maxBytes: number): boolean {
-    return this.backlog.fits(bytes, maxBytes);
+  fits(bytes: number, limits: BacklogLimits): boolean {
+    return this.backlog.fits(bytes, limits);
+  }
+
+  reprioritize(priorityOf: Reprioritize): void {
+    this.backlog.reprioritize(priorityOf);
+    this.book();
   }
 
   /** A buffer to write the stored part of the next frame to. push() must follow. */
@@ -106,18 +117,18 @@ export class FrameQueue implements BacklogOwner<Frame> {
     return queued;
   }
 
-  /** The receipt of the frame that has just been queued with this label. */
-  track(label: FlowLabel): Receipt {
-    const frame = this.backlog.amend(label, (last) => (typeof last === 'string' ? new QueuedFrame(last) : last));
+  /** The receipt of the frame that has just been queued. */
+  track(): Receipt {
+    const frame = this.backlog.amend((last) => (typeof last === 'string' ? new QueuedFrame(last) : last));
     frame.tracked = true;
     return frame;
   }
 
   /** Moves whole frames to the writer while it stays within `limit`. An empty writer accepts a frame of any size. */
-  moveTo(writer: Writer, limit: number): void {
+  moveTo(writer: Writer, limit: number, most = Number.POSITIVE_INFINITY): void {
     const { backlog } = this;
     for (let frame = backlog.peek(); frame !== undefined; frame = backlog.peek()) {
-      if (writer.queuedBytes > 0 && writer.queuedBytes + this.sizeOf(frame) > limit) break;
+      if (most-- === 0 || (writer.queuedBytes > 0 && writer.queuedBytes + this.sizeOf(frame) > limit)) break;
       backlog.shift();
       const stored = storedOf(frame);
       if (typeof stored === 'string') {

@@ -3,7 +3,7 @@
 // routes and interprets messages; pipes carry them; endpoints find peers. Must not know MQTT. Passes
 // test/contract/sp.ts.
 import type { Clock } from '../base/clock.ts';
-import type { BacklogLimits, FlowLabel } from '../base/fair-backlog.ts';
+import { type BacklogLimits, type FlowLabel, kernelBytesOf, type Reprioritize } from '../base/fair-backlog.ts';
 import type { Ledger } from '../base/ledger.ts';
 import { type Claim, type CommonBuffer, HEAD_BYTES } from '../base/partial-message.ts';
 import type { SharedBytes } from '../base/shared-bytes.ts';
@@ -24,6 +24,7 @@ import type {
   OnRequest,
   OnRun,
   Overflow,
+  PipeGate,
   PipeView,
   Protocol,
   Receipt,
@@ -67,9 +68,17 @@ function claimOn({ ledger, frameBytes }: NativeParts, largest: number): Claim {
 }
 
 /** With `block`, a pattern sends only what fits. */
-function queueLimits({ sendBuffer, overflow }: SpOptions, { frameBytes }: NativeParts): BacklogLimits {
+function queueLimits(
+  { sendBuffer, overflow }: SpOptions,
+  { frameBytes, ledger }: NativeParts,
+  burstBytes: number,
+): BacklogLimits {
   return {
     maxBytes: sendBuffer,
+    burstBytes,
+    get hasSpareMemory(): boolean {
+      return ledger?.hasSpareMemory !== false;
+    },
     dropsNewest: overflow !== 'drop_oldest',
     get conflatedBytes(): number {
       return frameBytes?.() || Number.POSITIVE_INFINITY;
@@ -134,7 +143,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     this.pattern = row.open(this);
     this.skipsOversize = this.pattern.oversize !== undefined;
     const claim = claimOn(parts, options.recvMaxSize);
-    const limits = queueLimits(options, parts);
+    const limits = (kernelBytes: number): BacklogLimits => queueLimits(options, parts, kernelBytes);
     this.pipeContext = { row, options, limits, clock, turn, pool, owner: this, claim, source: new WordView(), common };
     this.endpointContext = {
       row,
@@ -218,6 +227,41 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     this.stats.messagesSent++;
     this.stats.bytesSent += bytes;
     return pipe.receipt();
+  }
+
+  gateOf(pipe: PipeView): PipeGate | undefined {
+    if (!(pipe instanceof Pipe)) return undefined;
+    return {
+      hold: () => pipe.hold(true),
+      open: () => pipe.hold(false),
+      pass: () => {
+        const outcome = pipe.pass();
+        this.waiting ||= outcome === 'full';
+        return outcome;
+      },
+      takes: (bytes) => {
+        const takes = pipe.receiving && pipe.takesAhead(bytes);
+        this.waiting ||= !takes;
+        return takes;
+      },
+      send: (head, body, start, end, shared, label) => {
+        pipe.sendAhead(head, body, start, end, shared, label);
+        this.stats.messagesSent++;
+        this.stats.bytesSent += head.length + end - start;
+      },
+    };
+  }
+
+  reprioritize(priorityOf: Reprioritize): void {
+    for (const pipe of this.peers) pipe.reprioritize(priorityOf);
+  }
+
+  get kernelBytes(): number {
+    return this.peers.reduce((sum, { connection }) => sum + kernelBytesOf(connection.kind), 0);
+  }
+
+  liftSendLimits(): void {
+    for (const { connection } of this.peers) connection.liftSendLimit?.();
   }
 
   receipt(): Receipt {

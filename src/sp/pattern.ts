@@ -10,7 +10,7 @@ import type { SharedBytes } from '../base/shared-bytes.ts';
 export type Overflow = 'drop_oldest' | 'drop_newest' | 'block';
 
 /** Messages without a label wait as one topic. */
-export const UNLABELLED: FlowLabel = { topic: '', priority: 0, conflate: null };
+export const UNLABELLED: FlowLabel = { topic: '', publisher: '', priority: 0, conflate: null };
 
 /** Read-only view of a peer. */
 export interface PipeView {

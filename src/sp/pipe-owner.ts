@@ -43,8 +43,8 @@ export interface PipeOwner {
 export interface PipeContext {
   readonly row: ProtocolRow;
   readonly options: SpOptions;
-  /** Of each pipe's queue. */
-  readonly limits: BacklogLimits;
+  /** Of a pipe's queue. */
+  limits(kernelBytes: number): BacklogLimits;
   readonly clock: Clock;
   readonly turn: Turn;
   readonly pool: BlockPool;

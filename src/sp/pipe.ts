@@ -2,7 +2,13 @@
 // connection. Patterns (protocols/) are left to the socket. Fast path: a message goes straight into the writer's block.
 // Only while the writer is backed up do messages wait in the queue, where they can still be overtaken or dropped.
 import type { Timer } from '../base/clock.ts';
-import { type FlowLabel, WINDOW_BYTES } from '../base/fair-backlog.ts';
+import {
+  type BacklogLimits,
+  type FlowLabel,
+  kernelBytesOf,
+  type Reprioritize,
+  WINDOW_BYTES,
+} from '../base/fair-backlog.ts';
 import type { SharedBytes } from '../base/shared-bytes.ts';
 import type { Flushable } from '../base/turn.ts';
 import { copyWords, WordView } from '../base/words.ts';
@@ -53,13 +59,16 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   /** For message framing; null for streams. */
   private readonly messages: MessageWriter | null;
   private readonly queue: FrameQueue;
+  private readonly limits: BacklogLimits;
+  /** While set, send() only queues: see PipeGate in sp.ts. */
+  private held = false;
   private readonly reader: PipeReader;
   private readonly target = new WordView();
   paused = false;
   /** Total bytes given to the writer. */
   private sentBytes = 0;
-  /** The last message: its size if the writer has it, its label if the queue has it, null if it was dropped. */
-  private last: number | FlowLabel | null = 0;
+  /** The last message: its size if the writer has it, null if it was dropped. */
+  private last: number | 'queued' | null = 0;
   private readonly receipts: Receipts;
   private resetTimer: Timer | null = null;
   /** The last turn that exceeded the window, and its extra allowance. */
@@ -88,6 +97,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.writer = whole ? null : new Writer(context.turn, context.pool, sink, () => this.roomMade());
     this.messages = whole ? new MessageWriter(connection, this.hopBytes, (bytes, e) => this.confirmed(bytes, e)) : null;
     this.queue = new FrameQueue(context.pool, this);
+    this.limits = context.limits(kernelBytesOf(connection.kind));
     this.reader = new PipeReader(this, framing, context);
   }
 
@@ -137,7 +147,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   receipt(): Receipt {
     const { last } = this;
     if (typeof last === 'number') return this.receipts.issue(this.sentBytes, last);
-    return last === null ? LOST : this.queue.track(last);
+    return last === null ? LOST : this.queue.track();
   }
 
   overtakes(priority: number): boolean {
@@ -146,13 +156,54 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
 
   /** Whether a body of `bytes` would be sent immediately: the queue is empty and the window has room. */
   takes(bytes: number): boolean {
-    if (this.queue.frames > 0 || this.withheld !== null) return false;
+    return !this.held && this.takesAhead(bytes);
+  }
+
+  /** The same for sendAhead(). */
+  takesAhead(bytes: number): boolean {
+    if ((this.queue.frames > 0 && !this.held) || this.withheld !== null) return false;
     return this.unconfirmed() === 0 || this.hasRoom(bytes + this.overhead, 0);
+  }
+
+  hold(held: boolean): void {
+    this.held = held;
+    if (!held) this.context.turn.touch(this);
+  }
+
+  /** Lets the first held frame go. */
+  pass(): 'sent' | 'full' | 'empty' {
+    const { frames } = this.queue;
+    if (frames === 0) return 'empty';
+    if (this.withheld === null) this.drain(1);
+    return this.queue.frames < frames ? 'sent' : 'full';
+  }
+
+  /** Like send(), but before the held frames. */
+  sendAhead(
+    head: Uint8Array,
+    body: Uint8Array,
+    start: number,
+    end: number,
+    shared: SharedBytes | null,
+    label: FlowLabel,
+  ): void {
+    if (!this.held) {
+      this.send(head, body, start, end, shared, label);
+      return;
+    }
+    const total = this.overhead + head.length + end - start;
+    this.hurry(Number.POSITIVE_INFINITY);
+    if (total <= this.plainBytes || !this.announces(head, body, start, end, label))
+      this.write(total, head, body, start, end, shared);
+  }
+
+  reprioritize(priorityOf: Reprioritize): void {
+    this.queue.reprioritize(priorityOf);
   }
 
   /** Whether a body of `bytes` would be queued or sent rather than dropped. */
   fits(bytes: number): boolean {
-    return this.queue.fits(bytes + this.overhead, this.context.limits.maxBytes);
+    return this.queue.fits(bytes + this.overhead, this.limits);
   }
 
   /** Sends or queues head + body[start, end), or drops by the socket's policy. Holds `shared`, or copies. */
@@ -165,27 +216,14 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     label = UNLABELLED,
   ): void {
     const total = this.overhead + head.length + end - start;
-    const { writer, messages } = this;
-    if (total > this.plainBytes && this.announces(head, body, start, end, label)) return;
+    if (total > this.plainBytes && !this.held && this.announces(head, body, start, end, label)) return;
     // Nothing in the writer can be replaced, so a conflated message goes there only if it will not wait.
-    if (this.queue.frames === 0 && (label.conflate === null || this.keepsUp || this.unconfirmed() === 0)) {
-      if (writer !== null) {
-        if (writer.queuedBytes === 0 || this.hasRoom(total, TURN_BYTES)) {
-          const copied = shared === null ? total : total - (end - start);
-          writer.reserve(copied);
-          this.put(writer.block, writer.at, head, shared === null ? body : null, start, end);
-          writer.advance(copied);
-          if (shared !== null) writer.refer(shared, start, end);
-          this.wrote(total);
-          return;
-        }
-      } else if (messages !== null && (messages.pendingBytes === 0 || this.hasRoom(total, TURN_BYTES))) {
-        messages.send(head, body, start, end);
-        this.wrote(total);
-        return;
-      }
-    }
-    this.enqueue(head, body, start, end, writer === null ? null : shared, label);
+    const direct =
+      this.queue.frames === 0 &&
+      !this.held &&
+      (this.unconfirmed() === 0 || ((label.conflate === null || this.keepsUp) && this.hasRoom(total, TURN_BYTES)));
+    if (direct) this.write(total, head, body, start, end, shared);
+    else this.enqueue(head, body, start, end, this.writer === null ? null : shared, label);
   }
 
   /**
@@ -194,7 +232,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
    */
   sendReady(head: Uint8Array, source: Uint8Array, spans: Int32Array, from: number, count: number): number {
     const { writer } = this;
-    if (writer === null || this.hopBytes > 0 || this.queue.frames > 0 || this.withheld !== null) return from;
+    if (writer === null || this.hopBytes > 0 || this.queue.frames > 0 || this.withheld !== null || this.held)
+      return from;
     let next = from;
     for (;;) {
       const before = writer.queuedBytes;
@@ -226,6 +265,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     if (this.state === 'greeting') this.destroy('stopped');
     if (this.state !== 'up') return;
     this.hurry(Number.POSITIVE_INFINITY);
+    this.connection.liftSendLimit?.();
+    this.held = false;
     this.state = 'ending';
     this.closing = 'stopped';
     this.flush();
@@ -272,12 +313,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   /** Sends queued messages; called by the turn after the transport has taken bytes. */
   flush(): void {
     if (this.state === 'closed' || this.withheld !== null) return;
-    const { queue, writer, messages } = this;
-    if (writer !== null) {
-      if (queue.frames > 0) queue.moveTo(writer, this.keepsUp ? this.window : 0);
-    } else if (messages !== null) {
-      while (queue.frames > 0 && messages.pendingBytes < this.window) messages.write(queue.takeBody());
-    }
+    const { queue, writer } = this;
+    if (queue.frames > 0 && !this.held) this.drain(Number.POSITIVE_INFINITY);
     if (this.state === 'up') this.context.owner.pipeRoom();
     else if (this.state === 'ending' && queue.frames === 0) {
       writer?.flush();
@@ -294,6 +331,35 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   displaced(topic: string, cause: 'full' | 'conflated'): void {
     if (cause === 'full') this.countDrops(1);
     this.context.owner.pipeDisplaced(topic, cause);
+  }
+
+  /** Moves up to `most` queued frames to the transport, as far as the window allows. */
+  private drain(most: number): void {
+    const { queue, writer, messages } = this;
+    if (writer !== null) queue.moveTo(writer, this.keepsUp ? this.window : 0, most);
+    else if (messages !== null)
+      for (let left = most; left > 0 && queue.frames > 0 && messages.pendingBytes < this.window; left--)
+        messages.write(queue.takeBody());
+  }
+
+  private write(
+    total: number,
+    head: Uint8Array,
+    body: Uint8Array,
+    start: number,
+    end: number,
+    shared: SharedBytes | null,
+  ): void {
+    const { writer } = this;
+    if (writer === null) this.messages?.send(head, body, start, end);
+    else {
+      const copied = shared === null ? total : total - (end - start);
+      writer.reserve(copied);
+      this.put(writer.block, writer.at, head, shared === null ? body : null, start, end);
+      writer.advance(copied);
+      if (shared !== null) writer.refer(shared, start, end);
+    }
+    this.wrote(total);
   }
 
   /** @param error set if the bytes were lost with the connection */
@@ -386,7 +452,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     const copied = this.overhead + head.length + (shared === null ? end - start : 0);
     const block = queue.reserve(copied);
     this.put(block, 0, head, shared === null ? body : null, start, end);
-    this.last = queue.push(block, copied, shared, start, end, label, this.context.limits) ? label : null;
+    this.last = queue.push(block, copied, shared, start, end, label, this.limits) ? 'queued' : null;
   }
 
   private wrote(bytes: number): void {

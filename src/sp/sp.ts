@@ -40,7 +40,7 @@
 //   silent.ts        Base for receive-only sockets: sends are discarded
 //   sub.ts           sub0: receives messages that start with a subscribed prefix
 //   surveyor.ts      surveyor0: sends a survey to all peers and collects responses until the deadline
-import type { FlowLabel } from '../base/fair-backlog.ts';
+import type { FlowLabel, Reprioritize } from '../base/fair-backlog.ts';
 import type { SharedBytes } from '../base/shared-bytes.ts';
 import type { TlsClientOptions, TlsServerOptions } from '../transport/transport.ts';
 import type { OnRequest, Overflow, PipeView, Receipt, ReplyHandler } from './pattern.ts';
@@ -144,6 +144,25 @@ export type OnRun = (
 
 export type OnDisplaced = (topic: string, cause: 'full' | 'conflated') => void;
 
+/** Sends one peer something ahead of the socket's other messages. After a refusal, onRoom is called later. */
+export interface PipeGate {
+  /** From now on, the socket's messages for this peer wait in its queue. */
+  hold(): void;
+  /** Lets the first of those go. */
+  pass(): 'sent' | 'full' | 'empty';
+  open(): void;
+  /** Whether send() would keep within the peer's window. */
+  takes(bytes: number): boolean;
+  send(
+    head: Uint8Array,
+    body: Uint8Array,
+    start: number,
+    end: number,
+    shared: SharedBytes | null,
+    label: FlowLabel,
+  ): void;
+}
+
 export interface SpSocket {
   readonly protocol: Protocol;
   readonly stats: SpStats;
@@ -196,6 +215,13 @@ export interface SpSocket {
     end: number,
     shared?: SharedBytes | null,
   ): Receipt | null;
+  gateOf?(pipe: PipeView): PipeGate | undefined;
+  /** For the messages that wait for slow peers. */
+  reprioritize?(priorityOf: Reprioritize): void;
+  /** What the kernel would hold for the peers without a limit. */
+  readonly kernelBytes?: number;
+  /** Connection.liftSendLimit() for every peer. */
+  liftSendLimits?(): void;
   /** A receipt for the message that send() has just accepted. Allocates: only for messages kept until delivery. */
   receipt(): Receipt;
   onRoom(handler: () => void): void;

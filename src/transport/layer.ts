@@ -33,6 +33,10 @@ export class ConnectionLayer<Below extends Connection> {
     this.below.probeAfter?.(idleMs);
   }
 
+  liftSendLimit(): void {
+    this.below.liftSendLimit?.();
+  }
+
   cork(): void {
     this.below.cork();
   }

@@ -179,6 +179,11 @@ export class StreamConnection implements Connection {
     this.sendBuffer?.widenFor(bytes);
   }
 
+  liftSendLimit(): void {
+    this.unlimitedBytes = -1;
+    this.sendBuffer?.lift();
+  }
+
   onData(handler: (chunk: Buffer) => void): void {
     this.lentReader = null;
     this.read(handler);

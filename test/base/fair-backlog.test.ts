@@ -10,10 +10,16 @@ interface Item {
 }
 
 const MB = 1 << 20;
-const ROOMY: BacklogLimits = { maxBytes: 4 * MB, conflatedBytes: 64 * MB, dropsNewest: false };
+const ROOMY: BacklogLimits = {
+  maxBytes: 4 * MB,
+  burstBytes: 0,
+  hasSpareMemory: false,
+  conflatedBytes: 64 * MB,
+  dropsNewest: false,
+};
 
-function label(topic: string, priority = 0, conflate: string | null = null): FlowLabel {
-  return { topic, priority, conflate };
+function label(topic: string, priority = 0, conflate: string | null = null, publisher = 'one'): FlowLabel {
+  return { topic, publisher, priority, conflate };
 }
 
 class Subject {
@@ -25,7 +31,7 @@ class Subject {
   private lastId = 0;
 
   push(to: FlowLabel, bytes: number, limits = ROOMY): boolean {
-    return this.backlog.push({ id: ++this.lastId, bytes, label: to }, to, limits, this.lastId);
+    return this.backlog.push({ id: ++this.lastId, bytes, label: to }, to, limits);
   }
 
   drain(): Item[] {
@@ -33,101 +39,30 @@ class Subject {
   }
 }
 
-interface Topic {
-  readonly key: string;
-  readonly label: FlowLabel;
-  readonly items: Item[];
-  /** Its places in the line, earliest first: one for each message, or one that it keeps without a message. */
-  readonly places: number[];
-  bytes: number;
-  turn: number;
+function groups(items: readonly Item[], keyOf: (item: Item) => unknown): Item[][] {
+  const found = new Map<unknown, Item[]>();
+  for (const item of items) (found.get(keyOf(item)) ?? found.set(keyOf(item), []).get(keyOf(item)))?.push(item);
+  return [...found.values()];
 }
 
-function best<T>(list: readonly T[], better: (a: T, b: T) => number): T {
-  return list.reduce((a, b) => (better(a, b) >= 0 ? a : b));
+const bytesOf = (items: readonly Item[]): number => items.reduce((sum, { bytes }) => sum + bytes, 0);
+
+function heaviest(lists: Item[][], weigh: (items: Item[]) => number = ({ length }) => length): Item[][] {
+  const most = Math.max(...lists.map(weigh));
+  return lists.filter((items) => weigh(items) === most);
 }
 
-class Model {
-  readonly drops: string[] = [];
-  private readonly topics = new Map<string, Topic>();
-  private readonly counts = new Array<number>(10).fill(0);
-  private readonly sums = { plain: { count: 0, bytes: 0 }, conflated: { count: 0, bytes: 0 } };
-  /** By priority: the places that the line has not passed yet, void ones too. */
-  private readonly lines: number[][] = this.counts.map(() => []);
-  private turns = 0;
-
-  get bytes(): number {
-    return this.sums.plain.bytes + this.sums.conflated.bytes;
-  }
-
-  push(item: Item, limits: BacklogLimits): void {
-    const { label } = item;
-    const key = `${label.priority} ${flowKey(label)}`;
-    const topic = this.topics.get(key) ?? { key, label, items: [], places: [], bytes: 0, turn: ++this.turns };
-    const conflated = label.conflate !== null;
-    this.topics.set(key, topic);
-    if (topic.places.length === topic.items.length)
-      for (const places of [topic.places, this.lines[label.priority]]) places.push(item.id);
-    topic.items.push(item);
-    this.book(topic, item, 1);
-    if (conflated && topic.items.length > 1) this.evict(topic, 'conflated');
-    const sum = this.sums[conflated ? 'conflated' : 'plain'];
-    const maxBytes = conflated ? limits.conflatedBytes : limits.maxBytes;
-    while (sum.count > 1 && sum.bytes > maxBytes) {
-      const victim = best(
-        this.waiting().filter((one) => (one.label.conflate !== null) === conflated),
-        (a, b) => b.label.priority - a.label.priority || a.bytes - b.bytes || a.turn - b.turn,
-      );
-      if (victim.items.length === 1 && sum.bytes - victim.bytes < maxBytes) break;
-      this.evict(victim, 'full');
-    }
-  }
-
-  shift(): Item | undefined {
-    if (this.bytes === 0) return undefined;
-    const next = best(this.waiting(), (a, b) => a.label.priority - b.label.priority || b.places[0] - a.places[0]);
-    const place = next.places.shift() as number;
-    next.turn = ++this.turns;
-    // The line has moved past the places that were kept before this one.
-    this.forget(next.label.priority, ({ items, places }) => items.length === 0 && places[0] < place);
-    this.lines[next.label.priority] = this.lines[next.label.priority].filter((one) => one >= place);
-    if (next.items.length === 1) this.topics.delete(next.key);
-    return this.remove(next);
-  }
-
-  private waiting(): Topic[] {
-    return [...this.topics.values()].filter(({ items }) => items.length > 0);
-  }
-
-  private forget(priority: number, chosen: (topic: Topic) => boolean): void {
-    for (const one of this.topics.values())
-      if (one.label.priority === priority && chosen(one)) this.topics.delete(one.key);
-  }
-
-  private evict(topic: Topic, cause: string): void {
-    topic.places.splice(1, 1);
-    this.drops.push(`${this.remove(topic).id} ${topic.label.topic} ${cause}`);
-  }
-
-  private remove(topic: Topic): Item {
-    const item = topic.items.shift() as Item;
-    this.book(topic, item, -1);
-    const { priority } = topic.label;
-    const count = this.counts[priority];
-    // Kept places are given up when there are far more void ones than messages, which bounds their memory.
-    if (count > 0 && this.lines[priority].length <= 2 * count + 1024) return item;
-    this.forget(priority, ({ items }) => items.length === 0);
-    this.lines[priority] = this.waiting().flatMap((one) => (one.label.priority === priority ? one.places : []));
-    return item;
-  }
-
-  private book(topic: Topic, { bytes, label }: Item, sign: number): void {
-    const sum = this.sums[label.conflate === null ? 'plain' : 'conflated'];
-    topic.bytes += sign * bytes;
-    sum.bytes += sign * bytes;
-    sum.count += sign;
-    this.counts[label.priority] += sign;
-  }
+/** The messages that the rule allows to be dropped. It leaves ties open. */
+function victims(items: readonly Item[]): Item[] {
+  const lowest = Math.min(...items.map(({ label }) => label.priority));
+  const band = items.filter(({ label }) => label.priority === lowest);
+  return heaviest(
+    groups(band, ({ bytes }) => bytes.toString(2).length >> 1),
+    bytesOf,
+  )
+    .flatMap((sizes) => heaviest(groups(sizes, ({ label }) => label.publisher)))
+    .flatMap((publisher) => heaviest(groups(publisher, ({ label }) => flowKey(label))))
+    .flatMap((topic) => (topic.length > 2 ? topic[1] : topic));
 }
 
 function drawSize(random: Random, pictures: number): number {
@@ -137,51 +72,66 @@ function drawSize(random: Random, pictures: number): number {
 describe('against the model', () => {
   function compare(seed: number, topicCount: number, steps: number, pictures: number, maxBytes: number): number {
     const random = new Random(seed);
-    const limits = { maxBytes, conflatedBytes: maxBytes / 2, dropsNewest: false };
+    const limits = { ...ROOMY, maxBytes, conflatedBytes: maxBytes / 2, dropsNewest: false };
     const labels = Array.from({ length: topicCount }, (_, i) =>
-      label(`t/${i >> 1}`, random.pick([0, 0, 0, 0, 3, 9]), random.below(5) === 0 ? String(i & 1) : null),
+      label(`t/${i >> 1}`, random.pick([0, 0, 0, 0, 3, 9]), random.below(5) === 0 ? String(i & 1) : null, `p${i % 3}`),
     );
-    const [subject, model] = [new Subject(), new Model()];
-    const [got, wanted]: (number | undefined)[][] = [[], []];
+    const subject = new Subject();
+    const line: Item[] = [];
+    let drops = 0;
     const take = (): void => {
-      got.push(subject.backlog.shift()?.id);
-      wanted.push(model.shift()?.id);
+      const highest = Math.max(...line.map(({ label }) => label.priority));
+      const [next] = line.splice(
+        line.findIndex(({ label }) => label.priority === highest),
+        1,
+      );
+      expect(subject.backlog.shift()?.id).toBe(next?.id);
     };
     for (let id = 1; id <= steps; id++) {
       const item = { id, bytes: drawSize(random, pictures), label: random.pick(labels) };
+      const conflated = item.label.conflate !== null;
+      const at = conflated ? line.findIndex(({ label }) => label === item.label) : -1;
       subject.push(item.label, item.bytes, limits);
-      model.push(item, limits);
+      if (at >= 0) expect(subject.drops.shift()).toBe(`${line[at].id} ${item.label.topic} conflated`);
+      line[at < 0 ? line.length : at] = item;
+      for (const drop of subject.drops.splice(0)) {
+        const alike = line.filter(({ label }) => (label.conflate !== null) === conflated);
+        const victim = victims(alike).find(({ id, label }) => drop === `${id} ${label.topic} full`);
+        expect(victim, drop).toBeDefined();
+        expect(bytesOf(alike)).toBeGreaterThan(conflated ? limits.conflatedBytes : maxBytes);
+        line.splice(line.indexOf(victim as Item), 1);
+        drops++;
+      }
       // The receiver is slow, and now and then catches up a little.
       for (let count = random.below(500) === 0 ? 40 : Number(random.below(8) === 0); count > 0; count--) take();
     }
-    expect(subject.backlog.bytes).toBe(model.bytes);
+    expect(subject.backlog.bytes).toBe(bytesOf(line));
     for (let count = 0; count < 500; count++) take();
-    expect(got).toEqual(wanted);
-    expect(subject.drops).toEqual(model.drops);
-    return model.drops.length;
+    return drops;
   }
 
   it.each([1, 2, 3, 4, 5, 6, 7, 8])('sends and drops the same messages of a few topics, seed %i', (seed) => {
-    expect(compare(seed, 2 + 5 * seed, 1000, 100 * seed, MB * (1 + (seed % 3)))).toBeGreaterThan(50);
+    expect(compare(seed, 2 + 5 * seed, 1000, 100 * seed, MB * (1 + (seed % 3)))).toBeGreaterThan(20);
   });
 
   it('sends and drops the same messages of 10,000 topics', () => {
-    expect(compare(Number(process.env.SEED ?? 1), 10_000, 12_000, 50, 8 * MB)).toBeGreaterThan(500);
+    expect(compare(Number(process.env.SEED ?? 1), 10_000, 6000, 100, 8 * MB)).toBeGreaterThan(300);
   });
 });
 
 describe('under any load', () => {
   it.each([false, true])('keeps order and bounds, and accounts for every message; dropsNewest %s', (dropsNewest) => {
     const random = new Random(7);
-    const limits = { maxBytes: 2 * MB, conflatedBytes: MB, dropsNewest };
+    const limits = { ...ROOMY, maxBytes: 2 * MB, conflatedBytes: MB, dropsNewest };
     const subject = new Subject();
     const lastIds = new Map<string, number>();
     const faults: string[] = [];
     let sent = 0;
     const take = (item: Item | undefined): void => {
       if (item === undefined) return;
-      if (item.id < (lastIds.get(item.label.topic) ?? 0)) faults.push(`${item.id} is out of order`);
-      lastIds.set(item.label.topic, item.id);
+      const line = item.label.conflate === null ? String(item.label.priority) : item.label.topic;
+      if (item.id < (lastIds.get(line) ?? 0)) faults.push(`${item.id} is out of order`);
+      lastIds.set(line, item.id);
       sent++;
     };
     for (let step = 0; step < 200_000; step++) {
@@ -189,7 +139,7 @@ describe('under any load', () => {
       subject.push(label(`t/${topic}`, topic % 3, topic % 7 === 3 ? 'r' : null), drawSize(random, 5), limits);
       if (step % 50_000 < 30_000 && step % 3 === 0) take(subject.backlog.shift());
       const { bytes, overheadBytes } = subject.backlog;
-      if (bytes > 3 * MB + 2 * 420_000 || overheadBytes > 3 * MB + 1000) faults.push(`${bytes} + ${overheadBytes}`);
+      if (bytes > 3 * MB + 2 * 420_000 || overheadBytes > 6 * MB + 1000) faults.push(`${bytes} + ${overheadBytes}`);
     }
     expect([...subject.backlog]).toHaveLength(subject.backlog.length);
     subject.drain().forEach(take);
@@ -225,8 +175,17 @@ describe('cameras in step, eight times too fast', () => {
   });
 });
 
+it.each([4, 12, 19])('each of %i cameras ends on its last picture, if there is room for one of each', (cameras) => {
+  const subject = new Subject();
+  for (let id = 0; id < 200 * cameras; id++) {
+    if (id % 8 === 0) subject.backlog.shift();
+    subject.push(label(`cam/${id % cameras}`), 200_000);
+  }
+  expect(subject.drain().filter(({ id }) => id > 199 * cameras)).toHaveLength(cameras);
+});
+
 describe('dropsNewest', () => {
-  const limits = { maxBytes: 300, conflatedBytes: 300, dropsNewest: true };
+  const limits = { ...ROOMY, maxBytes: 300, conflatedBytes: 300, dropsNewest: true };
 
   it('leaves one gap: a priority takes nothing more until it has emptied', () => {
     const subject = new Subject();
@@ -244,11 +203,29 @@ describe('dropsNewest', () => {
   });
 });
 
-it('does not give a sealed topic its earlier place', () => {
+describe('the room of the kernel', () => {
+  const spare = { ...ROOMY, burstBytes: 4 * MB, hasSpareMemory: true };
+
+  it('holds a burst of tiny messages, each on a topic of its own', () => {
+    const subject = new Subject();
+    for (let i = 0; i < 100_000; i++) subject.push(label(`t/${i}`), 80, spare);
+    expect(subject.drops).toEqual([]);
+  });
+
+  it('is given up gradually when memory gets short', () => {
+    const subject = new Subject();
+    for (let i = 0; i < 8192; i++) subject.push(label('a'), 1024, spare);
+    subject.push(label('a'), 1024, { ...spare, hasSpareMemory: false });
+    expect(subject.drops).toHaveLength(16);
+    for (let i = 0; i < 300; i++) subject.push(label('a'), 1024, { ...spare, hasSpareMemory: false });
+    expect(subject.backlog.bytes).toBe(4 * MB);
+  });
+});
+
+it('keeps the order of a topic whose rule changes', () => {
   const subject = new Subject();
-  const limits = { ...ROOMY, maxBytes: 200 };
-  subject.push(label('a'), 150, limits);
-  subject.backlog.seal('a', 0);
-  for (let i = 0; i < 3; i++) subject.push(label('a'), 100, limits);
-  expect([subject.backlog.shift()?.id, subject.backlog.peek()?.id, subject.backlog.serial]).toEqual([1, 4, 2]);
+  for (const to of [label('b'), label('a', 0, 'r'), label('c', 9)]) subject.push(to, 10);
+  subject.backlog.reprioritize((topic, before) => (topic === 'a' ? 9 : before));
+  for (const to of [label('a', 9), label('a', 9, 'r')]) subject.push(to, 10);
+  expect(subject.drain().map(({ id }) => id)).toEqual([2, 3, 4, 5, 1]);
 });

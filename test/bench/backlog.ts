@@ -6,12 +6,17 @@ const TOPICS = [10, 100, 1000, 10_000];
 const ROUNDS = 9;
 const MESSAGES = 300_000;
 /** Room for three messages of each of 10,000 topics. */
-const LIMITS = { maxBytes: 32 << 20, conflatedBytes: 0, dropsNewest: false };
+const LIMITS = { maxBytes: 32 << 20, burstBytes: 0, hasSpareMemory: true, conflatedBytes: 0, dropsNewest: false };
 
 /** Returns a function that runs one round and returns its nanoseconds per drop. */
 function subject(topicCount: number): () => number {
   const random = new Random(1);
-  const labels = Array.from({ length: topicCount }, (_, i) => ({ topic: `site/${i}`, priority: 0, conflate: null }));
+  const labels = Array.from({ length: topicCount }, (_, i) => ({
+    topic: `site/${i}`,
+    publisher: 'plc',
+    priority: 0,
+    conflate: null,
+  }));
   const order = Array.from({ length: MESSAGES }, () => random.pick(labels));
   const sizes = order.map(() => 500 + random.below(1000));
   let drops = 0;

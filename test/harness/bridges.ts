@@ -126,7 +126,7 @@ export class BridgeBench {
     this.queues = this.queuesOn(systemClock, log);
     this.parts = {
       broker: this.broker,
-      retained: (filter) => [...this.broker.retained.values()].filter(({ topic }) => matches(filter, topic)),
+      retained: (filter) => this.retained(filter),
       driver: () => this.driver,
       clock: systemClock,
       times: timesOn(systemClock),
@@ -179,6 +179,11 @@ export class BridgeBench {
     await this.supervisor.stop(500);
     await Promise.all(this.sockets.map((socket) => socket.stop(200)));
     this.queues.stop();
+  }
+
+  /** Lazy, as the broker's search is. */
+  private *retained(filter: string) {
+    for (const message of this.broker.retained.values()) if (matches(filter, message.topic)) yield message;
   }
 
   private queuesOn(clock: Clock, log: Log): QueueRegistry {

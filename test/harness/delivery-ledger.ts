@@ -1,11 +1,14 @@
 // The check that no excuse of a model can switch off: every acknowledged message is delivered, still waits, or is
 // counted under a reason that the manual allows in that situation. Its users say what is owed, and which debts each
-// delivery or drop could stand for. A delivery or a counted drop settles one debt at most.
+// delivery or drop could stand for. A delivery or a counted drop settles one debt at most. Debts that name a line
+// must also arrive in the order in which they were owed, with gaps at most.
 
 /** One message that one receiver is owed. */
 export interface Debt {
   readonly receiver: string;
   readonly id: string;
+  /** What it keeps its order within, such as its topic. */
+  readonly lines?: readonly string[];
 }
 
 interface Credit<D> {
@@ -14,6 +17,11 @@ interface Credit<D> {
 }
 
 export class DeliveryLedger<D extends Debt = Debt> {
+  /** Describes each arrival that was out of order. */
+  readonly disorders: string[] = [];
+  private readonly ranks = new Map<D, number>();
+  /** By receiver and line: what has arrived last. */
+  private readonly latest = new Map<string, D>();
   /** For each debt, what could settle it. */
   private readonly credits = new Map<D, Credit<D>[]>();
   private readonly byId = new Map<string, D[]>();
@@ -22,6 +30,7 @@ export class DeliveryLedger<D extends Debt = Debt> {
 
   owe(debt: D): void {
     this.credits.set(debt, []);
+    if (debt.lines !== undefined) this.ranks.set(debt, this.ranks.size);
     this.byId.set(debt.id, [...(this.byId.get(debt.id) ?? []), debt]);
   }
 
@@ -40,6 +49,19 @@ export class DeliveryLedger<D extends Debt = Debt> {
   /** A copy has arrived, or waits in a queue. It stands for one of these debts. */
   found(debts: readonly D[]): void {
     this.credit(1, debts);
+  }
+
+  /** found() for copies in the order of their arrival. */
+  arrived(debts: readonly D[]): void {
+    this.found(debts);
+    for (const debt of debts)
+      for (const line of debt.lines ?? []) {
+        const key = `${debt.receiver}\0${line}`;
+        const before = this.latest.get(key) ?? debt;
+        if ((this.ranks.get(before) ?? 0) > (this.ranks.get(debt) ?? 0))
+          this.disorders.push(`${debt.receiver} got ${debt.id} after ${before.id} in ${line}`);
+        this.latest.set(key, debt);
+      }
   }
 
   /** `count` messages were counted as dropped. They may be any of `debts` for which that reason is allowed. */

@@ -30,7 +30,7 @@ interface Owed extends Debt {
   isVolatile?: boolean;
   /** It may travel at QoS 0. */
   atMostOnce: boolean;
-  /** The gateway was not quiet since it was published. */
+  /** The gateway was not quiet since it was published, or it may still wait behind retained messages. */
   isFresh: boolean;
 }
 
@@ -62,6 +62,8 @@ interface Line {
   unconfirmed: Published[];
   /** The payloads of QoS 1 that it has yet to acknowledge, by packet id. */
   readonly received: Map<number, string>;
+  /** The packet ids of all exchanges that it has yet to finish. */
+  readonly unfinished: Set<number>;
 }
 
 interface Occasion {
@@ -72,6 +74,10 @@ interface Occasion {
 }
 
 const idOf = (payload: unknown): string => String(payload).replace(/\.+$/, '');
+
+/** The state of a new subscription goes before live messages, and needs the client's acknowledgements. */
+const mayAwaitState = ({ line }: Subscriber): boolean =>
+  line !== null && line.subscribing.size > 0 && line.unfinished.size > 0;
 
 export class Auditor {
   private readonly ledger = new DeliveryLedger<Owed>();
@@ -95,7 +101,13 @@ export class Auditor {
     this.advance(entry.atMs);
     if (entry.is === 'opened') {
       const maps = { aliases: new Map(), published: new Map(), subscribing: new Map(), received: new Map() };
-      this.lines.set(entry.link, { listener: entry.listener, isOpen: true, unconfirmed: [], ...maps });
+      this.lines.set(entry.link, {
+        listener: entry.listener,
+        isOpen: true,
+        unconfirmed: [],
+        unfinished: new Set(),
+        ...maps,
+      });
     } else if ('link' in entry) {
       const line = this.lines.get(entry.link) as Line;
       if (entry.is === 'sent') this.sent(line, entry.packet);
@@ -241,6 +253,7 @@ export class Auditor {
   private sent(line: Line, packet: Packet): void {
     const { subscriber } = line;
     const { messageId = 0 } = packet;
+    if (packet.cmd === 'puback' || packet.cmd === 'pubcomp') line.unfinished.delete(messageId);
     if (packet.cmd === 'connect') this.connecting(line, packet);
     else if (subscriber === undefined) return;
     else if (packet.cmd === 'publish') this.publish(line, packet);
@@ -278,6 +291,7 @@ export class Auditor {
   private received(line: Line, packet: Packet): void {
     const { subscriber } = line;
     const { messageId = 0 } = packet;
+    if (packet.cmd === 'pubrel' || (packet.cmd === 'publish' && packet.qos > 0)) line.unfinished.add(messageId);
     if (packet.cmd === 'connack') {
       if (packet.reasonCode || packet.returnCode) line.isOpen = false;
       else this.connected(line, packet.sessionPresent);
@@ -374,7 +388,7 @@ export class Auditor {
     }
     this.accesses = this.accesses.slice(-1);
     for (const one of this.subscribers.values()) one.isChanging = false;
-    for (const debt of this.ledger.debts()) debt.isFresh = false;
+    for (const debt of this.ledger.debts()) debt.isFresh &&= [...debt.holders].some(mayAwaitState);
     // A connection that is still open has been read.
     for (const line of this.lines.values()) {
       for (const message of line.unconfirmed) message.acknowledged = line.isOpen;

@@ -72,11 +72,20 @@ test.each([
   expect(tally.answered).toBe(answered + 1);
 });
 
-test('of a burst, only what can be answered in time is sent', async () => {
+test('of a burst, nothing is sent after its time', async () => {
   const { tally, ask, pass } = bench(1);
   for (let n = 0; n < 20; n++) ask(300);
   await pass(2 * TIMEOUT_MS);
-  expect(tally).toMatchObject({ sent: 6, answered: 6, timeout: 14 });
+  expect(tally).toMatchObject({ sent: 7, answered: 6, timeout: 14 });
+});
+
+test.each([false, true])('quick requests behind a slow one are answered; after a timeout: %s', async (overloaded) => {
+  const { tally, ask, pass } = bench(1);
+  ask(1300);
+  if (overloaded) ask(10, 100);
+  for (let n = 0; n < 10; n++) ask(10);
+  await pass(TIMEOUT_MS);
+  expect(tally).toMatchObject({ answered: 11, timeout: Number(overloaded) });
 });
 
 test('a request that has timed out keeps its place until its late answer', async () => {

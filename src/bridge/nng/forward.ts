@@ -7,6 +7,7 @@ import { TokenBucket } from '../../base/token-bucket.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
+import { matches } from '../../mqtt/topic.ts';
 import { type Entry, type Envelope, type EnvelopeDraft, newEnvelope, type QueueDrop } from '../../queue/queue.ts';
 import type { ForwardOptions, NngBridgeOptions, RuleView } from '../bridge.ts';
 import { DROPS, type DropReason, RuleCounters } from '../counters.ts';
@@ -71,7 +72,12 @@ export class ForwardRule implements LocalReceiver {
     });
     this.transientEnvelope = { ...this.envelope, qos: 0 };
     this.conflate = options.conflate === true;
-    this.label = { topic: '', priority: this.envelope.priority, conflate: this.conflate ? String(tag) : null };
+    this.label = {
+      topic: '',
+      publisher: '',
+      priority: this.envelope.priority,
+      conflate: this.conflate ? String(tag) : null,
+    };
     this.outgoing = new Outgoing(options, compat, parts);
     this.rate = (options.rateLimit ?? 0) > 0 ? new TokenBucket(options.rateLimit ?? 0, parts.clock.mono()) : null;
     this.bridge = `nng:${name}`;
@@ -98,7 +104,8 @@ export class ForwardRule implements LocalReceiver {
   }
 
   /** The label of a message in the queue of a slow peer; valid until the next call. */
-  labelFor(topic: string): FlowLabel {
+  labelFor({ topic, origin }: Pick<Publication, 'topic' | 'origin'>): FlowLabel {
+    this.label.publisher = origin.clientId;
     this.label.topic = topic;
     return this.label;
   }
@@ -240,6 +247,22 @@ export class ForwardRules {
       this.counters.set(tag, counters);
     }
     return counters;
+  }
+
+  /** All that decides the turns of waiting frames, for comparing. */
+  get precedence(): string {
+    const ranked = this.list.filter(({ envelope, conflate }) => envelope.priority > 0 || conflate);
+    return JSON.stringify(
+      ranked.map((rule) => [rule.index, rule.options.localTopic, rule.envelope.priority, rule.conflate]),
+    );
+  }
+
+  /** The priority for a waiting frame of earlier rules. It is never lowered: later frames follow it anyway. */
+  priorityOf(topic: string, before: number): number {
+    const now = this.list.flatMap(({ options, envelope }) =>
+      matches(options.localTopic, topic) ? envelope.priority : [],
+    );
+    return now.includes(before) ? before : Math.max(before, ...now);
   }
 
   /** Counts an entry as delivered. */

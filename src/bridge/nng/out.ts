@@ -76,14 +76,15 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     this.frames = new QueuedFrames(parts);
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
     this.queue = parts.queues.open(queueName(options), queueLimits(options, 0));
+    this.state = new CurrentState(parts, `nng:${options.name}`, () => this.sender.startReplay(false));
     this.sender = new FrameSender(this.queue, link, parts, {
       frameOf: (entry) => this.frameOf(entry),
       sent: (entry) => this.sent(entry),
       delivered: (entry) => this.delivered(entry),
-      idle: (socket, most) => this.state.send(socket, most),
+      sending: (socket, entry) => this.sending(socket, entry),
+      state: this.state,
     });
     this.rules = new ForwardRules(this, parts);
-    this.state = new CurrentState(parts, `nng:${options.name}`);
     this.policy();
   }
 
@@ -124,9 +125,11 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     const rules = this.rules.list.filter(({ options }) => options.retain === 'retained');
     // Workers of a pipeline share the messages, so they get the retained ones only once.
     const ownCopy = pipe !== null && this.options.type !== 'push';
-    if (ownCopy && rules.length > 0) {
-      if (this.options.type === 'pair' || pipe.url.startsWith('inproc:')) this.state.begin(pipe, rules);
-      else this.state.beginSoon(pipe, rules, () => this.sender.startReplay(false));
+    if (ownCopy && rules.length > 0 && this.socket !== null) {
+      const { length, roomBytes, limits } = this.queue;
+      // Half, so that there is room for what comes while those that have waited leave.
+      const room = Math.min(this.options.sendBuffer, roomBytes, ENTRY_BYTES * (limits.maxCount || roomBytes)) / 2;
+      this.state.begin(this.socket, pipe, rules, length > 0 ? 0 : room);
     }
     this.sender.peerUp(pipe);
     if (!ownCopy && rules.length > 0 && !this.greeted && this.client !== null)
@@ -158,7 +161,11 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     this.options = options;
     this.policy();
     this.injected = null;
-    if (this.client !== null) this.rules.subscribe(this.client, options.forwards);
+    const { rules } = this;
+    const { precedence } = rules;
+    if (this.client !== null) rules.subscribe(this.client, options.forwards);
+    if (rules.precedence !== precedence)
+      this.socket?.reprioritize?.((topic, before) => rules.priorityOf(topic, before));
   }
 
   /** Stops accepting messages. */
@@ -170,6 +177,9 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   /** Sends from the queue for up to `deadlineMs`. */
   finish(deadlineMs: number): Promise<void> {
+    if (this.socket !== null) this.state.stop(this.socket);
+    // What a durable spool keeps is safer there than in the kernel.
+    if (this.transients.count > 0 || !this.queue.durable) this.socket?.liftSendLimits?.();
     return this.sender.finish(deadlineMs);
   }
 
@@ -218,6 +228,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     const { outgoing, counters } = rule;
     // What was acknowledged stays in the queue until a peer has it.
     const socket = spooled && qos > 0 ? null : this.clearSocket();
+    if (this.state.active) this.lineUpWithState(from, rule.envelope.priority, socket !== null);
     if (socket !== null || from.trail !== null) outgoing.make(from);
     const { head, bytes, start, end } = outgoing;
     // Nothing expires in the send queue of a peer. Peers that share the messages must not each keep a newest one.
@@ -226,7 +237,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     if (
       socket !== null &&
       (!perishable || socket.ready(head.length + end - start, rule.envelope.priority)) &&
-      socket.send(head, bytes, start, end, outgoing.shared, rule.labelFor(from.topic))
+      socket.send(head, bytes, start, end, outgoing.shared, rule.labelFor(from))
     ) {
       counters.forwarded.value++;
       counters.bytes.value += end - start;
@@ -241,7 +252,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   forwardRun(rule: ForwardRule, head: Uint8Array, publication: Publication, start: number, end: number): number {
     const { spans } = this;
-    const socket = this.queue.limits.maxAgeMs > 0 ? null : this.clearSocket();
+    const socket = this.queue.limits.maxAgeMs > 0 || this.state.active ? null : this.clearSocket();
     let at = start;
     let all = 0;
     while (at < end && socket !== null && !this.link.away) {
@@ -254,7 +265,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
         spans[2 * count + 1] = publication.payloadEnd;
         bytes += publication.payloadEnd - publication.payloadStart;
       }
-      const sent = socket.sendMany(head, publication.buffer, spans, count, rule.labelFor(publication.topic));
+      const sent = socket.sendMany(head, publication.buffer, spans, count, rule.labelFor(publication));
       all += sent;
       rule.counters.forwarded.value += sent;
       if (sent < count) {
@@ -308,6 +319,12 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     return this.frames.of(entry, this.rules.list[0]?.outgoing ?? null);
   }
 
+  private sending(socket: SpSocket, { message, priority }: Entry): void {
+    // After a drop, the retained value may be newer than all that the queue has of its topic.
+    const retain = message.retain || this.queue.totals.dropped > 0;
+    if (this.state.active) this.state.leaves(socket, { topic: message.topic, retain }, priority);
+  }
+
   private sent(entry: Entry): void {
     const transient = this.transients.of(entry);
     // With a durable spool an acknowledgement promises more, so it waits for delivered().
@@ -328,6 +345,16 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     return this.queue.length === 0 && !this.link.away && !(this.keeps && this.sender.holdsBack) ? this.socket : null;
   }
 
+  private lineUpWithState(from: Publication, priority: number, direct: boolean): void {
+    const { socket, state } = this;
+    if (socket === null) return;
+    // A message that can expire does not wait.
+    const perishable = from.expiresAt > 0 || this.queue.limits.maxAgeMs > 0;
+    const bytes = from.topic.length + from.payloadEnd - from.payloadStart + ENTRY_BYTES;
+    state.arrives(socket, from, bytes, perishable ? Number.POSITIVE_INFINITY : priority);
+    if (direct) state.leaves(socket, from, priority);
+  }
+
   private spool(rule: ForwardRule, from: Publication, qos: Qos): boolean {
     const { queue } = this;
     // With `block`, a full store makes publishers wait too.
@@ -342,7 +369,8 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     const bytes = from.payloadEnd - from.payloadStart + ENTRY_BYTES;
     if (qos === 0 || rule.conflate) {
       const { sendBuffer: maxBytes, overflow } = options;
-      const shedding = { maxBytes, dropsNewest: overflow === 'drop_newest', reason: 'overflow' } as const;
+      const burstBytes = this.socket?.kernelBytes;
+      const shedding = { maxBytes, burstBytes, dropsNewest: overflow === 'drop_newest', reason: 'overflow' } as const;
       // First, since the backlog may drop it at once.
       transients.add({ priority, sequence: queue.lastSequence(priority) + 1 }, { rule, bytes, hold: null });
       return queue.appendToBacklog(from.message(), rule.transientEnvelope, rule.conflate, shedding);

@@ -15,6 +15,7 @@ import type { Entry, Queue } from '../../queue/queue.ts';
 import type { PipeView, Receipt, SpSocket } from '../../sp/sp.ts';
 import { type BridgeParts, PROBATION_MS, type SpLink, STOCK_LIMIT_BYTES } from './link.ts';
 import type { FrameBytes } from './outgoing.ts';
+import type { CurrentState } from './state.ts';
 
 /** Poll interval for receipts; a crash within it causes a resend. */
 const LOOK_MS = 20;
@@ -31,11 +32,12 @@ const WARN_EVERY_MS = 1000;
 export interface SenderUser {
   /** null if the entry is the next worker's to send. */
   frameOf(entry: Entry): FrameBytes | null;
+  /** The entry is about to be given to the socket. */
+  sending(socket: SpSocket, entry: Entry): void;
   /** The entry was given to the socket, perhaps not for the first time. */
   sent(entry: Entry): void;
   delivered(entry: Entry): void;
-  /** The queue is empty: sends up to `most` messages of its own, and returns their number. */
-  idle(socket: SpSocket, most: number): number;
+  readonly state: Pick<CurrentState, 'active' | 'holds' | 'send'>;
 }
 
 interface SentFrame {
@@ -129,7 +131,7 @@ export class FrameSender implements DispatchTarget {
   /** A new message has entered the queue. */
   appended(): void {
     if (this.link.away) return;
-    if (this.replay !== null) this.replay.newCount++;
+    if (this.replay !== null && !this.user.state.holds) this.replay.newCount++;
     this.dispatcher.pump();
   }
 
@@ -170,6 +172,7 @@ export class FrameSender implements DispatchTarget {
     const { socket, frame, replay } = this;
     const { entry } = delivery;
     if (socket === null || frame === null) return false;
+    this.user.sending(socket, entry);
     const receipt = together === 1 ? this.sendAlone(socket, frame, entry) : sendToAny(socket, frame, entry);
     if (receipt === null) return false;
     const aloneMs = together === 1 ? this.parts.clock.mono() : -1;
@@ -198,13 +201,14 @@ export class FrameSender implements DispatchTarget {
   pumped(): void {
     const { socket, queue } = this;
     if (this.link.away || queue.length === 0) this.finished?.();
-    if (socket === null || this.link.away || queue.length > 0) return;
+    const { state } = this.user;
+    if (socket === null || this.link.away || (queue.length > 0 && !state.holds)) return;
     const quiet = this.isQuiet();
     const most = this.allowance();
-    const sent = this.user.idle(socket, most);
+    const sent = state.active ? state.send(socket, most, queue.length === 0) : 0;
     this.replay?.bucket.take(sent);
     if (sent > 0 && this.replay !== null) this.wakeUp.waitsUntil(this.parts.clock.mono() + PACE_MS);
-    else if (most >= 1 && !quiet) this.replay = null;
+    else if (most >= 1 && !quiet && queue.length === 0) this.replay = null;
   }
 
   // ---- when to send

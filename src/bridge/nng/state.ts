@@ -1,16 +1,50 @@
-// Sends the retained messages of rules with `retain = retained` to each new peer, and to no other. Used by out.ts while
-// the bridge's queue is empty. A value is looked up when it is sent, so it never follows a newer one.
+// Sends the retained messages of rules with `retain = retained` to each new peer, and to no other. Invariants:
+//   1. A topic's retained value never follows a newer message of that topic.
+//   2. Live frames wait in the peer's own backlog until it has the whole state, so no other peer waits for it. They
+//      then leave at the pace of the state, since sub0 drops what its short queue cannot hold.
+//   3. That wait ends early before the backlog is full, for a frame of a higher priority, and after HOLD_MS. A spool
+//      is older than the state, and never waits. Each topic's value then goes just ahead of its first frame.
 import type { Timer } from '../../base/clock.ts';
+import { Fifo } from '../../base/queue.ts';
+import { hasExpired, type Message } from '../../mqtt/message.ts';
+import { matches } from '../../mqtt/topic.ts';
 import type { PipeView, SpSocket } from '../../sp/sp.ts';
 import type { ForwardRule } from './forward.ts';
 import { type BridgeParts, PROBATION_MS } from './link.ts';
 import { QueuedFrames } from './outgoing.ts';
 
-/** What one peer has yet to get of one rule: topics[next] and those after it. */
-interface Remainder {
+export const HOLD_MS = 10_000;
+/** Values that are looked at for one peer before other work gets its turn. */
+const SLICE = 256;
+
+/** What one peer has yet to get of one rule. */
+interface Walk {
   readonly rule: ForwardRule;
-  readonly topics: readonly string[];
-  next: number;
+  readonly messages: Iterator<Message | null>;
+  /** The topics that it has got, or will get out of turn. */
+  readonly done: Set<string>;
+}
+
+class Newcomer {
+  readonly pipe: PipeView;
+  readonly walks: Walk[];
+  readonly priority: number;
+  /** Values that have been looked up. They go before any live frame. */
+  readonly due = new Fifo<readonly [ForwardRule, Message]>();
+  live: 'held' | 'paced' | 'free' = 'free';
+  /** The live frames that it may still get before they are `free`, by size. */
+  roomBytes = 0;
+  /** Frames that have come while `paced`. They go on top of the pace, or it might never catch up. */
+  newCount = 0;
+  subscribing = false;
+  overdue = false;
+  readonly timers: Timer[] = [];
+
+  constructor(pipe: PipeView, walks: Walk[]) {
+    this.pipe = pipe;
+    this.walks = walks;
+    this.priority = Math.min(...walks.map(({ rule }) => rule.envelope.priority));
+  }
 }
 
 export class CurrentState {
@@ -18,71 +52,180 @@ export class CurrentState {
   readonly party: string;
   private readonly parts: BridgeParts;
   private readonly frames = new QueuedFrames();
-  private readonly peers = new Map<PipeView, Remainder[]>();
-  private readonly subscribing = new Map<PipeView, Timer>();
+  private readonly peers = new Map<PipeView, Newcomer>();
+  private readonly wake: () => void;
+  private nextTurn: NodeJS.Immediate | null = null;
 
-  constructor(parts: BridgeParts, party: string) {
+  /** @param wake leads to a call of send() */
+  constructor(parts: BridgeParts, party: string, wake: () => void) {
     this.parts = parts;
     this.party = party;
+    this.wake = wake;
   }
 
-  begin(pipe: PipeView, rules: readonly ForwardRule[]): void {
-    const topicsOf = ({ options }: ForwardRule): string[] =>
-      Array.from(this.parts.retained?.(options.localTopic, this.party) ?? [], ({ topic }) => topic);
-    const remainders = rules.map((rule) => ({ rule, topics: topicsOf(rule), next: 0 }));
-    this.peers.set(pipe, remainders);
+  get active(): boolean {
+    return this.peers.size > 0;
+  }
+
+  /** Whether live frames wait for the state of some peer. */
+  get holds(): boolean {
+    if (this.active) for (const { live } of this.peers.values()) if (live !== 'free') return true;
+    return false;
   }
 
   /**
-   * For a sub0 peer, which discards what arrives before it has subscribed. Many subscribe only after they have dialled,
-   * and the protocol does not tell when. The wait also covers the values that they miss meanwhile.
+   * A sub0 peer discards what arrives before it has subscribed. Many subscribe only after they have dialled, and the
+   * protocol does not tell when, so it gets a moment for that.
+   * @param roomBytes how much may wait for the state
    */
-  beginSoon(pipe: PipeView, rules: readonly ForwardRule[], begun: () => void): void {
-    const timer = this.parts.clock.after(PROBATION_MS, () => {
-      this.subscribing.delete(pipe);
-      this.begin(pipe, rules);
-      begun();
+  begin(socket: SpSocket, pipe: PipeView, rules: readonly ForwardRule[], roomBytes: number): void {
+    const walks = rules.map((rule) => {
+      return { rule, messages: this.retained(rule.options.localTopic)[Symbol.iterator](), done: new Set<string>() };
     });
-    this.subscribing.set(pipe, timer);
+    const peer = new Newcomer(pipe, walks);
+    const after = (ms: number, change: () => void): void => {
+      const due = (): void => {
+        change();
+        this.wake();
+      };
+      peer.timers.push(this.parts.clock.after(ms, due));
+    };
+    this.peers.set(pipe, peer);
+    peer.subscribing = socket.protocol === 'pub0' && !pipe.url.startsWith('inproc:');
+    if (peer.subscribing) after(PROBATION_MS, () => (peer.subscribing = false));
+    if (roomBytes <= 0) return;
+    peer.live = 'held';
+    peer.roomBytes = roomBytes;
+    socket.gateOf?.(pipe)?.hold();
+    after(HOLD_MS, () => (peer.overdue = true));
   }
 
   end(pipe: PipeView): void {
-    this.subscribing.get(pipe)?.cancel();
-    this.subscribing.delete(pipe);
+    for (const timer of this.peers.get(pipe)?.timers ?? []) timer.cancel();
     this.peers.delete(pipe);
   }
 
-  /** Sends up to `most` messages to each peer that has room; returns the most that one of them got. */
-  send(socket: SpSocket, most: number): number {
-    if (this.peers.size === 0) return 0;
-    let busiest = 0;
-    for (const [pipe, remainders] of this.peers) {
-      let sent = 0;
-      while (sent < most && remainders.length > 0) {
-        const [remainder] = remainders;
-        if (remainder.next === remainder.topics.length) remainders.shift();
-        else if (this.sendNext(socket, pipe, remainder)) sent++;
-        else break;
-      }
-      if (remainders.length === 0) this.peers.delete(pipe);
-      busiest = Math.max(busiest, sent);
+  /** Lets all live frames go, and sends no more of the state. */
+  stop(socket: SpSocket): void {
+    for (const peer of this.peers.values()) {
+      this.free(socket, peer);
+      this.end(peer.pipe);
     }
+  }
+
+  /** Call for each new message, before it is sent or queued. */
+  arrives(socket: SpSocket, message: Pick<Message, 'topic' | 'retain'>, bytes: number, priority: number): void {
+    for (const peer of this.peers.values()) {
+      if (peer.live === 'free') continue;
+      this.bringForward(peer, message.topic, message.retain);
+      if (peer.live === 'paced') peer.newCount++;
+      peer.overdue ||= priority > peer.priority;
+      peer.roomBytes -= bytes;
+      if (peer.roomBytes < 0) this.free(socket, peer);
+    }
+  }
+
+  /** Call before a frame goes to the socket. */
+  leaves(socket: SpSocket, { topic, retain }: Pick<Message, 'topic' | 'retain'>, priority: number): void {
+    for (const peer of this.peers.values()) {
+      if (peer.live !== 'free') continue;
+      // A retained one may be outdated, and the walk finds the current value.
+      if (!retain) this.bringForward(peer, topic, false);
+      while (this.sendDue(socket, peer, priority));
+    }
+  }
+
+  /**
+   * Sends up to `most` frames to each peer that has room; returns the most that one of them got.
+   * @param idle nothing waits in the bridge's queue
+   */
+  send(socket: SpSocket, most: number, idle: boolean): number {
+    let busiest = 0;
+    for (const peer of this.peers.values())
+      if (!peer.subscribing) busiest = Math.max(busiest, this.serve(socket, peer, Math.floor(most), idle));
     return busiest;
   }
 
-  private sendNext(socket: SpSocket, pipe: PipeView, remainder: Remainder): boolean {
-    const { rule } = remainder;
-    const topic = remainder.topics[remainder.next];
-    for (const message of this.parts.retained?.(topic, this.party) ?? []) {
-      if (message.topic !== topic || !rule.wants(message)) continue;
+  // ---- inside
+
+  private retained(filter: string): Iterable<Message | null> {
+    return this.parts.retained?.(filter, this.party) ?? [];
+  }
+
+  private serve(socket: SpSocket, peer: Newcomer, most: number, idle: boolean): number {
+    const { due, walks, pipe } = peer;
+    const gate = socket.gateOf?.(pipe);
+    let sent = 0;
+    for (let steps = 0; steps < SLICE; steps++) {
+      if (peer.live === 'free' && due.length + walks.length === 0) this.end(pipe);
+      if (sent >= most || !this.peers.has(pipe)) return sent;
+      if (due.length > 0) {
+        if (!this.sendDue(socket, peer, null)) return sent;
+        sent++;
+      } else if (peer.live === 'paced') {
+        const passed = gate?.pass() ?? 'empty';
+        if (passed === 'full') return sent;
+        if (passed === 'empty') this.free(socket, peer);
+        else if (peer.newCount > 0) peer.newCount--;
+        else sent++;
+      } else if (peer.live === 'held' && (peer.overdue || walks.length === 0)) peer.live = 'paced';
+      else if (peer.live === 'free' && !idle) return sent;
+      else this.step(peer);
+    }
+    this.nextTurn ??= setImmediate(() => {
+      this.nextTurn = null;
+      if (this.active) this.wake();
+    });
+    return sent;
+  }
+
+  private step({ walks, due }: Newcomer): void {
+    const { rule, messages, done } = walks[0];
+    const next = messages.next();
+    if (next.done === true) walks.shift();
+    else if (next.value !== null && !done.has(next.value.topic) && rule.wants(next.value)) {
+      done.add(next.value.topic);
+      due.push([rule, next.value]);
+    }
+  }
+
+  /** @param replaced the live message is the topic's new value */
+  private bringForward({ walks, due }: Newcomer, topic: string, replaced: boolean): void {
+    for (const { rule, done } of walks) {
+      if (done.has(topic) || !matches(rule.options.localTopic, topic)) continue;
+      for (const message of this.retained(topic)) {
+        if (message === null) continue;
+        done.add(topic);
+        if (!replaced && rule.wants(message)) due.push([rule, message]);
+      }
+    }
+  }
+
+  private free(socket: SpSocket, peer: Newcomer): void {
+    if (peer.live === 'free') return;
+    while (this.sendDue(socket, peer, peer.priority));
+    peer.live = 'free';
+    socket.gateOf?.(peer.pipe)?.open();
+  }
+
+  /**
+   * Returns false if there is no such value, or the peer has no room for it.
+   * @param urgency if set, it needs no room, and goes before the next live frame of this priority
+   */
+  private sendDue(socket: SpSocket, { pipe, due }: Newcomer, urgency: number | null): boolean {
+    const [rule, message] = due.peek() ?? [];
+    const gate = socket.gateOf?.(pipe);
+    if (rule === undefined || message === undefined || gate === undefined) return false;
+    if (!hasExpired(message, this.parts.clock)) {
       const { head, bytes, start, end, shared } = this.frames.make(message, rule.outgoing);
-      if (!socket.sendTo?.(pipe, head, bytes, start, end, shared)) return false;
-      rule.delimiter?.see(topic);
+      if (urgency === null && !gate.takes(head.length + end - start)) return false;
+      gate.send(head, bytes, start, end, shared, { ...rule.labelFor(message), priority: urgency ?? 0, conflate: null });
+      rule.delimiter?.see(message.topic);
       rule.counters.matched.value++;
       rule.counters.forwarded.value++;
       rule.counters.bytes.value += end - start;
     }
-    remainder.next++;
+    due.shift();
     return true;
   }
 }

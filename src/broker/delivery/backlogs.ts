@@ -2,6 +2,7 @@
 // client's pace, so that even 100,000 neither stall the event loop nor fill memory. Used by outbox.ts.
 import type { Message } from '../../mqtt/message.ts';
 import type { Backlog, Target } from './delivery.ts';
+import type { StateFirst, StatePlace } from './state-first.ts';
 
 /** Messages sent before yielding. */
 const SLICE = 256;
@@ -12,6 +13,7 @@ const SEARCH = 32;
 const BACKLOG_BYTES = 900;
 
 export class Backlogs {
+  readonly order: StateFirst;
   /**
    * By filter, in subscription order. Resubscribing sends all messages again, so it replaces the filter's earlier
    * backlog.
@@ -25,7 +27,8 @@ export class Backlogs {
   private readonly weigh: (bytes: number) => void;
 
   /** `later` schedules the next call to `pump`; `weigh` reports changes in memory use. */
-  constructor(later: (go: () => void) => void, pump: () => void, weigh: (bytes: number) => void) {
+  constructor(later: (go: () => void) => void, pump: () => void, weigh: (bytes: number) => void, order: StateFirst) {
+    this.order = order;
     this.later = later;
     this.pump = pump;
     this.weigh = weigh;
@@ -40,22 +43,28 @@ export class Backlogs {
     return this.empty && !this.scheduled;
   }
 
-  add(backlog: Backlog): void {
+  add(backlog: Backlog, place: StatePlace): void {
     this.drop(backlog.filter);
+    this.order.begin(backlog.filter, place);
     this.list.set(backlog.filter, backlog);
     this.weigh(BACKLOG_BYTES);
   }
 
-  /** Discards a filter's backlog. Returns true if it was first and others were waiting. */
-  drop(filter: string): boolean {
+  /** Discards a filter's backlog. Returns true if it had one. */
+  drop(filter: string, only?: Backlog): boolean {
     const backlog = this.list.get(filter);
-    if (backlog === undefined) return false;
-    const wasFirst = backlog === this.first();
+    if (backlog === undefined || backlog !== (only ?? backlog)) return false;
+    if (backlog === this.waiting) this.waiting = null;
     this.list.delete(filter);
+    this.order.end(filter);
     this.weigh(-BACKLOG_BYTES);
-    if (!wasFirst) return false;
-    this.waiting = null;
-    return !this.empty;
+    return true;
+  }
+
+  /** The connection has ended, so no SUBACK will follow. */
+  detach(): void {
+    this.order.giveUp();
+    for (const { filter, unanswered } of this.list.values()) if (unanswered === true) this.drop(filter);
   }
 
   private first(): Backlog | undefined {
@@ -66,16 +75,17 @@ export class Backlogs {
   clear(): void {
     this.weigh(-BACKLOG_BYTES * this.list.size);
     this.list.clear();
+    this.order.giveUp();
     this.waiting = null;
   }
 
-  /** Passes messages to `deliver` while `hasRoom` is true, yielding after each slice. */
-  send(hasRoom: () => boolean, deliver: (message: Message, target: Target) => void): void {
+  /** Passes messages to `deliver` while they are due, yielding after each slice. */
+  send(isDue: (target: Target) => boolean, deliver: (message: Message, target: Target) => void): void {
     // Already scheduled: new subscriptions must not earn this session extra turns.
     if (this.scheduled) return;
     let left = SLICE;
     for (let backlog = this.first(); backlog !== undefined; backlog = this.first()) {
-      if (this.waiting !== null || !hasRoom()) return;
+      if (this.waiting !== null || backlog.unanswered === true || !isDue(backlog.target)) return;
       if (left <= 0) {
         this.continueLater();
         return;
@@ -86,10 +96,9 @@ export class Backlogs {
         return;
       }
       left -= message === undefined ? SEARCH : 1;
-      if (message === null) {
-        this.list.delete(backlog.filter);
-        this.weigh(-BACKLOG_BYTES);
-      } else if (message !== undefined) deliver(message, backlog.target);
+      if (message === null && !this.order.mayEnd) return;
+      if (message === null) this.drop(backlog.filter);
+      else if (message !== undefined) deliver(this.order.inPlaceOf(message), backlog.target);
     }
   }
 

@@ -13,13 +13,15 @@
 //   inflight.ts         Packet Identifiers and states of a session's outgoing QoS 1 and 2 messages
 //   leftovers.ts        What is left in the queue of a session that has ended
 //   outbox.ts           A session's outgoing messages: queue, flow control and, while connected, output bytes
-//   overflow.ts         The QoS 0 messages that wait for a connected client whose write buffer has filled up
+//   overflow.ts         The QoS 0 messages that wait for a connected client
 //   sender.ts           Encodes PUBLISH and PUBREL for one connected client
+//   state-first.ts      Gives the retained messages of each new subscription a place in the session's line
 //   tally.ts            Counts a session's messages, for itself and for the whole broker
 //   traced-sender.ts    A Sender that reports each message the first time it is written
 
 import type { Clock } from '../../base/clock.ts';
 import type { DropCause, Drops } from '../../base/drops.ts';
+import type { Ledger } from '../../base/ledger.ts';
 import type { Writer } from '../../base/writer.ts';
 import type { Message, Publication } from '../../mqtt/message.ts';
 import type { Qos, Version } from '../../mqtt/packet.ts';
@@ -204,6 +206,8 @@ export interface Peer {
   readonly maximumPacketSize: number;
   /** Topic Alias Maximum of the client. */
   readonly topicAliasMaximum: number;
+  /** What the kernel would hold for it without a limit; absent = 0. */
+  readonly kernelBytes?: number;
   /** Prefix stripped from each topic; "" = none. */
   readonly mount?: string;
   /** Optional hook called before each message is written. */
@@ -219,6 +223,8 @@ export interface Backlog {
    * settles when next() may be called again.
    */
   next(): Message | null | undefined | Promise<void>;
+  /** Whether the SUBACK is still to come. */
+  unanswered?: boolean;
   readonly target: Target;
   /** The subscription's filter; a new backlog for the same filter replaces this one. */
   readonly filter: string;
@@ -237,6 +243,8 @@ export interface OutboxOptions {
 export interface OutboxServices {
   readonly queues: QueueSet;
   readonly drops: Drops;
+  /** Absent = memory is never short. */
+  readonly ledger?: Ledger;
 }
 
 /** The session, as its outbox sees it. */
@@ -294,9 +302,14 @@ export interface SessionOutbox extends Receiver {
   restore(cursor: QueueCursor | null): void;
   /** Sends pending messages while there is room. */
   pump(): void;
-  deliverBacklog(backlog: Backlog, now?: boolean): void;
-  /** Discards the pending retained messages of an unsubscribed filter. */
-  dropBacklog(filter: string): void;
+  /** Writes as much as the connection may still deliver after it is closed. */
+  flush(): void;
+  /** Whether messages wait that would be lost if the gateway stopped now. */
+  readonly unsaved: boolean;
+  /** Lines up the retained messages of a new subscription. pump() sends them, at the client's pace. */
+  addBacklog(backlog: Backlog): void;
+  /** Discards the pending retained messages of an unsubscribed filter; with `only`, if they are still those. */
+  dropBacklog(filter: string, only?: Backlog): void;
 }
 
 export type MakeOutbox = (options: OutboxOptions, resumable: boolean) => SessionOutbox;

@@ -39,6 +39,8 @@ export class Flight implements Acknowledgements {
   private overtakers: Set<Entry> | null = null;
   /** PUBREL packets waiting for their PUBREC to be committed. */
   private unreleased = 0;
+  /** For entries that were sent ahead of the queue: where they stand among the sequences of the others. */
+  private ranks: WeakMap<Entry, number> | null = null;
 
   constructor(owner: FlightOwner, inflight: Inflight) {
     this.owner = owner;
@@ -104,6 +106,7 @@ export class Flight implements Acknowledgements {
     const packetId = this.inflight.take(envelope.qos === 1 ? SENT_QOS1 : SENT_QOS2, null);
     const entry = queue.pass(publication.message(), envelope, packetId);
     this.inflight.keep(entry);
+    if (queue.length > 0) (this.ranks ??= new WeakMap()).set(entry, (queue.peek() ?? entry).sequence - 0.5);
     if (this.mustWait(entry) && !mustMove(peer, publication, entry, false)) {
       this.writeWhenStored(peer, entry, false);
       return false;
@@ -135,7 +138,8 @@ export class Flight implements Acknowledgements {
   resume(peer: Sender, window: number): Entry[] {
     let under = 0;
     const later: Entry[] = [];
-    for (const entry of this.inflight.kept()) {
+    const rankOf = (entry: Entry): number => this.ranks?.get(entry) ?? entry.sequence;
+    for (const entry of this.inflight.kept().sort((a, b) => rankOf(a) - rankOf(b))) {
       if (this.inflight.state(entry.packetId) === RELEASED) {
         this.release(peer, entry.packetId);
         under++;
@@ -157,7 +161,8 @@ export class Flight implements Acknowledgements {
     if (this.unsent === null) return;
     const recalled: Entry[] = [];
     for (const [entry, { again }] of this.unsent) {
-      if (again || !this.isOpen(entry)) continue;
+      // One that has passed the queue would fall behind it.
+      if (again || !this.isOpen(entry) || this.ranks?.has(entry) === true) continue;
       this.unsent.delete(entry);
       this.inflight.free(entry.packetId);
       queue.mark(entry, 'queued', 0);

@@ -1,8 +1,13 @@
 // A session's outgoing messages: queue, flow control and, while connected, output bytes. One per session, made by the
 // engines. router/ delivers to it; session/ attaches, detaches and acknowledges; its writer signals free space. Must
 // not depend on subscriptions or sockets. Sources: MQTT 5.0 sections 4.3 to 4.6 and 4.9, 3.1.1 sections 4.3 to 4.6.
+//
+// Messages wait in three lines, which are sent as one, in the order of arrival: the queue, postponed QoS 0
+// (overflow.ts), and the state of new subscriptions (state-first.ts). Only while the client's window is closed does
+// QoS 0 pass the queue, because MQTT lets a client withhold its acknowledgements for any time.
 import type { Clock } from '../../base/clock.ts';
 import { WINDOW_BYTES } from '../../base/fair-backlog.ts';
+import type { Ledger } from '../../base/ledger.ts';
 import { Hold, hasExpired, type Message, type Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { storedSize } from '../../mqtt/queued.ts';
@@ -36,8 +41,9 @@ import type {
 import { Flight, type FlightOwner } from './flight.ts';
 import { Inflight, SENT_QOS1, SENT_QOS2 } from './inflight.ts';
 import { bequeath, bequeathAll, endedName, type Heir } from './leftovers.ts';
-import { type OverflowMessage, Qos0Overflow } from './overflow.ts';
+import { type OverflowMessage, overflowLimits, Qos0Overflow } from './overflow.ts';
 import { Sender } from './sender.ts';
+import { StateFirst } from './state-first.ts';
 import { Tally } from './tally.ts';
 import { TracedSender } from './traced-sender.ts';
 
@@ -66,6 +72,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
   private readonly clock: Clock;
   private readonly journal: Journal;
   private readonly queues: QueueSet;
+  private readonly ledger: Ledger | undefined;
   private readonly tally: Tally;
   private readonly owner: OutboxOwner;
   private readonly inflight = new Inflight();
@@ -79,17 +86,19 @@ export class Outbox implements SessionOutbox, FlightOwner {
   private backlogs: Backlogs | null = null;
   /** Set only while QoS 0 messages wait for a connected client. */
   private overflow: Qos0Overflow | null = null;
+  private postponedCount = 0;
   private window = 0;
   /** Of the connected client. */
   private receiveMaximum = 0;
   /** An unsendable message ends its exchange inside pump(), which must not recurse once for each of them. */
   private pumping = false;
 
-  constructor(options: OutboxOptions, resumable: boolean, { queues, drops }: OutboxServices) {
+  constructor(options: OutboxOptions, resumable: boolean, { queues, drops, ledger }: OutboxServices) {
     this.clientId = options.clientId;
     this.clock = options.clock;
     this.journal = options.journal;
     this.queues = queues;
+    this.ledger = ledger;
     this.current = options.limits;
     this.owner = options.owner;
     this.tally = new Tally(options, drops);
@@ -142,7 +151,11 @@ export class Outbox implements SessionOutbox, FlightOwner {
   }
 
   get overflowBytes(): number {
-    return this.overflow === null ? 0 : this.overflow.bytes;
+    return this.overflow === null ? 0 : this.overflow.line.bytes;
+  }
+
+  get unsaved(): boolean {
+    return this.overflow !== null || (this.queuedCount > 0 && (this.qos0Count > 0 || this.queue?.durable === false));
   }
 
   get stores(): boolean {
@@ -251,19 +264,19 @@ export class Outbox implements SessionOutbox, FlightOwner {
     }
   }
 
-  /** Sends retained messages to a new subscription, at the client's pace. */
-  deliverBacklog(backlog: Backlog, now = true): void {
+  addBacklog(backlog: Backlog): void {
+    const pump = (): void => this.pump();
     this.backlogs ??= new Backlogs(
       (go) => this.owner.later(go),
-      () => this.pump(),
+      pump,
       (bytes) => this.tally.weigh(bytes),
+      new StateFirst(this.clock, this.tally, pump),
     );
-    this.backlogs.add(backlog);
-    if (now) this.pump();
+    this.backlogs.add(backlog, { sequence: this.lastSequence, serial: this.postponedCount });
   }
 
-  dropBacklog(filter: string): void {
-    if (this.backlogs?.drop(filter)) this.pump();
+  dropBacklog(filter: string, only?: Backlog): void {
+    if (this.backlogs?.drop(filter, only)) this.pump();
   }
 
   // ---- from the session
@@ -271,6 +284,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
   /** On connect: resends unacknowledged messages in order [MQTT-4.4.0-1] [MQTT-4.6.0-1], then the queue. */
   attach(client: Peer): void {
     this.dropOverflow();
+    this.backlogs?.detach();
     const plain = (client.mount ?? '') === '' && (client.alter ?? null) === null;
     const watched = (client.sent ?? null) !== null;
     const Kind = !plain ? AlteringSender : watched ? TracedSender : Sender;
@@ -294,6 +308,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
   detach(): void {
     this.peer = null;
     this.dropOverflow();
+    this.backlogs?.detach();
     if (!this.resumable) {
       this.end();
       return;
@@ -353,18 +368,19 @@ export class Outbox implements SessionOutbox, FlightOwner {
   pump(): void {
     const peer = this.peer;
     if (peer === null || this.window === 0) return;
-    // The two take turns, so that neither a flood of QoS 0 nor one of QoS 1 and 2 shuts out the other.
-    if (this.overflow !== null && !this.hasRoomForOverflow(peer)) return;
     this.pumping = true;
     try {
-      if (this.overflow !== null) this.pumpOverflow(peer, this.overflow);
-      this.pumpQueue(peer);
-      if (this.backlogs !== null && this.queuedCount === 0) this.pumpBacklogs(peer, this.backlogs);
+      this.pumpLive(peer);
+      if (this.backlogs !== null) this.pumpBacklogs(peer, this.backlogs);
     } finally {
       this.pumping = false;
     }
     this.reportRoom();
     if (this.keepsUp(peer)) this.tally.recovered('slow');
+  }
+
+  flush(): void {
+    if (this.peer !== null) this.sendAhead(this.peer, () => this.unsaved);
   }
 
   // ---- from flight.ts
@@ -388,6 +404,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
   }
 
   forget(entry: Entry, delivered: boolean, handedOver = false): void {
+    this.backlogs?.order.overtakers.delete(entry.sequence);
     if (delivered) {
       this.tally.deliver(1);
       this.queue?.done(entry);
@@ -414,13 +431,13 @@ export class Outbox implements SessionOutbox, FlightOwner {
     return this.journaled && !(this.journal.accepting && this.accepting) && !this.passes(qos);
   }
 
-  /** Whether the queue would keep the message within 1/`divisor` of its limits. One alone may use all of them. */
+  /** Whether the queue would keep the message within 1/`divisor` of its limits. An empty one takes any size. */
   private hasQueueRoom(message: Message, divisor: number): boolean {
     if (!this.journaled && this.tally.crowded(this.current.totalBytes ?? 0)) return false;
     const { length, bytes, durable, limits, fullBy } = this.ownQueue();
     const size = durable ? storedSize(message) : message.bytes;
     const maxBytes = limits.maxBytes || Number.POSITIVE_INFINITY;
-    if (length === 0) return size <= maxBytes;
+    if (length === 0) return true;
     if (fullBy === 'count' || (fullBy === 'share' && limits.atShare === 'overflow')) return false;
     const tooMany = divisor > 1 && limits.maxCount > 0 && (length + 1) * divisor > limits.maxCount;
     return !tooMany && (bytes + size) * divisor <= maxBytes;
@@ -436,35 +453,42 @@ export class Outbox implements SessionOutbox, FlightOwner {
     return this.current.writeBuffer === 0 || peer.writer.queuedBytes < this.current.writeBuffer;
   }
 
-  /** What is written can no longer be overtaken or dropped, so postponed messages are written a few at a time. */
-  private hasRoomForOverflow(peer: Sender): boolean {
-    return this.hasRoom(peer) && (this.current.writeBuffer === 0 || peer.writer.queuedBytes < WINDOW_BYTES);
-  }
-
+  /** Whether a new QoS 0 message can be written at once. */
   private keepsUp(peer: Sender): boolean {
-    return this.overflow === null && this.hasRoom(peer);
+    return this.overflow === null && (this.backlogs === null || !this.backlogs.order.holds) && this.hasRoom(peer);
   }
 
-  private postpone({ writer }: Sender, publication: Publication, retain: boolean, target: Target): void {
-    const waiting = { message: publication.message(), retain, target, after: this.queue?.lastSequence(0) ?? 0 };
-    (this.overflow ??= new Qos0Overflow(this.tally)).push(waiting, this.current.writeBuffer, writer.queuedBytes);
+  /** What may wait for the client beyond its write buffer; null while memory is short. */
+  private kernelBytes(peer: Sender): number | null {
+    return this.ledger?.hasSpareMemory === false ? null : peer.kernelBytes;
   }
 
-  private pumpOverflow(peer: Sender, overflow: Qos0Overflow): void {
-    while (this.peer === peer && this.hasRoomForOverflow(peer) && this.sendPostponed(peer, overflow.shift()));
+  private get lastSequence(): number {
+    return this.queuedCount === 0 ? 0 : (this.queue?.lastSequence(0) ?? 0);
   }
 
-  /** Returns false if there is none. */
-  private sendPostponed(peer: Sender, waiting: OverflowMessage | undefined): boolean {
-    if (waiting === undefined) return false;
+  private postpone(peer: Sender, publication: Publication, retain: boolean, target: Target): void {
+    const message = publication.message();
+    const order = this.backlogs?.order;
+    const limits = overflowLimits(this.current.writeBuffer, peer.writer.queuedBytes, this.kernelBytes(peer));
+    const givesUp = order?.holds === true && this.overflow?.line.fits(message.bytes, limits) === false;
+    if (givesUp) this.sendAhead(peer, () => this.hasRoom(peer));
+    order?.noteLive(publication);
+    const waiting = { message, retain, target, after: this.lastSequence, serial: ++this.postponedCount };
+    (this.overflow ??= new Qos0Overflow(this.tally)).push(waiting, limits);
+  }
+
+  /** @param skips drops it instead */
+  private sendPostponed(peer: Sender, overflow: Qos0Overflow, skips: boolean): void {
+    const waiting = overflow.shift() as OverflowMessage;
+    if (overflow.line.length === 0) this.overflow = null;
     const { message, retain, target } = waiting;
-    if (hasExpired(message, this.clock)) this.tally.drop('expired', message);
+    if (skips) this.tally.drop('slow', message);
+    else if (hasExpired(message, this.clock)) this.tally.drop('expired', message);
     else if (!this.owner.mayReceive(message.topic)) this.tally.drop('forbidden', message);
     else if (peer.publish(peer.view(message), 0, retain, false, 0, target.subscriptionIdentifiers))
       this.tally.deliver(1);
     else this.pass(target.share, message);
-    if (this.overflow?.length === 0) this.overflow = null;
-    return true;
   }
 
   private dropOverflow(): void {
@@ -525,20 +549,64 @@ export class Outbox implements SessionOutbox, FlightOwner {
       this.tally.drop('queue-full', publication);
       return;
     }
+    if (this.peer !== null && this.inflight.count < this.window) this.makeRoom(this.peer, publication.message());
+    else if (this.backlogs !== null && !this.hasQueueRoom(publication.message(), 2)) this.backlogs.order.giveUp();
+    this.backlogs?.order.noteLive(publication);
     // Before the offer, which counts it down again if it is dropped.
     if (qos === 0) this.qos0Count++;
     this.ownQueue().offer(publication, this.envelopeFor(qos, retain, target));
   }
 
-  private pumpQueue(peer: Sender): void {
-    for (let { queue } = this; queue !== null && queue === this.queue && this.hasRoom(peer); ) {
-      const entry = queue.peek();
-      if (entry === null || (entry.qos > 0 && this.inflight.count >= this.window)) return;
-      // A topic keeps its order, whatever the QoS of its messages.
-      if (this.sendPostponed(peer, this.overflow?.shiftBefore(entry.message.topic, entry.sequence))) continue;
-      queue.take();
-      this.sendQueued(peer, queue, entry);
+  /** A full queue loses nothing while the window is open and the writer can stand in for the kernel. */
+  private makeRoom(peer: Sender, message: Message): void {
+    if (this.hasQueueRoom(message, 1)) return;
+    // A backlog that drops anyway must not fill the writer for that.
+    const skips = this.overflow?.line.overloaded === true;
+    this.sendAhead(peer, () => this.inflight.count < this.window && !this.hasQueueRoom(message, 1), skips);
+  }
+
+  /** Writes live messages before they are due, for as long as that is `needed`. They no longer wait for the state. */
+  private sendAhead(peer: Sender, needed: () => boolean, skips = false): void {
+    const { pumping } = this;
+    const fits = (): boolean =>
+      this.hasRoom(peer) || peer.writer.queuedBytes < this.current.writeBuffer + (this.kernelBytes(peer) ?? 0);
+    this.backlogs?.order.giveUp();
+    this.pumping = true;
+    try {
+      while (this.peer === peer && fits() && needed() && this.sendLive(peer, skips));
+    } finally {
+      this.pumping = pumping;
     }
+  }
+
+  /** What is written can no longer be dropped, so while QoS 0 waits, messages are written a few at a time. */
+  private pumpLive(peer: Sender): void {
+    while (this.peer === peer && this.hasRoom(peer)) {
+      if (this.overflow !== null && peer.writer.queuedBytes >= WINDOW_BYTES) return;
+      if (!this.sendLive(peer, false)) return;
+    }
+  }
+
+  /** Sends the oldest live message that may go now; returns false if there is none. */
+  private sendLive(peer: Sender, skips: boolean): boolean {
+    const { queue, overflow } = this;
+    const entry = queue === null ? null : queue.peek();
+    const place = this.backlogs?.order.place;
+    const closed = entry?.qos !== 0 && this.inflight.count >= this.window;
+    if (overflow !== null) {
+      const { after, serial } = overflow.line.peek() as OverflowMessage;
+      // Without an entry, a queue that has some is reading them from the store.
+      const isNext = closed || this.queuedCount === 0 || after < (entry?.sequence ?? 1);
+      if (isNext && serial <= (place?.serial ?? serial)) {
+        this.sendPostponed(peer, overflow, skips);
+        return true;
+      }
+    }
+    if (queue === null || entry === null || closed || entry.sequence > (place?.sequence ?? entry.sequence))
+      return false;
+    queue.take();
+    this.sendQueued(peer, queue, entry);
+    return true;
   }
 
   private sendQueued(peer: Sender, queue: SessionQueue, entry: Entry): void {
@@ -553,23 +621,31 @@ export class Outbox implements SessionOutbox, FlightOwner {
   }
 
   private pumpBacklogs(peer: Sender, backlogs: Backlogs): void {
-    backlogs.send(
-      () => this.inflight.count < this.window && this.hasRoom(peer),
-      (message, target) => this.deliverStored(peer, message, target),
-    );
+    const isDue = (target: Target): boolean => {
+      // The state of the subscription before may have ended.
+      this.pumpLive(peer);
+      if (this.peer !== peer || !this.hasRoom(peer)) return false;
+      return (target.qos === 0 || this.inflight.count < this.window) && this.isStateNext(backlogs.order);
+    };
+    backlogs.send(isDue, (message, target) => this.deliverStored(peer, message, target, backlogs.order));
     if (backlogs.idle && this.backlogs === backlogs) this.backlogs = null;
-    // A deliver hook may have published to this session meanwhile.
-    if (this.peer === peer) this.pumpQueue(peer);
+    this.pumpLive(peer);
+  }
+
+  private isStateNext({ place }: StateFirst): boolean {
+    if (place === undefined) return this.queuedCount === 0;
+    if (this.queuedCount > 0 && (this.queue?.peek()?.sequence ?? 1) <= place.sequence) return false;
+    return (this.overflow?.line.peek()?.serial ?? Number.POSITIVE_INFINITY) > place.serial;
   }
 
   /** A retained message for a new subscription goes out with RETAIN 1 [MQTT-3.3.1-8]. */
-  private deliverStored(peer: Sender, message: Message, target: Target): void {
+  private deliverStored(peer: Sender, message: Message, target: Target, order: StateFirst): void {
     if (!this.owner.mayReceive(message.topic)) return;
     const qos = message.qos < target.qos ? message.qos : target.qos;
     const view = peer.view(message);
     this.tally.offer(1);
-    if (qos > 0 && this.queuedCount > 0) this.enqueue(view, qos, true, target);
-    else if (qos > 0) this.flight.send(peer, this.ownQueue(), this.envelopeFor(qos, true, target), view);
+    if (qos > 0 && this.resumable && this.queuedCount > 0) order.overtakers.add(this.lastSequence + 1);
+    if (qos > 0) this.flight.send(peer, this.ownQueue(), this.envelopeFor(qos, true, target), view);
     else if (peer.publish(view, 0, true, false, 0, target.subscriptionIdentifiers)) this.tally.deliver(1);
   }
 }

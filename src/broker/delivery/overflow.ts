@@ -1,9 +1,14 @@
-// The QoS 0 messages that wait for a connected client whose write buffer has filled up. base/fair-backlog.ts decides
-// which of them are dropped.
-import { type BacklogOwner, FairBacklog, type FlowLabel, roomBeside } from '../../base/fair-backlog.ts';
+// The QoS 0 messages that wait for a connected client: its write buffer has filled up, or retained messages go first.
+// base/fair-backlog.ts decides which of them are dropped.
+import { type BacklogLimits, type BacklogOwner, FairBacklog, roomBeside } from '../../base/fair-backlog.ts';
+import { encodedPropertiesBytes } from '../../mqtt/codec/property.ts';
 import type { Message } from '../../mqtt/message.ts';
+import { PUBLISH } from '../../mqtt/packet-type.ts';
 import type { Target } from './delivery.ts';
 import type { Tally } from './tally.ts';
+
+/** The shortest fixed header, and the length of the topic. */
+const HEADER_BYTES = 4;
 
 export interface OverflowMessage {
   readonly message: Message;
@@ -11,44 +16,43 @@ export interface OverflowMessage {
   readonly target: Target;
   /** The sequence of the last entry that the session's queue had when it came. */
   readonly after: number;
+  /** Rises with each message of the session. */
+  readonly serial: number;
 }
 
-function labelOf(topic: string): FlowLabel {
-  return { topic, priority: 0, conflate: null };
+/**
+ * With memory to spare, the writer and the backlog together hold as many bytes as the writer and the kernel could.
+ * @param unsentBytes how much of `writeBuffer` the client's writer holds
+ * @param kernelBytes null if memory is short
+ */
+export function overflowLimits(writeBuffer: number, unsentBytes: number, kernelBytes: number | null): BacklogLimits {
+  const room = writeBuffer === 0 ? Number.POSITIVE_INFINITY : roomBeside(unsentBytes, writeBuffer);
+  const maxBytes = kernelBytes === null ? room : writeBuffer / 4;
+  const burstBytes = kernelBytes === null ? 0 : room - maxBytes + kernelBytes;
+  return { maxBytes, burstBytes, hasSpareMemory: kernelBytes !== null, conflatedBytes: 0, dropsNewest: false };
 }
 
 export class Qos0Overflow implements BacklogOwner<OverflowMessage> {
-  private readonly line = new FairBacklog<OverflowMessage>(this);
+  readonly line = new FairBacklog<OverflowMessage>(this);
   private readonly tally: Tally;
+  private bookedBytes = 0;
 
   constructor(tally: Tally) {
     this.tally = tally;
   }
 
-  get length(): number {
-    return this.line.length;
-  }
-
-  get bytes(): number {
-    return this.line.bytes;
-  }
-
-  /** @param unsentBytes how much of `writeBuffer` the client's writer holds */
-  push(waiting: OverflowMessage, writeBuffer: number, unsentBytes: number): void {
+  push(waiting: OverflowMessage, limits: BacklogLimits): void {
     const { message } = waiting;
+    const label = { topic: message.topic, publisher: message.origin.clientId, priority: 0, conflate: null };
     message.settle();
     this.book(message, 1);
-    const limits = { maxBytes: roomBeside(unsentBytes, writeBuffer), conflatedBytes: 0, dropsNewest: false };
-    this.line.push(waiting, labelOf(message.topic), limits);
+    this.line.push(waiting, label, limits);
   }
 
   shift(): OverflowMessage | undefined {
-    return this.taken(this.line.shift());
-  }
-
-  /** Takes the oldest message of a topic out of its turn, if it came before the queue's entry with this sequence. */
-  shiftBefore(topic: string, sequence: number): OverflowMessage | undefined {
-    return this.taken(this.line.shiftOf(labelOf(topic), ({ after }) => after < sequence));
+    const waiting = this.line.shift();
+    if (waiting !== undefined) this.book(waiting.message, -1);
+    return waiting;
   }
 
   /** Drops all. */
@@ -60,18 +64,26 @@ export class Qos0Overflow implements BacklogOwner<OverflowMessage> {
     return message.bytes;
   }
 
+  wireSizeOf({ message }: OverflowMessage): number {
+    const { payloadBytes, topic, properties } = message;
+    return (
+      HEADER_BYTES +
+      topic.length +
+      payloadBytes +
+      (properties === null ? 0 : encodedPropertiesBytes(properties, PUBLISH))
+    );
+  }
+
   dropped({ message }: OverflowMessage): void {
     this.book(message, -1);
     this.tally.drop('slow', message);
   }
 
-  private taken(waiting: OverflowMessage | undefined): OverflowMessage | undefined {
-    if (waiting !== undefined) this.book(waiting.message, -1);
-    return waiting;
-  }
-
   private book(message: Message, sign: 1 | -1): void {
+    const { overheadBytes } = this.line;
     this.tally.bookMemory(message, sign);
     this.tally.count(sign);
+    this.tally.weigh(overheadBytes - this.bookedBytes);
+    this.bookedBytes = overheadBytes;
   }
 }

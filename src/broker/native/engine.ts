@@ -3,7 +3,6 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { Identity } from '../../auth/auth.ts';
-import { within } from '../../base/clock.ts';
 import { BRIDGE_SESSION, DELAYED_SESSION, TABLE_SESSION } from '../../mqtt/client-id.ts';
 import { Hold, type Origin, Publication } from '../../mqtt/message.ts';
 import { ADMINISTRATIVE_ACTION, QUOTA_EXCEEDED, SERVER_SHUTTING_DOWN, UNSPECIFIED_ERROR } from '../../mqtt/reason.ts';
@@ -20,6 +19,7 @@ import type { Policies, Quotas, QuotaView, Usage } from '../policy/policy.ts';
 import type { Subscription } from '../router/router.ts';
 import { Routes } from '../router/routes.ts';
 import { Client, type ClientEvents } from '../session/client.ts';
+import { finishServing, finishWriting } from '../session/farewell.ts';
 import { publisherOf } from '../session/origin.ts';
 import { enterScopes } from '../session/quotas.ts';
 import { Registry } from '../session/registry.ts';
@@ -46,6 +46,8 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
   /** What releaseDue() has left to do. */
   private onRelease: (() => void)[] | null = null;
   private stopped = false;
+  /** The connections that stopClients() has ended. */
+  private ended: Connection[] = [];
   /** Clients whose filters are being removed because too many match one topic. */
   private readonly crowding = new Set<string>();
   private readonly clientEvents: ClientEvents = {
@@ -97,7 +99,7 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     for (const step of steps) step();
   }
 
-  async stop(_deadlineMs: number): Promise<void> {
+  async stop(deadlineMs: number): Promise<void> {
     if (this.stopped) return;
     this.stopped = true;
     await this.stopClients(0);
@@ -106,7 +108,7 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     this.sessions.stop();
     this.core.handovers.stop();
     this.queues.stop();
-    await this.core.journal.close();
+    await Promise.all([this.core.journal.close(), finishWriting(this.ended.splice(0), this.core.clock, deadlineMs)]);
   }
 
   /**
@@ -117,8 +119,9 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     if (!this.stopAccepting()) return;
     this.sessions.beginStop();
     // No packet may follow a DISCONNECT [MQTT-3.14.4-1], so send the acknowledgements first.
-    const answered = Promise.all([...this.connections].map((client) => client.lastAnswers()));
-    if (deadlineMs > 0) await within(this.core.clock, deadlineMs, answered);
+    const clients = [...this.connections];
+    if (deadlineMs > 0) await finishServing(clients, this.core.clock, deadlineMs);
+    this.ended = clients.map(({ connection }) => connection).filter(({ kind }) => kind !== 'memory');
     this.core.turn.enter();
     for (const client of [...this.connections]) client.disconnect(SERVER_SHUTTING_DOWN, 'the server is shutting down');
     this.core.turn.leave();

@@ -16,6 +16,7 @@ import {
   IMPLEMENTATION_SPECIFIC_ERROR,
   PROTOCOL_ERROR,
   QUOTA_EXCEEDED,
+  SERVER_SHUTTING_DOWN,
   SESSION_TAKEN_OVER,
   UNSPECIFIED_ERROR,
 } from '../../mqtt/reason.ts';
@@ -96,6 +97,17 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     this.reader.close();
     this.connection.pause();
     return this.served?.acks.emptied() ?? Promise.resolve();
+  }
+
+  /** Whether a stop would lose messages that wait for it. */
+  get behind(): boolean {
+    return this.isOpen() && (this.connection.queuedBytes > 0 || this.served?.session.outbox.unsaved === true);
+  }
+
+  /** For messages that it would not get again after a restart. */
+  get owesAcknowledgements(): boolean {
+    const outbox = this.served?.session.outbox;
+    return this.isOpen() && outbox?.durable === false && outbox.inflightCount > 0;
   }
 
   /** Restarts all timeouts after the gateway itself has stalled. */
@@ -187,6 +199,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
 
   disconnect(reasonCode: number, why: string, withWill = true): void {
     if (this.state === 'closed') return;
+    if (reasonCode === SERVER_SHUTTING_DOWN) this.served?.session.outbox.flush();
     this.closeReason = why;
     this.closeCode = reasonCode;
     this.withWill = withWill;

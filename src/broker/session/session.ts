@@ -10,6 +10,7 @@
 //   clean-wills.ts  Keeps the wills of sessions that are not stored through a crash
 //   client.ts       One MQTT connection: dispatches each packet to its current phase
 //   denials.ts      Counts and logs what the rights deny a client, with the rule that decided
+//   farewell.ts     The end of all connections at an orderly stop
 //   intake.ts       The read buffer shared by all connections of a broker
 //   limits.ts       The configured limits that sessions obey
 //   origin.ts       The client identity stored with messages and sessions, for offline authorization

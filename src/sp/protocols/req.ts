@@ -1,7 +1,8 @@
 // req0: sends a request to the peer with the fewest open ones and receives one reply. A request is sent again if its
 // peer disconnects, or after `resendMs`. request() allows concurrent requests, up to `sendBuffer` bytes; send()
 // replaces the previous one, like a plain nng socket; requestFrom() leaves the peer and all retries to the caller.
-// A request that has waited too long to be answered in time is not sent, and times out.
+// Requests are sent in order until one times out. From then on, and until none waits, those that have probably waited
+// too long are passed over. They go only to a peer that has nothing else to do, the newest first.
 // Named in protocol.ts. Source: sp-reqrep of the nanomsg RFCs, nng_req(7).
 import type { Timer } from '../../base/clock.ts';
 import type { Host, Pattern, ProtocolRow, Receipt, ReplyHandler, RequestEnd, SpPeer } from '../pattern.ts';
@@ -38,6 +39,9 @@ class Req implements Pattern {
   private readonly open = new Map<number, Request>();
   /** The open requests that wait for a peer, in order. */
   private readonly unsent = new Set<Request>();
+  /** Those that were passed over, oldest first. Some may have ended. */
+  private late: Request[] = [];
+  private overloaded = false;
   private readonly loads = new Map<SpPeer, PeerLoad>();
   private readonly times = new AnswerTimes();
   private heldBytes = 0;
@@ -129,10 +133,20 @@ class Req implements Pattern {
     for (const request of this.unsent) {
       const nowMs = this.host.clock.mono();
       if (request.startByMs < nowMs) this.end(request, 'timeout');
-      // It stays open until its time is over, since a peer may have it from before a resend.
-      else if (!this.times.suffices(request.timeoutMs, request.endMs - nowMs)) this.unsent.delete(request);
-      else if (!this.dispatch(request)) break;
+      else if (
+        request.endMs <= nowMs ||
+        (this.overloaded && !this.times.suffices(request.timeoutMs, request.endMs - nowMs))
+      )
+        this.passOver(request);
+      else if (!this.dispatch(request)) return;
     }
+    for (let request = this.late.at(-1); request !== undefined; request = this.late.at(-1)) {
+      const wanted =
+        this.open.has(request.number) && Math.min(request.startByMs, request.endMs) > this.host.clock.mono();
+      if (wanted && !this.dispatch(request, 1)) return;
+      this.late.pop();
+    }
+    if (this.open.size <= 1) this.overloaded = false;
   }
 
   peerGone(peer: SpPeer): void {
@@ -151,6 +165,7 @@ class Req implements Pattern {
 
   stop(): void {
     this.unsent.clear();
+    this.late = [];
     for (const request of [...this.open.values()]) if (this.open.has(request.number)) this.end(request, 'stopped');
     for (const load of this.loads.values()) load.close();
   }
@@ -193,14 +208,20 @@ class Req implements Pattern {
     return request;
   }
 
+  private passOver(request: Request): void {
+    this.unsent.delete(request);
+    if (this.late.push(request) > 2 * this.open.size)
+      this.late = this.late.filter(({ number }) => this.open.has(number));
+  }
+
   /** Sends a waiting request to the least loaded peer; returns false if none takes it now. */
-  private dispatch(request: Request): boolean {
+  private dispatch(request: Request, window = this.host.window): boolean {
     const { host } = this;
     const message = request.message ?? NO_BYTES;
     let best: SpPeer | null = null;
     for (const peer of host.peers) {
       const load = this.loadOf(peer);
-      if ((host.window > 0 && load.places >= host.window) || !peer.takes(message.length)) continue;
+      if ((window > 0 && load.places >= window) || !peer.takes(message.length)) continue;
       if (best === null || load.precedes(this.loadOf(best))) best = peer;
     }
     if (best === null) {
@@ -253,6 +274,7 @@ class Req implements Pattern {
   }
 
   private end(request: Request, how: RequestEnd): void {
+    this.overloaded ||= how === 'timeout';
     this.close(request);
     request.asking.ended(how);
   }
@@ -265,7 +287,8 @@ class Req implements Pattern {
     if (request.peer !== null) this.loads.get(request.peer)?.abandon(request.number, this.host.window > 0);
     if (this.only === request) this.only = null;
     // The peer's window may have room now. Requests that run out of time together must not be sent in between.
-    if (!this.unsent.delete(request) && this.unsent.size > 0 && this.host.window > 0) this.soon();
+    if (!this.unsent.delete(request) && (this.late.length > 0 || (this.unsent.size > 0 && this.host.window > 0)))
+      this.soon();
   }
 
   private soon(): void {

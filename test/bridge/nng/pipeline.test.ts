@@ -165,7 +165,7 @@ test('empty frames count against send_buffer', async () => {
   bench = new BridgeBench(push([forward('a', '', ':', { frame: 'payload' })], { sendBuffer: 1500 }));
   await bench.supervisor.start();
   for (let i = 0; i < 100; i++) bench.broker.publish('a', '');
-  expect(bench.supervisor.get('push', 'p')?.rules[0].dropped).toEqual({ overflow: 91 });
+  expect(bench.supervisor.get('push', 'p')?.rules[0].dropped).toEqual({ overflow: 90 });
 });
 test('frames that waited for a driver that does not report peers are sent', async () => {
   bench = new BridgeBench();

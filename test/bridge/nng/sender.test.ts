@@ -24,7 +24,13 @@ test('a frame that goes alone is not given to a peer that has only just come', (
     { peek: () => null, length: 1, inLine: 1 } as Queue,
     { peers, away: false } as unknown as SpLink,
     { clock, log: () => {} } as unknown as BridgeParts,
-    { frameOf: () => frame, sent: () => {}, delivered: () => {}, idle: () => 0 },
+    {
+      frameOf: () => frame,
+      sent: () => {},
+      delivered: () => {},
+      sending() {},
+      state: { active: false, holds: false, send: () => 0 },
+    },
   );
   sender.attach(socket as unknown as SpSocket);
   const delivery = new Delivery({} as Entry, null);

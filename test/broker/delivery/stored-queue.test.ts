@@ -124,3 +124,17 @@ test('while the store cannot write, no QoS 2 exchange gets further than the stor
   expect(await client.packet(PUBREL)).toMatchObject({ packetId });
   client.ack(PUBCOMP, packetId);
 });
+
+test('an empty queue takes one message above its limit, and keeps room for others, also after a crash', async () => {
+  const limits = { queueBytes: 100_000 };
+  const { room, journal, path } = await start(storePath(), limits);
+  await away(room, 'c', 't');
+  const publisher = await room.client('publisher');
+  for (const text of ['large'.padEnd(170_000), 'small', 'dropped'.padEnd(170_000)])
+    await publisher.published('t', text, 1);
+  await committed(journal);
+  const next = await start(crashCopy(path), limits);
+  await expect.poll(() => next.room.reads.finished).toBeGreaterThan(0);
+  await (await next.room.client('publisher')).published('t', 'later', 1);
+  expect(await received(await next.room.client('c', KEEP), 3)).toEqual(['large', 'small', 'later']);
+});

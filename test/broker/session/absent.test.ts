@@ -214,8 +214,8 @@ it('a retained message whose publisher is authorized over HTTP is delivered once
 });
 
 it.each([
-  ['replaced', 'new', ['a new', 'b last']],
-  ['removed', '', ['a ', 'b last']],
+  ['replaced', 'new', ['b last', 'a new']],
+  ['removed', '', ['b last', 'a ']],
 ])('a retained message that is %s while its publisher is checked is not sent', async (_, payload, wanted) => {
   let allowOld = (_allowed: boolean): void => {};
   const verdict = new Promise<boolean>((resolve) => (allowOld = resolve));

@@ -93,12 +93,14 @@ export function receivePublish(model: Model, link: Link, session: Session, raw: 
   demand((packet.length ?? 0) < link.maxPacketBytes, '3.1.2-24', 'beyond its Maximum Packet Size');
   demand(qos === 0 || underway(session) < link.window, '3.3.4-9', 'beyond its Receive Maximum');
   demand(qos === 0 || packetId > 0, '2.2.1-4', 'packet identifier 0');
-  const next = session.flights.find(({ due, awaits, copy }) => due && awaits !== 'pubcomp' && !copy.optional);
+  const next = session.flights.find(
+    ({ due, awaits, copy }) => due && awaits !== 'pubcomp' && !copy.optional && !copy.passedQueue,
+  );
   const flight = session.flights.find((one) => one.packetId === packetId);
   if (flight !== undefined && (packet.dup || !flight.copy.optional)) {
     demand(flight.due && flight.awaits !== 'pubcomp', '2.2.1-4', 'a packet identifier that is in use');
     demand(packet.dup, '3.3.1-1', 'sent again without DUP');
-    demand(flight === next || flight.copy.optional, '4.6.0-1', 'sent again out of order');
+    demand(flight === next || flight.copy.optional || flight.copy.passedQueue, '4.6.0-1', 'sent again out of order');
     identify(model, link, packet, [flight.copy]);
     flight.due = false;
     flight.copy.optional = false;
@@ -118,7 +120,8 @@ export function receivePublish(model: Model, link: Link, session: Session, raw: 
   demand(next?.copy.qos !== qos, '4.6.0-5', 'a new message before those that are sent again');
   take(model, session, copy);
   if (qos === 0) return;
-  const sent = { ...copy, optional: false, maybeSent: true };
+  const passedQueue = copy.foundBy !== undefined && session.waiting.some((one) => one.qos > 0 && !one.foundBy);
+  const sent = { ...copy, optional: false, maybeSent: true, passedQueue };
   // Sent before a kill already, it keeps its place ahead of those that have yet to be sent again.
   const place = packet.dup && next ? session.flights.indexOf(next) : session.flights.length;
   session.flights.splice(place, 0, { copy: sent, packetId, awaits: qos === 1 ? 'puback' : 'pubrec', due: false });
@@ -179,7 +182,7 @@ export function excuseUndeliverable(model: Model): void {
   }
 }
 
-/** The broker is idle: only a full window or an absent client is a reason for a message to wait. */
+/** The broker is idle: a message waits only for an absent client, a full window, or unacknowledged state. */
 export function checkDelivered(model: Model): void {
   const sessions = [...model.sessions.values()];
   for (const session of sessions) {
@@ -187,6 +190,7 @@ export function checkDelivered(model: Model): void {
     if (link === null || underway(session) >= link.window) continue;
     const stuck = session.flights.find(({ due, copy }) => due && !copy.optional);
     if (stuck) throw new Difference('4.4.0-1', `${label(stuck.copy.message)} to ${link.name} is left unfinished`);
+    if (session.flights.some(({ copy }) => copy.foundBy !== undefined)) continue;
     const missing = session.waiting.find(({ optional, offer }) => !optional && !offer);
     if (missing) throw new Difference('4.5.0-1', `${link.name} did not get ${label(missing.message)}`);
     passOn(model, session);

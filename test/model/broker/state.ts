@@ -53,6 +53,8 @@ export interface Copy {
   maybeSent?: boolean;
   /** A kill may have come between recording it as sent and sending it. */
   maybeRecorded?: boolean;
+  /** A retained message that was sent while live ones waited in the queue. It may be sent again behind them. */
+  passedQueue?: boolean;
 }
 
 /** A copy that has been sent at QoS 1 or 2. */

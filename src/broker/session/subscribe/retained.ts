@@ -7,8 +7,14 @@ import { releasable } from '../origin.ts';
 import type { Core } from '../session.ts';
 import type { Session } from '../state.ts';
 
-/** `filter` is the subscription's filter as the router knows it. */
-export function backlogOf(core: Core, session: Session, filter: string, subscription: StoredSubscription): Backlog {
+/** `filter` is the subscription's filter as the router knows it. Returns null if a short search shows no state. */
+export function backlogOf(
+  core: Core,
+  session: Session,
+  filter: string,
+  subscription: StoredSubscription,
+): Backlog | null {
+  if (core.router.retainedInPieces(filter).next().done === true) return null;
   const messages = core.router.retainedInPieces(filter, subscription.qos === 2);
   const target = {
     receiver: session.outbox,
@@ -24,11 +30,12 @@ export function backlogOf(core: Core, session: Session, filter: string, subscrip
   let permitted: Message | null = null;
   return {
     target,
+    unanswered: true,
     filter: subscription.topicFilter,
     next: () => {
       const waited = permitted;
       permitted = null;
-      // If it was replaced meanwhile, the subscriber has received the newer value live.
+      // If it was replaced meanwhile, the subscriber receives the newer value live.
       if (waited !== null && core.router.isRetained(waited)) return waited;
       const step = messages.next();
       if (step.done === true) return null;

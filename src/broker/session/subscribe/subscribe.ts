@@ -39,9 +39,6 @@ import type { Session } from '../state.ts';
 import { backlogOf } from './retained.ts';
 import { judgedBy, put, remove, same, split, subscriptionTotal } from './subscriptions.ts';
 
-/** Filters of one SUBSCRIBE that get a slice of their own for retained messages; the others share theirs. */
-const SEARCHED_AT_ONCE = 16;
-
 /** A request with its effective filter. `asked`: the filter before rewriting, below the mount point, if it differs. */
 type Placed = SubscriptionRequest & { readonly asked?: string };
 
@@ -220,19 +217,16 @@ class Grant implements Subscribed {
   }
 
   readonly afterAnswer = (): void => {
-    const { subscriptions, outbox } = this.session;
-    // An UNSUBSCRIBE may have come while the SUBACK waited for the store [MQTT-3.10.4-2].
-    const owed = [...this.backlogs.values()].filter(({ filter }) => subscriptions.has(filter));
-    for (const [i, backlog] of owed.entries())
-      outbox.deliverBacklog(backlog, i < SEARCHED_AT_ONCE || i === owed.length - 1);
+    for (const backlog of this.backlogs.values()) backlog.unanswered = false;
+    if (this.backlogs.size > 0) this.session.outbox.pump();
   };
 
   readonly takeBack = (): void => {
     const { core, session } = this;
     for (const { at, subscription, before } of this.told) {
       this.reasonCodes[at] = this.failure(QUOTA_EXCEEDED);
-      this.backlogs.delete(at);
       const { topicFilter } = subscription;
+      if (this.backlogs.has(at)) session.outbox.dropBacklog(topicFilter, this.backlogs.get(at));
       core.caps.refused('store', session.clientId, topicFilter);
       // Another SUBSCRIBE or UNSUBSCRIBE may have come in between, or the end of the session.
       if (session.subscriptions.get(topicFilter) !== subscription) continue;
@@ -255,9 +249,10 @@ class Grant implements Subscribed {
     const { topicFilter } = c.request;
     judgedSubscribe(core, access.authorizer, session.identity, c.judged, allowed);
     if (!allowed) {
-      if (access.denyAction === 'disconnect')
-        throw new ProtocolError(NOT_AUTHORIZED, `subscribing to ${topicFilter} is not allowed`);
-      return this.failure(NOT_AUTHORIZED);
+      if (access.denyAction !== 'disconnect') return this.failure(NOT_AUTHORIZED);
+      // No answer will follow, and after an automatic subscription the client stays.
+      for (const backlog of this.backlogs.values()) session.outbox.dropBacklog(backlog.filter, backlog);
+      throw new ProtocolError(NOT_AUTHORIZED, `subscribing to ${topicFilter} is not allowed`);
     }
     if (c.exclusive && core.exclusives.taken(c.filter, session.clientId)) {
       core.caps.refused('exclusive', session.clientId, topicFilter);
@@ -282,8 +277,11 @@ class Grant implements Subscribed {
     core.emit({ kind: 'subscribed', clientId: session.clientId, topicFilter });
     // [MQTT-3.3.1-9] to [MQTT-3.3.1-11]; a shared subscription gets no retained messages (section 4.8.2).
     const wanted = subscription.retainHandling === 0 || (subscription.retainHandling === 1 && !existed);
-    if (wanted && c.shareName === null)
-      this.backlogs.set(this.reasonCodes.length, backlogOf(core, session, c.filter, subscription));
+    const backlog = wanted && c.shareName === null ? backlogOf(core, session, c.filter, subscription) : null;
+    if (backlog !== null) {
+      this.backlogs.set(this.reasonCodes.length, backlog);
+      session.outbox.addBacklog(backlog);
+    }
     return subscription.qos;
   }
 

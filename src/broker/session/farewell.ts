@@ -1,0 +1,31 @@
+// The end of all connections at an orderly stop. A client that is behind is served for as long as the time allows.
+// The others are not read any more, so they bring no new messages, and only get their last acknowledgements.
+import { type Clock, sleep, within } from '../../base/clock.ts';
+import type { Connection } from '../../transport/transport.ts';
+import type { Client } from './client.ts';
+
+const POLL_MS = 10;
+/** The rest of the time is for acknowledging what the clients that were behind have published meanwhile. */
+const CATCH_UP_SHARE = 0.9;
+
+async function waitWhile(clock: Clock, limitMs: number, waits: () => boolean): Promise<void> {
+  for (const endMs = clock.mono() + limitMs; clock.mono() < endMs && waits(); ) await sleep(clock, POLL_MS);
+}
+
+/** Resolves when the clients can be disconnected without a loss, or after `deadlineMs`. */
+export async function finishServing(clients: readonly Client[], clock: Clock, deadlineMs: number): Promise<void> {
+  const behind = new Set(clients.filter((client) => client.behind));
+  const answers = clients.flatMap((client) => (behind.has(client) ? [] : client.lastAnswers()));
+  const endMs = clock.mono() + deadlineMs;
+  for (const { connection } of behind) connection.liftSendLimit?.();
+  // An acknowledgement that meets a closed socket resets it, and the kernel then discards what it has not sent.
+  const isServed = (client: Client): boolean => client.behind || client.owesAcknowledgements;
+  if (behind.size > 0) await waitWhile(clock, deadlineMs * CATCH_UP_SHARE, () => [...behind].some(isServed));
+  for (const client of behind) answers.push(client.lastAnswers());
+  await within(clock, Math.max(0, endMs - clock.mono()), Promise.all(answers));
+}
+
+/** Resolves when the kernel has all the output of these ended connections, or after `deadlineMs`. */
+export function finishWriting(connections: readonly Connection[], clock: Clock, deadlineMs: number): Promise<void> {
+  return waitWhile(clock, deadlineMs, () => connections.some(({ queuedBytes }) => queuedBytes > 0));
+}

@@ -1,0 +1,103 @@
+// Bursts and floods for a slow receiver, on a real gateway. run.ts draws more of them.
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { gatewayProgram, type Program } from '../../harness/kill-gateway.ts';
+import { sampled } from '../../harness/rounds.ts';
+import { faultsOf } from './judge.ts';
+import { play } from './play.ts';
+import type { Scene, Step, Stream } from './scene.ts';
+
+let program: Program;
+beforeAll(async () => {
+  program = await gatewayProgram();
+});
+afterAll(() => program.remove());
+
+const burst = (...streams: Stream[]): Step => ({ burst: streams });
+const pictures = (count: number, more: Partial<Stream> = {}): Stream => ({
+  name: 'cam',
+  count,
+  bytes: 100_000,
+  ...more,
+});
+const small = (name: string, count = 1, more: Partial<Stream> = {}): Stream => ({ name, count, bytes: 12, ...more });
+const repeated = (times: number, ...steps: Step[]): Step[] => Array.from({ length: times }, () => steps).flat();
+const faults = async (scene: Scene): Promise<string[]> => [...faultsOf(scene, await play(program, scene)).keys()];
+
+test.each<[string, Scene]>([
+  [
+    'the birth, data and death of a node, for a subscriber that is 5.5 MB behind',
+    {
+      receiver: 'subscriber',
+      steps: [burst(pictures(55)), burst(small('NBIRTH'), small('NDATA'), small('NDEATH', 1, { qos: 1 }))],
+    },
+  ],
+  [
+    'a topic that a reload gives a priority',
+    {
+      receiver: 'pub',
+      steps: [burst(pictures(20)), burst(small('a', 3)), { reload: 'priority = 9' }, burst(small('a', 3))],
+    },
+  ],
+  ['6 MB of firmware at QoS 0', { receiver: 'subscriber', steps: [burst({ name: 'chunk', count: 752, bytes: 8192 })] }],
+  [
+    'more of QoS 1 than the queue holds',
+    { receiver: 'subscriber', steps: [burst(pictures(55)), burst(small('a', 2500, { qos: 1 }))] },
+  ],
+  ['a scan of 40,000 tags', { receiver: 'pub', steps: [burst(small('tag', 40_000, { topics: 40_000 }))] }],
+  ['6 MB for a peer over TCP', { receiver: 'push', tcp: true, steps: [burst(pictures(60))] }],
+  ['20 pictures that wait at SIGTERM', { receiver: 'subscriber', steps: [burst(pictures(20))], stop: 'reads' }],
+])('arrives whole and in order: %s', async (_, scene) => {
+  expect(await faults(scene)).toEqual([]);
+});
+
+test('large alarms outlast readings on 2,000 topics', async () => {
+  const steps = [
+    burst(small('tag', 50_000, { bytes: 100, topics: 2000 })),
+    burst(small('alarm', 20, { bytes: 4000, qos: 1 })),
+  ];
+  expect(await faults({ receiver: 'pub', rule: 'qos = 1', steps })).toEqual(['whole']);
+});
+
+test('of pictures with a topic each, the newest arrive', async () => {
+  const { received } = await play(program, { receiver: 'pub', steps: [burst(pictures(200, { topics: 200 }))] });
+  expect(received.slice(-35)).toEqual(Array.from({ length: 35 }, (_, i) => 165 + i));
+  expect(received.length).toBeLessThan(100);
+});
+
+test('no picture precedes its metadata', async () => {
+  const steps = repeated(10, burst(small('meta', 15), pictures(15)), { read: 500_000 });
+  expect(await faults({ receiver: 'pub', steps })).toEqual(['whole']);
+});
+
+describe('every alarm arrives, and nothing is out of order', () => {
+  const cameras = (count: number, more: Partial<Stream> = {}): Stream =>
+    pictures(Math.max(12, count), { bytes: 200_000, topics: count, publishers: count, from: 1, ...more });
+  const readings = (more: Partial<Stream>): Stream => small('tag', 2000, { bytes: 100, from: 1, ...more });
+  const alone = { from: 0, publishers: 1 };
+  const shapes: [string, Stream[], number][] = [
+    ['4 cameras in step', [cameras(4)], 100],
+    ['the same and the alarms from one client', [cameras(4, alone)], 100],
+    ['12 cameras', [cameras(12)], 100],
+    ['30 cameras', [cameras(30)], 100],
+    ['sizes across two classes', [cameras(4, { bytes: 110_000 }), cameras(4, { bytes: 150_000 })], 100],
+    ['a topic for each picture', [cameras(4, { topics: 1e6 })], 100],
+    ['a topic for each picture, and all from one client', [cameras(4, { topics: 1e6, ...alone })], 100],
+    ['many tags, large alarms', [readings({ topics: 100 })], 1500],
+    ['many devices, large alarms', [readings({ topics: 100, publishers: 100 })], 1500],
+    ['many tags, alarms of their size', [readings({ topics: 100 })], 100],
+    ['one topic, alarms of its size', [readings({})], 100],
+    ['ever new topics, alarms of their size', [readings({ topics: 1e6 })], 100],
+  ];
+
+  test.each(sampled(shapes, 4))('%s', async (_, flood, bytes) => {
+    const large = flood[0].bytes > 1000;
+    const steps = repeated(12, burst(...flood, small('alarm', 1, { bytes })), { read: large ? 300_000 : 30_000 });
+    expect(await faults({ receiver: 'pub', keys: large ? '' : 'send_buffer = 40KB', steps })).toEqual(['whole']);
+  });
+});
+
+test('the judge notices a lost alarm and a changed order', () => {
+  const scene: Scene = { receiver: 'pub', steps: [burst(small('alarm', 3))] };
+  const sent = new Array(3).fill({ stream: 'alarm', publisher: 0 });
+  expect([...faultsOf(scene, { sent, received: [2, 0] }).keys()]).toEqual(['whole', 'whole alarm', 'order']);
+});

@@ -1,0 +1,39 @@
+// Compares this tree with the last two releases: [--draws N] [--seed N] [--jobs N]. With --build COMMIT, it compares
+// that commit with them instead. Further arguments are single seeds.
+import { parseArgs } from 'node:util';
+import { gatewayProgram, type Program } from '../../harness/kill-gateway.ts';
+import { checkOut } from '../../upgrade/checkout.ts';
+import { RELEASES } from '../../upgrade/stored.ts';
+import { regressions } from './judge.ts';
+import { sceneOf } from './scene.ts';
+
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    draws: { type: 'string', default: '500' },
+    seed: { type: 'string', default: String(Date.now() % 1e6) },
+    jobs: { type: 'string', default: '3' },
+    build: { type: 'string' },
+  },
+});
+const drawn = Array.from({ length: Number(values.draws) }, (_, i) => Number(values.seed) + i);
+const seeds = positionals.length > 0 ? positionals.map(Number) : drawn;
+const build = await (values.build === undefined ? gatewayProgram() : checkOut(values.build));
+const releases = new Map<string, Program>();
+for (const commit of RELEASES.slice(-2)) if (commit !== values.build) releases.set(commit, await checkOut(commit));
+
+let [played, failed] = [0, 0];
+const left = seeds.values();
+async function work(): Promise<void> {
+  for (const seed of left) {
+    const scene = sceneOf(seed);
+    const found = await regressions(scene, build, releases).catch((error) => [String(error).slice(0, 2000)]);
+    if (found.length > 0) console.log(`seed ${seed}: ${found.join('; ')}\n  ${JSON.stringify(scene)}`);
+    failed += Math.sign(found.length);
+    if (++played % 50 === 0 || played === seeds.length)
+      console.log(`${played} draws from seed ${seeds[0]}: ${failed} failed`);
+  }
+}
+await Promise.all(Array.from({ length: Number(values.jobs) }, work));
+for (const program of [build, ...releases.values()]) program.remove();
+process.exitCode = Math.sign(failed);
