@@ -37,6 +37,8 @@ export interface RelayEntry extends Published {
   readonly foreign: boolean;
   /** Sessions whose queue was full. */
   full: Set<string> | null;
+  /** The persistent sessions for which it was offered to Redis. */
+  offeredTo?: Iterable<string>;
   state: 'working' | 'ready' | 'failed';
 }
 
@@ -106,6 +108,7 @@ export class MessageRelay {
     this.turn = turn.then(() => {});
     const [receivers] = await turn;
     if (receivers.status === 'rejected') throw receivers.reason;
+    entry.offeredTo = receivers.value.keys();
     if (packet.qos === 0 && entry.retained === null) await broadcast(aedes, packet);
     else
       for (const clientId of await store.queues.publish(entry, receivers.value, this.limit))
@@ -161,6 +164,8 @@ export class MessageRelay {
 
   private deliver(entry: RelayEntry): void {
     const copies: (EnginePacket | null)[] = [null, null, null];
+    // One that has connected here since the routing may have read its queue too early, and hears no broadcast of ours.
+    for (const clientId of entry.offeredTo ?? []) this.parts.session(clientId)?.front?.outbox?.wake();
     for (const { session, qos } of entry.later) {
       if (this.parts.store !== null && session.kept) {
         // Even after a failure: Redis may have queued it and only the reply was lost.
