@@ -130,6 +130,8 @@ function topicOf<T>(place: Place<T>): string {
 }
 
 export class FairBacklog<T> {
+  /** A bit for each priority that peek() and shift() pass over. */
+  paused = 0;
   private readonly owner: BacklogOwner<T>;
   private readonly plain = new Account();
   private readonly conflated = new Account();
@@ -152,6 +154,11 @@ export class FairBacklog<T> {
     return this.plain.bytes + this.conflated.bytes;
   }
 
+  /** The size on the wire of the messages that are not conflated. */
+  get plainWireBytes(): number {
+    return this.plain.wireBytes;
+  }
+
   /** The memory of the backlog itself. */
   get overheadBytes(): number {
     return this.plain.overheadBytes + this.conflated.overheadBytes;
@@ -169,7 +176,7 @@ export class FairBacklog<T> {
 
   /** The `serial` of the place that peek() has just shown. */
   get serial(): number {
-    return (this.bands[0].first as Place<T>).serial;
+    return ((this.front as Band<T>).first as Place<T>).serial;
   }
 
   /** Whether a message that is not conflated can be added without a drop. */
@@ -205,12 +212,12 @@ export class FairBacklog<T> {
   }
 
   peek(): T | undefined {
-    return this.bands.length === 0 ? undefined : this.bands[0].first?.item;
+    return this.front?.first?.item;
   }
 
   shift(): T | undefined {
-    if (this.bands.length === 0) return undefined;
-    const band = this.bands[0];
+    const band = this.front;
+    if (band === undefined) return undefined;
     return this.remove(band, band.first as Place<T>, this.overloaded ? ++this.turn : 0);
   }
 
@@ -245,6 +252,12 @@ export class FairBacklog<T> {
   }
 
   // ---- inside
+
+  private get front(): Band<T> | undefined {
+    const { bands, paused } = this;
+    for (let i = 0; i < bands.length; i++) if ((paused & (1 << bands[i].priority)) === 0) return bands[i];
+    return undefined;
+  }
 
   private bandOf(priority: number): Band<T> | undefined {
     const { bands } = this;

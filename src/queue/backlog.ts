@@ -28,9 +28,8 @@ export class QueueBacklog implements BacklogOwner<Entry> {
   }
 
   /** Returns false if the entry was dropped at once. */
-  push(entry: Entry, conflate: boolean, shedding: Shedding, memory: BacklogMemory): boolean {
+  push(entry: Entry, label: FlowLabel, shedding: Shedding, memory: BacklogMemory): boolean {
     const { maxBytes, burstBytes = 0, dropsNewest, reason } = shedding;
-    const label = labelOf(entry, conflate);
     const limits: BacklogLimits = {
       maxBytes,
       burstBytes,
@@ -38,7 +37,7 @@ export class QueueBacklog implements BacklogOwner<Entry> {
       conflatedBytes: memory.conflatedBytes(),
       dropsNewest,
     };
-    if (conflate) this.latest.set((entry.flow = flowKey(label)), entry);
+    if (label.conflate !== null) this.latest.set((entry.flow = flowKey(label)), entry);
     this.reason = reason;
     this.bytes += entry.size;
     return this.line.push(entry, label, limits, entry.sequence);
@@ -75,9 +74,9 @@ export class QueueBacklog implements BacklogOwner<Entry> {
 }
 
 /** An entry's label in a backlog. Its tag names its rule. */
-export function labelOf({ message, priority, tag }: Entry, conflate: boolean): FlowLabel {
+export function labelOf({ message, priority, tag }: Entry, conflate: boolean, topic = message.topic): FlowLabel {
   return {
-    topic: message.topic,
+    topic,
     publisher: message.origin.clientId,
     priority,
     conflate: conflate ? String(tag) : null,

@@ -42,6 +42,8 @@ export interface DispatchTarget {
   isUnproven?(entry: Entry): boolean;
   /** In place of the default attempts for `closed` and `silent`; Infinity = no limit. */
   readonly attempts?: number;
+  /** Why it holds messages back itself; null = it does not. */
+  readonly problem?: string | null;
   /** Called when nothing more can be sent for now. */
   pumped?(): void;
   /** Called before a message that has failed becomes a dead letter. */

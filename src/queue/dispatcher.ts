@@ -40,8 +40,7 @@ const MOST_ISOLATED = 32;
 const CONFIRMING = 8;
 
 export class Dispatcher implements QueueConsumer {
-  /** Why the queue is paused; null while the receiver takes messages, and during the first pause. */
-  problem: string | null = null;
+  private reported: string | null = null;
   private readonly queue: Queue;
   private readonly target: DispatchTarget;
   private readonly clock: Clock;
@@ -66,6 +65,11 @@ export class Dispatcher implements QueueConsumer {
     this.evidence = new Evidence(clock, target);
     this.budget = new TokenBucket(1, clock.mono(), RETRY_BUDGET);
     this.wakeUp = new WakeUp(clock, () => this.pump());
+  }
+
+  /** Why the queue is paused; null while the receiver takes messages, and during the first pause. */
+  get problem(): string | null {
+    return this.reported ?? this.target.problem ?? null;
   }
 
   /** Whether any message may go at once, without a look at it. */
@@ -424,8 +428,8 @@ export class Dispatcher implements QueueConsumer {
   }
 
   private report(problem: string | null, reason: string | null): void {
-    const changed = (problem === null) !== (this.problem === null);
-    this.problem = problem;
+    const changed = (problem === null) !== (this.reported === null);
+    this.reported = problem;
     if (changed) this.target.paused?.(reason);
   }
 

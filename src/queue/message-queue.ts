@@ -8,7 +8,7 @@ import type { Hold, Message, Publication } from '../mqtt/message.ts';
 import { laneKey, storedSize } from '../mqtt/queued.ts';
 import { QUOTA_EXCEEDED } from '../mqtt/reason.ts';
 import type { Envelope, QueueCursor, QueuedState, QueueStore } from '../store/store.ts';
-import { type BacklogMemory, QueueBacklog } from './backlog.ts';
+import { type BacklogMemory, labelOf, QueueBacklog } from './backlog.ts';
 import { Lane, type LaneOwner, newEntry, SHORT_QUEUE } from './lane.ts';
 import type { Pager } from './pager.ts';
 import type {
@@ -48,6 +48,10 @@ const MOVE_BYTES = 4 * 1024 * 1024;
 /** The size that a queue may have now. */
 function shareOf(freeBytes: number): number {
   return Math.max(SHARE * (freeBytes - RESERVE_BYTES), freeBytes / 2);
+}
+
+function lanesWithout(lanes: readonly Lane[], bits: number): Lane[] {
+  return lanes.filter(({ priority }) => (bits & (1 << priority)) === 0);
 }
 
 /** What the queues of a gateway share. */
@@ -110,6 +114,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   private connected = false;
   /** Highest priority first. */
   private readonly lanes: Lane[] = [];
+  private pausedBits = 0;
   /** Created on first use. */
   private backlog: QueueBacklog | null = null;
   /** An empty queue takes one message above its byte limit, which then leaves the whole limit to those behind it. */
@@ -168,6 +173,10 @@ export class MessageQueue implements SessionQueue, LaneOwner {
 
   get backlogBytes(): number {
     return this.backlog === null ? 0 : this.backlog.bytes;
+  }
+
+  get sheddableBytes(): number {
+    return this.backlog === null ? 0 : this.backlog.line.plainWireBytes;
   }
 
   get depthBytes(): number {
@@ -307,17 +316,24 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     return 'queued';
   }
 
-  appendToBacklog(message: Message, envelope: Envelope, conflate: boolean, shedding: Shedding): boolean {
+  appendToBacklog(
+    message: Message,
+    envelope: Envelope,
+    conflate: boolean,
+    shedding: Shedding,
+    topic = message.topic,
+  ): boolean {
     const { parts } = this;
     const sequence = this.lane(envelope.priority).nextSequence++;
     const entry = newEntry(sequence, message, envelope, this.sizeOf(message), parts.clock.steady());
     this.backlog ??= new QueueBacklog((dropped, reason) => this.dropFromBacklog(dropped, reason));
+    this.backlog.line.paused = this.pausedBits;
     if (!this.connected || this.backlogLength >= SHORT_QUEUE) message.settle();
     this.totals.offered++;
     this.account.bookMemory(message, 1);
     this.entered(1, entry.size);
     if (!this.watched && (message.expiresAt > 0 || this.current.maxAgeMs > 0)) this.watch();
-    return this.backlog.push(entry, conflate, shedding, parts);
+    return this.backlog.push(entry, labelOf(entry, conflate, topic), shedding, parts);
   }
 
   pass(message: Message, envelope: Envelope, packetId: number): Entry {
@@ -346,16 +362,26 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     return this.peeked;
   }
 
+  pausePriorities(bits: number): void {
+    this.pausedBits = bits;
+    this.peeked = null;
+    if (this.backlog !== null) this.backlog.line.paused = bits;
+  }
+
+  private get unpausedLanes(): readonly Lane[] {
+    return this.pausedBits === 0 ? this.lanes : lanesWithout(this.lanes, this.pausedBits);
+  }
+
   private next(): Entry | null {
     const entry = this.nextInLanes();
     const unwritten = this.backlogFront();
     if (unwritten === null || this.backlog === null) return entry;
     const { serial } = this.backlog.line;
-    return this.lanes.some((lane) => lane.isAheadOf(unwritten.priority, serial)) ? entry : unwritten;
+    return this.unpausedLanes.some((lane) => lane.isAheadOf(unwritten.priority, serial)) ? entry : unwritten;
   }
 
   private nextInLanes(): Entry | null {
-    const { lanes } = this;
+    const lanes = this.unpausedLanes;
     for (let i = 0; i < lanes.length; i++) {
       const lane = lanes[i];
       if (lane.spilledSent > 0) this.demand(lane);
@@ -383,7 +409,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
 
   /** Whether an entry that was never taken precedes this one of the lane `own`. */
   private isBehindFresh(own: Lane, { sequence }: Entry): boolean {
-    return this.lanes.some(
+    return this.unpausedLanes.some(
       (lane) =>
         lane.priority >= own.priority &&
         (this.front(lane, lane.head) !== null || lane.spilled > 0) &&

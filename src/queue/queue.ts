@@ -228,6 +228,8 @@ export interface Queue {
   /** The part of them that is in the backlog. */
   readonly backlogLength: number;
   readonly backlogBytes: number;
+  /** The size on the wire of those in the backlog that are not conflated. */
+  readonly sheddableBytes: number;
   readonly taken: number;
   /** The waiting entries that peek() will come to: all but the parked and shelved ones. */
   readonly inLine: number;
@@ -270,13 +272,16 @@ export interface Queue {
   /**
    * Appends a message to the backlog, which may drop others for it. Returns false if it was dropped itself.
    * @param conflate it replaces a waiting one with the same topic and tag, and counts against the memory budget
+   * @param topic as the receiver sees it, if that is not the message's own
    */
-  appendToBacklog(message: Message, envelope: Envelope, conflate: boolean, shedding: Shedding): boolean;
+  appendToBacklog(message: Message, envelope: Envelope, conflate: boolean, shedding: Shedding, topic?: string): boolean;
   /** append(), take() and mark() as sent in one step, without limits. It overtakes the entries that wait. */
   pass(message: Message, envelope: Envelope, packetId: number): Entry;
 
   /** The next entry, after dropping those that are too old; null if there is none, or none in memory yet. */
   peek(): Entry | null;
+  /** Makes peek() pass over the priorities whose bits are set. The consumer clears them when it is suspended. */
+  pausePriorities(bits: number): void;
   /** Takes the entry that peek() has just returned, or would return. */
   take(): Entry | null;
   /**
