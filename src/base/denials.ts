@@ -52,6 +52,14 @@ export class Denials {
     });
   }
 
+  /** A denied message has been acknowledged, since the client's version of MQTT cannot refuse it. */
+  acknowledged({ clientId }: DeniedClient): void {
+    // Under a key of its own, so that the client's other lines cannot crowd it out.
+    if (!this.admits(`\0${boundedKey(clientId)}`, 'lost')) return;
+    const advice = 'with MQTT 5 (for a bridge: proto_ver = 5) the client gets a refusal, and can keep the message';
+    this.log('warn', 'AUTH-LOST', { clientId: brief(clientId, SHOWN), advice });
+  }
+
   private admits(client: string, request: string): boolean {
     const nowMs = this.mono();
     if (nowMs >= this.untilMs) {

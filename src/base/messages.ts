@@ -52,6 +52,7 @@ export const MESSAGES = {
   'AUTH-CHANGE': 'users or permissions were changed at run time',
   'AUTH-NOT-KEPT': 'a change of users or permissions could not be written and was not applied',
   'AUTH-DENIED': 'a publish or subscription of a client is denied',
+  'AUTH-LOST': 'denied messages are acknowledged and lost, because MQTT 3.1.1 cannot refuse them',
   'AUTH-LOCKED': 'too many failed logins; further ones are refused for a while',
   'AUTH-SOURCE-DOWN': 'an authentication source does not answer; clients are refused',
   'AUTH-SOURCE-UP': 'an authentication source has recovered',

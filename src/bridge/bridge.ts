@@ -9,42 +9,42 @@
 //   supervisor.ts  Owns all NNG and MQTT bridges: starts, stops, adds, changes and removes them at run time
 //   trace.ts       Adds and strips the trace header that eKuiper and Neuron put before a payload
 // mqtt/
-//   batch-sender.ts    The sender of a bridge with `batch`: gathers what the dispatcher hands it
-//   batch-window.ts    Which batches may be on the line together
-//   batch.ts           One batch of batch-sender.ts: what it has room for, when it is due, and its payload
-//   bridge-sender.ts   What a bridge asks of its sender, and what its two senders share
-//   bridge.ts          A bridge to a remote MQTT broker: stays connected and relays messages both ways by rule
-//   bridges.ts         Creates MQTT bridge instances for the supervisor, loading their code on first use
-//   bursts.ts          Paces messages of QoS 0 on a line whose queueing is limited
-//   channel.ts         The side channel of an MQTT bridge: the gateway's own messages to and from the remote broker
-//   connect.ts         Builds an MQTT bridge's dial target and its CONNECT and SUBSCRIBE packets
-//   connection.ts      One connection to a remote broker: the client side of MQTT over an open Connection
-//   features.ts        What a remote broker has shown that it takes
-//   forwards.ts        Local to remote: subscribes locally by the `forwards` rules
-//   keep-alive.ts      Decides when to send PINGREQ and when a connection is dead
-//   line-limit.ts      Limits the bytes that a remote has not read yet, for messages that no acknowledgement holds back
-//   lockout.ts         Recognizes the refusals that last until a person acts
-//   loops.ts           Keeps messages from circling between brokers
-//   losses.ts          The numbered messages that a batching bridge has given up
-//   notifications.ts   The state of a bridge (1 or 0) as a retained message at QoS 1, locally and at the remote broker
-//   options.ts         Options and dependencies of an MQTT bridge
-//   orphans.ts         The packet ids of dead letters that the remote's session may still hold
-//   outages.ts         Tells a sender of batches which failures to put down to its hub
-//   overload.ts        Decides whether a QoS 0 message for a connected remote waits in the backlog
-//   presets.ts         What the presets of MQTT bridges do beyond their defaults (config/schema/preset.ts)
-//   probe.ts           Tests a bridge's settings against the remote broker over a separate connection
-//   receiver.ts        Takes a remote broker's messages from decoded PUBLISH to acknowledgement
-//   reconnect.ts       The retry policy for connections: which server to dial
-//   requests.ts        The packets of a bridge that expect an answer and are not queued messages: SUBSCRIBE
-//   responses.ts       Translates the Response Topic of a request that crosses a bridge
-//   retained-order.ts  Keeps a retained message that was refused or unanswered, and is sent again
-//   sender.ts          Publishes what the dispatcher hands it to the remote broker
-//   session.ts         Client-side state of a bridge's remote session
-//   stamps.ts          The stamp of a queued message
-//   subscriptions.ts   Remote to local
-//   topic.ts           Topic mapping for MQTT bridges, from a rule's filter, target, prefix and suffix
-//   transparent.ts     transparent = true: mirrors local clients' subscriptions at the remote broker
-//   window.ts          The send window: how many messages may be unacknowledged, and how fast they may go
+//   batch-sender.ts        The sender of a bridge with `batch`: gathers what the dispatcher hands it
+//   batch-window.ts        Which batches may be on the line together
+//   batch.ts               One batch of batch-sender.ts: what it has room for, when it is due, and its payload
+//   bridge-sender.ts       What a bridge asks of its sender, and what its two senders share
+//   bridge.ts              A bridge to a remote MQTT broker: stays connected and relays messages both ways by rule
+//   bridges.ts             Creates MQTT bridge instances for the supervisor, loading their code on first use
+//   channel.ts             The side channel of an MQTT bridge: the gateway's own messages to and from the remote broker
+//   connect.ts             Builds an MQTT bridge's dial target and its CONNECT and SUBSCRIBE packets
+//   connection.ts          One connection to a remote broker: the client side of MQTT over an open Connection
+//   features.ts            What a remote broker has shown that it takes
+//   forwards.ts            Local to remote: subscribes locally by the `forwards` rules
+//   keep-alive.ts          Decides when to send PINGREQ and when a connection is dead
+//   line-limit.ts          The one limit on the bytes that a remote has not read yet
+//   lockout.ts             Recognizes the refusals that last until a person acts
+//   loops.ts               Keeps messages from circling between brokers
+//   losses.ts              The numbered messages that a batching bridge has given up
+//   notifications.ts       The state of a bridge (1 or 0) as a retained message at QoS 1
+//   options.ts             Options and dependencies of an MQTT bridge
+//   orphans.ts             The packet ids that the remote's session may still hold
+//   overload.ts            Decides where a QoS 0 message for a connected remote waits, and how many may
+//   pings.ts               Learns from pings how much of its output a remote has read
+//   presets.ts             What the presets of MQTT bridges do beyond their defaults (config/schema/preset.ts)
+//   probe.ts               Tests a bridge's settings against the remote broker over a separate connection
+//   receiver.ts            Takes a remote broker's messages from decoded PUBLISH to acknowledgement
+//   reconnect.ts           The retry policy for connections: which server to dial
+//   refused-priorities.ts  The priorities whose batches a hub has refused because of its disk
+//   requests.ts            The packets of a bridge that expect an answer and are not queued messages: SUBSCRIBE
+//   responses.ts           Translates the Response Topic of a request that crosses a bridge
+//   retained-order.ts      Keeps a retained message that was refused or unanswered, and is sent again
+//   sender.ts              Publishes what the dispatcher hands it to the remote broker
+//   session.ts             Client-side state of a bridge's remote session
+//   stamps.ts              The stamp of a queued message
+//   subscriptions.ts       Remote to local
+//   topic.ts               Topic mapping for MQTT bridges, from a rule's filter, target, prefix and suffix
+//   transparent.ts         transparent = true: mirrors local clients' subscriptions at the remote broker
+//   window.ts              The send window: how many messages may be unacknowledged, and how fast they may go
 // nng/
 //   answer.ts      Serves SP requests (req0) from local processes (type rep): read retained values or publish
 //   ask.ts         Relays MQTT requests to a local process (type req)

@@ -47,6 +47,12 @@ describe.each(['native', 'aedes'])('with the engine %s', (engine) => {
   });
 });
 
+test('the log says that a client before MQTT 5 loses its denied messages, and names proto_ver', async () => {
+  const { site } = await scene('auth.acl.rules = [{ permit = deny, topics = ["no/#"] }]');
+  const fields = { clientId: 'c1', advice: expect.stringContaining('proto_ver = 5') };
+  expect(site.messages.filter(({ id }) => id === 'AUTH-LOST')).toMatchObject([{ level: 'warn', fields }]);
+});
+
 test('so are those by the filter of a proxy', async () => {
   const [port, far] = [await freePort(), await freePort()];
   const filter = 'filter { publish.deny = ["no/#"], subscribe.deny = ["no/#"] }';

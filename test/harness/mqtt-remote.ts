@@ -68,6 +68,8 @@ export class RemoteCall {
   readonly connect: ConnectPacket;
   readonly version: Version;
   closed = false;
+  /** The bytes of the latest message. */
+  lastPayload = Buffer.alloc(0);
   /** Whether PINGREQ is answered at once instead of being left for the test. */
   pongs = false;
   /** If set, it gets the packets instead of the test. */
@@ -544,7 +546,8 @@ export class MqttBench {
         } else if (frame.type === PUBLISH) {
           decodePublish(rest, frame, call.version, scan, publication);
           const { packetId, topic, qos, retain, dup, properties } = publication;
-          const payload = Buffer.from(publication.payload()).toString();
+          call.lastPayload = Buffer.from(publication.payload());
+          const payload = call.lastPayload.toString();
           call.take({ type: PUBLISH, packetId, topic, payload, qos, retain, dup, properties });
         } else call.take(decodePacket(call.version, rest, frame, 'client'));
         at = frame.end;

@@ -6,13 +6,16 @@
 // Nothing about a batch is stored. After a cut its messages are packed again, and their stamps make that harmless.
 // Batches leave in order. A hub that refuses one of several messages refuses those behind it too, so only the first
 // refusal counts. window.ts applies the remote's limits, and batch-window.ts those of the line and of failures.
+//
+// The dispatcher lets later messages overtake one that has failed, so it learns only of failures that a message may
+// have caused. It does not learn of a hub's disk (refused-priorities.ts), or of the first few breaks of the line.
 
 import { backoffMs } from '../../base/backoff.ts';
 import { errorText } from '../../base/errors.ts';
 import { WakeUp } from '../../base/wake-up.ts';
-import { chain, recordRoom } from '../../mqtt/codec/batch.ts';
+import { chain, NOTICE_PACKET_ID, recordRoom } from '../../mqtt/codec/batch.ts';
 import { type LostSpan, REPORT_BYTES } from '../../mqtt/codec/loss-report.ts';
-import { PUBACK, PUBREL } from '../../mqtt/packet-type.ts';
+import { PUBACK } from '../../mqtt/packet-type.ts';
 import { reasonText } from '../../mqtt/reason.ts';
 import type { Delivery, DeliveryFailure } from '../../queue/delivery.ts';
 import type { Entry } from '../../queue/queue.ts';
@@ -20,15 +23,19 @@ import { OutgoingBatch } from './batch.ts';
 import { BatchWindow } from './batch-window.ts';
 import { BridgeSender, type BridgeSenderParts, FAILURES, TOO_LARGE } from './bridge-sender.ts';
 import { type ConnectionEnd, newRemoteMessage, PUBLISH_IDS, type RemoteConnection } from './connection.ts';
+import { LEAST_UNREAD, LineLimit } from './line-limit.ts';
 import type { UnreportedLosses } from './losses.ts';
 import type { MqttBridgeOptions } from './options.ts';
-import { HubOutages } from './outages.ts';
+import { LINE_BREAKS } from './orphans.ts';
+import { RefusedPriorities } from './refused-priorities.ts';
 import type { Stamper } from './stamps.ts';
 
 /** A PUBLISH without its topic and payload. */
 const HEADER_BYTES = 10;
 /** A deadline doubles each time it is missed, up to this multiple of ack_timeout. */
 const MOST_TIMEOUTS = 8;
+/** Under a limit on queueing, batches shrink with the line's limit, but no further: small ones compress badly. */
+const LEAST_BATCH_BYTES = 8192;
 
 /** The `batch` block, with its topic as the remote takes it. */
 export interface Batching extends NonNullable<MqttBridgeOptions['batch']> {
@@ -38,7 +45,7 @@ export interface Batching extends NonNullable<MqttBridgeOptions['batch']> {
 
 export class BatchSender extends BridgeSender {
   private readonly batching: Batching;
-  private readonly line = new BatchWindow(this.mostQueueingMs);
+  private readonly line = new BatchWindow();
   /** held: no further batch leaves. hurried: no batch waits for more messages. */
   private state: 'sending' | 'held' | 'hurried' = 'sending';
   private open: OutgoingBatch | null = null;
@@ -47,7 +54,10 @@ export class BatchSender extends BridgeSender {
   /** Messages of QoS 2 that wait for a disk that fails. Other messages pass them. */
   private stalled: Delivery[] = [];
   private timeouts = 0;
-  private readonly outages = new HubOutages();
+  private readonly priorities = new RefusedPriorities(this.queue, this.clock);
+  /** How many connections have ended while a message was in the oldest unanswered batch. */
+  private readonly breaks = new WeakMap<Delivery, number>();
+  /** Of the latest batch on this connection; 0 = there has been none. */
   private lastId = 0;
   private readonly wakeUp = new WakeUp(this.clock, () => this.woken());
 
@@ -64,6 +74,8 @@ export class BatchSender extends BridgeSender {
 
   attach(connection: RemoteConnection): void {
     this.connection = connection;
+    this.limit = new LineLimit(connection, this.clock, LEAST_UNREAD.narrow);
+    this.lastId = 0;
     this.state = 'sending';
     this.queue.online = true;
     this.window.open(connection.receiveMaximum, connection.roundTripMs, false);
@@ -71,14 +83,20 @@ export class BatchSender extends BridgeSender {
   }
 
   detach({ kind, reason, reasonCode }: ConnectionEnd, blameless: boolean): boolean {
-    const involved = blameless ? [] : this.unanswered;
+    const away = this.sealed.find((batch) => batch.away);
+    const isExplained = blameless || away !== undefined;
+    const breaks = isExplained || FAILURES.has(reasonCode) ? Number.POSITIVE_INFINITY : this.countBreak();
+    const isBreak = breaks <= LINE_BREAKS;
+    // The timeout of a ping grows for a slow line, but must be short again when the search for a bad message begins.
+    if (isBreak && kind === 'abandoned') this.connection?.scaleTimeout(breaks % (LINE_BREAKS / 2));
+    const involved = isExplained || isBreak ? [] : this.unanswered;
     const blamed = involved.find(({ alone }) => alone);
     const failure = FAILURES.get(reasonCode) === 'busy' ? 'busy' : kind === 'abandoned' ? 'silent' : 'closed';
     const why = reason + (failure === 'closed' ? this.versionAdvice : '');
-    this.connection = null;
+    this.connection = this.limit = null;
     this.queue.online = false;
     this.recall(involved, blamed === undefined ? 'closed' : failure);
-    if (involved.length > 0 && this.dispatcher.flowing && this.outages.takeRelapse()) this.dispatcher.retryNow(true);
+    if (away !== undefined) this.pause(away);
     if (blamed !== undefined) this.fail(blamed, failure, `whenever it is sent in ${this.describe(blamed)}, ${why}`);
     else if (involved.length > 0)
       this.dispatcher.interrupted(
@@ -86,11 +104,12 @@ export class BatchSender extends BridgeSender {
         true,
       );
     this.dispatcher.pump();
-    return blamed !== undefined;
+    return blamed !== undefined || away !== undefined || isBreak;
   }
 
-  override unreachable(reason: string): void {
-    if (this.outages.unreachable()) this.dispatcher.unavailable([], reason);
+  override away(): void {
+    const [oldest] = this.unanswered;
+    if (oldest !== undefined && this.refused === undefined) oldest.away = true;
   }
 
   stopSending(): void {
@@ -102,13 +121,14 @@ export class BatchSender extends BridgeSender {
   }
 
   close(): void {
-    this.connection = null;
+    this.connection = this.limit = null;
     this.queue.online = false;
     this.wakeUp.cancel();
     this.dispatcher.stop();
   }
 
   pump(): void {
+    this.limit?.update();
     if (this.stallIsOver) this.dispatcher.lost(this.stalled.splice(0));
     this.dispatcher.pump();
   }
@@ -124,12 +144,16 @@ export class BatchSender extends BridgeSender {
       window.failed();
       batch.refusal = reasonCode;
     } else {
-      this.line.timed(this.clock.mono() - batch.sentMs - connection.roundTripMs, this.sealed.length);
       window.done();
       this.deliver(batch, true);
     }
     const { refused } = this;
-    if (refused === undefined || (refused.items.length > 1 && this.unanswered.length > 0)) return;
+    if (refused === undefined || ((refused.away || refused.items.length > 1) && this.unanswered.length > 0)) return;
+    if (refused.away) {
+      this.recall([], 'busy');
+      this.pause(refused);
+      return;
+    }
     const failure = FAILURES.get(refused.refusal) ?? 'failed';
     const reason = `the remote broker refuses it in ${this.describe(refused)}: ${reasonText(refused.refusal)}`;
     if (refused.items.length > 1) this.recall([refused], failure);
@@ -141,6 +165,7 @@ export class BatchSender extends BridgeSender {
     const { connection, options } = this;
     const oldest = this.unanswered.at(0);
     this.window.tick(nowMs, this.length);
+    this.priorities.update();
     this.pump();
     // The time runs from when the remote is known to have read the packet.
     if (connection === null || oldest === undefined || oldest.position > connection.confirmed) return null;
@@ -157,8 +182,12 @@ export class BatchSender extends BridgeSender {
 
   // ---- for the dispatcher
 
+  get problem(): string | null {
+    return this.priorities.problem;
+  }
+
   joins(entry: Entry, together: number): boolean {
-    return this.open?.hasRoomFor(entry, this.line.groupOf(entry, together)) === true;
+    return this.open?.hasRoomFor(entry, this.groupOf(entry, together)) === true;
   }
 
   accepts(entry: Entry, together: number): boolean {
@@ -179,16 +208,18 @@ export class BatchSender extends BridgeSender {
       return true;
     }
     if (this.open !== null && !this.joins(entry, together)) this.seal(this.open);
-    const open = (this.open ??= new OutgoingBatch(Math.min(batching.maxSize, this.line.mostBytes, this.roomBytes)));
+    const open = (this.open ??= new OutgoingBatch(this.batchBytes));
     const nowMs = this.clock.steady();
     const waits = entry.priority === 0 && history.failures === 0 && !Number.isFinite(together);
     open.leaveBy(waits ? Math.min(entry.queuedAt, nowMs) + batching.maxDelayMs : nowMs);
     message.retain &&= !this.retained.isSuperseded(message.topic, entry);
     // Not only once it is acknowledged: a hub may have it without that, and then drops its repeat.
     if (message.retain && this.retained.passed(message.topic, entry, this.stalled.length > 0)) open.awaitsCommit = true;
+    if (message.retain) this.retained.sending(message.topic, entry);
     if (this.isUnstored(entry)) open.awaitsCommit = true;
     const stamp = { ...batching.stamper.read(entry), losses: this.lossesWith(entry) };
-    return open.add(delivery, message, stamp, this.line.groupOf(entry, together), nowMs);
+    this.priorities.sent(entry.priority);
+    return open.add(delivery, message, stamp, this.groupOf(entry, together), nowMs);
   }
 
   /** Even a batch that is due waits for a timer, so that the messages of one turn leave together. */
@@ -198,9 +229,15 @@ export class BatchSender extends BridgeSender {
     if (open === null || !this.sending) return;
     const pauseMs = window.paced ? window.delayMs() : 0;
     if (pauseMs > 0 || this.maySeal(open, open.urgent)) this.wakeAfter(Math.max(pauseMs, this.waitMs(open)));
+    else if (this.limit?.hasRoom === false) this.limit.wait();
   }
 
   cancel(): void {
+    this.forgetBatches();
+    this.priorities.clear();
+  }
+
+  private forgetBatches(): void {
     this.open = null;
     this.sealed = [];
     this.stalled = [];
@@ -223,9 +260,21 @@ export class BatchSender extends BridgeSender {
 
   /** A batch stays open, and goes on filling, until there is room for it on the line. */
   private maySeal(open: OutgoingBatch, urgent: boolean): boolean {
-    const { sealed, window } = this;
+    const { sealed, window, line, limit } = this;
     if (window.paced && (window.delayMs() > 0 || sealed.at(-1)?.packetId === 0)) return false;
-    return !window.isFull(sealed.length + this.requests.publishing) && this.line.admits(open, sealed, urgent);
+    if (limit === null || window.isFull(sealed.length + this.requests.publishing)) return false;
+    return line.admits(open, sealed) && line.fits(sealed, urgent, limit);
+  }
+
+  private groupOf(entry: Entry, together: number): number {
+    return this.priorities.has(entry.priority) ? 1 : this.line.groupOf(entry, together);
+  }
+
+  /** The size of the next batch, before compression. One that has the line to itself may take the room of two. */
+  private get batchBytes(): number {
+    const mostBytes = Math.min(this.batching.maxSize, this.roomBytes);
+    if (this.mostQueueingMs === null || this.limit === null) return mostBytes;
+    return Math.min(mostBytes, Math.max(this.limit.bytes, LEAST_BATCH_BYTES * (this.sealed.length === 0 ? 2 : 1)));
   }
 
   /** How long the open batch waits for more messages; Infinity = until the next answer. */
@@ -302,10 +351,9 @@ export class BatchSender extends BridgeSender {
       if (batch !== this.sealed[0]) chain(payload);
       const { topic } = this.batching;
       const message = { ...newRemoteMessage(), topic, payload, payloadEnd: payload.length, qos: 1 } as const;
-      batch.packetId = this.lastId = (this.lastId % PUBLISH_IDS) + 1;
+      batch.packetId = this.nextPacketId();
       const size = connection.publish(message, batch.packetId, false);
       batch.position = connection.written;
-      batch.sentMs = this.clock.mono();
       if (window.paced) window.spend(size);
       if (size === 0) {
         // Only a batch of one message can be too large.
@@ -313,17 +361,22 @@ export class BatchSender extends BridgeSender {
         for (const { entry } of batch.deliveries) this.drop(entry, TOO_LARGE);
         continue;
       }
+      this.lastId = batch.packetId;
       events.sent(message);
       if (connection.maximumQos === 0) this.deliver(batch, false);
       else window.sent(1, this.unanswered.length);
     }
   }
 
+  private nextPacketId(): number {
+    return this.lastId === 0 ? NOTICE_PACKET_ID : (this.lastId % PUBLISH_IDS) + 1;
+  }
+
   /** Ends an exchange that began before the bridge had `batch`. Returns whether the remote has the message. */
   private endExchange(delivery: Delivery): boolean {
     const { entry } = delivery;
     const received = entry.state === 'received';
-    if (entry.qos === 2 && this.connection?.maximumQos === 2) this.connection.acknowledge(PUBREL, entry.packetId);
+    if (entry.qos === 2) this.orphans.addHeld(entry.packetId);
     this.queue.mark(entry, 'queued', 0);
     if (!received) return false;
     this.events.forwarded(entry, entry.message.payloadBytes);
@@ -335,6 +388,7 @@ export class BatchSender extends BridgeSender {
 
   private remove(batch: OutgoingBatch): void {
     this.sealed = this.sealed.filter((one) => one !== batch);
+    this.priorities.delete(batch.items[0].delivery.priority);
     // Without an answer from the remote, nothing else would ask for the next messages.
     this.wakeAfter(0);
   }
@@ -347,7 +401,6 @@ export class BatchSender extends BridgeSender {
     for (const { delivery, payloadBytes, retainedTopic } of batch.items) {
       if (retainedTopic !== null) this.retained.passed(retainedTopic, delivery.entry, overtakes);
       this.line.delivered(delivery.entry);
-      this.outages.delivered(delivery);
       this.events.forwarded(delivery.entry, payloadBytes);
       this.dispatcher.delivered(delivery, confirmed);
     }
@@ -357,7 +410,26 @@ export class BatchSender extends BridgeSender {
     const [first] = batch.deliveries;
     if (batch.items.length === 1) this.line.failed(first.entry, failure);
     this.dispatcher.batchFailed(batch.deliveries, failure, reason);
-    if (this.outages.failed(failure, first)) this.dispatcher.unavailable([], reason);
+  }
+
+  /** The hub's disk has refused the batch, and probably also the messages that have failed just before. */
+  private pause({ deliveries }: OutgoingBatch): void {
+    for (const delivery of deliveries) this.breaks.delete(delivery);
+    this.priorities.add(new Set(deliveries.map(({ priority }) => priority)));
+    this.dispatcher.retryNow(false);
+  }
+
+  /** Returns the highest count in the oldest batch; Infinity if there is none, or the remote has read and ignored it. */
+  private countBreak(): number {
+    const [oldest] = this.unanswered;
+    if (oldest === undefined || (oldest.readMs !== null && this.timeouts > 0)) return Number.POSITIVE_INFINITY;
+    let most = 0;
+    for (const delivery of oldest.deliveries) {
+      const count = (this.breaks.get(delivery) ?? 0) + 1;
+      this.breaks.set(delivery, count);
+      most = Math.max(most, count);
+    }
+    return most;
   }
 
   /** Forgets all batches, and returns the messages of those that are not in `reported` to the queue. */
@@ -365,7 +437,8 @@ export class BatchSender extends BridgeSender {
     const { sealed, open, stalled } = this;
     const others = [...sealed, open].flatMap((one) => (one === null || reported.includes(one) ? [] : one.deliveries));
     this.line.recalled(failure);
-    this.cancel();
+    this.forgetBatches();
+    this.priorities.recalled();
     this.dispatcher.lost([...others, ...stalled]);
   }
 

@@ -37,12 +37,13 @@ export class OutgoingBatch {
   payload: Buffer | null = null;
   /** 0 until it is sent. */
   packetId = 0;
-  /** Where its packet ended in the output, when it was sent, and since when the remote is known to have read it. */
+  /** Where its packet ended in the output, and since when the remote is known to have read it. */
   position = 0;
-  sentMs = 0;
   readMs: number | null = null;
   /** The reason code that has refused it, or 0. */
   refusal = 0;
+  /** The hub has said that its disk is why it refuses it. */
+  away = false;
   private readonly encoder = new BatchEncoder();
   private readonly mostBytes: number;
   private mostCount = MOST_BATCH_MESSAGES;

@@ -7,10 +7,13 @@ import type { Delivery, DeliveryFailure, DispatchTarget } from '../../queue/deli
 import { Dispatcher } from '../../queue/dispatcher.ts';
 import type { Entry, Queue } from '../../queue/queue.ts';
 import type { DropReason } from '../counters.ts';
-import type { ConnectionEnd, RemoteConnection, RemoteMessage } from './connection.ts';
+import { type ConnectionEnd, newRemoteMessage, type RemoteConnection, type RemoteMessage } from './connection.ts';
+import type { LineLimit } from './line-limit.ts';
 import type { MqttBridgeOptions } from './options.ts';
+import type { OrphanedIds } from './orphans.ts';
 import type { Requests } from './requests.ts';
 import type { RetainedOrder } from './retained-order.ts';
+import { asDeadLetter } from './stamps.ts';
 import { SendWindow } from './window.ts';
 
 /** What the reason code of an acknowledgement or a DISCONNECT says of a message, where it says anything. */
@@ -52,6 +55,7 @@ export interface BridgeSenderParts {
   readonly turn: Turn;
   readonly requests: Pick<Requests, 'isolating' | 'publishing'>;
   readonly retained: RetainedOrder;
+  readonly orphans: OrphanedIds;
   readonly events: SenderEvents;
   /** How long a packet may wait on the line behind messages; null = no limit. */
   readonly mostQueueingMs: number | null;
@@ -65,11 +69,14 @@ export abstract class BridgeSender implements DispatchTarget {
   protected readonly clock: Clock;
   protected readonly requests: BridgeSenderParts['requests'];
   protected readonly retained: RetainedOrder;
+  protected readonly orphans: OrphanedIds;
   protected readonly events: SenderEvents;
   protected readonly window: SendWindow;
   protected readonly mostQueueingMs: number | null;
   protected options: MqttBridgeOptions;
   protected connection: RemoteConnection | null = null;
+  /** null while there is no connection, or nothing that could overtake. */
+  protected limit: LineLimit | null = null;
   private readonly turn: Turn;
 
   constructor(options: MqttBridgeOptions, parts: BridgeSenderParts) {
@@ -81,6 +88,7 @@ export abstract class BridgeSender implements DispatchTarget {
     this.turn = turn;
     this.requests = requests;
     this.retained = retained;
+    this.orphans = parts.orphans;
     this.events = events;
     this.dispatcher = new Dispatcher(queue, this, clock);
     this.window = new SendWindow(clock, queue.durable, mostQueueingMs);
@@ -120,8 +128,13 @@ export abstract class BridgeSender implements DispatchTarget {
    */
   abstract detach(end: ConnectionEnd, blameless: boolean): boolean;
 
-  /** Called when an attempt to connect has failed. */
-  unreachable(_reason: string): void {}
+  /** A hub says that its next refusal is due to its disk. */
+  away(): void {}
+
+  /** A waiting entry is about to be moved to another queue. */
+  moving(entry: Entry): void {
+    if (entry.qos === 2 && entry.state !== 'queued') this.orphans.addHeld(entry.packetId);
+  }
 
   /** Sends as much as possible. Called when there are new messages, or the window or the connection has room. */
   abstract pump(): void;
@@ -148,7 +161,7 @@ export abstract class BridgeSender implements DispatchTarget {
   abstract cancel(): void;
 
   givenUp({ entry }: Delivery): void {
-    this.events.dropped(entry, 'refused-by-remote', true);
+    this.noteDeadLetter(entry, 'refused-by-remote');
   }
 
   deferred({ entry, history }: Delivery): void {
@@ -159,10 +172,21 @@ export abstract class BridgeSender implements DispatchTarget {
 
   /** Removes a taken entry that cannot be sent. */
   protected drop(entry: Entry, { reason, text }: Obstacle): void {
-    const dead = text !== null && entry.qos > 0;
-    this.events.dropped(entry, reason, dead);
-    if (dead) this.queue.deadLetter(entry, text);
-    else this.queue.discard(entry);
+    if (text === null || entry.qos === 0) {
+      this.events.dropped(entry, reason, false);
+      this.queue.discard(entry);
+      return;
+    }
+    this.noteDeadLetter(entry, reason);
+    this.queue.deadLetter(entry, text);
+  }
+
+  private noteDeadLetter(entry: Entry, reason: DropReason): void {
+    const message = newRemoteMessage();
+    const retains = this.events.shape(entry, message) === null && message.retain;
+    if (retains) this.retained.givenUp(message.topic, entry);
+    this.events.dropped(entry, reason, true);
+    if (retains) Object.assign(entry, { label: asDeadLetter(entry.label) });
   }
 
   /** Pumps from a timer or a promise, after `first`. */

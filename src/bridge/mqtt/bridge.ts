@@ -8,7 +8,8 @@
 //   local clients <- subscriptions.ts <- receiver.ts <-------------------'     '------- requests.ts
 //
 // With `batch`, batch-sender.ts takes the place of sender.ts.
-// A connected bridge shows as `error` while it is stalled or a rule is paused for a loop.
+// A connected bridge shows as `error` while it is stalled, a rule is paused for a loop, or large messages keep ending
+// its connections.
 
 import { randomBytes } from 'node:crypto';
 import { sleep, type Timer } from '../../base/clock.ts';
@@ -17,8 +18,9 @@ import { limitLog } from '../../base/log.ts';
 import type { Cell } from '../../base/metrics.ts';
 import { maskUrl } from '../../base/url.ts';
 import type { LocalClient } from '../../broker/broker.ts';
+import { AWAY_TOPIC, NOTICE_PACKET_ID } from '../../mqtt/codec/batch.ts';
 import type { Publication } from '../../mqtt/message.ts';
-import { PUBREL } from '../../mqtt/packet-type.ts';
+import { PUBCOMP, PUBREL } from '../../mqtt/packet-type.ts';
 import { limitsOf, type Queue, type QueueLimits, type QueueUser } from '../../queue/queue.ts';
 import type { Connection } from '../../transport/transport.ts';
 import {
@@ -50,6 +52,7 @@ import {
   PUBLISH_IDS,
   RemoteConnection,
 } from './connection.ts';
+import { SizeSuspicion } from './features.ts';
 import { Forwards, type ForwardsHost } from './forwards.ts';
 import { certificateDoubt, isLockout } from './lockout.ts';
 import { BridgeTrail } from './loops.ts';
@@ -131,6 +134,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   private readonly requests: Requests;
   private readonly forwards: Forwards;
   private readonly retained: RetainedOrder;
+  private readonly orphans: OrphanedIds;
   private readonly queueUser: QueueUser;
   private client: LocalClient | null = null;
   private connection: RemoteConnection | null = null;
@@ -160,6 +164,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.connects = metrics.cell(BRIDGE_METRICS.connects, labels);
     this.line = {
       timeoutScale: { timeouts: 0 },
+      sizes: new SizeSuspicion(),
       sentBytes: metrics.cell(BRIDGE_METRICS.wireSent, labels),
       receivedBytes: metrics.cell(BRIDGE_METRICS.wireReceived, labels),
     };
@@ -182,6 +187,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     const { batch, timestamps } = options;
     const { tables, times } = parts.broker;
     this.retained = new RetainedOrder(queue, tables);
+    this.orphans = new OrphanedIds(tables, queue.name);
     const mostQueueingMs = options.channel ? CHANNEL_QUEUEING_MS : null;
     const sending = {
       queue,
@@ -189,6 +195,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
       turn: parts.turn,
       requests: this.requests,
       retained: this.retained,
+      orphans: this.orphans,
       events,
       mostQueueingMs,
     };
@@ -199,11 +206,12 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
       this.sender = new BatchSender(options, sending, { ...batch, topic, stamper: this.stamper, losses: this.losses });
     } else {
       this.stamper = timestamps ? new Stamper(times, false) : null;
-      this.sender = this.direct = new RemoteSender(options, sending, new OrphanedIds(tables, queue.name));
+      this.sender = this.direct = new RemoteSender(options, sending);
     }
     this.queueUser = {
       readable: () => this.writable(),
       dropped: (reason, count, envelope) => forwards.dropped(reason, count, envelope),
+      moving: (entry) => this.sender.moving(entry),
     };
     metrics.read(BRIDGE_METRICS.connected, () => (this.state === 'connected' ? 1 : 0), labels);
     metrics.read(BRIDGE_METRICS.stalled, () => (this.stall === null ? 0 : 1), labels);
@@ -289,7 +297,8 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   status(): BridgeStatus {
     const { options, sender, link, state, forwards, subscriptions, line } = this;
     const denied = deniedText(this.client?.deniedTopic() ?? null);
-    const trouble = state === 'connected' ? (forwards.loopError ?? this.stall) : null;
+    const problem = forwards.loopError ?? this.stall ?? line.sizes.problem(this.parts.clock.mono());
+    const trouble = state === 'connected' ? problem : null;
     link?.count();
     return {
       type: 'mqtt',
@@ -336,7 +345,9 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     if (replaced) sender.stopSending();
     while (this.link !== null && parts.clock.mono() < endMs) {
       const left = replaced || (this.blockage !== null && this.queue.durable) ? sender.inflight : sender.length;
-      if (left + this.link.unsentBytes + (this.receiver?.unanswered ?? 0) === 0) return;
+      const isSent = left + this.link.unsentBytes + (this.receiver?.unanswered ?? 0) === 0;
+      // An answer to a closed socket resets the connection, and the remote then loses what it has not read.
+      if (isSent && (replaced || !this.link.awaitsMarker || this.link.fence())) return;
       if (!replaced) sender.hurry(endMs - parts.clock.mono());
       this.writable();
       await sleep(parts.clock, DRAIN_MS);
@@ -349,6 +360,8 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     const down = remoteNotification(this.options, this.clientId, false);
     if (link !== null && down !== null && !this.requests.singly) link.publish(down, this.requests.freeId(), false);
     connection?.close(GOODBYE_MS);
+    this.orphans.detach(false);
+    this.line.sizes.ended(false, this.parts.clock.mono());
     this.release();
     if (link !== null) this.announce(false, link);
   }
@@ -380,9 +393,13 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   }
 
   undialled(state: 'retrying' | 'error', reason: string): void {
-    // A hub that comes back has forgotten what it refused (admission/resumption.ts), so no probe may come first.
-    if (this.direct === null) this.sender.dispatcher.retryNow(false);
+    this.restartProbes();
     this.failed(state, reason, null, false);
+  }
+
+  /** A hub that comes back has forgotten what it refused (admission/resumption.ts), so no probe may come first. */
+  private restartProbes(): void {
+    if (this.direct === null) this.sender.dispatcher.retryNow(false);
   }
 
   opened(present: boolean): void {
@@ -403,6 +420,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     }
     this.enter('connected', null, { remote: connection.name, resumed, queued: this.sender.length });
     this.forwards.overload.connected();
+    this.orphans.attach(connection, resumed);
     requests.attach(connection);
     this.subscriptions.channel?.subscribe();
     // First, or a subscription could fetch the retained 0 of the will.
@@ -416,12 +434,14 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   }
 
   message(publication: Publication, flaw: Flaw | null): void {
-    this.receiver?.message(publication, flaw);
+    if (publication.qos === 0 && publication.topic === AWAY_TOPIC) this.sender.away();
+    else this.receiver?.message(publication, flaw);
   }
 
   acknowledged(type: number, packetId: number, reasonCode: number): void {
+    if (type === PUBCOMP) this.orphans.completed(packetId);
     if (type === PUBREL) this.receiver?.released(packetId);
-    else if (packetId > PUBLISH_IDS) this.requests.answered(packetId, reasonCode);
+    else if (packetId > PUBLISH_IDS && packetId !== NOTICE_PACKET_ID) this.requests.answered(packetId, reasonCode);
     else this.sender.acknowledged(type, packetId, reasonCode);
   }
 
@@ -437,6 +457,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   tick(nowMs: number): boolean {
     const { sender, queue } = this;
     this.receiver?.tick(nowMs, queue.blocking || queue.diskFails);
+    if (this.link !== null) this.forwards.overload.update(this.link);
     this.subscriptions.tick(nowMs);
     this.requests.tick(nowMs);
     this.requests.flush();
@@ -456,7 +477,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
       this.unopened(end);
       return;
     }
-    const blameless = requests.pending;
+    const blameless = this.orphans.detach(kind === 'closed') || requests.pending;
     const request = requests.detach(kind === 'closed');
     // The dispatcher has pauses of its own, so a probe need not wait for the reconnect's as well.
     const mended = this.sender.detach(end, blameless) && this.sender.dispatcher.ready;
@@ -464,9 +485,10 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     if (this.sender.length > 0) this.watchProgress(blocked ?? end.reason, true);
     this.announce(false, link);
     this.expectReturn();
-    let { reason } = end;
-    if (request !== null) reason += ` on ${request}`;
-    else if (blocked !== null && !blameless) reason = blocked;
+    const advice = this.line.sizes.ended(kind === 'closed', this.parts.clock.mono());
+    let reason = end.reason + advice;
+    if (request !== null) reason = `${end.reason} on ${request}`;
+    else if (blocked !== null && !blameless && advice === '') reason = blocked;
     this.failed(kind === 'protocol' ? 'error' : 'retrying', reason, kind, mended);
   }
 
@@ -482,7 +504,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     const certain = doubt?.certain === true || isLockout(reasonCode) || (kind === 'version' && !bridgeBit);
     if (certain || (doubt !== null && options.tls?.cert)) reconnector.lockedOut(certain);
     const text = unansweredText(end, options.protoVer, bridgeBit, doubt) + advice;
-    this.sender.unreachable(text);
+    this.restartProbes();
     this.failed(transient ? 'retrying' : 'error', text, kind, false);
   }
 

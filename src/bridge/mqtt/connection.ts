@@ -10,7 +10,6 @@
 import type { Timer } from '../../base/clock.ts';
 import { errorText, ProtocolError } from '../../base/errors.ts';
 import type { Cell } from '../../base/metrics.ts';
-import { Fifo } from '../../base/queue.ts';
 import { Writer } from '../../base/writer.ts';
 import { ACK_BYTES, ackPacketId, encodeAck, isShortAck, writeAck } from '../../mqtt/codec/ack.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
@@ -46,15 +45,19 @@ import { followKeepAlive } from '../../mqtt/tcp-keep-alive.ts';
 import { varintBytes } from '../../mqtt/varint.ts';
 import type { CloseReason, Connection } from '../../transport/transport.ts';
 import { connackText, maxIncomingBytes, refusesVersion } from './connect.ts';
-import { KeepAlive, type TimeoutScale } from './keep-alive.ts';
+import type { SizeSuspicion } from './features.ts';
+import { KeepAlive, slowLineMs, type TimeoutScale } from './keep-alive.ts';
 import type { MqttBridgeOptions, MqttParts } from './options.ts';
+import { OpenPings } from './pings.ts';
 
-/** Packet ids 1 to 65,000 belong to queued messages; those above to requests.ts. */
+/** Packet ids 1 to 65,000 belong to queued messages; those above to requests.ts, except NOTICE_PACKET_ID. */
 export const PUBLISH_IDS = 65_000;
 /** Limit on unsent bytes. Beyond it, messages wait in the queue or its backlog. */
 export const WRITE_BUFFER = 4 * 1024 * 1024;
 /** A PINGREQ follows this much output that asks for no answer, so that a slow line shows its progress. */
 export const MARKER_BYTES = 64 * 1024;
+/** Nothing waits longer for the answer to a ping, beyond the time that the output ahead of it takes on a slow line. */
+const PATIENCE_MS = 5000;
 /** Interval between timeout checks. */
 const TICK_MS = 250;
 const ORIGIN = { kind: 'bridge', clientId: '', username: null, bridge: null } as const;
@@ -121,6 +124,7 @@ export interface ConnectionEvents {
 /** What the connections of one bridge have in common. */
 export interface LineState {
   readonly timeoutScale: TimeoutScale;
+  readonly sizes: SizeSuspicion;
   readonly sentBytes: Cell;
   readonly receivedBytes: Cell;
 }
@@ -134,11 +138,15 @@ export class RemoteConnection {
   maximumQos: Qos = 2;
   retainAvailable = true;
   identifiersAvailable = false;
-  /** From CONNECT to CONNACK. */
+  /** The quickest answer to CONNECT or a ping, since measureRoundTrip() if that was called. */
   roundTripMs = 0;
-  /** Bytes of output so far, and how many of them the remote is known to have read. */
+  /** Bytes of output so far, without pings, and how many of them the remote is known to have read. */
   written = 0;
   confirmed = 0;
+  /** May be set below MARKER_BYTES. */
+  markerBytes = MARKER_BYTES;
+  /** Whether the remote has exceeded PATIENCE_MS at present. */
+  ignoresPings = false;
   private state: 'connecting' | 'open' | 'closed' = 'connecting';
   private readonly connection: Connection;
   private readonly options: MqttBridgeOptions;
@@ -150,16 +158,18 @@ export class RemoteConnection {
   private readonly keepAlive: KeepAlive;
   private readonly startedMs: number;
   private timer: Timer | null = null;
-  /** Whether it has answered one on this connection. */
-  answersPings = false;
   private paused = false;
-  /** Positions in the output: of the unanswered pings, of the next marker, of the last packet without an answer. */
-  private readonly pings = new Fifo<number>();
-  private markerAt = MARKER_BYTES;
+  private readonly pings = new OpenPings();
+  /** The next answer to a ping replaces the round trip. */
+  private remeasures = false;
+  private heardMs = 0;
+  /** Positions in the output: of the last packet that asks for an answer, and of the last that does not. */
+  private askedAt = 0;
   private unansweredAt = 1;
   /** The largest PUBLISH since the remote had last read everything. */
   private largestBytes = 0;
   private readBytes = 0;
+  private pingBytes = 0;
   /** Wire bytes already counted, and whether output was waiting for the line, at the last tick. */
   private countedSent = 0;
   private countedReceived = 0;
@@ -204,6 +214,16 @@ export class RemoteConnection {
 
   get room(): boolean {
     return this.writer.queuedBytes < WRITE_BUFFER;
+  }
+
+  /** Whether a ping is open behind QoS 0 messages that the remote may not have read. */
+  get awaitsMarker(): boolean {
+    return this.unansweredAt > Math.max(1, this.confirmed) && this.pings.oldest !== undefined && !this.ignoresPings;
+  }
+
+  /** As in OpenPings. */
+  get recounting(): boolean {
+    return this.pings.recounting;
   }
 
   /** How long a ping has gone without any sign of life. */
@@ -284,10 +304,11 @@ export class RemoteConnection {
     this.written += size;
     this.keepAlive.spoke = true;
     if (size > this.largestBytes) this.largestBytes = size;
-    if (out.qos > 0) this.markerAt = this.written + MARKER_BYTES;
+    if (out.qos > 0) this.askedAt = this.written;
     else {
       this.unansweredAt = this.written;
-      if (this.written >= this.markerAt) this.ping();
+      if (size >= MARKER_BYTES) this.line.sizes.sent(size, this.written);
+      if (this.written - this.askedAt >= this.markerBytes) this.ping(false);
     }
     return size;
   }
@@ -308,7 +329,11 @@ export class RemoteConnection {
 
   /** The remote has answered the packet that ended at this position of the output. */
   confirm(position: number): void {
+    const { pings } = this;
     if (position > this.confirmed) this.confirmed = position;
+    // The answers to earlier pings would have come first.
+    while ((pings.oldest?.position ?? position) < position) pings.answered(this.heardMs);
+    this.line.sizes.confirmed(position);
     if (position === this.written) this.largestBytes = 0;
   }
 
@@ -318,8 +343,27 @@ export class RemoteConnection {
    */
   fence(): boolean {
     if (this.confirmed >= this.unansweredAt) return true;
-    if (this.pings.length === 0) this.ping();
+    // On a line that is dead, the next packet would be blamed for the silence.
+    if (this.ignoresPings && this.heardMs > this.pings.silentSinceMs + PATIENCE_MS) return true;
+    this.awaitAnswer();
     return false;
+  }
+
+  /** Makes sure that a ping is on its way, and that it is repeated if need be. Call again while the wait lasts. */
+  awaitAnswer(): void {
+    if (this.pings.oldest === undefined) this.ping(false);
+    this.pings.awaited = true;
+  }
+
+  /** Makes sure that an answer will cover all output so far. */
+  mark(): void {
+    if (this.askedAt < this.written && !this.recounting) this.ping(false);
+  }
+
+  /** Call while the line is empty. */
+  measureRoundTrip(): void {
+    this.remeasures = true;
+    this.ping(false);
   }
 
   /** Sets the time allowed for a ping's answer by how often the message ahead of it has run out of time. */
@@ -327,10 +371,23 @@ export class RemoteConnection {
     this.keepAlive.scale(timeouts);
   }
 
-  private ping(): void {
-    this.send({ type: PINGREQ });
-    this.pings.push(this.written);
-    this.markerAt = this.written + MARKER_BYTES;
+  private ping(isRepeat: boolean): void {
+    const packet = encodePacket(this.version, { type: PINGREQ });
+    this.writer.append(packet, 0, packet.length);
+    this.pingBytes += packet.length;
+    this.keepAlive.spoke = true;
+    this.pings.sent({ position: this.written, sentMs: this.parts.clock.mono() }, isRepeat);
+    if (!isRepeat) this.askedAt = this.written;
+  }
+
+  private pingAnswered(): void {
+    const ping = this.pings.answered(this.heardMs);
+    this.ignoresPings = false;
+    if (ping === undefined) return;
+    const tookMs = Math.max(0, this.heardMs - ping.sentMs);
+    if (this.remeasures || tookMs < this.roundTripMs) this.roundTripMs = tookMs;
+    this.remeasures = false;
+    this.confirm(ping.position);
   }
 
   private append(bytes: Buffer): void {
@@ -365,6 +422,7 @@ export class RemoteConnection {
     const { queuedBytes } = this.writer;
     const beganMs = clock.mono();
     this.keepAlive.heard = true;
+    this.heardMs = beganMs;
     this.readBytes += chunk.length;
     turn.enter();
     try {
@@ -462,8 +520,7 @@ export class RemoteConnection {
         this.events.acknowledged(SUBACK, packet.packetId, packet.reasonCodes[0] ?? 0x80);
         return;
       case PINGRESP:
-        this.answersPings = true;
-        this.confirm(this.pings.shift() ?? 0);
+        this.pingAnswered();
         return;
       case DISCONNECT: {
         const { reasonCode, properties } = packet;
@@ -498,20 +555,33 @@ export class RemoteConnection {
     if ((this.congested && moved) || this.paused) this.keepAlive.heard = true;
     this.congested = this.writer.queuedBytes > 0;
     turn.enter();
+    this.repeatPings(nowMs);
     const waits = this.events.tick(nowMs);
     if (this.open) {
       const aheadBytes = Math.min(this.written - this.confirmed, MARKER_BYTES + this.largestBytes);
       const verdict = this.keepAlive.poll(nowMs, waits, aheadBytes);
       if (verdict === 'dead') this.abandon('the remote broker does not answer');
-      else if (verdict === 'ping') this.ping();
+      else if (verdict === 'ping') {
+        // The deadlines of messages run only once the remote is known to have read them.
+        this.pings.awaited ||= waits && this.pings.oldest !== undefined;
+        this.ping(this.recounting);
+      }
     }
     turn.leave();
+  }
+
+  private repeatPings(nowMs: number): void {
+    const { pings } = this;
+    for (let count = pings.tick(nowMs, this.roundTripMs); count > 0; count--) this.ping(true);
+    const { oldest, silentSinceMs } = pings;
+    this.ignoresPings =
+      oldest !== undefined && nowMs - silentSinceMs >= PATIENCE_MS + slowLineMs(oldest.position - this.confirmed);
   }
 
   /** Brings the counters of wire bytes up to date. Returns whether any were sent since the last call. */
   count(): boolean {
     if (this.state === 'closed') return false;
-    const sent = this.connection.sentBytes ?? this.written - this.writer.queuedBytes;
+    const sent = this.connection.sentBytes ?? this.written + this.pingBytes - this.writer.queuedBytes;
     const received = this.connection.receivedBytes ?? this.readBytes;
     const more = Math.max(0, sent - this.countedSent);
     this.line.sentBytes.value += more;

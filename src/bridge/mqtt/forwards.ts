@@ -29,7 +29,7 @@ import { newRemoteMessage, type RemoteMessage } from './connection.ts';
 import { type BridgeTrail, type GuardUser, type HeldForward, LOOP_PAUSE_MS, LoopGuard } from './loops.ts';
 import type { UnreportedLosses } from './losses.ts';
 import type { MqttBridgeOptions, MqttForward, MqttParts } from './options.ts';
-import { Overload } from './overload.ts';
+import { type LineUse, Overload } from './overload.ts';
 import { dialectOf, type RemoteDialect } from './presets.ts';
 import { forResponder, type ReturnPath } from './responses.ts';
 import type { RemoteSender } from './sender.ts';
@@ -88,7 +88,7 @@ export interface ForwardsHost {
   readonly losses: UnreportedLosses | null;
   readonly subscriptions: ReturnPath;
   /** null while there is no open connection. */
-  readonly link: { readonly unsentBytes: number } | null;
+  readonly link: LineUse | null;
 }
 
 /** How one rule turns a local message into a remote one. */
@@ -209,7 +209,7 @@ export class Forwards implements GuardUser, ReturnPath {
     this.parts = parts;
     this.warn = warn;
     this.queue = queue;
-    this.overload = new Overload(queue);
+    this.overload = new Overload(queue, parts.clock);
     this.trail = trail;
     this.host = host;
     this.labels = { bridge: options.name, type: 'mqtt' };
@@ -292,10 +292,10 @@ export class Forwards implements GuardUser, ReturnPath {
       this.drop(rule, unwanted, topic, origin);
       return;
     }
-    if (
-      conflate ||
-      (qos === 0 && host.link !== null && host.direct !== null && this.overload.sheds(host.direct.backedUp))
-    ) {
+    const { link, direct } = host;
+    const mayShed = qos === 0 && !conflate && link !== null && direct !== null;
+    if (mayShed) this.overload.update(link);
+    if (conflate || (mayShed && this.overload.sheds(direct.backedUp))) {
       if (!this.toBacklog(rule, publication.message(), qos)) return;
     } else {
       const outcome = queue.offer(publication, this.envelopeOf(rule, qos, publication));
@@ -314,9 +314,14 @@ export class Forwards implements GuardUser, ReturnPath {
   }
 
   private toBacklog(rule: ForwardRule, message: Message, qos: Qos): boolean {
-    const shedding = this.overload.shedding(this.host.link?.unsentBytes ?? 0);
+    const shedding = this.overload.shedding(this.host.link?.unsentBytes ?? 0, this.options.maxByteRate);
     const envelope = this.envelopeOf(rule, qos, message);
-    return this.queue.appendToBacklog(message, envelope, rule.options.conflate === true, shedding);
+    const { mapper, options } = rule;
+    if (options.conflate !== true) return this.queue.appendToBacklog(message, envelope, false, shedding);
+    const { topic, buffer, payloadStart, payloadBytes } = message;
+    const mapped = mapper.mapMessage(topic, buffer, payloadStart, payloadStart + payloadBytes, options.fallbackTopic);
+    // One without a remote topic is dropped in its turn, and must replace no other.
+    return this.queue.appendToBacklog(message, envelope, true, shedding, typeof mapped === 'string' ? mapped : '');
   }
 
   /** Fills in the rule's envelope for the message that is queued next. */

@@ -24,6 +24,10 @@ const MAX_FACTOR = 32;
 /** A ping waits behind earlier output, which is given the time it takes at 64 kbit/s. */
 const SLOW_BYTES_PER_SECOND = 8000;
 
+export function slowLineMs(bytes: number): number {
+  return Math.floor(bytes / SLOW_BYTES_PER_SECOND) * 1000;
+}
+
 export class KeepAlive {
   intervalMs: number;
   /** Since the last poll: data sent, a sign of life, an acknowledgement. */
@@ -83,7 +87,7 @@ export class KeepAlive {
     if (!idle && !waits) return 'alive';
     this.askedMs = nowMs;
     this.acknowledgedMs = nowMs;
-    const firstMs = answerMs + Math.floor(aheadBytes / SLOW_BYTES_PER_SECOND) * 1000;
+    const firstMs = answerMs + slowLineMs(aheadBytes);
     this.timeoutMs = backoffMs(timeoutScale.timeouts, { firstMs, maxMs: MAX_FACTOR * firstMs });
     return 'ping';
   }

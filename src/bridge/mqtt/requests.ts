@@ -6,12 +6,13 @@
 // answer to a queued request would otherwise be published before the bridge has subscribed to it.
 import { type BackoffOptions, backoffMs } from '../../base/backoff.ts';
 import { Fifo } from '../../base/queue.ts';
+import { NOTICE_PACKET_ID } from '../../mqtt/codec/batch.ts';
 import { reasonText } from '../../mqtt/reason.ts';
 import { PUBLISH_IDS, type RemoteConnection } from './connection.ts';
 
 /** Ids are above PUBLISH_IDS, so they never collide with those of messages [MQTT-2.2.1-3]. */
-const LAST_ID = 65_535;
-/** Limit on outstanding requests; 535 packet ids are available. */
+const LAST_ID = NOTICE_PACKET_ID - 1;
+/** Limit on outstanding requests; 534 packet ids are available. */
 const MOST_UNDERWAY = 256;
 /** Closes with unanswered requests before they are sent singly, and closes on one alone before it is suspended. */
 const CLOSES = 2;

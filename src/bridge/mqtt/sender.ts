@@ -18,13 +18,17 @@ import type { Properties } from '../../mqtt/property.ts';
 import { reasonText } from '../../mqtt/reason.ts';
 import { Delivery } from '../../queue/delivery.ts';
 import type { Entry, Envelope } from '../../queue/queue.ts';
-import { BridgeSender, type BridgeSenderParts, FAILURES, type Obstacle, TOO_LARGE } from './bridge-sender.ts';
-import { Bursts } from './bursts.ts';
-import { type ConnectionEnd, PUBLISH_IDS, type RemoteConnection, type RemoteMessage } from './connection.ts';
+import { BridgeSender, FAILURES, type Obstacle, TOO_LARGE } from './bridge-sender.ts';
+import {
+  type ConnectionEnd,
+  PUBLISH_IDS,
+  type RemoteConnection,
+  type RemoteMessage,
+  WRITE_BUFFER,
+} from './connection.ts';
 import { ProvenFeatures } from './features.ts';
-import { LineLimit } from './line-limit.ts';
+import { LEAST_UNREAD, LineLimit } from './line-limit.ts';
 import type { MqttBridgeOptions } from './options.ts';
-import { MOST_ORPHANS, type OrphanedIds } from './orphans.ts';
 
 /** Limit on the size of the messages in flight. */
 const INFLIGHT_BYTES = 8 * 1024 * 1024;
@@ -76,15 +80,15 @@ class Exchange implements RemoteMessage {
 
 export class RemoteSender extends BridgeSender {
   inflight = 0;
-  private bursts: Bursts | null = null;
-  /** Whether a message may overtake or replace another, which it can only while that has not left. */
-  private reorders = reorders(this.options);
-  private limit: LineLimit | null = null;
+  /** How much the writer gets at a time. */
+  private writerBytes = WINDOW_BYTES;
   private held = false;
   /** By packet id, oldest first. */
   private readonly exchanges = new Map<number, Exchange>();
   private readonly pending = new Fifo<Exchange>();
   private readonly provisional = new Set<Exchange>();
+  /** By remote topic: the latest message in flight that has RETAIN. */
+  private readonly retaining = new Map<string, Exchange>();
   /** The exchange that nothing may follow, so that it can be blamed for the end of the connection. */
   private alone: Exchange | null = null;
   /** If it was the only message and has failed before: from when it gives way to a new one, whatever its deadline. */
@@ -94,7 +98,6 @@ export class RemoteSender extends BridgeSender {
   private answeredAt = 0;
   /** By packet id: entries back in the queue that the remote's session may hold. */
   private readonly interrupted = new Map<number, Entry>();
-  private readonly orphans: OrphanedIds;
   /** Whether the remote still has the session in which an earlier instance left entries. */
   private inherited = true;
   private readonly features = new ProvenFeatures();
@@ -109,18 +112,21 @@ export class RemoteSender extends BridgeSender {
   private pacing: Timer | null = null;
   private trusting: Timer | null = null;
 
-  constructor(options: MqttBridgeOptions, parts: BridgeSenderParts, orphans: OrphanedIds) {
-    super(options, parts);
-    this.orphans = orphans;
-  }
-
   override get length(): number {
     return this.queue.depth - this.provisional.size;
   }
 
   override configure(options: MqttBridgeOptions): void {
-    this.reorders = reorders(options);
     super.configure(options);
+    this.limitLine();
+  }
+
+  /** Only where something may overtake or replace a message, which it can only while that has not left. */
+  private limitLine(): void {
+    const { connection, options, clock } = this;
+    const isPrompt = this.mostQueueingMs !== null;
+    if (connection === null || !(isPrompt || reorders(options))) this.limit = null;
+    else this.limit ??= new LineLimit(connection, clock, isPrompt ? LEAST_UNREAD.narrow : LEAST_UNREAD.wide);
   }
 
   // ---- the connection
@@ -129,14 +135,12 @@ export class RemoteSender extends BridgeSender {
     this.connection = connection;
     this.held = false;
     this.queue.online = true;
-    this.bursts = this.mostQueueingMs === null ? null : new Bursts(connection, this.mostQueueingMs);
-    this.limit = new LineLimit(connection, () => this.clock.mono());
+    this.limitLine();
     this.window.open(connection.receiveMaximum, connection.roundTripMs, discards);
     if (!resumed) {
       // After a crash, "received" would cause a PUBREL for a message that the remote does not have.
       for (const entry of this.interrupted.values()) this.queue.mark(entry, 'queued', 0);
       this.interrupted.clear();
-      this.orphans.clear();
       this.inherited = false;
     }
     this.pump();
@@ -175,8 +179,10 @@ export class RemoteSender extends BridgeSender {
     this.held = true;
   }
 
-  /** A queue in memory would be lost, which outweighs the caution of the window. */
+  /** What waits in memory would be lost, which outweighs latency and the caution of the window. */
   hurry(leftMs: number): void {
+    this.limit = null;
+    if (this.queue.backlogLength > 0) this.writerBytes = WRITE_BUFFER;
     if (!this.queue.durable) this.window.hurry(this.length, leftMs);
   }
 
@@ -212,20 +218,22 @@ export class RemoteSender extends BridgeSender {
 
   // ---- past the queue
 
-  /** Whether the line holds as much as it should. */
+  /** Whether the line, or a limit on the rate, takes no more at present. */
   get backedUp(): boolean {
-    return (this.connection?.unsentBytes ?? 0) >= WINDOW_BYTES || (this.reorders && this.limit?.hasRoom() === false);
+    const { connection, window } = this;
+    if ((connection?.unsentBytes ?? 0) >= WINDOW_BYTES || this.limit?.hasRoom === false) return true;
+    return window.paced && (this.pacing !== null || window.delayMs() > 0);
   }
 
   /** Whether a QoS 0 message may go out now, without queueing. */
   get passable(): boolean {
-    return this.isClear && !(this.reorders && this.backedUp);
+    return this.isClear && (this.limit === null || !this.backedUp);
   }
 
   private get isClear(): boolean {
     const { connection, window } = this;
     if (connection === null || !connection.room || this.queue.length + this.pending.length > 0) return false;
-    return this.open && this.bursts?.hasRoom !== false && (!window.paced || window.delayMs() === 0);
+    return this.open && (!window.paced || window.delayMs() === 0);
   }
 
   /** Sends a QoS 0 message, if `passable`. Returns false if it is too large. */
@@ -233,6 +241,7 @@ export class RemoteSender extends BridgeSender {
     const size = this.connection?.publish(message, 0, false) ?? 0;
     if (size === 0) return false;
     if (this.window.paced) this.window.spend(size);
+    if (message.retain) this.retained.passedUnqueued(message.topic, this.retaining.get(message.topic)?.delivery.entry);
     this.events.sent(message);
     return true;
   }
@@ -241,7 +250,7 @@ export class RemoteSender extends BridgeSender {
   get ready(): boolean {
     const { queue } = this;
     if (!this.isClear || !this.dispatcher.flowing || !queue.accepting || queue.fullBy !== null) return false;
-    return this.hasRoom && this.admits(1);
+    return this.hasRoom && this.admits(1) && (this.connection?.maximumQos !== 0 || this.passable);
   }
 
   /** Enters a QoS 1 message in the queue as sent, and sends it. Only if `ready`. */
@@ -256,6 +265,7 @@ export class RemoteSender extends BridgeSender {
   // ---- from the dispatcher
 
   pump(): void {
+    this.limit?.update();
     this.flush();
     this.dispatcher.pump();
   }
@@ -264,11 +274,13 @@ export class RemoteSender extends BridgeSender {
     const { connection, pending, window, inflight } = this;
     if (connection === null || !this.open || !this.hasRoom) return false;
     if (together === 1) return this.exchanges.size === 0 && connection.fence();
-    if ((entry.qos === 0 || entry.flow !== null) && this.backedUp) return false;
+    if ((connection.lower(entry.qos) === 0 || entry.flow !== null) && this.limit?.hasRoom === false) {
+      this.limit.wait();
+      return false;
+    }
     const first = pending.peek();
     if (first !== undefined)
       return first.commits > 0 && inflight + pending.length < Math.min(window.size, MOST_PENDING);
-    if (connection.lower(entry.qos) === 0 && this.bursts?.tryContinue(this.clock.mono()) === false) return false;
     return !this.isPaced() && (entry.qos === 0 || !window.isFull(inflight + this.requests.publishing));
   }
 
@@ -326,7 +338,16 @@ export class RemoteSender extends BridgeSender {
   override givenUp(delivery: Delivery): void {
     const { entry } = delivery;
     super.givenUp(delivery);
-    if (entry.qos === 2 && this.isInSession(entry)) this.orphans.add(entry.packetId);
+    if (entry.qos === 2 && this.isInSession(entry)) {
+      // Otherwise QoS 2 itself, or the PUBREL, may be what the remote objects to.
+      if (this.features.qos2 && entry.state === 'sent') this.orphans.addHeld(entry.packetId);
+      else this.orphans.addDoubtful(entry.packetId);
+    }
+    this.forget(entry);
+  }
+
+  override moving(entry: Entry): void {
+    if (this.isInSession(entry)) super.moving(entry);
     this.forget(entry);
   }
 
@@ -338,8 +359,8 @@ export class RemoteSender extends BridgeSender {
 
   private get hasRoom(): boolean {
     const { connection, queue } = this;
-    if (connection === null || connection.unsentBytes >= WINDOW_BYTES) return false;
-    const hasFreeId = this.exchanges.size + this.interrupted.size + MOST_ORPHANS < PUBLISH_IDS;
+    if (connection === null || connection.unsentBytes >= this.writerBytes) return false;
+    const hasFreeId = this.exchanges.size + this.interrupted.size + this.orphans.size < PUBLISH_IDS;
     return hasFreeId && queue.depthBytes - queue.bytes < INFLIGHT_BYTES;
   }
 
@@ -399,6 +420,7 @@ export class RemoteSender extends BridgeSender {
       return;
     }
     if (window.paced) window.spend(size);
+    if (exchange.retain) this.retained.sending(exchange.topic, exchange.delivery.entry);
     this.events.sent(exchange);
     const qos = connection.lower(exchange.qos);
     if (qos === 0) {
@@ -408,6 +430,7 @@ export class RemoteSender extends BridgeSender {
     }
     exchange.state = 'sent';
     exchange.dup = true;
+    if (exchange.retain) this.retaining.set(exchange.topic, exchange);
     exchange.position ||= connection.written;
     this.setUnreleased(exchange, qos === 2);
     window.sent(qos, ++this.inflight);
@@ -423,12 +446,6 @@ export class RemoteSender extends BridgeSender {
     exchange.sinceMs = -1;
   }
 
-  /** Only after a PUBREC: a remote that takes no QoS 2, or none at present, may close the connection on PUBREL too. */
-  private releaseOrphans(): void {
-    for (let id = this.orphans.nextToRelease(); id !== undefined; id = this.orphans.nextToRelease())
-      this.connection?.acknowledge(PUBREL, id);
-  }
-
   // ---- answers
 
   acknowledged(type: number, packetId: number, reasonCode: number): void {
@@ -439,7 +456,6 @@ export class RemoteSender extends BridgeSender {
       // Complete an exchange that only the remote knows about.
       if (type === PUBREC && reasonCode < 0x80 && !this.interrupted.has(packetId))
         this.connection?.acknowledge(PUBREL, packetId);
-      if (type === PUBCOMP) this.orphans.delete(packetId);
       return;
     }
     if (exchange.state === 'received') {
@@ -463,7 +479,7 @@ export class RemoteSender extends BridgeSender {
       return;
     }
     this.window.received();
-    this.releaseOrphans();
+    this.orphans.received();
     if (exchange.state === 'pending') this.inflight++;
     exchange.state = 'received';
     this.record(exchange, 'received');
@@ -551,7 +567,7 @@ export class RemoteSender extends BridgeSender {
         lost++;
       }
     }
-    if (lost > 1) this.window.lost();
+    if (lost > 1) this.window.lost(this.exchanges.size);
     if (expired !== null) this.timedOut(connection, expired);
     else if (this.alone !== null && nowMs >= this.yieldMs && this.queue.length > 0)
       connection.abandon(unacknowledged(this.alone));
@@ -655,6 +671,8 @@ export class RemoteSender extends BridgeSender {
     if (state === 'sent' || state === 'received') this.inflight--;
     if (state === 'provisional') this.provisional.delete(exchange);
     if (exchange === this.alone) this.alone = null;
+    if (this.retaining.size > 0 && this.retaining.get(exchange.topic) === exchange)
+      this.retaining.delete(exchange.topic);
     exchange.state = 'done';
     this.setUnreleased(exchange, false);
     this.exchanges.delete(exchange.packetId);
@@ -662,9 +680,7 @@ export class RemoteSender extends BridgeSender {
 
   /** Ends an exchange that the remote has not completed. */
   private abandon(exchange: Exchange): void {
-    const { connection } = this;
-    // Otherwise the remote would take the next message with this id for a duplicate. One without QoS 2 may close.
-    if (exchange.unreleased && connection?.maximumQos === 2) connection.acknowledge(PUBREL, exchange.packetId);
+    if (exchange.unreleased || exchange.state === 'received') this.orphans.addHeld(exchange.packetId);
     this.end(exchange);
     this.forget(exchange.delivery.entry);
   }

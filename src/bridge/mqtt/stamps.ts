@@ -12,6 +12,8 @@ import { type ArrivalTime, packTime, unpackTime } from '../../mqtt/arrival-time.
 import type { Entry } from '../../queue/queue.ts';
 
 const MARK = '@';
+/** Ends the label of a retained message that has been a dead letter. Earlier releases read it as white space in JSON. */
+const DEAD = '\t';
 const RADIX = 36;
 /** As in mqtt/codec/batch.ts. */
 const STREAM_BYTES = 8;
@@ -29,8 +31,18 @@ export function stampIn(label: string | null): string {
   return label?.[0] === MARK ? label.slice(0, label.indexOf(' ') + 1) : '';
 }
 
+/** The label of the rule alone. */
 export function withoutStamp(label: string | null): string | null {
-  return label?.[0] === MARK ? label.slice(label.indexOf(' ') + 1) || null : label;
+  const rule = label?.[0] === MARK ? label.slice(label.indexOf(' ') + 1) || null : label;
+  return rule !== null && wasDeadLetter(rule) ? rule.slice(0, -DEAD.length) : rule;
+}
+
+export function asDeadLetter(label: string | null): string | null {
+  return withoutStamp(label) === null || wasDeadLetter(label) ? label : label + DEAD;
+}
+
+export function wasDeadLetter(label: string | null): boolean {
+  return label?.at(-1) === DEAD;
 }
 
 /** A stamp for the front of a label. */
@@ -99,7 +111,8 @@ export class Stamper {
     const known = serialIn(entry.label);
     if (known !== null) return { stream: known.stream, serial: known.serial, timeMs: this.timeOf(entry) };
     const [boot, sinceMs = ''] = fieldsOf(entry.label);
-    const label = `${MARK}${boot}.${sinceMs}${this.nextSerial(UNSTAMPED)} ${withoutStamp(entry.label) ?? ''}`;
+    const rest = entry.label?.slice(stampIn(entry.label).length) ?? '';
+    const label = `${MARK}${boot}.${sinceMs}${this.nextSerial(UNSTAMPED)} ${rest}`;
     return this.read(Object.assign(entry, { label }));
   }
 

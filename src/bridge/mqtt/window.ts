@@ -53,10 +53,11 @@ const WARY_MS = 600_000;
 /** Time after a QoS 2 exchange in which the remote may still count it. */
 const MIXED_MS = 10_000;
 
-/** Pacing after lost messages, a second: the least, the growth, and the rate at which it ends. */
+/** Pacing after lost messages, a second: the least, and the growth. */
 const LEAST_PACE = 50;
 const PACE_GROWTH = 1.02;
-const MOST_PACE = 20_000;
+/** A quota that is still in force would have shown again by then. */
+const PACE_MS = 60_000;
 /** The part of a second's allowance that may go out at once. */
 const BURST_PART = 0.02;
 
@@ -113,6 +114,7 @@ export class SendWindow {
   private bytes: TokenBucket | null = null;
   /** The rate found after losses; 0 = none. */
   private pace = 0;
+  private lostMs = 0;
   /** Acknowledgements in the current second, and in the last one that had any. */
   private secondMs = 0;
   private thisSecond = 0;
@@ -259,8 +261,11 @@ export class SendWindow {
   }
 
   /** The remote has read several messages and acknowledged none of them, as one does that enforces a rate. */
-  lost(): void {
+  lost(inflight: number): void {
     const rate = this.pace > 0 ? this.pace : Math.max(this.lastSecond, this.thisSecond);
+    // No quota explains the loss of a trickle.
+    if (rate + inflight < INITIAL_SIZE) return;
+    this.lostMs = this.clock.mono();
     this.pace = Math.max(LEAST_PACE, rate / 2);
     this.setRate();
   }
@@ -283,12 +288,16 @@ export class SendWindow {
       this.limited = { sinceMs: nowMs, backlog };
     this.limiting = false;
     if (this.known === 0 && this.ceiling >= INITIAL_SIZE && nowMs - this.loweredMs >= WARY_MS) this.ceiling = MOST_SIZE;
+    if (this.pace > 0 && nowMs - this.lostMs >= PACE_MS) {
+      this.pace = 0;
+      this.setRate();
+    }
     if (nowMs - this.secondMs < 1000 || this.thisSecond === 0) return;
     this.secondMs = nowMs;
     this.lastSecond = this.thisSecond;
     this.thisSecond = 0;
     if (this.pace === 0) return;
-    this.pace = this.pace > MOST_PACE ? 0 : this.pace * PACE_GROWTH;
+    this.pace *= PACE_GROWTH;
     this.setRate();
   }
 

@@ -32,6 +32,8 @@ export interface Submitter {
   readonly absent: boolean;
   /** Absent for a client. */
   readonly origin?: Origin;
+  /** It gets a notice before a batch is refused because of the disk. */
+  readonly notified?: boolean;
 }
 
 /** Learns who publishes what. Sources cache their clearances, so it is not called for each message. */

@@ -2,11 +2,19 @@
 // does the work, which may have to wait: a source that can wait submits the batch again when it is done, and any other
 // gets a hold. Loaded only with topics.unpack. Source: docs/reference/batch-format.md.
 //
-// A batch of several that is refused takes those already on their way with it, so that they do not overtake it.
+// A batch of several that is refused takes those already on their way with it, so that they do not overtake it. So
+// does any batch that the disk refuses, if its box gets a notice of that.
 import type { MetricSpec, Metrics } from '../../base/metrics.ts';
 import { hasSeveral, isChained } from '../../mqtt/codec/batch.ts';
 import { type Hold, Publication } from '../../mqtt/message.ts';
-import { accepted, type Deferred, deferred, type PublishOutcome, type Rejected } from '../../mqtt/outcome.ts';
+import {
+  accepted,
+  type Deferred,
+  DISK_FULL,
+  deferred,
+  type PublishOutcome,
+  type Rejected,
+} from '../../mqtt/outcome.ts';
 import type { QueueSet } from '../../queue/queue.ts';
 import type { BoxView, StateTables } from '../broker.ts';
 import type { Core } from '../session/session.ts';
@@ -94,7 +102,8 @@ export class Unpacker implements BatchUnpacker {
       batch.delayMs = 0;
       return accepted(true, awaiting(batch.hold(), outcome));
     }
-    const resent = recourse === 'tells' && batch.origin.kind === 'client' && hasSeveral(batch.payload());
+    const isAway = outcome === DISK_FULL && submitter.notified === true;
+    const resent = recourse === 'tells' && batch.origin.kind === 'client' && (isAway || hasSeveral(batch.payload()));
     if (resent) this.refusals.set(submitter, outcome);
     else this.refusals.delete(submitter);
     return outcome;

@@ -2,7 +2,7 @@
 // and delivers afterwards:
 //
 //   1. While the store is known to fail, the batch is refused: its serials could not be recorded. Afterwards,
-//      resumption.ts lets the box go on only with its oldest message.
+//      resumption.ts lets a box that gets no notice of this go on only with its oldest message.
 //   2. batch-reader.ts decodes it and clears its topics. Messages that serials.ts has seen are left out.
 //   3. All others are checked. One failure that the source would repeat refuses the whole batch.
 //   4. The store has to show that it can write, since a quiet one knows nothing of its disk.
@@ -126,7 +126,8 @@ export class Unpacking {
       return admission.fail(batch, BAD_BATCH, recourse);
     }
     const all = this.unseen(contents).map((one) => this.unpacked(one));
-    if (all.length > 0 && !parts.resumption.allows(this.box, all[0].message)) return DISK_FULL;
+    const probes = all.length > 0 && this.submitter.notified !== true;
+    if (probes && !parts.resumption.allows(this.box, all[0].message)) return DISK_FULL;
     const refusal = recourse === 'none' ? null : this.check(all);
     if (refusal !== null) return this.refuseForMessage(refusal);
     if (repeatable && journal.durable && !(yield* this.storeWrites())) return this.refuseForDisk();
@@ -215,13 +216,15 @@ export class Unpacking {
   /** A full disk may still take the serials, and so shows only in the failure of a message. */
   private refuseForMessage(failure: Failure): Failure {
     const { journal, drops } = this.parts.core;
-    if (failure.reason === 'store-full' && drops.diskLimits && !journal.accepting) this.interrupt();
-    return failure;
+    if (failure.reason !== 'store-full' || !drops.diskLimits || journal.accepting) return failure;
+    this.interrupt();
+    return DISK_FULL;
   }
 
   private interrupt(): void {
-    // Other sources offer the same batch again.
-    if (this.batch.origin.kind === 'client') this.parts.resumption.interrupt(this.box);
+    // Other sources offer the same message again.
+    if (this.batch.origin.kind === 'client' && this.submitter.notified !== true)
+      this.parts.resumption.interrupt(this.box);
   }
 
   private logRefusal(fields: { reason: string; topic?: string }): void {

@@ -18,6 +18,13 @@ import { FieldReader } from './reader.ts';
 import { isText } from './text.ts';
 
 export const MOST_BATCH_MESSAGES = 4096;
+/** An empty message on this topic says that the hub's next refusal is due to its disk. */
+export const AWAY_TOPIC = '$tidegate/away';
+/**
+ * A box asks for that notice with this packet id on the first batch of a connection. Hubs up to 0.6.0 would refuse a
+ * new flag, a broker in between would pass it on, and some clouds close the connection on a subscription.
+ */
+export const NOTICE_PACKET_ID = 65_535;
 const STREAM_BYTES = 8;
 /** Decoded properties take many times their size. */
 const MOST_PROPERTY_BYTES = 1024 * 1024;

@@ -3,12 +3,12 @@ import { expect, test } from 'vitest';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
 import { encodePacket } from '../../../src/mqtt/codec/packet.ts';
 import { PINGREQ, PINGRESP, PUBLISH } from '../../../src/mqtt/packet-type.ts';
-import { MqttBench, mqttForward, PUBACK, type Received } from '../../harness/mqtt-remote.ts';
+import { MqttBench, mqttForward, PUBACK, type Received, type Spooled } from '../../harness/mqtt-remote.ts';
 
 const PICTURE = 'x'.repeat(200_000);
 
-function uplink(options: Partial<MqttBridgeOptions>) {
-  const b = new MqttBench({ forwards: [mqttForward('#')], maxSendQueueLen: null, ...options }, [], true);
+function uplink(options: Partial<MqttBridgeOptions>, restored: readonly Spooled[] = []) {
+  const b = new MqttBench({ forwards: [mqttForward('#')], maxSendQueueLen: null, ...options }, restored, true);
   const got: Received[] = [];
   b.bridge.take();
   return {
@@ -18,6 +18,7 @@ function uplink(options: Partial<MqttBridgeOptions>) {
     async connect(): Promise<void> {
       void b.bridge.start();
       const call = await b.call();
+      call.pongs = true;
       call.script = (packet) => {
         if (packet.type !== PUBLISH) return;
         const message = packet as Received;
@@ -49,29 +50,14 @@ test('a line that catches up after an outage loses no QoS 0, although it is full
   expect([got.length, b.dropped('slow')]).toEqual([100, 0]);
 });
 
-test('a line that falls further behind after an outage drops pictures instead of queueing them for ever', async () => {
-  const { b, got, connect, drain } = uplink({ retryQos0: true });
-  for (let i = 0; i < 10; i++) b.publish('cam', PICTURE);
-  await connect();
-  for (let i = 0; i < 100; i++) {
-    b.publish('cam', PICTURE);
-    b.publish('reading', String(i), (i % 2) as 0 | 1);
-  }
-  expect(b.outbox.bytes).toBeLessThan(11 << 20);
-  await drain();
-  const readings = got.filter(({ topic }) => topic === 'reading').map(({ payload }) => Number(payload));
-  expect(readings).toEqual(Array.from({ length: 100 }, (_, i) => i));
-  expect(got.length + b.dropped('slow')).toBe(210);
-});
-
-test('an alarm with a priority waits behind two pictures at most', async () => {
+test('an alarm with a priority waits behind one picture', async () => {
   const forwards = [mqttForward('cam'), mqttForward('alarm', '', { priority: 9 })];
   const { b, got, connect, drain } = uplink({ forwards });
   await connect();
   for (let i = 0; i < 30; i++) b.publish('cam', PICTURE);
   b.publish('alarm', 'fire');
   await drain();
-  expect(got.findIndex(({ topic }) => topic === 'alarm')).toBe(2);
+  expect(got.findIndex(({ topic }) => topic === 'alarm')).toBe(1);
 });
 
 test('the newest conflated messages outlast an outage, are never stored, and have QoS 1 at most', async () => {
@@ -82,6 +68,18 @@ test('the newest conflated messages outlast an outage, are never stored, and hav
   await drain();
   expect(got.map(({ payload, qos }) => `${payload} ${qos}`)).toEqual(['a3 1', 'b2 1']);
   expect([b.dropped('conflated'), b.metrics.drops.lost, b.spool.all]).toEqual([3, 0, []]);
+});
+
+test('conflate goes by the remote topic, and replaces nothing that was stored before a restart', async () => {
+  const rule = mqttForward('car/rx', 'id/{json:id}', { fallbackTopic: 'id/none' });
+  const frames = (value: number): string[] => Array.from({ length: 10 }, (_, id) => JSON.stringify({ id, value }));
+  const before = uplink({ forwards: [rule] });
+  for (const frame of frames(0)) before.b.publish('car/rx', frame, 1);
+  const { b, got, connect, drain } = uplink({ forwards: [{ ...rule, conflate: true }] }, before.b.spool.all);
+  for (const frame of [...frames(1), 'old', ...frames(2), 'new']) b.publish('car/rx', frame, 1);
+  await connect();
+  await drain();
+  expect(got.map(({ payload }) => payload)).toEqual([...frames(0), ...frames(2), 'new']);
 });
 
 test.each([

@@ -1,7 +1,6 @@
 // The send window of an MQTT bridge over simulated lines: it fills a long line, keeps a slow one short, holds a message
 // rate at the far end, and opens for a stop that would lose a queue in memory.
 import { describe, expect, test } from 'vitest';
-import { BatchWindow } from '../../../src/bridge/mqtt/batch-window.ts';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
 import { encodePacket } from '../../../src/mqtt/codec/packet.ts';
 import { PINGREQ, PINGRESP, PUBLISH, PUBREL, SUBACK, SUBSCRIBE } from '../../../src/mqtt/packet-type.ts';
@@ -167,15 +166,6 @@ describe('with a side channel, a backlog', () => {
     await b.run(12_000, 10);
     expect(bursts.reduce((sum, count) => sum + count)).toBe(1000);
     expect(Math.max(...bursts)).toBeLessThan(100);
-  });
-
-  test('goes in batches that grow on a fast line and shrink on a slow one', () => {
-    const window = new BatchWindow(400);
-    const settled = (bytesPerMs: number): number => {
-      for (let i = 0; i < 20; i++) window.timed((2 * window.mostBytes) / bytesPerMs, 2);
-      return window.mostBytes;
-    };
-    expect([settled(100_000), settled(40)]).toEqual([1024 * 1024, 16_384]);
   });
 
   test('still fills a long line', async () => {

@@ -5,6 +5,8 @@ import { InOrder, type Settled } from '../../../base/in-order.ts';
 import type { Writer } from '../../../base/writer.ts';
 import { AckDelay } from '../../../mqtt/ack-delay.ts';
 import { ACK_BYTES, encodeAck, writeAck } from '../../../mqtt/codec/ack.ts';
+import { AWAY_TOPIC } from '../../../mqtt/codec/batch.ts';
+import { encodePublish } from '../../../mqtt/codec/publish.ts';
 import type { Hold } from '../../../mqtt/message.ts';
 import type { AckPacket, Version } from '../../../mqtt/packet.ts';
 import { PUBACK, PUBCOMP, PUBREC } from '../../../mqtt/packet-type.ts';
@@ -22,6 +24,7 @@ interface Waiting extends Settled {
   reasonCode: number;
   /** The failure is a refusal: the message was not accepted. */
   refused: boolean;
+  notifies: boolean;
 }
 
 /** Callbacks to the owner of the acknowledgements. */
@@ -131,13 +134,22 @@ export class Acks {
   /**
    * Acknowledges now, or once `hold` is done and all earlier acknowledgements are sent.
    * @param bytes memory charged for the message while it is pending
+   * @param notifies a failure is announced on AWAY_TOPIC, unless a receiver refuses the message while the disk works
    */
-  answer(type: AckPacket['type'], packetId: number, reasonCode: number, hold: Hold | null, bytes = 0): void {
+  answer(
+    type: AckPacket['type'],
+    packetId: number,
+    reasonCode: number,
+    hold: Hold | null,
+    bytes = 0,
+    notifies = false,
+  ): void {
     if (this.waiting.length === 0 && (hold === null || (!hold.open && hold.outcome === SUCCESS))) {
+      if (notifies) this.notify(reasonCode);
       this.write(type, packetId, reasonCode, true);
       return;
     }
-    const entry: Waiting = { type, packetId, bytes, reasonCode, refused: true, settled: hold === null };
+    const entry: Waiting = { type, packetId, bytes, reasonCode, refused: true, notifies, settled: hold === null };
     this.waiting.push(entry);
     this.bytes += bytes;
     if (type === PUBACK) this.pubacks++;
@@ -163,6 +175,7 @@ export class Acks {
     this.held.bytes -= entry.bytes;
     if (reasonCode > entry.reasonCode) entry.reasonCode = reasonCode;
     entry.refused = hold.refused;
+    entry.notifies &&= !hold.refused || (this.parts.journal.diskFault ?? null) !== null;
     this.user.settled(entry.type, entry.packetId, hold);
     this.waiting.settle(entry);
     if (this.calm !== null) this.tellCalm();
@@ -189,7 +202,15 @@ export class Acks {
     this.bytes -= entry.bytes;
     this.delay?.answered();
     if (entry.type === PUBACK) this.pubacks--;
+    if (entry.notifies) this.notify(entry.reasonCode);
     this.write(entry.type, entry.packetId, entry.reasonCode, entry.refused);
+  }
+
+  private notify(reasonCode: number): void {
+    if (reasonCode < 0x80 || this.writer.closed) return;
+    const content = { topic: AWAY_TOPIC, payload: Buffer.alloc(0), qos: 0, retain: false, properties: null } as const;
+    const packet = encodePublish(this.version, { ...content, dup: false, packetId: 0 });
+    this.writer.append(packet, 0, packet.length);
   }
 
   private tellCalm(): void {

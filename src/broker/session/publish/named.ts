@@ -32,6 +32,8 @@ export class NamedTopics implements Submitter {
   readonly access: () => Access;
   readonly absent = false;
   policy: ClientPolicy | null = null;
+  /** Decided by its first batch. */
+  notified: boolean | undefined = undefined;
   /** The current packet's effective topic and its clearance; valid after resolve() returns true. */
   topic: KnownTopic | null = null;
   clearance: Clearance;

@@ -5,11 +5,12 @@
 import type { Access, Identity } from '../../../auth/auth.ts';
 import { ProtocolError } from '../../../base/errors.ts';
 import type { SharedBytes } from '../../../base/shared-bytes.ts';
+import { NOTICE_PACKET_ID } from '../../../mqtt/codec/batch.ts';
 import type { Frame } from '../../../mqtt/codec/codec.ts';
 import { decodeProperties } from '../../../mqtt/codec/property.ts';
 import { newScan, scanPublish } from '../../../mqtt/codec/publish.ts';
 import { type Hold, Publication } from '../../../mqtt/message.ts';
-import { deferred, type PublishOutcome, type Rejected } from '../../../mqtt/outcome.ts';
+import { DISK_FULL, deferred, type PublishOutcome, type Rejected } from '../../../mqtt/outcome.ts';
 import type { Qos, Version } from '../../../mqtt/packet.ts';
 import { PUBACK, PUBLISH, PUBREC } from '../../../mqtt/packet-type.ts';
 import type { Properties } from '../../../mqtt/property.ts';
@@ -216,6 +217,7 @@ export class Inbound {
   /** Whether the message is a batch that is still being unpacked. */
   private awaitsBatch(publication: Publication): boolean {
     const { names } = this;
+    if (this.isBatch) names.notified ??= publication.qos === 1 && publication.packetId === NOTICE_PACKET_ID;
     const isDuplicate = publication.qos === 2 && this.exchanges.has(publication.packetId);
     if (names.clearance.batchOf === undefined || isDuplicate) return false;
     names.waiting = this.core.admission.unpacker?.prepare(publication, names, recourseOf(publication)) ?? null;
@@ -236,7 +238,9 @@ export class Inbound {
   private atLeastOnce(publication: Publication, topic: KnownTopic): void {
     const outcome = this.submit(publication, topic);
     const bytes = publication.payloadEnd - publication.payloadStart;
-    this.acks.answer(PUBACK, publication.packetId, this.reasonCodeOf(outcome), publication.held, bytes);
+    const mayBeDisk = this.isBatch && (outcome === DISK_FULL || outcome.kind === 'accepted');
+    const notifies = mayBeDisk && this.names.notified === true;
+    this.acks.answer(PUBACK, publication.packetId, this.reasonCodeOf(outcome), publication.held, bytes, notifies);
   }
 
   private exactlyOnce(publication: Publication, topic: KnownTopic): void {
@@ -309,6 +313,7 @@ export class Inbound {
   private reasonCodeOf(outcome: PublishOutcome): number {
     if (outcome.kind === 'accepted') return outcome.heard || !this.five ? SUCCESS : NO_MATCHING_SUBSCRIBERS;
     if (outcome.kind === 'later' || this.five || this.isBatch) return outcome.reasonCode;
+    if (outcome.reason === 'denied') this.core.denials.acknowledged(this.session.origin);
     if (outcome.reasonCode !== QUOTA_EXCEEDED || !this.mayClose()) return SUCCESS;
     this.core.caps.closing(this.session.clientId);
     return QUOTA_EXCEEDED;

@@ -1,0 +1,75 @@
+// Draws an uplink, a line, traffic, and answers that the remote drops or delays. Once the faults have ended:
+//   stuck      all that waits arrives within RECOVERY_MS, beyond twice the time that it takes without the faults
+//   slow       a later burst takes about as long as it does on a connection that has had no faults
+//   lost       every message has arrived, except QoS 0 that came between two connections [exception 2]
+//   overtaken  the messages of a topic have arrived in order
+import { PINGRESP } from '../../../../src/mqtt/packet-type.ts';
+import { Random } from '../../../harness/random.ts';
+import { Tunnel, UPLINKS } from './tunnel.ts';
+
+/** After a lost acknowledgement, the bridge may wait for resend_interval and ack_timeout, and then reconnect. */
+const RECOVERY_MS = { ping: 10_000, acknowledgement: 60_000 } as const;
+const SECONDS = 6;
+
+function drawStory(seed: number) {
+  const random = new Random(seed);
+  const drawLine = () => ({ bytesPerSecond: random.pick([2e4, 2e5, 1e6]), roundTripMs: random.pick([20, 100, 600]) });
+  const line = { ...drawLine(), loginMs: random.pick([0, 0, 2000]) };
+  return {
+    uplink: random.pick(Object.keys(UPLINKS) as (keyof typeof UPLINKS)[]),
+    options: { protoVer: random.pick([4, 5] as const), cleanStart: random.pick([true, false]) },
+    line,
+    bytes: Math.min(line.bytesPerSecond, random.pick([2000, 30_000, 200_000])),
+    load: random.pick([0.3, 1.2]),
+    readingQos: random.pick([0, 0, 0, 1, 2] as const),
+    /** Counted in answers. */
+    fault: { from: random.below(12), count: random.pick([1, 1, 3, 1000]), delayMs: random.pick([null, null, 4000]) },
+  };
+}
+
+async function play(story: ReturnType<typeof drawStory>, faulty: boolean) {
+  const { uplink, options, line, bytes, load, readingQos, fault } = story;
+  const tunnel = await Tunnel.open({ ...UPLINKS[uplink], ...options }, line);
+  let answers = 0;
+  let recoveryMs: number = RECOVERY_MS.ping;
+  tunnel.delayOf = (type) => {
+    const number = answers++ - fault.from;
+    if (!faulty || number < 0 || number >= fault.count) return 0;
+    if (type !== PINGRESP) recoveryMs = RECOVERY_MS.acknowledgement;
+    return fault.delayMs ?? Number.POSITIVE_INFINITY;
+  };
+  for (let [tenths, sent] = [1, 0]; tenths <= 10 * SECONDS; tenths++) {
+    for (; sent < (tenths * load * line.bytesPerSecond) / 10; sent += bytes) tunnel.publish('cam', bytes);
+    if (tenths % 10 === 0) tunnel.publish('reading', 10, readingQos);
+    await tunnel.run(100);
+  }
+  tunnel.delayOf = () => 0;
+  const drainMs = await tunnel.drain(120_000);
+  // A fault that held nothing up may show only now.
+  const burst = (): Promise<number> => {
+    tunnel.publish('cam', bytes, 0, Math.ceil((3 * line.bytesPerSecond) / bytes));
+    return tunnel.drain(60_000);
+  };
+  return { tunnel, recoveryMs, drainMs: drainMs + (await burst()), burstMs: await burst() };
+}
+
+/** Returns the breaches with their story, or null. */
+export async function judgeProgress(seed: number): Promise<string | null> {
+  const story = drawStory(seed);
+  const sound = await play(story, false);
+  const { tunnel, recoveryMs, drainMs, burstMs } = await play(story, true);
+  const { journeys, bench } = tunnel;
+  const arrived = journeys.filter(({ arrivedMs }) => Number.isFinite(arrivedMs));
+  const missing = journeys.length - arrived.length - bench.metrics.drops.count('away');
+  const isInOrder = (topic: string): boolean =>
+    arrived
+      .filter((one) => one.topic === topic)
+      .every((one, i, all) => i === 0 || all[i - 1].arrivedMs <= one.arrivedMs);
+  const found = [
+    !(drainMs - 2 * sound.drainMs <= recoveryMs) && `stuck: ${drainMs} ms against ${sound.drainMs}`,
+    burstMs > 1.5 * sound.burstMs + 4 * story.line.roundTripMs && `slow: ${burstMs} ms against ${sound.burstMs}`,
+    missing > 0 && `lost: ${missing}`,
+    !['cam', 'reading'].every(isInOrder) && 'overtaken',
+  ].filter((breach) => breach !== false);
+  return found.length === 0 ? null : `${found.join('; ')} (seed ${seed}, ${JSON.stringify(story)})`;
+}
