@@ -1,7 +1,9 @@
 // `make simulate`: more runs of the dispatcher's simulation (test/queue/simulation) than the suite has.
 //   npx tsx test/chaos/simulate.ts [--runs N] [--seed N] [--family NAME] [--size small|large] [--batches] [--figures]
+// Every tenth seed also plays a story of the family `line` (test/bridge/mqtt/line); with --family line, every seed does.
 import { parseArgs } from 'node:util';
-import { drawTrial, judge, withBatches } from '../queue/simulation/scenarios.ts';
+import { judgeProgress } from '../bridge/mqtt/line/progress.ts';
+import { drawTrial, judge, withBatches, withLostAnswer } from '../queue/simulation/scenarios.ts';
 
 const text = { type: 'string' } as const;
 const { values } = parseArgs({
@@ -17,7 +19,13 @@ const { values } = parseArgs({
 const [first, runs] = [Number(values.seed ?? 1), Number(values.runs ?? 2000)];
 let [played, failed] = [0, 0];
 for (let seed = first; seed < first + runs; seed++) {
-  const trial = values.batches === true ? withBatches(drawTrial(seed), seed) : drawTrial(seed);
+  if (values.family === 'line' || (values.family === undefined && seed % 10 === 0)) {
+    const breach = await judgeProgress(seed);
+    played++;
+    if (breach !== null) console.log(`${++failed}. ${breach}`);
+  }
+  const drawn = values.batches === true ? withBatches(drawTrial(seed), seed) : drawTrial(seed);
+  const trial = drawn.kind === 'mqtt' && seed % 4 === 0 ? withLostAnswer(drawn, seed) : drawn;
   if (values.batches === true && trial.kind !== 'mqtt') continue;
   if (trial.family !== (values.family ?? trial.family) || values.size === (trial.large ? 'small' : 'large')) continue;
   const { figures, breaches } = await judge(trial, seed);

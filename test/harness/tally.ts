@@ -47,7 +47,7 @@ export function checkDelivery(
       // One before `first` has arrived by an earlier check, so this is a repeat too.
       if (own.has(m.n) || m.n < first) continue;
       own.add(m.n);
-      // A repeated QoS 1 publish may go to the other member of a group: only QoS 2 is ordered there.
+      // A repeated QoS 1 publish may go to the other member of a group: only QoS 2 is ordered [exception 7].
       if (m.n < highest && (receivers.length === 1 || exact)) {
         tally.outOfOrder++;
         faults.push(`${who}: ${name} ${m.n} came after ${highest}`);

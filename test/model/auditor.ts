@@ -1,6 +1,6 @@
 // Keeps the delivery ledger while a script runs. It shares no state and no excuse with the model in broker/: it owes a
 // message only where the trace leaves no doubt, and then accepts nothing but a delivery, a waiting copy or an allowed
-// drop. Sources: docs/concepts/durability.md and docs/concepts/queues.md.
+// drop. Source: docs/concepts/promises.md.
 import type { IConnectPacket, IPublishPacket, Packet } from 'mqtt-packet';
 import { type Debt, DeliveryLedger } from '../harness/delivery-ledger.ts';
 import { isShared, isWelcome, matches, may } from './broker/rights.ts';
@@ -150,20 +150,21 @@ export class Auditor {
     const others = [...this.subscribers.values()].filter((one) => one !== holder && this.couldTake(one, debt));
     const mustStay = !isShared(debt.receiver) || (holder !== undefined && debt.maybeSentTo.has(holder));
     const hasNoHeir = mustStay || hasExpired || others.length === 0;
-    if (reason === 'expired') return hasExpired;
+    if (reason === 'expired') return hasExpired; // [exception 4]
+    // Only a shared message can outlive its session [exception 4], unless it was sent at QoS 2 [exception 7].
     if (reason === 'session-ended') return hasNoHeir && (holder === undefined || debt.leftBy.has(holder));
     if (holder === undefined) return false;
     const isFull = ({ clientId }: Subscriber): boolean => (queued.get(clientId) ?? 0) >= limit;
     switch (reason) {
-      case 'too-large':
+      case 'too-large': // [exception 4]
         return hasNoHeir && (holder.isChanging || !fits(holder, message));
-      case 'forbidden':
+      case 'forbidden': // [exception 5]
         return holder.isChanging || !this.mayRead(holder, message.topic);
-      case 'queue-full':
+      case 'queue-full': // [exception 4]
         return isFull(holder) && (disk !== 'ok' || others.every(isFull));
-      case 'away':
+      case 'away': // [exception 2]
         return debt.atMostOnce && !keepsQos0 && (holder.isChanging || holder.line === null);
-      // QoS 0 is written only if it is queued, and behind a backlog.
+      // QoS 0 is written only if it is queued, and behind others [exception 2].
       case 'store-full':
         return debt.atMostOnce && keepsQos0 && disk !== 'ok' && (queued.get(holder.clientId) ?? 0) > 0;
       default:
@@ -171,7 +172,7 @@ export class Auditor {
     }
   }
 
-  /** Whether it may be on its way at QoS 0, which ends with the connection or the gateway. */
+  /** Whether it may be on its way at QoS 0, which ends with the connection or the gateway [exception 2]. */
   private mayVanish({ atMostOnce, isFresh, receiver, message }: Owed): boolean {
     return atMostOnce && (isFresh || this.limits.queue_qos0 === true || (isShared(receiver) && message.qos > 0));
   }
@@ -359,7 +360,7 @@ export class Auditor {
   private mayEnd(subscriber: Subscriber): void {
     const debts = this.heldBy(subscriber.clientId);
     subscriber.filters.clear();
-    // A session that is not stored keeps no copy of what it sends, except for a shared subscription.
+    // A session that is not stored keeps no copy of what it sends, except for a shared subscription [exception 1].
     if (subscriber.expiryMs === 0)
       this.ledger.cancel(debts.filter((debt) => !isShared(debt.receiver) && !debt.atMostOnce));
     for (const debt of debts) {
@@ -371,6 +372,7 @@ export class Auditor {
   private down(isKill: boolean): void {
     for (const debt of this.ledger.debts()) {
       const holders = [...debt.holders];
+      // A session that is not stored ends with the gateway [exception 1].
       const isInMemory = holders.some((one) => one.line !== null && one.expiryMs === 0);
       const mayWaitInMemory = this.limits.max_mqueue_len !== undefined && (debt.isVolatile === true || isInMemory);
       if (this.mayVanish(debt) || mayWaitInMemory || (isKill && isInMemory)) this.ledger.cancel([debt]);

@@ -42,7 +42,8 @@ class Writer extends EventEmitter {
 
   /** Slower than a connection, so that an answer that does not wait for its commit arrives before it. */
   postMessage(message: ToWriter): void {
-    setImmediate(() => setImmediate(() => this.handle(message)));
+    const handle = (): unknown => setImmediate(() => setImmediate(() => this.handle(message)));
+    this.disk.inTurn(message.kind === 'batch', handle);
   }
 
   async terminate(): Promise<void> {
@@ -87,6 +88,8 @@ export class Disk {
   roomBytes = 2 ** 40;
   /** Whether `full` means the disk, and not persistence.max_size. */
   fillsDisk = false;
+  /** Runs the writer's steps in order. Replace it to let commits take time. */
+  inTurn: (commits: boolean, step: () => void) => void = (_, step) => step();
   private writer: Writer | null = null;
 
   close(): void {

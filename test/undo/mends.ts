@@ -369,9 +369,23 @@ export const MENDS: readonly Mend[] = [
   {
     fault: 'the packet id of a dead letter is used again while the remote holds it',
     folder: 'bridge/mqtt',
-    now: 'if (entry.qos === 2 && this.isInSession(entry)) this.orphans.add(entry.packetId);',
+    now: 'else this.orphans.addDoubtful(entry.packetId);',
     before: '',
     tests: ['test/bridge/mqtt/recovery.test.ts', '-t', 'holds its packet id'],
+  },
+  {
+    fault: 'a hub acknowledges a batch before its commit',
+    folder: 'broker/admission',
+    now: 'return accepted(true, batch.held);',
+    before: 'return accepted(true, null);',
+    tests: chains('drawn chains'),
+  },
+  {
+    fault: 'an uplink waits for a ping whose answer was lost',
+    folder: 'bridge/mqtt',
+    now: 'this.repeatPings(nowMs);',
+    before: '',
+    tests: ['test/bridge/mqtt/line/line.test.ts', '-t', 'drawn stories'],
   },
   {
     fault: 'a start that fails takes back a revocation',

@@ -47,6 +47,8 @@ export class FarEnd {
   decide: ((numbers: number[]) => Omit<Behaviour, 'on'>) | null = null;
   /** The delay of the remote broker's and the service's answers. */
   roundTripMs = 0;
+  /** If set, it is asked for each answer of the remote broker, of whatever type. */
+  dropsAnswer: (() => boolean) | null = null;
   private delayed = { sinceMs: -1, steps: [] as (() => void)[] };
   /** The stamps of the messages that it has taken out of batches. */
   private readonly stamps = new Set<string>();
@@ -139,7 +141,9 @@ export class FarEnd {
     const [frame, scan, publication] = [newFrame(), newScan(), new Publication(CLIENT)];
     let version: Version = 4;
     let previous: Omit<Behaviour, 'on'> = WELL;
-    const write = (bytes: Buffer): void => this.later(() => connection.write(bytes, () => {}));
+    const write = (bytes: Buffer): void => {
+      if (this.dropsAnswer?.() !== true) this.later(() => connection.write(bytes, () => {}));
+    };
     const published = (): boolean => {
       const { qos, packetId, topic } = publication;
       const payload = Buffer.from(publication.payload()).toString();

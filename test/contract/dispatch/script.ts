@@ -133,7 +133,7 @@ class Script {
     else if (what === 'purge') await world.finish(queue.purgeUnsent());
     else if (what === 'retry') await world.finish(queue.deadLetters?.moveTo(queue) ?? Promise.resolve(0));
     else if (what === 'move' && world.store.accepting) {
-      // Messages in flight are sent again as new ones.
+      // Messages in flight are sent again as new ones [exception 10].
       if (world.kind === 'mqtt') this.exactlyOnce.clear();
       await world.moveAwayAndBack();
     } else if (what === 'disable') {

@@ -1,6 +1,5 @@
 // A kill while one packet is being handled. Everything the broker has confirmed by then must have happened; anything
-// else may or may not have, atomically for QoS 2. Source: "Path by path" in
-// docs/concepts/durability.md.
+// else may or may not have, atomically for QoS 2 [exception 12].
 import type { Packet } from 'mqtt-packet';
 import type { Entry } from '../trace.ts';
 import { excuse } from './routing.ts';

@@ -174,10 +174,10 @@ export function excuseUndeliverable(model: Model): void {
       if (copy.optional) continue;
       const { message } = copy;
       if (message.expiresMs <= model.nowMs || isWithdrawn(model, copy) || !canTake(model, session, message))
-        excuse(copy);
+        excuse(copy); // [exception 4] [exception 5]
     }
     for (const { copy, due, awaits } of session.flights) {
-      if (due && awaits !== 'pubcomp' && !canTake(model, session, copy.message)) excuse(copy);
+      if (due && awaits !== 'pubcomp' && !canTake(model, session, copy.message)) excuse(copy); // [exception 5]
     }
   }
 }

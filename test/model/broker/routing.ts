@@ -57,7 +57,7 @@ export function enqueue(model: Model, session: Session, copy: Copy): void {
   // QoS 0 is written only if it is queued behind a backlog on disk, which it takes a restart to get.
   const isQueued = copy.qos === 0 && keepsQos0 && (link === null || mayWait(session));
   const noRoom = isQueued && model.disk === 'full' && session.restored && waiting.length + flights.length > 0;
-  if (dropped || crowded || noRoom) excuse(copy);
+  if (dropped || crowded || noRoom) excuse(copy); // [exception 2] [exception 4]
   // Which of several copies of one message finds the queue full is unspecified.
   if (crowded) waiting.filter((one) => one.message === copy.message).forEach(excuse);
   // A member that cannot take it is passed over, so that is no excuse for the group.
@@ -122,7 +122,7 @@ export function exceedsRetained(model: Model, { retain, payload, topic }: Messag
   return exceeds(alive) !== model.perhaps();
 }
 
-/** A crash may lose the retained QoS 0 values of the last second. Source: durability.md. */
+/** A crash may lose the retained QoS 0 values of the last second [exception 2]. */
 export function loseRecentRetained(model: Model): void {
   const firstLost = model.replaced.findIndex(({ atMs }) => model.nowMs - atMs <= 1000 && model.perhaps());
   if (firstLost < 0) return;
@@ -139,7 +139,8 @@ export function retain(model: Model, message: Message): void {
   else model.replaced = model.replaced.filter((one) => one.topic !== topic);
   if (message.payload === '') model.retained.delete(message.topic);
   else model.retained.set(message.topic, message);
-  // A search that is under way may miss the old value. It may find the new one, unless that would duplicate QoS 2.
+  // A search that is under way may miss the old value. It may find the new one, unless that would duplicate QoS 2
+  // [exception 15].
   for (const session of model.sessions.values()) {
     for (const copy of session.waiting) if (copy.foundBy && copy.message.topic === message.topic) excuse(copy);
     for (const [foundBy, subscription] of session.searches) {

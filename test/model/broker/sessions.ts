@@ -93,6 +93,7 @@ function leave(model: Model, session: Session): void {
   const { link, flights } = session;
   const couldSend = link !== null && flights.filter((flight) => !flight.due).length < link.window;
   for (const copy of session.waiting) {
+    // QoS 0 ends with its connection [exception 2], and a SUBSCRIBE without an answer promises nothing.
     if (copy.qos === 0 || (copy.foundBy && link?.answers.some(({ cmd }) => cmd === 'suback'))) excuse(copy);
     if (copy.qos > 0 && couldSend) copy.maybeSent = true;
   }
@@ -136,7 +137,7 @@ function endSession(model: Model, session: Session): void {
   for (const copy of session.waiting) {
     if (copy.offer === undefined) continue;
     const hasLeft = copy.maybeSent && model.wasWritten(session.owner.clientId, copy.message.payload);
-    if (copy.qos === 2 && (hasLeft || copy.maybeRecorded)) excuse(copy);
+    if (copy.qos === 2 && (hasLeft || copy.maybeRecorded)) excuse(copy); // [exception 7]
     handOver(model, copy.offer);
   }
   if (!willFirst) publishWill(model, session);
@@ -175,6 +176,7 @@ export function restart(model: Model): void {
     const { link, will } = session;
     session.searches = [];
     session.restored = true;
+    // None of these is stored [exception 1] [exception 2] [exception 15].
     for (const copy of session.waiting) if (copy.qos === 0 || copy.foundBy || session.expiryMs === 0) excuse(copy);
     // Its will is journaled after a second, and committed a little later.
     const lasted = will !== null && model.nowMs - will.connectedMs >= 1000;

@@ -1,5 +1,5 @@
 // Faults in quick succession, while a box sends batches of two priorities to a hub.
-// FLAPS=N draws more stories. About one in a hundred goes past the limit on order that failing-disk.md states.
+// FLAPS=N draws more stories.
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Random } from '../../harness/random.ts';
 import { rounds } from '../../harness/rounds.ts';

@@ -1,4 +1,5 @@
-// The invariants of a chain, judged once everything is delivered:
+// The invariants of a chain, judged after each round:
+//   stuck      once the faults have ended, everything arrives within a minute (site.ts)
 //   lost       every acknowledged message has arrived, or its drop is counted and allowed (losses.ts)
 //   refused    a refused message of QoS 2 arrives nowhere
 //   twice      QoS 2 and the messages of batches arrive once
@@ -6,24 +7,26 @@
 //   overtaken  messages arrive in their order, also after a hub has refused their batches
 //   gaps       a hub reports as many messages missing as a queue has dropped
 //   rights     nobody publishes beyond the rights of the first publisher
-// What the manual does not promise, the player excuses.
+// The player excuses single messages, each time by an exception of docs/concepts/promises.md.
 import type { Copy, Outgoing } from '../flows/device.ts';
 import { type ChainEnd, conflaters, gatewayAfter, isHop } from './chain.ts';
 import { isPicture, lossesAt, nameOf } from './losses.ts';
 import type { ChainSite } from './site.ts';
 
 export class ChainJudge {
-  /** Payloads that `live` may miss, or get again: without a stored session, it has no promise across a kill. */
+  /** Payloads that `live` may miss across a kill [exception 1], or get again [exception 14]. */
   readonly liveMayMiss = new Set<string>();
   readonly liveMayRepeat = new Set<string>();
-  /** Pictures that may have waited, conflated and so only in memory, at a kill. */
+  /** Pictures that may have waited, conflated and so only in memory, at a kill [exception 3]. */
   readonly picturesMayMiss = new Set<string>();
-  /** Payloads that were on their way at a kill. They may have been delivered before their repeat is refused. */
+  /** Payloads that were on their way at a kill. They may arrive although their repeat is refused [exception 12]. */
   readonly interrupted = new Set<string>();
-  /** Dead letters that an operator has retried. Each comes late, and the hub may have kept its first copy. */
+  /** Dead letters that an operator has retried. The hub may have kept their first copies [exception 10]. */
   readonly retried = new Set<string>();
-  /** False once a probe or a repeated backlog may have changed the order. */
-  ordered = true;
+  /** Payloads that a hub may have refused or left unanswered [exception 9], or a worker's results [exception 11]. */
+  readonly mayBeLate = new Set<string>();
+  /** Payloads whose delivery a failing disk may not have recorded before a kill [exception 13]. */
+  readonly mayRepeatLate = new Set<string>();
   private readonly site: ChainSite;
 
   constructor(site: ChainSite) {
@@ -41,7 +44,7 @@ export class ChainJudge {
     const boxes = site.nodes.flatMap(({ life }) => life.gateway.broker.boxes?.() ?? []);
     const reported = boxes.reduce((sum, { topic, missing }) => sum + (/\d$/.test(topic) ? missing : 0), 0);
     const dropped = site.chain.overflow ? this.acknowledged.length - site.copiesAt('session').length : 0;
-    // A picture that is replaced after it was packed leaves a gap, and so does one that a kill takes.
+    // A picture that is replaced after it was packed leaves a gap, and so does one that a kill takes [exception 3].
     const replaced = site.drops.filter(({ reason, receiver }) => reason === 'conflated' && receiver === 'mqtt:next');
     const most = dropped + replaced.length + this.picturesMayMiss.size * site.chain.links.filter(isHop).length;
     return reported >= dropped && reported <= most
@@ -55,13 +58,14 @@ export class ChainJudge {
 
   private async retained(): Promise<string[]> {
     const { links } = this.site.chain;
-    // A bridge clears the RETAIN flag of a message that was overtaken, but a rule or a worker sets it again.
+    // A bridge clears the RETAIN flag of a late message, but a rule or a worker sets it again [exception 9].
     const isSetAgain = links.some((link, i) => (link === 'rule' || link === 'work') && links.slice(0, i).some(isHop));
-    if (isSetAgain && !this.ordered) return [];
+    const isExcused = (payload: string): boolean =>
+      this.mayRepeatLate.has(payload) || (isSetAgain && this.mayBeLate.has(payload));
     const values = lastByName(await this.site.retained());
     return [...lastByName(this.acknowledged)]
       .filter(([name, newest]) => (values.get(name) ?? -1) < newest && !this.picturesMayMiss.has(String(newest)))
-      .filter(([name]) => !this.retried.has(String(values.get(name))))
+      .filter(([name]) => !isExcused(String(values.get(name))))
       .map(([name, newest]) => `older: ${values.get(name)} is retained, not ${newest}`);
   }
 
@@ -78,38 +82,41 @@ export class ChainJudge {
       const count = copies.filter((copy) => copy.payload === payload).length;
       const isFinal = answer >= 0x80 && chain.qos === 2 && !this.interrupted.has(payload);
       if (count > 0 && isFinal) found.push(`refused: ${end} has ${payload}`);
-      // A conflated message travels with QoS 1 at most.
+      // A conflated message travels with QoS 1 at most [exception 3].
       if (count > (this.retried.has(payload) ? 2 : 1) && !isConflated({ topic }) && this.arrivesOnce(end, payload))
         found.push(`twice: ${end} has ${payload} again`);
     }
-    // A message that its publisher repeats may go to another member of a group, so a group has no order.
-    if (end === 'shared' || !this.ordered) return found;
+    // A message that its publisher repeats may go to another member of a group [exception 7].
+    if (end === 'shared') return found;
     const newest = new Map<string, number>();
     const seen = new Set<string>();
-    // The repeat of a picture that was replaced comes late, and a kill may take the one that follows it.
+    // The repeat of a picture that was replaced comes late, and a kill may take the one that follows it [exception 3].
     const lasting = copies.filter((copy) => !isConflated(copy) || !this.picturesMayMiss.has(copy.payload));
     for (const copy of lasting) {
       const before = newest.get(nameOf(copy)) ?? -1;
-      // `live` may have missed the first copy.
-      if (!seen.has(copy.payload) && Number(copy.payload) < before && end !== 'live')
+      // `live` may have missed the first copy [exception 1].
+      const isExcused = this.mayBeLate.has(copy.payload) || (end === 'live' && this.liveMayMiss.has(copy.payload));
+      if (!seen.has(copy.payload) && Number(copy.payload) < before && !isExcused)
         found.push(`overtaken: ${end} has ${copy.payload} after ${before}`);
       seen.add(copy.payload);
       newest.set(nameOf(copy), Math.max(before, Number(copy.payload)));
     }
-    for (const [name, last] of end === 'live' ? [] : lastByName(lasting))
-      if (last !== newest.get(name)) found.push(`older: ${end} ends on ${last}`);
+    const excuses = [this.mayBeLate, this.mayRepeatLate, ...(end === 'live' ? [this.liveMayMiss] : [])];
+    for (const [name, last] of lastByName(lasting))
+      if (last !== newest.get(name) && !excuses.some((payloads) => payloads.has(String(last))))
+        found.push(`older: ${end} ends on ${last}`);
     return found;
   }
 
   private arrivesOnce(end: ChainEnd, payload: string): boolean {
     const { chain, sent } = this.site;
     if (end !== 'live') return chain.qos === 2 && end !== 'webhook' && end !== 'spool';
-    // After a kill, a job or a delayed message whose end was not stored is published again.
+    // After a kill, a job or a delayed message whose end was not stored is published again [exception 14].
     const isDirect = chain.links.every(
       (link, i) => link === 'rule' || isHop(link) || (chain.qos === 2 && gatewayAfter(chain, i) < gatewayAfter(chain)),
     );
     const isNumbered = chain.qos === 2 || chain.links.filter(isHop).join() === 'batch';
-    // The box takes a repeat of QoS 1 for a new message.
+    // The box takes a repeat of QoS 1 for a new message [exception 14].
     if (chain.qos === 1 && sent[Number(payload)].repeated) return false;
     return isDirect && isNumbered && !this.liveMayRepeat.has(payload);
   }

@@ -6,7 +6,7 @@ import { type ChainEnd, type CrashChain, conflaters, PICTURE } from './chain.ts'
 import type { ChainDrop } from './node.ts';
 import type { ChainSite } from './site.ts';
 
-/** Source: "Limits" in docs/concepts/queues.md. */
+/** A full queue drops messages [exception 4]. */
 function mayOverflow({ overflow }: CrashChain, { reason, receiver }: ChainDrop): boolean {
   if (overflow === undefined || receiver !== 'mqtt:next') return false;
   // With either policy, a queue whose messages are all in flight drops the new one.
@@ -28,7 +28,7 @@ export function lossesAt(
     const sent = site.sent.slice(0, drop.sentCount);
     const concerned = sent.filter((one) => drop.topic === '' || nameOf(drop) === nameOf(one));
     const debts = concerned.flatMap(({ payload }) => ledger.debts(payload));
-    // Only a newer picture replaces one. Source: docs/guides/cameras.md.
+    // Only a newer picture replaces one [exception 3].
     const conflates = drop.reason === 'conflated' && conflaters(site.chain, [end]).includes(drop.receiver);
     const isReplaced = (id: string): boolean => conflates && isPicture(drop) && id !== concerned.at(-1)?.payload;
     ledger.dropped(drop.reason, drop.count, debts, ({ id }) => mayOverflow(site.chain, drop) || isReplaced(id));

@@ -33,15 +33,21 @@ export class ChainNode {
   readonly postgres: { readonly db: PostgresConnection; readonly lease: Lease } | null = null;
   /** Gets what any of its lives counts before its kill. */
   onDrop: (drop: ChainDrop) => void = () => {};
+  /** How long a commit of SQLite takes. */
+  commitMs = 0;
   declare life: Life;
   private readonly build: Build;
   private readonly loaded: ReturnType<Build['loadConfig']>;
   private readonly clock: Clock;
+  /** The steps of the writer that wait for a slow commit, and when the last is due. */
+  private readonly writing = { steps: 0, untilMs: 0 };
 
   constructor(build: Build, file: string, clock: Clock, url?: string) {
     this.build = build;
     this.loaded = build.loadConfig({ file, env: {}, cwd: '/' });
     this.disk.fillsDisk = true;
+    this.disk.inTurn = (commits, step) =>
+      this.write(commits && this.life.state === 'running' ? this.commitMs : 0, step);
     this.clock = clock;
     if (url === undefined) return;
     const db = new PostgresConnection({ url, passwordFile: null, clock, connectMs: HOUR_MS });
@@ -82,6 +88,20 @@ export class ChainNode {
   close(): void {
     this.postgres?.db.close();
     this.disk.close();
+  }
+
+  private write(takesMs: number, step: () => void): void {
+    const { writing, clock } = this;
+    if (takesMs === 0 && writing.steps === 0) {
+      step();
+      return;
+    }
+    writing.steps++;
+    writing.untilMs = Math.max(writing.untilMs, Math.ceil(clock.mono())) + takesMs;
+    clock.after(writing.untilMs - clock.mono(), () => {
+      writing.steps--;
+      step();
+    });
   }
 
   /** Makes the next gateway the owner of the broker in PostgreSQL, without a standby. A start is never failed. */

@@ -1,9 +1,10 @@
 // One seeded run of the crash tests: a chain, traffic whose acknowledgements wait, disks that fail or are full,
-// outages, and kills at drawn steps. judge.ts has the invariants, which must hold after each round.
+// slow commits, outages, lines that break or lose an answer, and kills at drawn steps. judge.ts has the invariants, which
+// must hold after each round.
 import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
 import { batched, batchOf } from '../../harness/batches.ts';
 import { Random } from '../../harness/random.ts';
-import { drawChain, drawPriorities, isHop, PICTURE } from './chain.ts';
+import { drawChain, drawPriorities, gatewayAfter, isHop, PICTURE } from './chain.ts';
 import { ChainJudge } from './judge.ts';
 import { isPicture } from './losses.ts';
 import type { ChainNode } from './node.ts';
@@ -52,10 +53,12 @@ class Player {
     const node = random.pick(site.nodes);
     const fault = site.chain.overflow ? 'outage' : random.pick(['none', 'none', 'failing', 'failing', 'full'] as const);
     this.first = site.sent.length;
+    for (const one of site.nodes) one.commitMs = random.pick([0, 0, 40]);
     if (random.below(8) === 0) await intrude(site, Buffer.from(random.bytes(8)).toString('hex'));
     // A quiet store commits everything at once, so some runs keep it busy first.
     await this.traffic(random.pick([2, 4, 25]));
     if (fault === 'outage') await this.outage();
+    if (fault === 'none' && site.nodes.length > 1) await this.lineFault();
     const healed = fault === 'failing' || fault === 'full' ? await this.diskFault(node, fault) : false;
     const victim = random.below(4) === 0 ? random.pick(site.nodes) : node;
     // Pictures have no promise across a kill, so some rounds judge them without one.
@@ -71,19 +74,33 @@ class Player {
     if (this.makesDeadLetters(node, fault))
       for (const payload of await site.retryDeadLetters(site.nodes[site.nodes.indexOf(node) - 1]))
         this.judge.retried.add(payload);
+    if (fault === 'failing' || fault === 'full') this.excuseRefusals(node);
     const [at, killed] = [node, victim].map((one) => site.nodes.indexOf(one));
     return `${fault} at ${at}${healed ? ' and healed' : ''}, ${isSpared ? 'no kill' : `kill of ${killed}`}`;
   }
 
   /**
-   * Over 3.1.1, a hub that refuses only some messages makes dead letters of them (docs/guides/failing-disk.md). A full
+   * Over 3.1.1, a hub that refuses only some messages makes dead letters of them [exception 10]. A full
    * disk refuses some topics. A failing one refuses QoS 2, and lets the pictures pass, which have QoS 1.
    */
   private makesDeadLetters(node: ChainNode, fault: string): boolean {
     const { chain, nodes } = this.site;
     const entrance = chain.links.filter(isHop)[nodes.indexOf(node) - 1];
-    const isMixed = entrance === 'bridge' && chain.qos === 2 && chain.priorities !== undefined;
-    return chain.version === 4 && entrance !== undefined && (fault === 'full' || (fault === 'failing' && isMixed));
+    const isMixed = chain.qos === 2 && chain.priorities !== undefined;
+    return chain.version === 4 && entrance === 'bridge' && (fault === 'full' || (fault === 'failing' && isMixed));
+  }
+
+  /** Batches keep their order whatever the disk does. Single messages and unordered results may not. */
+  private excuseRefusals(node: ChainNode): void {
+    const { chain, nodes } = this.site;
+    const at = nodes.indexOf(node);
+    const works = chain.links.some((link, i) => link === 'work' && gatewayAfter(chain, i) === at);
+    if (chain.links.filter(isHop)[at - 1] === 'bridge' || (works && !chain.ends.includes('retained')))
+      this.excuseRound(this.judge.mayBeLate);
+  }
+
+  private excuseRound(payloads: Set<string>): void {
+    for (const { payload } of this.site.sent.slice(this.first)) payloads.add(payload);
   }
 
   private publish(answerMs = this.random.pick(ANSWER_MS)): void {
@@ -114,9 +131,21 @@ class Player {
     await this.traffic(random.pick([0, 4, 12]));
   }
 
+  private async lineFault(): Promise<void> {
+    const { site, random } = this;
+    const fault = random.pick(['breaks', 'delays', 'drops']);
+    if (fault === 'breaks')
+      site.breaksMs.push(...Array.from({ length: 1 + random.below(6) }, () => random.pick([0, 6])));
+    else site.nextAnswerMs = fault === 'delays' ? 3000 : Number.POSITIVE_INFINITY;
+    await this.traffic(random.pick([4, 12]));
+    await site.settle();
+    site.breaksMs.length = site.nextAnswerMs = 0;
+    if (fault === 'drops' && site.chain.links.includes('bridge')) this.excuseRound(this.judge.mayBeLate);
+  }
+
   /** Returns whether the disk has recovered before the kill. */
   private async diskFault(node: ChainNode, state: 'failing' | 'full'): Promise<boolean> {
-    const { site, random, judge } = this;
+    const { site, random } = this;
     const entrance = site.chain.links.filter(isHop)[site.nodes.indexOf(node) - 1];
     const heals = random.below(2) === 0;
     if (random.below(2) === 0) await site.settle();
@@ -127,15 +156,10 @@ class Player {
     if (node === site.last) this.excuseLatest();
     for (let seconds = random.pick([0, 3, 15]); seconds > 0; seconds -= 3) await this.traffic(4);
     await this.traffic(random.pick([1, 5, 20]));
-    judge.ordered &&= !site.chain.links.includes('work');
-    judge.ordered &&= heals && entrance === 'batch' && (state === 'failing' || node.postgres !== null);
     if (!heals) return false;
     node.disk.set('ok');
     site.comeBack();
     await site.settle();
-    // The hub has waited for a picture that was replaced after it was refused (docs/guides/failing-disk.md).
-    const hasGap = node.life.gateway.broker.boxes?.().some(({ missing }) => missing > 0);
-    if (hasGap && site.chain.priorities) judge.ordered = false;
     return true;
   }
 
@@ -153,17 +177,19 @@ class Player {
     const unsettled = site.sent.slice(this.first).map(({ payload }) => payload);
     for (const { payload, answer } of site.sent) if (answer === undefined) judge.interrupted.add(payload);
     for (const one of site.sent.slice(this.first)) if (isPicture(one)) judge.picturesMayMiss.add(one.payload);
-    // The source repeats QoS 1 as a new message.
+    // The source repeats QoS 1 as a new message [exception 14].
     if (node !== site.last && site.chain.qos === 1) for (const payload of unsettled) judge.liveMayRepeat.add(payload);
     if (node === site.last) for (const payload of unsettled) judge.liveMayMiss.add(payload);
     if (node === site.last && (node.disk.state !== 'failing' || !node.degraded)) this.excuseLatest();
+    if (node.disk.state === 'failing' || (node.disk.state === 'full' && node.postgres !== null))
+      this.excuseRound(judge.mayRepeatLate);
     await site.crash(node);
-    // After a start, the gateway has to learn of the fault again.
+    // After a start, the gateway has to learn of the fault again [exception 12].
     if (node === site.last && node.disk.state !== 'ok' && site.chain.links.filter(isHop).at(-1) !== 'batch')
       for (let n = this.first; n < site.sent.length + 12; n++) judge.liveMayRepeat.add(String(n));
   }
 
-  /** The latest deliveries may not have been recorded. */
+  /** The latest deliveries may not have been recorded [exception 14]. */
   private excuseLatest(): void {
     const { site, marks } = this;
     const from = marks.findLast(({ atMs }) => atMs <= site.clock.mono() - COMMIT_MS)?.count ?? 0;

@@ -8,6 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { sleep } from '../../../src/base/clock.ts';
+import { newFrame } from '../../../src/mqtt/codec/codec.ts';
+import { readFrame } from '../../../src/mqtt/codec/frame.ts';
 import type { Will } from '../../../src/mqtt/packet.ts';
 import { CONNECT, SUBSCRIBE } from '../../../src/mqtt/packet-type.ts';
 import type { HttpCall, HttpResult } from '../../../src/outbound/http.ts';
@@ -39,6 +41,9 @@ class WholeClock extends FakeClock {
   }
 }
 
+/** The time in which all that waits must arrive, once the faults have ended. */
+const PROGRESS_SECONDS = 60;
+
 export interface ChainWorld {
   /** The gateways take turns with these; absent = this checkout. */
   readonly builds?: readonly Build[];
@@ -61,6 +66,10 @@ export class ChainSite {
   workMs = 1;
   /** Writes with a batch, on all lines. */
   batchesSent = 0;
+  /** How much later the next answer of a hub comes, with all behind it; Infinity = it is dropped. */
+  nextAnswerMs = 0;
+  /** The next lines that carry a batch break: before it arrives (0), or before its answer does (6). */
+  readonly breaksMs: number[] = [];
   readonly chain: CrashChain;
   readonly sent: Outgoing[] = [];
   /** `sentCount`: the messages that had been published by then. */
@@ -119,13 +128,14 @@ export class ChainSite {
     return device;
   }
 
-  /** Connects the client `intruder` to the first gateway for a moment. */
-  async intrude(packets: readonly Buffer[], will: Will): Promise<void> {
+  /** Connects the client `intruder` to the first gateway for a moment. Returns what it has received. */
+  async intrude(packets: readonly Buffer[], will: Will | null): Promise<Copy[]> {
     const client: Client = { device: new Device(5, 'server'), node: this.nodes[0], stored: false };
     const write = this.connect('intruder', client, will);
     for (const packet of packets) write(packet);
     await this.run(500);
     client.hangUp?.();
+    return client.device.received;
   }
 
   /** Lets `ms` pass, or less if that takes more than `steps` turns of the event loop. Returns the turns taken. */
@@ -164,11 +174,11 @@ export class ChainSite {
     for (const node of this.nodes) this.connectClients(node);
   }
 
-  /** Waits until everything that the gateways still have is delivered. Returns what is left if that never happens. */
+  /** Waits until everything that the gateways still have is delivered. Returns what is left if that takes too long. */
   async settle(): Promise<string | undefined> {
     await this.run(1500);
     this.answerMs = Math.min(this.answerMs, 60);
-    for (let seconds = 0; seconds < 120 && this.unfinished !== undefined; seconds++) await this.run(1000);
+    for (let seconds = 0; seconds < PROGRESS_SECONDS && this.unfinished !== undefined; seconds++) await this.run(1000);
     return this.unfinished;
   }
 
@@ -365,15 +375,27 @@ export class ChainSite {
       near.destroy();
       socket.destroy();
     };
-    const [there, back] = [hub, box].map((life) => this.delayLine(life, () => 5));
+    const [there, back] = [this.delayLine(hub, () => 5), this.delayLine(box, () => 5 + lateMs)];
+    const frame = newFrame();
+    let [lateMs, breaks] = [0, false];
     this.lines.add(cut);
     for (const life of [box, hub]) life.hangUps.push(cut);
     socket.on('data', (bytes) => there(() => this.lines.has(cut) && near.write(bytes, () => {})));
-    socket.on('data', (bytes) => bytes.includes('batches/') && this.batchesSent++);
+    socket.on('data', (bytes) => {
+      if (!bytes.includes('batches/')) return;
+      this.batchesSent++;
+      if (breaks || this.breaksMs.length === 0) return;
+      breaks = true;
+      this.clock.after(this.breaksMs.shift() ?? 0, cut);
+    });
     socket.on('close', () => there(cut));
     near.onData((bytes) => {
       const copy = Buffer.from(bytes);
-      back(() => socket.write(copy));
+      const drops = !Number.isFinite(this.nextAnswerMs) && readFrame(copy, 0, copy.length, frame, 1 << 28) === 1;
+      const rest = drops ? copy.subarray(frame.end) : copy;
+      lateMs = drops ? 0 : this.nextAnswerMs;
+      back(() => socket.write(rest));
+      this.nextAnswerMs = lateMs = 0;
     });
     near.onClose(() => back(cut));
     hub.gateway.accept(far, 'tcp');

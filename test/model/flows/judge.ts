@@ -36,11 +36,11 @@ function fitsLimits(payload: string, topic: string, { checked = [], smallPayload
 
 /** Whether the gateway has taken on the duty to deliver a good message. */
 function isOwed({ from, delayed, message, storeFull }: Sent, { settings, storeWasFull }: Observed): boolean {
-  // The room for delayed messages may have been taken, and `temp` may have lost its rights before one was due.
+  // The room for delayed messages may have been taken, or `temp` may have lost its rights meanwhile [exception 5].
   if (delayed && (settings.delayed === 1 || from === 'temp' || storeWasFull)) return false;
   if (from === 'will') return true;
   if (from === 'api' || from === 'nng') return !storeFull || message.qos === 0;
-  if (from === 'v5' && settings.quota && message.qos === 0) return false;
+  if (from === 'v5' && settings.quota && message.qos === 0) return false; // [exception 2]
   return message.answer !== undefined && message.answer < 0x80;
 }
 
@@ -68,6 +68,7 @@ function* sources(observed: Observed): Generator<Breach> {
     const output = topic.replace(/^d/, 'alarm');
     const passes = arrived && fitsLimits(message.payload, output, settings);
     if (copies(output) > 0 && !passes) yield { invariant: 'limits', text: `the rule's output for ${what} arrived` };
+    // A full store may refuse the output [exception 5].
     if (copies(output) === 0 && passes && !storeWasFull)
       yield { invariant: 'progress', text: `the rule's output for ${what} never came` };
     if (copies(output) === 0 && arrived) missing++;

@@ -43,6 +43,8 @@ export interface Scenario {
   readonly streams: readonly Stream[];
   /** The first that applies decides. */
   readonly troubles: readonly Trouble[];
+  /** The remote broker drops its answer with this number. */
+  readonly lostAnswer?: number;
   /** How long it may go on after the last message was published. */
   readonly graceMs: number;
 }
@@ -124,7 +126,8 @@ function countOvertakers(taken: readonly number[], messages: readonly Sent[]): n
   return count;
 }
 
-async function play(world: World, { streams, troubles, roundTripMs = 1, graceMs }: Scenario, random: Random) {
+async function play(world: World, scenario: Scenario, random: Random) {
+  const { streams, troubles, roundTripMs = 1, lostAnswer, graceMs } = scenario;
   const { far, clock } = world;
   const messages: Sent[] = [];
   const publish = ({ topic: name, topics = 1, bytes = 100, qos = 1, retain, badEvery }: Stream, i: number): void => {
@@ -142,6 +145,8 @@ async function play(world: World, { streams, troubles, roundTripMs = 1, graceMs 
   const tests = troubles.map((trouble) => testOf(trouble, random));
   far.behaviour = WELL;
   far.roundTripMs = roundTripMs;
+  let answers = 0;
+  far.dropsAnswer = () => answers++ === lostAnswer;
   far.decide = (numbers) => {
     const arrivals = numbers.map((number) => messages[number]);
     for (const one of arrivals) one.sends++;

@@ -1,5 +1,5 @@
 // Draws scenarios for run.ts, each with the bounds that its figures must keep. In every one, nothing is lost or stuck
-// and no good message becomes a dead letter.
+// and no good message becomes a dead letter. Order has a bound only where few messages are refused [exception 9].
 import { Random } from '../../harness/random.ts';
 import { type Condition, type Figures, type Scenario, type Stream, simulate, type Trouble } from './run.ts';
 
@@ -15,6 +15,8 @@ const CODES = {
 } as const;
 const BACKLOG_BYTES = 200e6;
 const MINUTE = 60_000;
+/** A few times the timeouts of the simulated bridge. */
+const RECOVERY_MS = 10_000;
 
 class Draw {
   readonly random: Random;
@@ -71,7 +73,7 @@ function quota(draw: Draw): Trial {
     streams: [backlog, draw.traffic('t', Math.round(10_000 / perSecond), drainMs)],
     troubles: [{ by: 'quota', perSecond, limiter: draw.pick('bucket', 'second', 'sliding'), ...draw.refusal('busy') }],
     graceMs: 10 * MINUTE,
-    // Messages that an MQTT bridge has in flight behind a refused one may pass it.
+    // Messages that an MQTT bridge has in flight behind a refused one may pass it [exception 9].
     most: { worstDelayMs: drainMs + 3000, sendsPerGood: 2, ...(draw.kind === 'webhook' ? { overtakers: 0 } : {}) },
   };
 }
@@ -272,6 +274,14 @@ export function withBatches<T extends Trial>(trial: T, seed: number): T {
   const searches = trial.streams.some(({ badEvery }) => badEvery !== undefined);
   const worstDelayMs = (searches ? 2 : 1) * (most.worstDelayMs ?? Number.POSITIVE_INFINITY) + batchDelayMs;
   return { ...trial, settings: { ...trial.settings, batchDelayMs }, most: { ...most, worstDelayMs, repeats: 0 } };
+}
+
+/** The same trial with a remote broker that drops one answer. That may cost a timeout and a connection, but no more. */
+export function withLostAnswer<T extends Trial>(trial: T, seed: number): T {
+  const random = new Random(seed + 2);
+  const worstDelayMs = (trial.most.worstDelayMs ?? Number.POSITIVE_INFINITY) + RECOVERY_MS;
+  const lostAnswer = random.below(random.pick([10, 100, 1000]));
+  return { ...trial, lostAnswer, graceMs: trial.graceMs + RECOVERY_MS, most: { worstDelayMs } };
 }
 
 /** Returns the figures of a trial, and those that are above their bounds. */
