@@ -33,7 +33,7 @@ export const CHAPTERS: readonly Chapter[] = [
     title: 'Concepts',
     pages: within(
       'concepts',
-      'durability queues store nng-bridges mqtt-bridges outbound authentication rights limits broker-engines',
+      'promises durability queues store nng-bridges mqtt-bridges outbound authentication rights limits broker-engines',
     ),
   },
   {
