@@ -40,6 +40,7 @@
 //   retained-order.ts      Keeps a retained message that was refused or unanswered, and is sent again
 //   sender.ts              Publishes what the dispatcher hands it to the remote broker
 //   session.ts             Client-side state of a bridge's remote session
+//   size-suspicion.ts      Notices that a remote closes the connection on large messages of QoS 0
 //   stamps.ts              The stamp of a queued message
 //   subscriptions.ts       Remote to local
 //   topic.ts               Topic mapping for MQTT bridges, from a rule's filter, target, prefix and suffix

@@ -1,6 +1,6 @@
 // `make simulate`: more runs of the dispatcher's simulation (test/queue/simulation) than the suite has.
 //   npx tsx test/chaos/simulate.ts [--runs N] [--seed N] [--family NAME] [--size small|large] [--batches] [--figures]
-// Every tenth seed also plays a story of the family `line` (test/bridge/mqtt/line); with --family line, every seed does.
+// Every tenth seed also plays a story of the family `line` (test/bridge/mqtt/line); with --family line, all do.
 import { parseArgs } from 'node:util';
 import { judgeProgress } from '../bridge/mqtt/line/progress.ts';
 import { drawTrial, judge, withBatches, withLostAnswer } from '../queue/simulation/scenarios.ts';

@@ -419,7 +419,7 @@ export class BatchSender extends BridgeSender {
     this.dispatcher.retryNow(false);
   }
 
-  /** Returns the highest count in the oldest batch; Infinity if there is none, or the remote has read and ignored it. */
+  /** Returns the highest count in the oldest batch; Infinity if there is none, or the remote has ignored it. */
   private countBreak(): number {
     const [oldest] = this.unanswered;
     if (oldest === undefined || (oldest.readMs !== null && this.timeouts > 0)) return Number.POSITIVE_INFINITY;

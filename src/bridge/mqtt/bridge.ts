@@ -52,7 +52,6 @@ import {
   PUBLISH_IDS,
   RemoteConnection,
 } from './connection.ts';
-import { SizeSuspicion } from './features.ts';
 import { Forwards, type ForwardsHost } from './forwards.ts';
 import { certificateDoubt, isLockout } from './lockout.ts';
 import { BridgeTrail } from './loops.ts';
@@ -67,6 +66,7 @@ import { outcomeText, Requests } from './requests.ts';
 import { RetainedOrder } from './retained-order.ts';
 import { RemoteSender } from './sender.ts';
 import type { RemoteSession } from './session.ts';
+import { SizeSuspicion } from './size-suspicion.ts';
 import { Stamper } from './stamps.ts';
 import { Subscriptions } from './subscriptions.ts';
 

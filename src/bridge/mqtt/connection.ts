@@ -45,10 +45,10 @@ import { followKeepAlive } from '../../mqtt/tcp-keep-alive.ts';
 import { varintBytes } from '../../mqtt/varint.ts';
 import type { CloseReason, Connection } from '../../transport/transport.ts';
 import { connackText, maxIncomingBytes, refusesVersion } from './connect.ts';
-import type { SizeSuspicion } from './features.ts';
 import { KeepAlive, slowLineMs, type TimeoutScale } from './keep-alive.ts';
 import type { MqttBridgeOptions, MqttParts } from './options.ts';
 import { OpenPings } from './pings.ts';
+import type { SizeSuspicion } from './size-suspicion.ts';
 
 /** Packet ids 1 to 65,000 belong to queued messages; those above to requests.ts, except NOTICE_PACKET_ID. */
 export const PUBLISH_IDS = 65_000;

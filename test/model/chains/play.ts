@@ -1,6 +1,6 @@
 // One seeded run of the crash tests: a chain, traffic whose acknowledgements wait, disks that fail or are full,
-// slow commits, outages, lines that break or lose an answer, and kills at drawn steps. judge.ts has the invariants, which
-// must hold after each round.
+// slow commits, outages, lines that break or lose an answer, and kills at drawn steps. judge.ts has the invariants,
+// which must hold after each round.
 import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
 import { batched, batchOf } from '../../harness/batches.ts';
 import { Random } from '../../harness/random.ts';
