@@ -122,17 +122,10 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   peerUp(pipe: PipeView | null): void {
     if (this.link.peers.size <= 1) this.policy();
-    const rules = this.rules.list.filter(({ options }) => options.retain === 'retained');
     // Workers of a pipeline share the messages, so they get the retained ones only once.
-    const ownCopy = pipe !== null && this.options.type !== 'push';
-    if (ownCopy && rules.length > 0 && this.socket !== null) {
-      const { length, roomBytes, limits } = this.queue;
-      // Half, so that there is room for what comes while those that have waited leave.
-      const room = Math.min(this.options.sendBuffer, roomBytes, ENTRY_BYTES * (limits.maxCount || roomBytes)) / 2;
-      this.state.begin(this.socket, pipe, rules, length > 0 ? 0 : room);
-    }
+    if (pipe !== null && (this.options.type !== 'push' || !this.greeted)) this.beginState(pipe);
     this.sender.peerUp(pipe);
-    if (!ownCopy && rules.length > 0 && !this.greeted && this.client !== null)
+    if (pipe === null && !this.greeted && this.client !== null)
       this.rules.subscribe(this.client, this.options.forwards, true);
     this.greeted = true;
   }
@@ -146,7 +139,11 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
         peer: pipe.remote,
         reason: 'the peer closed with frames unread',
       });
-    this.state.end(pipe);
+    if (this.state.end(pipe) && type === 'push') {
+      const heir = [...this.link.peers.keys()].find((other) => other !== pipe);
+      this.greeted = heir !== undefined;
+      if (heir !== undefined) this.beginState(heir);
+    }
     this.reportPeerDrops(null);
     this.sender.peerDown();
     if (!this.link.away) return;
@@ -343,6 +340,15 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   /** The socket, if a message sent now would pass none that waits. */
   private clearSocket(): SpSocket | null {
     return this.queue.length === 0 && !this.link.away && !(this.keeps && this.sender.holdsBack) ? this.socket : null;
+  }
+
+  private beginState(pipe: PipeView): void {
+    const rules = this.rules.list.filter(({ options }) => options.retain === 'retained');
+    if (rules.length === 0 || this.socket === null) return;
+    const { length, roomBytes, limits } = this.queue;
+    // Half, so that there is room for what comes while those that have waited leave.
+    const room = Math.min(this.options.sendBuffer, roomBytes, ENTRY_BYTES * (limits.maxCount || roomBytes)) / 2;
+    this.state.begin(this.socket, pipe, rules, length > 0 ? 0 : room);
   }
 
   private lineUpWithState(from: Publication, priority: number, direct: boolean): void {

@@ -75,7 +75,7 @@ export class CurrentState {
 
   /**
    * A sub0 peer discards what arrives before it has subscribed. Many subscribe only after they have dialled, and the
-   * protocol does not tell when, so it gets a moment for that.
+   * protocol does not tell when, so it gets a moment for that. A worker that hangs up in that moment takes nothing.
    * @param roomBytes how much may wait for the state
    */
   begin(socket: SpSocket, pipe: PipeView, rules: readonly ForwardRule[], roomBytes: number): void {
@@ -91,7 +91,7 @@ export class CurrentState {
       peer.timers.push(this.parts.clock.after(ms, due));
     };
     this.peers.set(pipe, peer);
-    peer.subscribing = socket.protocol === 'pub0' && !pipe.url.startsWith('inproc:');
+    peer.subscribing = !socket.protocol.startsWith('pair') && !pipe.url.startsWith('inproc:');
     if (peer.subscribing) after(PROBATION_MS, () => (peer.subscribing = false));
     if (roomBytes <= 0) return;
     peer.live = 'held';
@@ -100,9 +100,10 @@ export class CurrentState {
     after(HOLD_MS, () => (peer.overdue = true));
   }
 
-  end(pipe: PipeView): void {
+  /** Returns whether the peer still lacked some of the state. */
+  end(pipe: PipeView): boolean {
     for (const timer of this.peers.get(pipe)?.timers ?? []) timer.cancel();
-    this.peers.delete(pipe);
+    return this.peers.delete(pipe);
   }
 
   /** Lets all live frames go, and sends no more of the state. */

@@ -2,6 +2,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { PROBATION_MS } from '../../../src/bridge/nng/link.ts';
 import { HOLD_MS } from '../../../src/bridge/nng/state.ts';
+import type { Protocol } from '../../../src/sp/sp.ts';
 import { BridgeBench, forward, pubBridge } from '../../harness/bridges.ts';
 import { FakeClock } from '../../harness/clock.ts';
 
@@ -48,7 +49,7 @@ async function withState(count: number, more = {}) {
     for (let left = ms; left > 0; left -= 20) await clock.advanceAsync(20);
     for (let i = 0; i < 6; i++) await new Promise(setImmediate);
   };
-  return { pass, join: async () => (await bench.peer('sub0', 'inproc://p-pub')).watch.bodies };
+  return { pass, join: async (kind: Protocol = 'sub0') => (await bench.peer(kind, 'inproc://p-pub')).watch.bodies };
 }
 
 test.each([0, 1 << 20])(
@@ -89,10 +90,13 @@ test.each([
   expect([ends(), bodies.filter((body) => body.endsWith('state')).length]).toEqual([wanted, 1000]);
 });
 
-test('a spooled reading is not followed by the older retained value', async () => {
-  const { pass, join } = await withState(2, { spool: 1 << 20 });
+test.each([
+  ['pub', 'sub0'],
+  ['push', 'pull0'],
+] as const)('a reading in the spool of a %s bridge is not followed by the older retained value', async (type, kind) => {
+  const { pass, join } = await withState(2, { type, spool: 1 << 20 });
   bench.broker.publish('s/1', 'reading', 1);
-  const bodies = await join();
+  const bodies = await join(kind);
   await pass(100);
   expect(bodies).toEqual(['s/1#state', 's/1#reading', 's/0#state']);
 });
