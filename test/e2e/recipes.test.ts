@@ -11,7 +11,9 @@ import { createGateway } from '../../src/library/library.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { NngPeers } from '../harness/nng-peer.ts';
 
-const page = readFileSync(new URL('../../docs/guides/local-analytics.md', import.meta.url), 'utf8');
+const page = ['local-analytics', 'requests']
+  .map((name) => readFileSync(new URL(`../../docs/guides/${name}.md`, import.meta.url), 'utf8'))
+  .join('\n');
 const block = (language: string, nth = 0): string =>
   [...page.matchAll(new RegExp(`\`\`\`${language}\\n([\\s\\S]*?)\`\`\``, 'g'))].map((found) => found[1])[nth] ?? '';
 const example = (name: string): string =>

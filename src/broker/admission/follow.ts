@@ -16,7 +16,7 @@ const SHOWN = 256;
 const EXPECTED = 256;
 /** Drops that make room for the message being delivered, or merely happen meanwhile. */
 const OF_OTHERS: ReadonlySet<DropCause> = new Set<DropCause>(['evicted', 'conflated', 'max-age', 'expired', 'damaged']);
-/** A backlog drops from its largest topic, which need not be that of the message. */
+/** A backlog drops from the flood, which need not include the message. */
 const OF_ANY_TOPIC: ReadonlySet<DropCause> = new Set<DropCause>(['slow', 'overflow']);
 
 function partyOfReceiver({ clientId, local }: TrailReceiver): string {

@@ -146,7 +146,7 @@ export const MQTT = block(
       min: 1024,
       text:
         'Maximum amount of unsent data for a slow client. ' +
-        'Beyond it, QoS 0 of the largest topics is dropped, and QoS 1 and 2 wait in the queue.',
+        'Beyond it, QoS 0 of the busiest source is dropped, and QoS 1 and 2 wait in the queue.',
       when: ALWAYS,
     }),
     send_timeout: duration({

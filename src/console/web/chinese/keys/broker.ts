@@ -101,8 +101,8 @@ export const BROKER_KEYS: Readonly<Record<string, string>> = {
   'Maximum number of retained messages. A publish that would add another is refused (0x97); at QoS 0 it is not stored. 0 = no limit.':
     '保留消息的最大数量。会增加数量的发布会被拒绝（0x97）；QoS 0 时不保存。0 = 不限。',
   'Memory of all retained messages together. 0 = no limit.': '所有保留消息占用的内存。0 = 不限。',
-  'Maximum amount of unsent data for a slow client. Beyond it, QoS 0 of the largest topics is dropped, and QoS 1 and 2 wait in the queue.':
-    '慢速客户端未发送数据的最大量。超出后，最大主题的 QoS 0 被丢弃，QoS 1 和 2 在队列中等待。',
+  'Maximum amount of unsent data for a slow client. Beyond it, QoS 0 of the busiest source is dropped, and QoS 1 and 2 wait in the queue.':
+    '慢速客户端未发送数据的最大量。超出后，流量最大的来源的 QoS 0 被丢弃，QoS 1 和 2 在队列中等待。',
   'A client that reads nothing of its pending data for this time is disconnected. 0 = never.':
     '在此时间内完全不读取待收数据的客户端会被断开。0 = 从不。',
   'New connections per second, all listeners together; further ones are closed at once. 0 = no limit.':
@@ -274,7 +274,7 @@ export const BROKER_KEYS: Readonly<Record<string, string>> = {
   'QoS 1 and 2 messages from them that the gateway has not yet acknowledged. 0 = no limit.':
     '由其发送、等待网关确认的 QoS 1 和 2 消息数。0 = 不限。',
   'When publishes, bytes or inflight are exceeded: delay = reading from the client pauses until it is within its quota; drop = QoS 0 is dropped, QoS 1 and 2 are delayed; disconnect = 0x96 (inflight: 0x97). connects: delay = CONNACK waits up to 5 seconds; otherwise and beyond, refused with 0x9F.':
-    'publishes、bytes 或 inflight 超出时：delay = 到时才继续读取该客户端；drop = 丢弃最大主题的 QoS 0，延迟 QoS 1 和 2；disconnect = 0x96（inflight：0x97）。connects：delay = CONNACK 最多等待 5 秒；其他情况及超时以 0x9F 拒绝。',
+    'publishes、bytes 或 inflight 超出时：delay = 到时才继续读取该客户端；drop = 丢弃流量最大的来源的 QoS 0，延迟 QoS 1 和 2；disconnect = 0x96（inflight：0x97）。connects：delay = CONNACK 最多等待 5 秒；其他情况及超时以 0x9F 拒绝。',
   'Topic filters of the messages that are recorded. Empty = nothing is recorded.':
     '要录制的消息的主题过滤器。空 = 不录制。',
   'Age at which recorded messages are deleted. 0 = no limit.': '录制的消息保留多久后删除。0 = 不限。',
