@@ -86,7 +86,8 @@ function isOff(block: Values, sink: Sink): boolean {
 function isMeant(key: Key<unknown>, value: unknown, unmet: Condition, inPrinted: () => boolean, sink: Sink): boolean {
   const fallback = key.missing(DEFAULTS, '', new Sink());
   const isDefault = isDeepStrictEqual(value, fallback);
-  if (key.inside?.kind !== 'fields') return !isDefault || (unmet.weight === 'access' && value === true && !inPrinted());
+  const promises = unmet.evenAtDefault === true || (unmet.weight === 'access' && value === true);
+  if (key.inside?.kind !== 'fields') return !isDefault || (promises && !inPrinted());
   return !isOff(value as Values, sink) && !(isDefault && isPrinted(key.inside.fields, value as Values, sink));
 }
 

@@ -5,6 +5,7 @@ import { isIP } from 'node:net';
 import { Backoff } from '../base/backoff.ts';
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
+import { isLoopback } from '../base/networks.ts';
 import { type SpUrl, withPort } from '../base/sp-url.ts';
 import { SYSTEM_TLS } from '../base/system-tls.ts';
 import { urlHost } from '../base/url.ts';
@@ -15,6 +16,8 @@ import type { EndpointState, EndpointView, SpOptions } from './sp.ts';
 import type { ListenTarget, ProgramTarget, Transports } from './transports.ts';
 
 const FIRST_RETRY_MS = 100;
+/** Dialing a process on this machine costs next to nothing, and it should not have to wait when it is back. */
+const LOCAL_RETRY_MS = 1000;
 /** For TCP, TLS and WebSocket handshakes, in either role. */
 const CONNECT_TIMEOUT_MS = 10_000;
 /** Peer limit per address: each costs about 10 KB and one of the process's file descriptors. */
@@ -64,10 +67,10 @@ export abstract class Endpoint implements EndpointView {
     this.context.changed(this);
   }
 
-  protected retryLater(error: string): void {
+  protected retryLater(error: string, withinMs = Number.POSITIVE_INFINITY): void {
     if (this.state === 'stopped') return;
     this.timer?.cancel();
-    this.timer = this.context.clock.after(this.backoff.next(), () => this.start());
+    this.timer = this.context.clock.after(Math.min(this.backoff.next(), withinMs), () => this.start());
     // Another process may be all that this one waits for. An inproc:// peer cannot appear once nothing else runs.
     if (this.parsed.scheme !== 'inproc') this.timer.keepAlive?.();
     this.enter('retrying', error);
@@ -163,6 +166,13 @@ export class DialEndpoint extends Endpoint {
   pipeDown(reason: string): void {
     if (this.state === 'connected' && this.context.clock.mono() - this.upSince >= STABLE_MS) this.backoff.reset();
     this.retryLater(reason);
+  }
+
+  protected override retryLater(error: string): void {
+    const { parsed } = this;
+    const isLocal =
+      'port' in parsed ? isLoopback(parsed.host) && !this.context.options.proxy : parsed.scheme !== 'program';
+    super.retryLater(error, isLocal ? LOCAL_RETRY_MS : undefined);
   }
 
   private async dial(): Promise<Connection> {

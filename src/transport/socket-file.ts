@@ -101,7 +101,7 @@ export class SocketFile {
     try {
       const made = join(hidden, 's');
       await listen({ path: made });
-      if (gid !== null) chownSync(made, -1, gid);
+      if (gid !== null) giveGroup(made, gid, String(group));
       if (mode !== null) chmodSync(made, mode);
       // Connecting takes write permission, which the usual umask denies the group.
       else if (gid !== null) chmodSync(made, (statSync(made).mode & 0o777) | 0o060);
@@ -205,4 +205,13 @@ function groupId(group: string): number {
     if (name === group && id !== undefined && DIGITS.test(id)) return Number(id);
   }
   throw new Error(`no group "${group}" in /etc/group`);
+}
+
+function giveGroup(path: string, gid: number, name: string): void {
+  try {
+    chownSync(path, -1, gid);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EPERM') throw error;
+    throw new Error(`the gateway's user is not a member of the group ${name}, so it cannot give the socket to it`);
+  }
 }

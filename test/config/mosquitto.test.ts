@@ -535,3 +535,54 @@ test('an unsupported global plugin closes listeners with settings of their own t
   const { config } = converted(text, 'm.conf', {}, { acceptWeaker: true }).load();
   expect(config.listeners.map((listener) => listener.allowAnonymous)).toEqual([false]);
 });
+
+describe('the plugins that come with mosquitto 2.1', () => {
+  const plugin = (key: string, name: string, file = `/${name}`): string =>
+    `${key} /usr/lib/mosquitto_${name}.so\nplugin_opt_${name} ${file}\n`;
+
+  test.each(['plugin', 'global_plugin'])('passwords and ACLs of %s guard every listener', (key) => {
+    const text = `${plugin(key, 'password_file')}${plugin(key, 'acl_file')}listener 1883 127.0.0.1\n`;
+    expect(of(text).auth).toMatchObject({ passwordFile: '/password_file', aclFile: '/acl_file' });
+    expect(listeners(text)).toEqual(['tcp 127.0.0.1:1883']);
+  });
+
+  test('plugin_use guards only its listener', () => {
+    const loads = plugin('plugin_load users', 'password_file') + plugin('plugin_load rights', 'acl_file');
+    expect(of(`${loads}listener 1\nplugin_use users\nplugin_use rights\nlistener 2\n`).listeners).toMatchObject([
+      { passwordFile: '/password_file', aclFile: '/acl_file' },
+      { passwordFile: null, aclFile: null },
+    ]);
+  });
+
+  test.each([
+    `acl_file /other\n${plugin('plugin', 'acl_file')}listener 1`,
+    `${plugin('global_plugin', 'acl_file')}${plugin('plugin_load own', 'acl_file', '/b')}listener 1\nplugin_use own`,
+    `per_listener_settings true\n${plugin('global_plugin', 'acl_file')}listener 1\nacl_file /other`,
+    'listener 1\nplugin /usr/lib/mosquitto_acl_file.so',
+    'listener 1\nplugin /usr/lib/mosquitto_topic_jail.so',
+  ])('what could admit more here is refused: %j', (text) => {
+    expect(codes(text)).toEqual(codes('listener 1\nplugin /auth.so'));
+  });
+
+  test.each(['plugin_opt_db_file /data/m.sqlite3', 'persistence_location /data/'])('the store follows %s', (line) => {
+    const text = `listener 1\nglobal_plugin /usr/lib/mosquitto_persist_sqlite.so\n${line}`;
+    expect(of(text).persistence).toMatchObject({ path: '/data/tidegate.db' });
+    expect(told(text)).not.toContain('not carried over');
+  });
+
+  test('Sparkplug births are still kept', () => {
+    expect(of('listener 1\nplugin /usr/lib/mosquitto_sparkplug_aware.so').sparkplug).toMatchObject({
+      certificates: true,
+    });
+  });
+
+  test('time stamps are no check of logins', () => {
+    const text = 'listener 1 127.0.0.1\nallow_anonymous true\nplugin /usr/lib/mosquitto_message_timestamp.so';
+    expect(listeners(text)).toEqual(['tcp 127.0.0.1:1 open']);
+    expect(told(text)).toContain('not carried over: messages get no User Property');
+  });
+});
+
+test('max_topic_alias before the first listener gets one verdict', () => {
+  expect(told('max_topic_alias 20\nlistener 1').match(/: max_topic_alias: /g)).toHaveLength(1);
+});

@@ -72,6 +72,19 @@ describe('commas that NanoMQ does not need', () => {
     expect(loaded.files).toHaveLength(1);
   });
 
+  test('two texts without even a space between them are two items', () => {
+    const text = 'auth.acl.rules = [{ permit = deny, topics = ["a/1""b/1"] }]';
+    expect(nanomq(text).config.auth.acl?.[0].topics).toEqual(['a/1', 'b/1']);
+    expect(warnings(text)).toEqual([expect.stringContaining('these two texts are joined into one')]);
+  });
+
+  test('a warning names disk_cache_size, and not the key that it becomes', () => {
+    const { warnings: all } = nanomq(`bridges.mqtt.cache { disk_cache_size = 500 }
+      bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:1", max_send_queue_len = 32, forwards = [{ local_topic = a }] }`);
+    const found = all.filter(({ key }) => key.endsWith('max_send_queue_len')).map(({ message }) => message);
+    expect(found).toEqual([expect.stringContaining('bridges.mqtt.cache.disk_cache_size')]);
+  });
+
   test('a file of another name counts as one of NanoMQ by its keys, or by the flag', () => {
     const line = 'log { to = [console] level = info }\n';
     expect(nanomq(`${line}system { daemon = false }`, 'a.conf').config.log.level).toBe('info');
@@ -84,4 +97,10 @@ describe('commas that NanoMQ does not need', () => {
     expect(load(text).config.auth.acl?.[0].topics).toEqual(['a b']);
     expect(warnings(text)).toEqual([expect.stringContaining('these two texts are joined into one')]);
   });
+});
+
+test('verify_peer = false on an NNG bridge that dials names the key that is meant', () => {
+  const text = `bridges.nng.pub.p { enable = true, mode = dial, pub_url = "tls+tcp://127.0.0.1:1"
+    tls { verify_peer = false }, forwards = [{ local_topic = a }] }`;
+  expect(warnings(text)).toContainEqual(expect.stringContaining('checks its peer with ca, verify and servername'));
 });

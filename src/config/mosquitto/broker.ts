@@ -121,7 +121,8 @@ function placePersistence(global: Settings, root: BlockNode, report: Report): vo
   const line = global.line('persistence');
   const location = global.line('persistence_location');
   if (global.flag('persistence') !== true || line === undefined) {
-    tell(location, report, 'not carried over: without persistence true it has no effect');
+    if (!root.fields.has('persistence'))
+      tell(location, report, 'not carried over: without persistence true it has no effect');
     return;
   }
   const folder = location === undefined ? '' : `${location.value.replace(/\/+$/, '')}/`;

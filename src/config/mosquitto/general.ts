@@ -112,13 +112,14 @@ export const GENERAL: readonly Option[] = [
     'plugin',
     'text',
     'its checks would be skipped; ' +
+      'the bundled password_file, acl_file, persist_sqlite and sparkplug_aware are carried; ' +
       'mosquitto_dynamic_security for all listeners is carried: its file becomes auth.dynamic_security',
     {
       aliases: ['auth_plugin', 'global_plugin'],
     },
   ),
-  plugin.refused('plugin_load', 'words', 'its checks would be skipped', { since: '2.1' }),
-  plugin.refused('plugin_use', 'text', 'its checks would be skipped', { since: '2.1' }),
+  plugin.refused('plugin_load', 'words', 'as for plugin', { since: '2.1' }),
+  plugin.refused('plugin_use', 'text', 'as for plugin', { since: '2.1' }),
   plugin.refused('plugin_opt_*', 'text', 'goes with its plugin', { aliases: ['auth_opt_*'] }),
   plugin.cosmetic('auth_plugin_deny_special_chars', 'flag', 'names with + or # never match rules that substitute them'),
 

@@ -7,6 +7,7 @@ import type { BlockNode } from '../text/node.ts';
 import { blockNode } from '../text/node.ts';
 import { placeBroker } from './broker.ts';
 import { placeListeners } from './place.ts';
+import { placePlugins } from './plugins.ts';
 import { type Files, readDraft } from './read.ts';
 import { placeBridges } from './remote.ts';
 import { type PluginImport, placeSecurity } from './security.ts';
@@ -28,6 +29,7 @@ export function importMosquitto(
   const draft = readDraft(text, file, parts.files, report);
   const tree = blockNode(draft.at);
   const listeners = placeListeners(draft, tree, report);
+  placePlugins(draft, tree, report);
   placeSecurity(draft, listeners, tree, report, parts.importPlugin);
   placeBroker(draft, tree, report);
   placeBridges(draft, tree, parts.hostname, report);

@@ -101,8 +101,10 @@ function tellFirst({ settings, security, at }: ListenerDraft, others: number, re
 
 /** Reports the settings of a listener that mosquitto does not open. */
 function tellUnused({ settings }: ListenerDraft, report: Report): void {
+  // That one has a single value for all listeners here.
   for (const key of settings.keys())
-    tell(settings.line(key), report, 'not carried over: it belongs to the default listener, which is not open');
+    if (key !== 'max_topic_alias')
+      tell(settings.line(key), report, 'not carried over: it belongs to the default listener, which is not open');
 }
 
 // ---- one listener

@@ -66,6 +66,8 @@ function placeOwn(
   const { settings } = draft.perListener ? security : draft.security;
   placeKeys(settings, own, block, report);
   placeClientIds(settings, own, block);
+  carry(security.settings.line('password_file'), block, 'password_file');
+  carry(security.settings.line('acl_file'), block, 'acl_file');
   const word = own.line('listener_allow_anonymous');
   if (!draft.perListener) {
     const unasked = isClosed || guards(security, null, report, importPlugin);
@@ -73,8 +75,6 @@ function placeOwn(
     else if (word !== undefined) put(block, 'allow_anonymous', own.flag('listener_allow_anonymous') === true, word.at);
     return;
   }
-  carry(settings.line('password_file'), block, 'password_file');
-  carry(settings.line('acl_file'), block, 'acl_file');
   const unasked = guards(security, null, report, importPlugin) || isClosed;
   const line = word ?? settings.line('allow_anonymous');
   const said = own.flag('listener_allow_anonymous') ?? settings.flag('allow_anonymous');

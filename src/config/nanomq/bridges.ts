@@ -2,7 +2,7 @@
 // modified. Source: NanoMQ's documentation of data bridges.
 import type { Sink } from '../sink.ts';
 import { nodeOf } from '../text/grow.ts';
-import { type BlockNode, blockAt, blockNode, type Node, textAt, textNode, withNode } from '../text/node.ts';
+import { type BlockNode, blockAt, blockNode, formatPath, type Node, textAt, textNode, withNode } from '../text/node.ts';
 import { change, isOn } from './tidy.ts';
 
 /** NanoMQ's default for disk_cache_size, in messages. */
@@ -53,6 +53,13 @@ export function withCache(given: BlockNode, sink: Sink): BlockNode {
     for (const [key, { at }] of cache.fields) {
       if (!['enable', 'disk_cache_size', 'mounted_file_path'].includes(key))
         sink.needless(at, `bridges.mqtt.${name}.${key}`);
+    }
+    for (const [bridge, { value }] of mqtt.fields) {
+      const path = ['bridges', 'mqtt', bridge, 'max_send_queue_len'];
+      const length = value.kind === 'block' ? value.fields.get('max_send_queue_len') : undefined;
+      if (length === undefined || blockAt(mqtt, bridge, 'queue')?.fields.has('max_count') === true) continue;
+      sink.warn(length.at, formatPath(path), `has no effect: bridges.mqtt.${name}.disk_cache_size limits the queue`);
+      tree = change(tree, path, () => null);
     }
     tree = change(tree, ['bridges', 'mqtt'], (member) => ({ at: member.at, value: withLimit(member.value, size) }));
     tree = withStore(tree, cache);

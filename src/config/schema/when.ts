@@ -18,6 +18,8 @@ export interface Condition {
   readonly unmet: string;
   /** What is not known counts as met, so that no warning is false. */
   holds(scope: KeyScope): boolean;
+  /** The key is reported even with its default value, which is easily taken to switch something off. */
+  readonly evenAtDefault?: boolean;
   /** What to write instead. */
   readonly advice?: string;
   /** access: a warning about who gets in. error: the file is refused. needless: one line names all such keys. */

@@ -298,11 +298,13 @@ class Parser extends Scanner {
 
   private endsWithoutComma(last: Raw | undefined, blanks: string, next: RegExp): boolean {
     const { commas, warnings } = this.reading;
-    if (last === undefined || last.kind === 'reference' || (blanks === '' && last.kind === 'scalar')) return false;
+    if (last === undefined || last.kind === 'reference') return false;
+    const twoTexts = last.kind === 'scalar' && last.quoted && this.peek() === '"';
+    if (blanks === '' && last.kind === 'scalar' && !twoTexts) return false;
     if (!this.sees(next)) return false;
     const problem = { at: this.here(), key: formatPath(this.keys) };
     if (commas?.optional !== true) {
-      if (last.kind === 'scalar' && last.quoted && this.peek() === '"')
+      if (twoTexts)
         warnings.push({ ...problem, message: 'without a comma between them, these two texts are joined into one' });
       return false;
     }
