@@ -161,6 +161,8 @@ export interface HttpSettings {
   readonly tls: TlsServerOptions | null;
   /** 0 = only the hard limit of 256 MB. */
   readonly maxBodyBytes: number;
+  /** mqtt.max_packet_size; 0 or absent = no limit. */
+  readonly maxMessageBytes?: number;
   /** Maximum concurrent requests, excluding event streams; further ones wait. 0 = no limit. */
   readonly maxRequests: number;
   readonly authType: 'basic' | 'jwt' | 'no_auth';

@@ -131,6 +131,24 @@ export function parseJsonText(text: string): unknown {
   }
 }
 
+/** What other languages write where JSON has something else. */
+const JSON_MISTAKES: readonly (readonly [RegExp, string])[] = [
+  [/^-?(?:nan|inf)/i, 'JSON has no NaN and no Infinity; write null'],
+  [/^(?:True|False|None)/, 'JSON spells these true, false and null'],
+  [/^'/, 'JSON needs double quotes'],
+  [/^$/, 'the text ends too early'],
+];
+
+/** Where and why JSON.parse() refuses a text. Shows at most one character of it. */
+export function jsonProblem(text: string): string {
+  const index = jsonErrorIndex(text);
+  const { line, column } = new JsonTextError(text, index, '');
+  const rest = text.slice(index, index + 8);
+  const found = /^[!-~]/.test(rest) ? rest[0] : `U+${rest.codePointAt(0)?.toString(16).toUpperCase().padStart(4, '0')}`;
+  const cause = JSON_MISTAKES.find(([pattern]) => pattern.test(rest))?.[1] ?? `unexpected character ${found}`;
+  return `not valid JSON at ${line > 1 ? `line ${line}, ` : ''}column ${column}: ${cause}`;
+}
+
 const JSON_BLANKS = /[ \t\n\r]*/y;
 const JSON_WORD = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
 // biome-ignore lint/suspicious/noControlCharactersInRegex: RFC 8259 forbids them in strings

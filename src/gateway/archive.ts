@@ -121,12 +121,18 @@ export class ArchiveWiring {
     };
   }
 
-  private flushed(archive: ArchiveThread): ArchiveThread {
-    this.recorder?.flush();
-    return archive;
+  /** For queries that must find the latest messages too. The first one waits until those are written. */
+  private flushed(archive: ArchiveThread): Pick<ArchiveThread, 'ask'> {
+    const written = this.recorder?.written();
+    return {
+      ask: async (...query) => {
+        await written;
+        return archive.ask(...query);
+      },
+    };
   }
 
-  private replay(archive: ArchiveThread, request: ReplayRequest, username: string): ReplayView | null {
+  private replay(archive: Pick<ArchiveThread, 'ask'>, request: ReplayRequest, username: string): ReplayView | null {
     if (this.replays.filter(({ running }) => running).length >= MOST_RUNNING) return null;
     const { broker, clock } = this.parts;
     const replay = new Replay(++this.lastReplay, request, username, { archive, broker, clock });

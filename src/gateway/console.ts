@@ -278,7 +278,10 @@ export class Web {
         listening,
         degraded: this.parts.faults,
         cluster: this.parts.cluster,
-        settings: () => (first === null ? UNBOUND : httpSettings(first, this.last ?? first)),
+        settings: () =>
+          first === null
+            ? UNBOUND
+            : { ...httpSettings(first, this.last ?? first), maxMessageBytes: current.config.mqtt.maxPacketSize },
         matchesHash,
         makeHash,
       },

@@ -8,7 +8,9 @@
 import { isUtf8 } from 'node:buffer';
 import { strictBase64 } from '../base/base64.ts';
 import { PLAUSIBLE_MS } from '../base/clock.ts';
-import { isRecord, writeJson } from '../base/json.ts';
+import { isRecord, parseJson } from '../base/json.ts';
+import { compact, memberOf } from '../base/json-source.ts';
+import { jsonProblem } from '../base/user-text.ts';
 import { type ArrivalTime, givenTime, LATEST_MS } from './arrival-time.ts';
 import { MESSAGE_PROPERTIES, unmetRequirement } from './message-property.ts';
 import type { Qos } from './packet.ts';
@@ -80,18 +82,28 @@ function bufferOf(bytes: Uint8Array): Buffer {
 
 // ---- reading
 
+/** The members of a JSON object, or what is wrong with the text. */
+export function parseMembers(text: string): Members | string {
+  const value = parseJson(text, false);
+  if (value === undefined) return jsonProblem(text);
+  return isRecord(value) ? value : 'it is not a JSON object';
+}
+
 export function hasPayload(members: Members): boolean {
   return members.payload !== undefined || typeof members.payload_base64 === 'string';
 }
 
-/** Reads an object from parseJson(). A text in place of the message says what is wrong with it. */
-export function readMessageJson(members: Members): ReadMessage | string {
+/**
+ * A text in place of the message says what is wrong with it.
+ * @param source what the members were parsed from
+ */
+export function readMessageJson(members: Members, source: Uint8Array): ReadMessage | string {
   const { topic = null, qos = null, retain = null, time = null, properties: given = null, ...rest } = members;
   if (topic !== null && typeof topic !== 'string') return 'topic must be a text';
   if ((qos !== null && qos !== 0 && qos !== 1 && qos !== 2) || (retain !== null && typeof retain !== 'boolean'))
     return 'qos must be 0, 1 or 2, retain true or false';
   const ignored = Object.keys(rest).filter((name) => !KNOWN.has(name) && !PAYLOAD_MEMBERS.has(name));
-  const payload = readPayload(members, ignored);
+  const payload = readPayload(members, source, ignored);
   if (typeof payload === 'string') return payload;
   const properties = isRecord(given) ? readProperties(given, ignored) : null;
   if (typeof properties === 'string') return properties;
@@ -109,7 +121,7 @@ export function readTime(time: unknown): ArrivalTime | null {
 const PAYLOAD_MEMBERS = new Set(['payload_base64', 'encoding']);
 
 /** The payload alone, or what is wrong with it. Adds the members that it has no use for to `ignored`. */
-export function readPayload(members: Members, ignored: string[] | null = null): Buffer | string {
+export function readPayload(members: Members, source: Uint8Array, ignored: string[] | null = null): Buffer | string {
   const { payload, payload_base64: base64 = null, encoding = null } = members;
   if (encoding !== null && encoding !== 'base64') ignored?.push('encoding');
   if (base64 !== null) {
@@ -121,22 +133,7 @@ export function readPayload(members: Members, ignored: string[] | null = null): 
   }
   if (payload === undefined) return 'payload or payload_base64 is required';
   if (encoding === 'base64') return (typeof payload === 'string' && strictBase64(payload)) || 'payload must be base64';
-  return typeof payload === 'string' ? Buffer.from(payload) : jsonBytes(payload);
-}
-
-/** Refuses what can be parsed but not written: 1e999, or nesting that exhausts the stack. */
-function jsonBytes(value: unknown): Buffer | string {
-  const problem = 'the payload cannot be written as JSON';
-  try {
-    return hasInfinity(value) ? problem : Buffer.from(writeJson(value));
-  } catch {
-    return problem;
-  }
-}
-
-function hasInfinity(value: unknown): boolean {
-  if (typeof value === 'number') return !Number.isFinite(value);
-  return typeof value === 'object' && value !== null && Object.values(value).some(hasInfinity);
+  return typeof payload === 'string' ? Buffer.from(payload) : compact(memberOf(bufferOf(source), 'payload'));
 }
 
 /** The member `properties`, or what is wrong with it; null if it has none. Adds unknown names to `ignored`. */

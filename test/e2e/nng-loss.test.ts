@@ -148,8 +148,8 @@ test('three peers, one of which never reads: the two get all, memory stays withi
         count,
       ),
     ).toBe(-1);
-  // 1 MB waits, and the writer holds a quarter of a megabyte more.
-  expect(most).toBeLessThan((1 << 20) + 300_000);
+  // 1 MB waits, with 4 MB in place of the kernel's buffer, and the writer holds a quarter of a megabyte more.
+  expect(most).toBeLessThan((5 << 20) + 300_000);
   const dropped = running.gateway.bridges.get('pub', 'p')?.dropped ?? 0;
   stuck.socket.resume();
   await stuck.watch.until(

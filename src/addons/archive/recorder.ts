@@ -106,6 +106,7 @@ export class Recorder {
   private readonly queue: Gathering[] = [];
   private waitingBytes = 0;
   private writing: Promise<void> | null = null;
+  private batchWritten: Promise<unknown> | null = null;
   private lastExtra = '';
   private lastClientId: string | null = null;
   private lastUsername: string | null = null;
@@ -170,7 +171,17 @@ export class Recorder {
     this.warn('error', 'REC-MISSED', { missed: this.missed.value });
   }
 
-  /** Passes the waiting messages to the archive, so that the next query finds them. */
+  /** Resolves when a query would find all messages so far. A disk that fails or hangs is not waited for long. */
+  async written(): Promise<void> {
+    this.flush();
+    const last = this.queue.at(-1);
+    const caughtUp = async (): Promise<void> => {
+      // Under steady traffic, the queue may never be empty.
+      while (last !== undefined && this.writing !== null && this.queue.includes(last)) await this.batchWritten;
+    };
+    if (last !== undefined) await within(this.parts.clock, FLUSH_MS, caughtUp());
+  }
+
   flush(): void {
     if (this.gathering.count > 0) {
       this.queue.push(this.gathering);
@@ -186,7 +197,8 @@ export class Recorder {
   private async drain(): Promise<void> {
     for (let next = this.queue[0]; next !== undefined; next = this.queue[0]) {
       try {
-        await this.parts.archive.write({ what: 'messages', batch: next.batch() });
+        this.batchWritten = this.parts.archive.write({ what: 'messages', batch: next.batch() });
+        await this.batchWritten;
       } catch {
         // The archive has logged the error; the next flush retries.
         return;

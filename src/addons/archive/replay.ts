@@ -16,7 +16,7 @@ const PAGE_ROWS = 500;
 export class Replay {
   private readonly id: number;
   private readonly request: ReplayRequest;
-  private readonly archive: Archive;
+  private readonly archive: Pick<Archive, 'ask'>;
   private readonly client: LocalClient;
   private readonly player: Player;
   private state: ReplayView['state'] = 'running';
@@ -89,7 +89,7 @@ export class Replay {
 }
 
 export interface ReplayParts {
-  readonly archive: Archive;
+  readonly archive: Pick<Archive, 'ask'>;
   readonly broker: Pick<Broker, 'attach'>;
   readonly clock: Clock;
 }

@@ -3,6 +3,7 @@
 
 import * as v from 'valibot';
 import type { ReplayView } from '../../addons/archive/archive.ts';
+import { memberOf, partsOf } from '../../base/json-source.ts';
 import { PHRASES } from '../../base/phrases.ts';
 import { readMessageJson } from '../../mqtt/message-json.ts';
 import { Player, REPLAY_CLIENT_ID } from '../../mqtt/player.ts';
@@ -124,12 +125,15 @@ export const REPLAY_ROUTES = [
     text: 'publishes messages in their JSON form, each delay_ms after the start of the call, without recording them',
     role: 'operator',
     body: REPLAY_PIECE,
+    carriesMessage: true,
     errors: ['denied'],
     reply: { data: v.object({ published: INT, refused: INT }) },
-    handle: async ({ body, caller }, { broker, clock }) => {
+    handle: async ({ body, source, caller }, { broker, clock }) => {
+      const sources = partsOf(memberOf(source ?? Buffer.from(JSON.stringify(body)), 'messages'));
       const due = [];
       for (const [index, { delay_ms: dueMs, message: members }] of body.messages.entries()) {
-        const [message, pointer] = [readMessageJson(members), `/messages/${index}/message`];
+        const message = readMessageJson(members, memberOf(sources[index], 'message'));
+        const pointer = `/messages/${index}/message`;
         if (typeof message === 'string') return fail('value', message, pointer);
         if (message.topic === null) return fail('value', 'topic is required', pointer);
         if (message.topic.startsWith('$SYS/'))

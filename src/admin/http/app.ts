@@ -249,6 +249,7 @@ export class App {
     const query = readQuery(target.query, new Set(Object.keys(route.query ?? {})));
     if (typeof query === 'string') return fail('query', query);
     let body: Json = null;
+    let source: Buffer | undefined;
     if (route.body !== undefined) {
       const bytes = await this.bodyOf(route, asking, incoming, held);
       if (bytes === 'busy' || bytes === 'no-memory') return BUSY;
@@ -256,25 +257,26 @@ export class App {
       if (bytes === 'slow') return fail('slow');
       if (bytes === 'gone') return fail('json', 'the connection ended before the body did');
       if (bytes.length > 0 || route.body.type !== 'nullable') {
-        if (caller.role === 'viewer' && hasMoreValues(bytes))
+        if ((caller.role === 'viewer' || bytes.length > bodyLimit(this.parts.settings())) && hasMoreValues(bytes))
           return fail('tooLarge', `more than ${MOST_VALUES} JSON values`);
         const parsed = parseJson(bytes);
         if ('problem' in parsed) return fail('json', parsed.problem);
         body = parsed.value;
+        source = bytes;
       }
     }
-    return route.handle({ params, query, body, caller, asking }, this.parts);
+    return route.handle({ params, query, body, source, caller, asking }, this.parts);
   }
 
   /** Unauthenticated callers get a small body limit, a short timeout and a share of the slots. */
   private async bodyOf(
-    { role }: ApiRoute,
+    { role, carriesMessage }: ApiRoute,
     { remote }: RequestHead,
     incoming: IncomingMessage,
     held: HeldBody,
   ): Promise<Buffer | BodyFault | 'busy'> {
     const { clock, settings } = this.parts;
-    const limit = bodyLimit(settings());
+    const limit = bodyLimit(settings(), carriesMessage);
     if (role !== 'public') return readBody(incoming, limit, { clock, ms: 0 }, held.room);
     const leave = this.rooms.enterUnknown(ownerOf(remote), settings().maxRequests);
     if (leave === null) return 'busy';

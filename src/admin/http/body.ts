@@ -18,8 +18,9 @@ const NO_LIMIT_BYTES = 256 * 1024 * 1024;
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: false });
 
 /** Maximum size of a request body, in bytes. */
-export function bodyLimit({ maxBodyBytes }: Pick<HttpSettings, 'maxBodyBytes'>): number {
-  return maxBodyBytes === 0 ? NO_LIMIT_BYTES : maxBodyBytes;
+export function bodyLimit({ maxBodyBytes, maxMessageBytes = 0 }: HttpSettings, carriesMessage = false): number {
+  const messageBytes = carriesMessage ? maxMessageBytes || NO_LIMIT_BYTES : 0;
+  return maxBodyBytes === 0 ? NO_LIMIT_BYTES : maxBodyBytes + Math.ceil((messageBytes * 4) / 3);
 }
 
 /** Whether Content-Length exceeds `limit`. */

@@ -56,6 +56,8 @@ export interface RawCall {
   readonly query: ReadonlyMap<string, string>;
   /** null when there is none. */
   readonly body: Json;
+  /** The body as it was written. */
+  readonly source?: Buffer;
   readonly caller: Caller;
   readonly asking: RequestHead;
 }
@@ -65,7 +67,7 @@ type NamesIn<Path> = Path extends `${string}{${infer Name}}${infer Rest}` ? Name
 export type PathValues<Id> = { readonly [Name in NamesIn<Id>]: string };
 
 export interface Call<Params = NoEntries, Query extends v.ObjectEntries = NoEntries, Body = unknown, Found = unknown>
-  extends Pick<RawCall, 'caller' | 'asking'> {
+  extends Pick<RawCall, 'caller' | 'asking' | 'source'> {
   readonly params: Params;
   readonly query: ValuesOf<Query>;
   readonly body: Body;
@@ -80,6 +82,8 @@ interface Declaration {
   readonly query?: v.ObjectEntries;
   /** Absent = no body is read. If the schema is nullable, the body may be empty. */
   readonly body?: Schema;
+  /** Its body may exceed http_server.max_body by one message of the largest size, in base64. */
+  readonly carriesMessage?: boolean;
   /** Replaces the pointer of a flaw in the body, where a release has promised another. */
   readonly pointer?: (found: string) => string;
   /** The members of the response besides `code`. */

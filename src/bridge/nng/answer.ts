@@ -7,12 +7,13 @@
 //   {"topic":"a/b","payload":...}        {"ok":true}                       an error: {"error":"..."}
 
 import { isUtf8 } from 'node:buffer';
-import { isTooCostly, parseJson } from '../../base/json.ts';
+import { isTooCostly } from '../../base/json.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { LocalClient } from '../../broker/broker.ts';
 import { Hold, type Message } from '../../mqtt/message.ts';
 import {
   hasPayload,
+  parseMembers,
   type ReadMessage,
   readMessageJson,
   shownNames,
@@ -120,12 +121,11 @@ export class NngAnswer {
       this.value(text, answer);
       return;
     }
-    const asked = parseJson(text);
-    const fields = typeof asked === 'object' && asked !== null ? (asked as Readonly<Record<string, unknown>>) : {};
-    const { topic } = fields;
-    if (typeof topic !== 'string') this.refuse(answer, 'topic, a text, is required');
-    else if (hasPayload(fields)) this.publish(topic, fields, this.remember(text, answer, from));
-    else this.list(topic, fields, answer);
+    const fields = parseMembers(text);
+    if (typeof fields === 'string') this.refuse(answer, fields);
+    else if (typeof fields.topic !== 'string') this.refuse(answer, 'topic, a text, is required');
+    else if (hasPayload(fields)) this.publish(fields.topic, fields, body, this.remember(text, answer, from));
+    else this.list(fields.topic, fields, answer);
   }
 
   /** If the request is the copy of one that has been published, it gets the reply to that one. */
@@ -198,14 +198,14 @@ export class NngAnswer {
     this.give(answer, Buffer.from(`{"messages":[${rows.join(',')}]${more}${this.report(filter, ignored)}}`));
   }
 
-  private publish(topic: string, fields: Readonly<Record<string, unknown>>, answer: SendReply): void {
+  private publish(topic: string, fields: Readonly<Record<string, unknown>>, body: Uint8Array, answer: SendReply): void {
     const { client } = this;
     if (!this.options.publish) this.refuse(answer, 'publishing is not allowed');
     else if (!isTopicName(topic) || !this.allows(topic)) this.refuse(answer, 'the topic is not allowed');
     else if (client !== null) {
       // A publish needs no `metadata`, but a program may put it into all of its requests.
       const { metadata: _, ...members } = fields;
-      const message = readMessageJson(members);
+      const message = readMessageJson(members, body);
       if (typeof message === 'string') this.refuse(answer, message);
       else this.send(client, topic, message, answer);
     }

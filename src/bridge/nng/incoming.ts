@@ -1,8 +1,8 @@
 // Computes the topic and payload for a frame that matched a `subscription` rule. Takes the extractor's result and
 // applies trace header, payload form and JSON topic fields.
 import { strictBase64 } from '../../base/base64.ts';
-import { isRecord, isTooCostly, mayHoldLongInteger, parseJson } from '../../base/json.ts';
-import { type ReadMessage, readMessageJson, readPayload } from '../../mqtt/message-json.ts';
+import { isTooCostly } from '../../base/json.ts';
+import { parseMembers, type ReadMessage, readMessageJson, readPayload } from '../../mqtt/message-json.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { fillFromJson } from '../../mqtt/template.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
@@ -63,14 +63,10 @@ export class Incoming {
     const encoded = Buffer.from(this.bytes.buffer, this.bytes.byteOffset + this.start, this.end - this.start);
     if (payload === 'base64') return strictBase64(encoded.toString()) ?? 'it is not base64';
     if (isTooCostly(encoded)) return 'it has too many JSON values';
-    const text = encoded.toString();
-    let members = parseJson(text, false);
-    // A payload that is not a text is written again, so its long integers must stay exact.
-    if (isRecord(members) && typeof members.payload !== 'string' && mayHoldLongInteger(encoded))
-      members = parseJson(text);
-    if (!isRecord(members)) return 'it is not a JSON object';
-    if (metadata !== true) return readPayload(members);
-    const described = readMessageJson(members);
+    const members = parseMembers(encoded.toString());
+    if (typeof members === 'string') return members;
+    if (metadata !== true) return readPayload(members, encoded);
+    const described = readMessageJson(members, encoded);
     if (typeof described === 'string') return described;
     this.described = described;
     // The ids of a trace header replace the message's own.

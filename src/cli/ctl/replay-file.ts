@@ -3,11 +3,11 @@
 import { createReadStream } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { GatewayError } from '../../base/errors.ts';
-import { isRecord, parseJson } from '../../base/json.ts';
 import { systemErrorText } from '../../base/system-error.ts';
 import { NOT_UTF8, utf16Order } from '../../base/user-text.ts';
-import { readMessageJson, shownNames, writeMessageJson } from '../../mqtt/message-json.ts';
+import { writeProperties } from '../../mqtt/message-json.ts';
 import { isTopicFilter, isTopicName, matches } from '../../mqtt/topic.ts';
+import { readReplayLine } from './replay-line.ts';
 import { say, type Work } from './work.ts';
 
 /** A piece stays well below the limits of a request. A larger message is a piece of its own. */
@@ -85,28 +85,30 @@ async function* messagesOf({ io }: Work, replay: FileReplay): AsyncIterable<DueM
   for await (const line of linesOf(file, file === '-' ? io.stdin : createReadStream(file))) {
     number++;
     if (line.trim() === '') continue;
-    const members = parseJson(line.trim());
-    if (!isRecord(members)) throw invalid('not a JSON object; only the format jsonl can be replayed');
-    const message = readMessageJson(members);
-    if (typeof message === 'string') throw invalid(message);
+    const read = readReplayLine(line.trim());
+    if (typeof read === 'string') throw invalid(read);
+    const { message, timeMs, warnings } = read;
     if (message.topic === null || !isTopicName(message.topic)) throw invalid('topic must be a topic without wildcards');
-    for (const name of shownNames(message.ignored)) {
-      if (!warned.has(name)) io.stderr.write(`${file}:${number}: the member ${JSON.stringify(name)} is ignored\n`);
-      warned.add(name);
+    for (const warning of warnings) {
+      if (!warned.has(warning)) io.stderr.write(`${file}:${number}: ${warning}\n`);
+      warned.add(warning);
     }
     if (filter !== null && !matches(filter, message.topic)) continue;
-    // Even the times of a clock that was not set give the gaps. A step back counts as no gap.
-    if (typeof members.time === 'number' && Number.isFinite(members.time)) {
-      if (speed > 0) dueMs += Math.max(0, members.time - (lastMs ?? members.time)) / speed;
-      lastMs = members.time;
+    // A step back counts as no gap.
+    if (timeMs !== null) {
+      if (speed > 0) dueMs += Math.max(0, timeMs - (lastMs ?? timeMs)) / speed;
+      lastMs = timeMs;
     }
-    const head = {
+    const members = {
       topic: prefix + message.topic,
       qos: message.qos ?? 0,
       retain: replay.retain && message.retain === true,
+      time: message.time?.sinceMs,
+      properties: writeProperties(message.properties),
+      // As a text, a black picture would take six times its size.
+      payload_base64: Buffer.from(message.payload).toString('base64'),
     };
-    const metadata = { timeMs: message.time?.sinceMs ?? null, properties: message.properties };
-    yield { dueMs, json: writeMessageJson(head, message.payload, metadata) };
+    yield { dueMs, json: JSON.stringify(members) };
   }
 }
 

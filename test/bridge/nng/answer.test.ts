@@ -3,12 +3,12 @@ import { expect, test } from 'vitest';
 import { RepBench } from '../../harness/rep-bench.ts';
 
 test.each([
-  ['an infinite number', '1e999'],
+  ['a number beyond a double', '1e999'],
   ['deep nesting', '['.repeat(19_000) + ']'.repeat(19_000)],
-])('a payload with %s is refused', (_what, payload) => {
+])('a payload with %s is published', (_what, payload) => {
   const rep = new RepBench();
   rep.request(`{"topic":"state/a","payload":${payload}}`);
-  expect(rep.replies).toEqual(['{"error":"the payload cannot be written as JSON"}']);
+  expect(rep.replies).toEqual(['{"ok":true}']);
 });
 test.each([
   ['long lists', 'state', 1000, 1000, '{"topic":"#"}'],

@@ -81,10 +81,10 @@ class Box {
   }
 
   /** The answer of the rep bridge, as text. */
-  ask(request: object): Promise<string> {
+  ask(request: object | string): Promise<string> {
     if (this.requester === null) (this.requester = this.gateway.socket('req0')).dial('inproc://r');
     return new Promise((resolve) =>
-      this.requester?.request?.(Buffer.from(JSON.stringify(request)), 20_000, {
+      this.requester?.request?.(Buffer.from(typeof request === 'string' ? request : JSON.stringify(request)), 20_000, {
         reply: (bytes, start, end) => resolve(Buffer.from(bytes.subarray(start, end)).toString()),
         ended: resolve,
       }),
@@ -298,4 +298,28 @@ test.each([
   expect(all.map(({ properties }) => timeIn(properties))).toEqual(times);
   // Only a batch can say that a time is unknown.
   expect(await timesOn(hub)).toEqual(name === 'batches' ? times : [expect.any(Number), ...times.slice(1)]);
+});
+
+test('every number in a payload keeps its text, and a refusal names its cause and place', async () => {
+  const box = await start(`${REP}
+    bridges.nng.pair.p { enable = true, pair_url = "inproc://p", subscription = [{ ${FULL} }] }
+    bridges.nng.pair.q { enable = true, pair_url = "inproc://q"
+      subscription = [{ local_topic = "n", frame = payload, payload = json }] }`);
+  const [peers, heard] = [[await box.peer('pair0', 'p'), await box.peer('pair0', 'q')], box.subscriber('n')];
+  const number = fc.stringMatching(/^-?(0|[1-9]\d{0,24})(\.\d{1,24})?([eE][+-]?\d{1,3})?$/);
+  const drawn = fc.asyncProperty(number, number, fc.jsonValue(), fc.boolean(), async (a, b, other, bare) => {
+    const [spaced, tight] = [JSON.stringify(other, null, 1), JSON.stringify(other)];
+    const payload = bare ? a : `{ "\\u00b0C": ${a}, "payload" : [${b}, "\\" ]", ${spaced}] }`;
+    const text = `{"payload": 1, "topic": "n", "payload": ${payload} , "from": {"payload": 2}}`;
+    const wanted = bare ? a : `{"°C":${a},"payload":[${b},"\\" ]",${tight}]}`;
+    for (const peer of peers) peer.send(text);
+    expect(await box.ask(text)).toBe('{"ok":true}');
+    for (let i = 0; i < 3; i++) expect(Buffer.from((await heard.next()).payload).toString()).toBe(wanted);
+  });
+  await fc.assert(drawn, { numRuns: 60 });
+
+  const [invalid, problem] = ['{"topic": "n", "payload": NaN}', 'not valid JSON at column 27: JSON has no NaN'];
+  expect(await box.ask(invalid)).toContain(problem);
+  peers[0].send(invalid);
+  await expect.poll(() => JSON.stringify(box.logged('NNG-DROPPED'))).toContain(problem);
 });

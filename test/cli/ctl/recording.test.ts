@@ -1,5 +1,5 @@
 // `tidegate ctl recording` against a gateway that records: tables, a file, a replay.
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { Command } from 'commander';
@@ -9,6 +9,7 @@ import { registerCtl } from '../../../src/cli/ctl/ctl.ts';
 import type { Publication } from '../../../src/mqtt/message.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 import { fakeIo } from '../../harness/io.ts';
+import { freePort } from '../../harness/port.ts';
 import { Random } from '../../harness/random.ts';
 
 const folder = mkdtempSync(path.join(os.tmpdir(), 'ctl-recording-'));
@@ -169,4 +170,42 @@ test('a file that a user has written is replayed, and its mistakes are named wit
   await expect(replay(Buffer.from('{"topic":"\xfc","payload":""}', 'latin1'))).rejects.toThrow('not UTF-8');
   await expect(replay('')).rejects.toThrow('has no messages');
   await expect(ctl('recording', 'replay', '--file', `${file}.absent`)).rejects.toThrow('own.jsonl.absent: ');
+});
+
+test('a payload above http_server.max_body is replayed', async () => {
+  const file = path.join(folder, 'picture.jsonl');
+  const black = Buffer.alloc(1_500_000);
+  writeFileSync(file, JSON.stringify({ topic: 'cam', payload_base64: black.toString('base64') }));
+  const heard = heardOn(gateway);
+  await ctl('recording', 'replay', '--file', file);
+  expect(heard).toMatchObject([{ payload: black.toString('hex') }]);
+});
+
+test('a number that is played over REST keeps its text', async () => {
+  const heard = heardOn(gateway);
+  const host = gateway.messages.find(({ id }) => id === 'GW-READY')?.fields?.http;
+  const body =
+    '{"messages": [{"message": {"topic": "a", "payload": "1"}}, {"message": {"topic": "a", "payload": 1.0}}]}';
+  await fetch(`http://${host}/api/v4/recording/play`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body,
+  });
+  expect(heard).toMatchObject([{ payload: '31' }, { payload: '312e30' }]);
+});
+
+test('the recipe for the seconds around an alarm uploads every picture, also over a line that is down', async () => {
+  const page = readFileSync(new URL('../../../docs/guides/recording.md', import.meta.url), 'utf8');
+  const [, conf, command] = /## The seconds around.*?```hocon\n(.*?)```.*?tidegate ctl ([^\n]*)/s.exec(page) ?? [];
+  const port = await freePort();
+  const here = conf.replace('hub.example.com:1883', `127.0.0.1:${port}`).replace('"data/', `"${folder}/`);
+  const box = await testGateway(`listeners.tcp.bind = "127.0.0.1:0", http_server.port = 0\n${here}`);
+  onTestFinished(() => box.stop());
+  const camera = box.gateway.broker.attach({ clientId: 'c', username: null, kind: 'api', bridge: null, trusted: true });
+  for (let n = 0; n < 100; n++) camera.publish('camera/1', Buffer.alloc(120_000, n), 0, 120_000, 0, false);
+  await ctlOf(box, command.replaceAll("'", '').split(' '));
+  await expect.poll(() => ctlOf(box, ['recording', 'replays'])).toContain('finished');
+  const hub = await testGateway(`listeners.tcp.bind = "127.0.0.1:${port}", persistence.enable = false`);
+  onTestFinished(() => hub.stop());
+  await expect.poll(() => hub.gateway.metrics.value('tidegate_publish_received_total')).toBe(100);
 });
