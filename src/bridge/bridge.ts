@@ -47,6 +47,7 @@
 //   transparent.ts         transparent = true: mirrors local clients' subscriptions at the remote broker
 //   window.ts              The send window: how many messages may be unacknowledged, and how fast they may go
 // nng/
+//   affinity.ts    Which worker a topic belongs to, with `affinity = topic`
 //   answer.ts      Serves SP requests (req0) from local processes (type rep): read retained values or publish
 //   ask.ts         Relays MQTT requests to a local process (type req)
 //   bridge.ts      One NNG bridge: a socket (link.ts), a broker client, and the halves its type needs
@@ -55,6 +56,7 @@
 //   heads.ts       A cache from the head of a frame (topic part and delimiter, or tag) to its meaning
 //   in.ts          The receiving half of an NNG bridge: parses frames and publishes them to MQTT
 //   incoming.ts    Computes the topic and payload for a frame that matched a `subscription` rule
+//   job-line.ts    The jobs that wait for one busy worker, with `affinity = topic`
 //   link.ts        The SP side of a bridge: its socket and endpoints, with their state, logs and metrics
 //   metadata.ts    The time and the properties of a message
 //   out.ts         The way from MQTT to the peers of pub, push and pair bridges
@@ -103,7 +105,15 @@ type Own<Config> = keys.Given<Omit<Config, 'preset' | 'forwards' | 'subscription
   Secured;
 /** Keys that a bridge made in code may leave out. */
 type Optional =
-  'proxyUrl' | 'origins' | 'queue' | 'window' | 'order' | 'resendAfterMs' | 'workTimeoutMs' | 'maxAttempts';
+  | 'proxyUrl'
+  | 'origins'
+  | 'queue'
+  | 'window'
+  | 'order'
+  | 'affinity'
+  | 'resendAfterMs'
+  | 'workTimeoutMs'
+  | 'maxAttempts';
 interface Secured {
   readonly tlsServer: TlsServerOptions | null;
   readonly tlsClient: TlsClientOptions | null;

@@ -45,6 +45,7 @@
 //   recording.ts     `tidegate ctl recording`: shows status; lists, exports and replays recorded messages
 //   reload.ts        `tidegate ctl reload`, `restart`
 //   replay-file.ts   `tidegate ctl recording replay --file`
+//   replay-line.ts   Reads one line of a file to replay
 //   rule.ts          `tidegate ctl rule`: lists, shows, puts, removes and tests rules at run time
 //   sparkplug.ts     `tidegate ctl sparkplug`: edge nodes, devices, metrics and host applications
 //   store.ts         `tidegate ctl store`: the state of the store, and a backup of it while the gateway runs

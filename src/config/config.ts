@@ -64,6 +64,7 @@
 //   option.ts     A row of the mosquitto.conf option tables: scope, value type and how it is converted
 //   options.ts    All options of mosquitto.conf by name
 //   place.ts      Converts the listeners of a mosquitto.conf, with their addresses and TLS settings
+//   plugins.ts    Converts the plugins that come with mosquitto 2.1, and takes them out of the draft
 //   read.ts       Reads a mosquitto.conf and its included folders into a draft
 //   remote.ts     Converts the bridges of a mosquitto.conf to bridges.mqtt
 //   security.ts   Converts the authentication and authorization settings of a mosquitto.conf

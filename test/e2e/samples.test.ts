@@ -39,7 +39,7 @@ for (const { extension, needs, missing } of LANGUAGES)
     });
   });
 
-/** Forks fresh processes, ten at a time. Each prints how long it took to dial and subscribe, and how much it got. */
+/** Forks fresh processes until 100 were in time. Each prints how long it took to subscribe, and how much it got. */
 const LATE_STARTERS = `
 import os, time, pynng
 
@@ -54,15 +54,24 @@ def start():
     except pynng.Timeout:
         pass
     os.write(1, b"%d %d\\n" % (took_ms, len(got)))
+    return took_ms < ${PROBATION_MS}
 
-for i in range(100):
-    if i >= 10:
-        os.wait()
-    if os.fork() == 0:
-        start()
-        os._exit(0)
-for _ in range(10):
-    os.wait()
+running = judged = 0
+while judged < 100:
+    if running < min(5, 100 - judged):
+        running += 1
+        if os.fork() == 0:
+            os._exit(0 if start() else 1)
+    else:
+        running -= 1
+        judged += os.wait()[1] == 0
+`;
+
+/** Hides what paho 2 has added. */
+const PAHO_1 = `
+import sys, types, warnings, paho.mqtt.client as real, paho.mqtt
+warnings.simplefilter("ignore")
+paho.mqtt.client = sys.modules["paho.mqtt.client"] = types.SimpleNamespace(Client=real.Client, MQTTv5=real.MQTTv5)
 `;
 
 describe.skipIf(LANGUAGES[0].missing)(`analytics in Python (${LANGUAGES[0].needs})`, () => {
@@ -128,11 +137,38 @@ describe.skipIf(LANGUAGES[0].missing)(`analytics in Python (${LANGUAGES[0].needs
     const starters = site.runText('.py', LATE_STARTERS);
     expect(await starters.ended).toBe(0);
     const starts = starters.lines.map((line) => line.split(' ').map(Number));
-    expect(starts).toHaveLength(100);
     // A busy machine may hold a process up for longer than the gateway waits.
-    expect(starts.filter(([tookMs, got]) => tookMs < PROBATION_MS && got < 20)).toEqual([]);
+    expect(starts.filter(([tookMs]) => tookMs < PROBATION_MS).map(([, got]) => got)).toEqual(new Array(100).fill(20));
     benchLimit(Math.max(...starts.map(([tookMs]) => tookMs)), PROBATION_MS);
   });
+
+  test('three workers with affinity give the moving averages of one, and share the time of a slow model', async () => {
+    const sleep = process.env.BENCH_TIMES === undefined ? 0 : 0.02;
+    const model = sampleText('average/average.py').replace('try:', `import time; time.sleep(${sleep})\n        try:`);
+    const run = async (workers: number) => {
+      const site = await siteOf('average');
+      const results = await site.watch('average/+');
+      for (let i = 0; i < workers; i++) site.runText('.py', model);
+      await expect.poll(() => site.gateway.gateway.bridges.get('req', 'average')?.peers.length, SOON).toBe(workers);
+      const beganMs = performance.now();
+      for (let n = 0; n < 400; n++) site.client.publish(`machine/${n % 8}/load`, String(n), { qos: 1 });
+      await expect.poll(() => results.length, SOON).toBe(400);
+      return { results: results.sort((a, b) => a.topic.localeCompare(b.topic)), ms: performance.now() - beganMs };
+    };
+    const [one, three] = [await run(1), await run(3)];
+    expect(one.results.at(-1)).toEqual({ topic: 'average/7', text: '363.00' });
+    expect(three.results).toEqual(one.results);
+    benchLimit(three.ms, one.ms / 2.5);
+  });
+
+  test.each(['average/machines', 'ask/meter', 'camera/cameras', 'state/machines', 'vibration/sensor'])(
+    '%s.py connects with the interface of paho 1',
+    async (name) => {
+      const site = await SampleSite.start('listeners.tcp.bind = "127.0.0.1:1883", persistence.enable = false');
+      site.runText('.py', PAHO_1 + sampleText(`${name}.py`));
+      await expect.poll(() => [...site.gateway.gateway.broker.clients()].length, SOON).toBe(2);
+    },
+  );
 
   test('a process asks the meter, and gets its answer with the unit', async () => {
     const site = await siteOf('ask');

@@ -17,7 +17,8 @@ def answer(client, _, request):
     client.publish(request.properties.ResponseTopic, value, qos=1, properties=properties)
 
 
-client = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, protocol=mqtt.MQTTv5)
+api = [mqtt.CallbackAPIVersion.VERSION2] if hasattr(mqtt, "CallbackAPIVersion") else []  # paho 1 has none.
+client = mqtt.Client(*api, protocol=mqtt.MQTTv5)
 client.on_connect = lambda *_: client.subscribe("meter/m1/read", qos=1)
 client.on_subscribe = lambda *_: print("m1 is ready", flush=True)
 client.on_message = answer

@@ -7,7 +7,8 @@ import paho.mqtt.client as mqtt
 
 HEIGHT, WIDTH, SIDE = 240, 320, 21
 
-client = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2)
+api = [mqtt.CallbackAPIVersion.VERSION2] if hasattr(mqtt, "CallbackAPIVersion") else []  # paho 1 has none.
+client = mqtt.Client(*api)
 client.connect("127.0.0.1", 1883)
 client.loop_start()
 for tick in itertools.count():

@@ -1,4 +1,4 @@
-/* Publishes a counter on result/count twice a second. Build: cc -o publisher publisher.c -lnng */
+/* Publishes a counter on result/count twice a second. For NNG 1: cc -o publisher publisher.c -lnng */
 #include <nng/nng.h>
 #include <nng/protocol/pubsub0/pub.h>
 #include <nng/supplemental/util/platform.h>

@@ -4,7 +4,8 @@ import time
 
 import paho.mqtt.client as mqtt
 
-client = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2)
+api = [mqtt.CallbackAPIVersion.VERSION2] if hasattr(mqtt, "CallbackAPIVersion") else []  # paho 1 has none.
+client = mqtt.Client(*api)
 client.connect("127.0.0.1", 1883)
 client.loop_start()
 client.publish("machine/oven/state", "running", qos=1, retain=True)

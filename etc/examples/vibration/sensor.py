@@ -7,7 +7,8 @@ import paho.mqtt.client as mqtt
 SAMPLES_PER_SECOND = 1024
 MACHINES = {"fan": (25, 0.5), "pump": (160, 2.0)}  # frequency in Hz, amplitude
 
-client = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2)
+api = [mqtt.CallbackAPIVersion.VERSION2] if hasattr(mqtt, "CallbackAPIVersion") else []  # paho 1 has none.
+client = mqtt.Client(*api)
 client.connect("127.0.0.1", 1883)
 client.loop_start()
 seconds = np.arange(SAMPLES_PER_SECOND) / SAMPLES_PER_SECOND

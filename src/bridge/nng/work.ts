@@ -174,6 +174,7 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     const { window, workTimeoutMs } = this.options;
     // A job that waits inside a worker can no longer be replaced.
     this.workers.configure(window || WINDOW, window || 1, workTimeoutMs ?? TIMEOUT_MS);
+    this.workers.useAffinity(this.options.affinity === 'topic');
   }
 
   // ---- into the queue
@@ -208,6 +209,7 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
   flush(): void {
     if (!this.workers.busy) this.finished?.();
     this.dispatcher.pump();
+    if (this.socket !== null) this.workers.serveLines();
   }
 
   // ---- from the dispatcher
@@ -217,7 +219,7 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
   }
 
   get strictOrder(): boolean {
-    return this.options.order === 'topic';
+    return this.options.order === 'topic' || this.options.affinity === 'topic';
   }
 
   keyOf({ message }: Entry): string | null {
@@ -236,9 +238,12 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
       this.complete(delivery, reply);
       return true;
     }
+    return this.socket !== null && this.workers.send(this.socket, delivery, together, () => this.requestOf(entry));
+  }
+
+  private requestOf(entry: Entry): Uint8Array {
     const { head, bytes, start, end } = this.frames.of(entry, this.rules.list[0]?.outgoing ?? null);
-    const body = head.length === 0 && end - start === bytes.length ? bytes : joinFrame(head, bytes, start, end);
-    return this.socket !== null && this.workers.send(this.socket, delivery, together, body);
+    return head.length === 0 && end - start === bytes.length ? bytes : joinFrame(head, bytes, start, end);
   }
 
   cancel(): void {

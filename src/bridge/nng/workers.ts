@@ -3,12 +3,15 @@
 //   2. A crash counts against a job only if its worker had no other.
 //   3. A job's time runs from when it is its worker's oldest. The first reply counts, even a late one.
 //   4. A worker that has stopped replying rests, and then gets a few jobs as a trial.
+//   5. With affinity, a job goes only to the worker of its topic, and waits in that worker's line while it is busy.
 import type { Timer } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { Delivery } from '../../queue/delivery.ts';
 import type { Dispatcher } from '../../queue/dispatcher.ts';
 import type { Entry } from '../../queue/queue.ts';
 import type { PipeView, ReplyHandler, RequestEnd, SpSocket } from '../../sp/sp.ts';
+import { TopicAffinity } from './affinity.ts';
+import { JobLine } from './job-line.ts';
 import { type BridgeParts, PROBATION_MS, STOCK_LIMIT_BYTES } from './link.ts';
 
 /** The timeout is measured in this many ticks. */
@@ -61,6 +64,7 @@ class Worker {
   readonly open = new Map<Delivery, Attempt>();
   /** Attempts that have timed out. */
   readonly overdue = new Map<Delivery, Attempt>();
+  readonly line = new JobLine();
   /** The serial numbers of its last attempt and of the latest one that it has answered. */
   lastSent = 0;
   lastAnswered = 0;
@@ -100,6 +104,10 @@ class Worker {
   }
 }
 
+function isAwake({ rest }: Worker): boolean {
+  return rest === 0;
+}
+
 export class WorkerPool {
   private readonly queueName: string;
   private readonly dispatcher: Dispatcher;
@@ -107,6 +115,7 @@ export class WorkerPool {
   private readonly events: WorkerEvents;
   private readonly warn: Log;
   private workers: Worker[] = [];
+  private affinity: TopicAffinity<Worker> | null = null;
   private window = 1;
   private conflatedWindow = 1;
   private timeoutMs = 0;
@@ -139,9 +148,19 @@ export class WorkerPool {
     });
   }
 
+  useAffinity(used: boolean): void {
+    if (used === (this.affinity !== null)) return;
+    this.dissolveLines();
+    this.affinity = used ? new TopicAffinity() : null;
+    for (const worker of this.workers) this.affinity?.join(worker);
+  }
+
   /** Ends all attempts without a report. */
   cancel(): void {
-    for (const worker of this.workers) worker.closeAll();
+    for (const worker of this.workers) {
+      worker.closeAll();
+      worker.line.takeAll();
+    }
   }
 
   stop(): void {
@@ -151,7 +170,10 @@ export class WorkerPool {
   }
 
   add(pipe: PipeView): void {
-    this.workers.push(new Worker(pipe, this.parts.clock.mono()));
+    const worker = new Worker(pipe, this.parts.clock.mono());
+    this.dissolveLines();
+    this.workers.push(worker);
+    this.affinity?.join(worker);
   }
 
   remove(pipe: PipeView): void {
@@ -159,6 +181,8 @@ export class WorkerPool {
     if (worker === undefined) return;
     const [first] = worker.open.values();
     const deliveries = [...worker.open.keys()];
+    this.dissolveLines();
+    this.affinity?.leave(worker);
     this.workers = this.workers.filter((one) => one !== worker);
     worker.closeAll();
     if (first === undefined) return;
@@ -172,23 +196,55 @@ export class WorkerPool {
   // ---- handing out
 
   hasRoomFor(entry: Entry, together: number): boolean {
+    if (this.affinity !== null) return this.workers.some(isAwake);
     return this.workers.some((worker) => this.takes(worker, entry, together));
   }
 
   /** Sends a job to the worker with the fewest; of equals, the one that has waited longest. False if none takes it. */
-  send(socket: SpSocket, delivery: Delivery, together: number, body: Uint8Array, full: Worker[] = []): boolean {
+  send(socket: SpSocket, delivery: Delivery, together: number, body: () => Uint8Array, full: Worker[] = []): boolean {
+    const own = this.affinity?.assign(delivery.entry.message.topic, isAwake);
+    if (own !== undefined) {
+      const isDue = own.line.admits(delivery) && this.takes(own, delivery.entry, together);
+      if (!isDue || !this.sendTo(socket, own, delivery, together, body())) own.line.add(delivery, together);
+      return true;
+    }
     let worker: Worker | null = null;
     for (const one of this.workers) {
       if (full.includes(one) || !this.takes(one, delivery.entry, together)) continue;
       if (worker === null || (one.load - worker.load || one.lastSent - worker.lastSent) < 0) worker = one;
     }
     if (worker === null) return false;
+    return (
+      this.sendTo(socket, worker, delivery, together, body()) ||
+      this.send(socket, delivery, together, body, [...full, worker])
+    );
+  }
+
+  /** Hands out the jobs that have waited for workers which have room now. */
+  serveLines(): void {
+    if (this.affinity === null) return;
+    for (const { line } of this.workers) line.reopen();
+    const invite = (worker: Worker): Delivery | [] =>
+      worker.line.invite(({ entry }, together) => this.takes(worker, entry, together)) ?? [];
+    for (let due = this.workers.flatMap(invite); due.length > 0; due = this.workers.flatMap(invite)) {
+      this.dispatcher.lost(due);
+      this.dispatcher.pump();
+    }
+  }
+
+  /** The waiting jobs may belong to other workers now. */
+  private dissolveLines(): void {
+    const jobs = this.workers.flatMap(({ line }) => line.takeAll());
+    if (jobs.length > 0) this.dispatcher.lost(jobs);
+  }
+
+  private sendTo(socket: SpSocket, worker: Worker, delivery: Delivery, together: number, body: Uint8Array): boolean {
     const overdue = worker.overdue.get(delivery);
     // A worker that has woken up still has the overdue jobs that it has not passed over.
     const kept = overdue !== undefined && worker.stalls === 0 && overdue.serial > worker.lastAnswered;
     const attempt = kept ? overdue : new Attempt(this, delivery, worker, ++this.serial);
     attempt.cancel ??= socket.requestFrom?.(worker.pipe, body, attempt) ?? null;
-    if (attempt.cancel === null) return this.send(socket, delivery, together, body, [...full, worker]);
+    if (attempt.cancel === null) return false;
     if (overdue !== attempt) overdue?.cancel?.();
     worker.overdue.delete(delivery);
     attempt.alone = worker.load === 0;
@@ -230,6 +286,7 @@ export class WorkerPool {
     for (const other of late ? this.workers : []) {
       const twin = other.open.get(delivery);
       if (twin !== undefined) other.close(twin);
+      other.line.remove(delivery);
     }
     this.events.replied(delivery, reply);
     this.events.room();
@@ -248,6 +305,7 @@ export class WorkerPool {
     if (silent) worker.stalls++;
     const up = this.workers.some(({ stalls }) => stalls === 0);
     if (silent) worker.rest = up ? TICKS * Math.min(LONGEST_REST, 2 ** (worker.stalls - 1)) : TICKS;
+    if (silent) this.dissolveLines();
     if (!known) this.logResend(worker, late.length, 'no reply within work_timeout');
     for (const attempt of worker.overdue.values()) if (worker.overdue.size > MOST_OVERDUE) worker.close(attempt);
     worker.watched = null;

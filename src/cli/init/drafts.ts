@@ -81,6 +81,8 @@ bridges.nng.req.worker {
   max_attempts = 3
   # Work on the messages of one topic one at a time, in order.
   # order = topic
+  # Also keep each topic with one worker, for a model that has a state for each machine.
+  # affinity = topic
 
   # The queue may fill its share of the store. Then new messages are refused (QoS 0: dropped), and none that was
   # acknowledged is lost. With a limit of its own, publishers wait at that limit instead:
@@ -113,6 +115,8 @@ bridges.nng.req.detector {
   req_url = "ipc:///tmp/tidegate-camera.ipc"
   # A worker has one message at a time, so no picture grows old in its socket.
   window = 1
+  # With several detectors, the result of an older picture then never follows that of a newer one.
+  order = topic
   # A request is the time of arrival, a space, the topic, "#" and the payload.
   work = [ {
     # Only the newest picture of each camera waits, in memory.

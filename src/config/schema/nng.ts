@@ -207,6 +207,7 @@ function eitherName(key: keyof typeof TLS_SERVER, other: string): Key<string | n
 const TLS = {
   ...allOnly(DIALS, TLS_CLIENT),
   ...allOnly(LISTENS, TLS_SERVER),
+  verify_peer: only({ ...LISTENS, evenAtDefault: true }, TLS_SERVER.verify_peer),
   keyfile: eitherName('keyfile', 'key'),
   certfile: eitherName('certfile', 'cert'),
   cacertfile: eitherName('cacertfile', 'ca'),
@@ -519,6 +520,11 @@ export const NNG_REQ = block(
     order: word(['none', 'topic'], {
       default: 'none',
       text: 'topic: the messages of one topic are worked on one at a time, in order.',
+      when: isSet('work'),
+    }),
+    affinity: word(['none', 'topic'], {
+      default: 'none',
+      text: 'topic: each topic stays with one worker while the workers are the same. Implies order = topic.',
       when: isSet('work'),
     }),
     work_timeout: duration({

@@ -297,3 +297,63 @@ test('conflated jobs are outside the limits of the queue, and do not replace tho
     [{ conflated: 2 }, { conflated: 2 }],
   ]);
 });
+
+test('with affinity, a topic stays with its worker, and a slow one holds up only its own topics', async () => {
+  await start({ affinity: 'topic', window: 1 });
+  const [slow, quick] = [await worker(), await worker()];
+  await queue('a1', 'b1', 'c1', 'd1', 'a2', 'c2', 'b2', 'd2');
+  for (const job of ['b1', 'd1', 'b2', 'd2']) await quick.reply(job);
+  expect([slow.seen, quick.open.size]).toEqual([['a1'], 0]);
+  for (const job of ['a1', 'c1', 'a2', 'c2']) await slow.reply(job);
+  expect(queued()).toBe(0);
+});
+test('with affinity, the topics of a hung worker go to another until it replies again', async () => {
+  await start({ affinity: 'topic', window: 1 });
+  const [hung, other] = [await worker(), await worker()];
+  await queue('a1', 'b1', 'c1');
+  await other.reply('b1');
+  await pass(1.25 * TIMEOUT_MS);
+  while (other.open.size > 0) await other.reply([...other.open.keys()][0]);
+  await hung.reply('a1');
+  await queue('a2');
+  expect([results().sort(), hung.seen]).toEqual([
+    ['A1', 'B1', 'C1'],
+    ['a1', 'a2'],
+  ]);
+});
+test.each([{ affinity: 'topic' }, { order: 'topic' }] as const)(
+  'with %o, cameras take turns with new pictures',
+  async (keys) => {
+    await start({ ...keys, window: 1, work: [{ ...RULE, conflate: true }] });
+    const one = await worker();
+    for (let round = 0; round < 9; round++) {
+      for (const tick of [`${round}`, `${round}+`]) await queue(`a${tick}`, `b${tick}`, `c${tick}`);
+      await one.reply([...one.open.keys()][0]);
+    }
+    expect(one.seen.slice(1).map((job) => job.slice(1))).toEqual(Array.from({ length: 9 }, (_, round) => `${round}+`));
+    for (const camera of 'abc') expect(one.seen.filter((job) => job[0] === camera).length).toBeGreaterThan(2);
+  },
+);
+test.each([1, 2, 3, 4, 5, 6])(
+  'with affinity, workers that come and go lose and reorder nothing, seed %i',
+  async (seed) => {
+    const random = new Random(seed);
+    await start({ affinity: 'topic', window: 1 + (seed % 3), maxAttempts: 0 });
+    const workers = [await worker(), await worker()];
+    const jobs: string[] = [];
+    for (let step = 0; step < 1000 && (step < 120 || queued() !== 0); step++) {
+      const dice = step < 120 ? random.below(20) : 19;
+      if (dice === 0 && workers.length > 1) await workers.splice(random.below(workers.length), 1)[0].crash();
+      else if (dice === 1) workers.push(await worker());
+      else if (dice < 14) await queue(jobs[jobs.push(`${random.pick([...'ABCDEFGH'])}${step}`) - 1]);
+      else {
+        const one = random.pick(workers);
+        await (one.open.size > 0 ? one.reply([...one.open.keys()][0]) : pass(100));
+      }
+      const topics = workers.flatMap(({ open }) => [...open.keys()].map((job) => job[0]));
+      expect(topics).toEqual([...new Set(topics)]);
+    }
+    const byTopic = (a: string, b: string): number => a[0].localeCompare(b[0]);
+    expect(results().sort(byTopic)).toEqual(jobs.sort(byTopic));
+  },
+);

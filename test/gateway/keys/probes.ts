@@ -721,6 +721,7 @@ const slowWorker: Probe = {
   keys: below('bridges.nng.req.*', {
     window: [1, 9],
     order: [],
+    affinity: [],
     work_timeout: ['10s', '1h'],
     max_attempts: [1, 3],
     'requests.[].timeout': ['2s', '1h'],

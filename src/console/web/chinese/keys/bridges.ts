@@ -108,6 +108,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Requests that one peer may have open; further ones wait. Absent = 16 for work, no limit for requests.':
     '一个对端可以同时持有的未决请求数，其余等待。未设置 = work 为 16，requests 不限。',
   'topic: the messages of one topic are worked on one at a time, in order.': 'topic：同一主题的消息逐条按顺序处理。',
+  'topic: each topic stays with one worker while the workers are the same. Implies order = topic.':
+    'topic：只要工作进程不变，每个主题始终由同一个工作进程处理。隐含 order = topic。',
   'Time that a peer may take for one message before it is given to another. 0 = no limit.':
     '对端处理一条消息允许的时间，超过后转给其他对端。0 = 不限。',
   'Crashes or timeouts of peers over one message until it becomes a dead letter. 0 = no limit.':
