@@ -1,4 +1,4 @@
-// Writes docs/reference/conformance.md: every normative statement of MQTT 3.1.1 and 5.0, where it is implemented and
+// Writes test/conformance.md: every normative statement of MQTT 3.1.1 and 5.0, where it is implemented and
 // which tests cover it. Run: tsx scripts/conformance.ts [--check]. --check writes nothing and exits 1 if a statement is
 // not covered, a tag matches no statement, or the file is out of date.
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -14,7 +14,7 @@ import {
 } from '../test/harness/clauses.ts';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
-const FILE = join(ROOT, 'docs/reference/conformance.md');
+const FILE = join(ROOT, 'test/conformance.md');
 
 const WHO: Readonly<Record<Clause['who'], string>> = { server: 'server', client: 'client', both: 'both' };
 
@@ -96,7 +96,7 @@ const problems = [
 ];
 if (process.argv.includes('--check')) {
   if (present(FILE) !== page(conformance))
-    problems.push('docs/reference/conformance.md is not up to date: npx tsx scripts/conformance.ts');
+    problems.push('test/conformance.md is not up to date: npx tsx scripts/conformance.ts');
 } else writeFileSync(FILE, page(conformance));
 for (const problem of problems) console.error(problem);
 process.exitCode = problems.length > 0 ? 1 : 0;

@@ -1,6 +1,7 @@
-// docs/reference/cli.md: the help of every command, exactly as `--help` prints it. Called by docs.ts.
+// docs/reference/cli.md: the help of every command, as `--help` prints it, with shared options described once.
 import type { Command } from 'commander';
 import { wholeProgram } from '../../src/cli/cli.ts';
+import { sharedTexts } from './shared.ts';
 import { cell, table } from './table.ts';
 
 /** Fixed, so that the page does not depend on the terminal. */
@@ -25,11 +26,25 @@ function helpOf(command: Command): string {
   return parts.join('').replaceAll(/ +$/gm, '').trim();
 }
 
+/** An option in a help text: its flags, and its description with any further lines. */
+const OPTION = /^ {2}(-\S+(?: \S+)*) {2,}(.+(?:\n {4,}.+)*)/gm;
+
+function oneLine(text: string): string {
+  return text.replaceAll(/\s+/g, ' ');
+}
+
+/** Leaves out `--help`, and the list of subcommands, since each has its own section. */
 function sections(parent: Command, words: string): string[] {
   return subcommands(parent).flatMap((command) => {
     const name = `${words} ${command.name()}`;
     const heading = `${parent.parent === null ? '##' : '###'} ${name}`;
-    return [`${heading}\n\`\`\`text\n${helpOf(command)}\n\`\`\``, ...sections(command, name)];
+    const help = helpOf(command)
+      .replace(/\n {2}(?:-h, )?--help .*/, '')
+      .replace(/\n\nOptions:(?!\n )/, '')
+      .replace(/\n\nCommands:(?:\n .*)+/, '');
+    const links = subcommands(command).map((one) => `[${one.name()}](#${name.replaceAll(' ', '-')}-${one.name()})`);
+    const index = links.length === 0 ? '' : `\nCommands: ${links.join(', ')}.`;
+    return [`${heading}\n\`\`\`text\n${help}\n\`\`\`${index}`, ...sections(command, name)];
   });
 }
 
@@ -40,12 +55,19 @@ export async function cliMarkdown(): Promise<string> {
     `[${one.name()}](#tidegate-${one.name()})`,
     cell(one.description().split('\n')[0]),
   ]);
+  const body = sections(program, 'tidegate').join('\n\n');
+  const shared = sharedTexts([...body.matchAll(OPTION)].map(([, flags, text]) => [flags, oneLine(text)]));
   return `${[
     '# Command line reference',
-    'Generated from the command definitions by `make docs`. `tidegate COMMAND --help` prints the same text.',
+    'Generated from the command definitions by `make docs`. Every command prints its own part with `--help`.',
     table(['command', 'purpose'], index),
     'Exit codes, unless a command lists its own: 0 success, 1 failure, 64 invalid command line, 78 invalid configuration.\n' +
       '[Errors and log messages](errors.md) lists the exit code of each error.',
-    ...sections(program, 'tidegate'),
+    '## Shared options\nAn option that a command lists without a description has the meaning given here.',
+    table(
+      ['option', 'meaning'],
+      [...shared].map(([flags, text]) => [`\`${flags.replaceAll('|', '\\|')}\``, cell(text)]),
+    ),
+    body.replaceAll(OPTION, (whole, flags, text) => (shared.get(flags) === oneLine(text) ? `  ${flags}` : whole)),
   ].join('\n\n')}\n`;
 }

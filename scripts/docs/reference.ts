@@ -187,6 +187,9 @@ export function referenceToml(): string {
 
 // ---- Markdown
 
+/** A description of up to this length is quicker to read again than to look up. */
+const SHORT_WORDS = 4;
+
 function cell(text: string): string {
   return text.replace(/\|/g, '\\|').replace(/</g, '&lt;');
 }
@@ -202,20 +205,44 @@ function defaultCell(key: Key<unknown>): string {
   return fallback === '' ? '`""`' : code(String(fallback));
 }
 
-function markdownRows(fields: BlockKeys, path: string): string[] {
-  return Object.entries(fields).flatMap(([name, key]) => {
-    if (key.doc.ignored) return [];
-    const inner = `${path}${name}`;
+interface KeyRow {
+  readonly name: string;
+  readonly type: string;
+  readonly fallback: string;
+  readonly text: string;
+}
+
+function keyRows(fields: BlockKeys, path: string): KeyRow[] {
+  return shown(fields).flatMap(([last, key]) => {
+    const name = `${path}${last}${key.inside?.kind === 'named' ? '.<name>' : ''}`;
+    const text = cell(key.doc.text + limitsOf(key));
+    if (isBlock(key)) return [{ name, type: 'block', fallback: '', text }, ...keyRows(fieldsOf(key), `${name}.`)];
     const item = listOfBlocks(key);
-    const row = `| ${code(inner)} | ${cell(item === null ? key.doc.type : 'list of blocks')} | ${defaultCell(key)} | ${cell(key.doc.text + limitsOf(key))}${key.doc.restart ? ' *Requires a restart.*' : ''} |`;
-    if (item !== null) return [row, ...markdownRows(fieldsOf(item), `${inner}[].`)];
-    if (!isBlock(key)) return [row];
-    const title = key.inside?.kind === 'named' ? `${inner}.<name>` : inner;
-    return [
-      `| ${code(title)} | block | | ${cell(key.doc.text + limitsOf(key))} |`,
-      ...markdownRows(fieldsOf(key), `${title}.`),
-    ];
+    const type = cell(item === null ? key.doc.type : 'list of blocks');
+    const row = {
+      name,
+      type,
+      fallback: defaultCell(key),
+      text: key.doc.restart ? `${text} *Requires a restart.*` : text,
+    };
+    return item === null ? [row] : [row, ...keyRows(fieldsOf(item), `${name}[].`)];
   });
+}
+
+/** Makes table rows. Each full key has its own, but a description that was given before becomes a link to it. */
+function rowPrinter(all: readonly KeyRow[]): (row: KeyRow) => string {
+  const meaning = ({ name, text }: KeyRow): string => `${name.split('.').at(-1)} ${text}`;
+  const alike = new Map<string, KeyRow[]>();
+  for (const row of all) alike.set(meaning(row), [...(alike.get(meaning(row)) ?? []), row]);
+  return (row) => {
+    const [first, second] = alike.get(meaning(row)) ?? [row];
+    const owner = first.name.replaceAll('.<name>', '');
+    const anchor = owner.replaceAll('[]', '').replaceAll('.', '-');
+    let { text } = row;
+    if (second !== undefined && text.split(' ').length > SHORT_WORDS)
+      text = row === first ? `<a id="${anchor}"></a>${text}` : `See [${code(owner)}](#${anchor}).`;
+    return `| ${code(row.name)} | ${row.type} | ${row.fallback} | ${text} |`;
+  };
 }
 
 function ignoredRows(fields: BlockKeys, path: string): string[] {
@@ -238,11 +265,13 @@ export function referenceMarkdown(foreign: BlockKeys): string {
     'Later values win: defaults, file, `tidegate.d/*.conf` beside the file, environment (`TIDEGATE__section__key=value`, or `TIDEGATE__section__key_FILE=path` to read the value from a file), `--set section.key=value`. Values from the environment and `--set` are literal.',
     'Files in the folder `tidegate.d` next to the configuration file are read after it, in order of their names, as if they were included at its end. They are HOCON; their names end in `.conf` and do not begin with a dot; at most 100 files are read. The main file, its includes and these files together may have 16 MB. A folder or file that cannot be read is an error. [Kept changes](../guides/rest-api.md#keeping-changes) are stored in `tidegate.d/50-console.conf`; files with higher names override it.',
   ];
-  for (const [name, key] of Object.entries(SECTIONS)) {
-    const title = key.inside?.kind === 'named' ? `${name}.<name>` : name;
-    const rows = isBlock(key) ? markdownRows(fieldsOf(key), `${title}.`) : markdownRows({ [name]: key }, '');
-    parts.push(`## ${name}`, key.doc.text, ['| key | type | default | |', '|---|---|---|---|', ...rows].join('\n'));
-  }
+  const sections = Object.entries(SECTIONS).map(([name, key]) => {
+    // The heading stands for the row of a block.
+    return { name, text: key.doc.text, keys: keyRows({ [name]: key }, '').slice(isBlock(key) ? 1 : 0) };
+  });
+  const print = rowPrinter(sections.flatMap(({ keys }) => keys));
+  for (const { name, text, keys } of sections)
+    parts.push(`## ${name}`, text, ['| key | type | default | |', '|---|---|---|---|', ...keys.map(print)].join('\n'));
   const rows = [...ignoredRows(SECTIONS, ''), ...ignoredRows(foreign, '')];
   parts.push(
     '## NanoMQ keys without effect',

@@ -3,6 +3,7 @@
 
 import { anchorOf } from '../site/markdown.ts';
 import { withGateway } from './sample-gateway.ts';
+import { sharedTexts } from './shared.ts';
 import { cell, table } from './table.ts';
 
 /** The part of JSON Schema that admin/openapi/json-schema.ts and gateway/key-schema.ts use. */
@@ -39,6 +40,8 @@ interface OpenApi {
   readonly components: { readonly schemas: Readonly<Record<string, Schema>> };
   readonly 'x-codes': readonly { name: string; code: number; status: number; text: string }[];
 }
+
+const COMMON_ERRORS = ['401', '403', '429', '500', '503'];
 
 const link = (heading: string): string => `[${heading}](#${anchorOf(heading)})`;
 
@@ -87,23 +90,45 @@ function bodyOf({ content }: Body): string {
     .join(' or ');
 }
 
-function callSection(call: string, operation: Operation): string {
-  const { summary, parameters, requestBody: body, responses } = operation;
-  const statuses = Object.keys(responses);
+/** The name of each query parameter, with its range and description. */
+function queryOf({ parameters }: Operation): [string, string][] {
   const query = parameters.filter((one) => one.in === 'query');
+  return query.map((one) => [`\`${one.name}\``, `(${rangeOf(one.schema)}): ${cell(one.description ?? '')}`]);
+}
+
+function callSection(call: string, operation: Operation, shared: ReadonlyMap<string, string>): string {
+  const { summary, requestBody: body, responses } = operation;
+  const statuses = Object.keys(responses);
+  const query = queryOf(operation);
+  const common = query.filter(([name, text]) => shared.get(name) === text).map(([name]) => name);
+  const isImplied = (status: string): boolean => operation['x-role'] !== undefined && COMMON_ERRORS.includes(status);
+  const errors = statuses.filter((status) => Number(status) >= 400 && !isImplied(status));
   return [
     `### ${call}\n${cell(summary)}\n`,
     `- Role: ${operation['x-role'] ?? 'none, no login required'}`,
-    ...query.map((one) => `- Query \`${one.name}\` (${rangeOf(one.schema)}): ${cell(one.description ?? '')}`),
+    ...query.filter(([name]) => !common.includes(name)).map(([name, text]) => `- Query ${name} ${text}`),
+    ...(common.length === 0 ? [] : [`- ${link('Shared parameters')}: ${common.join(', ')}`]),
     ...(body === undefined ? [] : [`- Body${body.required === true ? '' : ' (optional)'}: ${bodyOf(body)}`]),
     ...statuses
       .filter((status) => Number(status) < 400)
       .map((status) => `- Response ${status}: ${bodyOf(responses[status])}`),
-    `- Errors: ${statuses.filter((status) => Number(status) >= 400).join(', ')}`,
+    ...(errors.length === 0 ? [] : [`- Errors: ${errors.join(', ')}`]),
   ].join('\n');
 }
 
+/** The block of the configuration whose keys are the fields of this type, if there is one. */
+function blockOf(type: string): string | undefined {
+  if (type.startsWith('NngBridge_')) return `bridges.nng.${type.slice('NngBridge_'.length)}`;
+  return { MqttBridge: 'bridges.mqtt', Rule: 'rules' }[type];
+}
+
 function typeSection(name: string, schema: Schema): string {
+  const block = blockOf(name);
+  if (block !== undefined) {
+    const own = fieldsOf(schema).filter(([field]) => /^`(?:name|type)\??`$/.test(field));
+    const keys = `[\`${block}.<name>\`](config.md#${block.split('.')[0]})`;
+    return `### ${name}\nThe keys of ${keys}, and ${own.map(([field, type]) => `${field}: ${type}`).join(', ')}.`;
+  }
   const fields = fieldsOf(schema);
   if (fields.length === 0) return `### ${name}\n${typeOf(schema)}`;
   const heads = fields.some(([, , text]) => text !== '') ? ['field', 'type', 'description'] : ['field', 'type'];
@@ -121,19 +146,25 @@ export async function restMarkdown(): Promise<string> {
     if (!response.ok) throw new Error(`/openapi.json: status ${response.status}`);
     return (await response.json()) as OpenApi;
   });
+  const shared = sharedTexts(Object.values(api.paths).flatMap((methods) => Object.values(methods).flatMap(queryOf)));
   const calls = Object.keys(api.paths)
     .sort()
     .flatMap((path) =>
-      Object.entries(api.paths[path]).map(([method, one]) => callSection(`${method.toUpperCase()} ${path}`, one)),
+      Object.entries(api.paths[path]).map(([method, one]) =>
+        callSection(`${method.toUpperCase()} ${path}`, one, shared),
+      ),
     );
   return `${[
     '# REST reference',
     'Generated from `/openapi.json` by `make docs`. [REST API](../guides/rest-api.md) explains login, paging and events.\n' +
-      'A field whose name ends in `?` is optional. The role is the lowest that may make the call: viewer, operator or admin.',
-    ['Calls', 'Types', 'Error codes'].map(link).join(' · '),
+      'A field whose name ends in `?` is optional. The role is the lowest that may make the call: viewer, operator or admin.\n' +
+      `Besides the errors that it lists, every call with a role may answer ${COMMON_ERRORS.join(', ')}.`,
+    ['Shared parameters', 'Calls', 'Types', 'Error codes'].map(link).join(' · '),
+    '## Shared parameters\nThese query parameters mean the same in all calls that link here.',
+    [...shared].map(([name, text]) => `- ${name} ${text}`).join('\n'),
     '## Calls',
     ...calls,
-    '## Types',
+    '## Types\nIn a bridge or a rule, a secret reads `"***"` and keeps its value when you send that back.',
     ...Object.entries(api.components.schemas).map(([name, schema]) => typeSection(name, schema)),
     `## Error codes\nThe fields \`code\` and \`error\` of an ${link('Error')}.`,
     table(

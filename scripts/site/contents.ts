@@ -39,7 +39,7 @@ export const CHAPTERS: readonly Chapter[] = [
   {
     title: 'Reference',
     pages: [
-      ...within('reference', 'config cli rest errors sys metrics message-json batch-format conformance interop'),
+      ...within('reference', 'config cli rest errors sys metrics message-json batch-format interop'),
       'benchmarks',
     ],
   },

@@ -210,14 +210,16 @@ describe('pages in Chinese', () => {
   });
 });
 
-/** GitHub-style heading anchors. */
+/** GitHub-style heading anchors, and those that table rows set. */
 const anchorsOf = (text: string): string[] =>
-  [...text.matchAll(/^#+ (.*)$/gm)].map(([, heading]) =>
-    heading
-      .toLowerCase()
-      .replaceAll(/[^\p{L}\p{N}\s_-]/gu, '')
-      .replaceAll(' ', '-'),
-  );
+  [...text.matchAll(/^#+ (.*)$/gm)]
+    .map(([, heading]) =>
+      heading
+        .toLowerCase()
+        .replaceAll(/[^\p{L}\p{N}\s_-]/gu, '')
+        .replaceAll(' ', '-'),
+    )
+    .concat([...text.matchAll(/<a id="([^"]+)/g)].map(([, id]) => id));
 
 describe('drawings', () => {
   const drawings = path.join(ROOT, 'docs/drawings');
@@ -235,7 +237,7 @@ describe('drawings', () => {
 describe('links', () => {
   it.each(pages)('$name has no broken links', ({ name, text }) => {
     const links = [...text.replaceAll(/^```[\s\S]*?^```$/gm, '').matchAll(/\]\(([^)\s]+)\)/g)].map(([, link]) => link);
-    const broken = links.filter((link) => {
+    const broken = [...new Set(links)].filter((link) => {
       if (/^[a-z]+:/.test(link)) return false;
       const [file, anchor] = link.split('#');
       const target = file === '' ? path.join(ROOT, name) : path.join(ROOT, path.dirname(name), file);

@@ -39,6 +39,8 @@ function* commands(root: string): Iterable<string> {
     /^#+ (tidegate.*)\n```text\n([\s\S]*?)^```/gm,
   )) {
     yield `command ${command}`;
+    // The page leaves out what commander gives every command.
+    for (const flag of ['-h', '--help']) yield `flag ${command} ${flag}`;
     for (const [, flags] of help.matchAll(/^ {2}(-[^\s,]+(?:, --\S+)?)/gm))
       for (const flag of flags.split(', ')) yield `flag ${command} ${flag}`;
   }
