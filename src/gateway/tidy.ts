@@ -1,7 +1,10 @@
 // Releases memory after a load peak. V8 collects on allocation, so an idle gateway would keep its peak memory: 147 MB
-// instead of 87, measured after 14,000 connections. Never runs in an embedded gateway. To avoid disruption it collects
-// only under light load, and a large heap only when idle. Source: https://nodejs.org/docs/latest-v20.x/api/v8.html
-// (setFlagsFromString, getHeapStatistics).
+// instead of 87, measured after 14,000 connections. Never runs in an embedded gateway.
+//
+// A forced collection stops all traffic, and under steady traffic V8 collects in small steps by itself. So only two
+// things count as left over from a peak: what the heap grew by under several times the present load, and what peers
+// have released. They are collected under light load, and from a large heap only when idle. Source:
+// https://nodejs.org/docs/latest-v20.x/api/v8.html (setFlagsFromString, getHeapStatistics).
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { performance } from 'node:perf_hooks';
@@ -15,22 +18,26 @@ const LOOK_MS = 5000;
 /** CPU thresholds, as fractions of one core: light load and idle. */
 const LITTLE = 0.15;
 const NOTHING = 0.03;
-/** Share of the time in which the event loop is busy. */
+/** A peak took at least this many times the present processor time. */
+const PEAK = 4;
+/** Shares of the time in which the event loop is busy. A starved process is busy with little processor time. */
+const BUSY = 0.5;
 const SATURATED = 0.9;
 /** New connections between two checks that make a burst: about 30 with TLS, or 150 without. */
 const BURST_BYTES = 1024 * 1024;
-/** Consecutive checks that must find light load. */
-const QUIET_LOOKS = 2;
-/** Minimum growth that justifies a collection: as a factor, and in bytes. */
-const WORTH = 1.2;
+/** Minimum gain that justifies a collection: as a share of what remains, and in bytes. */
+const WORTH = 0.2;
 const WORTH_BYTES = 8 * 1024 * 1024;
+/** A starved process pauses for longer, so it needs a larger gain, up to this factor. */
+const MOST_SLOWDOWN = 4;
+/** Growth is recorded in steps of at least this size. */
+const STEP_BYTES = 1024 * 1024;
 /** Growth outside V8 that justifies trimming, which loads a package. The optimiser alone accounts for half of it. */
 const TRIM_BYTES = 24 * 1024 * 1024;
 /** A used heap of this size is collected in about 100 ms. */
 const SMALL_BYTES = 64 * 1024 * 1024;
-/** Checks to skip after an ineffective collection; doubles each time. */
-const FIRST_PAUSE = 6;
-const LONGEST_PAUSE = 120;
+/** The pause after a collection doubles while peaks recur: they are then the ordinary traffic. */
+const PAUSES = { firstMs: 30_000, maxMs: 600_000 };
 
 export interface TidyParts {
   readonly clock: Clock;
@@ -43,22 +50,24 @@ export interface TidyParts {
   readonly residentBytes: () => number;
   /** Microseconds of processor time that this process has used. */
   readonly cpuUs: () => number;
+  /** Milliseconds in which the event loop has not waited for input. */
+  readonly busyMs: () => number;
 }
 
 export class Tidy {
   private readonly parts: TidyParts;
   private timer: Timer | null = null;
-  private cpuUs = 0;
-  private lookedMs = 0;
-  private quiet = 0;
-  /** The least size of heap and buffers since the last collection, or since startup. */
-  private settled = 0;
+  private last = { atMs: 0, cpuUs: 0, busyMs: 0, share: 1 };
+  /** Elapsed time for each unit of processor time, when the event loop was last busy. */
+  private slowdown = 1;
+  /** The sizes that heap and buffers have reached since the last collection, rising, each with the load of its time. */
+  private steps: { bytes: number; share: number }[] = [];
   /** Peak of `counted` since then. */
   private mostCounted = 0;
   /** The least resident memory outside of those since the allocator was last trimmed. */
   private settledOutside = 0;
-  private pause = 0;
-  private readonly pauses = new Backoff({ firstMs: FIRST_PAUSE * LOOK_MS, maxMs: LONGEST_PAUSE * LOOK_MS });
+  private pausedUntilMs = 0;
+  private readonly pauses = new Backoff(PAUSES);
 
   constructor(parts: TidyParts) {
     this.parts = parts;
@@ -66,10 +75,9 @@ export class Tidy {
 
   /** @param counted bytes currently held on behalf of peers (base/ledger.ts) */
   start(counted: () => number = () => 0): void {
-    const { clock, cpuUs, heap } = this.parts;
-    this.cpuUs = cpuUs();
-    this.lookedMs = clock.mono();
-    this.settled = heap().total;
+    const { clock, cpuUs, busyMs, heap } = this.parts;
+    this.last = { atMs: clock.mono(), cpuUs: cpuUs(), busyMs: busyMs(), share: 1 };
+    this.steps = [{ bytes: heap().total, share: 0 }];
     this.settledOutside = this.outsideBytes();
     this.timer = clock.every(LOOK_MS, () => void this.look(counted()));
   }
@@ -80,30 +88,40 @@ export class Tidy {
   }
 
   private async look(counted: number): Promise<void> {
-    const { collect, heap } = this.parts;
-    const share = this.share();
-    this.quiet = share < LITTLE ? this.quiet + 1 : 0;
-    if (this.pause > 0) this.pause--;
+    const { clock, collect, heap } = this.parts;
+    // Of the last two checks, so that a short lull does not count.
+    const share = Math.max(this.last.share, this.measure());
+    const { total, used } = heap();
+    this.record(total, share);
     // Memory released by peers is garbage that does not show as growth.
     this.mostCounted = Math.max(this.mostCounted, counted);
     const freed = this.mostCounted - counted;
-    if (this.quiet < QUIET_LOOKS) return;
+    if (share >= LITTLE) return;
     this.trimIfGrown();
-    if (collect === null || this.pause > 0) return;
-    const before = heap();
-    this.settled = Math.min(this.settled, before.total);
-    const gain = Math.max(freed, before.total - this.settled);
-    if (gain < Math.max(this.settled * (WORTH - 1), WORTH_BYTES)) return;
-    if (before.used - freed > SMALL_BYTES && share > NOTHING) return;
+    const nowMs = clock.mono();
+    if (collect === null || nowMs < this.pausedUntilMs) return;
+    const gain = Math.max(freed, this.grownUnder(PEAK * share));
+    if (gain < Math.max((total - gain) * WORTH, WORTH_BYTES * this.slowdown)) return;
+    if (used - freed > SMALL_BYTES && share > NOTHING) return;
     this.mostCounted = counted;
-    this.pause = FIRST_PAUSE;
+    if (nowMs - this.pausedUntilMs > PAUSES.maxMs) this.pauses.reset();
+    this.pausedUntilMs = nowMs + this.pauses.next();
     const collecting = collect();
     if (collecting !== undefined) await collecting;
-    const after = heap();
-    this.settled = after.total;
-    const useless = after.total * WORTH > before.total;
-    if (!useless) this.pauses.reset();
-    this.pause = useless ? this.pauses.next() / LOOK_MS : FIRST_PAUSE;
+    this.steps = [{ bytes: heap().total, share: 0 }];
+  }
+
+  private record(bytes: number, share: number): void {
+    const { steps } = this;
+    const reached = steps.findIndex((step) => step.bytes >= bytes);
+    if (reached >= 0) steps.splice(reached, steps.length, { bytes, share: steps[reached].share });
+    else if (bytes - steps[steps.length - 1].bytes >= STEP_BYTES) steps.push({ bytes, share });
+  }
+
+  /** The bytes that were added under at least this load. */
+  private grownUnder(share: number): number {
+    const { steps } = this;
+    return steps.slice(1).reduce((sum, step, i) => sum + (step.share >= share ? step.bytes - steps[i].bytes : 0), 0);
   }
 
   /** glibc keeps freed buffers that lie below one in use. Unlike a collection, trimming costs no optimised code. */
@@ -119,14 +137,16 @@ export class Tidy {
     return this.parts.residentBytes() - this.parts.heap().total;
   }
 
-  /** CPU use since the last check, as a fraction of one core. */
-  private share(): number {
-    const nowMs = this.parts.clock.mono();
-    const cpuUs = this.parts.cpuUs();
-    const share = (cpuUs - this.cpuUs) / 1000 / Math.max(1, nowMs - this.lookedMs);
-    this.cpuUs = cpuUs;
-    this.lookedMs = nowMs;
-    return share;
+  /** The load since the last check: the fraction of one core, or of the time if the event loop was busy. */
+  private measure(): number {
+    const { last, parts } = this;
+    const [atMs, cpuUs, busyMs] = [parts.clock.mono(), parts.cpuUs(), parts.busyMs()];
+    const elapsedMs = Math.max(1, atMs - last.atMs);
+    const cpu = (cpuUs - last.cpuUs) / 1000 / elapsedMs;
+    const busy = (busyMs - last.busyMs) / elapsedMs;
+    if (busy > BUSY) this.slowdown = Math.min(MOST_SLOWDOWN, Math.max(1, busy / cpu));
+    this.last = { atMs, cpuUs, busyMs, share: busy > BUSY ? Math.max(busy, cpu) : cpu };
+    return this.last.share;
   }
 }
 
@@ -203,6 +223,7 @@ export function processParts(clock: Clock): TidyParts {
     },
     residentBytes: () => process.memoryUsage.rss(),
     cpuUs: () => processCpuMs() * 1000,
+    busyMs: () => performance.eventLoopUtilization().active,
   };
 }
 

@@ -11,6 +11,8 @@ class Engine {
   used = 20 * MB;
   /** As a share of one CPU. */
   busy = 0;
+  /** The share of one CPU that the process can get. */
+  available = 1;
   collections = 0;
   counted = 0;
   /** Memory left after a collection. */
@@ -37,6 +39,7 @@ class Engine {
       heap: () => this,
       residentBytes: () => this.total + this.untrimmed + this.code,
       cpuUs: () => this.cpuUs,
+      busyMs: () => this.cpuUs / 1000 / this.available,
     }).start(() => this.counted);
   }
 
@@ -96,12 +99,58 @@ test('a large heap is collected only when there is nothing to do', () => {
   const engine = new Engine();
   engine.total = 600 * MB;
   engine.used = 500 * MB;
+  engine.busy = 0.9;
+  engine.pass(10);
   engine.busy = 0.1;
   engine.pass(600);
   expect(engine.collections).toBe(0);
   engine.busy = 0.01;
   engine.pass(10);
   expect(engine.collections).toBe(1);
+});
+
+test.each([0.005, 0.02, 0.1])('the garbage of steady traffic that takes %d of a core is left to V8', (busy) => {
+  const engine = new Engine();
+  engine.busy = 0.9;
+  engine.pass(20);
+  for (let n = 0; n < 720; n++) {
+    engine.busy = n % 7 === 6 ? 2 * busy : busy;
+    engine.total = (40 + (n % 20) * 3) * MB;
+    engine.pass(5);
+  }
+  expect(engine.collections).toBe(0);
+});
+
+test('a starved gateway is not taken for an idle one, and gives memory back after its peak', () => {
+  const engine = new Engine();
+  Object.assign(engine, { available: 0.08, busy: 0.08, total: 100 * MB, counted: 50 * MB });
+  engine.pass(60);
+  engine.counted = 0;
+  engine.pass(600);
+  expect(engine.collections).toBe(0);
+  engine.busy = 0.01;
+  engine.pass(10);
+  expect(engine.collections).toBe(1);
+});
+
+test('a starved gateway does not pause for a small gain', () => {
+  const engine = new Engine();
+  Object.assign(engine, { available: 0.15, busy: 0.15, total: 60 * MB });
+  engine.pass(60);
+  engine.busy = 0.01;
+  engine.pass(600);
+  expect(engine.collections).toBe(0);
+});
+
+test('a peak that returns every minute is rarely collected', () => {
+  const engine = new Engine();
+  for (let minute = 0; minute < 120; minute++) {
+    Object.assign(engine, { busy: 0.5, total: 80 * MB });
+    engine.pass(5);
+    engine.busy = 0.01;
+    engine.pass(55);
+  }
+  expect(engine.collections).toBeLessThan(20);
 });
 
 test('ineffective collections become rare', () => {
