@@ -177,6 +177,7 @@ export class Registry {
       enterScopes(this.core, session);
       session.outbox.resumable = true;
       session.outbox.durable = true;
+      session.committed = true;
       session.outbox.restore(queue);
       for (const packetId of inbound) session.inbound.set(packetId, null);
       this.core.ledger.add('sessions', EXCHANGE_BYTES * inbound.length);

@@ -38,6 +38,8 @@ export class Session implements OutboxOwner {
   client: ClientLink | null = null;
   /** Preset by the configuration: the first user to resume it becomes its owner. */
   unclaimed = false;
+  /** What its last CONNECT said is known to be on disk. */
+  committed = false;
   /** Its user has been removed, so it is in none of the groups of its shared subscriptions. */
   sharesSuspended = false;
   will: Will | null = null;

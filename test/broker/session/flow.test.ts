@@ -371,6 +371,32 @@ describe('while a commit is pending', () => {
     expect([...room.broker.clients()].map((c) => c.connected)).toEqual([true]);
   });
 
+  it.each([
+    ['has not changed', true, {}, true],
+    ['has a new will', true, { will: will('will/new') }, false],
+    ['has another expiry', true, { expiry: 7 }, false],
+    ['was never committed', false, {}, false],
+  ])(
+    'a stalled disk holds back the CONNACK of a session only if it must: one that %s',
+    async (_, isStored, more, resumes) => {
+      const diary = new Diary();
+      await begin({ journal: diary });
+      if (!isStored) diary.mode = 'held';
+      const first = room.open();
+      first.connect('c', KEEP);
+      await settled();
+      await first.drop();
+      diary.mode = 'held';
+      const second = room.open();
+      second.connect('c', { ...KEEP, ...more });
+      await settled();
+      await room.advance(300);
+      expect(room.metric('clients_connected')).toBe(Number(resumes));
+      diary.commit();
+      expect(await second.packet(CONNACK)).toMatchObject({ reasonCode: 0, sessionPresent: true });
+    },
+  );
+
   it('the will of a client lost before its CONNACK is published; an older will is no longer pending', async () => {
     const diary = new Diary();
     await begin({ journal: diary });

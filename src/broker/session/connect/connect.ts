@@ -4,6 +4,7 @@
 // section 3.1.4.
 import { randomBytes } from 'node:crypto';
 import type { AuthResult, Credentials } from '../../../auth/auth.ts';
+import { within } from '../../../base/clock.ts';
 import { Hold } from '../../../mqtt/message.ts';
 import type { ConnectPacket } from '../../../mqtt/packet.ts';
 import { NOT_AUTHORIZED, PACKET_TOO_LARGE } from '../../../mqtt/reason.ts';
@@ -17,6 +18,9 @@ import type { ConnectPhase } from './phase.ts';
 
 /** Suspends admission until the AUTH exchange completes. */
 export const BY_AUTH = 'by AUTH packets';
+
+/** For a session that is stored as it is, the commit only stops its expiry. That is worth no longer wait than this. */
+const UNCHANGED_MS = 250;
 
 export type Outcome = Refusal | null;
 export type Step = (phase: ConnectPhase) => Outcome | Promise<Outcome> | typeof BY_AUTH;
@@ -158,11 +162,15 @@ function store(phase: ConnectPhase): null | Promise<Outcome> {
   const hold = new Hold(core.newConnections.delayMs);
   core.journal.barrierAll(hold);
   core.newConnections.add(hold);
-  return new Promise<number>((resolve) => hold.whenDone(resolve)).then((code) => {
+  const { session } = opened;
+  const stored = new Promise<number>((resolve) => hold.whenDone(resolve));
+  if (session.committed) return within(core.clock, UNCHANGED_MS, stored).then(() => null);
+  return stored.then((code) => {
+    if (code < 0x80 && session.client === phase.client) session.committed = true;
     // An already stored session resumes anyway; its changes are written when the disk recovers.
     if (code < 0x80 || !opened.fresh) return null;
     phase.takeBack();
-    return notStored(core, opened.session.clientId);
+    return notStored(core, session.clientId);
   });
 }
 

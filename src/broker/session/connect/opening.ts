@@ -1,8 +1,10 @@
 // Opens a client's session: takeover, lookup or creation, and expiry. Called by connect.ts once the client has passed
 // every check. Sends nothing.
+import { isDeepStrictEqual } from 'node:util';
 import type { Identity } from '../../../auth/auth.ts';
 import type { ConnectPacket } from '../../../mqtt/packet.ts';
 import { capExpiry, NEVER } from '../limits.ts';
+import { sameArrival } from '../origin.ts';
 import type { ClientLink } from '../peer.ts';
 import { enterScopes } from '../quotas.ts';
 import type { Registry } from '../registry.ts';
@@ -38,6 +40,7 @@ export function openSession(
   identity: Identity,
 ): Opened {
   takeOver(core, registry, client, packet, identity);
+  const isSame = isAsStored(core, registry.get(identity.clientId), packet, identity);
   const { session, present, discarded } = registry.open(identity, packet.version, packet.cleanStart);
   if (present) registry.wills.cancel(session);
   enterScopes(core, session);
@@ -56,7 +59,21 @@ export function openSession(
   session.keepAlive = keepAliveOf(core.limits, packet);
   const stored = session.outbox.durable;
   const told = registry.begin(session, sessionExpiry(core.limits, packet));
+  session.committed = present && isSame;
   return { session, present, waits: told || discarded, fresh: session.outbox.durable && !stored };
+}
+
+/** Whether the store already has all that this CONNECT says about its session. */
+function isAsStored(core: Core, known: Session | undefined, packet: ConnectPacket, identity: Identity): boolean {
+  if (known?.committed !== true || !known.outbox.durable || core.journal.shared === true) return false;
+  // A restored will has no delay of its own.
+  const [stored, asked] = [known.pendingWill, packet.will].map((will) => will && { ...will, delayInterval: 0 });
+  return (
+    known.version === packet.version &&
+    known.expiryInterval === sessionExpiry(core.limits, packet) &&
+    sameArrival(known.identity, identity) &&
+    isDeepStrictEqual(stored, asked)
+  );
 }
 
 /** Changing the mount point changes which messages match, so cached routes are invalidated. */
