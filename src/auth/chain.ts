@@ -133,7 +133,7 @@ export class AccessControl {
     let secret: Buffer | null = null;
     const tools: Tools = {
       deps,
-      gate: new Gate(HASHES_AT_ONCE, HASHES_WAITING),
+      gate: new Gate(HASHES_AT_ONCE, HASHES_WAITING, deps.clock),
       limits: new FailureLimits(deps.clock, deps.log),
       get scramSecret(): Buffer {
         // Lazy: the secret is created only if SCRAM is used.
@@ -154,6 +154,11 @@ export class AccessControl {
     adopt(state, options, tools);
     control = new AccessControl(state, tools, file);
     return control;
+  }
+
+  /** The logins that wait for a password hash, once they wait for long. */
+  get lateLogins(): number {
+    return this.tools.gate.lateCount;
   }
 
   /** The Access that session/ uses for this listener; "" for internal clients. */

@@ -1,8 +1,8 @@
 // Limits the concurrency of slow jobs; the rest wait in bounded queues. Used for password hashes and HTTP requests, so
-// that a connection storm has a bounded cost. Each requester (an address, a client) has its own queue, served
-// round-robin, so a heavy requester delays only itself. Jobs of closed connections are dropped when their turn comes.
-// Every caller gets a result.
-import { Fifo } from '../base/queue.ts';
+// that a connection storm has a bounded cost. Requesters (addresses, clients) take turns in a WaitingLine, so a heavy
+// one delays only itself. Jobs of closed connections are dropped. Every caller gets a result.
+import { type Clock, systemClock } from '../base/clock.ts';
+import { LATE_MS, WaitingLine } from '../base/waiting-line.ts';
 
 /** The requester of a job. */
 export interface Asker {
@@ -13,6 +13,7 @@ export interface Asker {
 }
 
 interface Waiting {
+  readonly sinceMs: number;
   readonly asker: Asker;
   /** Called with true to run the job, false to drop it. */
   readonly go: (turn: boolean) => void;
@@ -22,14 +23,22 @@ export class Gate {
   private readonly slots: number;
   private readonly room: number;
   private busy = 0;
-  private waiting = 0;
-  /** Non-empty queues, in the order they will be served. */
-  private readonly lines = new Map<string, Fifo<Waiting>>();
+  private sweptMs = 0;
+  private readonly line = new WaitingLine<Waiting>();
+  private readonly clock: Clock;
 
   /** @param slots maximum running jobs; @param room maximum queued jobs */
-  constructor(slots: number, room: number) {
+  constructor(slots: number, room: number, clock: Clock = systemClock) {
+    this.clock = clock;
     this.slots = slots;
     this.room = room;
+  }
+
+  /** The jobs that wait, once one of them has waited for long. O(requesters). */
+  get lateCount(): number {
+    const { line } = this;
+    const lateMs = this.clock.mono() - LATE_MS;
+    return [...line.keys()].some((key) => (line.oldest(key)?.sinceMs ?? lateMs) < lateMs) ? line.length : 0;
   }
 
   /**
@@ -41,40 +50,28 @@ export class Gate {
       this.busy++;
       return this.hold(job);
     }
-    if (this.waiting >= this.room && !this.makeRoom(asker.key)) return null;
-    return new Promise<boolean>((go) => this.enter({ asker, go })).then((turn) => (turn ? this.hold(job) : null));
+    if (this.line.length >= this.room && !this.makeRoom(asker.key)) return null;
+    const turn = new Promise<boolean>((go) => this.line.push({ sinceMs: this.clock.mono(), asker, go }, asker.key));
+    return turn.then((runs) => (runs ? this.hold(job) : null));
   }
 
-  private enter(waiting: Waiting): void {
-    const { key } = waiting.asker;
-    let line = this.lines.get(key);
-    if (line === undefined) {
-      line = new Fifo();
-      this.lines.set(key, line);
-    }
-    line.push(waiting);
-    this.waiting++;
-  }
-
-  /** Evicts the oldest job of the longest queue, unless that is the requester's own. O(queues), only when full. */
+  /**
+   * Drops old jobs that are no longer wanted, or else the oldest of the longest queue, unless that is the requester's
+   * own. O(requesters).
+   */
   private makeRoom(key: string): boolean {
-    let longest: Fifo<Waiting> | null = null;
-    let of = '';
-    for (const [name, line] of this.lines) {
-      if (longest !== null && line.length <= longest.length) continue;
-      longest = line;
-      of = name;
-    }
-    if (longest === null || of === key || longest.length <= (this.lines.get(key)?.length ?? 0) + 1) return false;
-    this.take(of, longest)?.go(false);
-    return true;
+    const { line } = this;
+    this.dropUnwanted();
+    let longest = key;
+    for (const other of line.keys()) if (line.lengthOf(other) > line.lengthOf(longest)) longest = other;
+    if (line.length >= this.room && line.lengthOf(longest) > line.lengthOf(key) + 1)
+      line.takeOldest(longest)?.go(false);
+    return line.length < this.room;
   }
 
-  private take(key: string, line: Fifo<Waiting>): Waiting | undefined {
-    const first = line.shift();
-    this.waiting--;
-    if (line.length === 0) this.lines.delete(key);
-    return first;
+  private dropUnwanted(): void {
+    const { line } = this;
+    for (const key of line.keys()) while (line.oldest(key)?.asker.gone?.() === true) line.takeOldest(key)?.go(false);
   }
 
   private async hold<T>(job: () => Promise<T>): Promise<T> {
@@ -87,20 +84,17 @@ export class Gate {
 
   /** Hands the slot to the next job that is still wanted, or frees it if there is none. */
   private release(): void {
-    for (const [key, line] of this.lines) {
-      const next = this.take(key, line);
-      // Move this queue to the back.
-      if (line.length > 0) {
-        this.lines.delete(key);
-        this.lines.set(key, line);
-      }
-      if (next === undefined) continue;
-      if (next.asker.gone?.() === true) {
-        next.go(false);
-        continue;
-      }
-      next.go(true);
-      return;
+    const { line } = this;
+    const nowMs = this.clock.mono();
+    // Jobs that are passed over would otherwise keep their closed connections in memory.
+    if (nowMs - this.sweptMs > LATE_MS) {
+      this.sweptMs = nowMs;
+      this.dropUnwanted();
+    }
+    for (let next = line.take(nowMs); next !== undefined; next = line.take(nowMs)) {
+      const isWanted = next.asker.gone?.() !== true;
+      next.go(isWanted);
+      if (isWanted) return;
     }
     this.busy--;
   }

@@ -36,6 +36,7 @@
 //   mutex.ts            A mutex for asynchronous work: one task at a time, in the order of the calls
 //   networks.ts         Matches peer addresses against configured addresses and networks
 //   optional-files.ts   Looks at files and folders that may be missing or unreadable, where that is the same as empty
+//   pace.ts             Shares event loop time fairly
 //   packages.ts         The one list of features that need an optional npm package
 //   partial-message.ts  A message that arrives in pieces, in a buffer that grows to its size
 //   pem.ts              Keys and certificates in the configuration: a path or inline PEM
@@ -62,6 +63,7 @@
 //   url.ts              The parts of URLs that outgoing connections need, and URLs without their secrets
 //   user-text.ts        Decodes the text files that users write: configurations, users, rights, keys, secrets, JSON
 //   version.ts          The version of this build, inlined from package.json by the bundler
+//   waiting-line.ts     The order in which peers that may give up are served
 //   wake-up.ts          One timer for a caller that may wait for several moments
 //   words.ts            Fast copies of short pieces between reused buffers, eight bytes at a time
 //   writer.ts           The output buffer of one peer, sent in a few large writes at the end of a turn

@@ -39,6 +39,8 @@ export function processLoop(): PausableLoop {
 export class Coalescer {
   /** The longest pause; 0 = none. */
   latencyMs = 0;
+  /** The sum of all pauses. */
+  pausedMs = 0;
   private readonly loop: PausableLoop;
   private readonly mono: () => number;
   private pausing = false;
@@ -76,8 +78,11 @@ export class Coalescer {
 
   /** Sleeps for what the round has left of the latency. Call it once the round's output is written. */
   pause(): void {
-    const leftMs = this.round.beganMs + this.latencyMs - this.mono();
-    if (this.pausing && !this.period.urgent && leftMs > 0) this.loop.sleep(leftMs);
+    const nowMs = this.mono();
+    const leftMs = this.round.beganMs + this.latencyMs - nowMs;
+    if (!this.pausing || this.period.urgent || leftMs <= 0) return;
+    this.loop.sleep(leftMs);
+    this.pausedMs += this.mono() - nowMs;
   }
 
   private beginRound(nowMs: number, events: number): void {

@@ -89,6 +89,7 @@ export class Ledger {
   /** Up to this many bytes of waiting messages, backlogs may grow beyond their own limits; 0 = no limit. */
   spareLimit = 0;
   readonly accounts: Readonly<Record<Kind, LedgerAccount>> = newAccounts();
+  private readonly all = Object.values(this.accounts);
   private readonly sources: { readonly kind: Kind; readonly read: () => number }[] = [];
 
   /** Records an allocation; a negative number records a release. */
@@ -103,7 +104,8 @@ export class Ledger {
 
   of(kind: Kind): number {
     let sum = this.accounts[kind].bytes;
-    for (const source of this.sources) if (source.kind === kind) sum += source.read();
+    const { sources } = this;
+    for (let i = 0; i < sources.length; i++) if (sources[i].kind === kind) sum += sources[i].read();
     return sum;
   }
 
@@ -129,7 +131,8 @@ export class Ledger {
 
   get total(): number {
     let sum = 0;
-    for (const kind of KINDS) sum += this.of(kind);
+    for (let i = 0; i < this.all.length; i++) sum += this.all[i].bytes;
+    for (let i = 0; i < this.sources.length; i++) sum += this.sources[i].read();
     return sum;
   }
 }

@@ -8,6 +8,8 @@ export interface Libc {
   streamSocket(family: number): number;
   bind(fd: number, address: Uint8Array, bytes: number): number;
   listen(fd: number, backlog: number): number;
+  /** The next connection of a listening socket, with the flags of streamSocket(); -1 if there is none. */
+  accept(fd: number): number;
   connect(fd: number, address: Uint8Array, bytes: number): number;
   getsockopt(fd: number, level: number, name: number, value: Uint8Array, bytes: Uint32Array): number;
   setsockopt(fd: number, level: number, name: number, value: Uint8Array, bytes: number): number;
@@ -17,8 +19,9 @@ export interface Libc {
   failure(call: string, fd: number): Error;
 }
 
-/** SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, the same on every Linux but MIPS. */
-const STREAM = 1 | 0o4000 | 0o2000000;
+/** SOCK_NONBLOCK | SOCK_CLOEXEC, and SOCK_STREAM: the same on every Linux but MIPS. */
+const FLAGS = 0o4000 | 0o2000000;
+const STREAM = 1 | FLAGS;
 
 type Koffi = typeof import('koffi').default;
 
@@ -56,6 +59,7 @@ function libcOf(koffi: Koffi): Libc {
   const libc = koffi.load(null);
   const call = (prototype: string): ((...args: unknown[]) => number) => libc.func(prototype);
   const [socket, close] = [call('int socket(int domain, int type, int protocol)'), call('int close(int fd)')];
+  const accept = call('int accept4(int fd, void *address, void *bytes, int flags)');
   const failure = (name: string, fd: number): Error => {
     const errno = koffi.errno();
     if (fd >= 0) close(fd);
@@ -70,6 +74,7 @@ function libcOf(koffi: Koffi): Libc {
     },
     bind: call('int bind(int fd, const uint8_t *address, uint32_t bytes)'),
     listen: call('int listen(int fd, int backlog)'),
+    accept: (fd) => accept(fd, null, null, FLAGS),
     connect: call('int connect(int fd, const uint8_t *address, uint32_t bytes)'),
     getsockopt: call('int getsockopt(int fd, int level, int name, uint8_t *value, uint32_t *bytes)'),
     setsockopt: call('int setsockopt(int fd, int level, int name, const uint8_t *value, uint32_t bytes)'),

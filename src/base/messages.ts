@@ -16,6 +16,8 @@ export const MESSAGES = {
   'GW-NOTIFY': 'systemd cannot be notified',
   'GW-PACKAGE': 'a feature is in use without the optional package that it needs',
   'GW-BUDGET': 'memory budget reached; publishers are slowed down',
+  'GW-OVERLOAD': 'the gateway is short of processor time, so messages and connections have to wait',
+  'GW-OVERLOAD-OVER': 'the gateway has had enough processor time for a minute',
   'GW-LOG-LIMIT': 'too many log lines of this kind; further ones are only counted',
   'GW-INTERNAL': 'internal error',
   'CFG-WARNING': 'configuration warning',

@@ -39,6 +39,17 @@ export class Fifo<T> {
     return this.count === 0 ? undefined : this.ring[this.head];
   }
 
+  /** Removes the newest item. */
+  pop(): T | undefined {
+    const item = this.last();
+    if (this.count > 0) this.ring[(this.head + --this.count) & (this.ring.length - 1)] = undefined;
+    return item;
+  }
+
+  last(): T | undefined {
+    return this.count === 0 ? undefined : this.ring[(this.head + this.count - 1) & (this.ring.length - 1)];
+  }
+
   clear(): void {
     this.ring = [];
     this.head = 0;

@@ -4,6 +4,7 @@
 import type { Clock } from './clock.ts';
 import type { Coalescer, Requester } from './coalescer.ts';
 import type { Histogram } from './metrics.ts';
+import { Pace } from './pace.ts';
 import { WordView } from './words.ts';
 
 /** Only one in this many turns is timed, so that reading the clock costs almost nothing. */
@@ -30,6 +31,8 @@ export class Turn {
   fenced: (() => boolean) | null = null;
   /** Null where the event loop is not ours to pause. */
   coalescer: Coalescer | null = null;
+  /** The broker replaces it with one that has a clock. Until then, no slice ever ends. */
+  pace = new Pace(() => 0);
   /** This round of the event loop ends with a pause. */
   private pauses = false;
   private readonly waiting: Flushable[] = [];

@@ -9,6 +9,7 @@ import { errorText } from '../base/errors.ts';
 import { Ledger } from '../base/ledger.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';
+import { Pace } from '../base/pace.ts';
 import { Slab } from '../base/slab.ts';
 import type { Turn } from '../base/turn.ts';
 import type { BlockPool } from '../base/writer.ts';
@@ -50,7 +51,6 @@ import { Contests } from './session/connect/contest.ts';
 import { deniedPublish } from './session/denials.ts';
 import { IntakeBuffer } from './session/intake.ts';
 import { releasable } from './session/origin.ts';
-import { Pace } from './session/pace.ts';
 import { Delayed } from './session/publish/delayed.ts';
 import { Held } from './session/publish/held.ts';
 import { type Core, newSessionStats, type SessionLimits } from './session/session.ts';
@@ -321,7 +321,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     const { clock, router, slab } = this.core;
     this.sys.start();
     this.timers.push(clock.every(CHECK_MS, () => this.check()));
-    this.timers.push(clock.every(SWEEP_MS, () => router.sweep()));
+    this.timers.push(clock.every(SWEEP_MS, () => router.sweep(this.core.pace)));
     this.timers.push(clock.every(SWEEP_MS, () => this.core.quotas?.sweep(clock.mono())));
     this.timers.push(clock.every(SWEEP_MS, () => slab.spare.trim()));
     this.timers.push(clock.every(CLOCKS_MS, () => this.times.refresh()));
@@ -391,6 +391,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     const delayed = new Delayed({ clock, journal, turn, absentees, log, ledger, admission, drops, caps });
     delayed.limits = options.policies?.delayed ?? null;
     const pace = new Pace(() => clock.mono(), options.cpuMs);
+    turn.pace = pace;
     const handovers = new Handovers({
       clock,
       journal,

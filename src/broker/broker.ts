@@ -126,6 +126,8 @@ export interface LocalSubscription {
   readonly receiver: LocalReceiver;
   /** 0 = receive existing retained messages immediately, 2 = do not. */
   readonly retainHandling: 0 | 2;
+  /** Receives those retained messages instead of `receiver`. Many then come in turns, between live messages. */
+  readonly stored?: { receive(publication: Publication, qos: Qos): void; done(): void };
 }
 
 export interface LocalOptions {

@@ -385,15 +385,16 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
   private receiveRetained(subscription: LocalSubscription): void {
     const { core } = this;
     const view = new Publication(this.publication.origin);
+    const { stored, topicFilter } = subscription;
     const hand = (message: Message): void => {
       view.load(message);
-      subscription.receiver.receive(view, message.qos < subscription.qos ? message.qos : subscription.qos);
+      (stored ?? subscription.receiver).receive(view, message.qos < subscription.qos ? message.qos : subscription.qos);
     };
     const party = partyOf(this.publication.origin);
-    for (const message of core.router.retained(subscription.topicFilter)) {
+    const release = (message: Message): void => {
       const verdict = releasable(core, message, party);
       if (verdict === true) hand(message);
-      if (typeof verdict === 'boolean') continue;
+      if (typeof verdict === 'boolean') return;
       void verdict.then((may) => {
         // If it was replaced meanwhile, the receiver has the newer value.
         if (!may || !this.targets.has(subscription) || !core.router.isRetained(message)) return;
@@ -401,6 +402,18 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
         hand(message);
         core.turn.leave();
       });
+    };
+    if (stored === undefined) {
+      for (const message of core.router.retained(topicFilter)) release(message);
+      return;
     }
+    const messages = core.router.retainedInPieces(topicFilter, 'all');
+    core.pace.walk(() => {
+      if (!this.targets.has(subscription)) return false;
+      const { done, value } = messages.next();
+      if (done) stored.done();
+      else if (value !== null) release(value);
+      return !done;
+    });
   }
 }

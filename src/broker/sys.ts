@@ -3,6 +3,7 @@
 
 import { getHeapStatistics } from 'node:v8';
 import type { Timer } from '../base/clock.ts';
+import { TokenBucket } from '../base/token-bucket.ts';
 import { Publication } from '../mqtt/message.ts';
 import { isTopicName } from '../mqtt/topic.ts';
 import type { QueueSet } from '../queue/queue.ts';
@@ -22,6 +23,9 @@ type SysCore = Core & { readonly queues: QueueSet };
 
 /** Changes within this time are published together, so that a flood of connects does not become one of messages. */
 const REFRESH_MS = 50;
+/** The counts of clients follow each change up to this rate. In a storm, they are published every COUNT_MS. */
+const COUNTS_PER_SECOND = 20;
+const COUNT_MS = 500;
 const LOAD_MINUTES = [1, 5, 15] as const;
 
 /** Moving averages of a counter's per-minute rate: mosquitto's load figures. */
@@ -52,6 +56,9 @@ export class SysTree {
   private intervalMs: number;
   private timer: Timer | null = null;
   private soon: Timer | null = null;
+  private readonly counts: TokenBucket;
+  /** Runs while the published counts of clients are out of date. */
+  private counting: Timer | null = null;
   private maximum = 0;
 
   constructor(core: SysCore, options: SysOptions, sessions: () => { total: number; connected: number }) {
@@ -60,6 +67,7 @@ export class SysTree {
     this.sessions = sessions;
     this.intervalMs = options.intervalMs;
     this.startedMs = core.clock.mono();
+    this.counts = new TokenBucket(COUNTS_PER_SECOND, this.startedMs);
   }
 
   start(): void {
@@ -82,6 +90,8 @@ export class SysTree {
     this.timer = null;
     this.soon?.cancel();
     this.soon = null;
+    this.counting?.cancel();
+    this.counting = null;
   }
 
   /** Publishes what options.more() gives ahead of the interval. */
@@ -97,8 +107,13 @@ export class SysTree {
 
   clientStatus(event: BrokerEvent): void {
     if (this.intervalMs === 0) return;
+    if (event.kind === 'subscribed' && this.counting !== null && event.topicFilter.startsWith('$SYS/'))
+      this.publishClients();
     if (event.kind !== 'connected' && event.kind !== 'disconnected') return;
-    this.publishClients();
+    const { clock, stats } = this.core;
+    this.maximum = Math.max(this.maximum, stats.connected);
+    if (this.counting === null && this.counts.tryTake(clock.mono())) this.publishClients();
+    else this.counting ??= clock.after(COUNT_MS, () => this.publishClients());
     this.status(event.client, event.kind === 'connected' ? null : event.reasonCode, false);
   }
 
@@ -171,8 +186,10 @@ export class SysTree {
     this.more = more;
   }
 
-  /** Client counts are updated immediately, so a new subscriber sees itself counted. */
+  /** Runs ahead of the interval, so that a new subscriber sees itself counted. */
   private publishClients(): void {
+    this.counting?.cancel();
+    this.counting = null;
     const { total, connected } = this.sessions();
     this.maximum = Math.max(this.maximum, connected);
     const set = (name: string, value: number): void => this.set(`$SYS/broker/${name}`, String(value));

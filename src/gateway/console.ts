@@ -52,6 +52,7 @@ export interface WebParts extends Common {
   readonly proxies: () => Proxies | null;
   /** Whether everything has been started and nothing is being stopped. */
   readonly ready: () => boolean;
+  readonly overload: () => readonly string[];
   readonly faults: () => readonly Degradation[];
   /** Folder of the control socket; null = no socket. */
   readonly controlFolder: string | null;
@@ -276,6 +277,7 @@ export class Web {
         past: () => this.parts.past()?.control() ?? null,
         documents: documentSchemas,
         listening,
+        overload: this.parts.overload,
         degraded: this.parts.faults,
         cluster: this.parts.cluster,
         settings: () =>

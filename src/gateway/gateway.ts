@@ -24,6 +24,7 @@
 //   keys.ts               The configuration schema as a flat list of keys, for the console
 //   lifecycle.ts          The one way in which a gateway changes: a transaction over an ordered list of parts
 //   listeners.ts          The part that runs the MQTT listeners and counts their rejections
+//   load.ts               Says when the gateway is short of processor time, and who takes it
 //   log-tail.ts           Keeps recent log lines in memory for the console and the event stream
 //   options.ts            Maps the configuration to each stage's options; the only place that knows both
 //   packages.ts           Finds the optional npm packages that a configuration needs and this installation lacks

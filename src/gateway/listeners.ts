@@ -19,7 +19,7 @@ const REJECTED = {
 } as const;
 
 /** Common reasons, whose series are created up front. */
-const REJECT_REASONS = ['descriptors', 'full', 'gone', 'proxy-certificate', 'proxy-untrusted'];
+const REJECT_REASONS = ['descriptors', 'full', 'gave-up', 'gone', 'overloaded', 'proxy-certificate', 'proxy-untrusted'];
 
 /** After this long without one, a descriptor shortage counts as a new incident. */
 const QUIET_MS = 60_000;

@@ -24,6 +24,7 @@ import { EnginePart } from './engine.ts';
 import { HistoryPart } from './history.ts';
 import { type Common, type Degradation, faultOf, type Part, started } from './lifecycle.ts';
 import { Listeners } from './listeners.ts';
+import { LoadPart, loopTimes } from './load.ts';
 import type { LogTail } from './log-tail.ts';
 import type { Extensions } from './plugins/extensions.ts';
 import type { ProgramHooks } from './plugins/hooks.ts';
@@ -74,6 +75,7 @@ export class PartList {
   readonly cuts: CutsPart;
   readonly queues: QueuesPart;
   readonly certificates: CertificatesPart;
+  readonly load: LoadPart;
   readonly listeners: Listeners;
   readonly proxies: ProxiesPart;
   web: Web | null = null;
@@ -130,6 +132,12 @@ export class PartList {
     });
     this.bridges = new BridgesPart({ ...common, broker, taps, native, channelUser: this.sites });
     this.certificates = new CertificatesPart({ ...common, tree: () => current.loaded.tree, cwd: process.cwd() });
+    this.load = new LoadPart({
+      ...common,
+      times: () => loopTimes(common.turn),
+      lateConnections: () => addresses.ports.late(),
+      lateLogins: () => access().lateLogins,
+    });
     this.listeners = new Listeners({ ...common, addresses, broker, access });
     this.proxies = new ProxiesPart({ ...common, addresses, broker, access });
   }
@@ -192,6 +200,7 @@ export class PartList {
         () => {},
         (deadlineMs) => broker().stopClients(deadlineMs * CLIENTS_SHARE),
       ),
+      this.load,
       this.listeners,
       this.proxies,
       startStop(
@@ -278,6 +287,7 @@ export class PartList {
       bridges: new BridgesControl(() => this.bridges.supervisor, current),
       rules: this.rules,
       queues: this.queues,
+      overload: () => this.load.overload,
       listening: () => addresses.pending().length === 0,
       proxies: () => this.proxies.proxies,
       certificates: () => this.certificates.watch.list(),

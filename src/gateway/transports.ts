@@ -3,6 +3,7 @@
 import { GatewayError } from '../base/errors.ts';
 import type { MqttParts } from '../bridge/mqtt/options.ts';
 import type { ListenerConfig, TlsNameConfig } from '../config/listeners.ts';
+import { onlyConnects } from '../mqtt/codec/hint.ts';
 import { lookupHost } from '../outbound/lookup.ts';
 import type { ListenAt, ProxyTransports } from '../proxy/proxy.ts';
 import type { ListenTarget, ProgramTarget, Transports } from '../sp/transports.ts';
@@ -99,7 +100,13 @@ export function mqttListener(
   // Address and TLS settings are passed per kind below; the limits apply to all.
   const { host, port, path, tls, ipv6Only, mode, group, ...limits } = config;
   const proxyTls = config.proxyCertificate ? 'required' : 'ignored';
-  const options: ListenerOptions = { ...limits, ...handlers, handshakeTimeoutMs: config.connectTimeoutMs, proxyTls };
+  const options: ListenerOptions = {
+    ...limits,
+    ...handlers,
+    handshakeTimeoutMs: config.connectTimeoutMs,
+    proxyTls,
+    needsAnswer: onlyConnects,
+  };
   switch (config.kind) {
     case 'tcp':
       return listenTcp({ ...options, host, port, ipv6Only });
@@ -166,7 +173,7 @@ export function proxyTransports(): ProxyTransports {
 
 function proxyListener(at: ListenAt, options: ListenerOptions): Listener {
   const { host, port, tls, tlsNames, web } = at;
-  const plain = { ...options, host, port };
+  const plain = { ...options, host, port, needsAnswer: onlyConnects };
   const secure = tls === null ? null : { ...plain, tls, names: namesOf(tls, tlsNames) };
   if (web !== null) return lazyWs({ ...(secure ?? plain), path: '/mqtt', ...web });
   return secure === null ? listenTcp(plain) : lazyTls(secure);

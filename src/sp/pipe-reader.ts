@@ -52,6 +52,8 @@ export class PipeReader {
   /** Sends the greeting and starts reading. */
   start(connection: Connection, dialed: boolean): void {
     const { context } = this;
+    const { remote, local } = connection;
+    connection.takeTurns?.(context.turn.pace, dialed ? `process at ${remote}` : `process ${remote} on ${local}`);
     if (this.framing === 'message') {
       // sp-websocket-mapping has no greeting: the subprotocol identifies the protocol.
       connection.onData((chunk) => this.whole(chunk));
@@ -60,7 +62,8 @@ export class PipeReader {
     }
     const { body } = this.reader;
     const take = (buffer: Buffer, bytes: number): void => this.chunk(buffer, bytes);
-    body.direct = connection.fill?.({ place: () => body.place(context.common), take }) === true;
+    const isOneMessage = (buffer: Buffer): boolean => buffer === body.region;
+    body.direct = connection.fill?.({ place: () => body.place(context.common), take, isOneMessage }) === true;
     if (!body.direct) connection.onData((chunk) => take(chunk, chunk.length));
     this.greetingTimer = context.clock.after(GREETING_TIMEOUT_MS, () => {
       // A paused nng 1.5 listener never accepts again if it finds a Unix connection closed before its greeting.

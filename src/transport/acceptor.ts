@@ -3,11 +3,13 @@
 import type { Socket } from 'node:net';
 import { GatewayError } from '../base/errors.ts';
 import { type AddressTest, networkTest } from '../base/networks.ts';
+import type { PortUser } from './accept-queue.ts';
 import { ACCEPT_RESERVE, Descriptors } from './descriptors.ts';
 import { Handshake } from './handshake.ts';
-import { type Port, type PortAddress, Ports, type PortUser } from './ports.ts';
+import { type Port, type PortAddress, Ports } from './ports.ts';
+import { parseProxyHeader } from './proxy-line.ts';
 import type { PeerAddress } from './stream.ts';
-import { errorName, peerOf } from './stream.ts';
+import { peerOf } from './stream.ts';
 import type { ListenerOptions, Occupancy } from './transport.ts';
 
 export interface AcceptorOptions extends Omit<ListenerOptions, 'accept'> {
@@ -20,13 +22,13 @@ export interface AcceptorOptions extends Omit<ListenerOptions, 'accept'> {
   readonly onHandshake?: (handshake: Handshake) => void;
 }
 
+/** Connections without a handshake that are begun in one round. A handshake costs about as much as all of them. */
+const PLAIN_PER_ROUND = 8;
+
 export class Acceptor {
   private readonly options: AcceptorOptions;
   private port: Port | null = null;
-  private readonly user: PortUser = {
-    take: (socket) => this.take(socket),
-    failed: (error) => this.options.reject(`accept-${errorName(error)}`, ''),
-  };
+  private readonly user: PortUser;
   private readonly handshakes = new Set<Handshake>();
   /** Whether a peer's PROXY header is trusted; null = all are. */
   private readonly trusts: AddressTest | null;
@@ -40,6 +42,12 @@ export class Acceptor {
     this.options = options;
     this.occupancy = options.occupancy ?? { open: 0 };
     this.trusts = trustOf(options);
+    this.user = {
+      perRound: options.onHandshake === undefined ? PLAIN_PER_ROUND : 1,
+      needsAnswer: needsAnswerOf(options),
+      take: (socket) => this.take(socket),
+      lost: (reason) => options.reject(reason, ''),
+    };
   }
 
   /**
@@ -117,6 +125,16 @@ export class Acceptor {
 }
 
 function ignore(): void {}
+
+/** Extends the listener's `needsAnswer` to what comes before its own protocol. */
+function needsAnswerOf({ needsAnswer, onHandshake, proxyProtocol }: AcceptorOptions): PortUser['needsAnswer'] {
+  if (onHandshake !== undefined) return () => true;
+  if (needsAnswer === undefined || !proxyProtocol) return needsAnswer;
+  return (sent) => {
+    const header = parseProxyHeader(sent);
+    return typeof header === 'string' || needsAnswer(sent.subarray(header.bytes));
+  };
+}
 
 /** Throws TRANSPORT-BIND on an invalid network: ignoring it would trust every peer. */
 function trustOf({ proxyProtocol, proxyProtocolFrom = [] }: AcceptorOptions): AddressTest | null {

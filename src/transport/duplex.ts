@@ -5,7 +5,8 @@
 import type { Duplex } from 'node:stream';
 import { systemClock, type Timer } from '../base/clock.ts';
 import type { WriteDone } from '../base/writer.ts';
-import { errorName, GRACE_MS, WRITE_LOST, writeTo } from './stream.ts';
+import { errorName } from './socket.ts';
+import { GRACE_MS, WRITE_LOST, writeTo } from './stream.ts';
 import type { CloseReason, Connection } from './transport.ts';
 
 /** Polling interval: a stream with `emitClose: false` emits nothing when the program destroys it. */

@@ -1,4 +1,5 @@
 // The base of a connection that runs on top of another: it has the same peer and shares its output queue.
+import type { Pace } from '../base/pace.ts';
 import type { Connection, TlsInfo } from './transport.ts';
 
 export class ConnectionLayer<Below extends Connection> {
@@ -43,6 +44,10 @@ export class ConnectionLayer<Below extends Connection> {
 
   uncork(): void {
     this.below.uncork();
+  }
+
+  takeTurns(pace: Pace, source: string): void {
+    this.below.takeTurns?.(pace, source);
   }
 
   pause(): void {

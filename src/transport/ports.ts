@@ -1,13 +1,15 @@
 // Listening sockets, held apart from the listeners that serve them. A change of the configuration reserves every socket
 // it needs before anything is closed, and can take that back; a socket that it keeps stays open while one listener
-// replaces another. Must not read from a connection.
+// replaces another.
 import type { AddressInfo, ListenOptions, Server, Socket } from 'node:net';
 import { createServer, isIP } from 'node:net';
 import { systemClock, type Timer } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
 import { DISK_ERRORS, listenErrorText } from '../base/system-error.ts';
 import { lookupHost } from '../outbound/lookup.ts';
+import { AcceptQueue, type PortUser, SOCKET_OPTIONS } from './accept-queue.ts';
 import { formatHostPort } from './address.ts';
+import { errorName } from './socket.ts';
 import { type PathAddress, SocketFile } from './socket-file.ts';
 
 export interface HostAddress {
@@ -20,21 +22,11 @@ export interface HostAddress {
 
 export type PortAddress = HostAddress | PathAddress;
 
-/** Serves the connections of a port. */
-export interface PortUser {
-  take(socket: Socket): void;
-  failed(error: Error): void;
-}
-
-/** Idle time before TCP keep-alive probes, so a dead peer without MQTT keep alive is detected within minutes. */
-const KEEP_ALIVE_DELAY_MS = 60_000;
 /**
  * The kernel caps it at net.core.somaxconn. A device that finds the queue full tries again after pauses that double,
  * so the last of a burst would come long after there is room.
  */
 const BACKLOG = 65_535;
-/** Connections that may wait here for a listener. */
-const MOST_PARKED = 1024;
 /** A port picked for the first address of a name may be taken on the next one. */
 const PORT_TRIES = 8;
 /** How often a socket file is checked for still being there. */
@@ -52,12 +44,12 @@ export class Port {
   user: PortUser | null = null;
   /** As in ListenerOptions. */
   changed: ((problem: string | null) => void) | null = null;
+  readonly arrivals = new AcceptQueue();
   private servers: Server[] = [];
   private file: SocketFile | null = null;
   private watch: Timer | null = null;
   private restoring = false;
   private problem: string | null = null;
-  private parked: Socket[] = [];
 
   constructor(address: PortAddress) {
     this.address = address;
@@ -89,22 +81,20 @@ export class Port {
     this.file?.remove();
     this.file = null;
     for (const server of this.servers.splice(0)) server.close();
-    for (const socket of this.parked.splice(0)) socket.destroy();
+    this.arrivals.close();
   }
 
   serve(user: PortUser): void {
     this.user = user;
     this.changesHands = false;
-    for (const socket of this.parked.splice(0)) {
-      if (socket.readable) user.take(socket);
-      else socket.destroy();
-    }
+    this.arrivals.serve(user);
   }
 
   /** Does nothing if the port has another user by now. */
   leave(user: PortUser): void {
     if (this.user !== user) return;
     this.user = null;
+    this.arrivals.serve(null);
     if (!this.reserved) this.close();
   }
 
@@ -174,12 +164,7 @@ export class Port {
   }
 
   private async listen(where: ListenOptions | { readonly fd: number }): Promise<Server> {
-    const server = createServer({
-      allowHalfOpen: true,
-      noDelay: true,
-      keepAlive: true,
-      keepAliveInitialDelay: KEEP_ALIVE_DELAY_MS,
-    });
+    const server = createServer(SOCKET_OPTIONS);
     await new Promise<void>((bound, failed) => {
       server.once('error', failed);
       server.listen({ backlog: BACKLOG, ...where }, () => {
@@ -187,16 +172,10 @@ export class Port {
         bound();
       });
     });
-    server.on('error', (error) => this.user?.failed(error));
-    server.on('connection', (socket: Socket) => (this.user === null ? this.park(socket) : this.user.take(socket)));
+    server.on('error', (error) => this.user?.lost(`accept-${errorName(error)}`));
+    server.on('connection', (socket: Socket) => this.arrivals.add(socket, server));
     this.servers.push(server);
     return server;
-  }
-
-  private park(socket: Socket): void {
-    socket.on('error', ignore);
-    if (this.parked.length < MOST_PARKED) this.parked.push(socket);
-    else socket.destroy();
   }
 }
 
@@ -205,6 +184,12 @@ export class Ports {
   private readonly held = new Map<string, Port>();
   /** Closed to make room for a reserved port; abort() opens them again. */
   private displaced: Port[] = [];
+
+  /** The addresses at which connections have to wait for long, with their number. */
+  late(): { address: string; count: number }[] {
+    const ports = [...this.held.values()].filter(({ arrivals }) => arrivals.lateCount > 0);
+    return ports.map(({ address, arrivals }) => ({ address: portText(address), count: arrivals.lateCount }));
+  }
 
   /** Gives `user` the reserved port of this address, or else a new one. Throws TRANSPORT-BIND. */
   async take(address: PortAddress, user: PortUser): Promise<Port> {
@@ -305,5 +290,3 @@ function hasCode(error: unknown, ...codes: string[]): boolean {
 async function resolve(host: string): Promise<string[]> {
   return host === '*' ? [host] : lookupHost(host);
 }
-
-function ignore(): void {}

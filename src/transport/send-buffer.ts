@@ -1,6 +1,9 @@
 // Limits what waits in the kernel for a slow peer, because no urgent message can overtake what is there. The limit is
 // what the peer takes in one period. It is measured only while output is backed up, so a peer that keeps up costs no
 // timer and no system call. Over TCP only unsent bytes count: those in flight do not, and a long line stays full.
+// The limit is at least 16 KB. For a peer that keeps up it grows to 1 MB over TCP, and further only if the peer takes
+// more in a period. A Unix socket keeps the system's default, usually 208 KB; for larger frames of a pub bridge it
+// grows to 1 MB, as far as net.core.wmem_max allows, so that a picture leaves in one write.
 // Sources: tcp(7) and ip-sysctl.rst, TCP_NOTSENT_LOWAT; socket(7), SO_SNDBUF; Linux's byte queue limits for the idea.
 import type { Clock, Timer } from '../base/clock.ts';
 import { optionalLibc } from '../base/libc.ts';

@@ -7,12 +7,15 @@ import type { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 import type { Timer } from '../base/clock.ts';
 import { systemClock } from '../base/clock.ts';
+import type { Pace } from '../base/pace.ts';
 import { offerCorked, type WriteDone } from '../base/writer.ts';
 import { formatHostPort, plainAddress } from './address.ts';
+import { PacedInput } from './paced-input.ts';
 import { ReadBuffer, readInto } from './read-buffers.ts';
 import { FULL_READ_BYTES, ReadShare } from './read-share.ts';
 import { FIRST_LIMIT_BYTES, limitSendBuffer, type SendBuffer } from './send-buffer.ts';
 import { sliceWrites } from './sliced-writes.ts';
+import { descriptorOf, errorName } from './socket.ts';
 import type { CloseReason, Connection, Intake, LentReader, ReadBuffers, TlsInfo, TransportKind } from './transport.ts';
 
 /** The addresses of a connection, formatted for display. */
@@ -34,12 +37,6 @@ export function peerOf(socket: Socket): PeerAddress {
   };
 }
 
-/** The name of an error that a socket ended with: an errno name or OpenSSL's code. */
-export function errorName(error: Error): string {
-  const code = (error as NodeJS.ErrnoException).code;
-  return typeof code === 'string' && code !== '' ? code : error.name;
-}
-
 /** What a write reports if the connection ended before its bytes were sent. */
 export const WRITE_LOST: Error = Object.assign(new Error('the connection has ended'), { code: 'EPIPE' });
 
@@ -57,12 +54,6 @@ type Handle = { readonly bytesWritten: number; readonly writeQueueSize: number }
 
 /** Write errors after which the stream waits for room. */
 const TRY_AGAIN = ['EAGAIN', 'ENOBUFS', 'EINTR'];
-
-/** -1 if the socket has none. */
-export function descriptorOf(socket: Socket): number {
-  const descriptor: unknown = Reflect.get(socket, '_handle')?.fd;
-  return typeof descriptor === 'number' ? descriptor : -1;
-}
 
 function isEncrypted(socket: Socket): boolean {
   return 'encrypted' in socket;
@@ -96,6 +87,9 @@ export class StreamConnection implements Connection {
   private lentReader: LentReader | null = null;
   private readBuffer: ReadBuffer | null = null;
   private share: ReadShare | null = null;
+  private paced: PacedInput | null = null;
+  /** The reader behind `paced`. */
+  private taker: Pick<Intake, 'take'> | null = null;
   private onEnded: (() => void) | null = null;
   private onClosed: ((reason: CloseReason) => void) | null = null;
   private timer: Timer | null = null;
@@ -184,9 +178,24 @@ export class StreamConnection implements Connection {
     this.sendBuffer?.lift();
   }
 
+  takeTurns(pace: Pace, source: string): void {
+    this.paced = new PacedInput(pace, source, {
+      take: (buffer, bytes) => {
+        if (this.state === 'open' || this.state === 'shut') this.taker?.take(buffer, bytes);
+      },
+      stop: () => this.state === 'ending' || this.socket.pause(),
+      goOn: () => this.paused || this.resume(),
+    });
+  }
+
   onData(handler: (chunk: Buffer) => void): void {
+    const { paced } = this;
     this.lentReader = null;
-    this.read(handler);
+    if (paced === null) this.read(handler);
+    else {
+      this.taker = { take: (buffer, bytes) => handler(bytes === buffer.length ? buffer : buffer.subarray(0, bytes)) };
+      this.read((chunk) => paced.push(chunk, chunk.length));
+    }
   }
 
   readInto(buffers: ReadBuffers, reader: LentReader): boolean {
@@ -209,13 +218,15 @@ export class StreamConnection implements Connection {
 
   fill(intake: Intake): boolean {
     if (!this.offers || this.state !== 'open' || this.readBuffer !== null) return false;
+    const { paced } = this;
     const attached = readInto(
       this.socket,
       intake.place(),
       (bytes, into) => {
         if (this.state !== 'open' && this.state !== 'shut') return;
         const beganMs = bytes === into.length ? performance.now() : 0;
-        intake.take(into, bytes);
+        if (paced === null || (!paced.waiting && intake.isOneMessage?.(into))) intake.take(into, bytes);
+        else paced.push(into, bytes);
         if (beganMs > 0) this.charge(beganMs);
       },
       () => intake.place(),
@@ -223,7 +234,8 @@ export class StreamConnection implements Connection {
     if (!attached) return false;
     // As in readInto(): already buffered data arrives first, through this handler.
     this.socket.pause();
-    this.read((chunk) => intake.take(chunk, chunk.length));
+    this.taker = intake;
+    this.read((chunk) => (paced === null ? intake.take(chunk, chunk.length) : paced.push(chunk, chunk.length)));
     return true;
   }
 
@@ -325,7 +337,8 @@ export class StreamConnection implements Connection {
 
   resume(): void {
     this.paused = false;
-    if (this.reader !== null && !this.socket.destroyed && !this.share?.waiting) this.socket.resume();
+    if (this.share?.waiting || this.paced?.waiting) return;
+    if (this.reader !== null && !this.socket.destroyed) this.socket.resume();
   }
 
   shutdown(): void {
@@ -404,6 +417,7 @@ export class StreamConnection implements Connection {
   }
 
   private peerEnded(): void {
+    this.paced?.flush();
     this.by ??= 'peer';
     if (this.state === 'ending' || this.state === 'closed') return;
     if (this.onEnded !== null) this.onEnded();
@@ -419,6 +433,7 @@ export class StreamConnection implements Connection {
   }
 
   private closed(): void {
+    this.paced?.flush();
     this.state = 'closed';
     this.readBuffer?.close();
     this.sendBuffer?.close();

@@ -11,6 +11,7 @@
 //
 // Map (made by `make docs`):
 //   abstract.ts       Abstract Unix sockets with byte-exact names
+//   accept-queue.ts   The connections of a port that wait to be served: in a storm, or while the port has no listener
 //   acceptor.ts       Accepts, counts and limits the incoming sockets of a listener's port (ports.ts)
 //   address.ts        Parses and formats "host:port", and normalizes IPv6 and dual-stack addresses
 //   descriptors.ts    Tracks how close this process is to its file descriptor limit
@@ -21,6 +22,7 @@
 //   layer.ts          The base of a connection that runs on top of another
 //   liveness.ts       Asks the kernel whether a TCP peer still acknowledges
 //   memory.ts         In-process connections: a pair for tests, and named endpoints for inproc:// and memory
+//   paced-input.ts    Hands a connection's input to its reader in pieces that take about one slice of the Pace each
 //   ports.ts          Listening sockets, held apart from the listeners that serve them
 //   proxy-line.ts     The PROXY protocol header, versions 1 and 2: read from clients, written to upstreams
 //   pushback.ts       Wraps a partly read connection so that a new reader sees it from the start
@@ -29,6 +31,7 @@
 //   send-buffer.ts    Limits what waits in the kernel for a slow peer
 //   sliced-writes.ts  Passes large writes to a TLS socket in slices
 //   socket-file.ts    Binds a Unix socket: a file or, on Linux, an abstract name
+//   socket.ts         What Node.js keeps inside its sockets and their errors
 //   stream.ts         A Connection over a Node socket; tcp, tls and unix differ only in their kind
 //   tcp.ts            The TCP listener
 //   udp.ts            Datagram sockets for the proxy's `protocol = udp`
@@ -50,6 +53,7 @@
 //   frames.ts      A streaming WebSocket frame codec
 //   listener.ts    The WebSocket listener, with and without TLS
 import type { Server, TLSSocket, TlsOptions } from 'node:tls';
+import type { Pace } from '../base/pace.ts';
 import type { ByteSink } from '../base/writer.ts';
 import type { Ports } from './ports.ts';
 
@@ -108,6 +112,8 @@ export interface Intake {
   /** Called before the first read and after each take(). Must not be empty; the carrier owns it until take(). */
   place(): Buffer;
   take(buffer: Buffer, bytes: number): void;
+  /** Whether this buffer from place() is part of a single message, so that cutting it up would gain nothing. */
+  isOneMessage?(buffer: Buffer): boolean;
 }
 
 export interface Connection extends ByteSink {
@@ -127,6 +133,8 @@ export interface Connection extends ByteSink {
   readonly sentBytes?: number;
   /** Bytes that the OS has delivered, counted likewise. */
   readonly receivedBytes?: number;
+  /** Before onData() or fill(): costly input then arrives in small chunks that take turns. `source` names the peer. */
+  takeTurns?(pace: Pace, source: string): void;
   /** The first handler starts reading; a later one replaces it. */
   onData(handler: (chunk: Buffer) => void): void;
   /**
@@ -216,6 +224,11 @@ export interface ListenerOptions {
    * `onOver` to learn when the handshake has ended, before accept or reject is called.
    */
   readonly admit?: (remoteAddress: string, handshake: { onOver: (() => void) | null }) => string | null;
+  /**
+   * Whether the whole input of a peer that has hung up is of no use without an answer. In a storm such peers are
+   * rejected with "gave-up", and newer ones may overtake those that wait. Absent: all are served, in order.
+   */
+  readonly needsAnswer?: (sent: Buffer) => boolean;
   /** Where a change of the configuration may have reserved the address; absent: the listener binds it. */
   readonly ports?: Ports;
   /** Called when a started listener can no longer be reached (its socket file is gone), and with null once it can. */

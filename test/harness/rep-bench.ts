@@ -1,4 +1,5 @@
 // The answering half of a rep bridge over a stub broker, without a network: requests are function calls.
+import type { Pace } from '../../src/base/pace.ts';
 import { NngAnswer } from '../../src/bridge/nng/answer.ts';
 import type { OnRequest, PipeView, SpSocket } from '../../src/sp/sp.ts';
 import { BridgeBench, COMMON } from './bridges.ts';
@@ -14,8 +15,9 @@ export class RepBench {
   private readonly peer = { id: 1 } as PipeView;
   private lastId = 0;
 
-  constructor() {
+  constructor(pace?: Pace) {
     const { broker, parts } = new BridgeBench();
+    if (pace !== undefined) parts.turn.pace = pace;
     this.broker = broker;
     this.half = new NngAnswer(
       { ...COMMON, type: 'rep', name: 'r', urls: [], topics: ['state/#'], publish: true },

@@ -64,8 +64,9 @@ export class StubBroker implements Pick<Broker, 'attach'> {
           if (!matches(subscription.topicFilter, message.topic)) continue;
           const view = new Publication(message.origin);
           view.load(message);
-          subscription.receiver.receive(view, message.qos);
+          (subscription.stored ?? subscription.receiver).receive(view, message.qos);
         }
+        subscription.stored?.done();
       },
       unsubscribe,
       publish: (topic, bytes, start, end, qos, retain): PublishOutcome => {

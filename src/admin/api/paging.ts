@@ -22,7 +22,7 @@ const MAX_LIMIT = 10_000;
 /** Highest page number: 100,000 pages of 10,000 rows exceed any gateway. */
 const MAX_PAGE = 100_000;
 /** Items scanned before yielding to the event loop: about 1 ms. */
-const STRIDE = 2000;
+const STRIDE = 500;
 
 export const PAGE_QUERY = {
   page: parameter('which page', whole(1, MAX_PAGE), 1),

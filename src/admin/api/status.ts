@@ -33,10 +33,12 @@ const NODE = v.object({
   node_version: TEXT,
   memory: INT,
   cpu: NUMBER,
+  overload: v.optional(arrayOf(TEXT)),
 });
 export type NodeJson = TypeOf<typeof NODE>;
 
-function nodeRow({ metrics, version, nodeName, ready, degraded, config, process, cluster }: RouteParts): NodeJson {
+function nodeRow(parts: RouteParts): NodeJson {
+  const { metrics, version, nodeName, ready, degraded, config, process, cluster } = parts;
   return {
     connections: total(metrics, 'clients_connected'),
     node_status: 'Running',
@@ -51,6 +53,7 @@ function nodeRow({ metrics, version, nodeName, ready, degraded, config, process,
     node_version: nodeVersion,
     memory: residentBytes(),
     cpu: process.cpuPercent() / 100,
+    overload: [...(parts.overload?.() ?? [])],
   };
 }
 

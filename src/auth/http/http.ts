@@ -84,7 +84,7 @@ export class HttpAuth implements UserSource, Rights {
     this.clock = clock;
     this.health = new SourceHealth(log, clock);
     const slots = Math.max(1, options.poolSize);
-    this.gate = new Gate(slots, slots * WAITING_PER_SLOT);
+    this.gate = new Gate(slots, slots * WAITING_PER_SLOT, clock);
     this.periodMs = Math.max(options.cacheTtlMs, SHORTEST_RIGHTS_MS) / 2;
     this.superusers = new TimedCache(CACHED, options.cacheTtlMs, clock);
     this.verdicts = new TimedCache(CACHED, this.periodMs, clock);

@@ -37,7 +37,7 @@ export class LdapPool {
   constructor(servers: readonly Server[], { poolSize, timeoutMs }: LdapOptions, clock: Clock, log: Log) {
     this.replicas = servers.map((server) => ({ server, idle: new Map(), health: new SourceHealth(log, clock) }));
     this.timeoutMs = timeoutMs;
-    this.gate = new Gate(poolSize, poolSize * WAITING_PER_CONNECTION);
+    this.gate = new Gate(poolSize, poolSize * WAITING_PER_CONNECTION, clock);
     this.clock = clock;
   }
 

@@ -239,6 +239,7 @@ export class RemoteConnection {
       this.connection.end();
       this.gone({ by: 'peer' });
     });
+    this.connection.takeTurns?.(this.parts.turn.pace, `remote broker ${this.connection.remote}`);
     this.connection.onData((chunk) => this.data(chunk));
     this.send(connect);
     this.timer = this.parts.clock.every(TICK_MS, () => this.tick());

@@ -193,6 +193,8 @@ export class Forwards implements GuardUser, ReturnPath {
   /** For the messages of removed rules; created when there is one. */
   private orphans: RuleCounters | null = null;
   private restoring = false;
+  /** The last takeRetained(), and how many of its rules have not got all their messages yet. */
+  private fetch = { lost: false, openCount: 0 };
   private hasCircled = false;
   /** Reused for every QoS 0 message that is not queued. */
   private readonly unqueued = newRemoteMessage();
@@ -234,6 +236,7 @@ export class Forwards implements GuardUser, ReturnPath {
       return new ForwardRule(i, options.forwards, counters, this);
     });
     for (const { subscription } of this.rules) if (subscription.topicFilter !== '') client?.subscribe(subscription);
+    if (client !== null && this.fetch.openCount > 0) this.takeRetained(client, false);
   }
 
   leave(client: LocalClient | null): void {
@@ -246,14 +249,21 @@ export class Forwards implements GuardUser, ReturnPath {
    * @param lost the remote has lost its state, so it also gets back what it sent; otherwise it may have newer values
    */
   takeRetained(client: LocalClient, lost: boolean): void {
-    this.restoring = lost;
+    const fetch = { lost: lost || (this.fetch.openCount > 0 && this.fetch.lost), openCount: 0 };
+    this.fetch = fetch;
     for (const rule of this.rules) {
       if (rule.options.stored !== true || rule.subscription.topicFilter === '') continue;
+      const receive = (publication: Publication): void => {
+        this.restoring = fetch.lost;
+        rule.receive(publication);
+        this.restoring = false;
+      };
+      fetch.openCount++;
       client.unsubscribe(rule.subscription);
-      rule.subscription = { ...rule.subscription, retainHandling: 0 };
+      const stored = { receive, done: () => void fetch.openCount-- };
+      rule.subscription = { ...rule.subscription, retainHandling: 0, stored };
       client.subscribe(rule.subscription);
     }
-    this.restoring = false;
   }
 
   // ---- into the queue

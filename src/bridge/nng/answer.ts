@@ -34,8 +34,8 @@ const MOST_MESSAGES = 1000;
 const MOST_BYTES = 1 << 20;
 /** Bytes read in one round of the event loop beyond which reads are answered with "busy": tens of milliseconds. */
 const ROUND_BYTES = 4 << 20;
-/** Looking at a retained message takes about as long as replying with this many bytes. */
-const VISIT_BYTES = 64;
+/** Lists that are being gathered, in turns, beyond which further ones are answered with "busy". */
+const MOST_LISTS = 64;
 
 /** How long the reply to a request that was repeated is kept, for a copy that crosses it on the way. */
 const REPEATED_MS = 1000;
@@ -59,6 +59,7 @@ export class NngAnswer {
   private client: LocalClient | null = null;
   private socket: SpSocket | null = null;
   private roundBytes = 0;
+  private listCount = 0;
   /** By backtrace. */
   private readonly held = new Map<string, HeldRequest>();
 
@@ -161,7 +162,7 @@ export class NngAnswer {
     }
     if (this.refuseIfBusy(answer)) return;
     for (const message of this.kept(topic)) {
-      if (message.topic === topic) {
+      if (message.topic === topic && this.allows(topic)) {
         this.spend(message.payload.length);
         this.give(answer, message.payload);
         return;
@@ -176,26 +177,37 @@ export class NngAnswer {
       this.refuse(answer, 'topic is not a topic filter');
       return;
     }
-    if (this.refuseIfBusy(answer)) return;
+    if (this.refuseIfBusy(answer, this.listCount >= MOST_LISTS)) return;
     const ignored = Object.keys(unused);
     if (after !== null && typeof after !== 'string') ignored.push('after');
     if (metadata !== null && typeof metadata !== 'boolean') ignored.push('metadata');
-    const found = firstByTopic(this.kept(filter), typeof after === 'string' ? after : '', MOST_MESSAGES + 1);
+    const steps = this.gather(filter, typeof after === 'string' ? after : '', metadata === true);
+    this.listCount++;
+    this.parts.turn.pace.walk(() => {
+      const step = steps.next();
+      if (!step.done && this.client !== null) return true;
+      this.listCount--;
+      if (step.done) this.give(answer, Buffer.from(`{${step.value}${this.report(filter, ignored)}}`));
+      return false;
+    });
+  }
+
+  /** Returns the members of the answer to a list. Yields after each message that it has looked at. */
+  private *gather(filter: string, after: string, metadata: boolean): Generator<undefined, string> {
+    const isWanted = (topic: string): boolean => topic > after && this.allows(topic);
+    const found = yield* firstByTopic(this.kept(filter), isWanted, MOST_MESSAGES + 1);
     const rows: string[] = [];
     let bytes = 0;
     for (const message of found) {
       if (rows.length >= MOST_MESSAGES || bytes > MOST_BYTES) break;
-      const row = writeMessageJson(
-        message,
-        message.payload,
-        metadata === true ? metadataOf(message, this.parts) : 'row',
-      );
+      const row = writeMessageJson(message, message.payload, metadata ? metadataOf(message, this.parts) : 'row');
       rows.push(row);
       bytes += row.length;
+      yield;
     }
     this.spend(bytes);
     const more = rows.length < found.length ? ',"more":true' : '';
-    this.give(answer, Buffer.from(`{"messages":[${rows.join(',')}]${more}${this.report(filter, ignored)}}`));
+    return `"messages":[${rows.join(',')}]${more}`;
   }
 
   private publish(topic: string, fields: Readonly<Record<string, unknown>>, body: Uint8Array, answer: SendReply): void {
@@ -246,12 +258,8 @@ export class NngAnswer {
     return hold;
   }
 
-  /** Matching retained messages that `topics` allows. */
-  private *kept(filter: string): Generator<Message> {
-    for (const message of this.parts.retained?.(filter, `nng:${this.options.name}`) ?? []) {
-      this.spend(VISIT_BYTES);
-      if (this.allows(message.topic)) yield message;
-    }
+  private kept(filter: string): Iterable<Message> {
+    return this.parts.retained?.(filter, `nng:${this.options.name}`) ?? [];
   }
 
   private spend(bytes: number): void {
@@ -262,8 +270,8 @@ export class NngAnswer {
     this.roundBytes += bytes;
   }
 
-  private refuseIfBusy(answer: SendReply): boolean {
-    const busy = this.roundBytes > ROUND_BYTES;
+  private refuseIfBusy(answer: SendReply, isFull = false): boolean {
+    const busy = isFull || this.roundBytes > ROUND_BYTES;
     if (busy) this.refuse(answer, 'busy', 'queue-full');
     return busy;
   }
@@ -288,13 +296,18 @@ export class NngAnswer {
   }
 }
 
-/** The first `count` messages in the order of their topics that come after a topic. Holds at most twice as many. */
-function firstByTopic(messages: Iterable<Message>, after: string, count: number): Message[] {
+/** The first `count` wanted messages in the order of their topics. Holds at most twice as many. */
+function* firstByTopic(
+  messages: Iterable<Message>,
+  isWanted: (topic: string) => boolean,
+  count: number,
+): Generator<undefined, Message[]> {
   const first = (some: Message[]): Message[] => some.sort((a, b) => (a.topic < b.topic ? -1 : 1)).slice(0, count);
   let found: Message[] = [];
   let last: string | null = null;
   for (const message of messages) {
-    if (message.topic <= after || (last !== null && message.topic > last)) continue;
+    yield;
+    if ((last !== null && message.topic > last) || !isWanted(message.topic)) continue;
     if (found.push(message) < 2 * count) continue;
     found = first(found);
     last = found[count - 1].topic;

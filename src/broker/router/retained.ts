@@ -5,6 +5,7 @@
 import { ownText } from '../../base/brief.ts';
 import type { Clock } from '../../base/clock.ts';
 import { entryBytes, MAP_BYTES, textBytes } from '../../base/ledger.ts';
+import { Pace } from '../../base/pace.ts';
 import { hasExpired, type Message } from '../../mqtt/message.ts';
 
 /** Nodes visited between pauses: about a tenth of a millisecond. */
@@ -36,6 +37,7 @@ export class RetainedStore {
   /** Called when a message is stored (1) or removed (-1). */
   private onCount: ((message: Message, by: 1 | -1) => void) | null = null;
   private serial = 0;
+  private sweeping = false;
   private readonly root = new Node();
   /** Messages that will expire, by topic. */
   private readonly expiring = new Map<string, Message>();
@@ -116,14 +118,19 @@ export class RetainedStore {
     return child;
   }
 
-  /** Removes expired messages; calls `gone` for each topic. */
-  sweep(gone: (topic: string) => void): void {
+  /** Removes expired messages, in turns if there is a `pace`; calls `gone` for each topic. */
+  sweep(gone: (topic: string) => void, pace = new Pace(() => 0)): void {
     const now = this.clock.steady();
-    for (const [topic, { expiresAt }] of this.expiring) {
-      if (expiresAt > now) continue;
-      this.delete(topic);
-      gone(topic);
-    }
+    if (this.sweeping) return;
+    const messages = this.expiring.values();
+    pace.walk(() => {
+      this.sweeping = false;
+      const { value: message } = messages.next();
+      if (message === undefined) return false;
+      if (message.expiresAt <= now && this.delete(message.topic)) gone(message.topic);
+      this.sweeping = true;
+      return true;
+    });
   }
 
   /** Calls `onCount` for each stored message, expired or not, then for every change. O(messages). */
@@ -147,10 +154,13 @@ export class RetainedStore {
   /**
    * Iterates over messages that match the filter, in no particular order. Concurrent changes may or may not be seen.
    * Yields null periodically during a long search, so the caller can yield to the event loop.
-   * @param once skips QoS 2 messages stored after this call
+   * @param once skips QoS 2 messages stored after this call; 'all' skips those of any QoS
    */
-  match(filter: string, once = false): Iterator<Message | null> {
-    return walk(this.root, filter, once ? this.serial : Number.POSITIVE_INFINITY, this.clock);
+  match(filter: string, once: boolean | 'all' = false): Iterator<Message | null> {
+    const { serial, clock } = this;
+    const isRepeat = (message: Message, stored: number): boolean =>
+      stored > serial && (once === 'all' || (once && message.qos === 2));
+    return walk(this.root, filter, (message, stored) => !isRepeat(message, stored) && !hasExpired(message, clock));
   }
 }
 
@@ -163,7 +173,11 @@ interface Frame {
 }
 
 /** Depth-first with an explicit stack, so that deep or wide trees are walked one step at a time. */
-function* walk(root: Node, filter: string, lastSerial: number, clock: Clock): Generator<Message | null, undefined> {
+function* walk(
+  root: Node,
+  filter: string,
+  isDue: (message: Message, serial: number) => boolean,
+): Generator<Message | null, undefined> {
   const levels = filter.split('/');
   const stack: Frame[] = [];
   let steps = 0;
@@ -184,8 +198,7 @@ function* walk(root: Node, filter: string, lastSerial: number, clock: Clock): Ge
       const level = levels[at];
       // # matches the parent level too (section 4.7.1.2), but there is no parent of the first level.
       const message = level === undefined || (level === '#' && node !== root) ? node.message : null;
-      if (message !== null && (message.qos < 2 || node.serial <= lastSerial) && !hasExpired(message, clock))
-        yield message;
+      if (message !== null && isDue(message, node.serial)) yield message;
       if (level !== undefined && node.children !== null) {
         stack.push({
           children: node.children[Symbol.iterator](),

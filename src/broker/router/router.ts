@@ -190,7 +190,7 @@ export interface Router {
    * Like retained(), but yields null periodically during a long search.
    * @param once skips QoS 2 messages retained after this call, which the subscription receives live
    */
-  retainedInPieces(topicFilter: string, once?: boolean): Iterator<Message | null>;
+  retainedInPieces(topicFilter: string, once?: boolean | 'all'): Iterator<Message | null>;
   readonly stats: RouterStats;
   /** Running total of route lookup work, used to detect expensive topics. */
   readonly searched: number;

@@ -4,6 +4,7 @@
 import type { Clock } from '../../base/clock.ts';
 import type { DropCause } from '../../base/drops.ts';
 import { ENTRY_BYTES, Ledger, MAP_BYTES, OBJECT_BYTES, pathBytes, textBytes } from '../../base/ledger.ts';
+import type { Pace } from '../../base/pace.ts';
 import { type ArrivalTime, UNKNOWN_TIME } from '../../mqtt/arrival-time.ts';
 import type { Message, Origin, Publication } from '../../mqtt/message.ts';
 import { isShared, parseShare } from '../../mqtt/topic.ts';
@@ -260,7 +261,7 @@ export class Routes implements Router {
     return withoutPauses(this.store.match(topicFilter));
   }
 
-  retainedInPieces(topicFilter: string, once = false): Iterator<Message | null> {
+  retainedInPieces(topicFilter: string, once: boolean | 'all' = false): Iterator<Message | null> {
     return this.store.match(topicFilter, once);
   }
 
@@ -288,13 +289,13 @@ export class Routes implements Router {
   }
 
   /** Removes expired retained messages and stale routes, releasing their receivers. */
-  sweep(): void {
+  sweep(pace?: Pace): void {
     this.routes.sweep(this.version);
     this.known.sweep(this.version);
     this.sets.sweep(this.version);
     this.store.sweep((topic) => {
       if (this.journal.durable) this.journal.retainedDelete(topic);
-    });
+    }, pace);
   }
 
   /** Call once per topic count window. */

@@ -2,6 +2,7 @@
 // into a response. reader.ts frames the packets; ConnectPhase (connect/phase.ts) handles them until CONNACK, Served
 // (served.ts) afterwards.
 
+import { brief } from '../../base/brief.ts';
 import { errorText, ProtocolError } from '../../base/errors.ts';
 import { Writer } from '../../base/writer.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
@@ -314,6 +315,10 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
   /** Resolves when the client has read its pending output; null if that is within the limit. */
   room(): Promise<void> | null {
     return this.stall.room(this.writer, this.core.limits.outbox.writeBuffer);
+  }
+
+  get sourceName(): string {
+    return this.served === null ? 'admitting new clients' : `client ${brief(this.served.session.clientId, 128)}`;
   }
 
   held(ms: number): void {

@@ -2,6 +2,7 @@
 // reassembled first. While suspended, it buffers input in `unread` [MQTT-3.1.4-5]. Independent of sessions and sends
 // nothing; exceptions go to the client's fail().
 import { ProtocolError } from '../../base/errors.ts';
+import { SLICE_MS } from '../../base/pace.ts';
 import { SHARE_BYTES, type SharedBytes } from '../../base/shared-bytes.ts';
 import type { Writer } from '../../base/writer.ts';
 import { isShortAck } from '../../mqtt/codec/ack.ts';
@@ -21,6 +22,8 @@ import { inputLimit } from './weight.ts';
 /** The reader's callbacks to its client. */
 export interface PacketHandler {
   readonly writer: Writer;
+  /** Names the client in the status and the log. */
+  readonly sourceName: string;
   /** The current maximum packet size. */
   maxBytes(): number;
   /** Handles the whole packet in `frame`. Throws ProtocolError. */
@@ -50,6 +53,7 @@ const FILTER_SHIFT = 4;
 const SLOW_MS = 1;
 /** Most chunks finish within this time, which saves the system call that starts a slice. */
 const QUICK_MS = 0.25;
+const RUN_BYTES = { least: 1024, first: 4096, most: 1 << 20 };
 /** Input buffered from a client awaiting admission before it is paused. */
 const AHEAD_BYTES = 65_536;
 
@@ -68,6 +72,10 @@ export class Reader implements Intake {
   private readonly source: number;
   private unread: Buffer[] = [];
   private unreadBytes = 0;
+  /** A run of similar messages cannot be interrupted, so it gets as many bytes as have lately fitted into a slice. */
+  private runBytes = RUN_BYTES.first;
+  /** Since the last look(). */
+  private publishedBytes = 0;
   /** The chunk of `unread` being replayed, which is already a copy. */
   private again: Buffer | null = null;
   /** The peer has half-closed; its buffered input is still handled. */
@@ -151,9 +159,14 @@ export class Reader implements Intake {
 
   // ---- inside
 
-  /** Reports input that blocked the event loop for too long. */
+  /** Accounts for the time that input has taken, and reports it if it blocked the event loop for too long. */
   private look(sinceMs: number): void {
     const ms = this.core.clock.mono() - sinceMs;
+    if (this.core.pace.sources !== null) this.core.pace.charge(this.handler.sourceName, ms);
+    const { least, most } = RUN_BYTES;
+    if (this.publishedBytes >= least)
+      this.runBytes = Math.max(least, Math.min(most, (this.publishedBytes * SLICE_MS) / ms)) | 0;
+    this.publishedBytes = 0;
     // Do not blame the client if the process was stopped or starved of CPU.
     if (ms > HELD_MS && this.core.pace.usedMs > HELD_MS) this.handler.held(ms);
   }
@@ -264,12 +277,13 @@ export class Reader implements Intake {
       if (this.fresh && !mayBeConnect(buffer, at, end)) handler.notMqtt(buffer, at, end);
       if (readFrame(buffer, at, end, frame, maxBytes) === 0) return at;
       if (frame.type === PUBLISH && this.inbound !== null) {
-        const next = this.inbound.publish(buffer, frame, end, shared);
+        const next = this.inbound.publish(buffer, frame, Math.min(end, frame.end + this.runBytes), shared);
         if (next === WAIT) {
           this.suspend(this.inbound.waiting ?? Promise.resolve(false), () => {});
           return at;
         }
-        steps -= (next - at) >> STEP_SHIFT;
+        steps -= next - at > this.runBytes ? STEPS : (next - at) >> STEP_SHIFT;
+        this.publishedBytes += next - at;
         at = next;
         if (router.searched - searched > COSTLY) steps = 1;
         const crowd = this.inbound.crowd();

@@ -14,7 +14,6 @@
 //   intake.ts       The read buffer shared by all connections of a broker
 //   limits.ts       The configured limits that sessions obey
 //   origin.ts       The client identity stored with messages and sessions, for offline authorization
-//   pace.ts         Shares event loop time fairly: a client that has used its slice waits behind the others
 //   peer.ts         The connection interfaces for the rest of session/
 //   quotas.ts       The quota scopes that a session counts towards (policy/policy.ts)
 //   reader.ts       Splits a connection's input into packets, in order
@@ -59,6 +58,7 @@ import type { Denials } from '../../base/denials.ts';
 import type { Drops } from '../../base/drops.ts';
 import type { Ledger } from '../../base/ledger.ts';
 import type { Log } from '../../base/log.ts';
+import type { Pace } from '../../base/pace.ts';
 import type { Slab } from '../../base/slab.ts';
 import type { Turn } from '../../base/turn.ts';
 import type { BlockPool } from '../../base/writer.ts';
@@ -75,7 +75,6 @@ import type { Caps } from './caps.ts';
 import type { Contests } from './connect/contest.ts';
 import type { IntakeBuffer } from './intake.ts';
 import type { SessionLimits } from './limits.ts';
-import type { Pace } from './pace.ts';
 import type { Delayed } from './publish/delayed.ts';
 import type { Held } from './publish/held.ts';
 import type { Exclusives } from './subscribe/exclusive.ts';

@@ -1,6 +1,6 @@
 // Runs a packet's many work steps in time slices, yielding to other clients in between. Used by subscribe/subscribe.ts,
 // where a packet may contain thousands of filters and each may wait for authorization.
-import type { Pace } from './pace.ts';
+import type { Pace } from '../../base/pace.ts';
 
 /** Steps between clock checks. */
 const STEPS = 16;

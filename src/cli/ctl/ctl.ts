@@ -58,6 +58,7 @@ async function status(work: Work): Promise<void> {
     ['connections', node.connections],
     ['memory', sizeText(node.memory)],
     ['processor', `${(node.cpu * 100).toFixed(1)} %`],
+    ...(node.overload ?? []).map((problem) => ['overloaded', problem] as const),
     ['NNG bridges', `${nng.length}, with errors: ${broken.length === 0 ? 'none' : broken.join(' ')}`],
     ...(node.degraded ?? []).map(({ part, problem }) => ['degraded', `${part}: ${problem}`] as const),
     ...confirmFacts(node.confirm_in_ms, node.trial?.id),

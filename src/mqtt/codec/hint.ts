@@ -1,6 +1,8 @@
-// Guesses which protocol a non-MQTT peer speaks, as a hint for the log. Called by broker/session/reader.ts,
-// broker/session/client.ts and proxy/entrance.ts when the first byte is not CONNECT. Inspects a few bytes; stateless.
-import { CONNECT } from '../packet-type.ts';
+// What the first bytes of a peer show without decoding them: whether it speaks MQTT, and if not, which protocol it may
+// speak, as a hint for the log. Stateless.
+import { CONNECT, DISCONNECT, PUBLISH } from '../packet-type.ts';
+import { newFrame } from './codec.ts';
+import { readFrame } from './frame.ts';
 
 export function hintFor(buffer: Buffer, at: number, end: number): string {
   const first = buffer[at];
@@ -22,4 +24,22 @@ export function hintFor(buffer: Buffer, at: number, end: number): string {
 export function mayBeConnect(buffer: Buffer, at: number, end: number): boolean {
   if (buffer[at] >> 4 !== CONNECT) return false;
   return buffer[at] !== 0x16 || at + 1 >= end || buffer[at + 1] !== 0x03;
+}
+
+/**
+ * Whether the whole input of a peer is no more than an attempt to connect. It is more for a client that publishes or
+ * disconnects without waiting for CONNACK, and for any other protocol.
+ */
+export function onlyConnects(sent: Buffer): boolean {
+  if (sent.length > 0 && !mayBeConnect(sent, 0, sent.length)) return false;
+  const frame = newFrame();
+  try {
+    for (let at = 0; at < sent.length; at = frame.end) {
+      if (readFrame(sent, at, sent.length, frame, sent.length) === 0) return false;
+      if (frame.type === PUBLISH || frame.type === DISCONNECT) return false;
+    }
+    return true;
+  } catch {
+    return false;
+  }
 }

@@ -1,5 +1,6 @@
 // Hostile requests to a rep bridge: src/bridge/nng/answer.ts.
 import { expect, test } from 'vitest';
+import { Pace } from '../../../src/base/pace.ts';
 import { RepBench } from '../../harness/rep-bench.ts';
 
 test.each([
@@ -12,7 +13,6 @@ test.each([
 });
 test.each([
   ['long lists', 'state', 1000, 1000, '{"topic":"#"}'],
-  ['searches that find nothing', 'secret', 5000, 1, '{"topic":"#"}'],
   ['large values', 'state', 1, 500_000, 'state/0'],
 ])('a flood of %s is answered with busy until others have had their turn', async (_what, root, count, bytes, body) => {
   const rep = new RepBench();
@@ -21,6 +21,15 @@ test.each([
   await new Promise(setImmediate);
   rep.request(body);
   expect([0, 29, 30].map((i) => rep.replies[i] === '{"error":"busy"}')).toEqual([false, true, false]);
+});
+test('a flood of searches that find nothing takes turns, and is answered with busy beyond 64 of them', async () => {
+  let nowMs = 0;
+  const rep = new RepBench(new Pace(() => nowMs++));
+  for (let i = 0; i < 1000; i++) rep.broker.store(`secret/${i}`, 'x');
+  for (let i = 0; i < 65; i++) rep.request('{"topic":"#"}');
+  expect(rep.replies.splice(0)).toEqual(['{"error":"busy"}']);
+  while (rep.replies.length < 64) await new Promise(setImmediate);
+  expect(new Set(rep.replies)).toEqual(new Set(['{"messages":[]}']));
 });
 test('topics count towards the size of a list', () => {
   const rep = new RepBench();

@@ -1,7 +1,7 @@
-// Shares event loop time fairly: a client that has used its slice waits behind the others. One Pace per broker;
-// reader.ts checks it between packets, subscribe/subscribe.ts between filters. All deferred work together gets at most
-// ROUND_MS per loop iteration, so other sockets are read in between.
-import { Fifo } from '../../base/queue.ts';
+// Shares event loop time fairly: a source or a long walk that has used its slice waits behind the others. There is one
+// Pace for a gateway, in its Turn. All deferred work together gets at most ROUND_MS per loop iteration, so other
+// sockets are read in between. test/limits/turns.test.ts lists everything that takes turns.
+import { Fifo } from './queue.ts';
 
 /** How long one client may run without yielding. */
 export const SLICE_MS = 4;
@@ -9,12 +9,18 @@ export const SLICE_MS = 4;
 const ROUND_MS = 8;
 /** Reading the processor time is a system call: the watchdog does it at most this often. */
 const SAMPLE_MS = 10;
+/** Steps of a walk between clock checks. */
+const WALK_STEPS = 64;
+/** Sources whose time is added up; one that floods is among the first to be read. */
+const MOST_SOURCES = 1024;
 
 export class Pace {
   /** How often a client's work was deferred. */
   putOff = 0;
+  /** The milliseconds that each source has taken, by its name; null while nobody asks. */
+  sources: Map<string, number> | null = null;
   private readonly waiting = new Fifo<() => void>();
-  private readonly mono: () => number;
+  readonly mono: () => number;
   private readonly cpuMs: () => number;
   private beganCpuMs = 0;
   private sampledMs = Number.NEGATIVE_INFINITY;
@@ -57,6 +63,26 @@ export class Pace {
     return this.mono() >= endMs && this.spent;
   }
 
+  charge(source: string, ms: number): void {
+    const { sources } = this;
+    const before = sources?.get(source);
+    if (sources !== null && (before !== undefined || sources.size < MOST_SOURCES))
+      sources.set(source, (before ?? 0) + ms);
+  }
+
+  /** Calls `step` until it returns false: at once for one slice, and then in later turns. */
+  walk(step: () => boolean): void {
+    let endMs = 0;
+    for (let count = 1; step(); count++) {
+      if (count % WALK_STEPS !== 0) continue;
+      if (endMs === 0) endMs = this.begin();
+      else if (this.isOver(endMs)) {
+        this.later(() => this.walk(step));
+        return;
+      }
+    }
+  }
+
   /** Resolves when it is this client's turn again. */
   turn(): Promise<void> {
     this.putOff++;
@@ -81,13 +107,16 @@ export class Pace {
 
   private async round(): Promise<void> {
     const endMs = this.mono() + ROUND_MS;
-    for (let left = this.waiting.length; left > 0 && this.mono() < endMs; left--) {
-      this.waiting.shift()?.();
-      // Let promise continuations run here, within the measured time.
-      await Promise.resolve();
-      await Promise.resolve();
+    try {
+      for (let left = this.waiting.length; left > 0 && this.mono() < endMs; left--) {
+        this.waiting.shift()?.();
+        // Let promise continuations run here, within the measured time.
+        await Promise.resolve();
+        await Promise.resolve();
+      }
+    } finally {
+      this.scheduled = false;
+      if (this.waiting.length > 0) this.schedule();
     }
-    this.scheduled = false;
-    if (this.waiting.length > 0) this.schedule();
   }
 }

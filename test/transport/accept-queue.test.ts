@@ -1,0 +1,91 @@
+// A storm at a port, with real sockets. The clock moves only when a connection is served.
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer } from 'node:net';
+import { expect, onTestFinished, test } from 'vitest';
+import { optionalLibc } from '../../src/base/libc.ts';
+import { onlyConnects } from '../../src/mqtt/codec/hint.ts';
+import { AcceptQueue, type PortUser, SOCKET_OPTIONS } from '../../src/transport/accept-queue.ts';
+
+const COUNT = 60;
+const ALL = Array.from({ length: COUNT }, (_, n) => n);
+
+interface Storm {
+  readonly serveMs: number;
+  readonly needsAnswer?: PortUser['needsAnswer'];
+  readonly hangsUp?: (n: number) => boolean;
+}
+
+/** Each peer sends its number. Returns the numbers in the order of their service, and why the others were lost. */
+async function storm({ serveMs, needsAnswer, hangsUp }: Storm) {
+  let nowMs = 0;
+  let [accepted, mostLate] = [0, 0];
+  const served: Promise<number>[] = [];
+  const lost: string[] = [];
+  const arrivals = new AcceptQueue(() => nowMs);
+  const server = createServer(SOCKET_OPTIONS, (socket) => {
+    accepted++;
+    arrivals.add(socket, server);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  arrivals.serve({
+    perRound: 1,
+    needsAnswer,
+    lost: (reason) => lost.push(reason),
+    take: (socket) => {
+      nowMs += serveMs;
+      mostLate = Math.max(mostLate, arrivals.lateCount);
+      served.push(once(socket, 'data').then(([bytes]) => socket.destroy() && bytes[0]));
+    },
+  });
+  const peers = ALL.map((n) => {
+    const peer = connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => {});
+    peer.write(Buffer.of(n));
+    return hangsUp?.(n) ? peer.end() : peer;
+  });
+  onTestFinished(() => {
+    server.close();
+    for (const peer of peers) peer.destroy();
+  });
+  await expect.poll(() => served.length + lost.length, { timeout: 20_000, interval: 5 }).toBe(COUNT);
+  return { served: await Promise.all(served), lost, accepted, mostLate };
+}
+
+const always = (): boolean => true;
+
+test('connections that are served in time keep their order', async () => {
+  expect(await storm({ serveMs: 1, needsAnswer: always })).toMatchObject({ served: ALL, mostLate: 0 });
+});
+
+test('once connections are late, the newest come first, and all that stay are served with their input', async () => {
+  const { served, accepted, mostLate } = await storm({ serveMs: 400, needsAnswer: always });
+  expect(served.indexOf(COUNT - 1)).toBeLessThan(COUNT / 2);
+  expect(served.sort((a, b) => a - b)).toEqual(ALL);
+  expect(mostLate).toBeGreaterThan(COUNT / 2);
+  // The others did not have to wait for a round each.
+  expect(accepted < COUNT / 2).toBe(optionalLibc() !== null);
+});
+
+test('late peers that have hung up are not served, unless they need no answer', async () => {
+  const { served, lost } = await storm({ serveMs: 400, hangsUp: (n) => n >= 30, needsAnswer: ([n]) => n !== 40 });
+  expect(served.filter((n) => n >= 30)).toEqual([40]);
+  expect(lost).toEqual(Array(29).fill('gave-up'));
+});
+
+test('a listener that cannot tell who needs an answer gets all connections in order', async () => {
+  expect((await storm({ serveMs: 400, hangsUp: always })).served).toEqual(ALL);
+});
+
+test('no connection waits for more than two minutes', async () => {
+  expect(new Set((await storm({ serveMs: 10_000, needsAnswer: always })).lost)).toEqual(new Set(['overloaded']));
+});
+
+const CONNECT = '100d00044d5154540402003c000163';
+test.each([
+  ['nothing', '', true],
+  ['CONNECT and SUBSCRIBE', `${CONNECT}8206000100017400`, true],
+  ['CONNECT and PUBLISH', `${CONNECT}300400017478`, false],
+  ['a bad length', '10ffffffffff', false],
+  ['another protocol', '474554202f', false],
+])('a peer that has sent %s: %s only connects: %s', (_, hex, expected) => {
+  expect(onlyConnects(Buffer.from(hex, 'hex'))).toBe(expected);
+});
