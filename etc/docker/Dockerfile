@@ -1,12 +1,13 @@
 # The gateway as an image for linux/amd64, arm64 and arm/v7. Build it from the root of the sources:
 #   docker build -f etc/docker/Dockerfile -t tidegate .
 #   docker buildx build -f etc/docker/Dockerfile --platform linux/amd64,linux/arm64,linux/arm/v7 -t tidegate .
+# A builder that is itself arm/v7 needs --build-arg NODE=22.
 # How to run it: docs/start/containers.md.
-ARG NODE=22
+ARG NODE=24
 
 # The build runs on the builder's architecture: it produces JavaScript, and npm fetches the target's native packages.
 FROM --platform=$BUILDPLATFORM docker.io/library/node:${NODE}-bookworm-slim AS build
-ARG TARGETARCH=amd64
+ARG TARGETARCH
 WORKDIR /build
 COPY . .
 RUN npm ci --ignore-scripts --no-audit --no-fund \
@@ -15,9 +16,18 @@ RUN npm ci --ignore-scripts --no-audit --no-fund \
  && mkdir /out \
  && tar -xzf release/tidegate-*.tar.gz -C /out \
  && cd /out/tidegate \
- && rm -rf dist/types node_modules/libsql node_modules/@libsql node_modules/@neon-rs
+ && rm -rf dist/types \
+ && if [ "$TARGETARCH" != arm ]; then rm -rf node_modules/libsql node_modules/@libsql node_modules/@neon-rs; fi
 
-FROM docker.io/library/node:${NODE}-bookworm-slim
+FROM docker.io/library/node:${NODE}-bookworm-slim AS node-amd64
+FROM docker.io/library/node:${NODE}-bookworm-slim AS node-arm64
+# Node.js 24 has no official build for arm/v7. Debian's has no node:sqlite, so this image keeps libsql.
+FROM docker.io/library/debian:trixie-slim AS node-arm
+RUN apt-get update \
+ && apt-get install -y --no-install-recommends nodejs ca-certificates \
+ && rm -rf /var/lib/apt/lists/*
+
+FROM node-${TARGETARCH}
 LABEL org.opencontainers.image.title="tidegate" \
       org.opencontainers.image.description="Edge gateway that bridges MQTT and NNG pub/sub" \
       org.opencontainers.image.licenses="MIT"

@@ -6,7 +6,7 @@
 set -eu
 cd "$(dirname "$0")/../.."
 work=${TRYIMAGE_DIR:-/var/tmp/tidegate-tryimage}
-node=22
+node=24
 base=docker.io/library/node:$node-bookworm-slim
 image=localhost/tidegate:try
 export BUILDAH_ISOLATION=chroot STORAGE_DRIVER=vfs

@@ -90,8 +90,12 @@ describe('the Dockerfile', () => {
     instructions.filter((line) => line.startsWith(`${word} `)).map((line) => line.slice(word.length + 1).trim());
 
   it('names its base images with a version, and starts as a numbered user that is not root', () => {
-    for (const from of all('FROM')) expect(from).toMatch(/docker\.io\/library\/node:\$\{NODE\}-bookworm-slim/);
-    expect(all('ARG')).toContain('NODE=22');
+    const stages = all('FROM');
+    expect(stages.pop()).toMatch(/^node-\$\{TARGETARCH\}$/);
+    for (const from of stages)
+      expect(from).toMatch(/docker\.io\/library\/(?:node:\$\{NODE\}-bookworm|debian:trixie)-slim/);
+    expect(stages.map((from) => from.split(' AS ')[1])).toEqual(['build', 'node-amd64', 'node-arm64', 'node-arm']);
+    expect(all('ARG')).toContain('NODE=24');
     expect(all('USER')).toEqual(['10001:10001']);
   });
 
