@@ -30,7 +30,7 @@ export const LONG: readonly string[] = [
   'test/config/effects/sweep.test.ts',
   'test/docs/tours.test.ts',
   'test/e2e/{batches,proxy-topics,tls-scanner}.test.ts',
-  'test/e2e/console{,-admin,-changes,-operator,-past,-sparkplug}.test.ts',
+  'test/e2e/console{,-admin,-changes,-operator,-past,-sparkplug,-stalls}.test.ts',
   'test/e2e/move-in{,-bridge}.test.ts',
   'test/e2e/{rehearsal,standby}.test.ts',
   'test/faults/*.test.ts',

@@ -42,6 +42,13 @@ groups:
         annotations:
           summary: "Bridge {{ $labels.bridge }} on {{ $labels.instance }} cannot reach its broker"
           description: "Messages are queued until it reconnects, up to the queue limit. Its last error is on the Bridges page and in `tidegate ctl bridges`."
+      - alert: TidegateStalled
+        expr: tidegate_stalled == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Messages wait for {{ $labels.component }} on {{ $labels.instance }}, and none moves"
+          description: "Check its worker, peer, server or disk. `tidegate ctl bridges` shows how long the oldest message has waited."
       - alert: TidegateBridgeStalled
         expr: tidegate_bridge_stalled == 1
         for: 5m

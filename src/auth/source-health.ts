@@ -20,7 +20,7 @@ export class SourceHealth {
   }
 
   answered(source: string): void {
-    if (this.down) this.log('info', 'AUTH-SOURCE-UP', { source });
+    if (this.down) this.log('warn', 'AUTH-SOURCE-UP', { source });
     this.down = false;
   }
 }

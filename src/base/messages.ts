@@ -12,6 +12,8 @@ export const MESSAGES = {
   'GW-CONFIRMED': 'the configuration on trial was confirmed',
   'GW-REVERTED': 'the configuration has failed its trial or was not confirmed; the previous one is in force',
   'GW-RESTART': 'the gateway ends, so that its supervisor starts it again',
+  'GW-STALLED': 'messages wait for a part, and none has moved for 30 seconds or its own timeout',
+  'GW-MOVING': 'a part is no longer stalled',
   'GW-SIGNAL': 'signal received; it needs no action',
   'GW-NOTIFY': 'systemd cannot be notified',
   'GW-PACKAGE': 'a feature is in use without the optional package that it needs',

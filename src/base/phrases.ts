@@ -70,6 +70,7 @@ export const PHRASES = {
   queueMoving: 'its messages are being moved already',
   queueClaimed: 'its receiver still exists; purge it instead',
   queueUnclaimed: 'it holds messages, but its receiver is not configured',
+  stalled: 'it is stalled: messages wait for it, and none has moved for 30 seconds or more',
   queueFull: 'it is full: see {key}',
   noCertificate: 'contains no certificate',
   holdsNo: 'holds no {what}',

@@ -1,6 +1,7 @@
 // Bridge management for REST, console and `ctl`: validates documents, returns masked views. A change becomes an edit of
 // the running configuration (running.ts), and has no effect if it is invalid or cannot be applied. A change to be kept
 // is also written to tidegate.d.
+
 import type {
   BridgeControl,
   BridgeRef,
@@ -30,6 +31,7 @@ import { matches } from '../mqtt/topic.ts';
 import { bridgePath } from './bridging.ts';
 import { type Edit, type EditedBlock, type Editor, type EditPlan, withNamed } from './edits.ts';
 import { mqttBridgeOptions } from './options.ts';
+import type { StallsPart } from './stalls/part.ts';
 
 type BridgeConfig = NngBridgeConfig | MqttBridgeConfig;
 
@@ -49,9 +51,11 @@ export class BridgesControl implements BridgeControl {
   /** null until the bridges have started. */
   private readonly supervisor: () => Supervisor | null;
   private readonly editor: Editor;
+  private readonly stalls: StallsPart;
   private probing = 0;
 
-  constructor(supervisor: () => Supervisor | null, editor: Editor) {
+  constructor(supervisor: () => Supervisor | null, editor: Editor, stalls: StallsPart) {
+    this.stalls = stalls;
     this.supervisor = supervisor;
     this.editor = editor;
   }
@@ -227,7 +231,7 @@ export class BridgesControl implements BridgeControl {
       lastError,
       config: config as JsonObject,
       document: documentOf(type, config) as JsonObject,
-      status: snakeKeys({ ...rest, effectiveClientid: clientId }) as JsonObject,
+      status: snakeKeys({ ...rest, ...this.stalls.progressOf(status), effectiveClientid: clientId }) as JsonObject,
     };
   }
 }

@@ -230,7 +230,7 @@ export class CertificatesPart implements Part {
       if (stampOf(tlsFiles(old.use.settings)) === old.stamp) continue;
       const now = await checkOf(old.use, old);
       checked.set(key, now);
-      if (now.error === null) log('info', 'TLS-RENEWED', { part: old.use.owner });
+      if (now.error === null) log(old.error === null ? 'info' : 'error', 'TLS-RENEWED', { part: old.use.owner });
       else log('error', 'TLS-UNUSABLE', { part: old.use.owner, error: errorText(now.error) });
       this.watch.look();
     }

@@ -1,6 +1,7 @@
 // The parts of a gateway, wired to each other, in the one order in which lifecycle.ts prepares and commits them; they
 // stop in reverse. Opens nothing. Parts reach each other through functions, when they need to, so that any of them can
 // be made later than the others.
+
 import type { Socket } from 'node:net';
 import type { Happenings } from '../addons/archive/happenings.ts';
 import type { ControlSocket } from '../admin/http/control-socket.ts';
@@ -34,6 +35,7 @@ import { RulesControl } from './rules.ts';
 import type { RunningConfig } from './running.ts';
 import { SitesPart } from './sites/part.ts';
 import { SparkplugPart } from './sparkplug.ts';
+import { StallsPart } from './stalls/part.ts';
 import { TracingPart } from './tracing.ts';
 import { checkDescriptors } from './transports.ts';
 import { WebhookPart } from './webhook.ts';
@@ -74,6 +76,7 @@ export class PartList {
   readonly sites: SitesPart;
   readonly cuts: CutsPart;
   readonly queues: QueuesPart;
+  readonly stalls: StallsPart;
   readonly certificates: CertificatesPart;
   readonly load: LoadPart;
   readonly listeners: Listeners;
@@ -131,6 +134,8 @@ export class PartList {
       proxies: () => this.proxies.proxies,
     });
     this.bridges = new BridgesPart({ ...common, broker, taps, native, channelUser: this.sites });
+    const ownFaults = () => [...this.bridges.faults(), ...faultOf('store', this.engine.storeProblem())];
+    this.stalls = new StallsPart({ ...common, current, broker, bridges, ownFaults });
     this.certificates = new CertificatesPart({ ...common, tree: () => current.loaded.tree, cwd: process.cwd() });
     this.load = new LoadPart({
       ...common,
@@ -187,6 +192,7 @@ export class PartList {
       this.sites,
       this.bridges,
       this.queues,
+      this.stalls,
       // Restored wills and delayed messages come due, and throttled messages leave, while the bridges take them.
       startStop(
         'due messages',
@@ -284,7 +290,7 @@ export class PartList {
       broker: this.engine.broker,
       access: this.access.control,
       accounts: this.accounts.service,
-      bridges: new BridgesControl(() => this.bridges.supervisor, current),
+      bridges: new BridgesControl(() => this.bridges.supervisor, current, this.stalls),
       rules: this.rules,
       queues: this.queues,
       overload: () => this.load.overload,

@@ -61,6 +61,8 @@ const KINDS: ReadonlyMap<MsgId, EventKind> = new Map<MsgId, EventKind>([
   ['HOOK-DOWN', 'alarm'],
   ['HOOK-UP', 'alarm'],
   ['TLS-EXPIRES', 'alarm'],
+  ['GW-STALLED', 'alarm'],
+  ['GW-MOVING', 'alarm'],
   ['STO-DAMAGED', 'alarm'],
   ['STO-ROWS', 'alarm'],
   ['STO-FULL', 'alarm'],

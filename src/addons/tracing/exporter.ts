@@ -147,7 +147,7 @@ export class Exporter implements SpanTaker {
   }
 
   private taken({ body }: HttpResult): void {
-    if (this.backoff.failures > 0) this.parts.log('info', 'OTLP-UP', { host: this.http.host, queued: this.queued });
+    if (this.backoff.failures > 0) this.parts.log('warn', 'OTLP-UP', { host: this.http.host, queued: this.queued });
     this.backoff.reset();
     const refused = Math.min(this.sending.length, rejectedOf(body, 'rejectedSpans'));
     this.exported.value += this.sending.length - refused;

@@ -153,7 +153,7 @@ export class WebhookSender implements DispatchTarget {
 
   paused(reason: string | null): void {
     const { log, http, queue } = this.parts;
-    if (reason === null) log('info', 'HOOK-UP', { host: http.host, queued: queue.length });
+    if (reason === null) log('warn', 'HOOK-UP', { host: http.host, queued: queue.length });
     else log('warn', 'HOOK-DOWN', { host: http.host, error: reason });
   }
 

@@ -92,6 +92,10 @@ const BRIDGE_STATUS = component(
     unmatched: INT,
     dropped: INT,
     waiting: v.optional(v.object({ frames: INT, bytes: INT, spooled: INT })),
+    /** Messages wait for it, and none has moved for 30 s or its own timeout. `state` does not show that. */
+    stalled: v.optional(FLAG),
+    /** How long its oldest message has waited; 0 if there is none. */
+    oldest_age_ms: v.optional(INT),
     /** The topics that it has dropped for a slow receiver in the last minute. */
     dropping: v.optional(arrayOf(v.object({ topic: TEXT, reason: TEXT, count: INT }))),
     remote: v.optional(

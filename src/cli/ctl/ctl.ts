@@ -27,7 +27,17 @@ import { addReloadCommands } from './reload.ts';
 import { addRuleCommands } from './rule.ts';
 import { addSparkplugCommands } from './sparkplug.ts';
 import { addStoreCommands } from './store.ts';
-import { type Column, column, facts, mqttVersion, sizeColumn, sizeText, type TableRow, uptimeText } from './table.ts';
+import {
+  type Column,
+  column,
+  durationText,
+  facts,
+  mqttVersion,
+  sizeColumn,
+  sizeText,
+  type TableRow,
+  uptimeText,
+} from './table.ts';
 import { top } from './top.ts';
 import { addTopicCommand } from './topics.ts';
 import { addUserCommands } from './user.ts';
@@ -98,24 +108,32 @@ async function kick(work: Work, clientId: string, session: boolean): Promise<voi
   say(work, { client_id: clientId, kicked: true }, 'disconnected\n');
 }
 
-type Dropping = NonNullable<BridgeStatusJson['dropping']>;
-
 /** Topics named in one cell. */
 const SHOWN_TOPICS = 4;
 
 /** For example "cam/1 cam/2 (overflow)". */
 function droppingText(row: TableRow): string | undefined {
-  const dropping = (row.dropping ?? Object(row.status).dropping ?? []) as Dropping;
+  const dropping = statusOf(row).dropping ?? [];
   if (dropping.length === 0) return undefined;
   const topics = dropping.slice(0, SHOWN_TOPICS).map(({ topic }) => topic);
   const reasons = new Set(dropping.map(({ reason }) => reason));
   return `${topics.join(' ')}${dropping.length > SHOWN_TOPICS ? ' ...' : ''} (${[...reasons].join(', ')})`;
 }
 
+/** The row of an MQTT bridge has NanoMQ's shape, with the status inside. */
+function statusOf(row: TableRow): Partial<BridgeStatusJson> {
+  return Object(row.status ?? row);
+}
+
+function oldestText(row: TableRow): string | undefined {
+  const { oldest_age_ms: ms = 0 } = statusOf(row);
+  return ms < 1000 ? undefined : durationText(ms / 1000);
+}
+
 const BRIDGE_COLUMNS: readonly Column[] = [
   column('NAME', 'name'),
   column('KIND', 'kind'),
-  column('STATE', 'state'),
+  { title: 'STATE', value: (row) => (statusOf(row).stalled && row.last_error === null ? 'stalled' : row.state) },
   { title: 'ADDRESS', value: (row) => row[`${String(row.type)}_url`] ?? Object(row.connector).server },
   column('ERROR', 'last_error'),
 ];
@@ -128,7 +146,8 @@ async function bridges(work: Work): Promise<void> {
     ...mqtt.map((row): TableRow => ({ ...row, kind: 'mqtt' })),
   ];
   const dropping = rows.some(droppingText) ? [{ title: 'DROPPING', value: droppingText }] : [];
-  show(work, rows, [...BRIDGE_COLUMNS, ...dropping]);
+  const oldest = rows.some(oldestText) ? [{ title: 'OLDEST', right: true, value: oldestText }] : [];
+  show(work, rows, [...BRIDGE_COLUMNS, ...oldest, ...dropping]);
 }
 
 const RETAINED_COLUMNS: readonly Column<RetainedJson>[] = [

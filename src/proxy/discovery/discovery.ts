@@ -106,7 +106,7 @@ export class Discovery {
     const now = new Set(servers.map((server) => server.addr));
     const removed = this.servers.filter((server) => !now.has(server.addr));
     const changed = servers.filter((server) => isChanged(before.get(server.addr), server));
-    if (this.error !== null) this.parts.log('info', 'PXY-DISCOVERY-BACK', { upstream: this.upstream });
+    if (this.error !== null) this.parts.log('warn', 'PXY-DISCOVERY-BACK', { upstream: this.upstream });
     this.error = null;
     if (added.length + removed.length + changed.length === 0) return;
     this.servers = servers;

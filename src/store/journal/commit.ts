@@ -75,6 +75,8 @@ export class Committer {
   readonly ackDelayMs: number;
   private readonly options: JournalOptions;
   private readonly waits: boolean;
+  /** A fault is in the log without its recovery, which is logged at the same level. */
+  private hasComplained = false;
   private readonly complain: Log;
   private state: 'closed' | 'opening' | 'running' | 'failing' | 'closing' = 'closed';
   private readonly thread: StoreWriter;
@@ -125,7 +127,11 @@ export class Committer {
       () => this.pendingBytes,
       () => this.state === 'failing',
     );
-    this.complain = limitLog(options.log, () => options.clock.mono(), 10_000);
+    const logFault: Log = (...line) => {
+      this.hasComplained = true;
+      options.log(...line);
+    };
+    this.complain = limitLog(logFault, () => options.clock.mono(), 10_000);
     this.thread = makeWriter(this.complain, {
       message: (message) => this.message(message),
       setAside: () => this.stats.damaged.value++,
@@ -648,8 +654,10 @@ export class Committer {
     this.accepting = accepting;
     this.stats.ok.value = accepting ? 1 : 0;
     if (this.state !== 'running') return;
-    if (accepting) this.options.log('info', 'STO-ROOM', {});
-    else if (nearlyFull !== null) this.complain('error', 'STO-FULL', { reason: nearlyFull, path: this.options.path });
+    if (accepting) {
+      this.options.log(this.hasComplained ? 'error' : 'info', 'STO-ROOM', {});
+      this.hasComplained = false;
+    } else if (nearlyFull !== null) this.complain('error', 'STO-FULL', { reason: nearlyFull, path: this.options.path });
     else
       this.complain('error', 'STO-FULL', {
         reason: this.full ? 'max_size is reached' : 'the writer is behind',

@@ -24,6 +24,7 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   'Add a rule NNG → MQTT': '添加规则 NNG → MQTT',
   'the same topic': '相同主题',
   unchanged: '保持原样',
+  'The oldest message has waited {time}.': '最早的消息已等待 {time}。',
   'The receiver is too slow. Dropped in the last minute: {topics}': '接收方太慢。最近一分钟被丢弃的主题：{topics}',
   'Replaced by newer messages in the last minute: {topics}': '最近一分钟被更新的消息取代的主题：{topics}',
   '{n} waiting': '{n} 等待中',

@@ -289,6 +289,7 @@ export const CHINESE: Readonly<Record<string, string>> = {
   'Theme: dark': '主题：深色',
   listening: '监听中',
   starting: '启动中',
+  stalled: '已停滞',
   retrying: '重试中',
   disabled: '已停用',
   stopped: '已停止',

@@ -66,6 +66,7 @@ export const CHINESE_PHRASES: Readonly<Record<PhraseId, string>> = {
   queueMoving: '它的消息正在移动中',
   queueClaimed: '它的接收方仍然存在，请改用清空',
   queueUnclaimed: '队列中有消息，但配置中没有它的接收方',
+  stalled: '已停滞：有消息在等待，但至少 30 秒没有任何进展',
   queueFull: '队列已满：请查看 {key}',
   noCertificate: '其中没有证书',
   holdsNo: '其中没有{what}',

@@ -40,3 +40,8 @@ export function directionOf({ kind, type }: Pick<BridgeActivity, 'kind' | 'type'
   const arrow = ways.length !== 1 ? 'MQTT ↔ NNG' : ways[0] === 'out' ? 'MQTT → NNG' : 'NNG → MQTT';
   return type === 'pub' || type === 'sub' ? arrow : `${arrow} (${type ?? ''})`;
 }
+
+/** An error says more than the stall that follows from it. */
+export function shownState({ state, stalled, last_error }: BridgeActivity): string {
+  return stalled === true && last_error === null ? 'stalled' : state;
+}

@@ -9,7 +9,7 @@ import { type History, linesOf, loadHistory, loadMarks, RANGES, type Range, refr
 import { bridges, type Happening, happenings, series, stats, useData, useLoaded } from '../lib/live.ts';
 import { hrefOf } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
-import { directionOf } from '../lib/tracks.ts';
+import { directionOf, shownState } from '../lib/tracks.ts';
 import { answerText, t } from '../lib/words.ts';
 import { GatewayAlarms } from '../ui/changes.tsx';
 import { BYTE_STEPS, Chart, type ChartLine } from '../ui/chart.tsx';
@@ -175,7 +175,7 @@ function BridgeStates() {
             {bridge.name}
           </a>
           <span class="muted">{directionOf(bridge)}</span>
-          <Badge state={bridge.state} />
+          <Badge state={shownState(bridge)} />
         </li>
       ))}
     </ul>

@@ -32,6 +32,7 @@ export function Panel({
 /** Colour by state, `calm` by default; a badge always has text as well. */
 const TONES: Readonly<Record<string, string>> = {
   connected: 'good',
+  stalled: 'bad',
   retrying: 'warn',
   error: 'bad',
   disabled: 'off',

@@ -1,14 +1,16 @@
 // Bridges page: flow diagrams with live rates; add, edit, switch, remove; a rule test bench.
+
 import { useState } from 'preact/hooks';
 import type { KeyInfo } from '../../../../admin/api/settings.ts';
 import type { InputOf } from '../../../../admin/client.ts';
 import { call, can } from '../../lib/api.ts';
 import { BlockSchema } from '../../lib/block.ts';
 import { bindForm, literalOptions } from '../../lib/form.ts';
+import { duration } from '../../lib/format.ts';
 import { keeping, kept } from '../../lib/keep.ts';
 import { adoptBridges, bridges as liveBridges, useData, useLoaded } from '../../lib/live.ts';
 import { useStore } from '../../lib/store.ts';
-import { directionOf } from '../../lib/tracks.ts';
+import { directionOf, shownState } from '../../lib/tracks.ts';
 import type { Bridge, BridgeActivity, Rule } from '../../lib/types.ts';
 import { answerText, t } from '../../lib/words.ts';
 import { Flow } from '../../ui/flow.tsx';
@@ -77,7 +79,7 @@ function BridgeCard({ bridge, live, onEdit, onRemove, onChanged }: CardProps) {
     <Panel
       title={
         <>
-          {bridge.name} <span class="muted">{directionOf(bridge)}</span> <Badge state={live.state} />
+          {bridge.name} <span class="muted">{directionOf(bridge)}</span> <Badge state={shownState(live)} />
         </>
       }
       tools={
@@ -107,8 +109,16 @@ function BridgeCard({ bridge, live, onEdit, onRemove, onChanged }: CardProps) {
         forwards={sendingRules(bridge)}
         subscription={bridge.subscription ?? []}
       />
+      <Oldest bridge={live} />
       <Dropping bridge={live} />
     </Panel>
+  );
+}
+
+function Oldest({ bridge: { oldest_age_ms: ms = 0, stalled } }: { readonly bridge: BridgeActivity }) {
+  if (ms < 1000) return null;
+  return (
+    <p class={stalled ? 'failed' : 'note'}>{t('The oldest message has waited {time}.', { time: duration(ms) })}</p>
   );
 }
 

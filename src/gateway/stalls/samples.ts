@@ -1,0 +1,88 @@
+// What "waits" and "moves" mean for each kind of part, in terms of its public counters. A message that is dropped or
+// sent again has not moved. Sessions are left out, since a device may be away.
+import type { Metrics } from '../../base/metrics.ts';
+import type { BridgeStatus } from '../../bridge/bridge.ts';
+import { BRIDGE_METRICS } from '../../bridge/counters.ts';
+import type { Engine } from '../../broker/broker.ts';
+import type { Config } from '../../config/config.ts';
+import type { Queue } from '../../queue/queue.ts';
+import { bridgePath } from '../bridging.ts';
+import { UplinkProgress } from './uplink.ts';
+
+export interface SampledParts {
+  readonly metrics: Metrics;
+  readonly current: { readonly config: Config };
+  readonly broker: () => Engine;
+  readonly bridges: () => readonly BridgeStatus[];
+}
+
+export interface ProgressSample {
+  /** Named as in a Degradation. */
+  readonly part: string;
+  /** Where in the part messages wait. One lane that moves must not hide another. */
+  readonly lane: string;
+  readonly isWaiting: boolean;
+  /** Changes whenever there is progress. */
+  readonly moved: number;
+  /** How long the part may rightly show none. */
+  readonly timeoutMs: number;
+}
+
+export function partOf({ type, name }: BridgeStatus): string {
+  return bridgePath(type, name).join('.');
+}
+
+export class ProgressSampler {
+  private readonly parts: SampledParts;
+  private readonly uplinks = new WeakMap<Queue, UplinkProgress>();
+
+  constructor(parts: SampledParts) {
+    this.parts = parts;
+  }
+
+  queueOf({ type, name }: BridgeStatus): Queue | null {
+    return this.parts.broker().queues.find(type === 'mqtt' ? `mqtt:${name}` : `nng:${type}:${name}`) ?? null;
+  }
+
+  *samples(): Generator<ProgressSample> {
+    const { bridges, broker, current, metrics } = this.parts;
+    for (const bridge of bridges()) if (bridge.enabled) yield* this.ofBridge(bridge);
+    const { webhook } = current.config;
+    if (webhook !== null)
+      yield ofQueue('webhook', broker().queues.find('webhook'), webhook.cancelTimeoutMs + webhook.batch.intervalMs);
+    const underway = metrics.value('tidegate_store_batches_underway');
+    if (underway === undefined) return;
+    const moved = (metrics.value('tidegate_store_batches_total') ?? 0) - underway;
+    yield { part: 'store', lane: 'commit', isWaiting: underway > 0, moved, timeoutMs: 0 };
+  }
+
+  private *ofBridge(bridge: BridgeStatus): Generator<ProgressSample> {
+    const { options, peers, rules, remote, name, type } = bridge;
+    const [part, queue] = [partOf(bridge), this.queueOf(bridge)];
+    const queued = ofQueue(part, queue, 0);
+    if (options.type === 'mqtt' && queue !== null && remote !== undefined) {
+      const uplink = this.uplinks.get(queue) ?? new UplinkProgress();
+      this.uplinks.set(queue, uplink);
+      uplink.update(queue, remote);
+      yield { ...queued, moved: uplink.moved, timeoutMs: uplink.timeoutMs(options) };
+    } else if (options.type === 'req') {
+      const { requests, workTimeoutMs = 0 } = options;
+      yield { ...queued, timeoutMs: peers.length > 0 ? workTimeoutMs : 0 };
+      yield {
+        part,
+        lane: 'requests',
+        isWaiting: (this.parts.metrics.value(BRIDGE_METRICS.openRequests.name, { bridge: name, type }) ?? 0) > 0,
+        moved: rules.slice(0, requests.length).reduce((sum, { forwarded }) => sum + forwarded, 0),
+        timeoutMs: Math.max(0, ...requests.map(({ timeoutMs }) => timeoutMs)),
+      };
+    } else {
+      yield { ...queued, moved: peers.reduce((sum, { wireBytes = 0 }) => sum + wireBytes, queued.moved) };
+      for (const { id, remote, queuedBytes, messagesSent, wireBytes = messagesSent } of peers)
+        yield { part, lane: `peer ${id} (${remote})`, isWaiting: queuedBytes > 0, moved: wireBytes, timeoutMs: 0 };
+    }
+  }
+}
+
+function ofQueue(part: string, queue: Queue | null | undefined, timeoutMs: number): ProgressSample {
+  return { part, lane: 'queue', isWaiting: (queue?.depth ?? 0) > 0, moved: queue?.totals.delivered ?? 0, timeoutMs };
+}
