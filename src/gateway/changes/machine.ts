@@ -194,7 +194,13 @@ export function writesOf(from: KeptDisk, to: KeptDisk): KeptWrite[] {
   if (from.text === to.text) return recording(from.record, to.record);
   // The record gains before the text changes, and loses after that.
   const { kept = from.record.kept, files = from.record.files, loss = from.record.loss } = to.record;
-  const during = { kept, files, loss };
+  // A trial that has failed stays on record for as long as its text is there.
+  const failed = to.failed === from.text && from.record.kept?.trial && !kept?.trial ? from.record.kept : undefined;
+  const during = {
+    kept: failed ? { ...failed, digests: [failed.digests[0], ...digestsOf(to.text, from)] } : kept,
+    files,
+    loss,
+  };
   return [
     ...(to.failed === undefined || to.failed === from.failed ? [] : [{ failed: to.failed }]),
     ...recording(from.record, during),

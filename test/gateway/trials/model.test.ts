@@ -5,6 +5,8 @@ import { Sequence } from './sequence.ts';
 const FIRST = Number(process.env.SEED ?? 1);
 const SEQUENCES = Number(process.env.SEQUENCES ?? 500);
 
+test('a power cut on the way back does not confirm the plugin of a failed trial', () => new Sequence(626).run());
+
 test('a start after any write runs what was confirmed, and the desk reaches it', { timeout: 1_800_000 }, async () => {
   let cuts = 0;
   for (let seed = FIRST; seed < FIRST + SEQUENCES; seed++) {

@@ -193,18 +193,20 @@ export class Process implements Current {
     this.started = loaded;
     this.revision = { files, lasting: files, set: new Map(), edits: [], loaded };
     const nothing = (): null => null;
-    const watch = {
-      ...{ baseline: {}, hasWork: false, changed: nothing, started: nothing, restarts: nothing, stop: nothing },
+    // Those whom the box refused before a change do not count against it.
+    const baseline = () => ({ refuses: this.started.tree.plugins === 'refuses' });
+    const watch = (past = baseline()) => ({
+      ...{ baseline: past, hasWork: false, changed: nothing, started: nothing, restarts: nothing, stop: nothing },
       uplinkProblem: nothing,
-      workProblem: () => (this.started.tree.plugins === 'refuses' ? { text: 'refused', isCertain: true } : null),
+      workProblem: () => (baseline().refuses && !past.refuses ? { text: 'refused', isCertain: true } : null),
       hasHeard: (by?: Author) => isOnline(this.tree) && (by === undefined || operatorsOf(this.tree).includes(by.name)),
-    };
+    });
     const end = (reason: string | null = null): void => {
       this.ending = reason;
     };
     const parts = {
       ...{ clock: this.clock, log: nothing, load: world.loadKept, ready: () => true, fallback },
-      health: () => ({ baseline: () => ({}), watch: () => watch, noteFailedStart: nothing }),
+      health: () => ({ baseline, watch, noteFailedStart: nothing }),
       host: { isSupervised: true, restart: end, fail: end },
     };
     this.trials = new Trials(this, parts as unknown as ChangesParts, world);
