@@ -17,6 +17,8 @@ export const DROP_REASONS = {
   undecided: { text: 'The source of permissions did not answer', key: 'auth.http_auth.timeout' },
   'invalid-topic': { text: 'The topic is not valid, or was not valid after rewriting', key: '' },
   'payload-too-large': { text: 'The payload is larger than the limit', key: 'mqtt.max_payload_size' },
+  'packet-too-large': { text: 'The packet is larger than the limit', key: 'mqtt.max_packet_size' },
+  malformed: { text: 'The packet or frame is malformed, or breaks the protocol', key: '' },
   'payload-check': { text: 'The payload failed a validation rule', key: 'validation' },
   'bad-batch': { text: 'The batch, or a message in it, is damaged or too large', key: 'topics.unpack_max_size' },
   quota: { text: 'The publisher exceeded its quota', key: 'quotas' },
@@ -46,6 +48,8 @@ export const DROP_REASONS = {
   hook: { text: 'A hook of a plugin or of the embedding program dropped it', key: 'plugins', intended: true },
   // Bridges
   unmatched: { text: 'No rule of the bridge matches: check the prefix and the delimiter', key: '.subscription' },
+  'frame-too-large': { text: 'The frame is larger than the limit', key: '.recv_max_size' },
+  'not-allowed': { text: 'The bridge does not allow publishing on this topic', key: '.topics' },
   'no-peer': { text: 'No NNG peer was connected', key: '.spool' },
   overflow: { text: 'An NNG peer reads too slowly', key: '.overflow' },
   rate: { text: 'The rate limit of the bridge rule was reached', key: '' },

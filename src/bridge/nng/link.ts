@@ -223,6 +223,13 @@ export class SpLink {
       case 'refused': {
         const { url, remote, reason, size, limit, error } = event;
         this.parts.metrics.cell(BRIDGE_METRICS.refused, { ...this.labels, reason }).value++;
+        if (reason === 'too-large' || reason === 'bad-frame')
+          this.parts.metrics.drops.report(
+            reason === 'too-large' ? 'frame-too-large' : 'malformed',
+            '',
+            `nng:${this.labels.bridge}`,
+            '',
+          );
         // A length beyond 2^53 is shown as text: JSON has no infinity.
         const bytes =
           size === undefined ? {} : { size: Number.isFinite(size) ? size : '2^53 or more', recv_max_size: limit };

@@ -4,6 +4,7 @@
 //
 //   connection -> front.ts (CONNECT, sizes) -> aedes -> rights.ts -> publishing.ts -> router.ts -> local receivers
 //                                                                             \-> relay.ts -> queues, other gateways
+
 import { randomUUID } from 'node:crypto';
 import type { Identity } from '../../auth/auth.ts';
 import type { Timer } from '../../base/clock.ts';
@@ -15,6 +16,7 @@ import type { Connection } from '../../transport/transport.ts';
 import { EngineBase, type EngineOptions } from '../base.ts';
 import type { ClientView, Engine, ListenerContext } from '../broker.ts';
 import { aedesView } from '../client-views.ts';
+import { reportBadPacket } from '../session/bad-packet.ts';
 import { checkLimits } from '../session/connect/checks.ts';
 import { lasting } from '../session/origin.ts';
 import type { Refusal } from '../session/peer.ts';
@@ -207,6 +209,11 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
         stats.bytesIn += count;
       },
       onGone: (front, reason) => {
+        const {
+          session,
+          guard: { error },
+        } = front;
+        if (session !== null && error !== null) reportBadPacket(this.core, session.clientId, connection.remote, error);
         this.forget(front);
         this.sessions.gone(front, reason);
       },

@@ -56,7 +56,7 @@ export class Front extends Duplex {
   judging: Promise<void> | null = null;
   why = '';
   private readonly options: FrontOptions;
-  private readonly guard = new PacketGuard();
+  readonly guard = new PacketGuard();
   private head: Buffer = NOTHING;
   private timer: Timer | null = null;
   private paused = false;

@@ -11,6 +11,8 @@ import { VARINT_MAX } from '../../mqtt/varint.ts';
 const HEADER_BYTES = 5;
 
 export class PacketGuard {
+  /** What check() has found. */
+  error: ProtocolError | null = null;
   private readonly frame = newFrame();
   /** The partially read fixed header. */
   private readonly header = new Uint8Array(HEADER_BYTES);
@@ -27,8 +29,9 @@ export class PacketGuard {
       this.pass(chunk, maxBytes > 0 ? maxBytes : VARINT_MAX + HEADER_BYTES);
       return null;
     } catch (error) {
-      if (error instanceof ProtocolError) return error.message;
-      throw error;
+      if (!(error instanceof ProtocolError)) throw error;
+      this.error = error;
+      return error.message;
     }
   }
 

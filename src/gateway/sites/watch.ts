@@ -21,6 +21,8 @@ const MOST_PROBES = 5;
 const LEAST_PACKET_BYTES = 2048;
 /** The reasons for which a bridge gives up a message because of its payload or of the far end. */
 const UNSENDABLE: readonly DropCause[] = ['dead-letter', 'invalid-topic', 'missing-field', 'store-full'];
+/** No change makes a packet malformed, and breaksLimit() covers its size. */
+const BAD_PACKETS: readonly DropCause[] = ['malformed', 'packet-too-large'];
 /** After a start, these stand for all listeners, and for all bridges and proxies. */
 const ANY_LISTENER = 'any listener';
 const ANY_PEER = 'any bridge or proxy';
@@ -261,6 +263,7 @@ export class HealthWatch {
     const { excused } = this;
     const isNew = ({ time, reason, topic, source, receiver }: Drop): boolean =>
       time > this.since.time &&
+      !BAD_PACKETS.includes(reason) &&
       (receiver === '' || UNSENDABLE.includes(reason)) &&
       !(isIntended(reason) || this.past.drops.includes(reason) || excused.has(topic) || excused.has(source));
     const findings = this.parts.metrics.drops.latest().flatMap((drop) => {

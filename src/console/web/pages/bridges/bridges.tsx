@@ -102,6 +102,7 @@ function BridgeCard({ bridge, live, onEdit, onRemove, onChanged }: CardProps) {
       {live.last_error !== null && !(live.endpoints ?? []).some((end) => end.last_error !== null) && (
         <p class="failed">{answerText(live.last_error)}</p>
       )}
+      <Oldest bridge={live} />
       {testing && <ConnectionTest tested={{ type: bridge.type ?? 'mqtt', name: bridge.name, document: null }} />}
       <Flow
         addresses={addressesOf(bridge)}
@@ -109,7 +110,6 @@ function BridgeCard({ bridge, live, onEdit, onRemove, onChanged }: CardProps) {
         forwards={sendingRules(bridge)}
         subscription={bridge.subscription ?? []}
       />
-      <Oldest bridge={live} />
       <Dropping bridge={live} />
     </Panel>
   );
