@@ -90,14 +90,15 @@ const REMOTES: Readonly<Record<string, () => Promise<Remote>>> = {
   },
 };
 
-type Edge = RemoteBroker & { deadLetters(): number };
+type Edge = RemoteBroker & { deadLetters(): number; stalls?(): number };
 type StartEdge = (address: string, preset: string, clientId: string) => Promise<Edge>;
 
 const tidegate: StartEdge = async (address, preset, clientId) => {
   const made = await gateway(`persistence.path = "{dir}/t.db"
     bridges.mqtt.up { preset = ${preset}, server = "mqtt-tcp://${address}", clientid = "${clientId}", backoff_max = 1s
       keepalive = ${KEEP_ALIVE_SECONDS}s, forwards = [ { local_topic = "up/#", qos = 1 } ] }`);
-  return { ...made, deadLetters: () => made.gateway.log.split('QUE-DEAD-LETTER').length - 1 };
+  const logged = (id: string) => () => made.gateway.log.split(id).length - 1;
+  return { ...made, deadLetters: logged('QUE-DEAD-LETTER'), stalls: logged('GW-STALLED') };
 };
 
 function mosquitto(noDelay: boolean): StartEdge {
@@ -137,11 +138,18 @@ async function fill(start: StartEdge, trial: Trial, remote: Remote, seed: number
   return async () => {
     await line.open();
     let missing = count;
+    // Until the first arrival, the bridge may rightly be stalled.
+    let stalls = edge.stalls?.();
     for (let sinceMs = performance.now(); missing > 0 && performance.now() - sinceMs < trial.patienceMs; ) {
       await delay(trial.roundTripMs === 0 ? 2 : 50);
       const left = count - remote.count(topic) - edge.deadLetters();
       if (left < missing) sinceMs = performance.now();
+      if (missing === count) stalls = edge.stalls?.();
       missing = left;
+    }
+    if (trial.cutEveryMs === undefined && edge.stalls?.() !== stalls) {
+      console.log(`${clientId} has reported a stall on a healthy line`);
+      process.exitCode = 1;
     }
     const figures = await line.close();
     await edge.stop();
