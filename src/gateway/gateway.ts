@@ -99,6 +99,10 @@
 //   health.ts  How a site normally works: which clients it admits, and what it drops
 //   part.ts    The part that runs `site` and `sites`
 //   watch.ts   Whether a site still works during a trial
+// stalls/
+//   part.ts     The one rule for a stall
+//   samples.ts  What "waits" and "moves" mean for each kind of part, in terms of its public counters
+//   uplink.ts   The progress of an MQTT bridge
 import { Happenings } from '../addons/archive/happenings.ts';
 import type { Caution, ChangeResult } from '../admin/admin.ts';
 import type { AccessControl } from '../auth/chain.ts';

@@ -21,6 +21,8 @@ export interface PipeView {
   /** Wall-clock milliseconds. */
   readonly since: number;
   readonly queuedBytes: number;
+  /** Bytes that the operating system has taken; absent without a socket. */
+  readonly wireBytes?: number;
   readonly messagesSent: number;
   readonly messagesReceived: number;
   readonly dropped: number;

@@ -130,7 +130,17 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   /** A plain snapshot, with no references to the pipe. */
   view(): PipeView {
     const { id, url, remote, since, queuedBytes, messagesSent, messagesReceived, dropped } = this;
-    return { id, url, remote, since, queuedBytes, messagesSent, messagesReceived, dropped };
+    return {
+      id,
+      url,
+      remote,
+      since,
+      queuedBytes,
+      messagesSent,
+      messagesReceived,
+      dropped,
+      wireBytes: this.connection.sentBytes,
+    };
   }
 
   /** Sends the greeting and starts reading. */

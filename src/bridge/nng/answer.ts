@@ -7,6 +7,8 @@
 //   {"topic":"a/b","payload":...}        {"ok":true}                       an error: {"error":"..."}
 
 import { isUtf8 } from 'node:buffer';
+import { brief } from '../../base/brief.ts';
+import type { DropCause } from '../../base/drops.ts';
 import { isTooCostly } from '../../base/json.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { LocalClient } from '../../broker/broker.ts';
@@ -39,6 +41,7 @@ const MOST_LISTS = 64;
 
 /** How long the reply to a request that was repeated is kept, for a copy that crosses it on the way. */
 const REPEATED_MS = 1000;
+const LOGGED_CHARACTERS = 256;
 const WARN_EVERY_MS = 1000;
 
 /** A publish whose reply is held back. A requester repeats it, as libnng does after its resend time or a reconnect. */
@@ -54,6 +57,7 @@ export class NngAnswer {
   private options: RepBridgeOptions;
   private readonly parts: BridgeParts;
   private readonly warn: Log;
+  private readonly warnOfRefusal: Log;
   private readonly counters: RuleCounters;
   private readonly throttle = new SocketThrottle();
   private client: LocalClient | null = null;
@@ -67,6 +71,7 @@ export class NngAnswer {
     this.options = options;
     this.parts = parts;
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
+    this.warnOfRefusal = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
     this.counters = new RuleCounters(parts.metrics, options.name, options.type, '0', DROPS.answer);
   }
 
@@ -212,13 +217,14 @@ export class NngAnswer {
 
   private publish(topic: string, fields: Readonly<Record<string, unknown>>, body: Uint8Array, answer: SendReply): void {
     const { client } = this;
-    if (!this.options.publish) this.refuse(answer, 'publishing is not allowed');
-    else if (!isTopicName(topic) || !this.allows(topic)) this.refuse(answer, 'the topic is not allowed');
+    if (!this.options.publish) this.refusePublish(answer, topic, 'not-allowed', 'publishing is not allowed');
+    else if (!isTopicName(topic) || !this.allows(topic))
+      this.refusePublish(answer, topic, 'not-allowed', 'the topic is not allowed');
     else if (client !== null) {
       // A publish needs no `metadata`, but a program may put it into all of its requests.
       const { metadata: _, ...members } = fields;
       const message = readMessageJson(members, body);
-      if (typeof message === 'string') this.refuse(answer, message);
+      if (typeof message === 'string') this.refusePublish(answer, topic, 'payload-form', message);
       else this.send(client, topic, message, answer);
     }
   }
@@ -228,7 +234,8 @@ export class NngAnswer {
     const [qos, retain] = [message.qos ?? 0, message.retain ?? false];
     const outcome = client.publish(topic, payload, 0, payload.length, qos, retain, properties, 0, false, time);
     if (outcome.kind !== 'accepted') {
-      this.refuse(answer, failureLabel(outcome));
+      // Admission has reported what it rejects for good.
+      this.refusePublish(answer, topic, outcome.kind === 'later' ? outcome.reason : null, failureLabel(outcome));
       return;
     }
     const ignored = this.report(topic, message.ignored);
@@ -288,6 +295,14 @@ export class NngAnswer {
       this.counters.bytes.value += body.length;
     } else this.counters.drop('no-peer');
     turn.leave();
+  }
+
+  /** Many programs do not read the reply to a publish. */
+  private refusePublish(answer: SendReply, topic: string, cause: DropCause | null, error: string): void {
+    const { name: bridge, type } = this.options;
+    if (cause !== null) this.parts.metrics.drops.report(cause, topic, `nng:${bridge}`, '');
+    this.warnOfRefusal('warn', 'NNG-DROPPED', { bridge, type, reason: error, topic: brief(topic, LOGGED_CHARACTERS) });
+    this.refuse(answer, error);
   }
 
   private refuse(answer: SendReply, error: string, reason: DropReason = 'refused'): void {

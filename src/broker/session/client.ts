@@ -24,6 +24,7 @@ import {
 import { followKeepAlive } from '../../mqtt/tcp-keep-alive.ts';
 import type { CloseReason, Connection } from '../../transport/transport.ts';
 import type { ListenerContext } from '../broker.ts';
+import { reportBadPacket } from './bad-packet.ts';
 import type { Opened } from './connect/opening.ts';
 import type { Arriving } from './connect/phase.ts';
 import { ConnectPhase } from './connect/phase.ts';
@@ -342,12 +343,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     }
     this.core.stats.protocolErrors++;
     if (this.served !== null) {
-      this.core.log('info', 'CLI-PROTOCOL', {
-        clientId: this.served.session.clientId,
-        remote: this.connection.remote,
-        reasonCode: error.reasonCode,
-        error: error.message,
-      });
+      reportBadPacket(this.core, this.served.session.clientId, this.connection.remote, error);
       this.disconnect(error.reasonCode, error.message);
       return;
     }

@@ -5,6 +5,7 @@
 //                 \-> refused: CONNACK, close       \-> ProtocolError: (5.0) DISCONNECT, will, close
 //
 // Map (made by `make docs`):
+//   bad-packet.ts   Names a packet that has ended the connection of a client, in the log and among the drops
 //   budget.ts       The memory budget for all clients' unsent output and queues
 //   caps.ts         Counts and logs refusals caused by global limits
 //   clean-wills.ts  Keeps the wills of sessions that are not stored through a crash
