@@ -25,12 +25,7 @@ import type { RecentTraffic } from './traffic.ts';
 /** A comparison lets messages pass after this time. */
 const SLICE_MS = 10;
 const PARTIAL = 'there are too many topics or clients to remember them all, so the list of cuts may be incomplete';
-/** Coarse, so that sites which have started together give the same warning. */
-const AGES = [
-  [60_000, 'knowsMinute'],
-  [3_600_000, 'knowsHour'],
-  [86_400_000, 'knowsDay'],
-] as const;
+const [MINUTE_MS, HOUR_MS, DAY_MS] = [60_000, 3_600_000, 86_400_000];
 
 export interface Comparison {
   readonly cuts: readonly CutJson[];
@@ -79,11 +74,13 @@ export async function compare(
   }
 }
 
+/** Coarse, so that sites which have started together give the same warning. */
 function shortMemory({ broker }: CompareParts): string[] {
   const { totalMs = 0, topics = [] } = broker().traffic?.() ?? {};
-  const age = AGES.find(([ms]) => totalMs < ms);
-  if (age === undefined) return [];
-  return [phrase(age[1], { n: [...topics].filter(({ topic, messages }) => messages > 0 && topic[0] !== '$').length })];
+  if (totalMs >= DAY_MS) return [];
+  const n = [...topics].filter(({ topic, messages }) => messages > 0 && topic[0] !== '$').length;
+  if (totalMs < MINUTE_MS) return [phrase('knowsMinute', { n })];
+  return [totalMs < HOUR_MS ? phrase('knowsHour', { n }) : phrase('knowsDay', { n })];
 }
 
 /** No traffic shows the loss of a rule for rare messages, such as alarms. */

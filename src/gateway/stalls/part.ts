@@ -1,5 +1,5 @@
 // The one rule for a stall: something waits for a part, and nothing has moved for half a minute, or for the part's own
-// timeout if that is longer. It only reads counters (samples.ts), so it costs a message nothing, and it also sees a part
+// timeout if that is longer. It only reads counters (samples.ts), so it costs a message nothing, and it sees a part
 // that does not know that it is stuck. It reports, and changes nothing.
 import type { Timer } from '../../base/clock.ts';
 import { PHRASES } from '../../base/phrases.ts';

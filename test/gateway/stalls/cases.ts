@@ -176,6 +176,7 @@ export const CASES: readonly StallCase[] = [
     seconds: 30,
     async stall(rig) {
       await rig.start('persistence { enable = true, path = "{dir}/site.db" }');
+      await expect.poll(() => rig.site.gateway.metrics.value('tidegate_store_batches_underway'), PATIENT).toBe(0);
       const posting = vi.spyOn(Worker.prototype, 'postMessage').mockImplementation(() => {});
       onTestFinished(() => posting.mockRestore());
       rig.publish(1);
