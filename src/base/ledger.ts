@@ -124,6 +124,11 @@ export class Ledger {
     return this.spareLimit === 0 || this.of('unsent') + this.of('queued') < this.spareLimit;
   }
 
+  /** Whether the write buffers alone have used up that memory. */
+  get hasTooMuchUnsent(): boolean {
+    return this.spareLimit > 0 && this.of('unsent') >= this.spareLimit;
+  }
+
   /** Whether adding `bytes` would exceed totalLimit. */
   isFull(bytes: number): boolean {
     return this.totalLimit > 0 && this.total + bytes > this.totalLimit;

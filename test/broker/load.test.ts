@@ -240,6 +240,24 @@ describe('memory', () => {
     expect(room.broker.client('keeper')?.queued).toBeGreaterThan(slowed);
   });
 
+  it('is bounded for 1,000 subscribers that read nothing, and one that reads gets everything', async () => {
+    const memoryBudget = 16 << 20;
+    const room = await begin({
+      limits: { memoryBudget, sendTimeoutMs: 0, outbox: { totalBytes: 1.5 * memoryBudget } },
+    });
+    const clients = await Promise.all(Array.from({ length: 1001 }, (_, n) => room.client(`c${n}`)));
+    await Promise.all(clients.map((client) => client.subscribe('t')));
+    for (const { connection } of clients.slice(1)) connection.pause();
+    const publisher = await room.client('p');
+    for (let n = 0; n < 100; n++) {
+      publisher.publish('t', Buffer.alloc(8000));
+      await room.advance(20);
+    }
+    // Each also holds up to two blocks of output. Full write buffers would take 800 MB.
+    expect(room.pool.usedBytes + room.metric('queued_bytes')).toBeLessThan(1.5 * memoryBudget + 1000 * 2 * 65_536);
+    expect(await clients[0].messagesCount(100)).toBe(100);
+  });
+
   it('of all queues together is bounded for any number of offline sessions; drops are counted', async () => {
     const room = await begin({ limits: { outbox: { queueLength: 0, totalBytes: 1 << 20 } } });
     // A message queued for many sessions counts once; each queue entry counts separately.

@@ -206,8 +206,8 @@ export interface Peer {
   readonly maximumPacketSize: number;
   /** Topic Alias Maximum of the client. */
   readonly topicAliasMaximum: number;
-  /** What the kernel would hold for it without a limit; absent = 0. */
-  readonly kernelBytes?: number;
+  /** Its transport, and the bytes that wait there for the kernel; absent = in memory, and none. */
+  readonly connection?: { readonly kind: string; readonly queuedBytes: number };
   /** Prefix stripped from each topic; "" = none. */
   readonly mount?: string;
   /** Optional hook called before each message is written. */

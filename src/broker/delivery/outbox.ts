@@ -6,7 +6,7 @@
 // (overflow.ts), and the state of new subscriptions (state-first.ts). Only while the client's window is closed does
 // QoS 0 pass the queue, because MQTT lets a client withhold its acknowledgements for any time.
 import type { Clock } from '../../base/clock.ts';
-import { WINDOW_BYTES } from '../../base/fair-backlog.ts';
+import { kernelBytesOf, WINDOW_BYTES } from '../../base/fair-backlog.ts';
 import type { Ledger } from '../../base/ledger.ts';
 import { Hold, hasExpired, type Message, type Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
@@ -46,6 +46,9 @@ import { Sender } from './sender.ts';
 import { StateFirst } from './state-first.ts';
 import { Tally } from './tally.ts';
 import { TracedSender } from './traced-sender.ts';
+
+/** What a slow client may keep in its writer, and in its backlog, when all of them together would exhaust memory. */
+const SCARCE = { writerBytes: 16 * 1024, backlogBytes: 64 * 1024 } as const;
 
 function queueLimits(
   { queueLength, queueBytes, queue, memoryQueueBytes }: OutboxLimits,
@@ -449,8 +452,12 @@ export class Outbox implements SessionOutbox, FlightOwner {
     this.owner.roomMade();
   }
 
-  private hasRoom(peer: Sender): boolean {
-    return this.current.writeBuffer === 0 || peer.writer.queuedBytes < this.current.writeBuffer;
+  private hasRoom({ writer, connection }: Sender): boolean {
+    const { writeBuffer } = this.current;
+    if (writeBuffer > 0 && writer.queuedBytes >= writeBuffer) return false;
+    if (writer.queuedBytes < SCARCE.writerBytes || (connection?.queuedBytes ?? 0) < SCARCE.writerBytes) return true;
+    // Each writer has a copy of its own, whereas queues and backlogs share a message.
+    return this.ledger?.hasTooMuchUnsent !== true;
   }
 
   /** Whether a new QoS 0 message can be written at once. */
@@ -460,7 +467,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
 
   /** What may wait for the client beyond its write buffer; null while memory is short. */
   private kernelBytes(peer: Sender): number | null {
-    return this.ledger?.hasSpareMemory === false ? null : peer.kernelBytes;
+    return this.ledger?.hasSpareMemory === false ? null : kernelBytesOf(peer.connection?.kind ?? 'memory');
   }
 
   private get lastSequence(): number {
@@ -470,7 +477,10 @@ export class Outbox implements SessionOutbox, FlightOwner {
   private postpone(peer: Sender, publication: Publication, retain: boolean, target: Target): void {
     const message = publication.message();
     const order = this.backlogs?.order;
-    const limits = overflowLimits(this.current.writeBuffer, peer.writer.queuedBytes, this.kernelBytes(peer));
+    const { writeBuffer, totalBytes = 0 } = this.current;
+    const limits = this.tally.crowded(totalBytes)
+      ? overflowLimits(SCARCE.backlogBytes, 0, null)
+      : overflowLimits(writeBuffer, peer.writer.queuedBytes, this.kernelBytes(peer));
     const givesUp = order?.holds === true && this.overflow?.line.fits(message.bytes, limits) === false;
     if (givesUp) this.sendAhead(peer, () => this.hasRoom(peer));
     order?.noteLive(publication);
@@ -568,8 +578,12 @@ export class Outbox implements SessionOutbox, FlightOwner {
   /** Writes live messages before they are due, for as long as that is `needed`. They no longer wait for the state. */
   private sendAhead(peer: Sender, needed: () => boolean, skips = false): void {
     const { pumping } = this;
-    const fits = (): boolean =>
-      this.hasRoom(peer) || peer.writer.queuedBytes < this.current.writeBuffer + (this.kernelBytes(peer) ?? 0);
+    const fits = (): boolean => {
+      const kernelBytes = this.kernelBytes(peer);
+      return (
+        this.hasRoom(peer) || (kernelBytes !== null && peer.writer.queuedBytes < this.current.writeBuffer + kernelBytes)
+      );
+    };
     this.backlogs?.order.giveUp();
     this.pumping = true;
     try {

@@ -20,7 +20,7 @@ const NO_BYTES = new Uint8Array(0);
 
 export class Sender {
   readonly writer: Writer;
-  readonly kernelBytes: number;
+  readonly connection: Peer['connection'];
   private readonly five: boolean;
   private readonly maximumPacketSize: number;
   private readonly clock: Clock;
@@ -36,7 +36,7 @@ export class Sender {
   /** `topicAliases`: how many we would assign; the client's Topic Alias Maximum lowers it. */
   constructor(peer: Peer, topicAliases: number, clock: Clock, tally: Tally) {
     this.writer = peer.writer;
-    this.kernelBytes = peer.kernelBytes ?? 0;
+    this.connection = peer.connection;
     this.version = peer.version;
     this.five = peer.version === 5;
     this.maximumPacketSize = peer.maximumPacketSize;

@@ -3,7 +3,6 @@
 import type { Access, Credentials } from '../../auth/auth.ts';
 import { sleep } from '../../base/clock.ts';
 import { ProtocolError } from '../../base/errors.ts';
-import { kernelBytesOf } from '../../base/fair-backlog.ts';
 import { ACK_BYTES, ackPacketId, decodeAck } from '../../mqtt/codec/ack.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
 import { checkFrame, decodePacket } from '../../mqtt/codec/packet.ts';
@@ -114,7 +113,7 @@ export class Served {
       receiveMaximum: asked?.receiveMaximum ?? 65_535,
       maximumPacketSize: this.maximumPacketSize,
       topicAliasMaximum: asked?.topicAliasMaximum ?? 0,
-      kernelBytes: kernelBytesOf(this.client.connection.kind),
+      connection: this.client.connection,
       mount: this.session.mount,
       alter: this.core.alterFor?.(this.session.identity) ?? null,
       sent: this.core.sentFor?.(this.session.identity) ?? null,

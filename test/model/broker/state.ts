@@ -53,7 +53,7 @@ export interface Copy {
   maybeSent?: boolean;
   /** A kill may have come between recording it as sent and sending it. */
   maybeRecorded?: boolean;
-  /** A retained message that was sent while live ones waited in the queue. It may be sent again behind them. */
+  /** A retained message that has passed live ones in the queue. It may be sent again behind them [exception 15]. */
   passedQueue?: boolean;
 }
 

@@ -21,6 +21,8 @@ export interface CrashChain {
   readonly overflow?: 'drop_oldest' | 'drop_newest';
   /** Messages named `alarm` have a higher priority between the gateways. All others must be named `a`. */
   readonly alarms?: boolean;
+  /** Work goes to three workers, with `affinity = topic`. */
+  readonly affinity?: boolean;
   /** Every bridge has a rule for each name, with these priorities. The rules for `picture` conflate. */
   readonly priorities?: Readonly<Record<'a' | 'b' | typeof PICTURE, number>>;
 }
@@ -121,7 +123,7 @@ export function configurationOf(chain: CrashChain, gateway: number, places: Chai
   const retain = chain.ends.includes('retained');
   const last = `${levelAfter(chain)}/#`;
   // Otherwise a result that is refused for a while can replace a newer one.
-  const order = retain ? { order: 'topic' } : {};
+  const order = chain.affinity ? { affinity: 'topic', window: 1 } : retain ? { order: 'topic' } : {};
   const rules: Record<string, object> = {};
   const req: Record<string, object> = {};
   const mqtt: Record<string, object> = {};

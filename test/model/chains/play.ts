@@ -19,7 +19,9 @@ const COMMIT_MS = 600;
 /** Returns the breaches of the first round that has any, one of each kind, or null. */
 export function playChain(seed: number, world?: ChainWorld): Promise<string | null> {
   const random = new Random(seed);
-  const chain = drawPriorities(drawChain(random), new Random(seed + 1));
+  // Earlier builds do not know the key.
+  const affinity = world?.builds === undefined && new Random(seed + 2).below(3) === 0;
+  const chain = { ...drawPriorities(drawChain(random), new Random(seed + 1)), affinity };
   const play = async (site: ChainSite): Promise<string | null> => {
     const player = new Player(site, random);
     for (let round = 0; round < ROUNDS; round++) {

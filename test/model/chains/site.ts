@@ -264,7 +264,8 @@ export class ChainSite {
     const { chain, nodes } = this;
     await node.start();
     for (const [i, link] of chain.links.entries())
-      if (link === 'work' && nodes[gatewayAfter(chain, i)] === node) this.startWorker(node.life, `inproc://w${i}`);
+      if (link === 'work' && nodes[gatewayAfter(chain, i)] === node)
+        for (let left = chain.affinity ? 3 : 1; left > 0; left--) this.startWorker(node.life, `inproc://w${i}`);
     if (node === this.last && chain.ends.includes('spool')) this.startPuller(node.life);
     this.connectClients(node);
     // Only connections over loopback take real time.
