@@ -54,7 +54,7 @@ export class CurrentState {
   private readonly frames = new QueuedFrames();
   private readonly peers = new Map<PipeView, Newcomer>();
   private readonly wake: () => void;
-  private nextTurn: NodeJS.Immediate | null = null;
+  private awaitsTurn = false;
 
   /** @param wake leads to a call of send() */
   constructor(parts: BridgeParts, party: string, wake: () => void) {
@@ -173,8 +173,10 @@ export class CurrentState {
       else if (peer.live === 'free' && !idle) return sent;
       else this.step(peer);
     }
-    this.nextTurn ??= setImmediate(() => {
-      this.nextTurn = null;
+    if (this.awaitsTurn) return sent;
+    this.awaitsTurn = true;
+    this.parts.turn.pace.later(() => {
+      this.awaitsTurn = false;
       if (this.active) this.wake();
     });
     return sent;
