@@ -63,6 +63,21 @@ test('--exact undoes no revocation until that is handed back', SLOW, async () =>
   expect((await run(stale, ' --exact')).code).toBe(0);
 });
 
+test('--exact does not bring back an operator whom --unset has removed', SLOW, async () => {
+  const fleet = await Fleet.start();
+  await fleet.site('a');
+  const add = `${ROLLOUT} ${fleet.hub.write('wanted', `site.operators.new.public_key = ${publicText(KEYS.stranger)}`)}`;
+  const getsIn = async () => (await fleet.run('ctl --site a bridges', 'stranger')).code === 0;
+  expect((await fleet.run(`${add} --exact`)).code).toBe(0);
+  expect((await fleet.run(`${ROLLOUT} --unset site.operators.new`)).text).toContain('done: 1 changed');
+  // A roll-out is repeated for the sites that were offline.
+  expect((await fleet.run(`${ROLLOUT} --unset site.operators`)).text).toContain('done: 1 up-to-date');
+  expect((await fleet.run(`${add} --exact`)).text).toContain('in again by changing site.operators.new;');
+  expect(await getsIn()).toBe(false);
+  await fleet.run(add);
+  expect(await getsIn()).toBe(true);
+});
+
 test('a lock ends what a desk has added, and no revocation', SLOW, async () => {
   const fleet = await Fleet.start();
   const site = await fleet.site('a');

@@ -6,7 +6,7 @@ import { setImmediate } from 'node:timers/promises';
 import { isPemText } from '../../base/pem.ts';
 import type { Loaded, Tree } from '../../config/config.ts';
 import { toNode } from '../../config/documents.ts';
-import { keptText, leavesOf, valueAt, withoutNode } from '../../config/keep.ts';
+import { keptText, leavesOf, NULL_NODE, valueAt, withoutNode } from '../../config/keep.ts';
 import { lockedText } from '../../config/locks.ts';
 import { ConfigError } from '../../config/problem.ts';
 import { mayReadmit, readmissionText } from '../../config/revocations.ts';
@@ -79,7 +79,17 @@ export async function patched(
     if (!isRemoved && !isRead(tree, path, load))
       throw new Error(`${formatPath(path)} would have no effect: ${NO_EFFECT}`);
   }
+  for (const path of removedOperators(kept, trees[1], result.tree)) tree = withNode(tree, path, NULL_NODE);
   return { tree, paths: [...paths, ...leaves.map(({ path }) => path)], missing };
+}
+
+/** To hand back an operator whom the files lack is a revocation. It must stay on record for checkRevocations(). */
+function removedOperators(kept: BlockNode, before: Tree, after: Tree): Path[] {
+  if (!after.site) return [];
+  return [...(blockAt(kept, 'site', 'operators')?.fields ?? [])].flatMap(([name, { value }]) => {
+    const path = ['site', 'operators', name];
+    return (isNull(value) || valueAt(before, path)) && !valueAt(after, path) ? [path] : [];
+  });
 }
 
 /** The patch as the whole of the kept changes. A renewed certificate stays for as long as its key takes one. */
