@@ -88,6 +88,8 @@ export class Sequence {
   private mayLag = false;
   /** The change of the last restart on trial. It has one start. */
   private tried: readonly Told[] = [];
+  /** The edit of a restart that the disk has recorded and then refused. It is as after a power cut at that write. */
+  private halfTried: number | null = null;
   /** The first edit that has changed 50-console.conf too. */
   private handEdit = Number.POSITIVE_INFINITY;
 
@@ -135,12 +137,13 @@ export class Sequence {
     this.mayLag = true;
     if (!isFull) return;
     await this.during([], () => this.running.wait(5000, 5000));
-    this.mayLag = false;
+    [this.mayLag, this.halfTried] = [false, null];
   }
 
   /** One trial with all its requests, or a change that needs none. */
   private async change(): Promise<void> {
     const { random, world } = this;
+    assert.equal(this.running.trials.asked, null, 'the last trial is still open');
     const isLocal = random.below(5) === 0;
     const operators = operatorsOf(this.running.tree);
     const operator = isLocal ? undefined : random.pick([...operators, ...operators.slice(-1)]);
@@ -206,7 +209,7 @@ export class Sequence {
         await this.running.wait();
         await this.boot(tried);
         if (this.running.trials.asked === null) return;
-      }
+      } else if (world.disk.record.kept?.trial) this.halfTried = world.edit;
     }
     const how = this.note('end', random.pick(['confirm', 'confirm', 'confirm', 'confirm', 'revert', 'wait', 'cut']));
     if (how === 'cut') return this.reboot(false);
@@ -217,9 +220,20 @@ export class Sequence {
       if (how === 'revert') await running.trials.fail('taken back');
       else if (how === 'confirm' && isReached()) running.trials.setConfirming(true);
       await running.wait();
+      if (run.outcome === null && running.ending === undefined) await this.clearWayBack();
       this.told = run.outcome?.ok ? asked : rejected;
     });
     if (running.ending !== undefined) await this.boot();
+  }
+
+  /** A trial stays open while the previous configuration cannot run. It must end by itself once that can. */
+  private async clearWayBack(): Promise<void> {
+    const { running, world } = this;
+    const previous = running.trials.asked?.previous;
+    assert.ok(previous && (await world.whyNot(previous.loaded)), 'a trial outlasts its time');
+    world.broken = this.note('broken', []);
+    await running.wait(5000, 5000);
+    assert.notEqual(running.trials.run.outcome, null, 'going back is not tried again');
   }
 
   /** @param isClean the process ends in good order first */
@@ -251,6 +265,8 @@ export class Sequence {
     });
     const { started, trials } = this.running;
     const { plugins } = world.loadKept([], before.text).tree;
+    if (started.insteadOf)
+      assert.notDeepEqual(trials.faults(), [], 'an edit does not run, and the box is not degraded');
     if (isOnTrial() || started.insteadOf || before.record.kept?.trial || this.mayLag) return;
     if (plugins !== 'exits' && (before.record.kept?.crashes ?? 0) < 3)
       assert.equal(
@@ -290,7 +306,8 @@ export class Sequence {
     const copy = Object.assign(new World(), { disk, edit: this.world.edit, broken: this.world.broken });
     this.cuts++;
     const isUntried = disk.record.kept?.trial !== undefined && disk.record.kept.crashes === 0;
-    this.judge(await copy.start(async (loaded) => loaded), isUntried ? [...allowed, ...this.tried] : allowed, disk);
+    // A later request of another operator can ask for the same tree, but the one on disk is that of the restart.
+    this.judge(await copy.start(async (loaded) => loaded), isUntried ? [...this.tried, ...allowed] : allowed, disk);
   }
 
   private treeOf({ tree, edit }: Told): Tree {
@@ -309,6 +326,7 @@ export class Sequence {
     const choices = allowed.flatMap((told) => [
       told.rejected === edit ? told : { ...told, edit, rejected: null },
       ...(this.mayLag ? [{ ...told, edit, rejected: null }] : []),
+      ...(this.halfTried === edit ? [{ ...told, rejected: edit }] : []),
     ]);
     const told = choices.find(
       (one) => at(whole, `auth.password.local${one.edit}`) && same(live(whole), live(this.treeOf(one))),
