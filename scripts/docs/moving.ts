@@ -35,9 +35,20 @@ function row(option: Option): string {
   return `| ${names}${since} | ${WORDS[option.verdict]} | ${text} |`;
 }
 
+function keepsName({ key, to, verdict, text, aliases, since, harmless }: Option): boolean {
+  return (
+    verdict === 'carried' &&
+    to?.split('.').at(-1) === key &&
+    !(to.includes(' ') || text || aliases || since || harmless)
+  );
+}
+
 function table(title: string, fits: (option: Option) => boolean): string {
   const options = OPTIONS.filter(fits);
-  return [`### ${title}`, '', '| option | | |', '|---|---|---|', ...options.map(row)].join('\n');
+  const same = options.filter(keepsName).map(({ to }) => `\`${to}\``);
+  const list = same.length > 0 ? [`These options are carried and keep their names: ${same.join(', ')}.`, ''] : [];
+  const rows = options.filter((option) => !keepsName(option)).map(row);
+  return [`### ${title}`, '', ...list, '| option | | |', '|---|---|---|', ...rows].join('\n');
 }
 
 const INTRO = `# From mosquitto
@@ -139,11 +150,13 @@ security, stops the start when it is not known; other unknown blocks warn.`;
 const ALIASES: Readonly<Record<string, string>> = {
   'bridges.mqtt.cache':
     'turns persistence on, and each bridge keeps `disk_cache_size` messages before it drops the oldest',
+  rules: '`repub` is read as in NanoMQ; databases are not supported',
   'bridges.aws': 'read as bridges.mqtt with `preset = aws-iot`',
 };
 
 interface Found {
   readonly verdict: string;
+  /** Empty if the reference says it all. */
   readonly text: string;
 }
 
@@ -158,22 +171,27 @@ function lookUp(path: string): Found {
     else if (inside?.kind === 'named') key = inside.item;
     else return { verdict: 'left out', text: 'not known here' };
   }
-  if (key.doc.ignored !== true) return { verdict: 'carried', text: key.doc.text };
+  if (key.doc.ignored !== true) return { verdict: 'carried', text: '' };
   return { verdict: key.doc.quiet === true ? 'not needed' : 'left out', text: key.doc.text };
 }
 
 export function fromNanomq(): string {
   const choices = NANOMQ_CHOICES.map((line) => `- ${line}`).join('\n');
-  const tables = NANOMQ_KEYS.map(([title, keys]) => {
-    const lines = keys.map((path) => {
-      const { verdict, text } = lookUp(path);
-      return `| \`${path.replace('*', '<name>')}\` | ${verdict} | ${text.replaceAll('|', '\\|')} |`;
-    });
-    return [`### ${title}`, '', '| key | | |', '|---|---|---|', ...lines].join('\n');
+  const sections = NANOMQ_KEYS.flatMap(([title, keys]) => {
+    const found = keys.map((path) => ({ name: `\`${path.replace('*', '<name>')}\``, ...lookUp(path) }));
+    const carried = found.filter(({ text }) => text === '').map(({ name }) => name);
+    const rows = found
+      .filter(({ text }) => text !== '')
+      .map(({ name, verdict, text }) => `| ${name} | ${verdict} | ${text.replaceAll('|', '\\|')} |`);
+    return [
+      `### ${title}`,
+      ...(carried.length > 0 ? [`These keys are carried: ${carried.join(', ')}.`] : []),
+      ...(rows.length > 0 ? [['| key | | |', '|---|---|---|', ...rows].join('\n')] : []),
+    ];
   });
   const legend =
-    '**carried** means the same here. **left out** has no effect, and warns with its line. **not needed** is ignored without consequence.';
-  return [NANOMQ_INTRO, '## Differences by choice', choices, '## Every key', legend, ...tables]
+    '**carried** means the same here, as [the reference](../reference/config.md) describes it. **left out** has no effect, and warns with its line. **not needed** is ignored without consequence.';
+  return [NANOMQ_INTRO, '## Differences by choice', choices, '## Every key', legend, ...sections]
     .join('\n\n')
     .concat('\n');
 }

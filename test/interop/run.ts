@@ -207,7 +207,18 @@ function versionOf(program: string): string {
   return /\d+\.\d+[.\d]*/.exec(said)?.[0] ?? '';
 }
 
-function page(rows: readonly string[]): string {
+/** Joins the rows that differ only in one column. */
+function merged(rows: readonly string[][], column: number): string[][] {
+  const groups = new Map<string, string[]>();
+  for (const row of rows) {
+    const key = row.with(column, '').join('|');
+    const earlier = groups.get(key);
+    groups.set(key, earlier ? row.with(column, `${earlier[column]}, ${row[column]}`) : row);
+  }
+  return [...groups.values()];
+}
+
+function page(rows: readonly string[][]): string {
   return `# Interop of NNG bridges
 Made by \`npx tsx test/interop/run.ts --write\` (\`make interop\`). Each cell is a bridge of a running gateway and another program, ${COUNT.toLocaleString('en')} messages
 from MQTT through the bridge to the program, or the other way. Every byte that arrives is compared.
@@ -224,13 +235,15 @@ nngcat ${versionOf('nngcat')}, npm package nanomsg 4.2.1 (libnanomsg), Node ${pr
 
 | the gateway's bridge | peer | transport | the gateway listens | the gateway dials |
 |---|---|---|---|---|
-${rows.join('\n')}
+${merged(merged(rows, 2), 0)
+  .map((row) => `| ${row.join(' | ')} |`)
+  .join('\n')}
 `;
 }
 
 const matrix = await Matrix.start();
 const programs = await peerPrograms();
-const rows: string[] = [];
+const rows: string[][] = [];
 let failed = 0;
 for (const ours of OURS) {
   for (const program of programs) {
@@ -246,7 +259,7 @@ for (const ours of OURS) {
         process.stdout.write(`${name}: ${result} (${Math.round(performance.now() - started)} ms)\n`);
         cells.push(result);
       }
-      if (cells.length > 0) rows.push(`| ${ours} | ${program.name} | ${scheme} | ${cells.join(' | ')} |`);
+      if (cells.length > 0) rows.push([ours, program.name, scheme, ...cells]);
     }
   }
 }

@@ -40,7 +40,9 @@ test.skipIf(certificates === null).each(TAKES)('$name (needs openssl)', async ({
 
 test('every key that the manual calls carried has a scene, or a reason why not', () => {
   const page = readFileSync(path.join(import.meta.dirname, '../../../docs/start/from-nanomq.md'), 'utf8');
-  const carried = [...page.matchAll(/^\| `(\S+)` \| carried /gm)].map(([, key]) => key);
+  const carried = (page.match(/^\| `\S+` \| carried |^These keys are carried: .*/gm) ?? []).flatMap((line) =>
+    [...line.matchAll(/`(\S+)`/g)].map(([, key]) => key),
+  );
   const hasScene = (key: string): boolean =>
     SCENES.some(({ keys }) => keys.some((one) => `${key}.`.startsWith(`${one}.`)));
   expect(carried.length).toBeGreaterThan(50);
