@@ -32,6 +32,8 @@ const MOST_WAITING = 16_384;
 const LONGEST_WAIT_MS = 120_000;
 /** A peer that has sent more than this is served, whether it is still there or not. */
 const PEEK_BYTES = 4096;
+/** The first byte of TCP_INFO is the state of the connection: tcp(7). */
+const [IPPROTO_TCP, TCP_INFO, TCP_ESTABLISHED] = [6, 11, 1];
 const NOTHING = Buffer.alloc(0);
 
 /** Serves the connections of a port. */
@@ -217,6 +219,7 @@ function wholeInput(arrival: Arrival): Buffer | null {
     socket.unshift(sent);
     return sent;
   }
+  if (isEstablished(socket)) return null;
   const buffer = Buffer.allocUnsafe(PEEK_BYTES);
   try {
     while (arrival.sent.length < PEEK_BYTES) {
@@ -228,6 +231,13 @@ function wholeInput(arrival: Arrival): Buffer | null {
   } catch (error) {
     return errorName(error as Error) === 'EAGAIN' ? null : arrival.sent;
   }
+}
+
+/** Whether a TCP peer has not closed its side. A read that finds nothing throws, which costs far more. */
+function isEstablished(descriptor: number): boolean {
+  const state = Buffer.allocUnsafe(1);
+  const code = optionalLibc()?.getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, state, Uint32Array.of(state.length));
+  return code === 0 && state[0] === TCP_ESTABLISHED;
 }
 
 function ignore(): void {}
