@@ -27,7 +27,8 @@ RUN apt-get update \
  && apt-get install -y --no-install-recommends nodejs ca-certificates \
  && rm -rf /var/lib/apt/lists/*
 
-FROM node-${TARGETARCH}
+# Older versions of buildah do not set the variable here. The default also serves arm64.
+FROM node-${TARGETARCH:-amd64}
 LABEL org.opencontainers.image.title="tidegate" \
       org.opencontainers.image.description="Edge gateway that bridges MQTT and NNG pub/sub" \
       org.opencontainers.image.licenses="MIT"

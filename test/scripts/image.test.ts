@@ -91,7 +91,7 @@ describe('the Dockerfile', () => {
 
   it('names its base images with a version, and starts as a numbered user that is not root', () => {
     const stages = all('FROM');
-    expect(stages.pop()).toMatch(/^node-\$\{TARGETARCH\}$/);
+    expect(stages.pop()).toMatch(/^node-\$\{TARGETARCH:-amd64\}$/);
     for (const from of stages)
       expect(from).toMatch(/docker\.io\/library\/(?:node:\$\{NODE\}-bookworm|debian:trixie)-slim/);
     expect(stages.map((from) => from.split(' AS ')[1])).toEqual(['build', 'node-amd64', 'node-arm64', 'node-arm']);
