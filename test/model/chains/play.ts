@@ -169,7 +169,8 @@ class Player {
     const { site, random } = this;
     this.publish();
     // The moment after an acknowledgement is the most dangerous, since the publisher will not repeat the message.
-    if (random.below(2) === 0) await site.run(2500, random.below(80));
+    if (node.commitMs > 0 && node !== site.nodes[0]) await site.untilAcknowledgedBy(node);
+    else if (random.below(2) === 0) await site.run(2500, random.below(80));
     else for (let steps = 0; steps < 500 && site.sent.at(-1)?.answer === undefined; steps++) await site.run(50, 1);
     await this.crash(node);
   }

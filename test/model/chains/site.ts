@@ -157,6 +157,14 @@ export class ChainSite {
     return taken;
   }
 
+  /** Runs until a hub has acknowledged all that its box has had for it, or for three seconds. */
+  async untilAcknowledgedBy(hub: ChainNode): Promise<void> {
+    const queue = this.nodes[this.nodes.indexOf(hub) - 1].life.gateway.broker.queues?.find('mqtt:next');
+    const delivered = queue?.totals.delivered;
+    for (let ms = 0; ms < 3000 && (queue?.depth !== 0 || queue.totals.delivered === delivered); ms += 10)
+      await this.run(10);
+  }
+
   async crash(node = this.nodes[0]): Promise<void> {
     await this.kill(node);
     await this.start(node);
