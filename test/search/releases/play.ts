@@ -91,7 +91,7 @@ class Stage {
     await gateway.start();
     const witness = this.client().connect('witness', false, 'mark');
     this.witness = witness;
-    if (scene.receiver === 'subscriber') this.receivers.push(this.client().connect('out', scene.stored, 't/#'));
+    if (scene.receiver === 'subscriber') this.receivers.push(this.client().connect('out', scene.stored, '+/+/#'));
     await until(() => witness.subscribed && this.receivers.length > 0);
     await this.drain(() => false);
     if (scene.process !== true) return;
@@ -143,7 +143,7 @@ class Stage {
       if (readBytes() > before) continue;
       if (arrived()) return;
       quietMs += QUIET_MS;
-      for (const qos of [0, 1] as const) witness.socket.write(witness.encode('t/mark', payloadOf(marks[qos]), qos));
+      for (const qos of [0, 1] as const) witness.socket.write(witness.encode('end/mark', payloadOf(marks[qos]), qos));
     }
     throw new Error(`the receiver is stuck: ${this.gateway.log}`);
   }

@@ -93,7 +93,8 @@ export function enlarged(scene: Scene, factor: number): Scene {
 export function configurationOf(scene: Scene, port: number, reloaded = ''): string {
   const { receiver, tcp, keys = '', rule = '', stored = false } = scene;
   const url = `"${tcp ? `tcp://127.0.0.1:${port}` : 'ipc://{dir}/out'}"`;
-  const rules = `[{ local_topic = "t/#"\n${rule}\n${reloaded} }]`;
+  // The marks at the end must follow all that waits, so no reload gives them a priority.
+  const rules = `[{ local_topic = "t/#"\n${rule}\n${reloaded} }, { local_topic = "end/#"\n${rule} }]`;
   const nng = (type: string, list: string): string =>
     `bridges.nng.${type}.out { enable = true, mode = dial, ${type}_url = ${url}, ${list} = ${rules}\n${keys} }`;
   const own = {
