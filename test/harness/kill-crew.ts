@@ -134,6 +134,8 @@ export class KillCrew {
       if (client !== this.away && client !== leftOut) client.connect(this.gateway.port);
     this.companion?.roundBegins(this.random);
     if (this.random() < 0.3) this.remote.cut();
+    // On a busy machine, every kill of a short run could come before the first message.
+    if (this.tally.rounds === 1) await this.each(this.publishers, (client) => client.online);
     const afterMs = slow ? SLOW_MS + this.random() * 500 : Math.floor(this.random() ** 2 * 500);
     await new Promise((resolve) => setTimeout(resolve, afterMs));
     await end();

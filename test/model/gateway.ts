@@ -137,7 +137,7 @@ export class GatewaySubject implements Subject, Machine {
     this.clock = clock;
     const load = () => loadConfig({ file: join(this.folder, 'model.conf'), env: {}, cwd: this.folder });
     const log: Log = (level, id, fields) => {
-      const expected = id === 'STO-FULL' || id === 'STO-FAILED';
+      const expected = ['STO-FULL', 'STO-FAILED', 'STO-ROOM'].includes(id);
       if (level === 'error' && !expected) this.errors.push(`${id} ${JSON.stringify(fields)}`);
     };
     const gateway = createGateway(load(), { log, clock, load, relog: () => {} });

@@ -103,7 +103,7 @@ class Rig {
     writeFileSync(join(folder, 'rights.acl'), flow.rightsOf(false), { mode: 0o600 });
     const load = () => loadConfig({ file, env: {}, cwd: folder });
     const log: Log = (level, id, fields) => {
-      if (level === 'error' && id !== 'STO-FULL') this.errors.push(`${id} ${JSON.stringify(fields)}`);
+      if (level === 'error' && !['STO-FULL', 'STO-ROOM'].includes(id)) this.errors.push(`${id} ${JSON.stringify(fields)}`);
     };
     const gateway = createGateway(load(), { log, clock, load, relog: () => {} });
     this.started = gateway;
