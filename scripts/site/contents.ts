@@ -48,7 +48,11 @@ export const CHAPTERS: readonly Chapter[] = [
 ];
 
 /** Pages that have no successor of the same name. */
-const MERGED: Readonly<Record<string, string>> = { 'proxy-features': 'guides/proxy' };
+const MERGED: Readonly<Record<string, string>> = {
+  'proxy-features': 'guides/proxy',
+  conformance: 'contributing/contributing',
+  'reference/conformance': 'contributing/contributing',
+};
 
 /** The address of each page without its folder, as 0.1.0 served them, and the page that it leads to. */
 export function formerNames(names: readonly string[]): Map<string, string> {
