@@ -28,10 +28,10 @@ async function pair(kind: 'tcp' | 'tls'): Promise<{ reader: Socket; connection: 
   return { reader, connection: new StreamConnection(kind, secured, peerOf(carrier), null, carrier) };
 }
 
-describe.skipIf(!hasOpenssl()).each(['tcp', 'tls'] as const)('one write of 48 MB over %s (needs openssl)', (kind) => {
+describe.skipIf(!hasOpenssl()).each(['tcp', 'tls'] as const)('one write of 96 MB over %s (needs openssl)', (kind) => {
   it('is no stall while the client reads, and becomes one when it stops', async () => {
     const { reader, connection } = await pair(kind);
-    connection.write(Buffer.alloc(48 * MB), () => {});
+    connection.write(Buffer.alloc(96 * MB), () => {});
     const stall = new Stall();
     let nowMs = 0;
     const lasts = (): boolean => {
@@ -43,7 +43,7 @@ describe.skipIf(!hasOpenssl()).each(['tcp', 'tls'] as const)('one write of 48 MB
       while (bytes < (round + 1) * 11 * MB) bytes += reader.read()?.length ?? (await once(reader, 'readable')).length;
       expect(lasts()).toBe(false);
     }
-    expect(connection.queuedBytes).toBe(48 * MB);
+    expect(connection.queuedBytes).toBe(96 * MB);
     expect([lasts(), lasts()]).toEqual([false, true]);
     connection.destroy();
   });
