@@ -4,16 +4,11 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 CONF ?= etc/tidegate.conf
-# Options or names of fuzz targets, e.g. FUZZ="--scale 20 --keep packet".
-FUZZ ?=
-# Minutes of `make churn`.
-MINUTES ?= 10
-# Its other options, e.g. CHURN="--rate 40 --topics 30000 --seed 1".
-CHURN ?=
+# One search for faults, and its options. They are not taken from the environment, where such names are common.
+NAME =
+OPTIONS =
 # Options for the benchmark, e.g. BENCH="--only topics --rounds 3".
 BENCH ?=
-# Options for the chaos targets; each script has its own.
-CHAOS ?=
 # Architectures of Debian packages, empty for all.
 ARCHS ?=
 # Options and files for vitest, and the time limit of a test run.
@@ -109,48 +104,39 @@ interop: setup peers ## NNG bridges against nngcat, nanocat and the nanomsg pack
 newcomer: ## a newcomer's first ten minutes: a fresh clone, make start, the sessions of docs/start/getting-started.md
 	scripts/test/newcomer.sh
 
-##@ Search for faults
-fuzz: setup ## coverage-guided fuzzing of every decoder: FUZZ="--scale 10 --seed N" searches longer
-	npx tsx test/fuzz/run.ts $(FUZZ)
+searches := $(notdir $(wildcard test/search/*))
 
-keys: setup peers ## every key in every mode is read or named, every value works or is named: KEYS="--against COMMIT"
-	npx tsx test/config/effects/run.ts $(KEYS)
+search: ## all searches for faults in test/search, or one: NAME=chains OPTIONS="--seed 7"
+	$(if $(filter-out $(searches),$(NAME)),$(error NAME must be one of: $(searches)))
+	$(if $(NAME),,$(if $(OPTIONS),$(error OPTIONS needs a NAME, because each search has its own)))
+	@code=0; report=; for name in $(or $(NAME),$(searches)); do \
+	  SECONDS=0; verdict=passed; $(MAKE) --no-print-directory search-$$name || { verdict=FAILED; code=1; }; \
+	  report+="\n$$name: $$verdict in $$SECONDS s"; \
+	done; echo -e "$$report"; exit $$code
 
-model: setup ## random client scripts against a model broker: MODEL="--scripts 2000 --seed N", or "--mosquitto"
-	npx tsx test/model/run.ts $(MODEL)
+search-%: setup peers
+	npx tsx test/search/$*/run.ts $(OPTIONS)
+search-standby: setup peers
+	npx tsx test/search/standby/run.ts $(or $(OPTIONS),--rounds 300)
+search-strand: build
+	unshare -rnm node --import tsx test/search/strand/run.ts $(OPTIONS)
+search-limits: setup
+	FULL=1 FIGURES=1 VITEST_MAX_WORKERS=1 npx vitest run test/search/limits $(OPTIONS)
+search-main-job: setup
+	ALL_ROUNDS=1 npx vitest run test/search/main-job $(OPTIONS)
 
-chaos: setup ## every path under kills, stops, flaps, stalls, clock jumps, a failing disk: CHAOS="--rounds 300 --seed N"
-	npx tsx test/chaos/run.ts $(CHAOS)
-
-chaos-standby: setup peers ## fail an owner, spoil its standby, cut commits, promote PostgreSQL: CHAOS="--rounds 300"
-	npx tsx test/chaos/standby.ts $(or $(CHAOS),--rounds 300)
-
-chaos-dispatch: setup ## 2,000 seeded scripts for the four kinds of receiver, on the fake clock: CHAOS="--seed N"
-	npx tsx test/chaos/dispatch.ts $(CHAOS)
-
-chaos-chains: setup ## kills along 2,000 drawn chains of work, rules, delays and bridges: CHAINS="--rounds N --seed N"
-	npx tsx test/chaos/chains.ts $(CHAINS)
-
-simulate: setup ## 2,000 runs of queues at real size against busy and refusing receivers: SIMULATE="--seed N --figures"
-	npx tsx test/chaos/simulate.ts $(SIMULATE)
-
-chaos-work: setup ## 100,000 messages for libnng workers that are killed 50 times, the gateway 10 times
-	npx tsx test/chaos/work.ts $(CHAOS)
-
-compare: setup ## 500 drawn bursts for slow receivers, against the last two releases: COMPARE="--draws N --seed N"
-	npx tsx test/search/releases/run.ts $(COMPARE)
-
-strand: build ## 500 drawn sequences of commands from the desk, with kills, cuts and a full disk: STRAND="--seed N"
-	unshare -rnm node --import tsx test/sites/strand.ts $(STRAND)
-
-churn: setup ## soak test: connection churn for MINUTES=10, then a check for leaks
-	npx tsx test/churn/run.ts --minutes $(MINUTES) $(CHURN)
-
-limits: setup ## run all known attacks on memory (all kinds at once) and on the event loop (ten times each)
-	FULL=1 FIGURES=1 VITEST_MAX_WORKERS=1 npx vitest run test/limits
-
-undo: setup peers ## undo past fixes in a scratch copy; a generator or a test must find each (UNDO=word for some)
-	npx tsx test/undo/run.ts $(UNDO)
+# Other names of the searches, each with its own variable for the options.
+fuzz keys model chaos simulate strand churn limits undo: %: search-%
+chaos-standby chaos-dispatch chaos-chains chaos-work: chaos-%: search-%
+fuzz: OPTIONS = $(FUZZ)
+keys: OPTIONS = $(KEYS)
+model: OPTIONS = $(MODEL)
+chaos chaos-standby chaos-dispatch chaos-work: OPTIONS = $(CHAOS)
+chaos-chains: OPTIONS = $(CHAINS)
+simulate: OPTIONS = $(SIMULATE)
+strand: OPTIONS = $(STRAND)
+churn: OPTIONS = $(if $(MINUTES),--minutes $(MINUTES)) $(CHURN)
+undo: OPTIONS = $(UNDO)
 
 ##@ Measure, on a quiet machine
 bench: setup peers build ## compare with mosquitto on this machine

@@ -5,7 +5,7 @@
 export const GATES: readonly string[] = [
   // No loss and no repeat.
   'test/e2e/{chaos,kill,nng-kill,nng-loss,nng-work-kill,local-analytics,pictures,uplinks}.test.ts',
-  'test/model/{model,mosquitto,chains/chains}.test.ts',
+  'test/search/{model/model,model/mosquitto,chains/chains}.test.ts',
   'test/bridge/mqtt/batches.test.ts',
   'test/faults/libsql.test.ts',
   'test/gateway/{books,pairs,reloads,stored-state}.test.ts',
@@ -16,7 +16,7 @@ export const GATES: readonly string[] = [
   'test/sites/{back,limits}.test.ts',
   // A box that answers.
   'test/sites/trials.test.ts',
-  'test/fuzz/targets.test.ts',
+  'test/search/fuzz/targets.test.ts',
   // What users have stored and programmed.
   'test/upgrade/stored.test.ts',
   'test/admin/openapi/openapi.test.ts',
@@ -25,9 +25,9 @@ export const GATES: readonly string[] = [
 
 export const LONG: readonly string[] = [
   ...GATES,
-  'test/churn/churn.test.ts',
+  'test/search/churn/churn.test.ts',
   'test/cli/store/store.test.ts',
-  'test/config/effects/sweep.test.ts',
+  'test/search/keys/sweep.test.ts',
   'test/docs/tours.test.ts',
   'test/e2e/{batches,proxy-topics,tls-scanner}.test.ts',
   'test/e2e/console{,-admin,-changes,-operator,-past,-sparkplug,-stalls}.test.ts',
@@ -35,11 +35,12 @@ export const LONG: readonly string[] = [
   'test/e2e/{rehearsal,standby}.test.ts',
   'test/faults/*.test.ts',
   'test/gateway/{keys/keys,queues}.test.ts',
-  'test/limits/{documents,floods,memory,time}.test.ts',
-  'test/model/{chains/flapping,chains/refusals,publishers/publishers}.test.ts',
+  'test/search/limits/{documents,floods,memory,time}.test.ts',
+  'test/search/{chains/flapping,chains/refusals,model/publishers/publishers}.test.ts',
   'test/proxy/crowd.test.ts',
-  'test/queue/{queue,simulation/simulation}.test.ts',
-  'test/sites/{alike,brokers,commands,downgrade,hub,mixes,nat,patches,reports,starts,strand}.test.ts',
+  'test/queue/queue.test.ts',
+  'test/search/{simulate/simulation,strand/strand}.test.ts',
+  'test/sites/{alike,brokers,commands,downgrade,hub,mixes,nat,patches,reports,starts}.test.ts',
   'test/store/{ack-delay,libpq,open,postgres}.test.ts',
   'test/upgrade/backlog.test.ts',
 ];

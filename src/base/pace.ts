@@ -1,6 +1,6 @@
 // Shares event loop time fairly: a source or a long walk that has used its slice waits behind the others. There is one
 // Pace for a gateway, in its Turn. All deferred work together gets at most ROUND_MS per loop iteration, so other
-// sockets are read in between. test/limits/turns.test.ts lists everything that takes turns.
+// sockets are read in between. test/search/limits/turns.test.ts lists everything that takes turns.
 import { Fifo } from './queue.ts';
 
 /** How long one client may run without yielding. */

@@ -20,9 +20,9 @@
 // 8. A listener with `delay_acks = always` skips steps 3 to 7. A publisher that one of our own limits stops, such as
 //    Receive Maximum, ends all delays with Journal.hurry().
 //
-// Invariant (test/model/publishers): a burst, in which a publisher sends as soon as it is acknowledged, ends at most
-// one ack_delay later than it would without delays. A publisher that takes time between its messages is tried again,
-// and on a long line a full window of such messages can pass for a stream.
+// Invariant (test/search/model/publishers): a burst, in which a publisher sends as soon as it is acknowledged, ends at
+// most one ack_delay later than it would without delays. A publisher that takes time between its messages is tried
+// again, and on a long line a full window of such messages can pass for a stream.
 import type { Clock, Timer } from '../base/clock.ts';
 import { TokenBucket } from '../base/token-bucket.ts';
 import type { Hold } from './message.ts';

@@ -1,5 +1,5 @@
 // Following the advice of a warning must end that warning, and cause no other. Keys without an effect are covered by
-// effects/reverse.ts, and advice on placeholders and addresses by effects/values.ts.
+// test/search/keys/reverse.ts, and advice on placeholders and addresses by values.ts beside it.
 import { expect, test } from 'vitest';
 import { load } from '../harness/config-files.ts';
 

@@ -1,4 +1,5 @@
-// What `check` says of keys and values that do not do what they look like. effects/ searches for those that it misses.
+// What `check` says of keys and values that do not do what they look like.
+// test/search/keys searches for those that it misses.
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';

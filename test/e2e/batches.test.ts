@@ -3,10 +3,10 @@ import { readFileSync } from 'node:fs';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { rawBatch, STREAM } from '../harness/batches.ts';
-import { BATCH_FAULTS, BatchChaos } from '../harness/chaos-batches.ts';
 import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { programPath } from '../harness/mosquitto.ts';
 import { benchLimit } from '../harness/timing.ts';
+import { BATCH_FAULTS, BatchChaos } from '../search/chaos/chaos-batches.ts';
 
 const MB = 1024 * 1024;
 let program: Program;

@@ -1,12 +1,12 @@
 // Every path of a gateway under every fault: nothing acknowledged is lost, QoS 2 arrives once, order is kept. The long
-// form is `make chaos`. A different fault each round: kill, orderly stop, flapping link, stalls on either side, reload,
-// jumping clock, full store.
+// form is `make search NAME=chaos`. A different fault each round: kill, orderly stop, flapping link, stalls on either
+// side, reload, jumping clock, full store.
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Chaos, FAULTS } from '../harness/chaos.ts';
-import { REDIS_FAULTS, RedisChaos } from '../harness/chaos-redis.ts';
 import { gatewayProgram, type Program } from '../harness/kill-gateway.ts';
 import { programPath } from '../harness/mosquitto.ts';
 import { noRedis } from '../harness/redis.ts';
+import { Chaos, FAULTS } from '../search/chaos/chaos.ts';
+import { REDIS_FAULTS, RedisChaos } from '../search/chaos/chaos-redis.ts';
 
 const SEED = Number(process.env.CHAOS_SEED ?? 1);
 

@@ -36,7 +36,9 @@ describe('README.md', () => {
     const makefile = readFileSync(path.join(ROOT, 'Makefile'), 'utf8');
     const targets = [...README.matchAll(/`?make ((?:[a-z]+ ?)+)/g)].flatMap((match) => match[1].trim().split(' '));
     const real = targets.filter((target) => new RegExp(`^${target}:`, 'm').test(makefile));
-    expect(real).toEqual(expect.arrayContaining(['start', 'test', 'build', 'check', 'bench', 'fuzz', 'docs', 'dist']));
+    expect(real).toEqual(
+      expect.arrayContaining(['start', 'test', 'build', 'check', 'bench', 'search', 'docs', 'dist']),
+    );
   });
 
   it('names commands that exist', async () => {

@@ -9,8 +9,8 @@ import { gatewayProgram, type Program } from '../harness/kill-gateway.ts';
 import { freePort } from '../harness/port.ts';
 import { noPostgres, PG_PASSWORD, TestPostgres } from '../harness/postgres.ts';
 import { eventually, type PairOptions, startPair, TestNode } from '../harness/standby.ts';
-import { standbyChaos } from '../harness/standby-chaos.ts';
-import { SPOILABLE, SPOILS, spoilableFiles } from '../harness/standby-spoils.ts';
+import { standbyChaos } from '../search/standby/standby-chaos.ts';
+import { SPOILABLE, SPOILS, spoilableFiles } from '../search/standby/standby-spoils.ts';
 import { checkOut, hasCommit } from '../upgrade/checkout.ts';
 
 const GUIDE = readFileSync(path.join(import.meta.dirname, '../../docs/guides/standby.md'), 'utf8');

@@ -7,7 +7,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { noPostgres, PG_PASSWORD, TestPostgres } from '../harness/postgres.ts';
 import { startPair, TestNode } from '../harness/standby.ts';
-import { standbyChaos } from '../harness/standby-chaos.ts';
+import { standbyChaos } from '../search/standby/standby-chaos.ts';
 
 const why = noPostgres();
 const LONG_MS = 300_000;

@@ -7,10 +7,10 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { openArchive } from '../../src/addons/archive/file.ts';
 import { QUOTA_EXCEEDED } from '../../src/mqtt/reason.ts';
 import { openStore } from '../../src/store/sqlite/open.ts';
-import { DISK_FAULTS, DiskChaos } from '../harness/chaos-disk.ts';
 import { gatewayProgram, type Program } from '../harness/kill-gateway.ts';
 import { canMount, TestDisk } from '../harness/mounts.ts';
 import { ALL_PATHS, RECEIVERS, SickSite, type SitePath } from '../harness/sick-site.ts';
+import { DISK_FAULTS, DiskChaos } from '../search/chaos/chaos-disk.ts';
 
 let program: Program;
 beforeAll(async () => {

@@ -1,4 +1,4 @@
-// Types and helpers for fuzz targets. test/fuzz/targets.ts lists them, test/fuzz/run.ts runs them.
+// Types and helpers for fuzz targets. test/search/fuzz/targets.ts lists them, test/search/fuzz/run.ts runs them.
 import type { Random } from './random.ts';
 
 /** Builds its own input. The fuzzer mutates the decisions that `random` returns, so inputs keep their structure. */

@@ -1,6 +1,6 @@
 // The packet table that drives the codec tests: test/vectors/mqtt/*.json read and typed, packets in the form they have
 // there (type by name, bytes as hex, defaults left out), and one decode/encode pair for every packet type. Used by
-// test/mqtt/codec, test/fuzz and test/e2e. The expectations come from the specifications, not from the code.
+// test/mqtt/codec, test/search/fuzz and test/e2e. The expectations come from the specifications, not from the code.
 import { readdirSync, readFileSync } from 'node:fs';
 import { type Frame, newFrame, type SendingSide } from '../../src/mqtt/codec/codec.ts';
 import { readFrame } from '../../src/mqtt/codec/frame.ts';

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { PROBE, takeSample } from '../churn/sample.ts';
+import { PROBE, takeSample } from '../search/churn/sample.ts';
 import { gatewayProgram, type Program } from './kill-gateway.ts';
 
 export class ProxyProcess {

@@ -1,4 +1,4 @@
-// Exact sequences of messages and acknowledgements that the publishers of test/model/publishers do not produce.
+// Exact sequences of messages and acknowledgements that the publishers of test/search/model/publishers do not produce.
 import { expect, test } from 'vitest';
 import { AckDelay } from '../../src/mqtt/ack-delay.ts';
 import { FakeClock } from '../harness/clock.ts';

@@ -1,10 +1,10 @@
 // The way out of a queue, for all four kinds of receiver: chosen situations, and the seeded scripts of the contract.
 import { describe, expect, test } from 'vitest';
 import type { Dispatcher } from '../../src/queue/dispatcher.ts';
-import { type Behaviour, WELL } from '../contract/dispatch/receivers.ts';
-import { playScript } from '../contract/dispatch/script.ts';
-import { KINDS, type ReceiverKind, World } from '../contract/dispatch/world.ts';
 import { rounds } from '../harness/rounds.ts';
+import { type Behaviour, WELL } from '../search/dispatch/receivers.ts';
+import { playScript } from '../search/dispatch/script.ts';
+import { KINDS, type ReceiverKind, World } from '../search/dispatch/world.ts';
 
 const SCRIPTS = rounds(50, 200);
 

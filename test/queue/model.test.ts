@@ -12,7 +12,7 @@ import { message } from '../harness/journal.ts';
 import { testQueues } from '../harness/queues.ts';
 import { Random } from '../harness/random.ts';
 import { rounds } from '../harness/rounds.ts';
-import { Disk } from '../model/disk.ts';
+import { Disk } from '../search/model/disk.ts';
 
 const SCRIPTS = Number(process.env.QUEUE_SCRIPTS ?? rounds(8, 25));
 const STEPS = 150;

@@ -1,8 +1,8 @@
 // Messages that have failed and left memory are still subject to everything that a queue does.
 import { describe, expect, test } from 'vitest';
-import { WELL } from '../contract/dispatch/receivers.ts';
-import { World } from '../contract/dispatch/world.ts';
-import { simulatedJournal } from './simulation/journal.ts';
+import { WELL } from '../search/dispatch/receivers.ts';
+import { World } from '../search/dispatch/world.ts';
+import { simulatedJournal } from '../search/simulate/journal.ts';
 
 const COUNT = 300;
 const BYTES = 20_000;

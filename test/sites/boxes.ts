@@ -1,5 +1,5 @@
 // Sites as real processes, each with a service manager, a line that can be cut, a device and an NNG peer. Their hub
-// runs in this process. It needs no test runner, so that strand.ts can use it too.
+// runs in this process. It needs no test runner, so that a search can use it too.
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';

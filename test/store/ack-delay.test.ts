@@ -9,7 +9,7 @@ import { FakeClock } from '../harness/clock.ts';
 import { storePath, testJournal } from '../harness/journal.ts';
 import { Random } from '../harness/random.ts';
 import { sampled } from '../harness/rounds.ts';
-import { Disk } from '../model/disk.ts';
+import { Disk } from '../search/model/disk.ts';
 
 const DELAY_MS = 250;
 /** What a commit takes here, at most. */

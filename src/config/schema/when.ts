@@ -1,6 +1,6 @@
 // The conditions under which a key has an effect. Every key declares them as `when`. From that one declaration come the
 // warning of `check` (config/effects.ts) and the note in the reference; `make check` refuses a key without it, and
-// test/config/effects holds it against what a running gateway reads.
+// test/search/keys holds it against what a running gateway reads.
 
 /** The checked values around a key. */
 export interface KeyScope {

@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { Will } from '../../../src/mqtt/packet.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { storePath, testJournal } from '../../harness/journal.ts';
-import { Disk } from '../../model/disk.ts';
+import { Disk } from '../../search/model/disk.ts';
 import { Room, settled } from '../room.ts';
 
 const payload = Buffer.from('offline');

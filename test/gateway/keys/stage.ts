@@ -14,7 +14,7 @@ import { createWebSocketStream, WebSocket } from 'ws';
 import { loadConfig } from '../../../src/config/load.ts';
 import { Gateway } from '../../../src/gateway/gateway.ts';
 import { FakeClock } from '../../harness/clock.ts';
-import { Disk } from '../../model/disk.ts';
+import { Disk } from '../../search/model/disk.ts';
 import { Client, type Login, type Scene } from './client.ts';
 import { NngPeer, RemoteBroker } from './remotes.ts';
 

@@ -1,4 +1,5 @@
-// The limit on unread bytes, its pings, and what gives way on a full line. `make simulate` draws more stories.
+// The limit on unread bytes, its pings, and what gives way on a full line. `make search NAME=simulate` draws more
+// stories.
 import { randomBytes } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { PINGRESP } from '../../../../src/mqtt/packet-type.ts';

@@ -1,0 +1,69 @@
+// Batches keep their order when the hub's disk refuses some of them, and when the line breaks.
+import { describe, expect, test } from 'vitest';
+import { NOTICE_PACKET_ID } from '../../../src/mqtt/codec/batch.ts';
+import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
+import { batched, batchOf } from '../../harness/batches.ts';
+import type { Copy } from '../model/flows/device.ts';
+import { type CrashChain, PICTURE } from './chain.ts';
+import { nameOf } from './losses.ts';
+import { ChainSite } from './site.ts';
+
+const CHAIN: CrashChain = { source: 'client', links: ['batch'], ends: ['live'], qos: 1 };
+const named = (copies: readonly Copy[], name: string): string[] =>
+  copies.filter((copy) => nameOf(copy) === name).map(({ payload }) => payload);
+
+describe.each([4, 5] as const)('over version %i', (version) => {
+  test.each([
+    ['a', 'b'],
+    ['b', 'a'],
+    ['b', PICTURE],
+    [PICTURE, 'a'],
+  ])('a nearly full disk that refuses %s keeps it in order, and lets %s pass meanwhile', async (refused, passing) => {
+    await ChainSite.with({ ...CHAIN, version, priorities: { a: 0, picture: 3, b: 5 } }, async (site) => {
+      site.answerMs = 1;
+      const archive = site.join('archive', true, `1/${refused}`);
+      await site.run(500);
+      site.leave('archive');
+      site.last.disk.set('full');
+      for (let second = 1; second <= 60; second++) {
+        site.publish(refused);
+        if (second % 5 === 0) site.publish(passing);
+        await site.run(1000);
+        expect(named(site.copiesAt('live'), passing)).toEqual(named(site.sent, passing));
+      }
+      expect(site.nodes[0].life.gateway.broker.queues?.find('mqtt:next')?.consumer?.problem).toMatch(/hub's disk/);
+      site.last.disk.set('ok');
+      site.comeBack();
+      await site.run(7000);
+      expect(named(archive.received, refused)).toEqual(named(site.sent, refused).slice(refused === PICTURE ? -1 : 0));
+    });
+  });
+
+  test('a line that breaks under one to six batches in a row changes no order', async () => {
+    await ChainSite.with({ ...CHAIN, version }, async (site) => {
+      for (let breaks = 1; breaks <= 6; breaks++) {
+        site.breaksMs.push(...Array.from({ length: breaks }, () => 0));
+        while (site.breaksMs.length > 0) {
+          site.publish('a');
+          await site.run(400);
+        }
+        expect(await site.settle()).toBeUndefined();
+      }
+      expect(named(site.copiesAt('live'), 'a')).toEqual(named(site.sent, 'a'));
+    });
+  });
+});
+
+test.each([
+  ['a box that asks for it', [NOTICE_PACKET_ID], ['$tidegate/away']],
+  ['no other client, even when its packet ids come round', [NOTICE_PACKET_ID - 1, NOTICE_PACKET_ID, 1], []],
+])('the notice of a failing disk goes to %s', async (_, packetIds, topics) => {
+  await ChainSite.with({ ...CHAIN, links: [] }, async (site) => {
+    const payload = await batchOf([batched(1, { topic: 'batches/x/y' })]);
+    site.last.disk.set('failing');
+    const content = { topic: 'batches/x', payload, qos: 1, retain: false, properties: null } as const;
+    const packets = packetIds.map((packetId) => encodePublish(5, { ...content, dup: false, packetId }));
+    const got = await site.intrude(packets, null);
+    expect(got.map(({ topic }) => topic)).toEqual(topics);
+  });
+});

@@ -1,0 +1,12 @@
+// A few small runs of the dispatcher's simulation, for `make test`. simulation.test.ts and `make search NAME=simulate`
+// have more.
+import { expect, test } from 'vitest';
+import { drawTrial, judge, withBatches } from './scenarios.ts';
+
+const seeds = Array.from({ length: 12 }, (_, i) => 101 + i).filter((seed) => !drawTrial(seed).large);
+
+test.each(seeds)('the scenario of seed %i keeps its bounds, with and without batches', async (seed) => {
+  const trial = drawTrial(seed);
+  expect((await judge(trial, seed)).breaches).toEqual([]);
+  if (trial.kind === 'mqtt') expect((await judge(withBatches(trial, seed), seed)).breaches).toEqual([]);
+});

@@ -1,0 +1,86 @@
+// `make search NAME=undo`: shows that the generators find real faults. Undoes one fix of mends.ts at a time in a
+// scratch copy and runs its generator, which has to fail, and to pass the same input with the fix in place.
+// Arguments are words: only faults that contain one of them are tried. Exit code 1 unless all are found.
+import { spawnSync } from 'node:child_process';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { MENDS, type Mend } from './mends.ts';
+
+/** A search is bound by runs, not by time, so that every machine gives the same verdict. */
+const MODEL_SCRIPTS = 150;
+const MODEL = ['--import', 'tsx', 'test/search/model/run.ts', '--core', '--no-shrink'];
+const VITEST = ['node_modules/vitest/vitest.mjs', 'run', '--bail=1', '--maxWorkers=1'];
+
+const root = resolve(import.meta.dirname, '../../..');
+const scratch = mkdtempSync(join(tmpdir(), 'undo-'));
+/** Commands that have passed with all fixes in place. */
+const sound = new Set<string>();
+
+/** Runs Node.js in the copy. `seconds`: processor time, that of its children included. */
+function node(args: readonly string[], { timed }: Mend): { passed: boolean; output: string; seconds: number } {
+  const env = {
+    ...process.env,
+    NO_COLOR: '1',
+    LC_ALL: 'C',
+    ALL_ROUNDS: '1',
+    TIMEFORMAT: '%U %S',
+    FULL: timed ? '1' : '',
+  };
+  const options = { cwd: scratch, env, encoding: 'utf8' } as const;
+  const { status, stdout, stderr } = spawnSync(
+    'bash',
+    ['-c', 'time "$@" 2>&1', '-', process.execPath, ...args],
+    options,
+  );
+  const [user, system] = stderr.trim().split(/\s/).slice(-2).map(Number);
+  return { passed: status === 0, output: stdout, seconds: user + system };
+}
+
+/** The file that holds the fix; null unless there is exactly one place. */
+function placeOf({ folder, now }: Mend): string | null {
+  const base = join(scratch, 'src', folder);
+  const names = readdirSync(base, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.ts'));
+  const places = names.flatMap((name) => readFileSync(join(base, name), 'utf8').split(now).slice(1).fill(name));
+  return places.length === 1 ? join(base, places[0]) : null;
+}
+
+function attempt(mend: Mend): { found: boolean; text: string } {
+  const file = placeOf(mend);
+  if (file === null) return { found: false, text: 'stale: its text is not in the sources exactly once' };
+  const source = readFileSync(file, 'utf8');
+  const search = mend.tests ? [...VITEST, ...mend.tests] : [...MODEL, '--seed=1', `--scripts=${MODEL_SCRIPTS}`];
+  const undone = source.split(mend.now).join(mend.before);
+  writeFileSync(file, mend.also ? undone.replace(...mend.also) : undone);
+  const { passed, output, seconds } = node(search, mend);
+  writeFileSync(file, source);
+  if (passed) return { found: false, text: 'the generator passed' };
+  // A copy that does not compile or start proves nothing.
+  const evidence = /--seed (\d+): .*|AssertionError: .*|(?<=FAIL .*\.test\.ts > ).*/.exec(output);
+  if (evidence === null) return { found: false, text: `no verdict:\n${output.slice(-1500)}` };
+  const control = mend.tests ? search : [...MODEL, `--seed=${evidence[1]}`, '--scripts=1'];
+  if (!sound.has(control.join()) && !node(control, mend).passed)
+    return { found: false, text: 'it fails with the fix too' };
+  sound.add(control.join());
+  const text = `${seconds.toFixed(0)} s, ${mend.tests?.[0] ?? 'model'} ${evidence[0].slice(0, 100)}`;
+  return { found: true, text };
+}
+
+try {
+  for (const name of ['src', 'test', 'scripts', 'etc', 'package.json', 'tsconfig.json', 'vitest.config.ts']) {
+    cpSync(join(root, name), join(scratch, name), { recursive: true });
+  }
+  symlinkSync(join(root, 'node_modules'), join(scratch, 'node_modules'));
+  const words = process.argv.slice(2);
+  const chosen = MENDS.filter(({ fault }) => words.length === 0 || words.some((word) => fault.includes(word)));
+  let count = 0;
+  for (const mend of chosen) {
+    const { found, text } = attempt(mend);
+    if (found) count++;
+    process.stdout.write(`${found ? 'found ' : 'MISSED'} ${mend.fault}\n       ${text}\n`);
+  }
+  process.stdout.write(`${count} of ${chosen.length} found\n`);
+  process.exitCode = count > 0 && count === chosen.length ? 0 : 1;
+} finally {
+  rmSync(scratch, { recursive: true });
+}
