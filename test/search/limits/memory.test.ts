@@ -321,6 +321,7 @@ test('SP frames that never end', async () => {
 }, 120_000);
 
 test('a payload of 9 MB that is encoded for a webhook', async () => {
-  (await publishAll(1, () => bytesOf.publish('hook', Buffer.alloc(9 * MB, 0xff)))).drop();
+  // The empty queue takes the first, whatever its size.
+  (await publishAll(2, () => bytesOf.publish('hook', Buffer.alloc(9 * MB, 0xff)))).drop();
   expect((await gateway.report()).numbers['tidegate_webhook_dropped_total/queue-full']).toBe(1);
 }, 120_000);
