@@ -376,6 +376,8 @@ export class ChainSite {
 
   /** Passes the bridge of one gateway on to the gateway `to`. */
   private relay(socket: Socket, to: number): void {
+    // No bridge of this chain dials these, but a client of another test may still know the port.
+    if (to === 0 || to >= this.nodes.length) return void socket.destroy();
     const [box, hub] = [this.nodes[to - 1].life, this.nodes[to].life];
     if (box.state === 'over' || hub.state !== 'running' || this.away.has('line')) return void socket.destroy();
     const [near, far] = memoryPair();
