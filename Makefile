@@ -127,7 +127,8 @@ search-main-job: setup
 
 # Other names of the searches, each with its own variable for the options.
 fuzz keys model chaos simulate strand churn limits undo: %: search-%
-chaos-standby chaos-dispatch chaos-chains chaos-work: chaos-%: search-%
+chaos-standby chaos-dispatch chaos-chains: chaos-%: search-%
+chaos-work: search-workers
 fuzz: OPTIONS = $(FUZZ)
 keys: OPTIONS = $(KEYS)
 model: OPTIONS = $(MODEL)

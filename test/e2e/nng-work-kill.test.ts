@@ -1,11 +1,11 @@
 // kill -9 of workers and of the gateway: acknowledged work has exactly one result, and what a rep bridge has confirmed
-// is stored. `make search NAME=work` runs the first test at full size.
+// is stored. `make search NAME=workers` runs the first test at full size.
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { KillClient } from '../harness/kill-client.ts';
 import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { NngPeers } from '../harness/nng-peer.ts';
 import { SP_DEFAULTS, testDriver, Watch } from '../harness/sp-sockets.ts';
-import { workUnderKills } from '../search/work/work-kills.ts';
+import { workUnderKills } from '../search/workers/work-kills.ts';
 
 const workers = new NngPeers('rep-worker.c');
 let program: Program;

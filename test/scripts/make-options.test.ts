@@ -35,7 +35,7 @@ it('make search names the searches if NAME is none of them', () => {
 it.each([
   ['chains', ['search', 'NAME=chains', 'OPTIONS=--seed 7']],
   ['chains', ['chaos-chains', 'CHAINS=--seed 7']],
-  ['work', ['chaos-work', 'CHAOS=--seed 7']],
+  ['workers', ['chaos-work', 'CHAOS=--seed 7']],
   ['standby', ['chaos-standby', 'CHAOS=--seed 7']],
   ...['fuzz', 'keys', 'model', 'chaos', 'simulate', 'strand', 'churn'].map((name): [string, string[]] => [
     name,

@@ -1,5 +1,5 @@
-// `make search NAME=work`: acknowledged work under kills at full size (test/search/work/work-kills.ts).
-//   npx tsx test/search/work/run.ts [--messages N] [--worker-kills N] [--gateway-kills N] [--seed N]
+// `make search NAME=workers`: acknowledged work under kills at full size (test/search/workers/work-kills.ts).
+//   npx tsx test/search/workers/run.ts [--messages N] [--worker-kills N] [--gateway-kills N] [--seed N]
 import { parseArgs } from 'node:util';
 import { gatewayProgram } from '../../harness/kill-gateway.ts';
 import { NngPeers } from '../../harness/nng-peer.ts';

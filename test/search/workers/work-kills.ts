@@ -1,5 +1,5 @@
 // Acknowledged work under kills: three libnng workers and the gateway are killed while a backlog is worked on. Used by
-// test/e2e/nng-work-kill.test.ts and, at full size, by test/search/work/run.ts. Workers echo: a result proves the work.
+// test/e2e/nng-work-kill.test.ts and, at full size, by run.ts. Workers echo: a result proves the work.
 // Publishers are acknowledged before each kill of the gateway: a QoS 1 message that is sent again is a second message.
 import { Firehose } from '../../harness/firehose.ts';
 import { KillClient, SLOW_MS } from '../../harness/kill-client.ts';
