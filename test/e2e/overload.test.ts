@@ -1,6 +1,7 @@
 // Cameras flood each kind of receiver while it reads nothing, beside a sensor with small messages. Priorities,
 // `conflate`, QoS, sizes and the store are drawn. Buffers are reused meanwhile, so every byte is compared.
 import { readdirSync, statSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { connectAsync, type MqttClient } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
 import { folder } from '../harness/config-files.ts';
@@ -160,7 +161,7 @@ test.each(CASES)('$name, conflate $conflate, priority $priority', async (one) =>
     from.publish(picture.topic, picture.bytes, { qos });
   };
   const cameraQos = conflate ? random.pick([0, 1, 2] as const) : 0;
-  for (let round = 0; round < ROUNDS; round++) {
+  const playRound = async (round: number): Promise<void> => {
     for (let i = 0; i < CAMERAS; i++) publish(camera, drawPicture(random, sent.length, `cam/${i}`), cameraQos);
     const bytes = random.bytes(4 + random.below(200));
     bytes.writeUInt32BE(sent.length);
@@ -168,8 +169,14 @@ test.each(CASES)('$name, conflate $conflate, priority $priority', async (one) =>
     const qos = name === 'session' ? Number(round > ROUNDS - 4) : random.below(2);
     publish(sensor, { topic: `small/${random.below(2)}`, bytes }, qos as 0 | 1);
     await expect.poll(() => metrics.value('tidegate_publish_received_total'), { interval: 1 }).toBe(sent.length);
-  }
+  };
+  for (let round = 0; round < ROUNDS; round++) await playRound(round);
   const heldBytes = (kind: string): number => metrics.value('tidegate_memory_counted_bytes', { kind }) ?? Number.NaN;
+  // An uplink keeps a burst whole for some round trips, whatever they take on this machine. So the flood goes on.
+  if (name === 'uplink' && !conflate) {
+    while (metrics.drops.lost === 0) await sleep(500).then(() => playRound(0));
+    for (let left = ROUNDS / 4; left > 0; left--) await playRound(0);
+  }
   expect(heldBytes('unsent') + heldBytes('queued')).toBeLessThan(16 * MB);
   if (name !== 'session')
     expect(made.gateway.bridges.list()[0].dropping?.map(({ topic }) => topic.slice(0, 4))).toEqual(
