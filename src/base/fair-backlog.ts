@@ -47,6 +47,12 @@ export interface BacklogOwner<T> {
 /** The priority that new rules give to a topic's waiting messages. */
 export type Reprioritize = (topic: string, priority: number) => number;
 
+/** A place at the end of a priority. */
+interface NewPlace {
+  readonly priority: number;
+  readonly sequence: number;
+}
+
 /** The limit of a backlog that shares `bufferBytes` with a writer. Even beside a full one, small messages find room. */
 export function roomBeside(unsentBytes: number, bufferBytes: number): number {
   return Math.max(bufferBytes / 4, bufferBytes - unsentBytes);
@@ -239,10 +245,21 @@ export class FairBacklog<T> {
       moves.push({ place, group: groupOf(place), priority: priorityOf(topicOf(place), band.priority) });
       this.remove(band, place, 0);
     }
-    for (const { place, group, priority } of moves.sort((a, b) => a.place.serial - b.place.serial)) {
-      const band = this.bandOf(priority) ?? this.addBand(priority);
-      band.append(place);
-      this.enter(band, place, group.publisher.name, group.name);
+    for (const { place, group, priority } of moves.sort((a, b) => a.place.serial - b.place.serial))
+      this.lineUp(place, group, priority);
+  }
+
+  /** The same with serials of the caller's own, for the messages of one priority whose serials are below `below`. */
+  promote(from: number, below: number, placeOf: (item: T, serial: number) => NewPlace): void {
+    const band = this.bandOf(from);
+    if (band === undefined) return;
+    for (let place = band.first, next = place; place !== null && place.serial < below; place = next) {
+      next = place.next;
+      const { priority, sequence } = placeOf(place.item, place.serial);
+      if (priority === from) continue;
+      const group = groupOf(place);
+      this.remove(band, place, 0);
+      this.lineUp({ ...place, serial: sequence }, group, priority);
     }
   }
 
@@ -270,6 +287,12 @@ export class FairBacklog<T> {
     this.bands.push(band);
     this.bands.sort((a, b) => b.priority - a.priority);
     return band;
+  }
+
+  private lineUp(place: Place<T>, { publisher, name }: TopicGroup<Place<T>>, priority: number): void {
+    const band = this.bandOf(priority) ?? this.addBand(priority);
+    band.append(place);
+    this.enter(band, place, publisher.name, name);
   }
 
   /** The lowest priority that has messages of this kind. */

@@ -59,11 +59,12 @@ function bySequence(a: Entry, b: Entry): number {
   return a.sequence - b.sequence;
 }
 
-function extractFrom(entries: Fifo<Entry>, sequence: number): Entry | null {
+function extractFrom(entries: Fifo<Entry>, wanted: (entry: Entry) => boolean): Entry[] {
   const all = [...entries];
+  const found: Entry[] = [];
   entries.clear();
-  for (const entry of all) if (entry.sequence !== sequence) entries.push(entry);
-  return all.find((entry) => entry.sequence === sequence) ?? null;
+  for (const entry of all) (wanted(entry) ? found : entries).push(entry);
+  return found;
 }
 
 export class Lane {
@@ -92,8 +93,8 @@ export class Lane {
   private memory = 0;
   /** The last entry that a read put into `returned`, or that was extracted; reading from before it would repeat it. */
   private lastSent = 0;
-  /** By sequence: entries from `unread` on that were taken out of turn. Reads skip them. */
-  private extracted: Map<number, Entry> | null = null;
+  /** By sequence: entries from `unread` on that were taken out of turn; null once removed. Reads skip them. */
+  private extracted: Map<number, Entry | null> | null = null;
   /** Entries of the latest page: the next is read when fewer are left. */
   private lastPage = 1;
   private loading = false;
@@ -194,6 +195,8 @@ export class Lane {
   /** Forgets an entry that has left `head` or `returned`. */
   remove(entry: Entry, handedOver: boolean): void {
     this.bookMemory(entry, -1);
+    if (this.spilled === 0) this.extracted = null;
+    else if (this.extracted?.has(entry.sequence) === true) this.extracted.set(entry.sequence, null);
     if (entry.stored) this.owner.store?.messageDone(this.key, entry.sequence, handedOver);
   }
 
@@ -305,7 +308,7 @@ export class Lane {
     const bytes = this.spilledBytes;
     if (this.spilled > 0) this.owner.store?.messagesDone(this.key, this.unread, this.nextSequence - 1);
     for (const entry of this.extracted?.values() ?? [])
-      entry.stored &&= this.spilled === 0 || entry.sequence < this.unread;
+      if (entry !== null) entry.stored &&= this.spilled === 0 || entry.sequence < this.unread;
     this.extracted = null;
     this.cancelRead();
     this.spilled = 0;
@@ -318,7 +321,7 @@ export class Lane {
   extract(shown: Entry): Entry | null {
     const { sequence } = shown;
     if (this.spilled === 0 || sequence < this.unread)
-      return extractFrom(this.returned, sequence) ?? this.reserve(extractFrom(this.head, sequence));
+      return this.extractAll((entry) => entry.sequence === sequence)[0] ?? null;
     if (shown.state !== 'queued') return null;
     if (this.extracted?.has(sequence) === true) return null;
     (this.extracted ??= new Map()).set(sequence, shown);
@@ -327,6 +330,22 @@ export class Lane {
     this.spilledBytes -= shown.size;
     this.bookMemory(shown, 1);
     return this.reserve(shown);
+  }
+
+  /** Takes entries that are in memory out of the line. */
+  extractAll(wanted: (entry: Entry) => boolean): Entry[] {
+    const fresh = extractFrom(this.head, wanted);
+    this.reserve(fresh.at(-1) ?? null);
+    return extractFrom(this.returned, wanted).concat(fresh);
+  }
+
+  /** Shows a page of the entries that are only in the store, and the sequence at which the next page begins. */
+  readSpilled(from: number, then: (entries: Entry[], next: number) => void): void {
+    const { store, pager } = this.owner;
+    store?.read(this.key, Math.max(from, this.unread), pager.pageBytes(true), ({ entries, last, next }) => {
+      const spilled = entries.filter(({ sequence }) => this.spilled > 0 && sequence >= this.unread);
+      then(spilled.map(entryOf), last ? this.nextSequence : next);
+    });
   }
 
   /**

@@ -11,9 +11,11 @@ import type { Envelope, QueueCursor, QueuedState, QueueStore } from '../store/st
 import { type BacklogMemory, labelOf, QueueBacklog } from './backlog.ts';
 import { Lane, type LaneOwner, newEntry, SHORT_QUEUE } from './lane.ts';
 import type { Pager } from './pager.ts';
+import { mayRaise, Promotion, type PromotionHost, raisedPriority } from './promotion.ts';
 import type {
   Appended,
   Entry,
+  PriorityRules,
   Queue,
   QueueAccount,
   QueueBound,
@@ -115,6 +117,8 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   /** Highest priority first. */
   private readonly lanes: Lane[] = [];
   private pausedBits = 0;
+  private rules: PriorityRules | null = null;
+  private promotion: Promotion | null = null;
   /** Created on first use. */
   private backlog: QueueBacklog | null = null;
   /** An empty queue takes one message above its byte limit, which then leaves the whole limit to those behind it. */
@@ -285,8 +289,9 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     return outcome;
   }
 
-  append(message: Message, envelope: Envelope, hold: Hold | null = null, promised = false, queuedAt = 0): Appended {
+  append(message: Message, given: Envelope, hold: Hold | null = null, promised = false, queuedAt = 0): Appended {
     const { store } = this;
+    const envelope = this.entering(message, given);
     const lane = this.lane(envelope.priority);
     const size = this.sizeOf(message);
     // Its publisher sends it again after a crash, behind the later ones that the store has kept.
@@ -318,12 +323,13 @@ export class MessageQueue implements SessionQueue, LaneOwner {
 
   appendToBacklog(
     message: Message,
-    envelope: Envelope,
+    given: Envelope,
     conflate: boolean,
     shedding: Shedding,
     topic = message.topic,
   ): boolean {
     const { parts } = this;
+    const envelope = this.entering(message, given);
     const sequence = this.lane(envelope.priority).nextSequence++;
     const entry = newEntry(sequence, message, envelope, this.sizeOf(message), parts.clock.steady());
     this.backlog ??= new QueueBacklog((dropped, reason) => this.dropFromBacklog(dropped, reason));
@@ -353,6 +359,75 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     this.totals.bytesIn += size;
     this.account.count(1);
     return entry;
+  }
+
+  // ---- raised priorities
+
+  prioritize(rules: PriorityRules, caller: Pick<QueueUser, 'promoted'> = {}): void {
+    const before = this.rules;
+    this.rules = rules;
+    if (before === null || !mayRaise(before, rules)) return;
+    const renumber = (entry: Entry): Entry => {
+      const { message, priority, sequence } = entry;
+      const lane = this.lane(raisedPriority(rules, message.topic, priority));
+      if (lane.priority === priority) return entry;
+      Object.assign(entry, { priority: lane.priority, sequence: lane.nextSequence++ });
+      for (const told of new Set([this.user, caller])) told?.promoted?.({ priority, sequence }, entry);
+      return entry;
+    };
+    const host: PromotionHost = {
+      lanes: this.lanes,
+      store: this.store,
+      parkedIn: (lane) => this.parkedIn(lane),
+      move: (lane, entries, below) => this.moveUp(lane, entries, below, renumber),
+      progressed: () => this.loaded(0, 0),
+      finished: () => {
+        this.promotion = null;
+      },
+    };
+    this.promotion = new Promotion(host, before, rules, this.promotion);
+    this.promotion.search();
+  }
+
+  entryPriority(topic: string, priority: number): number {
+    return this.promotion?.entryPriority(topic, priority) ?? priority;
+  }
+
+  private entering({ topic }: Message, envelope: Envelope): Envelope {
+    const priority = this.entryPriority(topic, envelope.priority);
+    return priority === envelope.priority ? envelope : { ...envelope, priority };
+  }
+
+  private moveUp(from: Lane, entries: readonly Entry[], below: number, renumber: (entry: Entry) => Entry): void {
+    this.peeked = null;
+    // The last goes first, or the consumer would line up an entry that has waited for the one before it.
+    for (const entry of entries.toReversed()) {
+      if (entry.parked) this.setParked(entry, false);
+      this.consumer?.left?.(entry);
+    }
+    let at = 0;
+    const moveBelow = (sequence: number): void => {
+      for (; at < entries.length && entries[at].sequence < sequence; at++) {
+        const entry = entries[at];
+        this.replace(entry, renumber(newEntry(entry.sequence, entry.message, entry, entry.size, entry.queuedAt)));
+      }
+    };
+    this.backlog?.line.promote(from.priority, below, (entry, serial) => {
+      moveBelow(serial);
+      return renumber(entry);
+    });
+    moveBelow(from.nextSequence);
+  }
+
+  /** In one commit, so that a crash leaves exactly one of the two. */
+  private replace(entry: Entry, copy: Entry): void {
+    const [from, to] = [this.lane(entry.priority), this.lane(copy.priority)];
+    this.forgetOversized(from, entry);
+    this.noteOversized(to, copy);
+    this.store?.gather(true);
+    to.push(copy, entry.stored);
+    from.remove(entry, true);
+    this.store?.join();
   }
 
   // ---- out

@@ -21,6 +21,7 @@
 //   lane.ts           The entries of one priority of a queue: a head in memory, the rest in the store
 //   message-queue.ts  One queue: priorities, limits, expiry and dead letters over its lanes
 //   pager.ts          Shares memory and the store's reads among the heads of all queues
+//   promotion.ts      When a reload raises the priority of a topic, its waiting entries move up with it
 //   queues.ts         The queues of one gateway: creates and restores them, and sweeps out what has waited too long
 //   shelf.ts          The entries of a lane that were taken and have left memory again
 //   sorted.ts         Arrays that are kept in order, and the order in which a queue sends its entries
@@ -35,6 +36,7 @@ import type { Hold, Message, Publication } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import { READY_MADE as OLD_SPOOL } from '../mqtt/queued.ts';
 import type { Envelope, QueueCursor, QueuedState, StoredMessage } from '../store/store.ts';
+import type { QueuePosition } from './sorted.ts';
 
 export type { Envelope, QueuedState };
 
@@ -165,8 +167,17 @@ export interface QueueUser {
   dropped(reason: QueueDrop, count: number, envelope: Envelope | null): void;
   /** The entry is about to be moved to another queue. */
   moving?(entry: Entry): void;
+  /** A waiting entry has moved up to a higher priority. */
+  promoted?(from: QueuePosition, entry: Entry): void;
   /** Entries that are still in the queue, but that the receiver has already counted as delivered. */
   readonly countedEarly?: number;
+}
+
+/** The rules that fill a queue, as far as they decide priorities. */
+export interface PriorityRules {
+  readonly rules: readonly { readonly localTopic: string; readonly priority?: number }[];
+  /** Only the first rule that matches a topic applies. */
+  readonly firstMatch: boolean;
 }
 
 /** What takes entries from a queue and keeps them for a while: a dispatcher, or the outbox of a session. */
@@ -277,6 +288,13 @@ export interface Queue {
   appendToBacklog(message: Message, envelope: Envelope, conflate: boolean, shedding: Shedding, topic?: string): boolean;
   /** append(), take() and mark() as sent in one step, without limits. It overtakes the entries that wait. */
   pass(message: Message, envelope: Envelope, packetId: number): Entry;
+  /**
+   * Call with each new set of rules. Waiting entries move up to the priority that it gives to their topic.
+   * @param caller is told of each, like the queue's user, whom it may not have replaced yet
+   */
+  prioritize(rules: PriorityRules, caller?: Pick<QueueUser, 'promoted'>): void;
+  /** The priority that a message appended now gets at first. It is lower while older ones are moving up. */
+  entryPriority(topic: string, priority: number): number;
 
   /** The next entry, after dropping those that are too old; null if there is none, or none in memory yet. */
   peek(): Entry | null;

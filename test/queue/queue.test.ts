@@ -1,6 +1,7 @@
 // Limits, priorities, expiry and dead letters, alike in memory and on disk; and what only a stored queue does.
 import { rmSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { Hold, type Message } from '../../src/mqtt/message.ts';
 import { laneKey } from '../../src/mqtt/queued.ts';
@@ -9,6 +10,8 @@ import type { JournalOptions } from '../../src/store/journal/options.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { crashCopy, message, queued, settled, storeClock, storePath, testJournal } from '../harness/journal.ts';
 import { testQueues } from '../harness/queues.ts';
+import { Random } from '../harness/random.ts';
+import { sampled } from '../harness/rounds.ts';
 
 const MB = 2 ** 20;
 
@@ -50,6 +53,10 @@ async function drained(queue: Queue): Promise<string[]> {
     queue.done(entry);
   }
   return texts;
+}
+
+function prioritize(queue: Queue, priorities: readonly number[]): void {
+  queue.prioritize({ rules: priorities.map((priority, i) => ({ localTopic: `t/${i}`, priority })), firstMatch: false });
 }
 
 const numbers = (from: number, to: number): string[] => Array.from({ length: to - from + 1 }, (_, n) => `${from + n}`);
@@ -111,6 +118,61 @@ describe.each([
     for (const n of numbers(1, 1000)) add(queue, n);
     for (const text of ['alarm 1', 'alarm 2']) expect(add(queue, text, 9)).toBe('queued');
     expect(await drained(queue)).toEqual(['alarm 1', 'alarm 2', ...numbers(3, 1000)]);
+  });
+
+  test('waiting alarms move up when their rule gets a priority, and stay there', async () => {
+    const { open, journal, path } = await setUp(stored, { budget: 64 * MB });
+    const queue = open();
+    const all = numbers(1, 20_000);
+    prioritize(queue, [0, 0]);
+    for (const n of all) add(queue, message(`t/${Number(n) % 2}`, n));
+    if (stored) await settled(journal);
+    prioritize(queue, [0, 9]);
+    add(queue, message('t/1', 'newest'), 9);
+    await expect.poll(() => queue.entryPriority('t/1', 9)).toBe(9);
+    if (stored) await settled(journal);
+    const restarted = stored ? [(await setUp(true, { path: crashCopy(path), budget: 64 * MB })).open()] : [];
+    const [readings, alarms] = [0, 1].map((rest) => all.filter((n) => Number(n) % 2 === rest));
+    for (const one of [queue, ...restarted]) expect(await drained(one)).toEqual([...alarms, 'newest', ...readings]);
+  });
+
+  test.each(sampled(numbers(1, 30), 4))('topics keep their order while priorities change, seed %s', async (seed) => {
+    const random = new Random(Number(seed));
+    const queue = (await setUp(stored, { budget: stored ? random.pick([1, MB]) : 64 * MB })).open();
+    const shedding = { maxBytes: 64 * MB, dropsNewest: false, reason: 'slow' } as const;
+    const priorities = [0, 0, 0, 0];
+    const [sent, got]: string[][] = [[], []];
+    const publish = (): void => {
+      const topic = random.below(priorities.length);
+      const [text, priority] = [`${topic} ${sent.length}`, priorities[topic]];
+      const made = message(`t/${topic}`, text.padEnd(random.pick([0, 2000])));
+      sent.push(text);
+      if (random.below(4) === 0) queue.appendToBacklog(made, newEnvelope(0, { priority }), false, shedding);
+      else add(queue, made, priority);
+    };
+    const deliver = (): void => {
+      const entry = queue.take();
+      if (entry === null) return;
+      if (random.below(10) === 0) {
+        queue.putBack([entry]);
+        return;
+      }
+      got.push(Buffer.from(entry.message.payload).toString().trim());
+      queue.done(entry);
+    };
+    prioritize(queue, priorities);
+    for (let step = 0; step < 60; step++) {
+      const action = random.pick([publish, deliver]);
+      for (let count = random.below(100); count > 0; count--) action();
+      queue.online = random.below(4) > 0;
+      if (random.below(2) === 0) await sleep(random.below(3));
+      if (random.below(4) === 0) priorities[random.below(priorities.length)] = random.below(4);
+      prioritize(queue, priorities);
+    }
+    got.push(...(await drained(queue)));
+    const byTopic = (texts: string[]): string[] => texts.toSorted((a, b) => Number(a[0]) - Number(b[0]));
+    expect(byTopic(got)).toEqual(byTopic(sent));
+    expect([queue.depth, queue.depthBytes]).toEqual([0, 0]);
   });
 
   test('max_age and Message Expiry empty a queue while its receiver is away', async () => {

@@ -6,6 +6,7 @@ import * as codes from '../../mqtt/reason.ts';
 import type { Delivery, DeliveryFailure, DispatchTarget } from '../../queue/delivery.ts';
 import { Dispatcher } from '../../queue/dispatcher.ts';
 import type { Entry, Queue } from '../../queue/queue.ts';
+import type { QueuePosition } from '../../queue/sorted.ts';
 import type { DropReason } from '../counters.ts';
 import { type ConnectionEnd, newRemoteMessage, type RemoteConnection, type RemoteMessage } from './connection.ts';
 import type { LineLimit } from './line-limit.ts';
@@ -134,6 +135,12 @@ export abstract class BridgeSender implements DispatchTarget {
   /** A waiting entry is about to be moved to another queue. */
   moving(entry: Entry): void {
     if (entry.qos === 2 && entry.state !== 'queued') this.orphans.addHeld(entry.packetId);
+  }
+
+  /** As in QueueUser. */
+  promoted(from: QueuePosition, entry: Entry): void {
+    const message = newRemoteMessage();
+    if (this.events.shape(entry, message) === null && message.retain) this.retained.moved(message.topic, from, entry);
   }
 
   /** Sends as much as possible. Called when there are new messages, or the window or the connection has room. */

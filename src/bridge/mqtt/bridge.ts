@@ -212,6 +212,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
       readable: () => this.writable(),
       dropped: (reason, count, envelope) => forwards.dropped(reason, count, envelope),
       moving: (entry) => this.sender.moving(entry),
+      promoted: (from, entry) => this.sender.promoted(from, entry),
     };
     metrics.read(BRIDGE_METRICS.connected, () => (this.state === 'connected' ? 1 : 0), labels);
     metrics.read(BRIDGE_METRICS.stalled, () => (this.stall === null ? 0 : 1), labels);

@@ -26,6 +26,7 @@ import { BRIDGE_METRICS, DROPS, type DropReason, RuleCounters } from '../counter
 import { Traced } from '../trace.ts';
 import type { BridgeSender, Obstacle } from './bridge-sender.ts';
 import { newRemoteMessage, type RemoteMessage } from './connection.ts';
+import { FloodControl } from './flood-control.ts';
 import { type BridgeTrail, type GuardUser, type HeldForward, LOOP_PAUSE_MS, LoopGuard } from './loops.ts';
 import type { UnreportedLosses } from './losses.ts';
 import type { MqttBridgeOptions, MqttForward, MqttParts } from './options.ts';
@@ -177,6 +178,7 @@ export class Forwards implements GuardUser, ReturnPath {
   loopError: string | null = null;
   readonly queue: Queue;
   readonly overload: Overload;
+  private readonly floods: FloodControl;
   private options: MqttBridgeOptions;
   private readonly parts: MqttParts;
   private readonly warn: Log;
@@ -212,6 +214,7 @@ export class Forwards implements GuardUser, ReturnPath {
     this.warn = warn;
     this.queue = queue;
     this.overload = new Overload(queue, parts.clock);
+    this.floods = new FloodControl(queue, parts.clock);
     this.trail = trail;
     this.host = host;
     this.labels = { bridge: options.name, type: 'mqtt' };
@@ -235,6 +238,7 @@ export class Forwards implements GuardUser, ReturnPath {
       const counters = new RuleCounters(this.parts.metrics, options.name, 'mqtt', `forwards.${i}`, DROPS.forward);
       return new ForwardRule(i, options.forwards, counters, this);
     });
+    this.queue.prioritize({ rules: options.forwards, firstMatch: this.firstMatch });
     for (const { subscription } of this.rules) if (subscription.topicFilter !== '') client?.subscribe(subscription);
     if (client !== null && this.fetch.openCount > 0) this.takeRetained(client, false);
   }
@@ -313,6 +317,7 @@ export class Forwards implements GuardUser, ReturnPath {
         this.turnedAway(rule, outcome);
         return;
       }
+      if (link !== null && this.floods.isBehind) this.parts.turn.pace.queuedFor(this.floods);
     }
     publication.trail?.note('queued');
     host.sender.pump();

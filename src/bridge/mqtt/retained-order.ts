@@ -6,6 +6,7 @@
 import { createHash } from 'node:crypto';
 import type { StateTables } from '../../broker/broker.ts';
 import type { Entry, Queue } from '../../queue/queue.ts';
+import type { QueuePosition } from '../../queue/sorted.ts';
 import { wasDeadLetter } from './stamps.ts';
 
 /** Each queue has a table. A row is "<priority> <remote topic>" -> the sequence of the newest message that overtook. */
@@ -57,6 +58,12 @@ export class RetainedOrder {
     if (next > this.newestOf(topic, ahead)) this.tables.put(this.table, `${ahead.priority} ${topic}`, String(next));
   }
 
+  /** An entry that was overtaken remains so at its new place. */
+  moved(topic: string, from: QueuePosition, to: QueuePosition): void {
+    if (from.sequence < this.newestOf(topic, from))
+      this.tables.put(this.table, `${to.priority} ${topic}`, String(to.sequence + 1));
+  }
+
   /** Call when a message is sent with RETAIN. @param entry null if it has just come, and was not queued */
   sending(topic: string, entry: Entry | null): void {
     const { queue, tables, deadTable, deadValues } = this;
@@ -91,7 +98,7 @@ export class RetainedOrder {
     return this.tables.all.get(this.table);
   }
 
-  private newestOf(topic: string, { priority }: Entry): number {
+  private newestOf(topic: string, { priority }: QueuePosition): number {
     return Number(this.newest?.get(`${priority} ${topic}`) ?? 0);
   }
 }

@@ -7,8 +7,16 @@ import { TokenBucket } from '../../base/token-bucket.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
-import { matches } from '../../mqtt/topic.ts';
-import { type Entry, type Envelope, type EnvelopeDraft, newEnvelope, type QueueDrop } from '../../queue/queue.ts';
+import {
+  type Entry,
+  type Envelope,
+  type EnvelopeDraft,
+  newEnvelope,
+  type PriorityRules,
+  type Queue,
+  type QueueDrop,
+  type QueueUser,
+} from '../../queue/queue.ts';
 import type { ForwardOptions, NngBridgeOptions, RuleView } from '../bridge.ts';
 import { DROPS, type DropReason, RuleCounters } from '../counters.ts';
 import { stampOf, withoutStamp } from '../mqtt/stamps.ts';
@@ -25,8 +33,9 @@ const WARN_EVERY_MS = 1000;
 type NotedRule = ForwardOptions & { readonly note?: readonly unknown[] };
 
 /** Where rules pass their messages. */
-export interface Forwarding {
+export interface Forwarding extends Pick<QueueUser, 'promoted'> {
   readonly options: NngBridgeOptions;
+  readonly queue: Pick<Queue, 'prioritize'>;
   /** As in LocalReceiver. */
   readonly stores: boolean;
   readonly accepting: boolean;
@@ -218,6 +227,7 @@ export class ForwardRules {
     this.unsubscribe();
     this.client = client;
     this.list = rules.flatMap((options, index) => (options.enable ? [this.make(index, options)] : []));
+    this.out.queue.prioritize(this.priorities, this.out);
     for (const receiver of this.list) {
       const { localTopic: topicFilter, qos, retain } = receiver.options;
       const retainHandling = retained && retain === 'retained' ? 0 : 2;
@@ -257,12 +267,8 @@ export class ForwardRules {
     );
   }
 
-  /** The priority for a waiting frame of earlier rules. It is never lowered: later frames follow it anyway. */
-  priorityOf(topic: string, before: number): number {
-    const now = this.list.flatMap(({ options, envelope }) =>
-      matches(options.localTopic, topic) ? envelope.priority : [],
-    );
-    return now.includes(before) ? before : Math.max(before, ...now);
+  get priorities(): PriorityRules {
+    return { rules: this.list.map(({ options }) => options), firstMatch: false };
   }
 
   /** Counts an entry as delivered. */

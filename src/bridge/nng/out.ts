@@ -13,6 +13,7 @@ import type { LocalClient } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { QUOTA_EXCEEDED, SUCCESS, UNSPECIFIED_ERROR } from '../../mqtt/reason.ts';
+import { raisedPriority } from '../../queue/promotion.ts';
 import {
   type Entry,
   type Envelope,
@@ -22,6 +23,7 @@ import {
   type QueueLimits,
   type QueueUser,
 } from '../../queue/queue.ts';
+import type { QueuePosition } from '../../queue/sorted.ts';
 import type { PipeView, SpSocket } from '../../sp/sp.ts';
 import type { ForwardOptions, RuleView, SendingBridgeOptions, Waiting } from '../bridge.ts';
 import type { DropReason } from '../counters.ts';
@@ -50,7 +52,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   private readonly parts: BridgeParts;
   private readonly link: SpLink;
   private readonly warn: Log;
-  private readonly queue: Queue;
+  readonly queue: Queue;
   private readonly sender: FrameSender;
   private readonly rules: ForwardRules;
   private readonly frames: QueuedFrames;
@@ -161,8 +163,9 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     const { rules } = this;
     const { precedence } = rules;
     if (this.client !== null) rules.subscribe(this.client, options.forwards);
+    const { priorities } = rules;
     if (rules.precedence !== precedence)
-      this.socket?.reprioritize?.((topic, before) => rules.priorityOf(topic, before));
+      this.socket?.reprioritize?.((topic, before) => raisedPriority(priorities, topic, before));
   }
 
   /** Stops accepting messages. */
@@ -308,6 +311,10 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     this.transients.remove(entry, SUCCESS);
   }
 
+  promoted(from: QueuePosition, entry: Entry): void {
+    this.transients.move(from, entry);
+  }
+
   // ---- from the sender
 
   private frameOf(entry: Entry): FrameBytes | null {
@@ -371,7 +378,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   private keepTransient(rule: ForwardRule, from: Publication, qos: Qos): boolean {
     const { queue, options, transients } = this;
-    const { priority } = rule.envelope;
+    const priority = queue.entryPriority(from.topic, rule.envelope.priority);
     const bytes = from.payloadEnd - from.payloadStart + ENTRY_BYTES;
     if (qos === 0 || rule.conflate) {
       const { sendBuffer: maxBytes, overflow } = options;

@@ -38,6 +38,13 @@ export class Transients {
     return this.byPlace.size === 0 ? undefined : this.byPlace.get(keyOf(place));
   }
 
+  move(from: Place, to: Place): void {
+    const transient = this.of(from);
+    if (transient === undefined) return;
+    this.byPlace.delete(keyOf(from));
+    this.byPlace.set(keyOf(to), transient);
+  }
+
   /** Acknowledges the publisher of one that a peer's send queue has taken. */
   sent(transient: Transient): void {
     const { hold } = transient;

@@ -51,7 +51,7 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
   private readonly parts: BridgeParts;
   private readonly link: SpLink;
   private readonly warn: Log;
-  private readonly queue: Queue;
+  readonly queue: Queue;
   private readonly dispatcher: Dispatcher;
   private readonly workers: WorkerPool;
   private readonly rules: ForwardRules;

@@ -31,13 +31,6 @@ test.each<[string, Scene]>([
       steps: [burst(pictures(55)), burst(small('NBIRTH'), small('NDATA'), small('NDEATH', 1, { qos: 1 }))],
     },
   ],
-  [
-    'a topic that a reload gives a priority',
-    {
-      receiver: 'pub',
-      steps: [burst(pictures(20)), burst(small('a', 3)), { reload: 'priority = 9' }, burst(small('a', 3))],
-    },
-  ],
   ['6 MB of firmware at QoS 0', { receiver: 'subscriber', steps: [burst({ name: 'chunk', count: 752, bytes: 8192 })] }],
   [
     'more of QoS 1 than the queue holds',
@@ -48,6 +41,19 @@ test.each<[string, Scene]>([
   ['20 pictures that wait at SIGTERM', { receiver: 'subscriber', steps: [burst(pictures(20))], stop: 'reads' }],
 ])('arrives whole and in order: %s', async (_, scene) => {
   expect(await faults(scene)).toEqual([]);
+});
+
+test.each<Omit<Scene, 'steps'>>([
+  { receiver: 'pub' },
+  { receiver: 'pub', keys: 'spool = 8MB, replay_rate = 0', rule: 'qos = 1', stored: true },
+  { receiver: 'push', rule: 'qos = 1' },
+  { receiver: 'work', keys: 'window = 8', stored: true },
+  { receiver: 'work', keys: 'window = 8, order = topic' },
+  { receiver: 'uplink', keys: 'max_inflight = 5', stored: true },
+])('a topic that a reload gives a priority keeps its order: %j', async (scene) => {
+  const few = burst(small('cam', 3), small('cam', 3, { qos: 1 }));
+  const steps = [burst(pictures(20, { qos: 1 })), few, { reload: 'priority = 9' }, few];
+  expect(await faults({ ...scene, steps })).toEqual([]);
 });
 
 test('large alarms outlast readings on 2,000 topics', async () => {
