@@ -6,6 +6,7 @@
 //
 // Each entry moves in one script, and the version is written last: a migration that is killed, or that finds Redis
 // full, continues at the next start. Several gateways may run it at once. Source: aedes-persistence-redis 11.
+// Its version 12 does not read the open QoS 2 exchanges of 11, so it needs a migration of ours first.
 import { errorText, GatewayError } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
 import type { EnginePacket, Redis } from './parts.ts';
