@@ -78,6 +78,16 @@ test('--exact does not bring back an operator whom --unset has removed', SLOW, a
   expect(await getsIn()).toBe(true);
 });
 
+test('--exact does not bring back a user whom --unset has removed', SLOW, async () => {
+  const fleet = await Fleet.start();
+  await fleet.site('a', 'auth.allow_anonymous = true');
+  const add = `${ROLLOUT} ${fleet.hub.write('wanted', 'auth.password.eve = secret')}`;
+  expect((await fleet.run(`${add} --exact`)).code).toBe(0);
+  expect((await fleet.run(`${ROLLOUT} --unset auth.password.eve`)).text).toContain('done: 1 changed');
+  expect((await fleet.run(`${add} --exact`)).text).toContain('in again by changing auth.password.eve;');
+  expect((await fleet.run(add)).text).toContain('done: 1 changed');
+});
+
 test('a lock ends what a desk has added, and no revocation', SLOW, async () => {
   const fleet = await Fleet.start();
   const site = await fleet.site('a');

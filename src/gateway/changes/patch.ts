@@ -31,6 +31,11 @@ const NO_EFFECT = 'it is unknown, or the environment, --set or a later file of t
 
 type Path = readonly string[];
 
+const LOGIN_LISTS: readonly Path[] = [
+  ['site', 'operators'],
+  ['auth', 'password'],
+];
+
 export interface PatchedTree {
   readonly tree: BlockNode;
   /** The keys that it sets or hands back. */
@@ -79,15 +84,16 @@ export async function patched(
     if (!isRemoved && !isRead(tree, path, load))
       throw new Error(`${formatPath(path)} would have no effect: ${NO_EFFECT}`);
   }
-  for (const path of removedOperators(kept, trees[1], result.tree)) tree = withNode(tree, path, NULL_NODE);
+  for (const list of LOGIN_LISTS)
+    for (const path of removedLogins(list, kept, trees[1], result.tree)) tree = withNode(tree, path, NULL_NODE);
   return { tree, paths: [...paths, ...leaves.map(({ path }) => path)], missing };
 }
 
-/** To hand back an operator whom the files lack is a revocation. It must stay on record for checkRevocations(). */
-function removedOperators(kept: BlockNode, before: Tree, after: Tree): Path[] {
-  if (!after.site) return [];
-  return [...(blockAt(kept, 'site', 'operators')?.fields ?? [])].flatMap(([name, { value }]) => {
-    const path = ['site', 'operators', name];
+/** To hand back a login that the files lack is a revocation. It must stay on record for checkRevocations(). */
+function removedLogins(list: Path, kept: BlockNode, before: Tree, after: Tree): Path[] {
+  if (!after[list[0]]) return [];
+  return [...(blockAt(kept, ...list)?.fields ?? [])].flatMap(([name, { value }]) => {
+    const path = [...list, name];
     return (isNull(value) || valueAt(before, path)) && !valueAt(after, path) ? [path] : [];
   });
 }

@@ -323,7 +323,7 @@ export const MENDS: readonly Mend[] = [
   {
     fault: 'a shared QoS 2 message that was never sent stays with a member that has left',
     folder: 'broker/delivery',
-    now: 'if (again || !this.isOpen(entry)) continue;',
+    now: 'if (again || !this.isOpen(entry) || this.ranks?.has(entry) === true) continue;',
     before: 'continue;',
     tests: HANDOVERS,
   },
