@@ -119,6 +119,8 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   private pausedBits = 0;
   private rules: PriorityRules | null = null;
   private promotion: Promotion | null = null;
+  /** Entries that were in flight while those behind them moved up, oldest first. */
+  private leading: Set<Entry> | null = null;
   /** Created on first use. */
   private backlog: QueueBacklog | null = null;
   /** An empty queue takes one message above its byte limit, which then leaves the whole limit to those behind it. */
@@ -379,6 +381,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
       lanes: this.lanes,
       store: this.store,
       parkedIn: (lane) => this.parkedIn(lane),
+      wasInFlight: (entry) => this.leading?.has(entry) === true,
       move: (lane, entries, below) => this.moveUp(lane, entries, below, renumber),
       progressed: () => this.loaded(0, 0),
       finished: () => {
@@ -400,6 +403,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
 
   private moveUp(from: Lane, entries: readonly Entry[], below: number, renumber: (entry: Entry) => Entry): void {
     this.peeked = null;
+    for (const entry of this.consumer?.held() ?? []) if (!entry.parked) (this.leading ??= new Set()).add(entry);
     // The last goes first, or the consumer would line up an entry that has waited for the one before it.
     for (const entry of entries.toReversed()) {
       if (entry.parked) this.setParked(entry, false);
@@ -447,7 +451,16 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     return this.pausedBits === 0 ? this.lanes : lanesWithout(this.lanes, this.pausedBits);
   }
 
+  private nextLeading(leading: Set<Entry>): Entry | null {
+    const fronts = this.unpausedLanes.flatMap((lane) => this.front(lane, lane.returned) ?? []);
+    if (leading.size === 0) this.leading = null;
+    if (fronts.length > 0) for (const entry of leading) if (fronts.includes(entry)) return entry;
+    return null;
+  }
+
   private next(): Entry | null {
+    const leading = this.leading && this.nextLeading(this.leading);
+    if (leading !== null) return leading;
     const entry = this.nextInLanes();
     const unwritten = this.backlogFront();
     if (unwritten === null || this.backlog === null) return entry;
@@ -580,6 +593,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
 
   shelve(entry: Entry, onto: ShelvedRun | null): ShelvedRun {
     this.setParked(entry, false);
+    this.leading?.delete(entry);
     return this.lane(entry.priority).shelve(entry, onto);
   }
 
@@ -1006,6 +1020,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     lane.remove(entry, false);
     this.forgetOversized(lane, entry);
     this.backlog?.forget(entry);
+    this.leading?.delete(entry);
     this.consumer?.left?.(entry);
     this.left(1, entry.size);
     this.dropped(reason, 1, entry.message, entry);
@@ -1107,6 +1122,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     lane.remove(entry, handedOver);
     this.forgetOversized(lane, entry);
     this.backlog?.forget(entry);
+    this.leading?.delete(entry);
     this.consumer?.left?.(entry);
     if (this.length > 0) for (let i = 0; i < this.lanes.length; i++) this.lanes[i].prefetch();
     if (this.blocked !== null && this.current.withTaken) this.unblock(1);

@@ -1,5 +1,6 @@
 // When a reload raises the priority of a topic, its waiting entries move up with it. Otherwise newer messages would
-// pass them, and the receiver would end on an old value. Entries that are in flight or shelved stay where they are.
+// pass them, and the receiver would end on an old value. Entries that are shelved stay where they are. So do those in
+// flight, which go first if they are put back.
 //
 // Lanes are searched from the highest down, each from its front. While the search reads the store, new messages of the
 // raised topics enter the lowest lane, so that it finds them last. A store that takes no more ends the search.
@@ -14,6 +15,8 @@ export interface PromotionHost {
   readonly lanes: readonly Lane[];
   readonly store: QueueStore | null;
   parkedIn(lane: Lane): Iterable<Entry>;
+  /** Whether it was taken when the search passed it. */
+  wasInFlight(entry: Entry): boolean;
   /**
    * Gives entries their new priorities. They are in order, and either parked or extracted.
    * @param below the lane's entries in the backlog take their places among them, up to this sequence
@@ -107,7 +110,9 @@ export class Promotion {
   }
 
   /** A conflated entry that was taken before gives way to a newer one by itself. */
-  private isRaised({ state, flow, message, priority }: Entry): boolean {
-    return state === 'queued' && flow === null && raisedPriority(this.rules, message.topic, priority) > priority;
+  private isRaised(entry: Entry): boolean {
+    const { state, flow, message, priority } = entry;
+    if (state !== 'queued' || flow !== null || this.host.wasInFlight(entry)) return false;
+    return raisedPriority(this.rules, message.topic, priority) > priority;
   }
 }

@@ -150,13 +150,13 @@ describe.each([
       if (random.below(4) === 0) queue.appendToBacklog(made, newEnvelope(0, { priority }), false, shedding);
       else add(queue, made, priority);
     };
+    const inFlight: Entry[] = [];
+    queue.consumer = { held: () => inFlight };
     const deliver = (): void => {
-      const entry = queue.take();
-      if (entry === null) return;
-      if (random.below(10) === 0) {
-        queue.putBack([entry]);
-        return;
-      }
+      if (random.below(10) === 0) queue.putBack(inFlight.splice(0));
+      if (queue.peek() !== null) inFlight.push(queue.take()!);
+      if (inFlight.length < 4) return;
+      const entry = inFlight.shift()!;
       got.push(Buffer.from(entry.message.payload).toString().trim());
       queue.done(entry);
     };
@@ -169,6 +169,7 @@ describe.each([
       if (random.below(4) === 0) priorities[random.below(priorities.length)] = random.below(4);
       prioritize(queue, priorities);
     }
+    queue.putBack(inFlight.splice(0));
     got.push(...(await drained(queue)));
     const byTopic = (texts: string[]): string[] => texts.toSorted((a, b) => Number(a[0]) - Number(b[0]));
     expect(byTopic(got)).toEqual(byTopic(sent));

@@ -47,8 +47,9 @@ export class Overload {
     else if (this.state !== 'overload') this.judgeBurst(line);
   }
 
-  /** Whether such a message belongs in the backlog. */
+  /** Whether such a message belongs in the backlog. A full queue would drop it, or an acknowledged one for it. */
   sheds(lineIsFull: boolean): boolean {
+    if (this.queue.fullBy !== null) return true;
     return this.state !== 'catching-up' && (lineIsFull || this.queue.backlogLength > 0);
   }
 

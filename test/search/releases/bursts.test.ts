@@ -36,6 +36,10 @@ test.each<[string, Scene]>([
     'more of QoS 1 than the queue holds',
     { receiver: 'subscriber', steps: [burst(pictures(55)), burst(small('a', 2500, { qos: 1 }))] },
   ],
+  [
+    'QoS 0 behind a full queue',
+    { receiver: 'uplink', steps: [burst(small('a', 1200, { qos: 1 })), burst(small('b', 20))] },
+  ],
   ['a scan of 40,000 tags', { receiver: 'pub', steps: [burst(small('tag', 40_000, { topics: 40_000 }))] }],
   ['6 MB for a peer over TCP', { receiver: 'push', tcp: true, steps: [burst(pictures(60))] }],
   ['20 pictures that wait at SIGTERM', { receiver: 'subscriber', steps: [burst(pictures(20))], stop: 'reads' }],

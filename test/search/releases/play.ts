@@ -122,8 +122,14 @@ class Stage {
       const level = topics > stream.count ? number : i % topics;
       writes.get(peer)?.push(peer.encode(`t/${name}/${level}`, payloadOf(number, bytes), qos));
     }
+    // A receiver that sleeps through the stop gets only the first messages, which must not be those that won a race.
+    if (this.scene.stop === 'sleeps') for (const one of writes) await this.write([one]);
+    else await this.write([...writes]);
+  }
+
+  private async write(writes: readonly [Peer, Buffer[]][]): Promise<void> {
     const { numbers } = this.witness as MqttPeer;
-    const marks = numbers.length + writes.size;
+    const marks = numbers.length + writes.length;
     for (const [peer, packets] of writes)
       peer.socket.write(Buffer.concat([...packets, peer.encode('mark', payloadOf(-1), 0)]));
     if (await until(() => numbers.length >= marks, BLOCKED_MS)) return;
