@@ -290,7 +290,7 @@ export interface Queue {
   pass(message: Message, envelope: Envelope, packetId: number): Entry;
   /**
    * Call with each new set of rules. Waiting entries move up to the priority that it gives to their topic.
-   * @param caller is told of each, like the queue's user, whom it may not have replaced yet
+   * @param caller gets promoted() for each, like the queue's user, which it may not have replaced yet
    */
   prioritize(rules: PriorityRules, caller?: Pick<QueueUser, 'promoted'>): void;
   /** The priority that a message appended now gets at first. It is lower while older ones are moving up. */

@@ -344,6 +344,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     const { sender, parts } = this;
     const endMs = parts.clock.mono() + Math.max(0, deadlineMs - GOODBYE_MS);
     if (replaced) sender.stopSending();
+    else this.link?.liftSendLimit();
     while (this.link !== null && parts.clock.mono() < endMs) {
       const left = replaced || (this.blockage !== null && this.queue.durable) ? sender.inflight : sender.length;
       const isSent = left + this.link.unsentBytes + (this.receiver?.unanswered ?? 0) === 0;

@@ -256,6 +256,11 @@ export class RemoteConnection {
     this.connection.end(graceMs);
   }
 
+  /** Before a stop: what the kernel has taken is sent even after the process has ended. */
+  liftSendLimit(): void {
+    this.connection.liftSendLimit?.();
+  }
+
   /** Gives the connection up; ended() follows at once. */
   abandon(reason: string): void {
     this.fail({ kind: 'abandoned', reason, reasonCode: 0 });

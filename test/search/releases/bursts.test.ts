@@ -42,6 +42,10 @@ test.each<[string, Scene]>([
   ],
   ['a scan of 40,000 tags', { receiver: 'pub', steps: [burst(small('tag', 40_000, { topics: 40_000 }))] }],
   ['6 MB for a peer over TCP', { receiver: 'push', tcp: true, steps: [burst(pictures(60))] }],
+  [
+    'a picture for a remote that reads only after the stop',
+    { receiver: 'uplink', steps: [burst(pictures(1, { bytes: 500_000 }))], stop: 'sleeps' },
+  ],
   ['20 pictures that wait at SIGTERM', { receiver: 'subscriber', steps: [burst(pictures(20))], stop: 'reads' }],
 ])('arrives whole and in order: %s', async (_, scene) => {
   expect(await faults(scene)).toEqual([]);

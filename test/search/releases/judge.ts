@@ -1,31 +1,50 @@
 // What an earlier release delivered whole, this build delivers whole, and a publisher's order that it kept is kept.
 import type { Program } from '../../harness/kill-gateway.ts';
 import { type Outcome, play } from './play.ts';
-import { enlarged, type Scene, streamsOf } from './scene.ts';
+import { enlarged, type Scene, type Stream, streamsOf } from './scene.ts';
 
 /** A release must also manage this much more, so that the very edge of a buffer decides nothing. */
 const MARGIN = 1.2;
 /** A stream this short is no flood, and is judged by itself even where the others lose messages. */
 const FEW = { count: 30, bytes: 4000 };
 
+const isFew = ({ count, bytes }: Stream): boolean => count <= FEW.count && bytes <= FEW.bytes;
+
 /** What went wrong, by a name that is the same for every build. */
 export function faultsOf(scene: Scene, { sent, received }: Outcome): Map<string, string> {
   const faults = new Map<string, string>();
   const got = new Set(received);
   if (got.size < sent.length) faults.set('whole', `${got.size} of ${sent.length} arrived`);
-  for (const { name, count, bytes } of streamsOf(scene)) {
-    if (count > FEW.count || bytes > FEW.bytes) continue;
+  for (const { name } of streamsOf(scene).filter(isFew)) {
     const lost = sent.filter(({ stream }, number) => stream === name && !got.has(number)).length;
     if (lost > 0) faults.set(`whole ${name}`, `${lost} of the stream ${name} were lost`);
   }
-  const last = new Map<number, number>();
+  // In every release, QoS 0 passes while QoS 2 waits for its commit, so the speed of the disk decides on that order.
+  const races = scene.receiver === 'subscriber' && scene.stored && streamsOf(scene).some(({ qos }) => qos === 2);
+  const passing = new Set(streamsOf(scene).flatMap(({ name, qos }) => (races && !qos ? name : [])));
+  const last = new Map<string, number>();
   for (const number of got) {
     const { publisher, stream } = sent[number];
-    const before = last.get(publisher) ?? -1;
+    const key = `${publisher} ${passing.has(stream)}`;
+    const before = last.get(key) ?? -1;
     if (number < before) faults.set('order', `${number} (${stream}) came after ${before} (${sent[before].stream})`);
-    last.set(publisher, number);
+    last.set(key, number);
   }
   return faults;
+}
+
+/** Whether a short stream may share the losses of a flood, in a scene that no release delivers whole [exception 2]. */
+function goesWithFlood(scene: Scene, few: Stream): boolean {
+  const { steps, keys = '', stop } = scene;
+  const sender = few.from ?? 0;
+  // The same publisher and class of sizes.
+  const resembles = ({ from = 0, publishers = 1, bytes }: Stream): boolean =>
+    sender >= from && sender < from + publishers && bytes < 4 * few.bytes && few.bytes < 4 * bytes;
+  // Where the newest are lost, a release saved those behind a raised priority only by breaking their order.
+  const raisedAt = steps.findIndex((step) => 'reload' in step && step.reload !== '');
+  const overtook = raisedAt >= 0 && streamsOf({ ...scene, steps: steps.slice(raisedAt) }).includes(few);
+  if (overtook && (stop === 'sleeps' || keys.includes('drop_newest'))) return true;
+  return streamsOf(scene).some((one) => !isFew(one) && resembles(one));
 }
 
 /** The faults of `build` that one of the releases does not have. A build without faults needs no comparison. */
@@ -36,6 +55,7 @@ export async function regressions(
 ): Promise<string[]> {
   const faults = faultsOf(scene, await play(build, scene));
   const found: string[] = [];
+  for (const one of streamsOf(scene)) if (goesWithFlood(scene, one)) faults.delete(`whole ${one.name}`);
   for (const [name, release] of releases) {
     const own = new Map(faults);
     for (const variant of [enlarged(scene, MARGIN), scene])
