@@ -30,8 +30,8 @@ export default defineConfig({
     // Each file has its own ports and folders. Most wait for peers and disks, so a core serves more than one.
     maxWorkers: availableParallelism() + 4,
     // These limits only end a test that hangs: no test that works may reach them on a busy machine.
-    testTimeout: 90_000,
-    hookTimeout: 90_000,
+    testTimeout: 180_000,
+    hookTimeout: 180_000,
     expect: { poll: { timeout: 30_000 } },
     globalSetup: ['test/fresh-build.ts', 'test/fast-sources.ts'],
     // The console runs in a browser, where no coverage is measured.

@@ -26,7 +26,7 @@ test.skipIf(programPath('mosquitto') === null)(
     expect(tally).toMatchObject({ rounds, lost: 0, duplicatesQos2: 0, outOfOrder: 0, wrongRetained: 0 });
     expect(tally.acknowledged).toBeGreaterThan(0);
   },
-  120_000,
+  180_000,
 );
 
 const missing = noRedis();

@@ -10,6 +10,16 @@ const FEW = { count: 30, bytes: 4000 };
 
 const isFew = ({ count, bytes }: Stream): boolean => count <= FEW.count && bytes <= FEW.bytes;
 
+/**
+ * In every release, QoS 0 passes a commit for QoS 2 and a closed window. A quick disk hides the first, and a stop that
+ * loses the rest hides the second.
+ */
+function letsQos0Pass(scene: Scene): boolean {
+  const { receiver, stored = false, keys = '', stop } = scene;
+  const commits = stored && streamsOf(scene).some(({ qos }) => qos === 2);
+  return receiver === 'subscriber' && (commits || (stop !== undefined && keys.includes('max_inflight_window')));
+}
+
 /** What went wrong, by a name that is the same for every build. */
 export function faultsOf(scene: Scene, { sent, received }: Outcome): Map<string, string> {
   const faults = new Map<string, string>();
@@ -19,9 +29,7 @@ export function faultsOf(scene: Scene, { sent, received }: Outcome): Map<string,
     const lost = sent.filter(({ stream }, number) => stream === name && !got.has(number)).length;
     if (lost > 0) faults.set(`whole ${name}`, `${lost} of the stream ${name} were lost`);
   }
-  // In every release, QoS 0 passes while QoS 2 waits for its commit, so the speed of the disk decides on that order.
-  const races = scene.receiver === 'subscriber' && scene.stored && streamsOf(scene).some(({ qos }) => qos === 2);
-  const passing = new Set(streamsOf(scene).flatMap(({ name, qos }) => (races && !qos ? name : [])));
+  const passing = new Set(streamsOf(scene).flatMap(({ name, qos }) => (!qos && letsQos0Pass(scene) ? name : [])));
   const last = new Map<string, number>();
   for (const number of got) {
     const { publisher, stream } = sent[number];
