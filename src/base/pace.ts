@@ -13,6 +13,8 @@ const SAMPLE_MS = 10;
 const WALK_STEPS = 64;
 /** Sources whose time is added up; one that floods is among the first to be read. */
 const MOST_SOURCES = 1024;
+/** Naming a source costs a saturated loop too much for each short read. A prime does not fall in step with clients. */
+const SHORT_READS = { belowMs: 0.5, sampled: 31 } as const;
 /** A read that queues fewer messages than this is no part of a flood. */
 const FLOOD_COUNT = 32;
 
@@ -39,6 +41,7 @@ export class Pace {
   /** Since watch(): the receivers that were behind and got more, and how many messages they got. */
   private readonly behind = new Set<FloodedReceiver>();
   private queuedCount = 0;
+  private shortReads = 0;
 
   /**
    * @param mono milliseconds, see Clock
@@ -77,11 +80,14 @@ export class Pace {
     return this.mono() >= endMs && this.spent;
   }
 
-  charge(source: string, ms: number): void {
+  charge(source: { readonly sourceName: string }, ms: number): void {
     const { sources } = this;
-    const before = sources?.get(source);
-    if (sources !== null && (before !== undefined || sources.size < MOST_SOURCES))
-      sources.set(source, (before ?? 0) + ms);
+    if (sources === null) return;
+    const weight = ms < SHORT_READS.belowMs ? SHORT_READS.sampled : 1;
+    if (weight > 1 && ++this.shortReads % weight !== 0) return;
+    const name = source.sourceName;
+    const before = sources.get(name);
+    if (before !== undefined || sources.size < MOST_SOURCES) sources.set(name, (before ?? 0) + weight * ms);
   }
 
   /** A message has joined the queue of a receiver that is behind. */

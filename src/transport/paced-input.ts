@@ -18,8 +18,8 @@ export interface PacedCarrier {
 export class PacedInput {
   /** Reading is stopped until the next turn. */
   waiting = false;
+  readonly sourceName: string;
   private readonly pace: Pace;
-  private readonly source: string;
   private readonly carrier: PacedCarrier;
   private readonly unread = new Fifo<Buffer>();
   private pieceBytes = FIRST_BYTES;
@@ -27,7 +27,7 @@ export class PacedInput {
   /** @param source its name in the status and the log */
   constructor(pace: Pace, source: string, carrier: PacedCarrier) {
     this.pace = pace;
-    this.source = source;
+    this.sourceName = source;
     this.carrier = carrier;
   }
 
@@ -67,7 +67,7 @@ export class PacedInput {
     }
     const flooded = pace.flooded(nowMs - beganMs);
     if (usedMs >= SLICE_MS || flooded !== null) this.wait(flooded);
-    pace.charge(this.source, nowMs - beganMs);
+    pace.charge(this, nowMs - beganMs);
     return at;
   }
 

@@ -24,8 +24,9 @@ function box() {
     for (let ms = 0; ms < seconds * 1000; ms += 500) {
       times.busyMs += 500 * busy;
       times.cpuMs += 500 * busy * 0.14;
-      turn.pace.charge('client quiet', 5);
-      turn.pace.charge('process unix:1', 400 * busy);
+      turn.pace.charge({ sourceName: 'client quiet' }, 5);
+      turn.pace.charge({ sourceName: 'process unix:1' }, 200 * busy);
+      for (let i = 0; i < 2000; i++) turn.pace.charge({ sourceName: 'process unix:1' }, 0.1 * busy);
       clock.advance(500);
     }
   };
