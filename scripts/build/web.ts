@@ -41,6 +41,8 @@ async function bundleInto(folder: string): Promise<string[]> {
       assetsInlineLimit: 0,
       modulePreload: false,
       sourcemap: false,
+      // Otherwise a slow machine prints a table of the bundler's own times.
+      rolldownOptions: { checks: { bundlerTimings: false } },
     },
   });
   writeList(folder, '/');
