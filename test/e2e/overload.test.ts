@@ -177,11 +177,12 @@ test.each(CASES)('$name, conflate $conflate, priority $priority', async (one) =>
     while (metrics.drops.lost === 0) await sleep(500).then(() => playRound(0));
     for (let left = ROUNDS / 4; left > 0; left--) await playRound(0);
   }
-  expect(heldBytes('unsent') + heldBytes('queued')).toBeLessThan(16 * MB);
+  // The bound is for the stalled receiver. What a quick peer has yet to read comes on top, for a moment.
+  await expect.poll(() => heldBytes('unsent') + heldBytes('queued')).toBeLessThan(16 * MB);
   if (name !== 'session')
-    expect(made.gateway.bridges.list()[0].dropping?.map(({ topic }) => topic.slice(0, 4))).toEqual(
-      new Array(CAMERAS).fill('cam/'),
-    );
+    await expect
+      .poll(() => made.gateway.bridges.list()[0].dropping?.map(({ topic }) => topic.slice(0, 4)))
+      .toEqual(new Array(CAMERAS).fill('cam/'));
 
   receiver.resume();
   const dropped = (): number => (conflate ? metrics.drops.count('conflated') : metrics.drops.lost);
