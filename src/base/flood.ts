@@ -6,6 +6,8 @@
 // alarm. Of two equally busy publishers or topics, the one that was served last gives way.
 // The flood loses its second oldest message: the oldest holds its turn, and the newest is its last value. Of two
 // it loses the older, unless there is no room for one of each topic anyway, and it has missed a whole round of turns.
+// Where a flood is spread thinly over publishers or topics, a handful of alarms is the busiest group. So a handful
+// competes with the next busiest group, and the older message goes.
 // add() and remove() cost O(log publishers + log topics). Source of the idea: fq_codel, RFC 8290, section 4.1.
 import { Heap, type HeapItem } from './heap.ts';
 
@@ -13,6 +15,8 @@ import { Heap, type HeapItem } from './heap.ts';
 const [MEMBER_BYTES, TOPIC_BYTES, PUBLISHER_BYTES] = [88, 168, 720];
 /** The total length of the names whose last turn is remembered. */
 const SERVED_CHARACTERS = 32_768;
+/** The most that the handfuls of one size class, or of one publisher, have together. */
+const HANDFULS = { groups: 4, messages: 64, share: 1 / 4 } as const;
 
 export interface FloodMember<M> {
   /** Rises with each message. */
@@ -48,6 +52,8 @@ interface SizeClass<M> {
   count: number;
   /** The turn after which a topic last lost its only message. */
   crampedAt: number;
+  /** Whether any of its messages has had a turn. */
+  moves: boolean;
 }
 
 /** Each class spans a factor of four. */
@@ -61,6 +67,54 @@ function topicGivesWay<M extends FloodMember<M>>(a: TopicGroup<M>, b: TopicGroup
 
 function publisherGivesWay<M extends FloodMember<M>>(a: PublisherGroup<M>, b: PublisherGroup<M>): boolean {
   return a.served === b.served ? a.busiest.top.first.serial < b.busiest.top.first.serial : a.served > b.served;
+}
+
+interface Group extends HeapItem {
+  readonly count: number;
+  readonly served: number;
+}
+
+/** A size class with its publishers, or a publisher with its topics. */
+interface Parent<G extends Group> {
+  readonly busiest: Heap<G>;
+  readonly count: number;
+}
+
+/** A group that has had a turn in this overload is part of it, and the turns decide. */
+function isHandful<G extends Group>({ count, served }: G, busierCount: number, parent: Parent<G>): boolean {
+  const standsOut = count > Math.round(parent.count / parent.busiest.length);
+  return served === 0 && standsOut && busierCount + count <= Math.min(HANDFULS.messages, HANDFULS.share * parent.count);
+}
+
+/** The oldest among the victims of the busiest groups, down to the first one that is no handful. */
+function victimAmong<M extends FloodMember<M>, G extends Group>(
+  parent: Parent<G>,
+  sizes: SizeClass<M>,
+  victimOf: (group: G, sizes: SizeClass<M>) => M,
+): M {
+  const { busiest } = parent;
+  let oldest = victimOf(busiest.top, sizes);
+  if (!isHandful(busiest.top, 0, parent)) return oldest;
+  let [groups, busierCount] = [0, 0];
+  for (const group of busiest) {
+    const victim = groups === 0 ? oldest : victimOf(group, sizes);
+    if (victim.serial < oldest.serial) oldest = victim;
+    if (++groups > HANDFULS.groups || !isHandful(group, busierCount, parent)) break;
+    busierCount += group.count;
+  }
+  return oldest;
+}
+
+function victimOfTopic<M extends FloodMember<M>>({ first, count, served }: TopicGroup<M>, sizes: SizeClass<M>): M {
+  return count > 2 || (count === 2 && sizes.crampedAt - served > sizes.count) ? (first.nextOfTopic as M) : first;
+}
+
+function victimOfPublisher<M extends FloodMember<M>>(publisher: PublisherGroup<M>, sizes: SizeClass<M>): M {
+  const { busiest } = publisher;
+  const { count, served } = busiest.top;
+  // With a topic for each message, it is the publisher's oldest that holds the turn.
+  if (sizes.moves && count === 1 && served === 0 && busiest.length > 2) return busiest.runnerUp.first;
+  return victimAmong(publisher, sizes, victimOfTopic);
 }
 
 /** The last turns of names that have nothing waiting. Forgetting them costs only fairness. */
@@ -96,6 +150,7 @@ export class FloodIndex<M extends FloodMember<M>> {
       bytes: 0,
       count: 0,
       crampedAt: -1,
+      moves: false,
     });
     const publisher: PublisherGroup<M> = sizes.publishers.get(publisherName) ?? this.addPublisher(sizes, publisherName);
     let topic = publisher.topics.get(name);
@@ -126,6 +181,7 @@ export class FloodIndex<M extends FloodMember<M>> {
     member.group = null;
     member.nextOfTopic = null;
     const sizes = this.classes[classOf(bytes)] as SizeClass<M>;
+    sizes.moves ||= turn > 0;
     if (turn > 0) topic.served = topic.publisher.served = this.turn = turn;
     else if (topic.count === 1) sizes.crampedAt = this.turn;
     this.book(topic, bytes, -1);
@@ -137,11 +193,7 @@ export class FloodIndex<M extends FloodMember<M>> {
     for (const sizes of this.classes)
       if (sizes !== undefined && sizes.busiest.length > 0 && sizes.bytes >= (heaviest?.bytes ?? 0)) heaviest = sizes;
     const sizes = heaviest as SizeClass<M>;
-    const { busiest } = sizes.busiest.top;
-    const { first, count, served } = busiest.top;
-    if (count > 2 || (count === 2 && sizes.crampedAt - served > sizes.count)) return first.nextOfTopic as M;
-    // With a topic for each message, it is the publisher's oldest that holds the turn.
-    return count === 1 && served === 0 && busiest.length > 2 ? busiest.runnerUp.first : first;
+    return victimAmong(sizes, sizes, victimOfPublisher);
   }
 
   private addPublisher(sizes: SizeClass<M>, name: string): PublisherGroup<M> {

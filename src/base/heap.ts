@@ -32,6 +32,21 @@ export class Heap<T extends HeapItem> {
     return this.items[this.heaviestChild(0)];
   }
 
+  /** The items from the heaviest on. Only for the first few: the k-th costs O(k). */
+  *[Symbol.iterator](): Iterator<T> {
+    const { items } = this;
+    for (const open = items.length > 0 ? [0] : []; open.length > 0; ) {
+      let best = 0;
+      for (let i = 1; i < open.length; i++) if (this.precedes(open[i], open[best])) best = i;
+      const at = open[best];
+      yield items[at];
+      open[best] = open[open.length - 1];
+      open.pop();
+      const end = Math.min(CHILDREN * (at + 1) + 1, items.length);
+      for (let child = CHILDREN * at + 1; child < end; child++) open.push(child);
+    }
+  }
+
   /** Adds an item, or moves one whose rank has changed. */
   place(item: T, weight: number): void {
     const { items, weights } = this;

@@ -47,9 +47,18 @@ function groups(items: readonly Item[], keyOf: (item: Item) => unknown): Item[][
 
 const bytesOf = (items: readonly Item[]): number => items.reduce((sum, { bytes }) => sum + bytes, 0);
 
-function heaviest(lists: Item[][], weigh: (items: Item[]) => number = ({ length }) => length): Item[][] {
+function heaviest(lists: Item[][], weigh: (items: Item[]) => number): Item[][] {
   const most = Math.max(...lists.map(weigh));
   return lists.filter((items) => weigh(items) === most);
+}
+
+/** The busiest groups, and behind handfuls also the next ones. */
+function suspects(lists: Item[][]): Item[][] {
+  const counts = lists.map(({ length }) => length).sort((a, b) => b - a);
+  const total = lists.flat().length;
+  let [at, room] = [0, Math.min(64, total / 4)];
+  while (at < 4 && counts[at] <= room && counts[at] > Math.round(total / lists.length)) room -= counts[at++];
+  return lists.filter(({ length }) => length >= counts[at]);
 }
 
 /** The messages that the rule allows to be dropped. It leaves ties open. */
@@ -60,8 +69,8 @@ function victims(items: readonly Item[]): Item[] {
     groups(band, ({ bytes }) => bytes.toString(2).length >> 1),
     bytesOf,
   )
-    .flatMap((sizes) => heaviest(groups(sizes, ({ label }) => label.publisher)))
-    .flatMap((publisher) => heaviest(groups(publisher, ({ label }) => flowKey(label))))
+    .flatMap((sizes) => suspects(groups(sizes, ({ label }) => label.publisher)))
+    .flatMap((publisher) => suspects(groups(publisher, ({ label }) => flowKey(label))))
     .flatMap((topic) => (topic.length > 2 ? topic[1] : topic));
 }
 
@@ -182,6 +191,35 @@ it.each([4, 12, 19])('each of %i cameras ends on its last picture, if there is r
     subject.push(label(`cam/${id % cameras}`), 200_000);
   }
   expect(subject.drain().filter(({ id }) => id > 199 * cameras)).toHaveLength(cameras);
+});
+
+describe.each([1, 4, 20, 200, 2000])('a flood of %i publishers', (publishers) => {
+  it.each([1, 4, 100, 200, 2000, 1e6])('on %i topics spares newer handfuls of its size, from anyone', (topics) => {
+    for (const from of ['p0', 'other'])
+      for (const counts of [[1], [2], [7], [20], [12, 12]])
+        for (const before of [400, 1500]) {
+          const subject = new Subject();
+          let sent = 0;
+          const flood = (until: number): void => {
+            for (; sent < until; sent++)
+              subject.push(label(`t/${sent % topics}`, 0, null, `p${sent % publishers}`), 8000);
+          };
+          flood(before);
+          for (const [topic, count] of counts.entries())
+            for (let i = 0; i < count; i++) subject.push(label(`alarm/${topic}`, 0, null, from), 4000);
+          flood(before + 150);
+          expect(subject.drops.length).toBeGreaterThan(20);
+          const lost = subject.drops.filter((drop) => drop.includes('alarm'));
+          expect(lost, `${counts} from ${from} after ${before}`).toEqual([]);
+        }
+  });
+});
+
+it('keeps a scan of many tags beside a flood on one topic with its publisher and size', () => {
+  const subject = new Subject();
+  for (let i = 0; i < 4000; i++) subject.push(label(`tag/${i}`), 1000);
+  for (let i = 0; i < 4000; i++) subject.push(label('chatter'), 1000);
+  expect(subject.drain().filter(({ label }) => label.topic !== 'chatter')).toHaveLength(4000);
 });
 
 describe('dropsNewest', () => {

@@ -41,18 +41,15 @@ export function faultsOf(scene: Scene, { sent, received }: Outcome): Map<string,
   return faults;
 }
 
-/** Whether a short stream may share the losses of a flood, in a scene that no release delivers whole [exception 2]. */
-function goesWithFlood(scene: Scene, few: Stream): boolean {
+/**
+ * Where the newest are lost [exception 2], a release saved a short stream behind a raised priority only by breaking its
+ * order.
+ */
+function overtookInRelease(scene: Scene, few: Stream): boolean {
   const { steps, keys = '', stop } = scene;
-  const sender = few.from ?? 0;
-  // The same publisher and class of sizes.
-  const resembles = ({ from = 0, publishers = 1, bytes }: Stream): boolean =>
-    sender >= from && sender < from + publishers && bytes < 4 * few.bytes && few.bytes < 4 * bytes;
-  // Where the newest are lost, a release saved those behind a raised priority only by breaking their order.
   const raisedAt = steps.findIndex((step) => 'reload' in step && step.reload !== '');
-  const overtook = raisedAt >= 0 && streamsOf({ ...scene, steps: steps.slice(raisedAt) }).includes(few);
-  if (overtook && (stop === 'sleeps' || keys.includes('drop_newest'))) return true;
-  return streamsOf(scene).some((one) => !isFew(one) && resembles(one));
+  const follows = raisedAt >= 0 && streamsOf({ ...scene, steps: steps.slice(raisedAt) }).includes(few);
+  return follows && (stop === 'sleeps' || keys.includes('drop_newest'));
 }
 
 /** The faults of `build` that one of the releases does not have. A build without faults needs no comparison. */
@@ -63,7 +60,7 @@ export async function regressions(
 ): Promise<string[]> {
   const faults = faultsOf(scene, await play(build, scene));
   const found: string[] = [];
-  for (const one of streamsOf(scene)) if (goesWithFlood(scene, one)) faults.delete(`whole ${one.name}`);
+  for (const one of streamsOf(scene)) if (overtookInRelease(scene, one)) faults.delete(`whole ${one.name}`);
   for (const [name, release] of releases) {
     const own = new Map(faults);
     for (const variant of [enlarged(scene, MARGIN), scene])
