@@ -3,8 +3,8 @@
 // queue shrinks, and nothing needs to be dropped.
 //
 // A *burst* arrives whole: only the memory budget limits its backlog. It becomes an *overload* when the line needs more
-// than CLEAR_MS for what waits, and that exceeds BURST_BYTES or grows for as long again. The backlog is then
-// kept short, so that the messages which pass are fresh, until the line has caught up.
+// than CLEAR_MS for what waits, and that keeps growing: by BURST_BYTES after the first moments, or for as long again.
+// The backlog is then kept short, so that the messages which pass are fresh, until the line has caught up.
 import type { Clock } from '../../base/clock.ts';
 import { roomBeside } from '../../base/fair-backlog.ts';
 import type { Queue, Shedding } from '../../queue/queue.ts';
@@ -26,6 +26,8 @@ export class Overload {
   private owedBytes = 0;
   /** During a burst: the time and the counts when the current period of CLEAR_MS began. */
   private period = { sinceMs: 0, sentBytes: 0, waitingBytes: 0 };
+  /** During a burst: what waited at the end of its ramp. That alone never makes an overload. */
+  private onsetBytes = 0;
 
   constructor(queue: Queue, clock: Clock) {
     this.queue = queue;
@@ -72,9 +74,12 @@ export class Overload {
     }
     const { period } = this;
     const elapsedMs = sinceMs - period.sinceMs;
-    if (elapsedMs < RAMP.ms + RAMP.roundTrips * roundTripMs) return;
+    if (elapsedMs < RAMP.ms + RAMP.roundTrips * roundTripMs) {
+      if (period.waitingBytes === 0) this.onsetBytes = waitingBytes;
+      return;
+    }
     const clearedBytes = ((sentBytes - period.sentBytes) * CLEAR_MS) / elapsedMs;
-    if (waitingBytes > Math.max(BURST_BYTES, clearedBytes)) this.state = 'overload';
+    if (waitingBytes > Math.max(this.onsetBytes + BURST_BYTES, clearedBytes)) this.state = 'overload';
     if (elapsedMs < CLEAR_MS) return;
     // A remote that pauses says nothing about the line.
     const wasBehind = clearedBytes > 0 && period.waitingBytes > clearedBytes;

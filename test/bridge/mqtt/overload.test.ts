@@ -50,6 +50,19 @@ test('a line that catches up after an outage loses no QoS 0, although it is full
   expect([got.length, b.dropped('slow')]).toEqual([100, 0]);
 });
 
+test('a burst of 20 MB that has ended waits whole for a slow line, while readings go on', async () => {
+  const { b, got, connect, drain } = uplink({ maxByteRate: 500_000 });
+  await connect();
+  for (let i = 0; i < 100; i++) b.publish('cam', PICTURE);
+  for (let i = 0; i < 30; i++) {
+    await b.run(1000, 100);
+    b.publish('reading', String(i));
+  }
+  await drain();
+  expect(b.dropped('slow')).toBe(0);
+  await expect.poll(() => got.length).toBe(130);
+});
+
 test('an alarm with a priority waits behind one picture', async () => {
   const forwards = [mqttForward('cam'), mqttForward('alarm', '', { priority: 9 })];
   const { b, got, connect, drain } = uplink({ forwards });

@@ -47,8 +47,7 @@ export function sceneOf(seed: number): Scene {
   const random = new Random(seed);
   const receiver = random.pick([...RECEIVERS, 'subscriber', 'subscriber', 'pub', 'pub', 'uplink'] as const);
   const burstCount = 1 + random.below(3);
-  // Above 10 MB, the speed of the machine decides whether an uplink takes a burst for a lasting overload.
-  const burstBytes = random.pick([1e6, 2e6, 3e6, 5e6, 6e6, receiver === 'uplink' ? 9e6 : 12e6]) / burstCount;
+  const burstBytes = random.pick([1e6, 2e6, 3e6, 5e6, 6e6, 12e6]) / burstCount;
   const flood = (name: string): Stream => {
     const bytes = random.pick([12, 100, 1000, 8000, 100_000, 400_000]);
     const qos = random.pick([0, 0, 0, 0, 1, 1, 2] as const);
