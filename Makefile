@@ -105,14 +105,28 @@ newcomer: ## a newcomer's first ten minutes: a fresh clone, make start, the sess
 	scripts/test/newcomer.sh
 
 searches := $(notdir $(wildcard test/search/*))
+# Together, the searches take about an hour at these sizes. With NAME, a search has its full size.
+size-chains := --rounds 300
+size-chaos := --rounds 30
+size-churn := --minutes 5 --rate 20 --topics 1000
+size-dispatch := --scripts 1000
+size-fuzz := --scale 0.25
+size-model := --scripts 300
+size-releases := --draws 100 --jobs 6
+size-simulate := --runs 200
+size-standby := --rounds 20
+size-strand := --runs 40
+size-undo := --draws 4
+size-workers := --messages 30000 --worker-kills 15 --gateway-kills 3
 
-search: ## all searches for faults in test/search, or one: NAME=chains OPTIONS="--seed 7"
+search: ## all searches for faults within about an hour, or one at full size: NAME=chains OPTIONS="--seed 7"
 	$(if $(filter-out $(searches),$(NAME)),$(error NAME must be one of: $(searches)))
 	$(if $(NAME),,$(if $(OPTIONS),$(error OPTIONS needs a NAME, because each search has its own)))
-	@code=0; report=; for name in $(or $(NAME),$(searches)); do \
-	  SECONDS=0; verdict=passed; $(MAKE) --no-print-directory search-$$name || { verdict=FAILED; code=1; }; \
-	  report+="\n$$name: $$verdict in $$SECONDS s"; \
-	done; echo -e "$$report"; exit $$code
+	@code=0; report=; $(foreach name,$(or $(NAME),$(searches)), \
+	  SECONDS=0; verdict=passed; \
+	  $(MAKE) --no-print-directory search-$(name) $(if $(NAME),,OPTIONS='$(size-$(name))') || { verdict=FAILED; code=1; }; \
+	  report+="\n$(name): $$verdict in $$SECONDS s";) \
+	echo -e "$$report"; exit $$code
 
 search-%: setup peers
 	npx tsx test/search/$*/run.ts $(OPTIONS)

@@ -1,10 +1,13 @@
 // `make search NAME=undo`: shows that the generators find real faults. Undoes one fix of mends.ts at a time in a
 // scratch copy and runs its generator, which has to fail, and to pass the same input with the fix in place.
-// Arguments are words: only faults that contain one of them are tried. Exit code 1 unless all are found.
+// Arguments are words: only faults that contain one of them are tried. --draws N [--seed N] tries N of those.
+// Exit code 1 unless all are found.
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { parseArgs } from 'node:util';
+import { Random } from '../../harness/random.ts';
 import { MENDS, type Mend } from './mends.ts';
 
 /** A search is bound by runs, not by time, so that every machine gives the same verdict. */
@@ -12,6 +15,10 @@ const MODEL_SCRIPTS = 150;
 const MODEL = ['--import', 'tsx', 'test/search/model/run.ts', '--core', '--no-shrink'];
 const VITEST = ['node_modules/vitest/vitest.mjs', 'run', '--bail=1', '--maxWorkers=1'];
 
+const { values, positionals: words } = parseArgs({
+  allowPositionals: true,
+  options: { draws: { type: 'string' }, seed: { type: 'string', default: String(Date.now() % 1e6) } },
+});
 const root = resolve(import.meta.dirname, '../../..');
 const scratch = mkdtempSync(join(tmpdir(), 'undo-'));
 /** Commands that have passed with all fixes in place. */
@@ -71,8 +78,9 @@ try {
     cpSync(join(root, name), join(scratch, name), { recursive: true });
   }
   symlinkSync(join(root, 'node_modules'), join(scratch, 'node_modules'));
-  const words = process.argv.slice(2);
   const chosen = MENDS.filter(({ fault }) => words.length === 0 || words.some((word) => fault.includes(word)));
+  const random = new Random(Number(values.seed));
+  while (chosen.length > Number(values.draws ?? MENDS.length)) chosen.splice(random.below(chosen.length), 1);
   let count = 0;
   for (const mend of chosen) {
     const { found, text } = attempt(mend);
