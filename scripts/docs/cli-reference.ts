@@ -33,7 +33,7 @@ function oneLine(text: string): string {
   return text.replaceAll(/\s+/g, ' ');
 }
 
-/** Leaves out `--help`, and the list of subcommands, since each has its own section. */
+/** Leaves out `--help`, lines that only repeat the heading, and the list of subcommands, which have their sections. */
 function sections(parent: Command, words: string): string[] {
   return subcommands(parent).flatMap((command) => {
     const name = `${words} ${command.name()}`;
@@ -41,7 +41,10 @@ function sections(parent: Command, words: string): string[] {
     const help = helpOf(command)
       .replace(/\n {2}(?:-h, )?--help .*/, '')
       .replace(/\n\nOptions:(?!\n )/, '')
-      .replace(/\n\nCommands:(?:\n .*)+/, '');
+      .replace(/\n\nCommands:(?:\n .*)+/, '')
+      .replace(new RegExp(`^Usage: ${name} \\[options\\](?: \\[command\\])?\n\n`), '')
+      .replace(new RegExp(`\n  ${name}$`, 'm'), '')
+      .replace(/\n\nExample:(?!\n )/, '');
     const links = subcommands(command).map((one) => `[${one.name()}](#${name.replaceAll(' ', '-')}-${one.name()})`);
     const index = links.length === 0 ? '' : `\nCommands: ${links.join(', ')}.`;
     return [`${heading}\n\`\`\`text\n${help}\n\`\`\`${index}`, ...sections(command, name)];

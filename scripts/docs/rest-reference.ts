@@ -90,6 +90,17 @@ function bodyOf({ content }: Body): string {
     .join(' or ');
 }
 
+/** Leaves out the envelope that the head of the page describes. */
+function responseOf(status: string, body: Body): string {
+  const { properties = {}, required = [] } = body.content['application/json']?.schema ?? {};
+  const { code, data, ...others } = properties;
+  if (code === undefined || data === undefined || Object.keys(body.content).length > 1)
+    return `Response ${status}: ${bodyOf(body)}`;
+  const notes = [...(status === '200' ? [] : [`status ${status}`]), ...(required.includes('data') ? [] : ['optional'])];
+  const beside = fieldsOf({ properties: others, required }).map(([name, type]) => `, beside ${name}: ${type}`);
+  return `Data${notes.length === 0 ? '' : ` (${notes.join(', ')})`}: ${typeOf(data)}${beside.join('')}`;
+}
+
 /** The name of each query parameter, with its range and description. */
 function queryOf({ parameters }: Operation): [string, string][] {
   const query = parameters.filter((one) => one.in === 'query');
@@ -109,9 +120,7 @@ function callSection(call: string, operation: Operation, shared: ReadonlyMap<str
     ...query.filter(([name]) => !common.includes(name)).map(([name, text]) => `- Query ${name} ${text}`),
     ...(common.length === 0 ? [] : [`- ${link('Shared parameters')}: ${common.join(', ')}`]),
     ...(body === undefined ? [] : [`- Body${body.required === true ? '' : ' (optional)'}: ${bodyOf(body)}`]),
-    ...statuses
-      .filter((status) => Number(status) < 400)
-      .map((status) => `- Response ${status}: ${bodyOf(responses[status])}`),
+    ...statuses.filter((status) => Number(status) < 400).map((status) => `- ${responseOf(status, responses[status])}`),
     ...(errors.length === 0 ? [] : [`- Errors: ${errors.join(', ')}`]),
   ].join('\n');
 }
@@ -158,6 +167,7 @@ export async function restMarkdown(): Promise<string> {
     '# REST reference',
     'Generated from `/openapi.json` by `make docs`. [REST API](../guides/rest-api.md) explains login, paging and events.\n' +
       'A field whose name ends in `?` is optional. The role is the lowest that may make the call: viewer, operator or admin.\n' +
+      'Where a call lists *Data*, it answers with status 200 and an object that has an integer `code` and that `data`.\n' +
       `Besides the errors that it lists, every call with a role may answer ${COMMON_ERRORS.join(', ')}.`,
     ['Shared parameters', 'Calls', 'Types', 'Error codes'].map(link).join(' · '),
     '## Shared parameters\nThese query parameters mean the same in all calls that link here.',
