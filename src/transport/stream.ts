@@ -79,6 +79,7 @@ export class StreamConnection implements Connection {
   private sendBuffer: SendBuffer | null = null;
   private state: State = 'open';
   private paused = false;
+  private lingerMs = LINGER_MS;
   private lastSentBytes = 0;
   private by: CloseReason['by'] | null = null;
   private failure: string | undefined;
@@ -174,6 +175,7 @@ export class StreamConnection implements Connection {
   }
 
   liftSendLimit(): void {
+    this.lingerMs = GRACE_MS;
     this.unlimitedBytes = -1;
     this.sendBuffer?.lift();
   }
@@ -413,7 +415,7 @@ export class StreamConnection implements Connection {
   private linger(graceMs: number): void {
     if (this.state !== 'ending' || this.socket.destroyed) return;
     this.timer?.cancel();
-    this.timer = systemClock.after(Math.min(graceMs, LINGER_MS), () => this.socket.destroy());
+    this.timer = systemClock.after(Math.min(graceMs, this.lingerMs), () => this.socket.destroy());
   }
 
   private peerEnded(): void {

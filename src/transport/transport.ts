@@ -153,7 +153,10 @@ export interface Connection extends ByteSink {
   probeAfter?(idleMs: number): void;
   /** Lets the kernel's send buffer grow while the peer keeps up, if messages of this size do not fit in it. */
   widenFor?(bytes: number): void;
-  /** Before an orderly end: lets the kernel take as much as it can, which it still delivers after this process. */
+  /**
+   * Before an orderly end: lets the kernel take as much as it can, which it still delivers after this process. end()
+   * then gives the peer longer to read that.
+   */
   liftSendLimit?(): void;
   pause(): void;
   resume(): void;

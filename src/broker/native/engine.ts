@@ -19,7 +19,7 @@ import type { Policies, Quotas, QuotaView, Usage } from '../policy/policy.ts';
 import type { Subscription } from '../router/router.ts';
 import { Routes } from '../router/routes.ts';
 import { Client, type ClientEvents } from '../session/client.ts';
-import { finishServing, finishWriting } from '../session/farewell.ts';
+import { finishServing, finishWriting, type LastOutput, lastOutputOf } from '../session/farewell.ts';
 import { publisherOf } from '../session/origin.ts';
 import { enterScopes } from '../session/quotas.ts';
 import { Registry } from '../session/registry.ts';
@@ -47,7 +47,7 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
   private onRelease: (() => void)[] | null = null;
   private stopped = false;
   /** The connections that stopClients() has ended. */
-  private ended: Connection[] = [];
+  private ended: LastOutput[] = [];
   /** Clients whose filters are being removed because too many match one topic. */
   private readonly crowding = new Set<string>();
   private readonly clientEvents: ClientEvents = {
@@ -121,7 +121,7 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     // No packet may follow a DISCONNECT [MQTT-3.14.4-1], so send the acknowledgements first.
     const clients = [...this.connections];
     if (deadlineMs > 0) await finishServing(clients, this.core.clock, deadlineMs);
-    this.ended = clients.map(({ connection }) => connection).filter(({ kind }) => kind !== 'memory');
+    this.ended = clients.filter(({ connection }) => connection.kind !== 'memory').map(lastOutputOf);
     this.core.turn.enter();
     for (const client of [...this.connections]) client.disconnect(SERVER_SHUTTING_DOWN, 'the server is shutting down');
     this.core.turn.leave();

@@ -1,5 +1,7 @@
 // The end of all connections at an orderly stop. A client that is behind is served for as long as the time allows.
 // The others are not read any more, so they bring no new messages, and only get their last acknowledgements.
+// An acknowledgement that meets a closed socket resets it, and the kernel then discards what it has not sent. So the
+// socket of a client that owes some stays open until the client closes it.
 import { type Clock, sleep, within } from '../../base/clock.ts';
 import type { Connection } from '../../transport/transport.ts';
 import type { Client } from './client.ts';
@@ -18,14 +20,30 @@ export async function finishServing(clients: readonly Client[], clock: Clock, de
   const answers = clients.flatMap((client) => (behind.has(client) ? [] : client.lastAnswers()));
   const endMs = clock.mono() + deadlineMs;
   for (const { connection } of behind) connection.liftSendLimit?.();
-  // An acknowledgement that meets a closed socket resets it, and the kernel then discards what it has not sent.
   const isServed = (client: Client): boolean => client.behind || client.owesAcknowledgements;
   if (behind.size > 0) await waitWhile(clock, deadlineMs * CATCH_UP_SHARE, () => [...behind].some(isServed));
   for (const client of behind) answers.push(client.lastAnswers());
   await within(clock, Math.max(0, endMs - clock.mono()), Promise.all(answers));
 }
 
-/** Resolves when the kernel has all the output of these ended connections, or after `deadlineMs`. */
-export function finishWriting(connections: readonly Connection[], clock: Clock, deadlineMs: number): Promise<void> {
-  return waitWhile(clock, deadlineMs, () => connections.some(({ queuedBytes }) => queuedBytes > 0));
+export interface LastOutput {
+  readonly connection: Connection;
+  /** Set if the client has to close first. */
+  readonly closed: Promise<unknown> | null;
+}
+
+/** Call right before the client is disconnected. */
+export function lastOutputOf({ connection, owesAcknowledgements }: Client): LastOutput {
+  if (!owesAcknowledgements) return { connection, closed: null };
+  connection.liftSendLimit?.();
+  return { connection, closed: new Promise((resolve) => connection.onClose(resolve)) };
+}
+
+/** Resolves when this output no longer depends on the process, or after `deadlineMs`. */
+export async function finishWriting(outputs: readonly LastOutput[], clock: Clock, deadlineMs: number): Promise<void> {
+  const closes = outputs.flatMap(({ closed }) => closed ?? []);
+  await Promise.all([
+    waitWhile(clock, deadlineMs, () => outputs.some(({ connection }) => connection.queuedBytes > 0)),
+    closes.length > 0 && deadlineMs > 0 ? within(clock, deadlineMs, Promise.all(closes)) : null,
+  ]);
 }
