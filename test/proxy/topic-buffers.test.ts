@@ -134,4 +134,4 @@ proxy.front { bind = "127.0.0.1:${port}", default = main, topics = [ { filter = 
   );
   expect(main.got.map(({ numbers }) => numbers)).toEqual([new Map([['main', all]])]);
   expect(left.got.map(({ numbers }) => numbers)).toEqual([new Map([['left', all]])]);
-}, 60_000);
+});

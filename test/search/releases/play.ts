@@ -62,11 +62,7 @@ class Stage {
     for (const step of scene.steps) {
       if ('burst' in step) await this.publish(step.burst);
       else if ('reload' in step) await gateway.reload(configurationOf(scene, this.port, step.reload));
-      else {
-        receiver.allow(step.read);
-        await until(() => receiver.sated || receiver.numbers.at(-1) === this.sent.length - 1, 2000);
-        receiver.allow(0);
-      }
+      else await this.read(receiver, step.read);
     }
     const stopped = scene.stop && gateway.stop();
     if (scene.stop) await (scene.stop === 'sleeps' ? stopped : pause(300));
@@ -98,6 +94,17 @@ class Stage {
     const source = new SpPeer(connect(`${gateway.folder}/in`), false);
     this.publishers.set(0, source);
     await until(() => source.protocol > 0);
+  }
+
+  /** Gives up only after silence, so that a busy machine reads as much as a quiet one. */
+  private async read(receiver: Peer, bytes: number): Promise<void> {
+    const isDone = (): boolean => receiver.sated || this.received.length >= this.sent.length;
+    receiver.allow(bytes);
+    for (let before = -1; !isDone() && receiver.readBytes > before; ) {
+      before = receiver.readBytes;
+      await until(() => receiver.readBytes > before, 2000);
+    }
+    receiver.allow(0);
   }
 
   private client(): MqttPeer {

@@ -71,7 +71,7 @@ test('a line that falls further behind after an outage drops pictures instead of
   tunnel.cut();
   await bench.state('retrying');
   tunnel.publish('cam', 200_000, 0, 10);
-  await film(tunnel, 200_000, 20, 3000);
+  await film(tunnel, 200_000, 20, 5000);
   expect(bench.outbox.bytes).toBeLessThan(11 << 20);
   await tunnel.drain(60_000);
   const missing = tunnel.journeys.filter(({ arrivedMs }) => arrivedMs === NEVER).map(({ topic }) => topic);
