@@ -16,7 +16,9 @@ const STEPS = 14;
 interface Owed extends Debt {
   readonly lines: string[];
   readonly topic: string;
-  readonly conflated: boolean;
+  readonly retain: boolean;
+  /** Those that its rule allows. */
+  readonly drops: string[];
 }
 
 function drawRules(random: Random) {
@@ -28,6 +30,10 @@ function drawRules(random: Random) {
     priority: name === 'alarm' ? random.pick([5, 5, 9]) : random.pick([0, 5, 5]),
     conflate: name !== 'alarm' && random.below(4) === 0,
   }));
+}
+
+function dropsOf(topic: string, conflated: boolean): string[] {
+  return conflated ? ['conflated'] : topic.startsWith('alarm') ? [] : ['overflow'];
 }
 
 function configurationOf(forwards: unknown): string {
@@ -67,7 +73,7 @@ export async function playStory(seed: number): Promise<{ faults: string[]; dropp
     const [id, topic] = [String(counts.sent++), `${RULES[rule]}/${level}`];
     const lines = conflated || retain ? [topic] : [topic, `priority ${priority}`];
     const text = id.padEnd(retain ? 10 : SIZES[RULES[rule]]);
-    ledger.owe({ receiver: 'the peer', id, topic, conflated, lines });
+    ledger.owe({ receiver: 'the peer', id, topic, retain, lines, drops: dropsOf(topic, conflated) });
     if (from === 0) counts.fromProcess += Number(sendText(source, `in/${topic}|${text}`));
     else clients[from].publish(topic, Buffer.from(text), 0, text.length, random.below(2) as Qos, retain);
   };
@@ -81,13 +87,11 @@ export async function playStory(seed: number): Promise<{ faults: string[]; dropp
   try {
     for (let level = random.pick([0, 4, 400]); level > 0; level--) publish(1, 1, level - 1, true);
     metrics.drops.report = (reason, topic, origin, receiver, count = 1) => {
-      const isAllowed = (debt: Owed): boolean =>
-        debt.conflated ? reason === 'conflated' : reason === 'overflow' && !topic.startsWith('alarm');
       ledger.dropped(
         reason,
         count,
         ledger.debts().filter((debt) => debt.topic === topic),
-        isAllowed,
+        ({ drops }) => drops.includes(reason),
       );
       counts.dropped += count;
       report(reason, topic, origin, receiver, count);
@@ -104,6 +108,9 @@ export async function playStory(seed: number): Promise<{ faults: string[]; dropp
         await made.gateway.reload();
         // What waits may have another priority now, but each topic keeps its order.
         for (const { lines } of ledger.debts()) lines.length = 1;
+        // A retained value is sent under the rule that is in force by then.
+        for (const { retain, topic, drops } of ledger.debts())
+          if (retain) drops.push(...dropsOf(topic, rules[1].conflate));
       }
       const [from, topics] = [random.below(2), random.pick([1, 4, 400])];
       for (let left = random.pick([2, 10, 100]); left > 0; left--)

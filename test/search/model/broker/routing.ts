@@ -45,6 +45,13 @@ export function mayWait({ link, flights, waiting }: Session): boolean {
   return link === null || flights.length + waiting.length >= link.window;
 }
 
+/** QoS 0 messages of one topic and write go to one subscription after the other, so plain copies pass shared ones. */
+function isOfSameRun(shared: Copy, { message, queuedMs }: Copy): boolean {
+  const { qos, topic, from } = shared.message;
+  const isAlike = qos === 0 && message.qos === 0 && topic === message.topic && from.clientId === message.from.clientId;
+  return shared.offer !== undefined && isAlike && shared.queuedMs === queuedMs;
+}
+
 export function enqueue(model: Model, session: Session, copy: Copy): void {
   const { max_mqueue_len: limit = Infinity, queue_qos0: keepsQos0 } = model.limits;
   const { link, waiting, flights } = session;
@@ -58,8 +65,9 @@ export function enqueue(model: Model, session: Session, copy: Copy): void {
   const isQueued = copy.qos === 0 && keepsQos0 && (link === null || mayWait(session));
   const noRoom = isQueued && model.disk === 'full' && session.restored && waiting.length + flights.length > 0;
   if (dropped || crowded || noRoom) excuse(copy); // [exception 2] [exception 4]
+  copy.queuedMs = model.nowMs;
   // Which of several copies of one message finds the queue full is unspecified.
-  if (crowded) waiting.filter((one) => one.message === copy.message).forEach(excuse);
+  if (crowded) waiting.filter((one) => one.message === copy.message || isOfSameRun(one, copy)).forEach(excuse);
   // A member that cannot take it is passed over, so that is no excuse for the group.
   if (!canTake(model, session, copy.message)) copy.optional = true;
   if (!dropped) waiting.push(copy);

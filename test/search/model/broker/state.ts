@@ -47,6 +47,7 @@ export interface Copy {
   readonly offer?: Offer;
   /** The filter whose SUBSCRIBE found it among the retained messages. */
   readonly foundBy?: string;
+  queuedMs?: number;
   /** The broker may have dropped it. */
   optional?: boolean;
   /** The broker may have sent it into a connection that was ending. */
