@@ -63,6 +63,8 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
   /** The part of the batch already added to the per-topic counts. */
   private countedMessages = 0;
   private countedBytes = 0;
+  /** Of the batch's messages that are not counted yet. */
+  private largestBytes = 0;
   private batchedOutcome: PublishOutcome = HEARD;
   private readonly warn: Log;
   private lastDenied: string | null = null;
@@ -223,21 +225,27 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
     if (end - start > admission.runPayloadBytes) return this.publish(topic, bytes, start, end, 0, false);
     // An open batch was begun in this turn, and rights and policies change only between turns.
     const cached = batch.count > 0 ? this.topics.get(topic) : undefined;
-    if (cached === this.batched && batch.add(cached, bytes, start, end)) return this.batchedOutcome;
+    if (cached === this.batched && this.gather(cached, bytes, start, end)) return this.batchedOutcome;
     const known = cached ?? this.find(topic, 0, false);
     if (known.clearance !== admission.allowed || this.routing) return this.publish(topic, bytes, start, end, 0, false);
     if (known.route?.version !== core.router.version) known.route = core.router.route(topic);
     const { route } = known;
     this.turnTo(known, route);
-    if (!batch.add(known, bytes, start, end)) {
+    if (!this.gather(known, bytes, start, end)) {
       this.flush();
-      if (!batch.add(known, bytes, start, end)) return this.publish(topic, bytes, start, end, 0, false);
+      if (!this.gather(known, bytes, start, end)) return this.publish(topic, bytes, start, end, 0, false);
       this.batched = known;
       this.way = route;
     }
     if (!this.dirty) core.turn.touch(this);
     this.batchedOutcome = route.targets.length + route.groups.length > 0 ? HEARD : UNHEARD;
     return this.batchedOutcome;
+  }
+
+  private gather(known: LocalTopic, bytes: Uint8Array, start: number, end: number): boolean {
+    const isAdded = this.batch.add(known, bytes, start, end);
+    if (isAdded && end - start > this.largestBytes) this.largestBytes = end - start;
+    return isAdded;
   }
 
   /** Continues the batch with this topic, or flushes it first if the receivers differ. */
@@ -261,6 +269,8 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
     const { count } = route as Route;
     count.messages += batch.count - this.countedMessages;
     count.bytes += batch.payloadBytes - this.countedBytes;
+    if (this.largestBytes > count.largestBytes) count.largestBytes = this.largestBytes;
+    this.largestBytes = 0;
     if (count.keeping && batch.count > this.countedMessages)
       count.keep(batch.buffer, batch.bytes - batch.lastBytes, batch.bytes, this.publication.origin, 0, false);
     this.countedMessages = batch.count;

@@ -11,6 +11,8 @@ import { CHOICES, type Observed, Plant, type Settings } from './plant.ts';
 
 const FIRST_SEED = Number(process.env.SEED ?? 1);
 const PLANTS = Number(process.env.CUT_PLANTS ?? rounds(10, 200));
+/** It lowers a size limit below the QoS 0 frames of a process. */
+const SIZES_SEED = 136;
 const CHANGES = 4;
 const PARTS = Object.keys(CHOICES) as (keyof Settings)[];
 
@@ -50,7 +52,7 @@ function listed(cuts: readonly CutJson[], { admitted }: Observed): string[] {
   return [...new Set(lines)].sort();
 }
 
-test.for(Array.from({ length: PLANTS }, (_, i) => FIRST_SEED + i))(
+test.for([...new Set([SIZES_SEED, ...Array.from({ length: PLANTS }, (_, i) => FIRST_SEED + i)])])(
   'the dry run lists what plant %i stops delivering',
   { timeout: 120_000 },
   async (seed) => {
