@@ -43,7 +43,10 @@ export class TestDisk {
 
   /** Sets a field of a file's inode, as debugfs names it. No file may be open. */
   setInode(file: string, field: string, value: string): void {
+    // Another program's mount namespace may keep the image mounted, and would hide the change. So a copy gets it.
+    execFileSync('mount', ['-o', 'remount,ro', this.folder]);
     execFileSync('umount', [this.folder]);
+    execFileSync('sh', ['-c', 'cp image copy && mv copy image'], { cwd: this.home });
     execFileSync('debugfs', ['-w', '-n', '-R', `set_inode_field ${file} ${field} ${value}`, this.image], {
       stdio: 'ignore',
     });
