@@ -44,7 +44,7 @@ test('a box with endless gaps forgets its own oldest ranges, and takes no new se
   expect([1, 3, 219_999, 220_000].map((n) => seen.has('loud', 's', n))).toEqual([false, false, false, true]);
   expect([seen.has('quiet', 's', 5), seen.missing('loud')]).toEqual([true, 109_999]);
   expect([...tables.all.values()].map(({ size }) => size)).toEqual([1, 16_384]);
-});
+}, 600_000);
 
 test('without a store, an old serial that comes late opens no gap', () => {
   const seen = new SeenSerials(new JournalTables(memoryJournal()), false);

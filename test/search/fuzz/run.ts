@@ -114,6 +114,6 @@ async function fuzzAll(folder: string): Promise<void> {
 }
 
 if (values.replay === undefined) {
-  const folder = mkdtempSync(path.join(import.meta.dirname, '../../node_modules/.fuzz-'));
+  const folder = mkdtempSync(path.join(import.meta.dirname, '../../../node_modules/.fuzz-'));
   await fuzzAll(folder).finally(() => rmSync(folder, { recursive: true, force: true }));
 } else for (const name of names) await feed(await TARGETS[name](), readFileSync(values.replay));

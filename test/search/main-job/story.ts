@@ -16,9 +16,7 @@ const STEPS = 14;
 interface Owed extends Debt {
   readonly lines: string[];
   readonly topic: string;
-  readonly retain: boolean;
-  /** Those that its rule allows. */
-  readonly drops: string[];
+  readonly conflated: boolean;
 }
 
 function drawRules(random: Random) {
@@ -30,10 +28,6 @@ function drawRules(random: Random) {
     priority: name === 'alarm' ? random.pick([5, 5, 9]) : random.pick([0, 5, 5]),
     conflate: name !== 'alarm' && random.below(4) === 0,
   }));
-}
-
-function dropsOf(topic: string, conflated: boolean): string[] {
-  return conflated ? ['conflated'] : topic.startsWith('alarm') ? [] : ['overflow'];
 }
 
 function configurationOf(forwards: unknown): string {
@@ -69,11 +63,13 @@ export async function playStory(seed: number): Promise<{ faults: string[]; dropp
   const counts = { sent: 0, fromProcess: 0, arrived: 0, dropped: 0 };
 
   const publish = (from: number, rule: number, level: number, retain = false): void => {
-    const { priority, conflate: conflated } = rules[rule];
+    const { priority, conflate } = rules[rule];
+    // The retained values for a new peer are never conflated.
+    const conflated = conflate && !retain;
     const [id, topic] = [String(counts.sent++), `${RULES[rule]}/${level}`];
     const lines = conflated || retain ? [topic] : [topic, `priority ${priority}`];
     const text = id.padEnd(retain ? 10 : SIZES[RULES[rule]]);
-    ledger.owe({ receiver: 'the peer', id, topic, retain, lines, drops: dropsOf(topic, conflated) });
+    ledger.owe({ receiver: 'the peer', id, topic, conflated, lines });
     if (from === 0) counts.fromProcess += Number(sendText(source, `in/${topic}|${text}`));
     else clients[from].publish(topic, Buffer.from(text), 0, text.length, random.below(2) as Qos, retain);
   };
@@ -87,11 +83,13 @@ export async function playStory(seed: number): Promise<{ faults: string[]; dropp
   try {
     for (let level = random.pick([0, 4, 400]); level > 0; level--) publish(1, 1, level - 1, true);
     metrics.drops.report = (reason, topic, origin, receiver, count = 1) => {
+      const isAllowed = (debt: Owed): boolean =>
+        debt.conflated ? reason === 'conflated' : reason === 'overflow' && !topic.startsWith('alarm');
       ledger.dropped(
         reason,
         count,
         ledger.debts().filter((debt) => debt.topic === topic),
-        ({ drops }) => drops.includes(reason),
+        isAllowed,
       );
       counts.dropped += count;
       report(reason, topic, origin, receiver, count);
@@ -108,9 +106,6 @@ export async function playStory(seed: number): Promise<{ faults: string[]; dropp
         await made.gateway.reload();
         // What waits may have another priority now, but each topic keeps its order.
         for (const { lines } of ledger.debts()) lines.length = 1;
-        // A retained value is sent under the rule that is in force by then.
-        for (const { retain, topic, drops } of ledger.debts())
-          if (retain) drops.push(...dropsOf(topic, rules[1].conflate));
       }
       const [from, topics] = [random.below(2), random.pick([1, 4, 400])];
       for (let left = random.pick([2, 10, 100]); left > 0; left--)

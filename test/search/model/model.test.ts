@@ -55,6 +55,7 @@ test('shrinking leaves only the steps that a failure needs', async () => {
 test.each([
   ['equal copies of a message that was published twice', 2129],
   ['plain copies of a run that fill a queue before the shared ones', 715578050],
+  ['a retained message that may be state or live, and holds up others as state', 715578119],
   ['a will that fills a queue before shared messages are handed on', 3095],
   ['a message that expires in a full queue and makes room for a will', 900698],
   ['empty messages of several publishers that wait both as plain and as shared copies', 2000459],

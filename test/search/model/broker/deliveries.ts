@@ -114,9 +114,9 @@ export function receivePublish(model: Model, link: Link, session: Session, raw: 
   const doubt = (copy: Copy): number => (isTooEarly(copy) ? 4 : 0) + (copy.optional ? 2 : 0) + (copy.offer ? 1 : 0);
   const candidates = [...identify(model, link, packet, session.waiting)].sort((a, b) => doubt(a) - doubt(b));
   if (link.version < 5 && qos > 0 && candidates.length > 1) preferAsSentAgain(model, session, packet, candidates);
-  // A choice that overtakes other messages rules them out, so it concerns more than this one.
-  const overtakes = candidates.some((one) => overtakenBy(session, one).length > 0);
-  const copy = model.anyOf(candidates, overtakes ? undefined : candidates[0].message.payload);
+  // A choice that overtakes other messages rules them out, and unacknowledged state holds them up.
+  const concernsOthers = candidates.some((one) => overtakenBy(session, one).length > 0 || (qos > 0 && one.foundBy));
+  const copy = model.anyOf(candidates, concernsOthers ? undefined : candidates[0].message.payload);
   demand(next?.copy.qos !== qos, '4.6.0-5', 'a new message before those that are sent again');
   take(model, session, copy);
   if (qos === 0) return;
