@@ -129,8 +129,9 @@ class Stage {
       const level = topics > stream.count ? number : i % topics;
       writes.get(peer)?.push(peer.encode(`t/${name}/${level}`, payloadOf(number, bytes), qos));
     }
-    // A receiver that sleeps through the stop gets only the first messages, which must not be those that won a race.
-    if (this.scene.stop === 'sleeps') for (const one of writes) await this.write([one]);
+    // A worker at a stop, and a receiver that sleeps through it, get only the first messages. No race may pick those.
+    const { stop, receiver } = this.scene;
+    if (stop === 'sleeps' || (stop && receiver === 'work')) for (const one of writes) await this.write([one]);
     else await this.write([...writes]);
   }
 
