@@ -51,6 +51,7 @@ import {
   type LineState,
   PUBLISH_IDS,
   RemoteConnection,
+  UNRELATED_ENDS,
 } from './connection.ts';
 import { Forwards, type ForwardsHost } from './forwards.ts';
 import { certificateDoubt, isLockout } from './lockout.ts';
@@ -479,15 +480,17 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
       this.unopened(end);
       return;
     }
-    const blameless = this.orphans.detach(kind === 'closed') || requests.pending;
-    const request = requests.detach(kind === 'closed');
+    const unrelated = UNRELATED_ENDS.has(end.reasonCode);
+    const provoked = kind === 'closed' && !unrelated;
+    const blameless = this.orphans.detach(provoked) || requests.pending || unrelated;
+    const request = requests.detach(provoked);
     // The dispatcher has pauses of its own, so a probe need not wait for the reconnect's as well.
     const mended = this.sender.detach(end, blameless) && this.sender.dispatcher.ready;
     const blocked = this.blockage;
     if (this.sender.length > 0) this.watchProgress(blocked ?? end.reason, true);
     this.announce(false, link);
     this.expectReturn();
-    const advice = this.line.sizes.ended(kind === 'closed', this.parts.clock.mono());
+    const advice = this.line.sizes.ended(provoked, this.parts.clock.mono());
     let reason = end.reason + advice;
     if (request !== null) reason = `${end.reason} on ${request}`;
     else if (blocked !== null && !blameless && advice === '') reason = blocked;

@@ -40,7 +40,13 @@ import {
   UNSUBACK,
 } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
-import { PACKET_TOO_LARGE, PROTOCOL_ERROR, reasonText } from '../../mqtt/reason.ts';
+import {
+  PACKET_TOO_LARGE,
+  PROTOCOL_ERROR,
+  reasonText,
+  SERVER_SHUTTING_DOWN,
+  SESSION_TAKEN_OVER,
+} from '../../mqtt/reason.ts';
 import { followKeepAlive } from '../../mqtt/tcp-keep-alive.ts';
 import { varintBytes } from '../../mqtt/varint.ts';
 import type { CloseReason, Connection } from '../../transport/transport.ts';
@@ -99,6 +105,9 @@ export interface ConnectionEnd {
   /** Of the remote's DISCONNECT, or of its refusing CONNACK; 0 if it sent none. */
   readonly reasonCode: number;
 }
+
+/** The reason codes of a DISCONNECT that no packet of the bridge can have caused. */
+export const UNRELATED_ENDS: ReadonlySet<number> = new Set([SERVER_SHUTTING_DOWN, SESSION_TAKEN_OVER]);
 
 /** Why an incoming message cannot be published. Ending the connection would only make the remote send it again. */
 export interface Flaw {

@@ -432,6 +432,38 @@ describe('a request on which the remote closes the connection', () => {
   });
 });
 
+describe.each([
+  ['another client takes over the session', 0x8e],
+  ['the remote shuts down', 0x8b],
+])('if %s again and again', (_name, reasonCode) => {
+  const end = (call: RemoteCall): Answer => {
+    call.script = () => {};
+    call.send(encodePacket(5, { type: DISCONNECT, reasonCode, properties: null }));
+    return 'ignore';
+  };
+
+  test('no subscription is suspended', async () => {
+    let tries = 0;
+    const { b, calls, logged } = uplink(
+      { protoVer: 5, backoffMaxMs: 500, subscription: [mqttSubscription('a/#')] },
+      { subscribe: (): Answer => (++tries <= 10 ? end(calls[calls.length - 1]) : 1) },
+    );
+    await b.run(20_000, 100);
+    expect([tries, logged('MQB-REFUSED')]).toEqual([11, []]);
+  });
+
+  test('no message is overtaken or given up', async () => {
+    let tries = 0;
+    const { b, texts } = uplink(
+      { protoVer: 5, backoffMaxMs: 500 },
+      { publish: ({ payload }, call) => (payload === '0' && ++tries <= 10 ? end(call) : 0) },
+    );
+    for (const text of numbers(5)) b.publish('up/a', text, 1);
+    await b.run(20_000, 100);
+    expect(texts()).toEqual(numbers(5));
+  });
+});
+
 describe('a slow line', () => {
   /** Passes what the bridge sends at 128 kbit/s, however much it has written. */
   async function overSlowLine(b: MqttBench, call: RemoteCall, forMs: number): Promise<number> {
