@@ -8,17 +8,22 @@ import { MqttPeer } from '../search/releases/peers.ts';
 
 const COUNT = 40;
 
-test.each([1, 2] as const)('a late acknowledgement at QoS %i does not reset the connection', async (qos) => {
+test.each([
+  { first: 1, rest: 1, stored: false },
+  { first: 2, rest: 2, stored: false },
+  { first: 1, rest: 0, stored: true },
+] as const)('a late acknowledgement does not reset the connection: %o', async ({ first, rest, stored }) => {
   const program = await gatewayProgram();
-  const gateway = new KillGateway(program, 'listeners.tcp.bind = "127.0.0.1:0", persistence.enable = false');
+  const store = stored ? 'path = "{dir}/db"' : 'enable = false';
+  const gateway = new KillGateway(program, `listeners.tcp.bind = "127.0.0.1:0", persistence.${store}`);
   onTestFinished(() => gateway.remove().then(() => program.remove()));
   await gateway.start();
   const [slow, quick] = ['slow', 'quick'].map((id) =>
-    new MqttPeer(connect(gateway.port, '127.0.0.1')).connect(id, false, 'a'),
+    new MqttPeer(connect(gateway.port, '127.0.0.1')).connect(id, stored, 'a'),
   );
   await expect.poll(() => slow.subscribed && quick.subscribed).toBe(true);
   slow.allow(0);
-  for (let i = 0; i < COUNT; i++) quick.socket.write(quick.encode('a', Buffer.alloc(5000), qos));
+  for (let i = 0; i < COUNT; i++) quick.socket.write(quick.encode('a', Buffer.alloc(5000), i === 0 ? first : rest));
   await expect.poll(() => quick.numbers.length).toBe(COUNT);
 
   const stopped = gateway.stop();

@@ -106,10 +106,12 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     return this.isOpen() && (this.connection.queuedBytes > 0 || this.served?.session.outbox.unsaved === true);
   }
 
-  /** For messages that it would not get again after a restart. */
   get owesAcknowledgements(): boolean {
-    const outbox = this.served?.session.outbox;
-    return this.isOpen() && outbox?.durable === false && outbox.inflightCount > 0;
+    return this.isOpen() && (this.served?.session.outbox.inflightCount ?? 0) > 0;
+  }
+
+  get hasStoredSession(): boolean {
+    return this.served?.session.outbox.durable === true;
   }
 
   /** Restarts all timeouts after the gateway itself has stalled. */

@@ -20,7 +20,8 @@ export async function finishServing(clients: readonly Client[], clock: Clock, de
   const answers = clients.flatMap((client) => (behind.has(client) ? [] : client.lastAnswers()));
   const endMs = clock.mono() + deadlineMs;
   for (const { connection } of behind) connection.liftSendLimit?.();
-  const isServed = (client: Client): boolean => client.behind || client.owesAcknowledgements;
+  const isServed = (client: Client): boolean =>
+    client.behind || (client.owesAcknowledgements && !client.hasStoredSession);
   if (behind.size > 0) await waitWhile(clock, deadlineMs * CATCH_UP_SHARE, () => [...behind].some(isServed));
   for (const client of behind) answers.push(client.lastAnswers());
   await within(clock, Math.max(0, endMs - clock.mono()), Promise.all(answers));
