@@ -162,7 +162,7 @@ export class Reader implements Intake {
   /** Accounts for the time that input has taken, and reports it if it blocked the event loop for too long. */
   private look(sinceMs: number): void {
     const ms = this.core.clock.mono() - sinceMs;
-    if (this.core.pace.sources !== null) this.core.pace.charge(this.handler, ms);
+    this.core.pace.charge(this.handler, ms);
     const { least, most } = RUN_BYTES;
     if (this.publishedBytes >= least)
       this.runBytes = Math.max(least, Math.min(most, (this.publishedBytes * SLICE_MS) / ms)) | 0;

@@ -147,9 +147,12 @@ export class Acks {
     if (this.waiting.length === 0 && (hold === null || (!hold.open && hold.outcome === SUCCESS))) {
       if (notifies) this.notify(reasonCode);
       this.write(type, packetId, reasonCode, true);
-      return;
-    }
-    const entry: Waiting = { type, packetId, bytes, reasonCode, refused: true, notifies, settled: hold === null };
+    } else this.postpone({ type, packetId, bytes, reasonCode, refused: true, notifies, settled: hold === null }, hold);
+  }
+
+  /** Apart from answer(), which would otherwise allocate the scope of the callback for every message. */
+  private postpone(entry: Waiting, hold: Hold | null): void {
+    const { type, bytes, reasonCode } = entry;
     this.waiting.push(entry);
     this.bytes += bytes;
     if (type === PUBACK) this.pubacks++;
@@ -227,33 +230,31 @@ export class Acks {
    * would be a duplicate. A resumable client is instead made to resend the same packet, which is acknowledged once
    * stored [MQTT-4.4.0-1].
    */
-  private mustComeAgain(type: AckPacket['type'], reasonCode: number): boolean {
-    return type === PUBREC && reasonCode >= 0x80 && this.user.resumable;
+  private mustComeAgain(type: AckPacket['type']): boolean {
+    return type === PUBREC && this.user.resumable;
   }
 
   private write(type: AckPacket['type'], packetId: number, reasonCode: number, refused: boolean): void {
     const writer = this.writer;
     if (writer.closed) return;
-    if (fatal(type, reasonCode, this.version) || (!refused && this.mustComeAgain(type, reasonCode))) {
+    if (reasonCode >= 0x80 && (fatal(type, reasonCode, this.version) || (!refused && this.mustComeAgain(type)))) {
       this.user.failed(packetId, reasonCode);
       return;
     }
     this.user.answered(type, packetId, reasonCode);
     if (this.version === 5 && reasonCode !== SUCCESS) {
-      const explained = this.reasonStrings && reasonCode >= 0x80;
-      const packet = encodeAck(
-        5,
-        type,
-        packetId,
-        reasonCode,
-        explained ? { reasonString: reasonText(reasonCode) } : null,
-      );
-      writer.append(packet, 0, packet.length);
+      this.writeWithReason(type, packetId, reasonCode);
       return;
     }
     writer.reserve(ACK_BYTES);
     writeAck(writer.block, writer.at, type, packetId);
     writer.advance(ACK_BYTES);
+  }
+
+  private writeWithReason(type: AckPacket['type'], packetId: number, reasonCode: number): void {
+    const properties = this.reasonStrings && reasonCode >= 0x80 ? { reasonString: reasonText(reasonCode) } : null;
+    const packet = encodeAck(5, type, packetId, reasonCode, properties);
+    this.writer.append(packet, 0, packet.length);
   }
 }
 

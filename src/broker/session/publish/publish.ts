@@ -233,13 +233,16 @@ export class Inbound {
     return outcome;
   }
 
+  private mayFailByDisk(outcome: PublishOutcome): boolean {
+    return this.isBatch && (outcome === DISK_FULL || outcome.kind === 'accepted');
+  }
+
   // ---- QoS
 
   private atLeastOnce(publication: Publication, topic: KnownTopic): void {
     const outcome = this.submit(publication, topic);
     const bytes = publication.payloadEnd - publication.payloadStart;
-    const mayBeDisk = this.isBatch && (outcome === DISK_FULL || outcome.kind === 'accepted');
-    const notifies = mayBeDisk && this.names.notified === true;
+    const notifies = this.names.notified === true && this.mayFailByDisk(outcome);
     this.acks.answer(PUBACK, publication.packetId, this.reasonCodeOf(outcome), publication.held, bytes, notifies);
   }
 
@@ -305,13 +308,17 @@ export class Inbound {
     return outcome;
   }
 
+  private reasonCodeOf(outcome: PublishOutcome): number {
+    if (outcome.kind !== 'accepted') return this.failureCodeOf(outcome);
+    return outcome.heard || !this.five ? SUCCESS : NO_MATCHING_SUBSCRIBERS;
+  }
+
   /**
    * Before 5.0 a failure can only be reported by closing the connection, which acks.ts does for any reason code. That
    * suits a message to try later. A rejected one is acknowledged instead [MQTT-3.3.5-2 of 3.1.1], but see mayClose().
    * A rejected batch is not, since its good messages would be lost with the bad one.
    */
-  private reasonCodeOf(outcome: PublishOutcome): number {
-    if (outcome.kind === 'accepted') return outcome.heard || !this.five ? SUCCESS : NO_MATCHING_SUBSCRIBERS;
+  private failureCodeOf(outcome: Exclude<PublishOutcome, { kind: 'accepted' }>): number {
     if (outcome.kind === 'later' || this.five || this.isBatch) return outcome.reasonCode;
     if (outcome.reason === 'denied') this.core.denials.acknowledged(this.session.origin);
     if (outcome.reasonCode !== QUOTA_EXCEEDED || !this.mayClose()) return SUCCESS;

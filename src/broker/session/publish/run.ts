@@ -17,6 +17,12 @@ function isCostly({ receiver }: Route['targets'][number]): boolean {
   return receiver.costly === true;
 }
 
+function countPayload(counts: TopicCount, bytes: number): void {
+  counts.messages++;
+  counts.bytes += bytes;
+  if (bytes > counts.largestBytes) counts.largestBytes = bytes;
+}
+
 export class Run {
   count = 0;
   /** Bytes of the longest packet. */
@@ -29,11 +35,6 @@ export class Run {
   /** Route lookups in this run. */
   private found = 0;
   private topic: KnownTopic | null = null;
-  private largestBytes = 0;
-  private counts: TopicCount | null = null;
-  /** Messages and payload bytes not yet added to `counts`. */
-  private messages = 0;
-  private payloadBytes = 0;
 
   constructor(names: NamedTopics, five: boolean, origin: Origin) {
     this.origin = origin;
@@ -63,7 +64,11 @@ export class Run {
     let lastPayloadAt = scan.payloadStart;
     let count = 1;
     let longest = at - frame.packetStart;
-    this.begin(topic, route, at - scan.payloadStart);
+    let counts = route === null ? null : route.count;
+    if (counts !== null) countPayload(counts, at - lastPayloadAt);
+    this.topic = topic;
+    this.mixed = false;
+    this.found = 0;
     while (at + 1 < end && buffer[at] === first) {
       let o = at + 1;
       let byte = buffer[o++];
@@ -83,37 +88,25 @@ export class Run {
       let i = nameBytes - 1;
       if (nameBytes === topicBytes) while (i >= 0 && buffer[o + i] === buffer[topicAt + i]) i--;
       if (i >= 0) {
-        const counts = this.turnTo(buffer, o, o + nameBytes, route);
-        if (counts === null) break;
-        this.settle(buffer, lastPayloadAt, at);
-        this.counts = counts;
+        const others = this.turnTo(buffer, o, o + nameBytes, route);
+        if (others === null) break;
+        if (counts?.keeping === true) counts.keep(buffer, lastPayloadAt, at, this.origin, 0, false);
+        counts = others;
         topicBytes = nameBytes;
       }
       topicAt = o;
       lastPayloadAt = payloadAt;
-      this.messages++;
-      this.payloadBytes += next - payloadAt;
-      if (next - payloadAt > this.largestBytes) this.largestBytes = next - payloadAt;
+      if (counts !== null) countPayload(counts, next - payloadAt);
       if (next - at > longest) longest = next - at;
       at = next;
       count++;
     }
     this.count = count;
     this.longest = longest;
-    this.settle(buffer, lastPayloadAt, at);
+    if (counts?.keeping === true) counts.keep(buffer, lastPayloadAt, at, this.origin, 0, false);
     this.names.topic = this.topic;
     this.topic = null;
     return at;
-  }
-
-  private begin(topic: KnownTopic, route: Route | null, payloadBytes: number): void {
-    this.topic = topic;
-    this.mixed = false;
-    this.found = 0;
-    this.counts = route === null ? null : route.count;
-    this.messages = 1;
-    this.payloadBytes = payloadBytes;
-    this.largestBytes = payloadBytes;
   }
 
   /** Switches to another topic and returns its count; null if it cannot join the run. */
@@ -124,24 +117,12 @@ export class Run {
     const other = names.next(buffer, start, end, topic);
     if (other === null) return null;
     // Spread many route lookups over several turns.
-    if (!names.hasRoute(other) && ++this.found > ROUTES_FOUND) return null;
-    const { targets, groups, count } = names.route(other);
+    const isCached = names.hasRoute(other);
+    if (!isCached && ++this.found > ROUTES_FOUND) return null;
+    const { targets, groups, count } = isCached ? (other.route as Route) : names.route(other);
     if (targets !== route.targets || groups.length > 0) return null;
     this.topic = other;
     this.mixed = true;
     return count;
-  }
-
-  /** Updates the current topic's count; its last payload is buffer[start, end). */
-  private settle(buffer: Buffer, start: number, end: number): void {
-    const { counts } = this;
-    if (counts === null) return;
-    if (this.largestBytes > counts.largestBytes) counts.largestBytes = this.largestBytes;
-    this.largestBytes = 0;
-    counts.messages += this.messages;
-    counts.bytes += this.payloadBytes;
-    if (counts.keeping) counts.keep(buffer, start, end, this.origin, 0, false);
-    this.messages = 0;
-    this.payloadBytes = 0;
   }
 }
