@@ -94,7 +94,7 @@ export const MENDS: readonly Mend[] = [
   {
     fault: 'QoS 2 is refused after a failed write although it was passed on',
     folder: 'broker/session',
-    now: '!refused && this.mustComeAgain(type, reasonCode)',
+    now: '!refused && this.mustComeAgain(type)',
     before: 'false',
   },
   {
