@@ -26,6 +26,13 @@ export interface FloodedReceiver {
   whenRelieved(go: () => void): void;
 }
 
+/** Each has its own end, because slices nest: a packet's work may begin one within that of its read. */
+export interface Slice {
+  /** The processor time costs more to read than the clock, so it is not read before this time. */
+  dueMs: number;
+  readonly endCpuMs: number;
+}
+
 export class Pace {
   /** How often a client's work was deferred. */
   putOff = 0;
@@ -34,7 +41,6 @@ export class Pace {
   private readonly waiting = new Fifo<() => void>();
   readonly mono: () => number;
   private readonly cpuMs: () => number;
-  private beganCpuMs = 0;
   private sampledMs = Number.NEGATIVE_INFINITY;
   private sampledCpuMs = 0;
   private scheduled = false;
@@ -52,15 +58,8 @@ export class Pace {
     this.cpuMs = cpuMs;
   }
 
-  /** Starts a slice and returns its earliest end. Slices run one at a time, uninterrupted. */
-  begin(): number {
-    this.beganCpuMs = this.cpuMs();
-    return this.mono() + SLICE_MS;
-  }
-
-  /** Whether the slice is used up. Costs more than a clock read, so check only after the time begin() returned. */
-  get spent(): boolean {
-    return this.cpuMs() - this.beganCpuMs >= SLICE_MS;
+  begin(): Slice {
+    return { endCpuMs: this.cpuMs() + SLICE_MS, dueMs: this.mono() + SLICE_MS };
   }
 
   /** Work on a client's input begins at `nowMs`: see usedMs. */
@@ -76,8 +75,11 @@ export class Pace {
     return this.cpuMs() - this.sampledCpuMs;
   }
 
-  isOver(endMs: number): boolean {
-    return this.mono() >= endMs && this.spent;
+  isOver(slice: Slice, nowMs = this.mono()): boolean {
+    if (nowMs < slice.dueMs) return false;
+    const leftMs = slice.endCpuMs - this.cpuMs();
+    slice.dueMs = nowMs + leftMs;
+    return leftMs <= 0;
   }
 
   charge(source: { readonly sourceName: string }, ms: number): void {
@@ -111,11 +113,11 @@ export class Pace {
 
   /** Calls `step` until it returns false: at once for one slice, and then in later turns. */
   walk(step: () => boolean): void {
-    let endMs = 0;
+    let slice: Slice | null = null;
     for (let count = 1; step(); count++) {
       if (count % WALK_STEPS !== 0) continue;
-      if (endMs === 0) endMs = this.begin();
-      else if (this.isOver(endMs)) {
+      if (slice === null) slice = this.begin();
+      else if (this.isOver(slice)) {
         this.later(() => this.walk(step));
         return;
       }

@@ -2,7 +2,7 @@
 // reassembled first. While suspended, it buffers input in `unread` [MQTT-3.1.4-5]. Independent of sessions and sends
 // nothing; exceptions go to the client's fail().
 import { ProtocolError } from '../../base/errors.ts';
-import { type FloodedReceiver, SLICE_MS } from '../../base/pace.ts';
+import { type FloodedReceiver, SLICE_MS, type Slice } from '../../base/pace.ts';
 import { SHARE_BYTES, type SharedBytes } from '../../base/shared-bytes.ts';
 import type { Writer } from '../../base/writer.ts';
 import { isShortAck } from '../../mqtt/codec/ack.ts';
@@ -274,7 +274,7 @@ export class Reader implements Intake {
     const { router } = this.core;
     let { searched } = router;
     let lookedMs = 0;
-    let endMs = 0;
+    let slice: Slice | null = null;
     while (at < end) {
       if (this.fresh && !mayBeConnect(buffer, at, end)) handler.notMqtt(buffer, at, end);
       if (readFrame(buffer, at, end, frame, maxBytes) === 0) return at;
@@ -305,14 +305,11 @@ export class Reader implements Intake {
       if (--steps > 0 || at >= end) continue;
       searched = router.searched;
       const nowMs = this.core.clock.mono();
-      if (endMs === 0) {
-        if (nowMs - this.heardMs >= QUICK_MS) endMs = this.core.pace.begin();
-      } else if (nowMs >= endMs) {
-        if (this.core.pace.spent) {
-          this.putOff(this.core.pace.flooded(nowMs - this.heardMs));
-          return at;
-        }
-        endMs = nowMs + SLOW_MS;
+      if (slice === null) {
+        if (nowMs - this.heardMs >= QUICK_MS) slice = this.core.pace.begin();
+      } else if (this.core.pace.isOver(slice, nowMs)) {
+        this.putOff(this.core.pace.flooded(nowMs - this.heardMs));
+        return at;
       }
       steps = lookedMs > 0 && nowMs - lookedMs > SLOW_MS ? 1 : STEPS;
       lookedMs = nowMs;

@@ -1,6 +1,6 @@
 // Runs a packet's many work steps in time slices, yielding to other clients in between. Used by subscribe/subscribe.ts,
 // where a packet may contain thousands of filters and each may wait for authorization.
-import type { Pace } from '../../base/pace.ts';
+import type { Pace, Slice } from '../../base/pace.ts';
 
 /** Steps between clock checks. */
 const STEPS = 16;
@@ -15,11 +15,11 @@ export function inSlices(
   step: (i: number) => Promise<void> | undefined,
   goOn: () => boolean,
 ): true | Promise<boolean> {
-  let endMs = 0;
+  let slice: Slice | null = null;
   for (let i = 0; i < count; i++) {
     if (i > 0 && i % STEPS === 0) {
-      if (endMs === 0) endMs = pace.begin();
-      else if (pace.isOver(endMs)) return later(pace, i, count, step, goOn);
+      if (slice === null) slice = pace.begin();
+      else if (pace.isOver(slice)) return later(pace, i, count, step, goOn);
     }
     const waiting = step(i);
     if (waiting !== undefined) return waiting.then(() => goOn() && later(pace, i + 1, count, step, goOn));
@@ -38,13 +38,13 @@ async function later(
   while (i < count) {
     await pace.turn();
     if (!goOn()) return false;
-    for (const endMs = pace.begin(); i < count; ) {
+    for (const slice = pace.begin(); i < count; ) {
       const waiting = step(i++);
       if (waiting !== undefined) {
         await waiting;
         break;
       }
-      if (i % STEPS === 0 && pace.isOver(endMs)) break;
+      if (i % STEPS === 0 && pace.isOver(slice)) break;
     }
   }
   return goOn();

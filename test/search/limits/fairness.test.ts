@@ -2,7 +2,7 @@
 // yields. In-process, at packet level; the memory and time models are in the same folder.
 import { expect, test } from 'vitest';
 import { ProtocolError } from '../../../src/base/errors.ts';
-import { Pace } from '../../../src/base/pace.ts';
+import { Pace, SLICE_MS } from '../../../src/base/pace.ts';
 import { inSlices } from '../../../src/broker/session/slices.ts';
 import { CONNACK, DISCONNECT, PUBACK, SUBACK, SUBSCRIBE } from '../../../src/mqtt/packet-type.ts';
 import { Room, type RoomClient, type RoomOptions } from '../../broker/room.ts';
@@ -139,4 +139,14 @@ test('sliced work yields when its time is up, and stops when the client has gone
   expect(await Promise.all([a, b, c])).toEqual([true, true, false]);
   // They strictly alternate.
   expect(order.join('')).toMatch(/^a+b+c+(a+b+)+a*b*$/);
+});
+
+test('a slice ends on time, although the work within it begins slices of its own', () => {
+  let nowMs = 0;
+  const pace = new Pace(() => nowMs);
+  const step = (): undefined => {
+    nowMs += 1 / 64;
+  };
+  for (const read = pace.begin(); !pace.isOver(read) && nowMs < 100; ) void inSlices(pace, 64, step, () => true);
+  expect(nowMs).toBe(SLICE_MS);
 });
