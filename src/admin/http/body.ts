@@ -2,6 +2,7 @@
 // length is too large is refused unread.
 import type { IncomingMessage } from 'node:http';
 import type { Clock } from '../../base/clock.ts';
+import { abortPipeline } from '../../base/http-abort.ts';
 import type { HttpSettings, Json } from '../admin.ts';
 
 /** Time and byte limits for draining a refused body, so that the peer sees the response instead of a reset. */
@@ -87,7 +88,7 @@ export function discardBody(incoming: IncomingMessage, clock: Clock): void {
   const timer = clock.after(DISCARD_MS, () => incoming.socket.destroy());
   incoming.on('data', (chunk: Buffer) => {
     bytes += chunk.length;
-    if (bytes > DISCARD_BYTES || isSplintered(++pieces, bytes)) incoming.socket.destroy();
+    if (bytes > DISCARD_BYTES || isSplintered(++pieces, bytes)) abortPipeline(incoming);
   });
   incoming.on('end', () => timer.cancel());
   incoming.on('close', () => timer.cancel());

@@ -111,6 +111,8 @@ class WsListener implements Listener {
     if (!request.socket.writable) abortPipeline(request);
     else if (this.isPath(request)) this.answer(request.socket, 426, 'ws-upgrade');
     else this.answer(request.socket, 404, 'ws-path');
+    // Reading on spares the peer a reset, but each tiny chunk would cost a callback.
+    if (request.headers['transfer-encoding'] !== undefined) abortPipeline(request);
   }
 
   private upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {

@@ -41,6 +41,15 @@ describe('bodies', () => {
     expect(statusOf(await raw(stage.server.port, text, /"code":201/))).toBe(413);
   });
 
+  test('a body in endless tiny chunks ends its connection, and later bodies are read', async () => {
+    const socket = connect(stage.server.port, '127.0.0.1').on('error', () => {});
+    socket.write(`${HEAD}Transfer-Encoding: chunked\r\n\r\n${'1\r\n \r\n'.repeat(50_000)}`);
+    await new Promise((resolve) => socket.resume().on('close', resolve));
+    const body = JSON.stringify({ topic: 'a', payload: 'x' });
+    const replies = [1, 2, 3].map(() => ask(stage.server.port, 'POST', '/api/v4/mqtt/publish', { body }));
+    expect((await Promise.all(replies)).map(({ status }) => status)).toEqual([200, 200, 200]);
+  });
+
   test('a chunked body is refused when it passes max_body', async () => {
     const chunks = `1000\r\n${' '.repeat(4096)}\r\n`.repeat(4);
     const text = `${HEAD}Transfer-Encoding: chunked\r\n\r\n${chunks}0\r\n\r\n`;
