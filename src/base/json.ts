@@ -113,7 +113,9 @@ function parseExact(text: string): unknown {
   const mark = randomUUID().slice(-12);
   let found = false;
   const marked = text.replace(TOKEN, (token) => {
-    if (!LONG_INTEGER.test(token) || Number.isSafeInteger(Number(token))) return token;
+    if (!LONG_INTEGER.test(token)) return token;
+    const digits = token.startsWith('-') ? token.length - 1 : token.length;
+    if (digits === LONG_DIGITS && Number.isSafeInteger(Number(token))) return token;
     found = true;
     return `"${mark}${token}"`;
   });

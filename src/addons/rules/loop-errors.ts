@@ -37,8 +37,15 @@ export class LoopErrors {
   /** The result of `evaluate`; throws the last error if there were too many. */
   within(maxValues: number, evaluate: () => unknown): unknown {
     this.left = maxValues / VALUES_AN_ERROR;
-    const value = evaluate();
-    if (this.left < 0) throw this.last;
-    return value;
+    // Most of an error's cost is its stack, which nobody reads.
+    const { stackTraceLimit } = Error;
+    Reflect.set(Error, 'stackTraceLimit', 0);
+    try {
+      const value = evaluate();
+      if (this.left < 0) throw this.last;
+      return value;
+    } finally {
+      Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+    }
   }
 }

@@ -387,18 +387,21 @@ export class Routes implements Router {
       if (list === undefined) byReceiver.set(subscription.receiver, [subscription]);
       else list.push(subscription);
     }
-    if (crowded) for (const [receiver, list] of byReceiver) this.bound(topic, receiver, list);
+    if (crowded) for (const [receiver, list] of byReceiver) byReceiver.set(receiver, this.bound(topic, receiver, list));
     const targets = sets.of(byReceiver, version);
     if (!crowded) sets.remember(subscriptions, targets);
     return targets;
   }
 
   /** If too many of a receiver's filters match a topic, keeps only the oldest. */
-  private bound(topic: string, receiver: Receiver, list: Subscription[]): void {
+  private bound(topic: string, receiver: Receiver, list: Subscription[]): Subscription[] {
     const most = this.maxMatching;
-    if (list.length <= most) return;
-    list.sort((a, b) => a.order - b.order);
-    this.onCrowded(receiver, topic, list.splice(most));
+    if (list.length <= most) return list;
+    // Numbers sort several times as fast as objects, and each new topic comes here until the excess is removed.
+    const firstExcess = new Float64Array(list.map(({ order }) => order)).sort()[most];
+    const excess = list.filter(({ order }) => order >= firstExcess);
+    this.onCrowded(receiver, topic, excess);
+    return list.filter(({ order }) => order < firstExcess);
   }
 }
 
