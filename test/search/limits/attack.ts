@@ -1,6 +1,7 @@
 // The verdict of the time model: during an attack no round of the event loop takes more than 50 ms, and a harmless
 // client is answered. A test runs each attack once and counts work (work.ts). FULL=1 is the benchmark for a quiet
 // machine: it judges the median processor time of ten runs, garbage collection aside. FIGURES=1 prints the figures.
+// STACKS=1 shows where a failure spends its time. Its debugger can crash the compiler of Node.js 20.
 import { expect } from 'vitest';
 import { type Delays, WatchedGateway } from './watch.ts';
 
@@ -30,6 +31,6 @@ export async function withstands(gateway: WatchedGateway, attack: Attack): Promi
   const figures = `round/ping in ms: ${runs.map((one) => `${one.heldMs}/${one.pingMs}`).join(' ')}`;
   if (process.env.FIGURES !== undefined) console.log(`${expect.getState().currentTestName}: ${figures}`);
   if (median('heldMs') <= SLACK * HELD_MS && median('pingMs') < SLACK * PING_MS) return;
-  const { stack } = FULL ? await gateway.during(run, HELD_MS) : { stack: [] };
+  const { stack } = FULL && process.env.STACKS === '1' ? await gateway.during(run, HELD_MS) : { stack: [] };
   expect.fail([`the loop was held, ${figures}`, ...stack].join('\n  in '));
 }

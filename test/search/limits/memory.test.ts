@@ -30,11 +30,13 @@ const KEPT_SECONDS = 3600;
 let httpPort: number;
 let gateway: WatchedGateway;
 
-beforeAll(async () => {
+async function start(): Promise<void> {
   httpPort = await freePort();
   const conf = `${CONF}http_server { port = ${httpPort}, last_values = 0 }`;
   gateway = await WatchedGateway.start(conf, { heapMb: HEAP_MB });
-}, 90_000);
+}
+
+beforeAll(start, 90_000);
 
 afterAll(() => gateway.stop());
 
@@ -321,6 +323,8 @@ test('SP frames that never end', async () => {
 }, 120_000);
 
 test('a payload of 9 MB that is encoded for a webhook', async () => {
+  // A gateway whose memory is full would refuse the packet.
+  if (FULL) await gateway.stop().then(start);
   // The empty queue takes the first, whatever its size.
   (await publishAll(2, () => bytesOf.publish('hook', Buffer.alloc(9 * MB, 0xff)))).drop();
   expect((await gateway.report()).numbers['tidegate_webhook_dropped_total/queue-full']).toBe(1);
