@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { KillGateway, type Program } from '../../harness/kill-gateway.ts';
+import { threadCpuMs } from '../../harness/thread-time.ts';
 import { MqttPeer, type Peer, SpPeer } from './peers.ts';
 import { configurationOf, type Scene, type Stream } from './scene.ts';
 
@@ -14,8 +15,8 @@ export interface Outcome {
 }
 
 const STUCK_MS = 60_000;
-/** After this long, the gateway is taken to hold a publisher back until the receiver reads. */
-const BLOCKED_MS = 10_000;
+/** A gateway that works less than this is taken to hold a publisher back until the receiver reads. */
+const BLOCKED = { withinMs: 10_000, cpuMs: 200 };
 const QUIET_MS = 150;
 
 async function until(done: () => boolean, limitMs = STUCK_MS): Promise<boolean> {
@@ -140,7 +141,11 @@ class Stage {
     const marks = numbers.length + writes.length;
     for (const [peer, packets] of writes)
       peer.socket.write(Buffer.concat([...packets, peer.encode('mark', payloadOf(-1), 0)]));
-    if (await until(() => numbers.length >= marks, BLOCKED_MS)) return;
+    for (let waitedMs = 0; waitedMs < STUCK_MS; waitedMs += BLOCKED.withinMs) {
+      const usedMs = threadCpuMs(this.gateway.pid);
+      if (await until(() => numbers.length >= marks, BLOCKED.withinMs)) return;
+      if (threadCpuMs(this.gateway.pid) - usedMs < BLOCKED.cpuMs) break;
+    }
     this.receivers[0].allow(Number.POSITIVE_INFINITY);
     if (!(await until(() => numbers.length >= marks))) throw new Error(`a publisher is stuck: ${this.gateway.log}`);
   }
