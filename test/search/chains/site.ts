@@ -367,6 +367,8 @@ export class ChainSite {
     });
     // A socket that stays silent was dialled by a gateway that is gone.
     socket.once('data', (connect) => {
+      // An SP peer may still be dialling an earlier owner of the port.
+      if (connect[0] >> 4 !== CONNECT) return void socket.destroy();
       remote.detach();
       const take = this.attach(remote, life, (bytes) => socket.write(bytes));
       socket.on('data', take);
