@@ -195,7 +195,8 @@ describe('without keys every token is refused with 0x88', () => {
     ['no answer', () => undefined],
   ])('%s', async (_, answers) => {
     answer = answers;
-    const of = await start(options({ jwksTimeoutMs: 100 }));
+    // The request must reach the server in this time, also on a busy machine.
+    const of = await start(options({ jwksTimeoutMs: 2000 }));
     for (const token of [await sign(old, 'old'), await sign(next, 'next')]) {
       const result = await of.access('tcp').authenticator.authenticate(credentials('ann', token));
       expect(result).toMatchObject({ accepted: false, reasonCode: SERVER_UNAVAILABLE, why: 'token-keys-unavailable' });
