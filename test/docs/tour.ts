@@ -131,6 +131,12 @@ class Running {
   async started(connections: () => number): Promise<void> {
     // A gateway has started when it logs that it is ready; its connections prove nothing.
     if (this.command.output.some((line) => line.includes('GW-READY'))) return this.asShown();
+    // A bridge may connect before or after that.
+    if (this.command.text.includes('tidegate start') && this.command.output.join().includes('MQB-STATE')) {
+      const readyMs = Date.now() + MOST_MS;
+      while (!this.text.includes('GW-READY') && !this.hasEnded && Date.now() < readyMs) await pause(20);
+      return this.asShown();
+    }
     // Likewise `ctl follow`, which says when its stream is open.
     if (this.command.output[0]?.startsWith('following')) {
       const openMs = Date.now() + MOST_MS;
