@@ -135,6 +135,7 @@ class Running {
     if (this.command.text.includes('tidegate start') && this.command.output.join().includes('MQB-STATE')) {
       const readyMs = Date.now() + MOST_MS;
       while (!this.text.includes('GW-READY') && !this.hasEnded && Date.now() < readyMs) await pause(20);
+      if (!this.text.includes('GW-READY')) throw new Error(`$ ${this.command.text}\nit is not ready:\n${this.text}`);
       return this.asShown();
     }
     // Likewise `ctl follow`, which says when its stream is open.
