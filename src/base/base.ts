@@ -21,6 +21,7 @@
 //   heap.ts             An indexed heap: each item knows its position
 //   http-abort.ts       Ends the connection of an HTTP request together with the requests that were pipelined behind it
 //   in-order.ts         Releases responses in request order, each once it has settled
+//   json-reader.ts      A JSON parser for the two kinds of document that JSON.parse serves badly
 //   json-source.ts      The parts of a JSON document as they were written
 //   json.ts             JSON with exact integers
 //   ledger.ts           Central accounting of the memory that peers make the gateway hold, by kind

@@ -1,15 +1,9 @@
 // JSON with exact integers. Integers too large for a double become bigint if they fit in 64 bits, and are written back
-// unchanged. Cost is bounded by input length (JSON.parse does the work). Source: RFC 8259 (6. Numbers: interoperability
-// ends at 2^53).
-import { randomUUID } from 'node:crypto';
+// unchanged. Cost is bounded by input length. Source: RFC 8259 (6. Numbers: interoperability ends at 2^53).
+import { hasManyShapes, readJson } from './json-reader.ts';
 
 /** Integers with this many digits may exceed 2^53. */
-const LONG = /(?<![0-9])[0-9]{16}/;
-const LONG_INTEGER = /^-?[0-9]{16,20}$/;
-/** Matches strings and numbers. Linear on valid JSON, where every token is terminated. */
-const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?[0-9]+(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?/g;
-const MOST = 2n ** 64n;
-const LEAST = -(2n ** 63n);
+const LONG = /(?<![0-9.])[0-9]{16}/;
 
 /** Digit count at which an integer may exceed 2^53. */
 const LONG_DIGITS = 16;
@@ -97,39 +91,15 @@ export function mayHoldLongInteger(bytes: Uint8Array): boolean {
 
 /**
  * Parses JSON; returns undefined if it is invalid. The last duplicate key wins, as in JSON.parse.
- * @param long false if the text is known to contain no long integer
+ * @param long false if the text has no long integer, or if a double will do for one
  */
 export function parseJson(text: string, long = true): unknown {
   try {
-    return long && LONG.test(text) ? parseExact(text) : (JSON.parse(text) as unknown);
+    const exact = long && LONG.test(text);
+    return exact || hasManyShapes(text) ? readJson(text, exact) : (JSON.parse(text) as unknown);
   } catch {
     return undefined;
   }
-}
-
-/** Passes long integers through JSON.parse as strings with an unguessable marker. Throws on invalid JSON. */
-function parseExact(text: string): unknown {
-  const plain = JSON.parse(text) as unknown;
-  const mark = randomUUID().slice(-12);
-  let found = false;
-  const marked = text.replace(TOKEN, (token) => {
-    if (!LONG_INTEGER.test(token)) return token;
-    const digits = token.startsWith('-') ? token.length - 1 : token.length;
-    if (digits === LONG_DIGITS && Number.isSafeInteger(Number(token))) return token;
-    found = true;
-    return `"${mark}${token}"`;
-  });
-  if (!found) return plain;
-  // A reviver would take several times as long.
-  const restore = (value: unknown): unknown => {
-    if (Array.isArray(value)) return value.map(restore);
-    if (typeof value === 'object' && value !== null)
-      for (const [key, item] of Object.entries(value)) Reflect.set(value, key, restore(item));
-    if (typeof value !== 'string' || !value.startsWith(mark)) return value;
-    const exact = BigInt(value.slice(mark.length));
-    return exact >= LEAST && exact < MOST ? exact : Number(exact);
-  };
-  return restore(JSON.parse(marked));
 }
 
 /**
@@ -177,7 +147,8 @@ function writeObject(value: object): string {
     const plain: unknown = value.valueOf();
     return typeof plain === 'bigint' ? String(plain) : JSON.stringify(String(value));
   }
-  return `{${withCommas(Object.entries(value).map(([key, item]) => `${quote(key)}:${writeJson(item)}`))}}`;
+  // Object.entries() takes three times as long for a hash table.
+  return `{${withCommas(Object.keys(value).map((key) => `${quote(key)}:${writeJson(Reflect.get(value, key))}`))}}`;
 }
 
 /** The value at `path` (own properties, keys of a Map and array indexes), or undefined. */

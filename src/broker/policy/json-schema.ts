@@ -7,7 +7,7 @@ import { Ajv, type Options } from 'ajv';
 import { Ajv2019 } from 'ajv/dist/2019.js';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { errorText } from '../../base/errors.ts';
-import { isRecord, MOST_VALUES, withCommas } from '../../base/json.ts';
+import { isRecord, MOST_VALUES, withCommas, writeJson } from '../../base/json.ts';
 import { StepBudget } from '../../base/linear-pattern.ts';
 import { compilePattern } from '../../config/pattern.ts';
 import type { SchemaCheck } from './payload.ts';
@@ -62,9 +62,9 @@ const OPTIONS: Options = {
 /** Canonical JSON with sorted keys: equal values give equal text. */
 function canonical(value: unknown): string {
   if (Array.isArray(value)) return `[${withCommas(value.map(canonical))}]`;
-  if (typeof value !== 'object' || value === null) return JSON.stringify(value);
-  const members = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1));
-  return `{${withCommas(members.map(([key, inner]) => `${JSON.stringify(key)}:${canonical(inner)}`))}}`;
+  if (typeof value !== 'object' || value === null) return writeJson(value);
+  const keys = Object.keys(value).sort();
+  return `{${withCommas(keys.map((key) => `${writeJson(key)}:${canonical(Reflect.get(value, key))}`))}}`;
 }
 
 function allDifferent(items: readonly unknown[]): boolean {

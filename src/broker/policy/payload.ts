@@ -2,7 +2,7 @@
 // the outcomes. Built by gateway/; topics.ts finds the checks for a topic. The size is checked before the content.
 // Schemas are compiled by json-schema.ts, which is loaded only when needed.
 import { isUtf8 } from 'node:buffer';
-import { hasMoreValues } from '../../base/json.ts';
+import { hasMoreValues, parseJson } from '../../base/json.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
 import type { ValidationConfig } from '../../config/config.ts';
 import { matches } from '../../mqtt/topic.ts';
@@ -53,13 +53,8 @@ class Rule {
     if (!isUtf8(payload)) return false;
     if (content === 'utf8') return true;
     if (hasMoreValues(payload, maxValues)) return false;
-    try {
-      const text = Buffer.from(payload.buffer, payload.byteOffset, payload.length).toString();
-      const value: unknown = JSON.parse(text);
-      return schema === null || schema(value, maxValues);
-    } catch {
-      return false;
-    }
+    const value = parseJson(Buffer.from(payload.buffer, payload.byteOffset, payload.length).toString(), false);
+    return value !== undefined && (schema === null || schema(value, maxValues));
   }
 }
 
