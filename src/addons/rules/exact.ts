@@ -52,7 +52,7 @@ export function keepAllKeys(node: SyntaxNode): void {
   if (!entries.some(([{ args }]) => args === 'constructor' || args === 'prototype')) return;
   const evaluate = (evaluator: { run(node: SyntaxNode, context: unknown): unknown }, _: unknown, context: unknown) =>
     new Map(entries.map(([key, value]) => [evaluator.run(key, context), evaluator.run(value, context)]));
-  Object.defineProperty(node, 'evaluate', { get: () => evaluate, set: () => {} });
+  Reflect.set(node, 'evaluate', evaluate);
 }
 
 /** Whether JSON text may have a key "constructor", plainly or with escapes. */

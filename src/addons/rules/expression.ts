@@ -125,16 +125,17 @@ export class Expressions {
       if (op === 'id' && args === PAYLOAD) whole = true;
       if (op === 'map' && hasPrototypeKey(args)) problem = '__proto__ is not allowed as a key of an object literal';
       else if (op === 'map') keepAllKeys(node);
-      if (depth > 0 && (op === '||' || op === '&&')) this.errors.guard((args as SyntaxNode[])[0], false);
+      if (depth > 0 && (op === '||' || op === '&&')) this.errors.guardOperand((args as SyntaxNode[])[0]);
       if (op !== 'rcall') {
         visit(args, depth);
         return;
       }
-      const [name, receiver, given] = args as [string, unknown, unknown[]];
+      const [name, receiver, given] = args as [string, SyntaxNode, unknown[]];
       if (name === 'bind') problem = 'cel.bind is not supported';
       if (name === 'split') splits = true;
       if (name === 'matches') problem = this.linear(node, given) ?? problem;
-      if ((name === 'all' || name === 'exists') && isNode(given[1])) this.errors.guard(given[1], name === 'exists');
+      if ((name === 'all' || name === 'exists') && isNode(given[1]))
+        this.errors.guardPredicate(receiver, given[1], name === 'exists');
       const inner = MACROS.has(name) ? depth + 1 : depth;
       loops = Math.max(loops, inner);
       visit(receiver, depth);

@@ -11,27 +11,50 @@ export class LoopErrors {
   private left = 0;
   private last: unknown = null;
 
-  /** Counts the errors of a node of the library's tree. Past the bound it gives `ending`, to end its loop. */
-  guard(node: object, ending: boolean): void {
-    let evaluate: Evaluate = Reflect.get(node, 'evaluate');
-    const guarded: Evaluate = (evaluator, self, context) => {
-      if (this.left < 0) return ending;
+  /** Counts the errors of the left operand of || or &&. Past the bound it is false. */
+  guardOperand(operand: object): void {
+    wrap(operand, (evaluate) => (evaluator, node, context) => {
+      if (this.left < 0) return false;
       try {
-        return evaluate.call(node, evaluator, self, context);
+        return evaluate(evaluator, node, context);
       } catch (error) {
-        if (error instanceof TextTooLong) this.left = -1;
-        else if (error !== this.last) this.left--;
-        this.last = error;
+        this.count(error);
         throw error;
       }
-    };
-    // A node replaces its own function at the first call.
-    Object.defineProperty(node, 'evaluate', {
-      get: () => guarded,
-      set: (next: Evaluate) => {
-        evaluate = next;
-      },
     });
+  }
+
+  /**
+   * Counts the errors of the predicate of all() or exists(). Past the bound it gives `ending`, to end the loop. The
+   * library keeps only the first failure in a loop over `range`, so later ones are not handed to it.
+   */
+  guardPredicate(range: object, predicate: object, ending: boolean): void {
+    let failed = false;
+    wrap(range, (evaluate) => (evaluator, node, context) => {
+      failed = false;
+      return evaluate(evaluator, node, context);
+    });
+    wrap(predicate, (evaluate) => (evaluator, node, context) => {
+      if (this.left < 0) return ending;
+      const isFirst = !failed;
+      try {
+        const value = evaluate(evaluator, node, context);
+        if (typeof value === 'boolean') return value;
+        failed = true;
+        if (isFirst) return value;
+      } catch (error) {
+        this.count(error);
+        failed = true;
+        if (isFirst) throw error;
+      }
+      return !ending;
+    });
+  }
+
+  private count(error: unknown): void {
+    if (error instanceof TextTooLong) this.left = -1;
+    else if (error !== this.last) this.left--;
+    this.last = error;
   }
 
   /** The result of `evaluate`; throws the last error if there were too many. */
@@ -48,4 +71,16 @@ export class LoopErrors {
       Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
     }
   }
+}
+
+/** Puts `around` in front of the function that evaluates a node of the library's tree. */
+function wrap(node: object, around: (evaluate: Evaluate) => Evaluate): void {
+  let wrapped = around(Reflect.get(node, 'evaluate').bind(node));
+  // A node replaces its own function at the first call, and then calls it: that call passes `around` twice.
+  Object.defineProperty(node, 'evaluate', {
+    get: () => wrapped,
+    set: (next: Evaluate) => {
+      wrapped = around(next.bind(node));
+    },
+  });
 }

@@ -18,6 +18,7 @@ const CONF = `
   validation.unique { topics = ["json/check"], content = json, schema = ${quoted({ uniqueItems: true })} }
   rules.copy { from = "json/copy", set.all = payload, to = out }
   rules.loop { from = "json/loop", where = "payload.exists(x, x.level > 3 && false)", to = out }
+  rules.flags { from = "json/flags", where = "payload.exists(x, x)", to = out }
   rules.loops { from = "json/loops", where = "payload.exists(x, payload.exists(y, x.id == y.id))", to = out }
   bridges.nng.sub.in {
     enable = true, sub_url = "tcp://127.0.0.1:0", mode = listen
@@ -47,12 +48,18 @@ afterAll(() => gateway.stop());
 let names = 0;
 /** V8 is slowest with names that it has not seen. */
 const member = (): string => `"${(names++).toString(36)}_":1`;
+let draw = 1;
+function familiar(): string {
+  draw = (draw * 48_271) % 0x7fffffff;
+  return `"n${draw % 200}":1`;
+}
 const many = (count: number, item: () => string): string => Array.from({ length: count }, item).join();
 
 /** Each with about `count` values. */
 const SHAPES: Record<string, (count: number) => string> = {
   'one wide object': (count) => `{${many(count / 2, member)}}`,
   'objects that all differ': (count) => `[${many(count / 201, () => `{${many(100, member)}}`)}]`,
+  'a few names in ever new orders': (count) => `[${many(count / 201, () => `{${many(100, familiar)}}`)}]`,
   'empty objects': (count) => `[${many(count / 2, () => '{}')}]`,
   'nested lists': (count) => '['.repeat(count) + ']'.repeat(count),
   'integers beyond 2^53': (count) => `[${many(count, () => '18014398509481985')}]`,
@@ -99,7 +106,7 @@ describe.each(Object.entries(SHAPES))('JSON, %s:', { timeout: 120_000 }, (_, sha
     });
 
   test('for checks and rules', () =>
-    inEachSize((text) => publish(['json/check', 'json/copy', 'json/loop', 'json/loops'], text)));
+    inEachSize((text) => publish(['json/check', 'json/copy', 'json/loop', 'json/flags', 'json/loops'], text)));
 
   test('from NNG peers', () =>
     inEachSize(async (text) => {
