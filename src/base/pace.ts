@@ -58,8 +58,11 @@ export class Pace {
     this.cpuMs = cpuMs;
   }
 
-  begin(): Slice {
-    return { endCpuMs: this.cpuMs() + SLICE_MS, dueMs: this.mono() + SLICE_MS };
+  /** @param spentMs the time that the work has taken since watch(); it counts as far as the process has run */
+  begin(spentMs = 0): Slice {
+    const cpuMs = this.cpuMs();
+    const leftMs = SLICE_MS - Math.min(spentMs, cpuMs - this.sampledCpuMs);
+    return { endCpuMs: cpuMs + leftMs, dueMs: this.mono() + leftMs };
   }
 
   /** Work on a client's input begins at `nowMs`: see usedMs. */

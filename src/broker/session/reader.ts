@@ -305,10 +305,10 @@ export class Reader implements Intake {
       if (--steps > 0 || at >= end) continue;
       searched = router.searched;
       const nowMs = this.core.clock.mono();
-      if (slice === null) {
-        if (nowMs - this.heardMs >= QUICK_MS) slice = this.core.pace.begin();
-      } else if (this.core.pace.isOver(slice, nowMs)) {
-        this.putOff(this.core.pace.flooded(nowMs - this.heardMs));
+      const spentMs = nowMs - this.heardMs;
+      if (spentMs >= QUICK_MS) slice ??= this.core.pace.begin(spentMs);
+      if (slice !== null && this.core.pace.isOver(slice, nowMs)) {
+        this.putOff(this.core.pace.flooded(spentMs));
         return at;
       }
       steps = lookedMs > 0 && nowMs - lookedMs > SLOW_MS ? 1 : STEPS;

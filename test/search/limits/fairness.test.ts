@@ -150,3 +150,19 @@ test('a slice ends on time, although the work within it begins slices of its own
   for (const read = pace.begin(); !pace.isOver(read) && nowMs < 100; ) void inSlices(pace, 64, step, () => true);
   expect(nowMs).toBe(SLICE_MS);
 });
+
+test.each([
+  ['has used it up', SLICE_MS, true],
+  ['has only waited for the processor', 0, false],
+])('a slice begins late, after work that %s', (_, usedMs, over) => {
+  const now = { wallMs: 0, cpuMs: 100 };
+  const pace = new Pace(
+    () => now.wallMs,
+    () => now.cpuMs,
+  );
+  pace.watch(0);
+  now.wallMs = SLICE_MS;
+  now.cpuMs += usedMs;
+  expect(pace.isOver(pace.begin(SLICE_MS))).toBe(over);
+  expect(pace.isOver(pace.begin())).toBe(false);
+});
