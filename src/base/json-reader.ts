@@ -15,6 +15,8 @@ const LEAST_SAFE = -MOST_SAFE;
 const LONGEST_SLICE = 12;
 /** V8 builds this number of hidden classes in a few milliseconds. */
 const MOST_SHAPES = 2000;
+/** JSON.parse itself makes a hash table of an object with this number of members. */
+const TABLE_MEMBERS = 128;
 
 type Container = unknown[] | Record<string, unknown>;
 
@@ -33,19 +35,23 @@ export function hasManyShapes(text: string): boolean {
   const outer: number[] = [];
   /** A hash of the names that the innermost object has so far. */
   let shape = 0;
+  let members = 0;
   for (let at = 0, name = 0, nameEnd = 0; at < text.length && shapes.size <= MOST_SHAPES; at++) {
     const code = text.charCodeAt(at);
     if (code === QUOTE) {
       name = at;
       at = nameEnd = closingQuote(text, at);
-    } else if (code === COLON) {
+    } else if (code === COLON && ++members < TABLE_MEMBERS) {
       while (name < nameEnd) shape = Math.imul(shape ^ text.charCodeAt(name++), 0x01000193);
       // Small integers are not allocated.
       shapes.add(shape >> 2);
     } else if (code === BEGIN_OBJECT) {
-      outer.push(shape);
-      shape = 0;
-    } else if (code === END_OBJECT) shape = outer.pop() ?? 0;
+      outer.push(shape, members);
+      shape = members = 0;
+    } else if (code === END_OBJECT) {
+      members = outer.pop() ?? 0;
+      shape = outer.pop() ?? 0;
+    }
   }
   return shapes.size > MOST_SHAPES;
 }

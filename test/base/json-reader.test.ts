@@ -72,3 +72,8 @@ test.each([
 ])('whether %s make many shapes', (_, item, wanted) => {
   expect(hasManyShapes(JSON.stringify(Array.from({ length: 3000 }, (_, n) => item(n))))).toBe(wanted);
 });
+
+test('one wide object is left to JSON.parse', () => {
+  const tags = Object.fromEntries(Array.from({ length: 3000 }, (_, n) => [`tag${n}`, { value: n }]));
+  expect(hasManyShapes(JSON.stringify(tags))).toBe(false);
+});
