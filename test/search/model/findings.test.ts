@@ -125,6 +125,17 @@ const SCRIPTS: Record<string, Script> = {
       b(qos0, { do: 'publish', qos: 0, properties: true }),
     ],
   },
+  'a full store may drop a QoS 0 message behind a long queue, but none of the queue': {
+    settings: { limits: { queue_qos0: true } },
+    steps: [
+      a(subscribe()),
+      a({ do: 'disconnect' }),
+      b(...Array(60).fill({ do: 'publish', size: 'large' })),
+      { do: 'disk', full: true },
+      b(qos0),
+      loginA({}),
+    ],
+  },
 };
 
 test.each(Object.entries(SCRIPTS))('%s', async (_, script) => {

@@ -52,6 +52,13 @@ function isOfSameRun(shared: Copy, { message, queuedMs }: Copy): boolean {
   return shared.offer !== undefined && isAlike && shared.queuedMs === queuedMs;
 }
 
+/** An absent client keeps 32 KB of its queue in memory. That holds at least this many of a script's messages. */
+const KEPT_IN_MEMORY = 40;
+
+export function pageOut(session: Session): void {
+  if (session.link === null && session.waiting.length > KEPT_IN_MEMORY) session.pagedOut = true;
+}
+
 export function enqueue(model: Model, session: Session, copy: Copy): void {
   const { max_mqueue_len: limit = Infinity, queue_qos0: keepsQos0 } = model.limits;
   const { link, waiting, flights } = session;
@@ -61,9 +68,10 @@ export function enqueue(model: Model, session: Session, copy: Copy): void {
   const alive = waiting.filter((one) => one.qos > 0 && one.message.expiresMs > model.nowMs);
   const certain = alive.filter((one) => !(one.optional || one.maybeSent || one.offer || one.foundBy));
   const dropped = copy.qos === 0 ? link === null && !keepsQos0 : certain.length >= Math.max(limit, room);
-  // QoS 0 is written only if it is queued behind a backlog on disk, which it takes a restart to get.
+  // QoS 0 is written only if it is queued behind messages that are only on disk.
+  pageOut(session);
   const isQueued = copy.qos === 0 && keepsQos0 && (link === null || mayWait(session));
-  const noRoom = isQueued && model.disk === 'full' && session.restored && waiting.length + flights.length > 0;
+  const noRoom = isQueued && model.disk === 'full' && session.pagedOut && waiting.length + flights.length > 0;
   if (dropped || crowded || noRoom) excuse(copy); // [exception 2] [exception 4]
   copy.queuedMs = model.nowMs;
   // Which of several copies of one message finds the queue full is unspecified.

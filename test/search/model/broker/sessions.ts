@@ -3,7 +3,7 @@
 import type { IConnectPacket, IDisconnectPacket } from 'mqtt-packet';
 import { PASSWORD } from '../script.ts';
 import { account, isWelcome, may } from './rights.ts';
-import { canTake, exceedsRetained, excuse, handOver, messageOf, retain, route } from './routing.ts';
+import { canTake, exceedsRetained, excuse, handOver, messageOf, pageOut, retain, route } from './routing.ts';
 import type { Identity, Link, Model, Session } from './state.ts';
 
 /** After a crash, for the will of a client without keep alive. */
@@ -98,6 +98,7 @@ function leave(model: Model, session: Session): void {
     if (copy.qos > 0 && couldSend) copy.maybeSent = true;
   }
   session.link = null;
+  pageOut(session);
   session.endsMs = model.nowMs + session.expiryMs;
 }
 
@@ -175,7 +176,7 @@ export function restart(model: Model): void {
   for (const [clientId, session] of model.sessions) {
     const { link, will } = session;
     session.searches = [];
-    session.restored = true;
+    session.pagedOut = true;
     // None of these is stored [exception 1] [exception 2] [exception 15].
     for (const copy of session.waiting) if (copy.qos === 0 || copy.foundBy || session.expiryMs === 0) excuse(copy);
     // Its will is journaled after a second, and committed a little later.

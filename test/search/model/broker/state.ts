@@ -84,8 +84,8 @@ export interface Session {
   expiryMs: number;
   /** It was resumed, so its queue may be in the store even if the session no longer is. */
   resumed: boolean;
-  /** It has lived through a restart. */
-  restored?: boolean;
+  /** Part of its queue may be only on disk: it has lived through a restart, or was away with a long queue. */
+  pagedOut?: boolean;
   endsMs: number;
   will: Will | null;
   readonly subscriptions: Map<string, Subscription>;
