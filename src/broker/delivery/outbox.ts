@@ -257,7 +257,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     const clear = peer !== null && !this.hasQos0 && this.keepsUp(peer);
     if (lost || (clear && peer.run(publication, target, start, end, count, longest))) {
       tally.offer(count);
-      if (lost) tally.drop('away', publication, count);
+      if (lost) tally.dropRun('away', publication, count);
       else tally.deliver(count);
       return;
     }

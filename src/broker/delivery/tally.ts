@@ -1,7 +1,7 @@
 // Counts a session's messages, for itself and for the whole broker. Used by outbox.ts, sender.ts and the session's
 // queue: every drop is counted here, by reason. Does not log.
 import type { Drops } from '../../base/drops.ts';
-import type { Message } from '../../mqtt/message.ts';
+import type { Message, Publication } from '../../mqtt/message.ts';
 import type { QueueAccount, QueueDrop } from '../../queue/queue.ts';
 import type { DeliveryBooks, DeliveryStats, OutboxOptions, OutboxOwner } from './delivery.ts';
 
@@ -72,6 +72,13 @@ export class Tally implements QueueAccount, DeliveryBooks {
     this.party ??= `client:${this.clientId}`;
     this.drops.report(reason, topic, origin, this.party, count);
     this.countDrop(reason, count);
+  }
+
+  /** Of a run with several topics, one message is named. Naming all would walk the run for each receiver. */
+  dropRun(reason: DeliveryDrop, publication: Publication, count: number): void {
+    const named = publication.names === null ? count : 1;
+    this.drop(reason, publication, named);
+    if (named < count) this.drop(reason, { topic: '', origin: publication.origin }, count - named);
   }
 
   /** Counts a drop that the queue has reported. */

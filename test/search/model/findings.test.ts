@@ -136,6 +136,14 @@ const SCRIPTS: Record<string, Script> = {
       loginA({}),
     ],
   },
+  'QoS 0 messages of one write that an absent client misses are not all counted under one topic': {
+    steps: [
+      a(subscribe('#')),
+      a({ do: 'disconnect' }),
+      b({ do: 'publish', qos: 0, topic: 'a/c' }, { do: 'publish', qos: 0, topic: 'a/b' }),
+      b({ do: 'publish', qos: 0, topic: 'a/c' }, { do: 'publish', qos: 0, topic: 'a/b' }),
+    ],
+  },
 };
 
 test.each(Object.entries(SCRIPTS))('%s', async (_, script) => {
