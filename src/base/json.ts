@@ -2,9 +2,6 @@
 // unchanged. Cost is bounded by input length. Source: RFC 8259 (6. Numbers: interoperability ends at 2^53).
 import { hasManyShapes, readJson } from './json-reader.ts';
 
-/** Integers with this many digits may exceed 2^53. */
-const LONG = /(?<![0-9.])[0-9]{16}/;
-
 /** Digit count at which an integer may exceed 2^53. */
 const LONG_DIGITS = 16;
 
@@ -78,7 +75,7 @@ export function withCommas(parts: readonly string[]): string {
   return parts.length === 0 ? '' : parts.reduce((all, part) => `${all},${part}`);
 }
 
-/** Whether UTF-8 JSON contains LONG_DIGITS consecutive digits. Faster than a regex on short input. */
+/** Whether UTF-8 JSON contains LONG_DIGITS consecutive digits. */
 export function mayHoldLongInteger(bytes: Uint8Array): boolean {
   let run = 0;
   for (let i = 0; i < bytes.length; i++) {
@@ -89,13 +86,30 @@ export function mayHoldLongInteger(bytes: Uint8Array): boolean {
   return false;
 }
 
+function isDigitAt(text: string, at: number): boolean {
+  return at >= 0 && at < text.length && (text.charCodeAt(at) - 0x30) >>> 0 <= 9;
+}
+
+/** Whether LONG_DIGITS digits in a row occur outside a fraction. A regex takes tens of milliseconds a megabyte. */
+function hasLongDigits(text: string): boolean {
+  // Such a row cannot lie between two of these positions.
+  for (let at = LONG_DIGITS - 1; at < text.length; at += LONG_DIGITS) {
+    if (!isDigitAt(text, at)) continue;
+    let start = at;
+    while (isDigitAt(text, start - 1)) start--;
+    while (isDigitAt(text, at)) at++;
+    if (at - start >= LONG_DIGITS && text[start - 1] !== '.') return true;
+  }
+  return false;
+}
+
 /**
  * Parses JSON; returns undefined if it is invalid. The last duplicate key wins, as in JSON.parse.
  * @param long false if the text has no long integer, or if a double will do for one
  */
 export function parseJson(text: string, long = true): unknown {
   try {
-    const exact = long && LONG.test(text);
+    const exact = long && hasLongDigits(text);
     return exact || hasManyShapes(text) ? readJson(text, exact) : (JSON.parse(text) as unknown);
   } catch {
     return undefined;

@@ -61,6 +61,14 @@ test.each([
   expect(readJson(text, false)).toBe(JSON.parse(text));
 });
 
+test('a long integer is found at any position, also behind other digits', () => {
+  for (let indent = 0; indent < 34; indent++)
+    for (let digits = 1; digits < 34; digits++) {
+      const text = `${' '.repeat(indent)}[0.${'1'.repeat(digits)},9007199254740993]`;
+      expect(parseJson(text)).toContain(9007199254740993n);
+    }
+});
+
 test('deep nesting does not exhaust the stack', () => {
   expect(Array.isArray(readJson('['.repeat(100_000) + ']'.repeat(100_000), true))).toBe(true);
 });
