@@ -14,7 +14,16 @@ import { freePort } from '../harness/port.ts';
 import { hasSlapd, Slapd } from '../harness/slapd.ts';
 
 /** Oldest first. After a release: add its commit, then `npx tsx test/upgrade/record-release.ts COMMIT`. */
-export const RELEASES = ['83c7bade', 'bb421e6f', '082e5403', 'b4f4ff2f', '459f771d', 'c395c933', '9e4ef8ab'] as const;
+export const RELEASES = [
+  '83c7bade',
+  'bb421e6f',
+  '082e5403',
+  'b4f4ff2f',
+  '459f771d',
+  'c395c933',
+  '9e4ef8ab',
+  'c7925928',
+] as const;
 /** Those that have priorities, dead letters, acknowledged work and PostgreSQL (backlog.ts). */
 export const WITH_BACKLOG = RELEASES.slice(2);
 
