@@ -15,16 +15,6 @@ const WALK_STEPS = 64;
 const MOST_SOURCES = 1024;
 /** Naming a source costs a saturated loop too much for each short read. A prime does not fall in step with clients. */
 const SHORT_READS = { belowMs: 0.5, sampled: 31 } as const;
-/** A read that queues fewer messages than this is no part of a flood. */
-const FLOOD_COUNT = 32;
-
-/** A receiver that may go ahead of the sources that flood its queue. */
-export interface FloodedReceiver {
-  /** Whether a source must wait, after a read that took this long. */
-  holdsBack(readMs: number): boolean;
-  /** Calls `go` later, within a bounded time. */
-  whenRelieved(go: () => void): void;
-}
 
 /** Each has its own end, because slices nest: a packet's work may begin one within that of its read. */
 export interface Slice {
@@ -44,9 +34,6 @@ export class Pace {
   private sampledMs = Number.NEGATIVE_INFINITY;
   private sampledCpuMs = 0;
   private scheduled = false;
-  /** Since watch(): the receivers that were behind and got more, and how many messages they got. */
-  private readonly behind = new Set<FloodedReceiver>();
-  private queuedCount = 0;
   private shortReads = 0;
 
   /**
@@ -67,7 +54,6 @@ export class Pace {
 
   /** Work on a client's input begins at `nowMs`: see usedMs. */
   watch(nowMs: number): void {
-    this.queuedCount = 0;
     if (nowMs - this.sampledMs < SAMPLE_MS) return;
     this.sampledMs = nowMs;
     this.sampledCpuMs = this.cpuMs();
@@ -93,25 +79,6 @@ export class Pace {
     const name = source.sourceName;
     const before = sources.get(name);
     if (before !== undefined || sources.size < MOST_SOURCES) sources.set(name, (before ?? 0) + weight * ms);
-  }
-
-  /** A message has joined the queue of a receiver that is behind. */
-  queuedFor(receiver: FloodedReceiver): void {
-    if (this.queuedCount++ === 0) this.behind.clear();
-    this.behind.add(receiver);
-  }
-
-  /** The receiver that a source must wait for, after the input since watch() has taken `readMs`. */
-  flooded(readMs: number): FloodedReceiver | null {
-    if (this.queuedCount < FLOOD_COUNT) return null;
-    for (const receiver of this.behind) if (receiver.holdsBack(readMs)) return receiver;
-    return null;
-  }
-
-  /** As later(), but not before `receiver` is relieved. */
-  after(receiver: FloodedReceiver | null, go: () => void): void {
-    if (receiver === null) this.later(go);
-    else receiver.whenRelieved(() => this.later(go));
   }
 
   /** Calls `step` until it returns false: at once for one slice, and then in later turns. */

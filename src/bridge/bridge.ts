@@ -19,7 +19,6 @@
 //   connect.ts             Builds an MQTT bridge's dial target and its CONNECT and SUBSCRIBE packets
 //   connection.ts          One connection to a remote broker: the client side of MQTT over an open Connection
 //   features.ts            What a remote broker has shown that it takes
-//   flood-control.ts       Gives a bridge precedence over a source that floods it
 //   forwards.ts            Local to remote: subscribes locally by the `forwards` rules
 //   keep-alive.ts          Decides when to send PINGREQ and when a connection is dead
 //   line-limit.ts          The one limit on the bytes that a remote has not read yet

@@ -1,7 +1,7 @@
 // Hands a connection's input to its reader in pieces that take about one slice of the Pace each. One read can hold
 // thousands of messages, and a reader that knows nothing of time would handle them all before anybody else is heard.
 // The size of a piece follows the time of the last, so cheap input soon passes whole and is never copied.
-import { type FloodedReceiver, type Pace, SLICE_MS } from '../base/pace.ts';
+import { type Pace, SLICE_MS } from '../base/pace.ts';
 import { Fifo } from '../base/queue.ts';
 
 const FIRST_BYTES = 4096;
@@ -53,20 +53,18 @@ export class PacedInput {
     const beganMs = pace.mono();
     let nowMs = beganMs;
     let at = 0;
-    let usedMs = 0;
     pace.watch(beganMs);
-    while (at < bytes && usedMs < SLICE_MS) {
+    while (at < bytes && !this.waiting) {
       const size = Math.min(this.pieceBytes, bytes - at);
       const sinceMs = nowMs;
       this.carrier.take(at === 0 ? buffer : buffer.subarray(at), size);
       at += size;
       nowMs = pace.mono();
       // Time in which the process did not run says nothing about the input.
-      usedMs = nowMs - beganMs < SLICE_MS ? nowMs - beganMs : Math.min(nowMs - beganMs, pace.usedMs);
+      const usedMs = nowMs - beganMs < SLICE_MS ? nowMs - beganMs : Math.min(nowMs - beganMs, pace.usedMs);
       this.resize(size, Math.min(usedMs, nowMs - sinceMs));
+      if (usedMs >= SLICE_MS) this.wait();
     }
-    const flooded = pace.flooded(nowMs - beganMs);
-    if (usedMs >= SLICE_MS || flooded !== null) this.wait(flooded);
     pace.charge(this, nowMs - beganMs);
     return at;
   }
@@ -76,10 +74,10 @@ export class PacedInput {
     else if (ms < SLICE_MS / 2) this.pieceBytes = Math.max(this.pieceBytes, 2 * bytes);
   }
 
-  private wait(flooded: FloodedReceiver | null): void {
+  private wait(): void {
     this.waiting = true;
     this.carrier.stop();
-    this.pace.after(flooded, () => this.wake());
+    this.pace.later(() => this.wake());
   }
 
   private wake(): void {
@@ -89,7 +87,7 @@ export class PacedInput {
       const done = rest === undefined ? 0 : this.slice(rest, rest.length);
       if (rest !== undefined && done < rest.length) this.unread.unshift(rest.subarray(done));
     } finally {
-      if (!this.waiting && this.unread.length > 0) this.wait(null);
+      if (!this.waiting && this.unread.length > 0) this.wait();
       if (!this.waiting) this.carrier.goOn();
     }
   }

@@ -26,7 +26,6 @@ import { BRIDGE_METRICS, DROPS, type DropReason, RuleCounters } from '../counter
 import { Traced } from '../trace.ts';
 import type { BridgeSender, Obstacle } from './bridge-sender.ts';
 import { newRemoteMessage, type RemoteMessage } from './connection.ts';
-import { FloodControl } from './flood-control.ts';
 import { type BridgeTrail, type GuardUser, type HeldForward, LOOP_PAUSE_MS, LoopGuard } from './loops.ts';
 import type { UnreportedLosses } from './losses.ts';
 import type { MqttBridgeOptions, MqttForward, MqttParts } from './options.ts';
@@ -178,7 +177,6 @@ export class Forwards implements GuardUser, ReturnPath {
   loopError: string | null = null;
   readonly queue: Queue;
   readonly overload: Overload;
-  private readonly floods: FloodControl;
   private options: MqttBridgeOptions;
   private readonly parts: MqttParts;
   private readonly warn: Log;
@@ -214,7 +212,6 @@ export class Forwards implements GuardUser, ReturnPath {
     this.warn = warn;
     this.queue = queue;
     this.overload = new Overload(queue, parts.clock);
-    this.floods = new FloodControl(queue, parts.clock);
     this.trail = trail;
     this.host = host;
     this.labels = { bridge: options.name, type: 'mqtt' };
@@ -317,7 +314,6 @@ export class Forwards implements GuardUser, ReturnPath {
         this.turnedAway(rule, outcome);
         return;
       }
-      if (link !== null && this.floods.isBehind) this.parts.turn.pace.queuedFor(this.floods);
     }
     publication.trail?.note('queued');
     host.sender.pump();

@@ -2,7 +2,7 @@
 // reassembled first. While suspended, it buffers input in `unread` [MQTT-3.1.4-5]. Independent of sessions and sends
 // nothing; exceptions go to the client's fail().
 import { ProtocolError } from '../../base/errors.ts';
-import { type FloodedReceiver, SLICE_MS, type Slice } from '../../base/pace.ts';
+import { SLICE_MS, type Slice } from '../../base/pace.ts';
 import { SHARE_BYTES, type SharedBytes } from '../../base/shared-bytes.ts';
 import type { Writer } from '../../base/writer.ts';
 import { isShortAck } from '../../mqtt/codec/ack.ts';
@@ -167,8 +167,6 @@ export class Reader implements Intake {
     if (this.publishedBytes >= least)
       this.runBytes = Math.max(least, Math.min(most, (this.publishedBytes * SLICE_MS) / ms)) | 0;
     this.publishedBytes = 0;
-    const flooded = this.state === 'reading' && !this.ended ? this.core.pace.flooded(ms) : null;
-    if (flooded !== null) this.putOff(flooded);
     // Do not blame the client if the process was stopped or starved of CPU.
     if (ms > HELD_MS && this.core.pace.usedMs > HELD_MS) this.handler.held(ms);
   }
@@ -256,11 +254,11 @@ export class Reader implements Intake {
     ledger.add('input', bytes);
   }
 
-  /** The client has used up its slice, or floods a receiver, and resumes after the others. */
-  private putOff(flooded: FloodedReceiver | null): void {
+  /** The client has used up its slice and resumes after the others. */
+  private putOff(): void {
     this.state = 'suspended';
     this.connection.pause();
-    this.core.pace.after(flooded, () => this.wake(() => {}));
+    this.core.pace.later(() => this.wake(() => {}));
   }
 
   /**
@@ -308,7 +306,7 @@ export class Reader implements Intake {
       const spentMs = nowMs - this.heardMs;
       if (spentMs >= QUICK_MS) slice ??= this.core.pace.begin(spentMs);
       if (slice !== null && this.core.pace.isOver(slice, nowMs)) {
-        this.putOff(this.core.pace.flooded(spentMs));
+        this.putOff();
         return at;
       }
       steps = lookedMs > 0 && nowMs - lookedMs > SLOW_MS ? 1 : STEPS;
