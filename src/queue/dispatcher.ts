@@ -41,7 +41,7 @@ const CONFIRMING = 8;
 
 export class Dispatcher implements QueueConsumer {
   private reported: string | null = null;
-  private readonly queue: Queue;
+  readonly queue: Queue;
   private readonly target: DispatchTarget;
   private readonly clock: Clock;
   private readonly deliveries: DeliveryTracker;

@@ -1,17 +1,29 @@
 // The jobs that wait for one busy worker, with `affinity = topic`. The dispatcher takes them for sent, and so goes on
-// to the jobs of other workers. There is at most one of each topic, and the queue counts their memory.
+// to the jobs of other workers. There is at most one of each topic. They are parked in the queue, so its limits drop
+// them like any other waiting job.
 // A job whose turn has come is not sent from here, since it may have expired or been replaced. It goes back to the
 // dispatcher, and its topic is invited: that alone may pass the line.
 import type { Delivery } from '../../queue/delivery.ts';
+import type { Queue } from '../../queue/queue.ts';
 import { insertSorted, removeFrom } from '../../queue/sorted.ts';
 
+/** False once the queue has dropped the job. */
+function isWaiting({ entry }: Delivery): boolean {
+  return entry.parked;
+}
+
 export class JobLine {
-  private readonly jobs: Delivery[] = [];
+  private readonly queue: Queue;
+  private jobs: Delivery[] = [];
   /** The argument `together` with which each job came. */
   private readonly together = new WeakMap<Delivery, number>();
   private invited: string | null = null;
   /** The invited job has come back, because the worker could not take it after all. */
   private refused = false;
+
+  constructor(queue: Queue) {
+    this.queue = queue;
+  }
 
   /** Whether the job may go to the worker without passing another. */
   admits({ entry }: Delivery): boolean {
@@ -21,19 +33,24 @@ export class JobLine {
   add(job: Delivery, together: number): void {
     this.refused ||= this.invited === job.entry.message.topic;
     this.together.set(job, together);
+    this.queue.park(job.entry);
+    if (this.jobs.length > 2 * this.queue.length) this.jobs = this.jobs.filter(isWaiting);
     insertSorted(this.jobs, job);
   }
 
   remove(job: Delivery): void {
+    if (isWaiting(job) && this.jobs.includes(job)) this.queue.takeParked(job.entry);
     removeFrom(this.jobs, job);
   }
 
   /** Ends the last invitation. Takes the first job out and invites its topic, if the worker `takes` it now. */
   invite(takes: (job: Delivery, together: number) => boolean): Delivery | undefined {
+    while (this.jobs.length > 0 && !isWaiting(this.jobs[0])) this.jobs.shift();
     const [first] = this.jobs;
     const isDue = first !== undefined && !this.refused && takes(first, this.together.get(first) ?? 1);
     this.invited = isDue ? first.entry.message.topic : null;
-    return isDue ? this.jobs.shift() : undefined;
+    if (isDue) this.remove(first);
+    return isDue ? first : undefined;
   }
 
   /** The worker may have room again. */
@@ -43,6 +60,8 @@ export class JobLine {
 
   takeAll(): Delivery[] {
     this.invited = null;
-    return this.jobs.splice(0);
+    const jobs = this.jobs.splice(0).filter(isWaiting);
+    for (const { entry } of jobs) this.queue.takeParked(entry);
+    return jobs;
   }
 }

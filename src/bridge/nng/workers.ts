@@ -4,6 +4,7 @@
 //   3. A job's time runs from when it is its worker's oldest. The first reply counts, even a late one.
 //   4. A worker that has stopped replying rests, and then gets a few jobs as a trial.
 //   5. With affinity, a job goes only to the worker of its topic, and waits in that worker's line while it is busy.
+//      The topics of a worker that has stopped replying stay with the others, so its trial is only a copy of a job.
 import type { Timer } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { Delivery } from '../../queue/delivery.ts';
@@ -64,7 +65,8 @@ class Worker {
   readonly open = new Map<Delivery, Attempt>();
   /** Attempts that have timed out. */
   readonly overdue = new Map<Delivery, Attempt>();
-  readonly line = new JobLine();
+  readonly line: JobLine;
+  cancelCopy: (() => void) | null = null;
   /** The serial numbers of its last attempt and of the latest one that it has answered. */
   lastSent = 0;
   lastAnswered = 0;
@@ -79,7 +81,8 @@ class Worker {
   /** Payloads up to this size pass its limit in any encoding. A larger one may make it disconnect, so it goes alone. */
   passesBytes = STOCK_LIMIT_BYTES / 2;
 
-  constructor(pipe: PipeView, upMs: number) {
+  constructor(pipe: PipeView, upMs: number, line: JobLine) {
+    this.line = line;
     this.pipe = pipe;
     this.upMs = upMs;
   }
@@ -99,6 +102,17 @@ class Worker {
     else if (this.open.delete(delivery)) this.reserved = false;
   }
 
+  answered(serial: number): void {
+    this.lastAnswered = Math.max(this.lastAnswered, serial);
+    this.stalls = 0;
+    this.rest = 0;
+    for (const skipped of this.overdue.values()) if (skipped.serial < serial) this.close(skipped);
+  }
+
+  backOff(): void {
+    this.rest = TICKS * Math.min(LONGEST_REST, 2 ** this.stalls++);
+  }
+
   closeAll(): void {
     for (const attempt of [...this.open.values(), ...this.overdue.values()]) this.close(attempt);
   }
@@ -106,6 +120,10 @@ class Worker {
 
 function isAwake({ rest }: Worker): boolean {
   return rest === 0;
+}
+
+function isReplying({ stalls }: Worker): boolean {
+  return stalls === 0;
 }
 
 export class WorkerPool {
@@ -170,7 +188,7 @@ export class WorkerPool {
   }
 
   add(pipe: PipeView): void {
-    const worker = new Worker(pipe, this.parts.clock.mono());
+    const worker = new Worker(pipe, this.parts.clock.mono(), new JobLine(this.dispatcher.queue));
     this.dissolveLines();
     this.workers.push(worker);
     this.affinity?.join(worker);
@@ -202,8 +220,11 @@ export class WorkerPool {
 
   /** Sends a job to the worker with the fewest; of equals, the one that has waited longest. False if none takes it. */
   send(socket: SpSocket, delivery: Delivery, together: number, body: () => Uint8Array, full: Worker[] = []): boolean {
-    const own = this.affinity?.assign(delivery.entry.message.topic, isAwake);
+    const { topic } = delivery.entry.message;
+    const own = this.affinity?.assign(topic, isReplying) ?? this.affinity?.assign(topic, isAwake);
     if (own !== undefined) {
+      const owner = this.affinity?.assign(topic, () => true) ?? own;
+      if (owner !== own && isAwake(owner) && delivery.history.failure === null) this.sendCopy(socket, owner, body());
       const isDue = own.line.admits(delivery) && this.takes(own, delivery.entry, together);
       if (!isDue || !this.sendTo(socket, own, delivery, together, body())) own.line.add(delivery, together);
       return true;
@@ -254,6 +275,19 @@ export class WorkerPool {
     return true;
   }
 
+  /** The reply only shows that the worker is alive. One that has merely ignored a job would never reply otherwise. */
+  private sendCopy(socket: SpSocket, worker: Worker, body: Uint8Array): void {
+    const serial = ++this.serial;
+    const reply = (): void => {
+      worker.answered(serial);
+      this.dissolveLines();
+      this.events.room();
+    };
+    worker.backOff();
+    worker.cancelCopy?.();
+    worker.cancelCopy = socket.requestFrom?.(worker.pipe, body, { reply, ended: () => {} }) ?? null;
+  }
+
   private takes(worker: Worker, entry: Entry, together: number): boolean {
     const usual = entry.flow === null ? this.window : this.conflatedWindow;
     const window = worker.isolates(entry, together) ? 1 : worker.stalls > 0 ? TRIAL_JOBS : usual;
@@ -276,18 +310,17 @@ export class WorkerPool {
   replied(attempt: Attempt, reply: Uint8Array | null): void {
     const { delivery, worker, serial } = attempt;
     const late = worker.open.get(delivery) !== attempt;
+    const isBack = !isReplying(worker);
     worker.close(attempt);
-    worker.lastAnswered = Math.max(worker.lastAnswered, serial);
+    worker.answered(serial);
     worker.passesBytes = Math.max(worker.passesBytes, delivery.entry.message.payloadBytes);
-    worker.stalls = 0;
-    worker.rest = 0;
-    for (const skipped of worker.overdue.values()) if (skipped.serial < serial) worker.close(skipped);
     // Another worker may have the job by now.
     for (const other of late ? this.workers : []) {
       const twin = other.open.get(delivery);
       if (twin !== undefined) other.close(twin);
       other.line.remove(delivery);
     }
+    if (isBack) this.dissolveLines();
     this.events.replied(delivery, reply);
     this.events.room();
   }
@@ -302,9 +335,9 @@ export class WorkerPool {
     const silent = worker.lastAnswered < oldest.serial;
     const late = silent ? [...worker.open.values()] : [oldest];
     const known = worker.stalls > 0;
-    if (silent) worker.stalls++;
-    const up = this.workers.some(({ stalls }) => stalls === 0);
-    if (silent) worker.rest = up ? TICKS * Math.min(LONGEST_REST, 2 ** (worker.stalls - 1)) : TICKS;
+    if (silent) worker.backOff();
+    const up = this.workers.some(isReplying);
+    if (silent && !up) worker.rest = TICKS;
     if (silent) this.dissolveLines();
     if (!known) this.logResend(worker, late.length, 'no reply within work_timeout');
     for (const attempt of worker.overdue.values()) if (worker.overdue.size > MOST_OVERDUE) worker.close(attempt);

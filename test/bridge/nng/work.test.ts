@@ -321,6 +321,62 @@ test('with affinity, the topics of a hung worker go to another until it replies 
     ['a1', 'a2'],
   ]);
 });
+test('with affinity, no job waits for the trial of a hung worker, and a reply to one brings its topics back', async () => {
+  await start({ affinity: 'topic' });
+  const [hung, ...others] = [await worker(), await worker(), await worker()];
+  const work = async (): Promise<void> => {
+    for (const one of others) for (const job of one.open.keys()) await one.reply(job);
+  };
+  await queue(...'abcdef');
+  await work();
+  await pass(1.25 * TIMEOUT_MS);
+  for (let round = 0; round < 20; round++) {
+    await queue(...[...'abcdef'].map((topic) => topic + round));
+    await work();
+    expect(queued()).toBe(0);
+    await pass(TIMEOUT_MS);
+  }
+  expect(others.flatMap(({ seen }) => [...new Set(seen.map((job) => job[0]))]).sort()).toEqual([...'abcdef']);
+  expect(hung.seen).toEqual(['a', 'd', 'a1', 'a3', 'a7', 'a15']);
+  await hung.reply('a15');
+  await queue('a20', 'd20');
+  expect([hung.seen.slice(6), results().length]).toEqual([['a20', 'd20'], 6 * 21]);
+});
+test.each([500, 150, 7])('with affinity, a full queue drops the oldest jobs of %i topics', async (topics) => {
+  await start({ affinity: 'topic', window: 1, queue: { ...NO_LIMITS, maxCount: 100, overflow: 'drop_oldest' } });
+  const crew = [await worker(), await worker()];
+  for (let i = 0; i < 500; i++) {
+    bench.broker.publish(`job/${i % topics}`, String(i), 1);
+    await settle();
+  }
+  for (const one of crew) for (const job of one.open.keys()) await one.reply(job);
+  const done = results().map(Number);
+  expect(done.sort((a, b) => a - b)).toEqual([0, 1, ...Array.from({ length: 98 }, (_, i) => 402 + i)]);
+  expect(bench.queues.find('nng:req:w')).toMatchObject({ length: 0, taken: 0, inLine: 0, depthBytes: 0 });
+});
+test.each([1, 2, 3, 4, 5, 6, 7, 8])(
+  'with affinity, each job is done in order or counted as dropped, seed %i',
+  async (seed) => {
+    const random = new Random(seed);
+    const limits = { ...NO_LIMITS, maxCount: 8, maxAgeMs: (seed % 2) * TIMEOUT_MS, overflow: 'drop_oldest' } as const;
+    await start({ affinity: 'topic', window: 1, maxAttempts: 0, queue: limits });
+    const crew = [await worker(), await worker(), await worker()];
+    const made = bench.queues.find('nng:req:w');
+    const jobs: string[] = [];
+    for (let step = 0; step < 1000 && (step < 300 || queued() !== 0); step++) {
+      const dice = step < 300 ? random.below(30) : 29;
+      const one = random.pick(crew);
+      if (dice === 0) made?.consumer?.suspend?.()();
+      else if (dice === 1) crew[crew.indexOf(one)] = await one.crash().then(worker);
+      else if (dice < 5) await pass(0.75 * TIMEOUT_MS);
+      else if (dice < 20) await queue(jobs[jobs.push(`${random.pick([...'ABCDEFGHIJKL'])}${step}`) - 1]);
+      else await (one.open.size > 0 ? one.reply([...one.open.keys()][0]) : pass(1000));
+    }
+    const byTopic = (a: string, b: string): number => a[0].localeCompare(b[0]);
+    expect(results().sort(byTopic)).toEqual(jobs.filter((job) => results().includes(job)).sort(byTopic));
+    expect(made).toMatchObject({ length: 0, taken: 0, inLine: 0, totals: { dropped: jobs.length - results().length } });
+  },
+);
 test.each([{ affinity: 'topic' }, { order: 'topic' }] as const)(
   'with %o, cameras take turns with new pictures',
   async (keys) => {
