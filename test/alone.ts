@@ -6,7 +6,7 @@ import path from 'node:path';
 /** Signs that a test changes or measures its process, itself or through a helper. */
 const SIGNS = [
   /vi\.(mock|doMock|stub|useFake)/,
-  /process\.(chdir|umask|on|listener|memoryUsage|cpuUsage|getActiveResourcesInfo|env\.\w+ =)/,
+  /process\.(chdir|umask|seteuid|on|listener|memoryUsage|cpuUsage|getActiveResourcesInfo|env\.\w+ =)/,
   /node:(v8|inspector)|\/proc\/self|WeakRef|nanomsg/,
   /\/(live-bytes|rig|watched|watchdog)\.ts/,
 ];

@@ -33,7 +33,8 @@ function existing(folder: string): string {
   return at;
 }
 
-function may(path: string, mode: number): string | null {
+/** Why this user lacks that access; null if it does not. */
+export function may(path: string, mode: number): string | null {
   try {
     accessSync(path, mode);
     return null;

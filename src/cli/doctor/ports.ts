@@ -1,27 +1,31 @@
 // `tidegate doctor`, ports: checks that each configured address can be bound. Binds each briefly, and identifies the
-// owner of a port in use. Source: proc(5), /proc/net/tcp.
+// owner of a port or socket file in use. Source: proc(5), /proc/net/tcp and /proc/net/unix.
 
-import { readlinkSync } from 'node:fs';
+import { constants, readlinkSync } from 'node:fs';
+import { dirname } from 'node:path';
 import { errorCode } from '../../base/errors.ts';
 import { namesOrEmpty, textOrEmpty } from '../../base/optional-files.ts';
 import type { Config } from '../../config/config.ts';
 import { needsOf } from '../../gateway/addresses.ts';
-import { type HostAddress, Port, portText } from '../../transport/ports.ts';
+import { isInUse, Port, type PortAddress, portText } from '../../transport/ports.ts';
+import { may } from './files.ts';
 import { type Finding, Findings } from './finding.ts';
 
-type WantedPort = HostAddress & { readonly key: string };
+const SOCKET_ADVICE = 'remove a file that is left there, let the gateway user write the folder, or choose another path';
 
-/** TCP addresses that this configuration listens on, except those with port 0. */
+type WantedPort = PortAddress & { readonly key: string };
+
+/** TCP and Unix addresses that this configuration listens on, except those with port 0. */
 function wantedPorts(config: Config): WantedPort[] {
   const { httpServer, metrics } = config;
   const needs = needsOf(config).flatMap(({ owner: key, kind, address }): WantedPort[] =>
-    kind !== 'datagram' && 'host' in address ? [{ key, ...address }] : [],
+    kind !== 'datagram' ? [{ key, ...address }] : [],
   );
   const wanted = needs.filter(({ key }) => key.startsWith('listeners.'));
   const others = needs.slice(wanted.length);
   if (httpServer !== null) wanted.push({ key: 'http_server', host: httpServer.ipAddr, port: httpServer.port });
   if (metrics !== null) wanted.push({ key: 'metrics', host: metrics.host, port: metrics.port });
-  return [...wanted, ...others].filter(({ port }) => port !== 0);
+  return [...wanted, ...others].filter((one) => 'path' in one || one.port !== 0);
 }
 
 /** @param pids running gateways, whose ports do not count as conflicts */
@@ -37,10 +41,14 @@ export async function checkPorts(config: Config, pids: readonly number[]): Promi
       found.ok(`${about} is free`);
     } catch (error) {
       const code = errorCode((error as Error).cause);
-      const owner = code === 'EADDRINUSE' ? listenerOf(address.port) : null;
+      const problem = `${key}: ${(error as Error).message}`;
+      const owner = isInUse(error) ? listenerOf(address) : null;
       if (owner !== null && (pids.includes(owner.pid) || isGateway(owner.pid)))
         found.ok(`${about} is open, by the running gateway (${owner.pid})`);
-      else found.fail(`${key}: ${(error as Error).message}`, adviceFor(code, address.port, owner));
+      else if ('port' in address) found.fail(problem, adviceFor(code, address.port, owner));
+      else if (code === 'ENOENT') found.warn(problem, 'create the folder, unless the service does that at its start');
+      else if (owner === null) found.fail(problem, SOCKET_ADVICE);
+      else found.fail(problem, `stop that program or choose another path: ${owner.name} (${owner.pid}) has it`);
     }
   }
   return found.list;
@@ -66,9 +74,9 @@ function isGateway(pid: number): boolean {
   return words.some((word, i) => /(?:^|\/)(?:tidegate|dist\/main\.js)$/.test(word) && words[i + 1] === 'start');
 }
 
-/** The process listening on a port, if visible to this user. */
-function listenerOf(port: number): { pid: number; name: string } | null {
-  const inodes = new Set(['/proc/net/tcp', '/proc/net/tcp6'].flatMap((file) => listeningInodes(file, port)));
+/** The process listening on an address, if visible to this user. */
+function listenerOf(address: PortAddress): { pid: number; name: string } | null {
+  const inodes = new Set('path' in address ? unixInodes(portText(address)) : tcpInodes(address.port));
   if (inodes.size === 0) return null;
   for (const pid of namesOrEmpty('/proc').filter((name) => /^\d+$/.test(name))) {
     for (const fd of namesOrEmpty(`/proc/${pid}/fd`)) {
@@ -81,13 +89,30 @@ function listenerOf(port: number): { pid: number; name: string } | null {
 }
 
 /** Lines of /proc/net/tcp: number, local address, remote address, state (0A = listening) ... the tenth is the inode. */
-function listeningInodes(file: string, port: number): string[] {
+function tcpInodes(port: number): string[] {
   const wanted = `:${port.toString(16).toUpperCase().padStart(4, '0')}`;
-  return textOrEmpty(file)
-    .split('\n')
-    .map((line) => line.trim().split(/\s+/))
+  return ['/proc/net/tcp', '/proc/net/tcp6']
+    .flatMap(rowsOf)
     .filter((columns) => columns[1]?.endsWith(wanted) && columns[3] === '0A')
     .map((columns) => columns[9]);
+}
+
+/**
+ * Lines of /proc/net/unix end with the inode and the path at the time of binding. A gateway binds in a private folder
+ * beside the path (transport/socket-file.ts), and this user's gateway makes no file that this user cannot write.
+ */
+function unixInodes(path: string): string[] {
+  const inodesOf = (fits: (bound: string) => boolean): string[] =>
+    rowsOf('/proc/net/unix').flatMap((columns) => (fits(columns.slice(7).join(' ')) ? columns[6] : []));
+  const exact = inodesOf((bound) => bound === path);
+  if (exact.length > 0 || may(path, constants.W_OK) !== null) return exact;
+  return inodesOf((bound) => bound.endsWith('/s') && dirname(dirname(bound)) === dirname(path));
+}
+
+function rowsOf(file: string): string[][] {
+  return textOrEmpty(file)
+    .split('\n')
+    .map((line) => line.trim().split(/\s+/));
 }
 
 function linkOf(path: string): string {
