@@ -109,6 +109,11 @@ describe('key=value', () => {
     expect(result.load().config.rules).toMatchObject([{ from: ['in/#'], to: 'out/1' }]);
     expect(result.err).toContain('old.conf:6:1: rule.repub.2: not carried over: another broker needs a bridge');
   });
+  test('a rule for another port of this machine is one for another broker', () => {
+    const rule = repub(1, 'localhost').replace('1883', '9001');
+    expect(converted(rule, 'old.conf').err).toContain('rule.repub.1: not carried over: another broker');
+    expect(converted(`url=nmq-tcp://0.0.0.0:9001\n${rule}`, 'old.conf').load().config.rules).toHaveLength(1);
+  });
   test('the rules survive a second conversion, to TOML', () => {
     const { out } = converted(repub(1, 'localhost'), 'old.conf');
     expect(converted(out, 'new.conf', {}, { to: 'toml' }).out).toContain('topic = "out/1"');

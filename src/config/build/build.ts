@@ -41,7 +41,13 @@ import { address } from './values.ts';
 export function buildConfig(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): Config {
   const open = buildListeners(root, sink);
   const proxy = buildProxies(root, hasEnv, sink);
-  const auth = buildAuth(root, open, isReachable(open, root), sink);
+  const entrances = entrancesOf(open, root);
+  const auth = buildAuth(
+    root,
+    open,
+    entrances.some(({ host }) => !isLoopback(host)),
+    sink,
+  );
   const persistence = buildPersistence(root, sink);
   const config: Config = {
     listeners: open.map((listener) => closeListener(listener, auth.allowAnonymous)),
@@ -55,7 +61,7 @@ export function buildConfig(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): Conf
     topics: buildTopics(root, sink),
     validation: buildValidation(root, sink),
     quotas: buildQuotas(root, sink),
-    rules: buildRules(root, sink),
+    rules: buildRules(root, (server) => entrances.some((own) => reaches(server, own)), sink),
     proxy,
     upstreams: buildUpstreams(root, hasEnv, sink),
     httpServer: buildHttpServer(root, sink),
@@ -86,13 +92,18 @@ function bindsOf({ host, port, otherBinds }: ProxyConfig): readonly { readonly h
   return [{ host, port }, ...otherBinds];
 }
 
-/** Whether the broker is reachable from another machine. */
-function isReachable(listeners: readonly OpenListener[], { proxy }: CheckedRoot): boolean {
-  const open = listeners.some((listener) => listener.kind !== 'unix' && !isLoopback(listener.host));
-  const isOpen = (bind: string): boolean => !isLoopback(address(bind).host);
-  return (
-    open || [...proxy.values()].some((one) => one.enable && leadsTo(one).includes('local') && one.bind.some(isOpen))
-  );
+/** The TCP addresses through which clients reach the broker. */
+function entrancesOf(listeners: readonly OpenListener[], { proxy }: CheckedRoot): BoundAddress[] {
+  const fronts = [...proxy.values()].filter((one) => one.enable && leadsTo(one).includes('local'));
+  return [
+    ...listeners.filter(({ kind }) => kind !== 'unix'),
+    ...fronts.flatMap(({ bind }) => bind.map((one) => address(one))),
+  ];
+}
+
+function reaches(loopback: BoundAddress, own: BoundAddress): boolean {
+  const isAlias = [loopback.host, own.host].includes('localhost') && isLoopback(own.host);
+  return isAlias ? loopback.port === own.port : collide(loopback, own);
 }
 
 function closeListener({ anonymous, ...listener }: OpenListener, fallback: boolean): ListenerConfig {
@@ -101,11 +112,14 @@ function closeListener({ anonymous, ...listener }: OpenListener, fallback: boole
   return { ...listener, allowAnonymous: anonymous ?? byDefault };
 }
 
-interface Claim {
-  readonly key: string;
+interface BoundAddress {
   readonly host: string;
   readonly port: number;
   readonly ipv6Only?: boolean;
+}
+
+interface Claim extends BoundAddress {
+  readonly key: string;
   readonly at: Position;
 }
 
@@ -135,14 +149,14 @@ function checkAddresses(config: Config, sink: Sink): void {
 }
 
 /** The address families in which a host occupies the port; a host name may be in either. */
-function families({ host, ipv6Only }: Claim): { v4: boolean; v6: boolean; any: boolean } {
+function families({ host, ipv6Only }: BoundAddress): { v4: boolean; v6: boolean; any: boolean } {
   if (host === '0.0.0.0') return { v4: true, v6: false, any: true };
   if (host === '*' || host === '::') return { v4: !ipv6Only, v6: true, any: true };
   const version = isIP(host);
   return { v4: version !== 6, v6: version !== 4, any: false };
 }
 
-function collide(a: Claim, b: Claim): boolean {
+function collide(a: BoundAddress, b: BoundAddress): boolean {
   if (a.port === 0 || a.port !== b.port) return false;
   if (a.host === b.host) return true;
   const [x, y] = [families(a), families(b)];

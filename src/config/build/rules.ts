@@ -1,6 +1,6 @@
 // Builds the rules from the checked tree: named rules and NanoMQ's repub rules alike. Pure: problems go to the sink.
 // Expressions are parsed by the engine, which is loaded only if there are rules; it reports their errors at `places`.
-import { parseBrokerUrl } from '../../base/broker-url.ts';
+import { type BrokerUrl, parseBrokerUrl } from '../../base/broker-url.ts';
 import { MOST_VALUES } from '../../base/json.ts';
 import { isLoopback } from '../../base/networks.ts';
 import { PHRASES } from '../../base/phrases.ts';
@@ -8,14 +8,17 @@ import { checkEffects } from '../effects.ts';
 import type { RuleConfig } from '../rules.ts';
 import { effective } from '../schema/effective.ts';
 import type { ValueOf } from '../schema/key.ts';
-import { type CheckedRules, REPUB, RULE } from '../schema/rules.ts';
+import { type CheckedRules, REPUB, REPUB_SERVER, RULE } from '../schema/rules.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
 import type { Sink } from '../sink.ts';
 import { readSql } from '../text/rule-sql.ts';
 
-export function buildRules(root: CheckedRoot, sink: Sink): RuleConfig[] {
+/** Whether a connection to this loopback address reaches the gateway's own broker. */
+type OwnAddressTest = (server: BrokerUrl) => boolean;
+
+export function buildRules(root: CheckedRoot, isOwn: OwnAddressTest, sink: Sink): RuleConfig[] {
   const rules = [...root.rules.named].map(([name, block]) => buildRule(name, block, sink));
-  for (const [index, block] of root.rules.repub.entries()) rules.push(...buildRepub(index, block, sink));
+  for (const [index, block] of root.rules.repub.entries()) rules.push(...buildRepub(index, block, isOwn, sink));
   for (const block of root.rules.repub) checkEffects(REPUB, block, sink);
   for (const rule of rules) {
     if (rule.toNng !== '' && !isSending(root, rule.toNng))
@@ -39,15 +42,22 @@ export function buildRule(name: string, block: ValueOf<typeof RULE>, sink: Sink)
   return { ...rule, name, lenient: false, places, source: sink.at(block) };
 }
 
-function buildRepub(index: number, block: CheckedRules['repub'][number], sink: Sink): RuleConfig[] {
+function buildRepub(
+  index: number,
+  block: CheckedRules['repub'][number],
+  isOwn: OwnAddressTest,
+  sink: Sink,
+): RuleConfig[] {
   const server = parseBrokerUrl(block.server);
   if (typeof server === 'string') {
     sink.refuse(block, 'server', server);
     return [];
   }
-  if (!isLoopback(server.host)) {
-    sink.refuse(block, 'server', 'rules publish here; another broker needs a bridge (bridges.mqtt) for the topic');
-    return [];
+  if (sink.written(block, 'server') && !(isLoopback(server.host) && isOwn(server))) {
+    const problem = 'rules publish here; another broker needs a bridge (bridges.mqtt) for the topic';
+    // The default stands in NanoMQ's sample file, where it means the gateway, and stays there when the listener moves.
+    if (block.server === REPUB_SERVER) sink.doubt(block, 'server', problem);
+    else sink.refuse(block, 'server', problem);
   }
   const sql = readSql(block.sql);
   if (typeof sql === 'string') {

@@ -209,7 +209,8 @@ function repubRule(lines: Lines, number: string, at: Position): BlockNode | stri
   if (topic === undefined || statement === undefined) return 'it needs a topic and an SQL statement';
   const server = address === undefined ? null : parseBrokerUrl(address.value);
   if (typeof server === 'string') return server;
-  if (server !== null && !isLoopback(server.host)) return 'another broker needs a bridge (bridges.mqtt) for the topic';
+  if (server !== null && !(isLoopback(server.host) && listensOn(lines, server.port)))
+    return 'another broker needs a bridge (bridges.mqtt) for the topic';
   const sql = (betweenQuotes(statement.value) ?? statement.value).trim();
   const parsed = readSql(sql);
   if (typeof parsed === 'string') return parsed;
@@ -218,6 +219,11 @@ function repubRule(lines: Lines, number: string, at: Position): BlockNode | stri
   put(rule, 'topic', topic.value, topic.at);
   put(rule, 'sql', sql, statement.at);
   return rule;
+}
+
+function listensOn(lines: Lines, port: number): boolean {
+  const others = ['tls.url', 'websocket.url', 'websocket.tls_url'].map((key) => lines.get(key)?.value ?? '');
+  return [lines.get('url')?.value ?? ':1883', ...others].some((url) => `${url}/`.includes(`:${port}/`));
 }
 
 /** A bridge runs with bridge_mode = true only. */

@@ -12,6 +12,8 @@ import { decimal, digit, duration, flag, int, text, word } from './keys.ts';
 import { OWN_LANGUAGE } from './notation.ts';
 import { ALWAYS, type Condition, hasFields, isSet, never } from './when.ts';
 
+export const REPUB_SERVER = 'mqtt-tcp://localhost:1883';
+
 function checkFrom(filter: string): string | null {
   if (filter.startsWith('nng:')) return filter === 'nng:' ? 'the name of a bridge is missing after nng:' : null;
   if (filter.startsWith('$share/')) return 'a shared subscription has no meaning in a rule';
@@ -129,7 +131,7 @@ const UNCONNECTED: Condition = { ...never('here: no connection is made'), weight
 export const REPUB = block(
   {
     server: text({
-      default: 'mqtt-tcp://localhost:1883',
+      default: REPUB_SERVER,
       text: 'The gateway itself. For another broker use bridges.mqtt.',
       when: ALWAYS,
     }),
