@@ -3,6 +3,7 @@
 import type { ConnackPacket, ConnectPacket } from '../../mqtt/packet.ts';
 import { CONNACK } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
+import { VARINT_MAX } from '../../mqtt/varint.ts';
 
 const NEVER = 0;
 
@@ -38,7 +39,7 @@ function propertiesFor(properties: Properties | null, home: boolean, maxPacketBy
     delete made.authenticationMethod;
     delete made.authenticationData;
   }
-  made.maximumPacketSize = Math.min(properties?.maximumPacketSize ?? maxPacketBytes, maxPacketBytes);
+  made.maximumPacketSize = Math.min(properties?.maximumPacketSize ?? maxPacketBytes, maxPacketBytes, VARINT_MAX);
   return made;
 }
 
@@ -80,7 +81,8 @@ export function mergeConnacks(
   const properties: Properties = { ...first.properties };
   for (const answer of answers) narrow(properties, answer?.properties ?? null);
   for (const one of known) narrow(properties, { ...one, serverKeepAlive: undefined, sessionExpiryInterval: undefined });
-  narrow(properties, { maximumPacketSize: maxPacketBytes });
+  // paho refuses a limit above VARINT_MAX.
+  narrow(properties, { maximumPacketSize: Math.min(maxPacketBytes, VARINT_MAX) });
   // Assume an unreachable server has the session, or the client would discard its state for the others too.
   const sessionPresent = answers.every((answer) => answer === null || answer.sessionPresent);
   return { type: CONNACK, sessionPresent, reasonCode: first.reasonCode, properties };

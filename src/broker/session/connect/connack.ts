@@ -10,6 +10,7 @@ import {
   SUCCESS,
   TOPIC_NAME_INVALID,
 } from '../../../mqtt/reason.ts';
+import { VARINT_MAX } from '../../../mqtt/varint.ts';
 import type { Refusal } from '../peer.ts';
 import type { Core, SessionLimits } from '../session.ts';
 
@@ -43,7 +44,8 @@ function limitsFor(limits: SessionLimits, accepted: Accepted): Properties {
   if (limits.maxAwaitingRel > 0 && limits.maxAwaitingRel < 65_535) properties.receiveMaximum = limits.maxAwaitingRel;
   if (accepted.maxQos < 2) properties.maximumQos = accepted.maxQos;
   if (!limits.retainAvailable) properties.retainAvailable = false;
-  if (limits.maxPacketSize > 0) properties.maximumPacketSize = limits.maxPacketSize;
+  // A packet can be five bytes longer than VARINT_MAX, but paho refuses a CONNACK that says so.
+  if (limits.maxPacketSize > 0) properties.maximumPacketSize = Math.min(limits.maxPacketSize, VARINT_MAX);
   // [MQTT-3.1.3-7]
   if (accepted.assignedClientId !== null) properties.assignedClientIdentifier = accepted.assignedClientId;
   if (limits.maxTopicAlias > 0) properties.topicAliasMaximum = limits.maxTopicAlias;
