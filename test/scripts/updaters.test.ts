@@ -17,13 +17,15 @@ test('the script for RAUC marks every boot, and judges only the first boot of a 
   onTestFinished(() => rmSync(folder, { recursive: true }));
   for (const [name, text] of Object.entries(PROGRAMS))
     writeFileSync(`${folder}/${name}`, `#!/bin/sh\n${text}\n`, { mode: 0o755 });
-  const run = (words: string[], more: Record<string, string>): string => {
-    const env = { PATH: `${folder}:/usr/bin:/bin`, TIDEGATE_SLOT_NOTE: `${folder}/note`, ...more };
-    return execFileSync(`${ROOT}/etc/rauc/tidegate-slot`, words, { env }).toString().trim().replaceAll('\n', ' ');
+  const run = (words: string[], more: Record<string, string>, program = `${ROOT}/etc/rauc/tidegate-slot`): string => {
+    const env = { PATH: `${folder}:/usr/bin:/bin`, TIDEGATE_SLOT_NOTE: `${folder}/tidegate-previous-slot`, ...more };
+    return execFileSync(program, words, { env }).toString().trim().replaceAll('\n', ' ');
   };
   const boot = (slot: string, isHealthy: boolean) => run(['boot'], { SLOT: slot, HEALTHY: String(isHealthy) });
   expect(boot('A', false)).toBe('mark-good');
-  run([], { RAUC_CURRENT_BOOTNAME: 'A' });
+  // The first update finds no handler, so the page has a step for it.
+  const step = /```sh\n(eval[^`]*)/.exec(readFileSync(`${ROOT}/docs/guides/updaters.md`, 'utf8'))?.[1] ?? '';
+  run(['-c', step.replace('/data', folder)], { SLOT: 'A' }, 'sh');
   expect([boot('B', false), boot('A', false)]).toEqual(['judged mark-bad reboot', 'mark-good']);
   run([], { RAUC_CURRENT_BOOTNAME: 'A' });
   expect([boot('B', true), boot('B', false)]).toEqual(['judged mark-good', 'mark-good']);
