@@ -102,7 +102,7 @@
 // stalls/
 //   part.ts     The one rule for a stall
 //   samples.ts  What "waits" and "moves" mean for each kind of part, in terms of its public counters
-//   uplink.ts   The progress of an MQTT bridge
+//   uplink.ts   How long an MQTT bridge may rightly deliver nothing
 import { Happenings } from '../addons/archive/happenings.ts';
 import type { Caution, ChangeResult } from '../admin/admin.ts';
 import type { AccessControl } from '../auth/chain.ts';

@@ -7,7 +7,7 @@ import type { Engine } from '../../broker/broker.ts';
 import type { Config } from '../../config/config.ts';
 import type { Queue } from '../../queue/queue.ts';
 import { bridgePath } from '../bridging.ts';
-import { UplinkProgress } from './uplink.ts';
+import { UplinkTimeout } from './uplink.ts';
 
 export interface SampledParts {
   readonly metrics: Metrics;
@@ -24,7 +24,7 @@ export interface ProgressSample {
   readonly isWaiting: boolean;
   /** Changes whenever there is progress. */
   readonly moved: number;
-  /** How long the part may rightly show none. */
+  /** How long the part may rightly show none. Infinite if a slow receiver cannot be told from one that hangs. */
   readonly timeoutMs: number;
 }
 
@@ -34,7 +34,7 @@ export function partOf({ type, name }: BridgeStatus): string {
 
 export class ProgressSampler {
   private readonly parts: SampledParts;
-  private readonly uplinks = new WeakMap<Queue, UplinkProgress>();
+  private readonly uplinks = new WeakMap<Queue, UplinkTimeout>();
 
   constructor(parts: SampledParts) {
     this.parts = parts;
@@ -57,17 +57,16 @@ export class ProgressSampler {
   }
 
   private *ofBridge(bridge: BridgeStatus): Generator<ProgressSample> {
-    const { options, peers, rules, remote, name, type } = bridge;
+    const { options, peers, rules, name, type } = bridge;
     const [part, queue] = [partOf(bridge), this.queueOf(bridge)];
     const queued = ofQueue(part, queue, 0);
-    if (options.type === 'mqtt' && queue !== null && remote !== undefined) {
-      const uplink = this.uplinks.get(queue) ?? new UplinkProgress();
+    if (options.type === 'mqtt' && queue !== null) {
+      const uplink = this.uplinks.get(queue) ?? new UplinkTimeout();
       this.uplinks.set(queue, uplink);
-      uplink.update(queue, remote);
-      yield { ...queued, moved: uplink.moved, timeoutMs: uplink.timeoutMs(options) };
+      yield { ...queued, timeoutMs: uplink.next(queue, options) };
     } else if (options.type === 'req') {
-      const { requests, workTimeoutMs = 0 } = options;
-      yield { ...queued, timeoutMs: peers.length > 0 ? workTimeoutMs : 0 };
+      const { requests, workTimeoutMs } = options;
+      yield { ...queued, timeoutMs: peers.length > 0 ? workTimeoutMs || Number.POSITIVE_INFINITY : 0 };
       yield {
         part,
         lane: 'requests',

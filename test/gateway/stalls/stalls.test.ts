@@ -3,12 +3,12 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
 import { runCli } from '../../../src/cli/cli.ts';
-import { UplinkProgress } from '../../../src/gateway/stalls/uplink.ts';
+import { UplinkTimeout } from '../../../src/gateway/stalls/uplink.ts';
 import type { QueueTotals } from '../../../src/queue/queue.ts';
 import { testGateway } from '../../harness/gateway.ts';
 import { fakeIo } from '../../harness/io.ts';
 import { HELLO } from '../../harness/raw-sp.ts';
-import { CASES, PATIENT, StallRig } from './cases.ts';
+import { CASES, PATIENT, StallRig, WORK } from './cases.ts';
 
 const SLOW = { timeout: 120_000 };
 const COMPOSE = parse(readFileSync(new URL('../../../etc/docker/compose.site.yaml', import.meta.url), 'utf8'));
@@ -55,6 +55,15 @@ describe('no stall is reported for', SLOW, () => {
     expect([logged(rig), rig.site.gateway.bridges.list()[0].remote?.queued]).toEqual([[], 3]);
   });
 
+  test('a worker whose jobs have no time limit', async () => {
+    const rig = new StallRig();
+    await rig.start(`${WORK}, bridges.nng.req.b.work_timeout = 0`);
+    await rig.peer(HELLO.rep);
+    rig.publish(3);
+    await rig.pass(300);
+    expect(logged(rig)).toEqual([]);
+  });
+
   test('a peer that needs minutes for one frame', async () => {
     const rig = new StallRig();
     await rig.start(
@@ -72,32 +81,21 @@ describe('no stall is reported for', SLOW, () => {
   });
 });
 
-describe('an uplink with a picture in flight', () => {
-  function given(depthBytes: number) {
-    const progress = new UplinkProgress();
-    const wire = { connects: 1, sentBytes: 0, receivedBytes: 0 };
-    const moves = (sentBytes: number, receivedBytes = 0): boolean => {
-      const { moved } = progress;
-      wire.sentBytes += sentBytes;
-      wire.receivedBytes += receivedBytes;
-      progress.update({ totals: { delivered: 0, bytesOut: 0 } as QueueTotals, depthBytes, bytes: 0 }, wire);
-      return progress.moved > moved;
-    };
-    return { progress, wire, moves };
-  }
-
-  test('moves with its bytes, but not with pings, repeats or reports', () => {
-    const { wire, moves } = given(100_000);
-    expect([moves(30_000), moves(2), moves(30_000)]).toEqual([true, false, true]);
-    wire.connects++;
-    expect([moves(60_000), moves(40_000), moves(1000)]).toEqual([false, true, false]);
+describe('the timeout of an uplink', () => {
+  const queueWith = (depthBytes: number, delivered = 0, bytesOut = 0) => ({
+    totals: { delivered, bytesOut } as QueueTotals,
+    depthBytes,
+    bytes: 0,
   });
 
-  test('gets time for what the system has taken, until pings have passed it', () => {
-    const { progress, moves } = given(100_000);
-    moves(100_000);
-    expect(progress.timeoutMs({})).toBe(100_000);
-    for (let i = 0; i < 3; i++) moves(2, 2);
-    expect([progress.timeoutMs({}), progress.timeoutMs({ maxByteRate: 500 })]).toEqual([0, 200_000]);
+  test('lets a slow line or a rate limit pass what is in flight, however much a tunnel has taken', () => {
+    expect(new UplinkTimeout().next(queueWith(1_000_000), {})).toBe(1_000_000);
+    expect(new UplinkTimeout().next(queueWith(100_000), { maxByteRate: 500 })).toBe(200_000);
+  });
+
+  test('allows for a picture that counts as delivered while it is still on the line', () => {
+    const timeout = new UplinkTimeout();
+    const looks = [queueWith(0, 1, 200_000), queueWith(0, 1, 400_000), queueWith(0, 1001, 500_000)];
+    expect(looks.map((queue) => timeout.next(queue, {}))).toEqual([200_000, 200_000, 100]);
   });
 });
