@@ -321,7 +321,7 @@ test('with affinity, the topics of a hung worker go to another until it replies 
     ['a1', 'a2'],
   ]);
 });
-test('with affinity, no job waits for the trial of a hung worker, and a reply to one brings its topics back', async () => {
+test('with affinity, no job waits for the trial of a hung worker, whose reply brings its topics back', async () => {
   await start({ affinity: 'topic' });
   const [hung, ...others] = [await worker(), await worker(), await worker()];
   const work = async (): Promise<void> => {
