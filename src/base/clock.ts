@@ -150,6 +150,11 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
   return new Promise((resolve) => clock.after(delayMs, resolve));
 }
 
+/** Resolves when `waits` is false, or after `limitMs`. It polls, so it is meant for stops. */
+export async function waitWhile(clock: Clock, limitMs: number, waits: () => boolean): Promise<void> {
+  for (const endMs = clock.mono() + limitMs; clock.mono() < endMs && waits(); ) await sleep(clock, 10);
+}
+
 /** Resolves when `promise` has settled, or after `limitMs`. */
 export function within(clock: Clock, limitMs: number, promise: Promise<unknown>): Promise<void> {
   return new Promise((resolve) => {

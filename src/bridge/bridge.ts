@@ -228,14 +228,11 @@ export interface BridgeInstance {
   start(): Promise<void>;
   /** Applies new rules and endpoints at run time; returns false if the change needs a new instance. */
   change(options: BridgeOptions): boolean;
-  /** Stops accepting messages from the local broker. */
+  /** Undoes take(). Until then it queues messages, even after stop(). */
   leave(): void;
-  /** Stops accepting messages from the remote end; unacknowledged ones stay there. */
-  quiet(): void;
-  /**
-   * Call after leave(). Drains the queue for up to `deadlineMs`. `replaced`: another instance takes over the kept
-   * messages.
-   */
+  /** Takes nothing more from its peers and starts no job. Waits up to `deadlineMs` for the replies that are due. */
+  stopInput(deadlineMs: number): Promise<void> | void;
+  /** Drains the queue for up to `deadlineMs`, and closes. `replaced`: another instance takes over the queue. */
   stop(deadlineMs: number, replaced: boolean): Promise<void>;
   status(): BridgeStatus;
 }

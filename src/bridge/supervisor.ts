@@ -52,21 +52,20 @@ export class Supervisor implements Service {
     await Promise.all(entries.map((entry) => this.open(entry, prepared)));
   }
 
+  /** The first step of a stop. Open jobs finish while all receivers of their results are still there. */
+  async stopInput(deadlineMs: number): Promise<void> {
+    await this.withEach((instance) => instance.stopInput(deadlineMs));
+  }
+
   async stop(deadlineMs: number): Promise<void> {
     if (this.state === 'stopped') return;
     this.state = 'stopped';
-    // Stop all input first: one bridge may have to forward what another receives.
-    for (const { instance } of this.entries.values()) instance?.quiet();
-    await Promise.all(
-      [...this.entries.values()].map((entry) =>
-        this.inLine(entry, async () => {
-          const { instance } = entry;
-          entry.instance = null;
-          instance?.leave();
-          await instance?.stop(deadlineMs, false);
-        }),
-      ),
-    );
+    await this.withEach((instance) => instance.stop(deadlineMs, false));
+    // Last, so that whatever was published meanwhile waits in the queues, as it would after a kill.
+    for (const entry of this.entries.values()) {
+      entry.instance?.leave();
+      entry.instance = null;
+    }
   }
 
   list(): BridgeStatus[] {
@@ -224,6 +223,11 @@ export class Supervisor implements Service {
     if (options.type !== 'mqtt') return new NngBridge(options, this.parts);
     if (this.parts.mqtt === undefined) throw new GatewayError('BRIDGE-NAME', 'no bridges to remote brokers here');
     return this.parts.mqtt.make(options);
+  }
+
+  private withEach(work: (instance: BridgeInstance) => Promise<void> | void): Promise<unknown> {
+    const run = async ({ instance }: Entry): Promise<void> => (instance === null ? undefined : work(instance));
+    return Promise.all([...this.entries.values()].map((entry) => this.inLine(entry, () => run(entry))));
   }
 
   /** Runs `work` after the bridge's earlier changes. Never rejects: failures are logged. */

@@ -370,6 +370,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
       clock,
       log,
       store: options.journal.durable ? options.journal : null,
+      tables: this.tables,
       budget: () => this.core.limits.memoryBudget || Number.POSITIVE_INFINITY,
       drops: options.metrics.drops,
       ledger,

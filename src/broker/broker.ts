@@ -60,7 +60,7 @@ import type { PublishOutcome } from '../mqtt/outcome.ts';
 import type { Qos, SubscriptionRequest, Version } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import type { Queue, QueueSet } from '../queue/queue.ts';
-import type { Journal, Restored } from '../store/store.ts';
+import type { Journal, Restored, StateTables } from '../store/store.ts';
 import type { Connection } from '../transport/transport.ts';
 import type { PathWatch, Recourse, TrafficWitness } from './admission/admission.ts';
 import type { Policies, Quotas, QuotaView } from './policy/policy.ts';
@@ -335,12 +335,7 @@ export interface BoxView {
   readonly missing: number;
 }
 
-/** Tables of text, by name and key, that are kept in the store if there is one. A table exists while it has rows. */
-export interface StateTables {
-  readonly all: ReadonlyMap<string, ReadonlyMap<string, string>>;
-  put(table: string, key: string, value: string): void;
-  delete(table: string, key: string): void;
-}
+export type { StateTables };
 
 /** The clock for the times of messages. */
 export interface MessageTimes {
@@ -370,6 +365,8 @@ export interface Engine extends Broker {
   bridgeStatus(client: ClientStatus, online: boolean, retain: boolean): void;
   /** The retained messages that may leave the gateway now; those whose check is pending are left out. */
   releasedRetained(topicFilter: string, receiver: string): Iterable<Message>;
+  /** Stops reading the clients that have no subscription, and so need not acknowledge anything; native engine only. */
+  stopPublishers?(): void;
   /** Applies new limits to future connections and checks. */
   setLimits(limits: SessionLimits): void;
   /** Replaces the topic and payload policies; native engine only. */

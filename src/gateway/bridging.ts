@@ -101,6 +101,7 @@ function makeBridges(config: Config, parts: BridgingParts): Supervisor {
       ...shared,
       times: broker.times,
       retained,
+      allRetained: (filter) => broker.retained(filter),
       mayChooseResponseTopic,
       driver,
       queues: broker.queues,

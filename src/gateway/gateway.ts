@@ -280,6 +280,11 @@ export class Gateway implements Service {
     log('info', 'GW-READY', { mqtt, nng, bridges: namesByType(bridges), proxy, ...web, ms, pid: process.pid });
   }
 
+  /** The first step of stop(), for a program that has receivers of its own to close after it. */
+  async stopInput(deadlineMs: number): Promise<void> {
+    if (this.state === 'ready') await this.list.stopInput(deadlineMs);
+  }
+
   async stop(deadlineMs: number): Promise<void> {
     if (this.state === 'stopping') return;
     this.state = 'stopping';

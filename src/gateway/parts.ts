@@ -40,7 +40,8 @@ import { TracingPart } from './tracing.ts';
 import { checkDescriptors } from './transports.ts';
 import { WebhookPart } from './webhook.ts';
 
-/** Share of the stop deadline allowed for clients' last messages. Bridges go on sending meanwhile. */
+/** The shares of the time that a stop has left, for open jobs and then for clients. Bridges go on sending meanwhile. */
+const JOBS_SHARE = 0.5;
 const CLIENTS_SHARE = 0.6;
 
 /** What the gateway gives its parts. */
@@ -147,7 +148,14 @@ export class PartList {
     this.proxies = new ProxiesPart({ ...common, addresses, broker, access });
   }
 
-  /** Read upwards, this is the order of a stop: it follows the data, from listeners over bridges to the store. */
+  /** Takes no new input, and lets what is under way finish while all its receivers still listen. */
+  async stopInput(deadlineMs: number): Promise<void> {
+    this.engine.broker.stopPublishers?.();
+    await this.bridges.supervisor?.stopInput(deadlineMs * JOBS_SHARE);
+    this.rules.releaseThrottled();
+  }
+
+  /** Read upwards, this is the order of a stop. It follows the data: the inputs, then the outputs, then the store. */
   inOrder(): Part[] {
     const { addresses, extensions, relog, logProblem } = this.around;
     const broker = (): Engine => this.engine.broker;
@@ -205,6 +213,11 @@ export class PartList {
         'clients',
         () => {},
         (deadlineMs) => broker().stopClients(deadlineMs * CLIENTS_SHARE),
+      ),
+      startStop(
+        'input',
+        () => {},
+        (deadlineMs) => this.stopInput(deadlineMs),
       ),
       this.load,
       this.listeners,

@@ -153,9 +153,14 @@ export class EmbeddedGateway {
 
   /** Closes everything, allowing up to `deadlineMs` to send queued messages. */
   async stop(deadlineMs = STOP_MS): Promise<void> {
+    const sockets = [...this.sockets];
+    const stopAll = (some: SpSocket[]): Promise<unknown> => Promise.all(some.map((one) => one.stop(deadlineMs)));
+    // The program's receivers stay until the open jobs have published their results.
+    await stopAll(sockets.filter(({ protocol }) => protocol !== 'sub0' && protocol !== 'pull0'));
+    await this.gateway.stopInput(deadlineMs);
     this.client?.close();
     this.client = null;
-    await Promise.all([...this.sockets].map((socket) => socket.stop(deadlineMs)));
+    await stopAll(sockets);
     this.sockets.clear();
     await this.gateway.stop(deadlineMs);
   }

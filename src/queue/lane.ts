@@ -132,7 +132,8 @@ export class Lane {
     const returned = this.returned.peek();
     if (this.spilledSent > 0 || (returned !== undefined && returned.state !== 'queued')) return true;
     if (this.priority < priority) return false;
-    if (returned !== undefined || this.shelf?.nextInLine !== undefined) return true;
+    if (this.shelf?.nextInLine !== undefined) return true;
+    if (returned !== undefined && (this.priority > priority || returned.sequence < sequence)) return true;
     return this.fresh > 0 && (this.priority > priority || this.freshSequence < sequence);
   }
 
@@ -317,13 +318,15 @@ export class Lane {
     return bytes;
   }
 
+  isSpilled({ sequence }: Entry): boolean {
+    return this.spilled > 0 && sequence >= this.unread && this.extracted?.has(sequence) !== true;
+  }
+
   /** Takes an entry that browse() has shown out of the line. Returns null if it is not there, or no longer. */
   extract(shown: Entry): Entry | null {
     const { sequence } = shown;
-    if (this.spilled === 0 || sequence < this.unread)
-      return this.extractAll((entry) => entry.sequence === sequence)[0] ?? null;
-    if (shown.state !== 'queued') return null;
-    if (this.extracted?.has(sequence) === true) return null;
+    if (!this.isSpilled(shown)) return this.extractAll((entry) => entry.sequence === sequence)[0] ?? null;
+    if (shown.state !== 'queued') this.spilledSent--;
     (this.extracted ??= new Map()).set(sequence, shown);
     this.cancelRead();
     this.spilled--;
@@ -339,13 +342,12 @@ export class Lane {
     return extractFrom(this.returned, wanted).concat(fresh);
   }
 
-  /** Shows a page of the entries that are only in the store, and the sequence at which the next page begins. */
-  readSpilled(from: number, then: (entries: Entry[], next: number) => void): void {
+  /** Shows a page of the store, and the sequence at which the next begins. It may have entries that are done. */
+  readStored(from: number, then: (entries: Entry[], next: number) => void): void {
     const { store, pager } = this.owner;
-    store?.read(this.key, Math.max(from, this.unread), pager.pageBytes(true), ({ entries, last, next }) => {
-      const spilled = entries.filter(({ sequence }) => this.spilled > 0 && sequence >= this.unread);
-      then(spilled.map(entryOf), last ? this.nextSequence : next);
-    });
+    store?.read(this.key, from, pager.pageBytes(true), ({ entries, last, next }) =>
+      then(entries.map(entryOf), last ? this.nextSequence : next),
+    );
   }
 
   /**

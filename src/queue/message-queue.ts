@@ -7,11 +7,11 @@ import { Fifo } from '../base/queue.ts';
 import type { Hold, Message, Publication } from '../mqtt/message.ts';
 import { laneKey, storedSize } from '../mqtt/queued.ts';
 import { QUOTA_EXCEEDED } from '../mqtt/reason.ts';
-import type { Envelope, QueueCursor, QueuedState, QueueStore } from '../store/store.ts';
+import type { Envelope, QueueCursor, QueuedState, QueueStore, StateTables } from '../store/store.ts';
 import { type BacklogMemory, labelOf, QueueBacklog } from './backlog.ts';
 import { Lane, type LaneOwner, newEntry, SHORT_QUEUE } from './lane.ts';
 import type { Pager } from './pager.ts';
-import { mayRaise, Promotion, type PromotionHost, raisedPriority } from './promotion.ts';
+import { Promotion, type PromotionHost } from './promotion.ts';
 import type {
   Appended,
   Entry,
@@ -62,6 +62,7 @@ export interface QueueParts extends BacklogMemory {
   readonly log: Log;
   readonly drops: Drops;
   readonly pager: Pager;
+  readonly tables: StateTables;
   readonly set: Pick<QueueSet, 'onGrown'>;
   /** The byte limit of a queue that has neither a store nor a limit of its own. */
   memoryBytes(queue: MessageQueue): number;
@@ -83,7 +84,7 @@ export interface QueueSetup {
   readonly dead?: boolean;
 }
 
-export class MessageQueue implements SessionQueue, LaneOwner {
+export class MessageQueue implements SessionQueue, LaneOwner, PromotionHost {
   readonly name: string;
   readonly party: string;
   readonly store: QueueStore | null;
@@ -115,12 +116,9 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   private current: QueueLimits;
   private connected = false;
   /** Highest priority first. */
-  private readonly lanes: Lane[] = [];
+  readonly lanes: Lane[] = [];
   private pausedBits = 0;
-  private rules: PriorityRules | null = null;
   private promotion: Promotion | null = null;
-  /** Entries that were in flight while those behind them moved up, oldest first. */
-  private leading: Set<Entry> | null = null;
   /** Created on first use. */
   private backlog: QueueBacklog | null = null;
   /** An empty queue takes one message above its byte limit, which then leaves the whole limit to those behind it. */
@@ -304,7 +302,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
       return this.turnAway('max-age', message, envelope, 'dropped');
     if (this.deadLetters !== null && !promised) this.displaceDeadLetters(this.deadLetters, size);
     const oversized = this.isOversized(size) && this.usedCount === 0;
-    const way = !oversized && this.isFull(size) ? this.overflowFor(lane, size, hold) : null;
+    const way = !oversized && this.isFull(size) ? this.overflowFor(given.priority, size, hold) : null;
     if (way === 'drop_newest') return this.turnAway('queue-full', message, envelope, 'dropped');
     if (way === 'refuse') return this.turnAway('queue-full', message, envelope, 'refused');
     if (!promised && (durable || lane.spills) && !this.accepting)
@@ -344,7 +342,8 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     return this.backlog.push(entry, labelOf(entry, conflate, topic), shedding, parts);
   }
 
-  pass(message: Message, envelope: Envelope, packetId: number): Entry {
+  pass(message: Message, given: Envelope, packetId: number): Entry {
+    const envelope = this.entering(message, given);
     const lane = this.lane(envelope.priority);
     const size = this.sizeOf(message);
     if (this.deadLetters !== null) this.displaceDeadLetters(this.deadLetters, size);
@@ -365,73 +364,71 @@ export class MessageQueue implements SessionQueue, LaneOwner {
 
   // ---- raised priorities
 
-  prioritize(rules: PriorityRules, caller: Pick<QueueUser, 'promoted'> = {}): void {
-    const before = this.rules;
-    this.rules = rules;
-    if (before === null || !mayRaise(before, rules)) return;
-    const renumber = (entry: Entry): Entry => {
-      const { message, priority, sequence } = entry;
-      const lane = this.lane(raisedPriority(rules, message.topic, priority));
-      if (lane.priority === priority) return entry;
-      Object.assign(entry, { priority: lane.priority, sequence: lane.nextSequence++ });
-      for (const told of new Set([this.user, caller])) told?.promoted?.({ priority, sequence }, entry);
-      return entry;
-    };
-    const host: PromotionHost = {
-      lanes: this.lanes,
-      store: this.store,
-      parkedIn: (lane) => this.parkedIn(lane),
-      wasInFlight: (entry) => this.leading?.has(entry) === true,
-      move: (lane, entries, below) => this.moveUp(lane, entries, below, renumber),
-      progressed: () => this.loaded(0, 0),
-      finished: () => {
-        this.promotion = null;
-      },
-    };
-    this.promotion = new Promotion(host, before, rules, this.promotion);
-    this.promotion.search();
+  prioritize(rules: PriorityRules): void {
+    this.promotion?.cancel();
+    this.promotion = new Promotion(this, this.parts.tables, rules);
+    this.promotion.start();
+    if (this.promotion.searching) this.watch();
   }
 
-  entryPriority(topic: string, priority: number): number {
-    return this.promotion?.entryPriority(topic, priority) ?? priority;
+  entryPriority(topic: string, envelope: Envelope): number {
+    return this.promotion?.searching === true ? this.promotion.entryPriority(topic, envelope) : envelope.priority;
   }
 
   private entering({ topic }: Message, envelope: Envelope): Envelope {
-    const priority = this.entryPriority(topic, envelope.priority);
+    const priority = this.entryPriority(topic, envelope);
     return priority === envelope.priority ? envelope : { ...envelope, priority };
   }
 
-  private moveUp(from: Lane, entries: readonly Entry[], below: number, renumber: (entry: Entry) => Entry): void {
+  moveUp(promotion: Promotion, from: Lane, read: readonly Entry[], below: number): void {
+    const moves = (one: Entry): boolean =>
+      one.priority === from.priority && one.sequence < below && promotion.raises(one);
+    const held = [...(this.consumer?.held() ?? [])].filter(moves);
+    const taken = new Set(held.filter(({ parked }) => !parked));
+    const entries = [...held, ...from.extractAll(moves), ...read].sort((a, b) => a.sequence - b.sequence);
     this.peeked = null;
-    for (const entry of this.consumer?.held() ?? []) if (!entry.parked) (this.leading ??= new Set()).add(entry);
     // The last goes first, or the consumer would line up an entry that has waited for the one before it.
     for (const entry of entries.toReversed()) {
       if (entry.parked) this.setParked(entry, false);
-      this.consumer?.left?.(entry);
+      if (!taken.has(entry)) this.consumer?.left?.(entry);
     }
     let at = 0;
     const moveBelow = (sequence: number): void => {
-      for (; at < entries.length && entries[at].sequence < sequence; at++) {
-        const entry = entries[at];
-        this.replace(entry, renumber(newEntry(entry.sequence, entry.message, entry, entry.size, entry.queuedAt)));
-      }
+      for (; at < entries.length && entries[at].sequence < sequence; at++)
+        this.changeLane(promotion, entries[at], taken.has(entries[at]));
     };
     this.backlog?.line.promote(from.priority, below, (entry, serial) => {
       moveBelow(serial);
-      return renumber(entry);
+      return promotion.raises(entry) ? this.renumber(promotion, entry) : entry;
     });
-    moveBelow(from.nextSequence);
+    moveBelow(below);
   }
 
-  /** In one commit, so that a crash leaves exactly one of the two. */
-  private replace(entry: Entry, copy: Entry): void {
-    const [from, to] = [this.lane(entry.priority), this.lane(copy.priority)];
-    this.forgetOversized(from, entry);
-    this.noteOversized(to, copy);
+  /** In one commit, so that a crash leaves the entry in exactly one of the two lanes. */
+  private changeLane(promotion: Promotion, entry: Entry, isTaken: boolean): void {
+    const before = { ...entry };
+    const [from, to] = [this.lane(before.priority), this.lane(this.renumber(promotion, entry).priority)];
+    this.forgetOversized(from, before);
+    if (!isTaken || this.current.withTaken) this.noteOversized(to, entry);
     this.store?.gather(true);
-    to.push(copy, entry.stored);
-    from.remove(entry, true);
+    if (!isTaken && entry.state === 'queued' && entry.flow === null) to.push(entry, entry.stored);
+    else {
+      if (entry.stored) to.record(entry);
+      to.overtake(entry);
+      to.bookMemory(entry, 1);
+      if (!isTaken) to.putBack([entry]);
+    }
+    from.remove(before, true);
     this.store?.join();
+  }
+
+  private renumber(promotion: Promotion, entry: Entry): Entry {
+    const { priority, sequence } = entry;
+    const lane = this.lane(promotion.priorityOf(entry));
+    Object.assign(entry, { priority: lane.priority, sequence: lane.nextSequence++ });
+    // While a bridge is replaced, the rules are the new instance's, and the user is still the old one.
+    for (const listener of [this.user, promotion.rules]) listener?.promoted?.({ priority, sequence }, entry);
+    return entry;
   }
 
   // ---- out
@@ -451,16 +448,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     return this.pausedBits === 0 ? this.lanes : lanesWithout(this.lanes, this.pausedBits);
   }
 
-  private nextLeading(leading: Set<Entry>): Entry | null {
-    const fronts = this.unpausedLanes.flatMap((lane) => this.front(lane, lane.returned) ?? []);
-    if (leading.size === 0) this.leading = null;
-    if (fronts.length > 0) for (const entry of leading) if (fronts.includes(entry)) return entry;
-    return null;
-  }
-
   private next(): Entry | null {
-    const leading = this.leading && this.nextLeading(this.leading);
-    if (leading !== null) return leading;
     const entry = this.nextInLanes();
     const unwritten = this.backlogFront();
     if (unwritten === null || this.backlog === null) return entry;
@@ -531,7 +519,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
         searched[lane.priority] = Math.max(searched[lane.priority] ?? 0, shown.sequence + 1);
         const verdict = wanted(shown);
         if (verdict === null) return;
-        const entry = verdict ? lane.extract(shown) : null;
+        const entry = verdict && (shown.state === 'queued' || !lane.isSpilled(shown)) ? lane.extract(shown) : null;
         if (entry === null) continue;
         this.peeked = null;
         return then(this.took(lane, entry));
@@ -593,7 +581,6 @@ export class MessageQueue implements SessionQueue, LaneOwner {
 
   shelve(entry: Entry, onto: ShelvedRun | null): ShelvedRun {
     this.setParked(entry, false);
-    this.leading?.delete(entry);
     return this.lane(entry.priority).shelve(entry, onto);
   }
 
@@ -795,7 +782,8 @@ export class MessageQueue implements SessionQueue, LaneOwner {
       if (lane.head.length === 0 && this.staleness(lane.frontAt, lane.frontExpiresAt, nowMs) !== null) lane.load();
     }
     this.backlogFront();
-    this.watched &&= this.length > 0;
+    this.promotion?.retry();
+    this.watched &&= this.length > 0 || this.promotion?.searching === true;
     return this.watched;
   }
 
@@ -898,12 +886,12 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     return (maxCount > 0 && this.usedCount + count > maxCount) || this.usedBytes + bytes > maxBytes;
   }
 
-  private overflowFor(lane: Lane, size: number, hold: Hold | null): QueueLimits['overflow'] | 'refuse' {
+  private overflowFor(priority: number, size: number, hold: Hold | null): QueueLimits['overflow'] | 'refuse' {
     const { overflow } = this.current;
     if (overflow === 'block' && hold !== null)
       return this.usedBytes > this.maxBytes + BLOCKED_BYTES || this.pastShare ? 'refuse' : 'block';
     if (size > this.maxBytes) return 'drop_newest';
-    const highest = overflow === 'drop_oldest' ? lane.priority : lane.priority - 1;
+    const highest = overflow === 'drop_oldest' ? priority : priority - 1;
     return this.lanes.some((other) => other.priority <= highest && other.evictable) ? 'drop_oldest' : 'drop_newest';
   }
 
@@ -1020,7 +1008,6 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     lane.remove(entry, false);
     this.forgetOversized(lane, entry);
     this.backlog?.forget(entry);
-    this.leading?.delete(entry);
     this.consumer?.left?.(entry);
     this.left(1, entry.size);
     this.dropped(reason, 1, entry.message, entry);
@@ -1122,7 +1109,6 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     lane.remove(entry, handedOver);
     this.forgetOversized(lane, entry);
     this.backlog?.forget(entry);
-    this.leading?.delete(entry);
     this.consumer?.left?.(entry);
     if (this.length > 0) for (let i = 0; i < this.lanes.length; i++) this.lanes[i].prefetch();
     if (this.blocked !== null && this.current.withTaken) this.unblock(1);

@@ -21,7 +21,7 @@
 //   lane.ts           The entries of one priority of a queue: a head in memory, the rest in the store
 //   message-queue.ts  One queue: priorities, limits, expiry and dead letters over its lanes
 //   pager.ts          Shares memory and the store's reads among the heads of all queues
-//   promotion.ts      When a reload raises the priority of a topic, its waiting entries move up with it
+//   promotion.ts      When a rule gets a higher priority, its waiting entries move up
 //   queues.ts         The queues of one gateway: creates and restores them, and sweeps out what has waited too long
 //   shelf.ts          The entries of a lane that were taken and have left memory again
 //   sorted.ts         Arrays that are kept in order, and the order in which a queue sends its entries
@@ -167,17 +167,24 @@ export interface QueueUser {
   dropped(reason: QueueDrop, count: number, envelope: Envelope | null): void;
   /** The entry is about to be moved to another queue. */
   moving?(entry: Entry): void;
-  /** A waiting entry has moved up to a higher priority. */
+  /** An entry has moved up to a higher priority. */
   promoted?(from: QueuePosition, entry: Entry): void;
   /** Entries that are still in the queue, but that the receiver has already counted as delivered. */
   readonly countedEarly?: number;
 }
 
+export interface PriorityRule {
+  readonly localTopic: string;
+  readonly priority: number;
+  /** Changes with all else that decides which entries are this rule's. */
+  readonly identity: string;
+}
+
 /** The rules that fill a queue, as far as they decide priorities. */
-export interface PriorityRules {
-  readonly rules: readonly { readonly localTopic: string; readonly priority?: number }[];
-  /** Only the first rule that matches a topic applies. */
-  readonly firstMatch: boolean;
+export interface PriorityRules extends Pick<QueueUser, 'promoted'> {
+  readonly list: readonly PriorityRule[];
+  /** The rule of an entry. If that is gone, all rules that would send its topic now. */
+  rulesOf(topic: string, envelope: Envelope): readonly PriorityRule[];
 }
 
 /** What takes entries from a queue and keeps them for a while: a dispatcher, or the outbox of a session. */
@@ -288,13 +295,10 @@ export interface Queue {
   appendToBacklog(message: Message, envelope: Envelope, conflate: boolean, shedding: Shedding, topic?: string): boolean;
   /** append(), take() and mark() as sent in one step, without limits. It overtakes the entries that wait. */
   pass(message: Message, envelope: Envelope, packetId: number): Entry;
-  /**
-   * Call with each new set of rules. Waiting entries move up to the priority that it gives to their topic.
-   * @param caller gets promoted() for each, like the queue's user, which it may not have replaced yet
-   */
-  prioritize(rules: PriorityRules, caller?: Pick<QueueUser, 'promoted'>): void;
+  /** Call with the first set of rules and with each new one. Entries move up to the priority of their rule. */
+  prioritize(rules: PriorityRules): void;
   /** The priority that a message appended now gets at first. It is lower while older ones are moving up. */
-  entryPriority(topic: string, priority: number): number;
+  entryPriority(topic: string, envelope: Envelope): number;
 
   /** The next entry, after dropping those that are too old; null if there is none, or none in memory yet. */
   peek(): Entry | null;

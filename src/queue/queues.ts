@@ -5,7 +5,7 @@ import type { Ledger } from '../base/ledger.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Message } from '../mqtt/message.ts';
 import { laneKey, laneOfKey } from '../mqtt/queued.ts';
-import type { QueueCursor, QueueStore } from '../store/store.ts';
+import type { QueueCursor, QueueStore, StateTables } from '../store/store.ts';
 import { MessageQueue, type QueueParts } from './message-queue.ts';
 import { Pager } from './pager.ts';
 import { limitsOf, type Queue, type QueueAccount, type QueueLimits, type QueueSet } from './queue.ts';
@@ -20,6 +20,7 @@ export interface QueuesOptions {
   readonly log: Log;
   /** null = all queues are in memory. */
   readonly store: QueueStore | null;
+  readonly tables: StateTables;
   /** The gateway's memory budget in bytes. */
   readonly budget: () => number;
   readonly drops: Drops;
@@ -49,6 +50,7 @@ export class QueueRegistry implements QueueSet, QueueAccount {
       conflatedBytes: () => budget() / 4,
       hasSpareMemory: () => options.ledger?.hasSpareMemory !== false,
       drops,
+      tables: options.tables,
       set: this,
       watch: (queue) => this.watch(queue),
       deadLettersOf: (queue) => this.deadLettersOf(queue),
@@ -98,6 +100,7 @@ export class QueueRegistry implements QueueSet, QueueAccount {
   remove(name: string): void {
     const queue = this.named.get(name);
     this.named.delete(name);
+    queue?.prioritize({ list: [], rulesOf: () => [] });
     queue?.delete('stopped');
     queue?.deadLetters?.delete('stopped');
   }

@@ -26,6 +26,13 @@ export class Shelf {
     return aside === undefined || (inLine !== undefined && inLine.sequence < aside.sequence) ? inLine : aside;
   }
 
+  has({ priority, sequence }: Entry): boolean {
+    return [this.aside, this.inLine].some((runs) => {
+      const run: ShelvedRun | undefined = runs[rankIn(runs, { priority, sequence: sequence + 1 }) - 1];
+      return run !== undefined && sequence < run.sequence + run.count;
+    });
+  }
+
   /** Adds an entry to `onto` if it continues that run, and otherwise to a new one. */
   put({ priority, sequence, size, queuedAt, message }: Entry, onto: ShelvedRun | null): ShelvedRun {
     this.asideCount++;

@@ -101,6 +101,13 @@ export interface StoredMessage extends Envelope {
   readonly packetId: number;
 }
 
+/** Tables of text, by name and key, that are kept in the store if there is one. A table exists while it has rows. */
+export interface StateTables {
+  readonly all: ReadonlyMap<string, ReadonlyMap<string, string>>;
+  put(table: string, key: string, value: string): void;
+  delete(table: string, key: string): void;
+}
+
 /** All that a start reads of a stored queue. */
 export interface QueueCursor {
   readonly nextSequence: number;

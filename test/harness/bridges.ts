@@ -126,6 +126,7 @@ export class BridgeBench {
     this.queues = this.queuesOn(systemClock, log);
     this.parts = {
       broker: this.broker,
+      allRetained: (filter) => this.retained(filter),
       retained: (filter) => this.retained(filter),
       driver: () => this.driver,
       clock: systemClock,
@@ -188,7 +189,14 @@ export class BridgeBench {
 
   private queuesOn(clock: Clock, log: Log): QueueRegistry {
     const { drops } = this.metrics;
-    return new QueueRegistry({ clock, log, store: null, budget: () => 1 << 30, drops });
+    return new QueueRegistry({
+      tables: new JournalTables(memoryJournal()),
+      clock,
+      log,
+      store: null,
+      budget: () => 1 << 30,
+      drops,
+    });
   }
 
   private comings(): number {

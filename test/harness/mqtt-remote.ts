@@ -383,6 +383,7 @@ export function mqttOptions(more: Partial<MqttBridgeOptions> = {}): MqttBridgeOp
 /** The queues over a stub, with what it holds. */
 export function queuesOver(spool: StoreStub, clock: Clock, log: Log, metrics: Metrics): QueueRegistry {
   const queues = new QueueRegistry({
+    tables: new JournalTables(memoryJournal()),
     clock,
     log,
     store: spool.durable ? spool : null,

@@ -2,12 +2,24 @@
 import { type Clock, systemClock } from '../../src/base/clock.ts';
 import { Drops } from '../../src/base/drops.ts';
 import type { MsgId } from '../../src/base/messages.ts';
+import { JournalTables } from '../../src/broker/tables.ts';
 import { QueueRegistry } from '../../src/queue/queues.ts';
+import { memoryJournal } from '../../src/store/memory.ts';
 import type { QueueStore } from '../../src/store/store.ts';
 
-export function testQueues(options: { clock?: Clock; store?: QueueStore; budget?: number; drops?: Drops } = {}) {
+export function testQueues(
+  options: { clock?: Clock; store?: QueueStore; budget?: number; drops?: Drops; tables?: JournalTables } = {},
+) {
   const { clock = systemClock, store = null, budget = 256 * 1024 * 1024, drops = new Drops() } = options;
+  const { tables = new JournalTables(memoryJournal()) } = options;
   const logged: MsgId[] = [];
-  const queues = new QueueRegistry({ clock, store, drops, budget: () => budget, log: (_level, id) => logged.push(id) });
+  const queues = new QueueRegistry({
+    tables,
+    clock,
+    store,
+    drops,
+    budget: () => budget,
+    log: (_level, id) => logged.push(id),
+  });
   return { queues, drops, logged };
 }

@@ -3,10 +3,12 @@ import { rmSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { JournalTables } from '../../src/broker/tables.ts';
 import { Hold, type Message } from '../../src/mqtt/message.ts';
 import { laneKey } from '../../src/mqtt/queued.ts';
 import { type Entry, limitsOf, newEnvelope, type Queue, type QueueLimits } from '../../src/queue/queue.ts';
 import type { JournalOptions } from '../../src/store/journal/options.ts';
+import { memoryJournal } from '../../src/store/memory.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { crashCopy, message, queued, settled, storeClock, storePath, testJournal } from '../harness/journal.ts';
 import { testQueues } from '../harness/queues.ts';
@@ -19,8 +21,13 @@ const MB = 2 ** 20;
 async function setUp(stored: boolean, options: Partial<JournalOptions> & { clock?: FakeClock; budget?: number } = {}) {
   const { clock = new FakeClock(), path = storePath(), budget = stored ? 1 : 64 * MB } = options;
   const { journal } = testJournal(path, { ...options, clock: storeClock(clock) });
-  const made = testQueues({ clock, store: stored ? journal : undefined, budget });
-  if (stored) made.queues.restore((await journal.load()).queues);
+  const tables = new JournalTables(stored ? journal : memoryJournal());
+  const made = testQueues({ clock, tables, store: stored ? journal : undefined, budget });
+  if (stored) {
+    const { queues, sessions } = await journal.load();
+    for (const session of sessions) tables.restore(session);
+    made.queues.restore(queues);
+  }
   onTestFinished(async () => {
     made.queues.stop();
     await journal.close();
@@ -56,7 +63,8 @@ async function drained(queue: Queue): Promise<string[]> {
 }
 
 function prioritize(queue: Queue, priorities: readonly number[]): void {
-  queue.prioritize({ rules: priorities.map((priority, i) => ({ localTopic: `t/${i}`, priority })), firstMatch: false });
+  const list = priorities.map((priority, i) => ({ localTopic: `t/${i}`, priority, identity: '' }));
+  queue.prioritize({ list, rulesOf: (topic) => list.filter(({ localTopic }) => localTopic === topic) });
 }
 
 const numbers = (from: number, to: number): string[] => Array.from({ length: to - from + 1 }, (_, n) => `${from + n}`);
@@ -129,7 +137,7 @@ describe.each([
     if (stored) await settled(journal);
     prioritize(queue, [0, 9]);
     add(queue, message('t/1', 'newest'), 9);
-    await expect.poll(() => queue.entryPriority('t/1', 9)).toBe(9);
+    await expect.poll(() => queue.entryPriority('t/1', newEnvelope(1, { priority: 9 }))).toBe(9);
     if (stored) await settled(journal);
     const restarted = stored ? [(await setUp(true, { path: crashCopy(path), budget: 64 * MB })).open()] : [];
     const [readings, alarms] = [0, 1].map((rest) => all.filter((n) => Number(n) % 2 === rest));
@@ -474,4 +482,71 @@ test('two purges that wait for the same page both end', async () => {
   await settled(journal);
   const queue = (await setUp(true, { path: crashCopy(path) })).open();
   expect((await Promise.all([queue.purgeUnsent(), queue.purgeUnsent()])).sort()).toEqual([0, 1]);
+});
+
+describe('a raised priority in a stored queue', () => {
+  const all = numbers(1, 6000);
+  const [readings, alarms] = [0, 1].map((rest) => all.filter((n) => Number(n) % 2 === rest));
+  const entersAt = (queue: Queue, topic = 't/1'): number => queue.entryPriority(topic, newEnvelope(1, { priority: 9 }));
+
+  async function started(priorities: number[], path = storePath()) {
+    const made = await setUp(true, { path, budget: 4 * MB });
+    const queue = made.open();
+    prioritize(queue, priorities);
+    if (queue.length === 0) for (const n of all) add(queue, message(`t/${Number(n) % 2}`, n));
+    return { ...made, queue };
+  }
+
+  test('comes out alike after a crash at any commit, with entries in flight', async () => {
+    const { queue, journal, path } = await started([0, 0]);
+    const inFlight = [(await next(queue))!, (await next(queue))!, (await next(queue))!];
+    queue.consumer = { held: () => inFlight };
+    queue.mark(inFlight[0], 'sent', 1);
+    await settled(journal);
+    const copies = [crashCopy(path)];
+    prioritize(queue, [0, 9]);
+    for (let moved = 0; entersAt(queue) < 9; await sleep(1)) {
+      if (queue.lastSequence(9) === moved) continue;
+      moved = queue.lastSequence(9);
+      await settled(journal);
+      copies.push(crashCopy(path));
+    }
+    expect(copies.length).toBeGreaterThan(1);
+    for (const copy of copies) {
+      const again = (await started([0, 9], copy)).queue;
+      add(again, message('t/1', 'newest'), 9);
+      await expect.poll(() => entersAt(again)).toBe(9);
+      expect(await drained(again)).toEqual([...alarms, 'newest', ...readings]);
+    }
+  });
+
+  test('holds up no rule that is unchanged', async () => {
+    const { journal, path } = await started([0, 0, 9]);
+    await settled(journal);
+    const { queue } = await started([0, 9, 9], crashCopy(path));
+    expect([entersAt(queue), entersAt(queue, 't/2')]).toEqual([0, 9]);
+  });
+
+  test.each(['a full store', 'a shelved entry'])('waits for %s, and lets nothing pass meanwhile', async (obstacle) => {
+    const { queue, journal, clock } = await started([0, 0]);
+    await settled(journal);
+    const first = (await next(queue))!;
+    if (obstacle === 'a full store') {
+      queue.putBack([first]);
+      Object.defineProperty(journal, 'accepting', { value: false, configurable: true });
+    } else {
+      queue.park(first);
+      queue.shelve(first, null);
+    }
+    prioritize(queue, [0, 9]);
+    for await (const _ of queue.browse());
+    expect(entersAt(queue)).toBe(0);
+    Reflect.deleteProperty(journal, 'accepting');
+    add(queue, message('t/1', 'newest'), 9);
+    queue.lineUpShelved();
+    queue.putBack([(await next(queue))!]);
+    clock.advance(1000);
+    await expect.poll(() => entersAt(queue)).toBe(9);
+    expect(await drained(queue)).toEqual([...alarms, 'newest', ...readings]);
+  });
 });

@@ -145,6 +145,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   private absence: Timer | null = null;
   /** Monotonic time at which the credentials of this connection are to be replaced. */
   private renewMs = Number.POSITIVE_INFINITY;
+  private deaf = false;
   private stopped = false;
   /** The state and error that were last logged, and whether that was a failure. */
   private logged = '';
@@ -268,10 +269,11 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
 
   leave(): void {
     this.forwards.leave(this.client);
-    this.queue.releasePublishers();
   }
 
-  quiet(): void {
+  /** What has arrived is still acknowledged. The remote keeps the rest. */
+  stopInput(): void {
+    this.deaf = true;
     if (this.receiver !== null) this.receiver.deaf = true;
   }
 
@@ -279,8 +281,8 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     if (this.stopped) return;
     this.stopped = true;
     this.reconnector.stop();
-    // Acknowledge what has arrived, but accept no more: the remote keeps the rest.
-    this.quiet();
+    this.stopInput();
+    this.queue.releasePublishers();
     await this.drained(deadlineMs, replaced);
     const left = replaced ? 0 : this.sender.length;
     this.hangUp();
@@ -291,8 +293,6 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.state = 'disabled';
     this.stall = null;
     this.subscriptions.stop();
-    this.client?.close();
-    this.client = null;
     if (left > 0) this.parts.log('warn', 'MQB-STATE', { ...this.labels, state: 'stopped', queued: left });
   }
 
@@ -413,6 +413,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     reconnector.opened();
     this.link = connection;
     this.receiver = new RemoteReceiver(connection, options, parts, this.session, this.subscriptions);
+    this.receiver.deaf = this.deaf;
     this.connects.value++;
     this.absence?.cancel();
     this.absence = null;

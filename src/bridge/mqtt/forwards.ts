@@ -235,7 +235,10 @@ export class Forwards implements GuardUser, ReturnPath {
       const counters = new RuleCounters(this.parts.metrics, options.name, 'mqtt', `forwards.${i}`, DROPS.forward);
       return new ForwardRule(i, options.forwards, counters, this);
     });
-    this.queue.prioritize({ rules: options.forwards, firstMatch: this.firstMatch });
+    const list = this.rules.map(({ options: { localTopic, priority = 0 }, label, index }) => {
+      return { localTopic, priority, identity: this.firstMatch ? `${index} ${label}` : label };
+    });
+    this.queue.prioritize({ list, rulesOf: (...entry) => this.rulesOf(...entry).map(({ index }) => list[index]) });
     for (const { subscription } of this.rules) if (subscription.topicFilter !== '') client?.subscribe(subscription);
     if (client !== null && this.fetch.openCount > 0) this.takeRetained(client, false);
   }
@@ -506,6 +509,13 @@ export class Forwards implements GuardUser, ReturnPath {
   private ruleOf({ tag, label }: Envelope): ForwardRule | null {
     const rule: ForwardRule | undefined = tag === READY_MADE ? undefined : this.rules[tag];
     return rule?.label === withoutStamp(label) ? rule : null;
+  }
+
+  /** As in PriorityRules. */
+  private rulesOf(topic: string, envelope: Envelope): ForwardRule[] {
+    const own = this.mappingOf(envelope);
+    if (own instanceof ForwardRule && !this.firstMatch) return [own];
+    return this.rules.filter(({ mapper }) => mapper.matches(topic)).slice(0, this.firstMatch ? 1 : undefined);
   }
 
   private mappingOf(envelope: Envelope): Mapping {

@@ -45,9 +45,9 @@ export function wasDeadLetter(label: string | null): boolean {
   return label?.at(-1) === DEAD;
 }
 
-/** A stamp for the front of a label. */
-export function stampOf(arrived: ArrivalTime, serial = ''): string {
-  return `${MARK}${packTime(arrived)}${serial} `;
+/** A stamp for the front of a label. @param more its further fields, each behind a dot */
+export function stampOf(arrived: ArrivalTime, more = ''): string {
+  return `${MARK}${packTime(arrived)}${more} `;
 }
 
 /** The time in a label; null if it has no stamp. */
@@ -55,7 +55,7 @@ export function arrivalTimeIn(label: string | null): ArrivalTime | null {
   return label?.[0] === MARK ? unpackTime(stampIn(label).slice(MARK.length, -1)) : null;
 }
 
-function fieldsOf(label: string | null): string[] {
+export function fieldsOf(label: string | null): string[] {
   return stampIn(label).slice(MARK.length, -1).split('.');
 }
 

@@ -108,6 +108,15 @@ export class NngAsk {
     this.rules = [];
   }
 
+  /** Answers further requests with "busy". */
+  quiet(): void {
+    this.socket = null;
+  }
+
+  get busy(): boolean {
+    return this.pendingBytes > 0;
+  }
+
   stop(): void {
     this.socket = null;
     this.client = null;

@@ -7,6 +7,7 @@
 //   req          MQTT requests -> ask.ts -> socket, replies back; MQTT -> queue -> work.ts -> socket, results back
 //   rep          peer requests -> answer.ts -> retained messages, publishes
 import { randomBytes } from 'node:crypto';
+import { waitWhile } from '../../base/clock.ts';
 import type { LocalClient } from '../../broker/broker.ts';
 import {
   type BridgeInstance,
@@ -99,24 +100,26 @@ export class NngBridge implements BridgeInstance {
     this.work?.leave();
   }
 
-  quiet(): void {
-    this.in?.quiet();
-    this.answers?.quiet();
+  async stopInput(deadlineMs: number): Promise<void> {
+    const { asks, work, link } = this;
+    for (const half of [this.in, this.answers, asks, work]) half?.quiet();
+    await waitWhile(this.parts.clock, deadlineMs, () => !link.away && (work?.busy === true || asks?.busy === true));
+    if (asks === null) return;
+    // A later reply might find its receivers gone. Its job stays in the queue, and a request gets its error now.
+    work?.stop();
+    await link.stop(0);
   }
 
   async stop(deadlineMs: number): Promise<void> {
     const { clock } = this.parts;
     const endMs = clock.mono() + deadlineMs;
     // Half the time for the queue, the rest for the peers' send queues.
-    await (this.out ?? this.work)?.finish(deadlineMs / 2);
-    this.work?.stop();
+    await (this.asks === null ? this.out?.finish(deadlineMs / 2) : this.stopInput(deadlineMs / 2));
     await this.link.stop(Math.max(0, endMs - clock.mono()));
     this.out?.stop();
     this.in?.stop();
     this.asks?.stop();
     this.answers?.stop();
-    this.client?.close();
-    this.client = null;
   }
 
   status(): BridgeStatus {

@@ -7,12 +7,13 @@ import { TokenBucket } from '../../base/token-bucket.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
+import { matches } from '../../mqtt/topic.ts';
 import {
   type Entry,
   type Envelope,
   type EnvelopeDraft,
   newEnvelope,
-  type PriorityRules,
+  type PriorityRule,
   type Queue,
   type QueueDrop,
   type QueueUser,
@@ -46,8 +47,12 @@ export interface Forwarding extends Pick<QueueUser, 'promoted'> {
 }
 
 /** One rule as a receiver of the broker. */
-export class ForwardRule implements LocalReceiver {
+export class ForwardRule implements LocalReceiver, PriorityRule {
   readonly index: number;
+  readonly localTopic: string;
+  readonly priority: number;
+  /** The label of its entries, without their stamps. */
+  readonly identity: string;
   readonly options: ForwardOptions;
   readonly counters: RuleCounters;
   readonly outgoing: Outgoing;
@@ -74,11 +79,10 @@ export class ForwardRule implements LocalReceiver {
     this.parts = parts;
     this.counters = counters;
     const tag = index < 0 ? NO_RULE : Math.min(index, NO_RULE);
-    this.envelope = newEnvelope(1, {
-      priority: options.priority ?? 0,
-      tag,
-      label: labelOf(options, compat, options.note),
-    });
+    this.localTopic = options.localTopic;
+    this.priority = options.priority ?? 0;
+    this.identity = labelOf(options, compat, options.note);
+    this.envelope = newEnvelope(1, { priority: this.priority, tag, label: this.identity });
     this.transientEnvelope = { ...this.envelope, qos: 0 };
     this.conflate = options.conflate === true;
     this.label = {
@@ -168,13 +172,14 @@ export class ForwardRule implements LocalReceiver {
 
   /** Passes a message on, whatever its origin and rate. */
   forward(publication: Publication, qos: Qos): void {
-    if (this.outgoing.timed) {
-      // The store keeps the label of an entry, but not the time of its message.
-      const label = stampOf(publication.stamp(this.parts.times)) + withoutStamp(this.envelope.label);
-      this.envelope.label = label;
-      this.transientEnvelope.label = label;
-    }
+    if (this.outgoing.timed) this.stamp(publication);
     this.out.forward(this, publication, qos);
+  }
+
+  /** Labels the next entry. The store keeps that label, but not the time of the message. */
+  stamp(publication: Publication, note = ''): void {
+    this.envelope.label = stampOf(publication.stamp(this.parts.times), note) + this.identity;
+    this.transientEnvelope.label = this.envelope.label;
   }
 
   /** Whether a stored retained message is one that the rule would send. */
@@ -227,7 +232,11 @@ export class ForwardRules {
     this.unsubscribe();
     this.client = client;
     this.list = rules.flatMap((options, index) => (options.enable ? [this.make(index, options)] : []));
-    this.out.queue.prioritize(this.priorities, this.out);
+    this.out.queue.prioritize({
+      list: this.list,
+      rulesOf: (topic, envelope) => this.rulesOf(topic, envelope),
+      promoted: (from, entry) => this.out.promoted?.(from, entry),
+    });
     for (const receiver of this.list) {
       const { localTopic: topicFilter, qos, retain } = receiver.options;
       const retainHandling = retained && retain === 'retained' ? 0 : 2;
@@ -261,14 +270,24 @@ export class ForwardRules {
 
   /** All that decides the turns of waiting frames, for comparing. */
   get precedence(): string {
-    const ranked = this.list.filter(({ envelope, conflate }) => envelope.priority > 0 || conflate);
-    return JSON.stringify(
-      ranked.map((rule) => [rule.index, rule.options.localTopic, rule.envelope.priority, rule.conflate]),
-    );
+    return JSON.stringify(this.list.map((rule) => [rule.index, rule.localTopic, rule.priority, rule.conflate]));
   }
 
-  get priorities(): PriorityRules {
-    return { rules: this.list.map(({ options }) => options), firstMatch: false };
+  /** The rules that send a topic. What a gateway rule sends here need not match any, and goes by the first. */
+  matching(topic: string): ForwardRule[] {
+    const matching = this.list.filter(({ localTopic }) => matches(localTopic, topic));
+    return matching.length > 0 ? matching : this.list.slice(0, 1);
+  }
+
+  /** As in PriorityRules. Rules that make the same frames have the same label, and only the tag tells them apart. */
+  private rulesOf(topic: string, { label: stamped, tag }: Envelope): ForwardRule[] {
+    const label = withoutStamp(stamped);
+    const alike = this.matching(topic).filter(({ identity }) => identity === label);
+    if (alike.length > 0)
+      return alike.some(({ index }) => index === tag) ? alike.filter(({ index }) => index === tag) : alike;
+    return this.list.filter(
+      ({ localTopic, identity }, i) => matches(localTopic, topic) || (i === 0 && identity === label),
+    );
   }
 
   /** Counts an entry as delivered. */

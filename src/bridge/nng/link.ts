@@ -23,6 +23,8 @@ import type { Taps } from './taps.ts';
 /** Worker dependencies, shared by all bridges of a gateway. */
 export interface BridgeParts {
   readonly broker: Pick<Broker, 'attach'>;
+  /** Like `retained`, but whatever the rights of their publishers are now. */
+  readonly allRetained?: Broker['retained'];
   /** Stored retained messages, for requests and for new peers. */
   readonly retained?: Engine['releasedRetained'];
   /** For bridges that relay requests; absent = never. */

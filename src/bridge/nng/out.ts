@@ -13,7 +13,6 @@ import type { LocalClient } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { QUOTA_EXCEEDED, SUCCESS, UNSPECIFIED_ERROR } from '../../mqtt/reason.ts';
-import { raisedPriority } from '../../queue/promotion.ts';
 import {
   type Entry,
   type Envelope,
@@ -64,6 +63,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   /** Whether messages wait while no peer is connected. Otherwise they are dropped, as by any SP publisher. */
   private keeps = false;
   private greeted = false;
+  private stopping = false;
   /** The socket's count of drops, as far as it has been reported. */
   private reported = 0;
   /** The rule that inject() uses; created lazily. */
@@ -150,8 +150,8 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     this.sender.peerDown();
     if (!this.link.away) return;
     this.policy();
-    // After leave(), stop() refuses their publishers instead.
-    if (this.keeps || this.client === null) return;
+    // stop() refuses their publishers instead.
+    if (this.keeps || this.stopping) return;
     this.sender.dispatcher.retryNow(true);
     this.dropTransient('no-peer', SUCCESS);
   }
@@ -163,20 +163,23 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     const { rules } = this;
     const { precedence } = rules;
     if (this.client !== null) rules.subscribe(this.client, options.forwards);
-    const { priorities } = rules;
+    // A frame in a peer's backlog does not know its rule. At the highest priority of its topic, none can pass it.
     if (rules.precedence !== precedence)
-      this.socket?.reprioritize?.((topic, before) => raisedPriority(priorities, topic, before));
+      this.socket?.reprioritize?.((topic, before) =>
+        Math.max(before, ...rules.matching(topic).map(({ priority }) => priority)),
+      );
   }
 
   /** Stops accepting messages. */
   leave(): void {
     this.rules.unsubscribe();
     this.client = null;
-    this.queue.releasePublishers();
   }
 
   /** Sends from the queue for up to `deadlineMs`. */
   finish(deadlineMs: number): Promise<void> {
+    this.stopping = true;
+    this.queue.releasePublishers();
     if (this.socket !== null) this.state.stop(this.socket);
     // What a durable spool keeps is safer there than in the kernel.
     if (this.transients.count > 0 || !this.queue.durable) this.socket?.liftSendLimits?.();
@@ -228,7 +231,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     const { outgoing, counters } = rule;
     // What was acknowledged stays in the queue until a peer has it.
     const socket = spooled && qos > 0 ? null : this.clearSocket();
-    if (this.state.active) this.lineUpWithState(from, rule.envelope.priority, socket !== null);
+    if (this.state.active) this.lineUpWithState(from, rule.priority, socket !== null);
     if (socket !== null || from.trail !== null) outgoing.make(from);
     const { head, bytes, start, end } = outgoing;
     // Nothing expires in the send queue of a peer. Peers that share the messages must not each keep a newest one.
@@ -236,7 +239,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
       from.expiresAt > 0 || this.queue.limits.maxAgeMs > 0 || (rule.conflate && this.options.type !== 'pub');
     if (
       socket !== null &&
-      (!perishable || socket.ready(head.length + end - start, rule.envelope.priority)) &&
+      (!perishable || socket.ready(head.length + end - start, rule.priority)) &&
       socket.send(head, bytes, start, end, outgoing.shared, rule.labelFor(from))
     ) {
       counters.forwarded.value++;
@@ -244,7 +247,10 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
       from.trail?.note('sent', joinFrame(head, bytes, start, end));
       if (socket.stats.dropped !== this.reported) this.reportPeerDrops(from);
     } else if (this.link.away && !this.keeps) rule.drop('no-peer', from);
-    else if (spooled ? this.spool(rule, from, qos) : this.keepTransient(rule, from, qos)) {
+    else {
+      if (rule.options.retain === 'retained')
+        rule.stamp(from, `.${from.retain ? '' : this.state.versionOf(from.topic)}`);
+      if (!(spooled ? this.spool(rule, from, qos) : this.keepTransient(rule, from, qos))) return;
       from.trail?.note('queued', joinFrame(head, bytes, start, end));
       this.sender.appended();
     }
@@ -323,10 +329,9 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     return this.frames.of(entry, this.rules.list[0]?.outgoing ?? null);
   }
 
-  private sending(socket: SpSocket, { message, priority }: Entry): void {
-    // After a drop, the retained value may be newer than all that the queue has of its topic.
-    const retain = message.retain || this.queue.totals.dropped > 0;
-    if (this.state.active) this.state.leaves(socket, { topic: message.topic, retain }, priority);
+  private sending(socket: SpSocket, entry: Entry): void {
+    const { state } = this;
+    if (state.active) state.leaves(socket, entry.message.topic, state.isNewer(entry), entry.priority);
   }
 
   private sent(entry: Entry): void {
@@ -365,7 +370,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     const perishable = from.expiresAt > 0 || this.queue.limits.maxAgeMs > 0;
     const bytes = from.topic.length + from.payloadEnd - from.payloadStart + ENTRY_BYTES;
     state.arrives(socket, from, bytes, perishable ? Number.POSITIVE_INFINITY : priority);
-    if (direct) state.leaves(socket, from, priority);
+    if (direct) state.leaves(socket, from.topic, !from.retain, priority);
   }
 
   private spool(rule: ForwardRule, from: Publication, qos: Qos): boolean {
@@ -378,7 +383,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   private keepTransient(rule: ForwardRule, from: Publication, qos: Qos): boolean {
     const { queue, options, transients } = this;
-    const priority = queue.entryPriority(from.topic, rule.envelope.priority);
+    const priority = queue.entryPriority(from.topic, rule.envelope);
     const bytes = from.payloadEnd - from.payloadStart + ENTRY_BYTES;
     if (qos === 0 || rule.conflate) {
       const { sendBuffer: maxBytes, overflow } = options;

@@ -4,11 +4,16 @@
 //      then leave at the pace of the state, since sub0 drops what its short queue cannot hold.
 //   3. That wait ends early before the backlog is full, for a frame of a higher priority, and after HOLD_MS. A spool
 //      is older than the state, and never waits. Each topic's value then goes just ahead of its first frame.
+//   4. A queued message notes which value its topic had. If the value is still that one, it goes before the message,
+//      and otherwise after it. So the peer ends on the newer of the two, whatever was dropped in between.
+import { createHash } from 'node:crypto';
 import type { Timer } from '../../base/clock.ts';
 import { Fifo } from '../../base/queue.ts';
 import { hasExpired, type Message } from '../../mqtt/message.ts';
 import { matches } from '../../mqtt/topic.ts';
+import type { Entry } from '../../queue/queue.ts';
 import type { PipeView, SpSocket } from '../../sp/sp.ts';
+import { fieldsOf } from '../mqtt/stamps.ts';
 import type { ForwardRule } from './forward.ts';
 import { type BridgeParts, PROBATION_MS } from './link.ts';
 import { QueuedFrames } from './outgoing.ts';
@@ -47,12 +52,17 @@ class Newcomer {
   }
 }
 
+function digestOf({ arrived, payload }: Message): string {
+  return createHash('sha256').update(`${arrived?.sinceMs} `).update(payload).digest('base64url').slice(0, 8);
+}
+
 export class CurrentState {
   /** The bridge, as a receiver. */
   readonly party: string;
   private readonly parts: BridgeParts;
   private readonly frames = new QueuedFrames();
   private readonly peers = new Map<PipeView, Newcomer>();
+  private readonly versions = new WeakMap<Message, string>();
   private readonly wake: () => void;
   private awaitsTurn = false;
 
@@ -126,12 +136,28 @@ export class CurrentState {
     }
   }
 
-  /** Call before a frame goes to the socket. */
-  leaves(socket: SpSocket, { topic, retain }: Pick<Message, 'topic' | 'retain'>, priority: number): void {
+  /** Tells the retained values of a topic apart, also across restarts. */
+  versionOf(topic: string): string {
+    const [value] = this.parts.allRetained?.(topic) ?? [];
+    if (value === undefined) return '';
+    const version = this.versions.get(value) ?? digestOf(value);
+    this.versions.set(value, version);
+    return version;
+  }
+
+  /** Whether an entry is newer than the value of its topic. One that has noted no value is taken to be. */
+  isNewer({ message, label }: Entry): boolean {
+    const [, , version, serial] = fieldsOf(label);
+    return (
+      !message.retain && (version === undefined || serial !== undefined || version === this.versionOf(message.topic))
+    );
+  }
+
+  /** Call before a frame goes to the socket. Unless it `isNewer` than its topic's value, the walk sends that later. */
+  leaves(socket: SpSocket, topic: string, isNewer: boolean, priority: number): void {
     for (const peer of this.peers.values()) {
       if (peer.live !== 'free') continue;
-      // A retained one may be outdated, and the walk finds the current value.
-      if (!retain) this.bringForward(peer, topic, false);
+      if (isNewer) this.bringForward(peer, topic, false);
       while (this.sendDue(socket, peer, priority));
     }
   }

@@ -4,7 +4,6 @@
 //
 // A job is delivered when its result is accepted, which is committed together with its removal. A reply that cannot be
 // published is kept, and the next attempt publishes it without asking a worker again.
-import { within } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { Flushable } from '../../base/turn.ts';
 import type { LocalClient } from '../../broker/broker.ts';
@@ -59,12 +58,11 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
   private readonly replies = new WeakMap<Entry, Buffer>();
   private resultTopics = new ResultTopics([]);
   private client: LocalClient | null = null;
-  /** null before attach() and after leave(). */
+  /** null before attach() and after quiet(). */
   private socket: SpSocket | null = null;
   private heldCount = 0;
   /** Since the store is full: the size of the results, less that of their jobs. */
   private overdraftBytes = 0;
-  private finished: (() => void) | null = null;
   private readonly released = (): void => {
     if (this.heldCount-- === MOST_HELD) this.readable();
   };
@@ -117,20 +115,19 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     this.readable();
   }
 
-  /** Takes no more messages and starts no more jobs. */
+  /** Takes no more messages. */
   leave(): void {
-    this.socket = null;
     this.rules.unsubscribe();
+  }
+
+  /** Starts no more jobs. */
+  quiet(): void {
+    this.socket = null;
     this.queue.releasePublishers();
   }
 
-  /** Waits up to `deadlineMs` for the replies to open jobs. */
-  async finish(deadlineMs: number): Promise<void> {
-    if (!this.workers.busy || deadlineMs <= 0) return;
-    const finished = new Promise<void>((resolve) => {
-      this.finished = resolve;
-    });
-    await within(this.parts.clock, deadlineMs, finished);
+  get busy(): boolean {
+    return this.workers.busy;
   }
 
   /** Unfinished jobs go back to the queue. */
@@ -207,7 +204,6 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
   }
 
   flush(): void {
-    if (!this.workers.busy) this.finished?.();
     this.dispatcher.pump();
     if (this.socket !== null) this.workers.serveLines();
   }

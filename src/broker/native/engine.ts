@@ -111,6 +111,10 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     await Promise.all([this.core.journal.close(), finishWriting(this.ended.splice(0), this.core.clock, deadlineMs)]);
   }
 
+  stopPublishers(): void {
+    for (const client of this.connections) if (client.onlyPublishes) void client.lastAnswers();
+  }
+
   /**
    * Disconnects all clients (5.0: with 0x8B). Sessions are kept, and wills are sent as for any lost connection
    * [MQTT-3.1.2-8].

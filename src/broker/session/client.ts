@@ -101,6 +101,10 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     return this.served?.acks.emptied() ?? Promise.resolve();
   }
 
+  get onlyPublishes(): boolean {
+    return this.served?.session.subscriptions.size === 0 && !this.behind;
+  }
+
   /** Whether a stop would lose messages that wait for it. */
   get behind(): boolean {
     return this.isOpen() && (this.connection.queuedBytes > 0 || this.served?.session.outbox.unsaved === true);

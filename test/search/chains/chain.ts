@@ -25,6 +25,23 @@ export interface CrashChain {
   readonly affinity?: boolean;
   /** Every bridge has a rule for each name, with these priorities. The rules for `picture` conflate. */
   readonly priorities?: Readonly<Record<'a' | 'b' | typeof PICTURE, number>>;
+  /** Some messages are retained, and the spool sends the retained values to its peer. */
+  readonly someRetained?: boolean;
+}
+
+/** What an operator has changed in the configuration of one gateway. No message takes another way because of it. */
+export interface ChainEdit {
+  /** With these, every bridge has a rule for each name. */
+  readonly priorities?: CrashChain['priorities'];
+  /** Without them: the priority of the one rule. */
+  readonly priority?: number;
+  readonly reversed?: boolean;
+  /** A further rule of the uplink matches all names, and sends them to `copy/#` with this priority. */
+  readonly copies?: number;
+  /** Of the workers and of the MQTT bridges. */
+  readonly window?: number;
+  /** A change of it replaces the sockets and connections of all bridges. */
+  readonly generation?: number;
 }
 
 export const PICTURE = 'picture';
@@ -82,14 +99,28 @@ export function conflaters({ links, ends: all }: CrashChain, ends = all): string
   ];
 }
 
+export function drawEdit(chain: CrashChain, before: ChainEdit, random: Random): ChainEdit {
+  // With priorities, a short queue would drop other messages than the judge expects.
+  const draw = (): number => (chain.overflow ? 0 : random.pick([0, 0, 5, 9]));
+  return {
+    priorities: chain.priorities || random.below(2) === 0 ? { a: draw(), b: draw(), picture: draw() } : undefined,
+    priority: draw(),
+    reversed: random.below(3) === 0,
+    copies: random.pick([undefined, before.copies, 0, draw()]),
+    window: random.pick([before.window, before.window, 1, 4]),
+    generation: (before.generation ?? 0) + random.pick([0, 0, 1]),
+  };
+}
+
 /** One rule for all names, or one for each. `rule` gets the last level of the filter. */
-function rulesFor({ priorities }: CrashChain, rule: (name: string) => object): object[] {
-  if (priorities === undefined) return [rule('#')];
-  return Object.entries(priorities).map(([name, priority]) => ({
+function rulesFor({ priorities, priority, reversed }: ChainEdit, rule: (name: string) => object): object[] {
+  if (priorities === undefined) return [{ ...rule('#'), priority }];
+  const rules = Object.entries(priorities).map(([name, priority]) => ({
     ...rule(name),
     priority,
     conflate: name === PICTURE,
   }));
+  return reversed ? rules.reverse() : rules;
 }
 
 export function isHop(link: ChainLink): boolean {
@@ -111,19 +142,31 @@ export function prefixAfter(chain: CrashChain, count: number): string {
   return `${chain.links[count] === 'delay' ? '$delayed/1/' : ''}${levelAfter(chain, count)}`;
 }
 
-function bridgeTo(port: number, version = 5): object {
-  const session = { clientid: 'b', username: 'trusted', clean_start: false, keepalive: 3600 };
+function bridgeTo(port: number, { window, generation = 0 }: ChainEdit, version = 5): object {
+  const session = {
+    clientid: 'b',
+    username: 'trusted',
+    clean_start: false,
+    keepalive: 3600 + generation,
+    max_inflight: window,
+  };
   const kept = version === 5 ? { conn_properties: { session_expiry_interval: 86_400 } } : {};
   return { server: `mqtt-tcp://127.0.0.1:${port}`, proto_ver: version, backoff_max: '1s', ...session, ...kept };
 }
 
-export function configurationOf(chain: CrashChain, gateway: number, places: ChainPlaces): string {
+export function configurationOf(
+  chain: CrashChain,
+  gateway: number,
+  places: ChainPlaces,
+  edit: ChainEdit = chain,
+): string {
   const { source, links, qos, overflow } = chain;
   const ends = gateway === gatewayAfter(chain) ? chain.ends : [];
   const retain = chain.ends.includes('retained');
   const last = `${levelAfter(chain)}/#`;
   // Otherwise a result that is refused for a while can replace a newer one.
   const order = chain.affinity ? { affinity: 'topic', window: 1 } : retain ? { order: 'topic' } : {};
+  const socket = { enable: true, mode: 'listen', recv_max_size: edit.generation ? `${edit.generation}MB` : undefined };
   const rules: Record<string, object> = {};
   const req: Record<string, object> = {};
   const mqtt: Record<string, object> = {};
@@ -131,14 +174,14 @@ export function configurationOf(chain: CrashChain, gateway: number, places: Chai
     if (gatewayAfter(chain, i) !== gateway) continue;
     const from = `${levelAfter(chain, i)}/#`;
     const to = prefixAfter(chain, i + 1);
-    const work = rulesFor(chain, (name) => ({
+    const work = rulesFor(edit, (name) => ({
       local_topic: from.replace('#', name),
       result_topic: `${to}/${name.replace('#', '{1}')}`,
       result_qos: qos,
       result_retain: retain,
     }));
     if (link === 'rule') rules[`r${i}`] = { from, to: `${to}/{1}`, retain };
-    if (link === 'work') req[`w${i}`] = { enable: true, req_url: `inproc://w${i}`, mode: 'listen', work, ...order };
+    if (link === 'work') req[`w${i}`] = { ...socket, req_url: `inproc://w${i}`, work, window: edit.window, ...order };
     if (!isHop(link)) continue;
     const named = (name: string, priority?: number): object => ({
       local_topic: from.replace('#', name),
@@ -146,9 +189,9 @@ export function configurationOf(chain: CrashChain, gateway: number, places: Chai
       priority,
     });
     mqtt.next = {
-      ...bridgeTo(places.gateways[gateway + 1], chain.version),
+      ...bridgeTo(places.gateways[gateway + 1], edit, chain.version),
       forwards: [
-        ...(chain.alarms ? [named('a', 0), named('alarm', 5)] : rulesFor(chain, named)),
+        ...(chain.alarms ? [named('a', 0), named('alarm', 5)] : rulesFor(edit, named)),
         { local_topic: 'batches/#' },
         { local_topic: 'secret/#' },
       ],
@@ -157,11 +200,16 @@ export function configurationOf(chain: CrashChain, gateway: number, places: Chai
     };
   }
   const subscription = [{ remote_topic: 'far/#', local_topic: `${prefixAfter(chain, 0)}/#`, qos, retain }];
-  if (source === 'downlink' && gateway === 0) mqtt.down = { ...bridgeTo(places.down), subscription };
-  const forwards = rulesFor(chain, (name) => ({ local_topic: last.replace('#', name), qos }));
-  if (ends.includes('uplink')) mqtt.up = { ...bridgeTo(places.up), forwards };
+  if (source === 'downlink' && gateway === 0) mqtt.down = { ...bridgeTo(places.down, edit), subscription };
+  const forwards = rulesFor(edit, (name) => ({ local_topic: last.replace('#', name), qos }));
+  const copies =
+    edit.copies === undefined
+      ? []
+      : [{ local_topic: last.replace('#', '+'), remote_topic: 'copy/+', priority: edit.copies }];
+  if (ends.includes('uplink')) mqtt.up = { ...bridgeTo(places.up, edit), forwards: [...copies, ...forwards] };
   const webhook = { url: 'http://127.0.0.1:1/', events: [{ event: 'on_message_publish', topic: last }] };
-  const spool = { enable: true, push_url: 'inproc://spool', mode: 'listen', spool: '1MB' };
+  const spooled = forwards.map((rule) => ({ ...rule, retain: chain.someRetained ? 'retained' : undefined }));
+  const spool = { ...socket, push_url: 'inproc://spool', spool: '1MB', forwards: spooled };
   return JSON.stringify({
     listeners: { tcp: { bind: '127.0.0.1:0' } },
     auth: { acl_file: `${places.folder}/acl` },
@@ -170,7 +218,7 @@ export function configurationOf(chain: CrashChain, gateway: number, places: Chai
     topics: { delayed: { enable: true }, unpack: ['batches/+'] },
     rules,
     bridges: {
-      nng: { req, push: ends.includes('spool') ? { s: { ...spool, forwards } } : {} },
+      nng: { req, push: ends.includes('spool') ? { s: spool } : {} },
       mqtt,
     },
     webhook: ends.includes('webhook') ? webhook : undefined,

@@ -9,12 +9,13 @@ import { Disk } from '../model/disk.ts';
 import type { Build } from './build.ts';
 
 const HOUR_MS = 3_600_000;
+const STOP_MS = 5000;
 
-/** One run of a gateway, from its start to its kill. */
+/** One run of a gateway, from its start to its kill or stop. */
 export interface Life {
   readonly gateway: Gateway;
   readonly hangUps: (() => unknown)[];
-  state: 'starting' | 'running' | 'over';
+  state: 'starting' | 'running' | 'stopping' | 'over';
 }
 
 export interface ChainDrop {
@@ -37,14 +38,14 @@ export class ChainNode {
   commitMs = 0;
   declare life: Life;
   private readonly build: Build;
-  private readonly loaded: ReturnType<Build['loadConfig']>;
+  private readonly load: () => ReturnType<Build['loadConfig']>;
   private readonly clock: Clock;
   /** The steps of the writer that wait for a slow commit, and when the last is due. */
   private readonly writing = { steps: 0, untilMs: 0 };
 
   constructor(build: Build, file: string, clock: Clock, url?: string) {
     this.build = build;
-    this.loaded = build.loadConfig({ file, env: {}, cwd: '/' });
+    this.load = () => build.loadConfig({ file, env: {}, cwd: '/' });
     this.disk.fillsDisk = true;
     this.disk.inTurn = (commits, step) =>
       this.write(commits && this.life.state === 'running' ? this.commitMs : 0, step);
@@ -60,11 +61,11 @@ export class ChainNode {
   }
 
   async start(): Promise<void> {
-    const { clock, loaded } = this;
+    const { clock, load } = this;
     const log = (...line: unknown[]): unknown =>
       process.env.CHAIN_LOG && console.log(clock.mono(), JSON.stringify(line));
-    const parts = { log, clock, load: () => loaded, relog: () => {}, cluster: await this.claim() };
-    const gateway = this.build.createGateway(loaded, parts);
+    const parts = { log, clock, load, relog: () => {}, cluster: await this.claim() };
+    const gateway = this.build.createGateway(load(), parts);
     const life: Life = { gateway, hangUps: [], state: 'starting' };
     this.life = life;
     const { drops } = gateway.metrics;
@@ -75,6 +76,18 @@ export class ChainNode {
     };
     await this.disk.mount(() => gateway.start());
     this.life.state = 'running';
+  }
+
+  /** As for SIGTERM. Its peers go on until it has ended. */
+  async stop(): Promise<void> {
+    this.life.state = 'stopping';
+    await this.life.gateway.stop(STOP_MS);
+    await this.kill();
+  }
+
+  async reload(): Promise<void> {
+    const result = await this.life.gateway.reload();
+    if (!result.ok) throw new Error(`the reload was refused: ${JSON.stringify(result)}`);
   }
 
   /** From here on, nothing that the gateway does reaches its store or a peer. Resolves when it has shut down. */
@@ -120,7 +133,7 @@ export class ChainNode {
       db.query = ((...statement: Parameters<typeof query>) => {
         const state = statement[3] === 'apply' ? this.life.state : 'starting';
         if (state === 'over') return Promise.resolve([{ used: 0 }]);
-        if (state === 'running' && this.disk.state !== 'ok')
+        if (state !== 'starting' && this.disk.state !== 'ok')
           return Promise.reject(new build.PostgresError('failed', 'fault on demand'));
         const answer = query(...statement);
         const ended: Promise<unknown> = answer.catch(() => {}).then(() => statements.delete(ended));
@@ -129,6 +142,12 @@ export class ChainNode {
       }) as typeof query;
       return made;
     };
-    return { inForce: (loaded) => loaded, journal, fenced: null, problem: () => null } as ClusterRole;
+    return {
+      inForce: (loaded) => loaded,
+      admit: async (_) => {},
+      journal,
+      fenced: null,
+      problem: () => null,
+    } as ClusterRole;
   }
 }

@@ -1,10 +1,10 @@
 // One seeded run of the crash tests: a chain, traffic whose acknowledgements wait, disks that fail or are full,
-// slow commits, outages, lines that break or lose an answer, and kills at drawn steps. judge.ts has the invariants,
-// which must hold after each round.
+// slow commits, outages, and lines that break or lose an answer. At drawn steps a gateway is killed, stopped or
+// reloaded, often with an edited configuration. judge.ts has the invariants, which must hold after each round.
 import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
 import { batched, batchOf } from '../../harness/batches.ts';
 import { Random } from '../../harness/random.ts';
-import { drawChain, drawPriorities, gatewayAfter, isHop, PICTURE } from './chain.ts';
+import { type ChainEdit, drawChain, drawEdit, drawPriorities, gatewayAfter, isHop, PICTURE } from './chain.ts';
 import { ChainJudge } from './judge.ts';
 import { isPicture } from './losses.ts';
 import type { ChainNode } from './node.ts';
@@ -21,7 +21,8 @@ export function playChain(seed: number, world?: ChainWorld): Promise<string | nu
   const random = new Random(seed);
   // Earlier builds do not know the key.
   const affinity = world?.builds === undefined && new Random(seed + 2).below(3) === 0;
-  const chain = { ...drawPriorities(drawChain(random), new Random(seed + 1)), affinity };
+  const drawn = drawPriorities(drawChain(random), new Random(seed + 1));
+  const chain = { ...drawn, affinity, someRetained: drawn.ends.includes('spool') && random.below(2) === 0 };
   const play = async (site: ChainSite): Promise<string | null> => {
     const player = new Player(site, random);
     for (let round = 0; round < ROUNDS; round++) {
@@ -42,6 +43,8 @@ class Player {
   private readonly marks: { readonly atMs: number; readonly count: number }[] = [];
   /** The first message of this round. */
   private first = 0;
+  private readonly edits: ChainEdit[] = [];
+  private interruptions: string[] = [];
 
   constructor(site: ChainSite, random: Random) {
     this.site = site;
@@ -55,30 +58,31 @@ class Player {
     const node = random.pick(site.nodes);
     const fault = site.chain.overflow ? 'outage' : random.pick(['none', 'none', 'failing', 'failing', 'full'] as const);
     this.first = site.sent.length;
+    this.interruptions = [];
     for (const one of site.nodes) one.commitMs = random.pick([0, 0, 40]);
     if (random.below(8) === 0) await intrude(site, Buffer.from(random.bytes(8)).toString('hex'));
     // A quiet store commits everything at once, so some runs keep it busy first.
     await this.traffic(random.pick([2, 4, 25]));
     if (fault === 'outage') await this.outage();
     if (fault === 'none' && site.nodes.length > 1) await this.lineFault();
+    if (fault === 'none' && random.below(3) > 0) await this.absence();
     const healed = fault === 'failing' || fault === 'full' ? await this.diskFault(node, fault) : false;
     const victim = random.below(4) === 0 ? random.pick(site.nodes) : node;
     // Pictures have no promise across a kill, so some rounds judge them without one.
     const isSpared = site.chain.priorities !== undefined && random.below(2) === 0;
-    if (!isSpared) await this.kill(victim);
+    if (!isSpared) await this.interruptSoon(victim);
     if (!isSpared && random.below(5) === 0) {
       await site.run(2500, random.below(60));
-      await this.crash(victim);
+      await this.interrupt(victim);
     }
-    if (node.disk.state !== 'ok') await this.traffic(random.below(4));
+    await this.traffic(random.below(4));
     node.disk.set('ok');
     site.comeBack();
     if (this.makesDeadLetters(node, fault))
       for (const payload of await site.retryDeadLetters(site.nodes[site.nodes.indexOf(node) - 1]))
         this.judge.retried.add(payload);
     if (fault === 'failing' || fault === 'full') this.excuseRefusals(node);
-    const [at, killed] = [node, victim].map((one) => site.nodes.indexOf(one));
-    return `${fault} at ${at}${healed ? ' and healed' : ''}, ${isSpared ? 'no kill' : `kill of ${killed}`}`;
+    return [`${fault} at ${site.nodes.indexOf(node)}${healed ? ' and healed' : ''}`, ...this.interruptions].join(', ');
   }
 
   /**
@@ -110,7 +114,8 @@ class Player {
     site.answerMs = answerMs;
     site.workMs = random.pick([1, 1, ...ANSWER_MS]);
     this.marks.push({ atMs: site.clock.mono(), count: site.copiesAt('live').length });
-    for (let count = random.pick([1, 1, 1, 3]); count > 0; count--) site.publish(random.pick(['a', 'a', 'b']));
+    for (let count = random.pick([1, 1, 1, 3]); count > 0; count--)
+      site.publish(random.pick(['a', 'a', 'b']), site.chain.someRetained && random.below(3) === 0);
     if (site.chain.priorities) for (let count = random.pick([0, 1, 3]); count > 0; count--) site.publish(PICTURE);
   }
 
@@ -129,8 +134,17 @@ class Player {
     const { site, random } = this;
     site.leave('line');
     await this.traffic(random.pick([4, 12]));
-    await this.crash(site.nodes[0]);
+    await this.interrupt(site.nodes[0]);
     await this.traffic(random.pick([0, 4, 12]));
+  }
+
+  /** Messages wait for a receiver until the end of the round. */
+  private async absence(): Promise<void> {
+    const { site, random } = this;
+    // A peer that leaves loses what is on its way to it [exception 6].
+    await site.settle();
+    for (const name of ['line', 'uplink', 'spool']) if (random.below(3) > 0) site.leave(name);
+    await this.traffic(random.pick([2, 12]));
   }
 
   private async lineFault(): Promise<void> {
@@ -165,17 +179,30 @@ class Player {
     return true;
   }
 
-  private async kill(node: ChainNode): Promise<void> {
+  private async interruptSoon(node: ChainNode): Promise<void> {
     const { site, random } = this;
     this.publish();
     // The moment after an acknowledgement is the most dangerous, since the publisher will not repeat the message.
-    if (node.commitMs > 0 && node !== site.nodes[0]) await site.untilAcknowledgedBy(node);
+    if (site.chain.links.includes('work') && random.below(2) === 0) await site.untilWorking(node);
+    else if (node.commitMs > 0 && node !== site.nodes[0]) await site.untilAcknowledgedBy(node);
     else if (random.below(2) === 0) await site.run(2500, random.below(80));
     else for (let steps = 0; steps < 500 && site.sent.at(-1)?.answer === undefined; steps++) await site.run(50, 1);
-    await this.crash(node);
+    await this.interrupt(node);
   }
 
-  private async crash(node: ChainNode): Promise<void> {
+  private async interrupt(node: ChainNode): Promise<void> {
+    const { site, random, edits } = this;
+    const at = site.nodes.indexOf(node);
+    const how = random.pick(['crash', 'crash', 'restart', 'reload'] as const);
+    const isEdited = how === 'reload' || random.below(2) === 0;
+    if (isEdited) edits[at] = drawEdit(site.chain, edits[at] ?? {}, random);
+    site.edit(at, edits[at]);
+    this.interruptions.push(`${how} of ${at}${isEdited ? ` with ${JSON.stringify(edits[at])}` : ''}`);
+    await (how === 'reload' ? site.reload(node) : this.endAndStart(node, how));
+  }
+
+  /** An orderly stop has no excuse that a kill lacks. */
+  private async endAndStart(node: ChainNode, how: 'crash' | 'restart'): Promise<void> {
     const { site, judge } = this;
     const unsettled = site.sent.slice(this.first).map(({ payload }) => payload);
     for (const { payload, answer } of site.sent) if (answer === undefined) judge.interrupted.add(payload);
@@ -186,7 +213,7 @@ class Player {
     if (node === site.last && (node.disk.state !== 'failing' || !node.degraded)) this.excuseLatest();
     if (node.disk.state === 'failing' || (node.disk.state === 'full' && node.postgres !== null))
       this.excuseRound(judge.mayRepeatLate);
-    await site.crash(node);
+    await site[how](node);
     // After a start, the gateway has to learn of the fault again [exception 12].
     if (node === site.last && node.disk.state !== 'ok' && site.chain.links.filter(isHop).at(-1) !== 'batch')
       for (let n = this.first; n < site.sent.length + 12; n++) judge.liveMayRepeat.add(String(n));

@@ -21,7 +21,9 @@ import { type Copy, Device, type Outgoing } from '../model/flows/device.ts';
 import { type Build, loadBuild } from './build.ts';
 import {
   ACL,
+  type ChainEdit,
   type ChainEnd,
+  type ChainPlaces,
   type CrashChain,
   configurationOf,
   gatewayAfter,
@@ -76,11 +78,14 @@ export class ChainSite {
   readonly drops: (ChainDrop & { readonly sentCount: number })[] = [];
   readonly nodes: ChainNode[] = [];
   readonly clock = new WholeClock();
-  /** The clients that stay disconnected, and `line` for the bridges between the gateways. */
+  /** The clients that stay disconnected, `uplink`, `spool`, and `line` for the bridges between the gateways. */
   private readonly away = new Set<string>();
   private readonly folder = mkdtempSync(join(tmpdir(), 'chains-'));
   private readonly servers: Server[] = [];
   private readonly lines = new Set<() => void>();
+  /** Disconnect the `uplink` and the peer of the `spool`, while they are there. */
+  private readonly cuts = new Map<string, () => unknown>();
+  declare private places: ChainPlaces;
   private readonly source: Device;
   private readonly uplink = new Device(5, 'client');
   private readonly clients = new Map<string, Client>();
@@ -113,10 +118,15 @@ export class ChainSite {
   }
 
   /** The payload is the number of the message. */
-  publish(name: string): void {
+  publish(name: string, retain = false): void {
     const { chain, sent } = this;
     const topic = `${chain.source === 'client' ? prefixAfter(chain, 0) : 'far'}/${name}`;
-    sent.push({ topic, payload: String(sent.length), qos: chain.qos, retain: chain.ends.includes('retained') });
+    sent.push({
+      topic,
+      payload: String(sent.length),
+      qos: chain.qos,
+      retain: retain || chain.ends.includes('retained'),
+    });
     this.source.publish(sent.slice(-1));
   }
 
@@ -165,19 +175,41 @@ export class ChainSite {
       await this.run(10);
   }
 
+  /** Runs until the workers of a gateway have a job that takes a while, or for three seconds. */
+  async untilWorking({ life }: ChainNode): Promise<void> {
+    const queues = life.gateway.broker.queues.all().filter(({ name }) => name.startsWith('nng:req'));
+    this.workMs = 400;
+    for (let ms = 0; ms < 3000 && queues.every(({ taken }) => taken === 0); ms += 50) await this.run(50);
+  }
+
   async crash(node = this.nodes[0]): Promise<void> {
     await this.kill(node);
     await this.start(node);
   }
 
-  /** Disconnects a client, or the `line`, until comeBack(). */
+  async restart(node = this.nodes[0]): Promise<void> {
+    await this.until(node.stop());
+    await this.start(node);
+  }
+
+  reload(node = this.nodes[0]): Promise<void> {
+    return this.until(node.reload());
+  }
+
+  /** Takes effect with the next start or reload. */
+  edit(gateway: number, edit?: ChainEdit): void {
+    writeFileSync(join(this.folder, `${gateway}.conf`), configurationOf(this.chain, gateway, this.places, edit));
+  }
+
+  /** Disconnects a client, the `uplink`, the `spool` or the `line`, until comeBack(). */
   leave(name: string): void {
     this.away.add(name);
     if (name === 'line') for (const cut of [...this.lines]) cut();
-    else this.clients.get(name)?.hangUp?.();
+    else (this.cuts.get(name) ?? this.clients.get(name)?.hangUp)?.();
   }
 
   comeBack(): void {
+    if (this.away.delete('spool')) this.startPuller(this.last.life);
     this.away.clear();
     for (const node of this.nodes) this.connectClients(node);
   }
@@ -196,18 +228,13 @@ export class ChainSite {
     const queue = life.gateway.broker.queues?.find('mqtt:next');
     const payloads: string[] = [];
     const note = ({ message }: Entry): boolean => payloads.push(Buffer.from(message.payload).toString()) > 0;
-    let moving = true;
-    const moved = Promise.resolve(queue?.deadLetters?.moveTo(queue, note)).finally(() => {
-      moving = false;
-    });
-    while (moving) await this.run(5);
-    await moved;
+    await this.until(Promise.resolve(queue?.deadLetters?.moveTo(queue, note)));
     return payloads;
   }
 
   /** What has arrived, in order. `watcher` reads `secret/#` at the last gateway. */
   copiesAt(end: Exclude<ChainEnd, 'retained'> | 'watcher'): Copy[] {
-    if (end === 'uplink') return this.uplink.received;
+    if (end === 'uplink') return this.uplink.received.filter(({ topic }) => !topic.startsWith('copy/'));
     if (end === 'webhook') return this.posted;
     if (end === 'spool') return this.pulled;
     return [...this.clients].flatMap(([name, { device }]) => (name.startsWith(end) ? device.received : []));
@@ -244,7 +271,7 @@ export class ChainSite {
   private async open(builds: readonly Build[], url?: string): Promise<void> {
     const { chain, folder, nodes } = this;
     const numbers = Array.from({ length: gatewayAfter(chain) + 1 }, (_, i) => i);
-    const places = {
+    this.places = {
       folder,
       up: await this.listen((socket) => this.serve(this.uplink, this.last.life, socket)),
       down: await this.listen((socket) => this.serve(this.source, nodes[0].life, socket)),
@@ -252,7 +279,7 @@ export class ChainSite {
     };
     writeFileSync(join(folder, 'acl'), ACL);
     for (const i of numbers) {
-      writeFileSync(join(folder, `${i}.conf`), configurationOf(chain, i, places));
+      this.edit(i);
       const postgresUrl = chain.postgres === i ? url : undefined;
       nodes.push(new ChainNode(builds[i % builds.length], join(folder, `${i}.conf`), this.clock, postgresUrl));
       nodes[i].onDrop = (drop) => this.drops.push({ ...drop, sentCount: this.sent.length });
@@ -274,21 +301,25 @@ export class ChainSite {
     for (const [i, link] of chain.links.entries())
       if (link === 'work' && nodes[gatewayAfter(chain, i)] === node)
         for (let left = chain.affinity ? 3 : 1; left > 0; left--) this.startWorker(node.life, `inproc://w${i}`);
-    if (node === this.last && chain.ends.includes('spool')) this.startPuller(node.life);
+    if (node === this.last) this.startPuller(node.life);
     this.connectClients(node);
     // Only connections over loopback take real time.
     if (node === nodes[0]) while (!this.source.connected) await this.run(1);
-    if (node === this.last && chain.ends.includes('uplink')) while (!this.uplink.connected) await this.run(1);
+    if (node === this.last && chain.ends.includes('uplink') && !this.away.has('uplink'))
+      while (!this.uplink.connected) await this.run(1);
   }
 
   private async kill(node: ChainNode): Promise<void> {
-    if (node.life === undefined) return;
-    let stopping = true;
-    const stopped = node.kill().finally(() => {
-      stopping = false;
-    });
-    while (stopping) await this.run(5);
-    await stopped;
+    if (node.life !== undefined) await this.until(node.kill());
+  }
+
+  /** Lets time pass until `work` is done. */
+  private async until(work: Promise<unknown>): Promise<void> {
+    let isOver = false;
+    const end = (): unknown => (isOver = true);
+    work.then(end, end);
+    while (!isOver) await this.run(5);
+    await work;
   }
 
   // ---- peers
@@ -360,11 +391,14 @@ export class ChainSite {
 
   /** Lets a device be the remote broker of a bridge. */
   private serve(remote: Device, life: Life, socket: Socket): void {
-    if (life.state === 'over') return void socket.destroy();
-    life.hangUps.push(() => {
+    const isUplink = remote === this.uplink;
+    if (life.state === 'over' || (isUplink && this.away.has('uplink'))) return void socket.destroy();
+    const hangUp = (): void => {
       remote.detach();
-      socket.resetAndDestroy();
-    });
+      if (socket.writable) socket.resetAndDestroy();
+    };
+    life.hangUps.push(hangUp);
+    if (isUplink) this.cuts.set('uplink', hangUp);
     // A socket that stays silent was dialled by a gateway that is gone.
     socket.once('data', (connect) => {
       // An SP peer may still be dialling an earlier owner of the port.
@@ -426,11 +460,19 @@ export class ChainSite {
   }
 
   private startPuller(life: Life): void {
+    if (!this.chain.ends.includes('spool') || this.away.has('spool')) return;
     const socket = life.gateway.native.open('pull0', SP_DEFAULTS);
-    socket.onMessage((bytes, start, end) => {
+    const lastPipes = new Map<string, unknown>();
+    socket.onMessage((bytes, start, end, pipe) => {
       const [payload] = /\d+$/.exec(Buffer.from(bytes.subarray(start, end)).toString()) ?? [''];
-      if (life.state !== 'over') this.pulled.push({ ...this.sent[Number(payload)], payload });
+      const copy = { ...this.sent[Number(payload)], payload };
+      // A new connection begins with the retained value, whatever the one before it has had.
+      const isFirst = this.chain.someRetained && copy.retain && lastPipes.get(copy.topic) !== pipe;
+      if (life.state === 'over' || (isFirst && this.pulled.some((one) => one.payload === payload))) return;
+      lastPipes.set(copy.topic, pipe);
+      this.pulled.push(copy);
     });
+    this.cuts.set('spool', () => socket.stop(0));
     socket.dial('inproc://spool');
     life.hangUps.push(() => socket.stop(0));
   }

@@ -272,7 +272,14 @@ export class World {
     const queues =
       journal === undefined
         ? queuesOver(store, clock, log, metrics)
-        : new QueueRegistry({ clock, log, store: journal, budget: () => 64 << 20, drops: metrics.drops });
+        : new QueueRegistry({
+            tables: new JournalTables(memoryJournal()),
+            clock,
+            log,
+            store: journal,
+            budget: () => 64 << 20,
+            drops: metrics.drops,
+          });
     const attach = (options: LocalOptions): LocalClient => ({ ...stub.attach(options), publish: this.resultOf(made) });
     const broker = {
       attach,
