@@ -81,8 +81,8 @@ const COMMENTED = /\.(?:tsx?|[cm]?js|c|py|sh)$/;
 /** Files that may depend on each other through types. */
 const TYPE_CYCLE_FILES = 3;
 
-/** May keep state that all gateways of a process share: the helper process for name lookups, and the bound libc. */
-const PROCESS_WIDE: readonly string[] = ['outbound/lookup.ts', 'base/libc.ts'];
+/** May keep state that all gateways of a process share: the helper for name lookups, libc, and a read of /proc. */
+const PROCESS_WIDE: readonly string[] = ['outbound/lookup.ts', 'base/libc.ts', 'transport/liveness.ts'];
 
 /** Files that run at import time by design: the command, and worker threads. */
 function isEntry(file: string): boolean {

@@ -13,6 +13,7 @@ export interface Libc {
   connect(fd: number, address: Uint8Array, bytes: number): number;
   getsockopt(fd: number, level: number, name: number, value: Uint8Array, bytes: Uint32Array): number;
   setsockopt(fd: number, level: number, name: number, value: Uint8Array, bytes: number): number;
+  ioctl(fd: number, request: number, value: Int32Array): number;
   /** Gives freed memory back to the system. Does nothing with another libc than GNU's. */
   trim(): void;
   /** After a call has failed: closes `fd` and returns an error whose `code` is the name of errno. */
@@ -78,6 +79,7 @@ function libcOf(koffi: Koffi): Libc {
     connect: call('int connect(int fd, const uint8_t *address, uint32_t bytes)'),
     getsockopt: call('int getsockopt(int fd, int level, int name, uint8_t *value, uint32_t *bytes)'),
     setsockopt: call('int setsockopt(int fd, int level, int name, const uint8_t *value, uint32_t bytes)'),
+    ioctl: call('int ioctl(int fd, unsigned long request, int32_t *value)'),
     trim: () => {
       try {
         call('int malloc_trim(size_t pad)')(0);

@@ -15,7 +15,7 @@ export const OPTIONAL_FEATURES = {
   abstractSocket: { what: 'an abstract:// address', packages: ['koffi'] },
   bindInterface: { what: 'binding a socket to an interface', packages: ['koffi'] },
   sendBuffer: { what: 'fitting the buffer of a Unix socket to its peer', packages: ['koffi'] },
-  unsentLimit: { what: 'limiting what waits in the kernel for a TCP peer', packages: ['koffi'] },
+  unsentLimit: { what: 'tracking and limiting what waits in the kernel for a TCP peer', packages: ['koffi'] },
   argon2id: { what: 'argon2id', packages: ['@node-rs/argon2'] },
   sqlite: { what: 'persistence on Node.js before 22.13', packages: ['libsql'] },
   aedes: { what: 'engine = aedes', packages: ['aedes'] },

@@ -330,6 +330,9 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
       this.doubt(this.peers[0]);
       return;
     }
+    // The old pipe of a peer that has restarted would take its turns, and those messages would arrive late.
+    if (this.protocol === 'push0' && !pipe.isLocal)
+      for (const old of this.peers) if (old.connection.remoteAddress === pipe.connection.remoteAddress) old.probe();
     this.peers.push(pipe);
     if (this.paused) pipe.pause();
     if (endpoint instanceof DialEndpoint) endpoint.pipeUp();
@@ -408,9 +411,9 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     return false;
   }
 
-  /** A second peer may be the first one, back from another address. A peer on this machine cannot vanish unnoticed. */
+  /** A second peer may be the first one, back from another address. */
   private doubt(pipe: Pipe): void {
-    if (this.doubted === pipe || /^(?:$|127\.|::1$)/.test(pipe.connection.remoteAddress)) return;
+    if (this.doubted === pipe || pipe.isLocal) return;
     this.doubted = pipe;
     void this.check(pipe, CHECKS, 0);
   }

@@ -21,7 +21,7 @@ export interface PipeView {
   /** Wall-clock milliseconds. */
   readonly since: number;
   readonly queuedBytes: number;
-  /** Bytes that the operating system has taken; absent without a socket. */
+  /** Bytes that the operating system has taken, or with receipts the peer's machine; absent without a socket. */
   readonly wireBytes?: number;
   readonly messagesSent: number;
   readonly messagesReceived: number;
@@ -64,8 +64,8 @@ export interface SpPeer extends PipeView {
 /**
  * Delivery state of a sent message. SP has no acknowledgement, and a peer refuses by closing: a pair that has a peer,
  * a message above its size limit. So a message larger than any its peer has accepted stays 'waiting' for a moment after
- * the transport has it, as do those behind it. 'taken': some peer's transport has it and has not refused it. 'lost':
- * all its peers closed before they had read it.
+ * it has arrived, as do those behind it. 'taken': some peer's machine has it and has not refused it. 'lost':
+ * all its peers closed before they had read it, or do not answer while another peer does.
  */
 export interface Receipt {
   state(): 'waiting' | 'taken' | 'lost';

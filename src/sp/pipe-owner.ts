@@ -17,6 +17,7 @@ export type Framing = 'tcp' | 'ipc' | 'message';
 export interface PipeOwner {
   /** Whether a sender is waiting for pipeRoom(). */
   readonly waiting: boolean;
+  readonly peers: readonly Pipe[];
   pipeUp(pipe: Pipe): void;
   /** The pipe takes no more messages, although its connection may take a while to close. May be called again. */
   pipeLeft(pipe: Pipe, reason: string): void;

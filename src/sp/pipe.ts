@@ -9,6 +9,7 @@ import {
   type Reprioritize,
   WINDOW_BYTES,
 } from '../base/fair-backlog.ts';
+import { isLoopback } from '../base/networks.ts';
 import type { SharedBytes } from '../base/shared-bytes.ts';
 import type { Flushable } from '../base/turn.ts';
 import { copyWords, WordView } from '../base/words.ts';
@@ -22,6 +23,7 @@ import { type PipeView, type Receipt, type SpPeer, UNLABELLED } from './pattern.
 import type { Framing, PipeContext } from './pipe-owner.ts';
 import { PipeReader } from './pipe-reader.ts';
 import { Receipts } from './receipts.ts';
+import { RemoteOutput } from './remote-output.ts';
 import { IPC_HEADER_BYTES, TCP_HEADER_BYTES, writeFrameHeader } from './wire.ts';
 
 /** Extra allowance per turn for a caught-up peer whose transport reports progress only after the turn. */
@@ -30,6 +32,8 @@ const TURN_BYTES = 1_048_576;
 const RESET_MS = 100;
 /** Idle time before TCP keep-alive probes on a pair, where a vanished peer blocks its successor. */
 const PAIR_KEEP_ALIVE_MS = 3000;
+/** The shortest idle time that can be set, and the usual one. */
+const [PROBE_MS, KEEP_ALIVE_MS] = [1000, 60_000];
 /**
  * A dialer of nanomsg 1.1 that refuses a frame keeps what it had read ahead of the body, and takes that for the
  * greeting of its next connections. So the first frame above its default limit is announced: the body follows the
@@ -42,6 +46,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   readonly id: number;
   readonly url: string;
   readonly since: number;
+  /** Whether the peer is on this machine, and so cannot vanish unnoticed. */
+  readonly isLocal: boolean;
   dirty = false;
   state: 'greeting' | 'up' | 'ending' | 'closed' = 'greeting';
   messagesSent = 0;
@@ -86,6 +92,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.context = context;
     this.framing = framing;
     this.since = context.clock.now();
+    this.isLocal = connection.remoteAddress === '' || isLoopback(connection.remoteAddress);
     // Inside the process nothing is lost unseen.
     this.receipts = new Receipts(context.clock, connection.kind !== 'memory');
     const { row } = context;
@@ -115,6 +122,10 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     return this.queue.bytes + this.unconfirmed() + (this.withheld?.body.length ?? 0);
   }
 
+  get reachable(): boolean {
+    return this.receipts.remote?.reachable !== false;
+  }
+
   get keepsUp(): boolean {
     return this.connection.queuedBytes === 0 || this.connection.offers !== true;
   }
@@ -130,6 +141,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   /** A plain snapshot, with no references to the pipe. */
   view(): PipeView {
     const { id, url, remote, since, queuedBytes, messagesSent, messagesReceived, dropped } = this;
+    const { sentBytes } = this.connection;
+    const pending = (this.receipts.remote && this.connection.unacknowledgedBytes?.()) ?? 0;
     return {
       id,
       url,
@@ -139,7 +152,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
       messagesSent,
       messagesReceived,
       dropped,
-      wireBytes: this.connection.sentBytes,
+      wireBytes: sentBytes && Math.max(0, sentBytes - pending),
     };
   }
 
@@ -154,19 +167,27 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.reader.start(connection, dialed);
   }
 
+  /** Has TCP probe an idle peer now. If its machine has restarted, the answer is a reset. */
+  probe(): void {
+    this.connection.probeAfter?.(PROBE_MS);
+    this.context.clock.after(PROBE_MS, () => this.connection.probeAfter?.(KEEP_ALIVE_MS));
+  }
+
   receipt(): Receipt {
-    const { last } = this;
+    const { last, context } = this;
+    if (!this.isLocal && this.receipts.remote === null)
+      this.receipts.follow(new RemoteOutput(this.connection, context.clock, context.owner));
     if (typeof last === 'number') return this.receipts.issue(this.sentBytes, last);
     return last === null ? LOST : this.queue.track();
   }
 
   overtakes(priority: number): boolean {
-    return this.queue.frames > 0 && priority > this.queue.priority;
+    return this.queue.frames > 0 && this.reachable && priority > this.queue.priority;
   }
 
   /** Whether a body of `bytes` would be sent immediately: the queue is empty and the window has room. */
   takes(bytes: number): boolean {
-    return !this.held && this.takesAhead(bytes);
+    return !this.held && this.reachable && this.takesAhead(bytes);
   }
 
   /** The same for sendAhead(). */
@@ -275,7 +296,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     if (this.state === 'greeting') this.destroy('stopped');
     if (this.state !== 'up') return;
     this.hurry(Number.POSITIVE_INFINITY);
-    this.connection.liftSendLimit?.();
+    this.connection.liftSendLimit?.(this.context.row.receives && this.messagesSent > 0 ? 'messages' : 'nothing');
     this.held = false;
     this.state = 'ending';
     this.closing = 'stopped';
@@ -286,6 +307,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   destroy(reason: string): void {
     if (this.state === 'closed') return;
     if (this.closing === '') this.closing = reason;
+    // The kernel can be asked only while the socket is open.
+    this.receipts.settled();
     this.connection.destroy();
     this.leave(this.closing);
   }

@@ -1,9 +1,10 @@
 // Decides which messages sent on one pipe count as delivered (Receipt in pattern.ts). Made by pipe.ts.
 // Positions are offsets in the pipe's output. Invariants: settled <= taken; a message is 'taken' once its end is
 // settled, and never changes back; after close() nothing is 'waiting'. Everything before the first message on trial is
-// settled as soon as the transport has it, so a peer that has accepted messages of some size costs no delay.
+// settled as soon as the peer's machine has it, so a peer that has accepted messages of some size costs no delay.
 import type { Clock } from '../base/clock.ts';
 import type { Receipt } from './pattern.ts';
+import type { RemoteOutput } from './remote-output.ts';
 
 /** A peer that refuses a message closes within this time of its arrival. */
 export const TRIAL_MS = 500;
@@ -12,14 +13,19 @@ export const TRIAL_MS = 500;
 interface Trial {
   readonly start: number;
   readonly end: number;
-  /** When the trial ends; infinite until the transport has the whole message. */
+  /** When the trial ends; infinite until the peer's machine has the whole message. */
   untilMs: number;
 }
 
 export class Receipts {
   state: 'open' | 'closing' | 'closed' = 'open';
   private readonly clock: Clock;
+  /** null if the peer is on this machine. */
+  remote: RemoteOutput | null = null;
+  /** What the transport has accepted, and how much of that the peer's machine has. */
+  private written = 0;
   private taken = 0;
+  private askedMs = -1;
   private largestBytes: number;
   private readonly trials: Trial[] = [];
 
@@ -27,6 +33,13 @@ export class Receipts {
   constructor(clock: Clock, tries: boolean) {
     this.clock = clock;
     this.largestBytes = tries ? 0 : Number.POSITIVE_INFINITY;
+  }
+
+  /** Call before the first issue(). */
+  follow(remote: RemoteOutput): void {
+    this.remote = remote;
+    this.taken = 0;
+    this.advance();
   }
 
   /** The receipt of the message of `bytes` that ends at position `end`. */
@@ -42,7 +55,12 @@ export class Receipts {
   /** The transport has accepted more bytes. */
   took(bytes: number): void {
     if (this.state !== 'open') return;
-    this.taken += bytes;
+    this.written += bytes;
+    if (this.remote === null) this.advance();
+  }
+
+  private advance(): void {
+    this.taken = Math.max(this.taken, this.written - (this.remote?.pending() ?? 0));
     const { trials } = this;
     for (let i = trials.length - 1; i >= 0 && trials[i].untilMs === Number.POSITIVE_INFINITY; i--)
       if (trials[i].end <= this.taken) trials[i].untilMs = this.clock.mono() + TRIAL_MS;
@@ -51,6 +69,11 @@ export class Receipts {
   /** The position up to which messages are delivered. */
   settled(): number {
     const { trials } = this;
+    // Thousands of receipts are checked in a row, so the kernel is asked only once a millisecond.
+    if (this.taken < this.written && this.clock.mono() >= this.askedMs + 1) {
+      this.askedMs = this.clock.mono();
+      this.advance();
+    }
     if (trials.length > 0 && this.state === 'open') {
       const nowMs = this.clock.mono();
       while (trials.length > 0 && trials[0].untilMs <= nowMs) trials.shift();
@@ -61,15 +84,17 @@ export class Receipts {
   /** The peer has ended its output. Returns true if the fate of some messages depends on how it closes. */
   peerEnded(): boolean {
     if (this.state !== 'open') return false;
-    const undecided = this.settled() < this.taken;
+    const undecided = this.settled() < this.written;
     this.state = 'closing';
     return undecided;
   }
 
-  /** The first call decides. @param read whether the peer has read all that the transport had taken */
+  /** The first call decides. @param read whether the peer has read all that its machine had taken */
   close(read: boolean): void {
     if (this.state === 'closed') return;
+    this.advance();
     if (!read) this.taken = this.settled();
+    this.written = this.taken;
     this.trials.length = 0;
     this.state = 'closed';
   }
@@ -86,7 +111,7 @@ class PipeReceipt implements Receipt {
 
   state(): 'waiting' | 'taken' | 'lost' {
     if (this.end <= this.receipts.settled()) return 'taken';
-    return this.receipts.state === 'closed' ? 'lost' : 'waiting';
+    return this.receipts.state === 'closed' || this.receipts.remote?.abandoned ? 'lost' : 'waiting';
   }
 
   closing(): boolean {

@@ -1,6 +1,6 @@
 // The base of a connection that runs on top of another: it has the same peer and shares its output queue.
 import type { Pace } from '../base/pace.ts';
-import type { Connection, TlsInfo } from './transport.ts';
+import type { Connection, LateInput, TlsInfo } from './transport.ts';
 
 export class ConnectionLayer<Below extends Connection> {
   readonly remote: string;
@@ -34,8 +34,16 @@ export class ConnectionLayer<Below extends Connection> {
     this.below.probeAfter?.(idleMs);
   }
 
-  liftSendLimit(): void {
-    this.below.liftSendLimit?.();
+  liftSendLimit(input?: LateInput): void {
+    this.below.liftSendLimit?.(input);
+  }
+
+  unacknowledgedBytes(): number {
+    return this.below.unacknowledgedBytes?.() ?? 0;
+  }
+
+  checkReachable(): boolean {
+    return this.below.checkReachable?.() !== false;
   }
 
   cork(): void {

@@ -1,32 +1,65 @@
-// Asks the kernel whether a TCP peer still acknowledges. Keep-alive does not run while data is in flight, and Node.js
-// cannot set TCP_USER_TIMEOUT, so a peer that vanished with data outstanding would be noticed only after 15 minutes.
-// Loaded by gateway/transports.ts when a second peer asks for the place of a pair's first. Source: proc(5), net/tcp.
+// Asks the kernel what has become of a socket's output. Keep-alive does not run while data is in flight, so a peer that
+// vanished with data outstanding would be noticed only after 15 minutes. Rare questions go to /proc, which needs no
+// package and also shows the peer's end of a local connection. Sources: proc(5), net/tcp; tcp(7); socket(7).
 import { readFile } from 'node:fs/promises';
+import { optionalLibc } from '../base/libc.ts';
 import type { Connection } from './transport.ts';
 
-/** Columns of /proc/net/tcp; addresses are hexadecimal, with the port after a colon. */
-const LOCAL = 1;
-const REMOTE = 2;
-const RETRANSMISSIONS = 6;
-const PROBES = 8;
+const SIOCOUTQ = 0x5411;
+const [SOL_SOCKET, SO_LINGER] = [1, 13];
+const [IPPROTO_TCP, TCP_INFO] = [6, 11];
+/** Retransmissions or probes in a row. A single one is common on a line that works. */
+const MISSES = 2;
+
+/** Over TCP, the bytes that are not acknowledged; on a Unix socket, 0 once the peer has read all. null = unknown. */
+export function pendingOutput(descriptor: number): number | null {
+  const bytes = new Int32Array(1);
+  return optionalLibc('unsentLimit')?.ioctl(descriptor, SIOCOUTQ, bytes) === 0 ? bytes[0] : null;
+}
+
+/** See Connection.checkReachable(). */
+export function checkReachable(descriptor: number): boolean {
+  const [libc, info] = [optionalLibc(), new Uint8Array(4)];
+  libc?.getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, info, Uint32Array.of(info.length));
+  const [, , retransmissions, probes] = info;
+  const reachable = Math.max(retransmissions, probes) < MISSES;
+  const linger = new Uint8Array(Int32Array.of(reachable ? 0 : 1, 0).buffer);
+  libc?.setsockopt(descriptor, SOL_SOCKET, SO_LINGER, linger, linger.length);
+  return reachable;
+}
+
+interface TcpRow {
+  readonly unacknowledged: boolean;
+  readonly unread: boolean;
+  readonly unanswered: boolean;
+}
+
+/** A read that is under way. At a stop, thousands of connections may ask at once. */
+let reading: Promise<Map<string, TcpRow[]>> | null = null;
+
+/** The TCP sockets of this machine from one port to another; none where the system does not tell. */
+export async function tcpRows(from: number | undefined, to: number | undefined): Promise<TcpRow[]> {
+  reading ??= readRows();
+  return (await reading).get(`${from} ${to}`) ?? [];
+}
+
+async function readRows(): Promise<Map<string, TcpRow[]>> {
+  const rows = new Map<string, TcpRow[]>();
+  for (const file of ['/proc/net/tcp', '/proc/net/tcp6'])
+    for (const line of (await readFile(file, 'latin1').catch(() => '')).split('\n')) {
+      const fields = line.match(/\w+/g)?.map((field) => Number.parseInt(field, 16)) ?? [];
+      const [, , from, , to, , output, input, , , retransmissions, , probes] = fields;
+      // A FIN counts as one byte.
+      const row = { unacknowledged: output > 1, unread: input > 1, unanswered: retransmissions + probes > 0 };
+      rows.set(`${from} ${to}`, [...(rows.get(`${from} ${to}`) ?? []), row]);
+    }
+  reading = null;
+  return rows;
+}
 
 /** Whether a retransmission or probe to the peer is unanswered right now. False where the system does not tell. */
 export async function isUnanswered({ local, remote }: Pick<Connection, 'local' | 'remote'>): Promise<boolean> {
-  const [from, to] = [local, remote].map(portSuffix);
-  for (const file of ['/proc/net/tcp', '/proc/net/tcp6']) {
-    const table = await readFile(file, 'latin1').catch(() => '');
-    const rows = table
-      .split('\n')
-      .filter((line) => line.includes(to))
-      .map((line) => line.trim().split(/\s+/))
-      .filter((row) => row[LOCAL]?.endsWith(from) && row[REMOTE]?.endsWith(to));
-    if (rows.length > 0)
-      return rows.every((row) => Number.parseInt(row[RETRANSMISSIONS], 16) > 0 || Number(row[PROBES]) > 0);
-  }
-  return false;
-}
-
-function portSuffix(address: string): string {
-  const port = Number(address.slice(address.lastIndexOf(':') + 1));
-  return `:${port.toString(16).toUpperCase().padStart(4, '0')}`;
+  const [from, to] = [local, remote].map((address) => Number(address.split(':').at(-1)));
+  const rows = await tcpRows(from, to);
+  return rows.length > 0 && rows.every((row) => row.unanswered);
 }

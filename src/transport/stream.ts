@@ -10,13 +10,23 @@ import { systemClock } from '../base/clock.ts';
 import type { Pace } from '../base/pace.ts';
 import { offerCorked, type WriteDone } from '../base/writer.ts';
 import { formatHostPort, plainAddress } from './address.ts';
+import { checkReachable, pendingOutput, tcpRows } from './liveness.ts';
 import { PacedInput } from './paced-input.ts';
 import { ReadBuffer, readInto } from './read-buffers.ts';
 import { FULL_READ_BYTES, ReadShare } from './read-share.ts';
 import { FIRST_LIMIT_BYTES, limitSendBuffer, type SendBuffer } from './send-buffer.ts';
 import { sliceWrites } from './sliced-writes.ts';
 import { descriptorOf, errorName } from './socket.ts';
-import type { CloseReason, Connection, Intake, LentReader, ReadBuffers, TlsInfo, TransportKind } from './transport.ts';
+import type {
+  CloseReason,
+  Connection,
+  Intake,
+  LateInput,
+  LentReader,
+  ReadBuffers,
+  TlsInfo,
+  TransportKind,
+} from './transport.ts';
 
 /** The addresses of a connection, formatted for display. */
 export interface PeerAddress {
@@ -79,7 +89,10 @@ export class StreamConnection implements Connection {
   private sendBuffer: SendBuffer | null = null;
   private state: State = 'open';
   private paused = false;
-  private lingerMs = LINGER_MS;
+  /** Set if the last output is worth more than one LINGER_MS. */
+  private lateInput: LateInput | null = null;
+  /** What unacknowledgedBytes() says once the socket is closed; null until the kernel has answered it. */
+  private lastUnacknowledged: number | null = null;
   private lastSentBytes = 0;
   private by: CloseReason['by'] | null = null;
   private failure: string | undefined;
@@ -174,8 +187,20 @@ export class StreamConnection implements Connection {
     this.sendBuffer?.widenFor(bytes);
   }
 
-  liftSendLimit(): void {
-    this.lingerMs = GRACE_MS;
+  unacknowledgedBytes(): number {
+    const bytes = pendingOutput(descriptorOf(this.carrier));
+    if (bytes === null) return this.lastUnacknowledged ?? 0;
+    // The FIN counts as one byte, and no output follows it.
+    this.lastUnacknowledged = this.socket.writableFinished ? Math.max(0, bytes - 1) : Number.POSITIVE_INFINITY;
+    return Math.min(bytes, this.lastUnacknowledged);
+  }
+
+  checkReachable(): boolean {
+    return checkReachable(descriptorOf(this.carrier));
+  }
+
+  liftSendLimit(input: LateInput = 'messages'): void {
+    this.lateInput = input;
     this.unlimitedBytes = -1;
     this.sendBuffer?.lift();
   }
@@ -412,13 +437,33 @@ export class StreamConnection implements Connection {
     this.share.charge(beganMs);
   }
 
-  private linger(graceMs: number): void {
+  private linger(leftMs: number): void {
     if (this.state !== 'ending' || this.socket.destroyed) return;
+    const { receivedBytes } = this;
     this.timer?.cancel();
-    this.timer = systemClock.after(Math.min(graceMs, this.lingerMs), () => this.socket.destroy());
+    this.timer = systemClock.after(Math.min(leftMs, LINGER_MS), async () => {
+      if (leftMs > LINGER_MS && (await this.isOutputAtRisk(receivedBytes))) this.linger(leftMs - LINGER_MS);
+      else this.socket.destroy();
+    });
+  }
+
+  /** A reset discards what is not acknowledged, and a peer whose write fails gives up on what it has not read. */
+  private async isOutputAtRisk(receivedBefore: number): Promise<boolean> {
+    const { lateInput, carrier } = this;
+    if (lateInput === null) return false;
+    const writes = lateInput !== 'nothing';
+    if (lateInput === 'acknowledgements' && this.receivedBytes > receivedBefore) return true;
+    if (this.kind === 'unix') return writes && pendingOutput(descriptorOf(carrier)) !== 0;
+    const { localPort, remotePort } = carrier;
+    const [ours, theirs] = await Promise.all([tcpRows(localPort, remotePort), tcpRows(remotePort, localPort)]);
+    return (
+      ours.some((row) => row.unacknowledged) || (writes && (ours.length === 0 || theirs.some((row) => row.unread)))
+    );
   }
 
   private peerEnded(): void {
+    // The descriptor may close next.
+    if (this.lastUnacknowledged !== null) this.unacknowledgedBytes();
     this.paced?.flush();
     this.by ??= 'peer';
     if (this.state === 'ending' || this.state === 'closed') return;

@@ -116,6 +116,9 @@ export interface Intake {
   isOneMessage?(buffer: Buffer): boolean;
 }
 
+/** What a peer may send while it reads our last output. If that meets a closed socket, the connection is reset. */
+export type LateInput = 'nothing' | 'messages' | 'acknowledgements';
+
 export interface Connection extends ByteSink {
   readonly kind: TransportKind;
   /** For display: "127.0.0.1:50312", "[::1]:1", "unix:<pid or counter>". With the PROXY protocol, the real client. */
@@ -155,9 +158,16 @@ export interface Connection extends ByteSink {
   widenFor?(bytes: number): void;
   /**
    * Before an orderly end: lets the kernel take as much as it can, which it still delivers after this process. end()
-   * then gives the peer longer to read that.
+   * then waits for as long as a close could lose some of that.
    */
-  liftSendLimit?(): void;
+  liftSendLimit?(input?: LateInput): void;
+  /** How many of `sentBytes` the peer's machine may lack: 0 where the kernel cannot tell, infinite after a failure. */
+  unacknowledgedBytes?(): number;
+  /**
+   * Whether the peer's machine answers TCP. If not, a close or a kill before the next check discards the output, which
+   * could otherwise arrive after the newer messages of another connection.
+   */
+  checkReachable?(): boolean;
   pause(): void;
   resume(): void;
   /**

@@ -160,6 +160,8 @@ export class FrameSender implements DispatchTarget {
   accepts(entry: Entry, together: number): boolean {
     const { socket } = this;
     if (socket === null || this.link.away || this.undecided || this.isQuiet() || this.allowance() < 1) return false;
+    // The next poll puts lost frames back, and they go first.
+    if (this.unconfirmed.peek()?.receipt.state() === 'lost') return false;
     const frame = this.user.frameOf(entry);
     this.frame = frame;
     if (frame === null) this.finished?.();

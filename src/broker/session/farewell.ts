@@ -1,7 +1,7 @@
 // The end of all connections at an orderly stop. A client that is behind is served for as long as the time allows.
 // The others are not read any more, so they bring no new messages, and only get their last acknowledgements.
 // An acknowledgement that meets a closed socket resets it, and the kernel then discards what it has not sent. So the
-// socket of a client that owes some stays open until the client closes it.
+// socket of a client that owes some stays open until the client closes it or has all of its messages.
 import { type Clock, sleep, within } from '../../base/clock.ts';
 import type { Connection } from '../../transport/transport.ts';
 import type { Client } from './client.ts';
@@ -36,7 +36,7 @@ export interface LastOutput {
 /** Call right before the client is disconnected. */
 export function lastOutputOf({ connection, owesAcknowledgements }: Client): LastOutput {
   if (!owesAcknowledgements) return { connection, closed: null };
-  connection.liftSendLimit?.();
+  connection.liftSendLimit?.('acknowledgements');
   return { connection, closed: new Promise((resolve) => connection.onClose(resolve)) };
 }
 
