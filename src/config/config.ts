@@ -15,6 +15,7 @@
 //   effects.ts      Reports every written key that does not do what it says where it stands: its `when` does not hold
 //   engine.ts       Refuses settings that the aedes engine does not support, at their position
 //   foreign.ts      Detects formats that only `tidegate convert` reads: mosquitto.conf, NanoMQ's old key=value
+//   guards.ts       Which keys decide who gets in, for locks.ts and revocations.ts
 //   keep.ts         tidegate.d/50-console.conf as a tree: computes what to write to persist a change
 //   kept-digest.ts  The digest by which a desk sees whether the kept changes of a site are those of a file
 //   listeners.ts    Types of the effective listener and TLS configuration, as exported by config.ts

@@ -29,6 +29,7 @@ import {
   blockAt,
   blockNode,
   formatPath,
+  isNull,
   MAX_FILE_BYTES,
   nodeAt,
   textAt,
@@ -133,10 +134,14 @@ function readMain(main: Source, options: ReadOptions, into: Omit<Pass, 'commas'>
       into,
     );
     const ignored = lockedOut(leaves, locksIn(tree), () => (files ??= read('', () => {}, { files: [], warnings: [] })));
+    for (const { path, node } of leaves) {
+      const isIgnored = ignored.some((one) => covers(one, path));
+      const fate = isIgnored ? 'is ignored, because' : 'stays in force, although';
+      const message = `this kept change ${fate} the key is locked; "ctl unset" removes it`;
+      if (isIgnored || (!isNull(node) && locksIn(tree).some((lock) => covers(lock, path))))
+        into.warnings.push({ at: node.at, key: formatPath(path), message });
+    }
     if (ignored.length === 0) return { tree };
-    const message = 'this kept change is ignored, because the key is locked; "ctl unset" removes it';
-    for (const { path, node } of leaves)
-      if (ignored.some((one) => covers(one, path))) into.warnings.push({ at: node.at, key: formatPath(path), message });
     const leaveOut = (raw: RawBlock): void => {
       for (const path of ignored) removeRaw(raw, path);
     };

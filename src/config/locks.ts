@@ -1,6 +1,7 @@
 // The patterns of remote_changes.locked, and the kept changes that they void. The files decide a locked key, with two
-// exceptions, since a lock must not let anybody in or leave a store behind: a removed login stays removed, and a
-// default does not take the place of a restriction or of the store's location. Pure.
+// exceptions, since a lock must not let anybody in or leave a store behind: a removed login or server stays removed,
+// and a default does not take the place of a guarded key (guards.ts) or of the store's location. Pure.
+import { decidesLogins, guardOf, LOGIN } from './guards.ts';
 import { memberKey } from './reload.ts';
 import type { Key } from './schema/key.ts';
 import { ROOT } from './schema/schema.ts';
@@ -9,8 +10,11 @@ import { type BlockNode, formatPath, isNull, type Node, nodeAt } from './text/no
 
 type Path = readonly string[];
 
-const LOGIN = /^(?:site\.operators|auth\.password|http_server\.users)\./;
-const RESTRICTION = /^plugins$|^persistence\.(?:path|url)$|^auth\.(?:acl\.rules|no_match)$|\.(?:acl_file|crlfile)$/;
+const STORE = /^persistence\/(?:path|url)$/;
+/** Their defaults are on loopback. */
+const ADDRESS = /\/(?:bind|ip_addr|port)$/;
+/** These only add users. */
+const USER_SOURCE = /^auth\/(?:password_file|scram_file|jwt|ldap)/;
 
 /** A kept value, list or empty block. */
 export interface KeptLeaf {
@@ -39,14 +43,36 @@ export function lockedOut(kept: readonly KeptLeaf[], locks: readonly Path[], fil
     const removes = (lock: Path): boolean =>
       isNull(node) && meets(lock, path) && holds(nodeAt(files(), path), lock.slice(path.length));
     const lock = locks.find((one) => (path.length < one.length ? removes(one) : meets(one, path)));
-    const key = path.join('.');
-    if (lock === undefined || (isNull(node) && path.length === 3 && LOGIN.test(key))) return [];
-    // A block that only the kept changes have is of no use without the locked key.
-    const block = path.slice(0, Math.max(lock.lastIndexOf('*') + 1, path[0] === 'listeners' ? path.length - 1 : 0));
-    if (block.length > 1 && nodeAt(files(), block) === undefined) return [block];
-    const barsAnonymous = path.at(-1) === 'allow_anonymous' && node.kind === 'scalar' && node.text === 'false';
-    return (barsAnonymous || RESTRICTION.test(key)) && nodeAt(files(), path) === undefined ? [] : [path];
+    const voided = lock && voidedBy(lock, { path, node }, kept, files());
+    return voided ? [voided] : [];
   });
+}
+
+/** The locked key or the block around it; null if the kept value stays in force. */
+function voidedBy(lock: Path, { path, node }: KeptLeaf, kept: readonly KeptLeaf[], files: BlockNode): Path | null {
+  const { kind, name, entrance, order } = guardOf(path);
+  const isAdded = (block: Path): boolean => nodeAt(files, block) === undefined;
+  if (isNull(node) && entrance?.length === path.length) return null;
+  // A pre-shared key has taken the certificate's place.
+  if (isNull(node) && kind === 'certificate' && name.endsWith('file')) return null;
+  const login = LOGIN.test(name) ? entrance : USER_SOURCE.test(name) ? path.slice(0, 2) : null;
+  if (login !== null && isAdded(login) && kind === 'guarded') {
+    const barsAnonymous = (one: KeptLeaf): boolean =>
+      one.path.join() === `${path[0]},allow_anonymous` && one.node.kind === 'scalar' && one.node.text === 'false';
+    const has = (key: Path): boolean =>
+      nodeAt(files, key)?.kind === 'scalar' ? !isNull(nodeAt(files, key) as Node) : holds(nodeAt(files, key), ['*']);
+    return kept.some(barsAnonymous) || decidesLogins(path[0], has) ? login : null;
+  }
+  // A block that only the kept changes have is of no use without the locked key. Files without listeners imply one.
+  const named = path.slice(0, lock.lastIndexOf('*') + 1);
+  const isImplied = entrance?.join() === 'listeners,tcp' && isAdded(['listeners']);
+  if (entrance !== null && isAdded(entrance) && !isImplied && (kind !== 'harmless' || lock.length <= entrance.length))
+    return entrance;
+  if (named.length > 1 && isAdded(named) && guardOf(named).kind === 'harmless' && !STORE.test(name)) return named;
+  const value = node.kind === 'scalar' ? node.text : '';
+  if ((kind === 'harmless' && !STORE.test(name)) || ADDRESS.test(name) || value === order.at(-1)) return path;
+  // A file has to enable each NNG bridge, so its `enable = true` does not show that the owner wants it back.
+  return isAdded(path) || /^bridges\/nng\/\w+\/enable$/.test(name) ? null : path;
 }
 
 function meets(lock: Path, path: Path): boolean {

@@ -1,41 +1,22 @@
-// Whether a change of a key could let somebody in again. It errs on the safe side: a new value of a key that decides on
-// access counts, unless it plainly admits fewer. Pure.
+// Whether a change of a key could let somebody in again. It errs on the safe side: a new value of a guarded key
+// (guards.ts) counts, unless it plainly admits fewer. Pure.
 import type { Tree } from './config.ts';
+import { decidesLogins, guardOf, LOGIN } from './guards.ts';
 import { same, valueAt } from './keep.ts';
 
 type Path = readonly string[];
 
-const SERVERS: readonly string[] = ['listeners', 'proxy', 'http_server', 'metrics'];
-/** The keys of a server that decide on access. */
-const GUARDS: readonly string[] = [
-  ...['enable', 'bind', 'ip_addr', 'allow', 'deny', 'allow_anonymous', 'password_file', 'acl_file', 'mount_point'],
-  ...['cacertfile', 'crlfile', 'psk_file', 'verify_peer', 'fail_if_no_peer_cert'],
-  ...['auth', 'auth_type', 'username', 'password', 'users', 'jwt'],
-];
-const ROLES: readonly string[] = ['viewer', 'operator', 'admin'];
-
-export function isOperator([section, key]: Path): boolean {
-  return section === 'site' && key === 'operators';
-}
-
-export function isPassword([section, key]: Path): boolean {
-  return section === 'auth' && key === 'password';
-}
-
 export function mayReadmit(path: Path, before: Tree, after: Tree): boolean {
   const [was, is] = [before, after].map((tree) => valueAt(tree, path));
-  const [section, key] = [path[0], path.at(-1)];
-  if (same(was, is) || (key === 'allow_anonymous' && String(is) === 'false')) return false;
-  if (isPassword(path) && is === undefined) {
-    // Without any user, everyone may get in.
-    const hasUsers = Object.keys(valueAt(after, ['auth', 'password']) ?? {}).length > 0;
-    return !hasUsers && valueAt(after, ['auth', 'allow_anonymous']) !== false;
-  }
-  if (section === 'auth' || section === 'plugins') return true;
-  if (is === undefined || (key === 'enable' && String(is) === 'false')) return false;
-  if (key === 'role') return ROLES.indexOf(String(is)) > ROLES.indexOf(String(was));
-  const wasRemoved = was === undefined || path.length === 1;
-  return isOperator(path) || (SERVERS.includes(section) && (wasRemoved || path.some((name) => GUARDS.includes(name))));
+  const { kind, name, entrance, order } = guardOf(path);
+  if (same(was, is) || kind !== 'guarded') return false;
+  const [from, to] = [was, is].map((value) => (typeof value === 'object' ? -1 : order.indexOf(String(value))));
+  if (from >= 0 && (from === order.length - 1 || (to >= 0 && to < from)) && is !== undefined) return false;
+  if (was === null && to === 0) return false;
+  // An unnamed listener shares its block with the named ones, so only its keys show whether it is gone.
+  if (entrance === null || valueAt(after, path.slice(0, entrance.length + 1)) !== undefined) return true;
+  const has = (key: Path): boolean => !same(valueAt(after, key) ?? {}, {}) && valueAt(after, key) !== true;
+  return LOGIN.test(name) && after[path[0]] !== null && !decidesLogins(path[0], has);
 }
 
 /** Why `--exact` is refused. */

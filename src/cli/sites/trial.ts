@@ -10,8 +10,9 @@ import type { SiteReport, SiteRow } from '../../admin/sites/report.ts';
 import { errorText } from '../../base/errors.ts';
 import { PHRASES } from '../../base/phrases.ts';
 import type { Tree } from '../../config/config.ts';
+import { guardOf } from '../../config/guards.ts';
 import { valueAt } from '../../config/keep.ts';
-import { isOperator, isPassword, readmissionText } from '../../config/revocations.ts';
+import { readmissionText } from '../../config/revocations.ts';
 import { parsePath } from '../../config/text/hocon.ts';
 import { durationText } from '../ctl/table.ts';
 import { otherWarnings } from '../ctl/work.ts';
@@ -207,7 +208,7 @@ class TakenBack extends Error {}
 function checkReturns(differences: readonly DifferenceJson[], patch: Tree): void {
   const returning = differences.filter(({ key, after }) => {
     const path = parsePath(key) ?? [];
-    const isLogin = path.length === 3 && (isOperator(path) || isPassword(path));
+    const isLogin = path.length === 3 && ['site/operators', 'auth/password'].includes(guardOf(path).name);
     return isLogin && after !== null && valueAt(patch, path) === undefined;
   });
   if (returning.length > 0) throw new Error(readmissionText(returning.map(({ key }) => key)));

@@ -1,0 +1,101 @@
+// Neither a lock nor `rollout --exact` lets somebody in: src/config/{guards,locks,revocations}.ts.
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { expect, onTestFinished, test } from 'vitest';
+import { leavesOf as keptLeaves, readKept, valueAt } from '../../src/config/keep.ts';
+import { loadConfig } from '../../src/config/load.ts';
+import { lockedOut } from '../../src/config/locks.ts';
+import { mayReadmit } from '../../src/config/revocations.ts';
+import { ROOT } from '../../src/config/schema/schema.ts';
+import { leavesOf, withValue } from '../search/keys/changes.ts';
+
+function load(conf: string, kept: string) {
+  const cwd = mkdtempSync(`${tmpdir()}/guards-`);
+  onTestFinished(() => rmSync(cwd, { recursive: true }));
+  writeFileSync(`${cwd}/a.conf`, conf);
+  return loadConfig({ file: `${cwd}/a.conf`, cwd, kept }).tree;
+}
+
+const SSL = 'listeners.ssl { keyfile = k, certfile = c }';
+const DEMAND = 'cacertfile = ca, verify_peer = true, fail_if_no_peer_cert = true';
+const NNG = 'bridges.nng.pub.p { enable = true, pub_url = "tcp://127.0.0.1:1", forwards = [{ local_topic = a }] }';
+const HTTP = 'http_server { username = a, password = b }';
+
+test.each([
+  [SSL, `listeners.ssl { ${DEMAND} }`, 'listeners.ssl'],
+  [SSL, `listeners.ssl { ${DEMAND} }`, 'listeners.ssl.*'],
+  [SSL, 'listeners.ssl { psk_file = p, keyfile = null, certfile = null }', 'listeners'],
+  [SSL, 'listeners.ssl.enable = false', 'listeners'],
+  [`${SSL}, listeners.tcp {}`, 'listeners.tcp = null', 'listeners'],
+  ['', 'listeners.tcp.allow_anonymous = false', 'listeners'],
+  [NNG, 'bridges.nng.pub.p.enable = false', 'bridges'],
+  [NNG, 'bridges.nng.pub.p = null', 'bridges.nng'],
+  [HTTP, `http_server.tls { keyfile = k, certfile = c, ${DEMAND} }`, 'http_server'],
+  ['http_server {}', 'http_server.users.timeout { password = p, role = admin }', 'http_server'],
+  ['', 'auth.password.timeout = p', 'auth'],
+  ['', 'auth { no_match = deny, acl.rules = [{ permit = allow, username = a }] }', 'auth.*'],
+  ['', 'mqtt.clientid_prefix = a', 'mqtt'],
+])('over "%s", the kept "%s" outlasts --exact and a lock of %s', (conf, kept, lock) => {
+  const [before, after] = [load(conf, kept), load(conf, '')];
+  const locked = load(`${conf}\nremote_changes.locked = ["${lock}"]`, kept);
+  expect({ ...locked, remote_changes: null }).toEqual({ ...before, remote_changes: null });
+  expect(keptLeaves(readKept('', kept)).some(({ path }) => mayReadmit(path, before, after))).toBe(true);
+});
+
+test.each([
+  [SSL, 'listeners.ssl { max_connections = 7, connect_timeout = 7s, certfile = d }', 'listeners'],
+  [SSL, 'listeners.ws { mount_point = "a/" }', 'listeners'],
+  [NNG, 'bridges.nng.pub.p { spool = 7MB, queue.max_count = 7 }', 'bridges'],
+  ['', NNG, 'bridges'],
+  ['', HTTP, 'http_server'],
+  ['auth.password.a = p', 'auth.password.b = p', 'auth'],
+  ['auth.password.a = p', 'auth { allow_anonymous = true, session_owner = client_id }', 'auth'],
+])('over "%s", the kept "%s" ends with --exact or a lock of %s', (conf, kept, lock) => {
+  const [before, after] = [load(conf, kept), load(conf, '')];
+  expect(load(`${conf}\nremote_changes.locked = [${lock}]`, kept)[lock]).toEqual(after[lock]);
+  expect(keptLeaves(readKept('', kept)).filter(({ path }) => mayReadmit(path, before, after))).toEqual([]);
+});
+
+test('the owner opens a locked listener by setting the key', () => {
+  const conf = `${SSL}, listeners.ssl.fail_if_no_peer_cert = false, remote_changes.locked = [listeners]`;
+  expect(valueAt(load(conf, `listeners.ssl { ${DEMAND} }`), ['listeners', 'ssl', 'fail_if_no_peer_cert'])).toBe(false);
+});
+
+test('of all keys of blocks that listen or admit, and of future ones, only these are undone unasked', () => {
+  const [byExact, byLock] = [new Set<string>(), new Set<string>()];
+  for (const block of ['listeners', 'auth', 'bridges.nng', 'proxy', 'http_server', 'metrics', 'site.operators'])
+    for (const leaf of leavesOf(ROOT, {}, block.split('.'))) {
+      const known = leaf.path.join('.').split('.0')[0].split('.');
+      const parent = known.slice(0, -1);
+      for (const path of [known, [...parent, 'future']]) {
+        const [before, after] = ['a', 'b'].map((value) => withValue({}, path, value));
+        const files = readKept('', JSON.stringify(withValue({}, parent, {})));
+        const kept = keptLeaves(readKept('', JSON.stringify(before)));
+        const name = path
+          .join('.')
+          .replace(/^.*\.x\./, '')
+          .replace(/^(queue|limit_conn|access_log|topic_routing|next_upstream)\..*/, '$1');
+        if (!mayReadmit(path, before, after)) byExact.add(name);
+        else if (lockedOut(kept, [[path[0]]], () => files).length > 0) byLock.add(name);
+      }
+    }
+  expect([...byLock].sort()).toEqual(['bind', 'http_server.ip_addr', 'http_server.port', 'metrics.bind']);
+  expect(
+    [...byExact]
+      .sort()
+      .join(' ')
+      .replace(/(.{80,}?) /g, '$1\n'),
+  ).toMatchInlineSnapshot(`
+    "access_log affinity auth.http_auth.connect_timeout auth.http_auth.pool_size auth.http_auth.timeout
+    auth.jwt.jwks_timeout auth.ldap.pool_size auth.ldap.timeout auto_clientid_prefix
+    certfile certificates connect_timeout delay_acks driver forwards half_close http_server.last_values
+    http_server.limit_conn http_server.max_body http_server.tls.certfile http_server.tls.key_password
+    http_server.tls.keyfile http_server.tls.max_record_size http_server.tls.ocsp_file
+    idle_timeout key_password keyfile limit_conn max_attempts max_connections max_qos
+    max_record_size next_upstream ocsp_file order overflow preread_max_bytes preread_timeout
+    psk_hint queue reconnect_max recv_max_size reject replay_rate requests resend_after
+    send_buffer spool subscription tls.cert tls.certfile tls.certificates tls.key tls.key_password
+    tls.keyfile tls.max_record_size tls.ocsp_file topic_routing trusted_network udp_timeout
+    websocket.max_message_size window work work_timeout"
+  `);
+});
