@@ -66,5 +66,6 @@
 //   version.ts          The version of this build, inlined from package.json by the bundler
 //   waiting-line.ts     The order in which peers that may give up are served
 //   wake-up.ts          One timer for a caller that may wait for several moments
+//   weak-keys.ts        RSA keys below 2,048 bits
 //   words.ts            Fast copies of short pieces between reused buffers, eight bytes at a time
 //   writer.ts           The output buffer of one peer, sent in a few large writes at the end of a turn

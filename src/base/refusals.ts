@@ -4,7 +4,6 @@
 const HINTS: ReadonlyMap<unknown, string> = new Map([
   ['ws-origin', 'add the page to origins of the listener; origins = "*" admits every page'],
   ['token-no-expiry', 'auth.jwt.require_expiry = false admits tokens without exp'],
-  ['tls-no-shared-cipher', 'ciphers = "DEFAULT" on the listener also offers CBC and RSA key exchange'],
   ['the session of this client id belongs to another user', 'auth.session_owner = client_id lets any user continue it'],
 ]);
 

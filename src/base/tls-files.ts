@@ -11,6 +11,7 @@ import { PHRASES, phrase } from './phrases.ts';
 import { readRegularFile } from './regular-file.ts';
 import { HASHED_NAME, systemAuthorities } from './system-cas.ts';
 import { decodeText } from './user-text.ts';
+import { ciphersFor } from './weak-keys.ts';
 
 /** TLS client settings; keys and certificates are paths or inline PEM. */
 export interface ClientTls {
@@ -124,7 +125,7 @@ export function clientContext(options: ClientTls): SecureContext {
       ca,
       passphrase: options.keyPassword ?? undefined,
       minVersion: options.minVersion ?? 'TLSv1.2',
-      ciphers: options.ciphers ?? (options.psk ? PSK_CIPHERS : undefined),
+      ciphers: ciphersFor(options.ciphers ?? (options.psk ? PSK_CIPHERS : undefined), cert, ca),
     });
     if (ca === undefined && options.verify && !options.psk)
       for (const pem of systemAuthorities()) context.context.addCACert(pem);

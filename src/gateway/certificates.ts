@@ -14,8 +14,10 @@ import { isPemText } from '../base/pem.ts';
 import { PHRASES } from '../base/phrases.ts';
 import { readRegularFile } from '../base/regular-file.ts';
 import { systemErrorText } from '../base/system-error.ts';
+import { clientContext, readAuthorities } from '../base/tls-files.ts';
 import { stampOf, tlsFiles } from '../base/tls-source.ts';
 import { decodeText } from '../base/user-text.ts';
+import { PEM_CERTIFICATE, weakBits } from '../base/weak-keys.ts';
 import type { Config, Tree, TreeValue } from '../config/config.ts';
 import type { TlsClientConfig, TlsNameConfig } from '../config/listeners.ts';
 import { nngBridges } from '../config/nng-bridges.ts';
@@ -37,8 +39,6 @@ const POLL_MS = 5000;
 const STILL_OLD = '; the previous certificates stay in use';
 /** Limit per file; a system bundle has about 150. */
 const MAX_CERTIFICATES = 400;
-
-const PEM = /-----BEGIN CERTIFICATE-----[\s\S]*?-----END CERTIFICATE-----/g;
 
 export const CERTIFICATE_METRICS = {
   expires: {
@@ -80,7 +80,7 @@ function look({ key, value, own }: Named, cwd: string, nowMs: number): Certifica
     const path = resolve(cwd, value);
     // Hashed certificate folders are managed by the system.
     if (!isText && statSync(path).isDirectory()) return null;
-    const texts = (isText ? value : decodeText(readRegularFile(path))).match(PEM) ?? [];
+    const texts = (isText ? value : decodeText(readRegularFile(path))).match(PEM_CERTIFICATE) ?? [];
     if (texts.length === 0) return { ...base, error: PHRASES.noCertificate };
     const all = texts.slice(0, MAX_CERTIFICATES).map((text) => certificateFacts(new X509Certificate(text)));
     const sorted = [...all].sort((a, b) => a.validTo - b.validTo);
@@ -133,7 +133,7 @@ function usesOf({ listeners, proxy, upstreams, bridges, webhook }: Config, http:
   const client = (owner: string, tls: TlsClientConfig | null | undefined, retries = true): void => {
     // With the system's CAs and no certificate of its own, there is nothing to check.
     if (!tls || (tls.ca ?? tls.cert ?? tls.key) === null) return;
-    const check = async (): Promise<void> => void (await import('../base/tls-files.ts')).clientContext(tls);
+    const check = async (): Promise<void> => void clientContext(tls);
     uses.push({ owner, settings: tls, check, retries });
   };
   for (const { name, tls, tlsNames } of listeners) server(`listeners.${name}`, tls, tlsNames);
@@ -287,6 +287,16 @@ export class CertificateWatch {
     }
     for (const key of this.shown) if (!now.has(key)) metrics.drop({ key });
     this.shown = now;
+    for (const one of named(this.parts.tree(), '')) this.warnIfWeak(one);
+  }
+
+  private warnIfWeak({ key, value }: Named): void {
+    try {
+      const bits = weakBits(readAuthorities(isPemText(value) ? value : resolve(this.parts.cwd, value)));
+      if (bits !== undefined) this.parts.log('warn', 'TLS-WEAK-KEY', { key, bits, hint: 'renew it with 2048 bits' });
+    } catch {
+      // The user of an unreadable file reports it.
+    }
   }
 
   private warn({ key, file, subject }: CertificateView, validTo: number): void {

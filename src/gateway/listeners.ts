@@ -99,10 +99,10 @@ export class Listeners implements Part {
       access: () => access.access(name),
     };
     for (const reason of REJECT_REASONS) metrics.cell(REJECTED, { listener: name, reason });
-    const reject: Reject = (reason, remote, certificate) => {
+    const reject: Reject = (reason, remote, certificate, hint) => {
       metrics.cell(REJECTED, { listener: name, reason }).value++;
       if (reason === 'descriptors' && this.descriptorsRanOut()) log('error', 'LSN-DESCRIPTORS', { listener: name });
-      const fields = withHint({ listener: name, reason, remote });
+      const fields = withHint({ listener: name, reason, remote, ...(hint && { hint }) });
       if (certificate === undefined) log('info', reason === 'full' ? 'LSN-FULL' : 'CON-REFUSED', fields);
       else {
         // Unlike a scanner's failed handshake, this is most likely a device that is locked out.

@@ -7,6 +7,7 @@ import { errorText, GatewayError } from '../base/errors.ts';
 import { UntrustedPeer } from '../base/system-tls.ts';
 import { type ClientTls, clientContext } from '../base/tls-files.ts';
 import { TlsSource } from '../base/tls-source.ts';
+import { weakKeyHint } from '../base/weak-keys.ts';
 
 export interface SecureOptions {
   /** The dialed host, which the certificate must match unless serverName is set. */
@@ -41,9 +42,13 @@ export function secure(socket: Socket, tls: ClientTls, options: SecureOptions): 
       ALPNProtocols: options.alpn === undefined ? undefined : [...options.alpn],
       ...psk,
     });
+    let hint: string | undefined;
+    secured.prependOnceListener('secure', () => {
+      hint = weakKeyHint(secured);
+    });
     const fail = (error: Error): void => {
       secured.destroy();
-      if (secured.authorizationError) reject(new UntrustedPeer(`${name}: ${errorText(error)}`, error));
+      if (secured.authorizationError) reject(new UntrustedPeer(`${name}: ${hint ?? errorText(error)}`, error));
       else reject(isCut(error) ? cut(name, error) : handshakeError(name, error));
     };
     const onClose = (): void => reject(cut(name));

@@ -206,7 +206,7 @@ export class Entrance implements ProxyHome {
       { ...options, host, port },
       {
         accept: (connection) => this.accept(connection),
-        reject: (reason, remote) => this.rejected(reason, remote),
+        reject: (reason, remote, certificate, hint) => this.rejected(reason, remote, certificate && hint),
         admit: (remoteAddress, handshake) => this.admit(remoteAddress, handshake),
         maxConnections: options.maxConnections,
         occupancy: this.occupancy,
@@ -252,7 +252,8 @@ export class Entrance implements ProxyHome {
   }
 
   /** A connection failed its TLS or PROXY protocol handshake, or the listener is full. */
-  private rejected(reason: string, remote: string): void {
+  private rejected(reason: string, remote: string, hint?: string): void {
+    if (hint) this.parts.log('warn', 'PXY-REFUSED', { proxy: this.name, remote, reason, hint });
     this.cells.accepted.value++;
     if (reason === 'descriptors' || reason === 'accept-EMFILE' || reason === 'accept-ENFILE') this.outOfDescriptors();
     this.refusedAtDoor(remote, statusAtDoor(reason), reason);

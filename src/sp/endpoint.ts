@@ -33,7 +33,7 @@ export interface EndpointContext {
   /** Called for each new connection. */
   readonly connected: (endpoint: Endpoint, connection: Connection) => void;
   /** A peer failed the TLS or WebSocket handshake. */
-  readonly rejected: (endpoint: Endpoint, reason: string, remote: string) => void;
+  readonly rejected: (endpoint: Endpoint, reason: string, remote: string, hint?: string) => void;
   /** State or error changed. */
   readonly changed: (endpoint: Endpoint) => void;
 }
@@ -112,7 +112,7 @@ export class ListenEndpoint extends Endpoint {
           if (this.state === 'stopped') connection.destroy();
           else context.connected(this, connection);
         },
-        reject: (reason, remote) => context.rejected(this, reason, remote),
+        reject: (reason, remote, _, hint) => context.rejected(this, reason, remote, hint),
         maxConnections: MAX_PEERS,
         handshakeTimeoutMs: CONNECT_TIMEOUT_MS,
         proxyProtocol: false,

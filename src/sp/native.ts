@@ -151,7 +151,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
       clock: parts.clock,
       transports: parts.transports,
       connected: (endpoint, connection) => this.connected(endpoint, connection),
-      rejected: (endpoint, reason, remote) => this.refused(endpoint.url, remote, reason),
+      rejected: (endpoint, reason, remote, hint) => this.refused(endpoint.url, remote, reason, undefined, hint),
       changed: (endpoint) => this.tell({ kind: 'endpoint', endpoint: viewOf(endpoint) }),
     };
   }
@@ -447,10 +447,10 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     pipe.start(endpoint.mode === 'dial');
   }
 
-  private refused(url: string, remote: string, reason: string, size?: number): void {
+  private refused(url: string, remote: string, reason: string, size?: number, hint?: string): void {
     this.stats.refused++;
     const limit = size === undefined ? {} : { size, limit: this.options.recvMaxSize };
-    this.tell({ kind: 'refused', url, remote, reason, ...limit });
+    this.tell({ kind: 'refused', url, remote, reason, ...limit, hint });
   }
 
   private untilEmpty(deadlineMs: number): Promise<void> {

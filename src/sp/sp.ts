@@ -20,6 +20,7 @@
 //   prefixes.ts        The subscribed prefixes of a sub0 socket; an empty set matches nothing
 //   protocol.ts        The table of Scalability Protocols by name
 //   receipts.ts        Decides which messages sent on one pipe count as delivered (Receipt in pattern.ts)
+//   remote-output.ts   Follows a pipe's output to another machine
 //   transports.ts      The transport interface that SP sockets depend on
 //   wire.ts            Wire format of the Scalability Protocols: the greeting, and tcp and ipc frames
 // protocols/
@@ -105,6 +106,7 @@ export type SpEvent =
       readonly reason: string;
       readonly size?: number;
       readonly limit?: number;
+      readonly hint?: string;
       /** For internal-error: what the handler of its message has thrown. */
       readonly error?: string;
     };

@@ -100,11 +100,11 @@ export class Handshake {
   }
 
   /** Closes the connection and reports the reason, once. */
-  fail(reason: string, certificate?: CertificateFacts): void {
+  fail(reason: string, certificate?: CertificateFacts, hint?: string): void {
     if (this.state !== 'waiting') return;
     this.settle('failed');
     this.socket.destroy();
-    this.reject(reason, this.peer.remote, certificate);
+    this.reject(reason, this.peer.remote, certificate, hint);
   }
 
   /** Reports the reason, once, and leaves closing to the caller, which still has a response to send. */

@@ -20,7 +20,7 @@
 //   duplex.ts         A Connection over any Node.js Duplex from an embedding program: tunnel, serial line, worker
 //   handshake.ts      A socket between accept and becoming a Connection: PROXY protocol header, TLS, WebSocket
 //   layer.ts          The base of a connection that runs on top of another
-//   liveness.ts       Asks the kernel whether a TCP peer still acknowledges
+//   liveness.ts       Asks the kernel what has become of a socket's output
 //   memory.ts         In-process connections: a pair for tests, and named endpoints for inproc:// and memory
 //   paced-input.ts    Hands a connection's input to its reader in pieces that take about one slice of the Pace each
 //   ports.ts          Listening sockets, held apart from the listeners that serve them
@@ -206,7 +206,7 @@ export type Accept = (connection: Connection) => void;
  * tls-no-shared-cipher, plain-on-tls, ws-path, ws-subprotocol, proxy-header, handshake-timeout, full, descriptors (the
  * process is nearly out of them), etc. `certificate` is the peer's, if that is what was refused.
  */
-export type Reject = (reason: string, remote: string, certificate?: CertificateFacts) => void;
+export type Reject = (reason: string, remote: string, certificate?: CertificateFacts, hint?: string) => void;
 
 /** Accepted connections that are still open. */
 export interface Occupancy {

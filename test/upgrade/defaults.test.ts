@@ -69,7 +69,12 @@ describe.skipIf(!hasOpenssl())('a TLS 1.2 device that knows only CBC (openssl)',
     authority = new Authority();
     const { cert, key } = authority.issue({ name: 'gateway', alt: ['IP:127.0.0.1'] });
     const conf = `listeners.ssl { bind = "127.0.0.1:0", certfile = "${cert}", keyfile = "${key}" }`;
-    const tls = { ca: readFileSync(authority.ca), maxVersion: 'TLSv1.2', ciphers: 'ECDHE-ECDSA-AES128-SHA256' };
+    const tls = {
+      ca: readFileSync(authority.ca),
+      maxVersion: 'TLSv1.2',
+      ciphers: 'ECDHE-ECDSA-AES128-SHA256',
+      sigalgs: 'ECDSA+SHA256',
+    };
     return expectRestoredBy('listeners.ssl.', 'ciphers = "DEFAULT"', conf, { protocol: 'mqtts', ...tls });
   });
 });

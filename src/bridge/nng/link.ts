@@ -223,7 +223,7 @@ export class SpLink {
         break;
       }
       case 'refused': {
-        const { url, remote, reason, size, limit, error } = event;
+        const { url, remote, reason, size, limit, error, hint } = event;
         this.parts.metrics.cell(BRIDGE_METRICS.refused, { ...this.labels, reason }).value++;
         if (reason === 'too-large' || reason === 'bad-frame')
           this.parts.metrics.drops.report(
@@ -236,7 +236,7 @@ export class SpLink {
         const bytes =
           size === undefined ? {} : { size: Number.isFinite(size) ? size : '2^53 or more', recv_max_size: limit };
         if (error !== undefined) this.warn('error', 'GW-INTERNAL', { ...this.labels, peer: remote, error });
-        else this.warn('warn', 'NNG-REFUSED', { ...this.labels, peer: remote, url, reason, ...bytes });
+        else this.warn('warn', 'NNG-REFUSED', { ...this.labels, peer: remote, url, reason, ...bytes, hint });
         break;
       }
       case 'endpoint':

@@ -10,6 +10,7 @@ import { GatewayError } from '../../base/errors.ts';
 import { systemAuthorities } from '../../base/system-cas.ts';
 import { hostOf } from '../../base/url.ts';
 import { decodeText } from '../../base/user-text.ts';
+import { ciphersFor } from '../../base/weak-keys.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
 import { cannotRead, collect, usage } from '../usage.ts';
@@ -240,11 +241,12 @@ function tlsSettings(flags: MqttFlags, url: UrlParts | null): ConnectionOptions 
     return null;
   }
   if ((flags.cert === undefined) !== (flags.key === undefined)) throw usage('--cert and --key must be used together');
+  const [ca, cert] = [caList(flags), flags.cert === undefined ? undefined : readTlsFile(flags.cert)];
   return {
-    ca: caList(flags),
-    cert: flags.cert === undefined ? undefined : readTlsFile(flags.cert),
+    ca,
+    cert,
     key: flags.key === undefined ? undefined : readTlsFile(flags.key),
-    ciphers: flags.ciphers,
+    ciphers: ciphersFor(flags.ciphers, cert, (flags.cafile ?? flags.capath) && ca),
     minVersion: flags.tlsVersion,
     ALPNProtocols: flags.tlsAlpn === undefined ? undefined : [flags.tlsAlpn],
     // As in mosquitto, --insecure skips only the host name check; the certificate must still be valid.

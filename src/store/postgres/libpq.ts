@@ -12,6 +12,7 @@ import { readRegularFile } from '../../base/regular-file.ts';
 import { systemAuthorities } from '../../base/system-cas.ts';
 import { systemErrorText } from '../../base/system-error.ts';
 import { decodeSecret, decodeText } from '../../base/user-text.ts';
+import { ciphersFor } from '../../base/weak-keys.ts';
 
 export type PostgresEnv = Readonly<Record<string, string | undefined>>;
 
@@ -119,6 +120,7 @@ export class Libpq {
       ca,
       cert,
       key: key && asPem(key, this.get('sslpassword')),
+      ciphers: ciphersFor(undefined, cert, ca),
       crl: this.revocations(),
       passphrase: this.get('sslpassword'),
       minVersion: this.get('ssl_min_protocol_version') as SecureVersion | undefined,

@@ -9,6 +9,7 @@ import { errorText } from '../../base/errors.ts';
 import { PHRASES } from '../../base/phrases.ts';
 import { readRegularFile } from '../../base/regular-file.ts';
 import { failure, nameOf, readAuthorities, readCertificates, readKey, readText } from '../../base/tls-files.ts';
+import { ciphersFor } from '../../base/weak-keys.ts';
 import { distinguishedName } from '../../formats/distinguished-name.ts';
 import type { PeerCertificate, TlsInfo, TlsServerOptions } from '../transport.ts';
 import { PSK_OPTIONS } from './psk.ts';
@@ -16,8 +17,11 @@ import { Revocations } from './revocations.ts';
 
 const LIST = '-----BEGIN X509 CRL-----';
 
-/** Reads a server's context options and checks that they work together. Throws TRANSPORT-TLS naming the file. */
-export function serverMaterial(options: TlsServerOptions): SecureContextOptions {
+/**
+ * Reads a server's context options and checks that they work together. Throws TRANSPORT-TLS naming the file.
+ * @param named its other certificates, which run at the security level of this context
+ */
+export function serverMaterial(options: TlsServerOptions, named: readonly unknown[] = []): SecureContextOptions {
   const { cacertfile, keyPassword, psk } = options;
   const versions = { minVersion: options.minVersion ?? 'TLSv1.2' } as const;
   if (psk)
@@ -34,7 +38,7 @@ export function serverMaterial(options: TlsServerOptions): SecureContextOptions 
     ca,
     passphrase: keyPassword ?? undefined,
     ...versions,
-    ciphers: options.ciphers ?? SERVER_CIPHERS,
+    ciphers: ciphersFor(options.ciphers ?? SERVER_CIPHERS, cert, ca, ...named),
     ...(options.curves ? { ecdhCurve: options.curves } : {}),
     ...(options.sessionTickets === false ? { secureOptions: constants.SSL_OP_NO_TICKET } : {}),
     ...(options.ticketKeys ? { ticketKeys: readTicketKeys(options.ticketKeys) } : {}),

@@ -29,6 +29,24 @@ export function failureReason(code: string): string {
   return 'tls-handshake';
 }
 
+/**
+ * Why a peer shares no suite with a certificate's kind of key. Node.js shows the signatures that the peer accepts, but
+ * not its suites, so weaker ones are advised only if the key is of the kind that it most likely speaks.
+ */
+export function cipherHint(
+  code: string,
+  keyType: string | undefined,
+  signatures: readonly string[],
+): string | undefined {
+  if (keyType === undefined || !/NO_SHARED_CIPHER|NO_SUITABLE_SIGNATURE/.test(code)) return undefined;
+  const [rsa, ecdsa] = ['RSA', 'ECDSA'].map((kind) => signatures.some((one) => one.startsWith(kind)));
+  if (code.endsWith('CIPHER') && keyType === (ecdsa && !rsa ? 'ec' : 'rsa'))
+    return 'ciphers = "DEFAULT" on the listener also offers CBC and RSA key exchange';
+  const other = keyType === 'rsa' ? 'ECDSA' : 'RSA';
+  const cause = `the device offers none of the listener's ciphers for its ${keyType.toUpperCase()} certificate`;
+  return `${cause}; if it speaks only ${other}, it needs an ${other} certificate`;
+}
+
 const VERIFY: ReadonlyMap<string, string> = new Map([
   ['UNABLE_TO_GET_ISSUER_CERT', 'tls-unknown-ca'],
   ['UNABLE_TO_GET_ISSUER_CERT_LOCALLY', 'tls-unknown-ca'],

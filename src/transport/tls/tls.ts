@@ -1,12 +1,13 @@
 // The TLS listener. The TLS server has no port of its own: acceptor.ts counts each socket, reads its PROXY header and
 // passes it in. Renewed files therefore just mean another server for new sockets; existing connections keep theirs.
 // Loaded only when TLS is configured. Source: RFC 8446, RFC 5246, RFC 6066 section 3 (SNI), RFC 7301 (ALPN).
-import type { X509Certificate } from 'node:crypto';
+import { X509Certificate } from 'node:crypto';
 import { readSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import type { SecureContext, Server, TLSSocket, TlsOptions } from 'node:tls';
 import { createSecureContext, createServer } from 'node:tls';
 import { TlsSource } from '../../base/tls-source.ts';
+import { weakKeyHint } from '../../base/weak-keys.ts';
 import { Acceptor } from '../acceptor.ts';
 import type { Handshake } from '../handshake.ts';
 import { descriptorOf, errorName } from '../socket.ts';
@@ -17,7 +18,7 @@ import { revocationsOf, serverMaterial, sessionContextOf, tlsInfo, verifiesPeers
 import { certificateFacts } from './examine.ts';
 import { HandshakeTurns } from './handshake-turns.ts';
 import { readPskFile } from './psk.ts';
-import { failureReason, verifyReason } from './reason.ts';
+import { cipherHint, failureReason, verifyReason } from './reason.ts';
 import type { Revocations } from './revocations.ts';
 import { staplerOf } from './staple.ts';
 
@@ -44,6 +45,7 @@ export class TlsDoor {
   private readonly under = new WeakMap<object, Handshake>();
   /** The certificates of peers whose sockets Node.js closes itself; see noteCertificate(). */
   private readonly shown = new WeakMap<TLSSocket, X509Certificate | undefined>();
+  private readonly hints = new WeakMap<TLSSocket, string>();
   private readonly turns = new HandshakeTurns();
 
   /** Throws TRANSPORT-TLS when the files cannot be used. */
@@ -92,15 +94,19 @@ export class TlsDoor {
     const revocations = revocationsOf(tls);
     const sessionIdContext = sessionContextOf(tls, revocations);
     const contexts = new Map<string, SecureContext>();
+    const named: unknown[] = [];
     for (const [name, other] of names) {
       const { keyfile, certfile, keyPassword } = other;
       const material = serverMaterial({ ...tls, keyfile, certfile, keyPassword });
+      named.push(material.cert);
       contexts.set(name.toLowerCase(), createSecureContext({ ...material, sessionIdContext }));
     }
     const identities = tls.psk ? new WeakMap<object, string>() : null;
+    const own = serverMaterial(tls, named);
+    const keyType = tls.psk ? undefined : new X509Certificate(String(own.cert)).publicKey.asymmetricKeyType;
     const server = createServer({
       ...(tls.psk && identities !== null ? pskServer(tls.psk, identities) : {}),
-      ...serverMaterial(tls),
+      ...own,
       sessionIdContext,
       requestCert: verifiesPeers(tls),
       rejectUnauthorized: tls.failIfNoPeerCert,
@@ -113,7 +119,7 @@ export class TlsDoor {
     if (staple !== null) server.on('OCSPRequest', staple);
     if (tls.failIfNoPeerCert) server.on('keylog', (_line, socket) => this.noteCertificate(socket));
     server.on('secureConnection', (socket) => this.secured(socket, tls, revocations, identities));
-    server.on('tlsClientError', (error, socket) => this.failed(error, socket));
+    server.on('tlsClientError', (error, socket) => this.failed(error, socket, keyType));
     return server;
   }
 
@@ -124,7 +130,11 @@ export class TlsDoor {
   private noteCertificate(socket: TLSSocket): void {
     if (this.shown.has(socket)) return;
     this.shown.set(socket, undefined);
-    socket.prependOnceListener('secure', () => this.shown.set(socket, socket.getPeerX509Certificate()));
+    socket.prependOnceListener('secure', () => {
+      this.shown.set(socket, socket.getPeerX509Certificate());
+      const hint = weakKeyHint(socket, this.shown.get(socket));
+      if (hint !== undefined) this.hints.set(socket, hint);
+    });
   }
 
   private secured(
@@ -156,7 +166,7 @@ export class TlsDoor {
     const refusal = good ? revocations?.refusal(peer, socket.isSessionReused(), Date.now()) : null;
     if (tls.failIfNoPeerCert && !shown) handshake.fail('tls-no-certificate');
     else if (shown && !socket.authorized)
-      handshake.fail(verifyReason(String(socket.authorizationError)), factsOf(peer));
+      handshake.fail(verifyReason(String(socket.authorizationError)), factsOf(peer), weakKeyHint(socket, peer));
     else if (typeof refusal === 'string') handshake.fail(refusal, factsOf(peer));
     else {
       const name: unknown = Reflect.get(socket, 'servername');
@@ -164,17 +174,20 @@ export class TlsDoor {
     }
   }
 
-  private failed(error: Error, socket: TLSSocket): void {
+  private failed(error: Error, socket: TLSSocket, keyType: string | undefined): void {
     // The first error is handled here; ignore any later ones.
     socket.on('error', ignore);
     const handshake = this.handshakeOf(socket);
     const verdict: unknown = socket.authorizationError;
     if (handshake === undefined) socket.destroy();
     else if (verdict !== undefined && verdict !== null)
-      handshake.fail(verifyReason(String(verdict)), factsOf(this.shown.get(socket)));
+      handshake.fail(verifyReason(String(verdict)), factsOf(this.shown.get(socket)), this.hints.get(socket));
     else if (errorName(error) === 'ECONNRESET' && 'syscall' in error) handshake.fail('reset');
     else if (errorName(error) === 'ECONNRESET') handshake.fail(handshake.reasonOfClose());
-    else handshake.fail(failureReason(errorName(error)));
+    else {
+      const hint = cipherHint(errorName(error), keyType, socket.getSharedSigalgs() ?? []);
+      handshake.fail(failureReason(errorName(error)), undefined, hint);
+    }
   }
 
   /**

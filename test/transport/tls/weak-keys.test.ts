@@ -1,0 +1,88 @@
+// RSA keys below 2,048 bits, and devices that cannot use a listener's kind of key. Only Node.js 24 and later refuse
+// such keys by default.
+import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { connect } from 'node:net';
+import { tmpdir } from 'node:os';
+import { connect as connectTls } from 'node:tls';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { secure } from '../../../src/outbound/tls.ts';
+import type { TlsClientOptions } from '../../../src/transport/transport.ts';
+import { clientTls, hasOpenssl } from '../../harness/certificates.ts';
+import { testGateway } from '../../harness/gateway.ts';
+import { MqttPeer } from '../../search/releases/peers.ts';
+
+const STRICT = 'DEFAULT:@SECLEVEL=2';
+
+describe.skipIf(!hasOpenssl())('keys of certificates (needs openssl)', { timeout: 30_000 }, () => {
+  let cwd: string;
+  beforeAll(() => {
+    cwd = mkdtempSync(`${tmpdir()}/keys-`);
+    const [ec, rsa] = ['ec -pkeyopt ec_paramgen_curve:P-256', 'rsa:1024'];
+    for (const [name, key, by] of [
+      ['ec', ec],
+      ['strong', 'rsa:2048'],
+      ['weak', rsa],
+      ['by-weak', ec, 'weak'],
+      ['weak-leaf', rsa, 'ec'],
+    ]) {
+      const line = `req -x509 -nodes -newkey ${key} -keyout ${name}.key -out ${name} -subj /CN=${name}`;
+      execFileSync('openssl', `${line}${by ? ` -CA ${by} -CAkey ${by}.key` : ''}`.split(' '), { cwd, stdio: 'pipe' });
+    }
+  });
+  afterAll(() => rmSync(cwd, { recursive: true }));
+
+  const own = (name: string) => `certfile = "${cwd}/${name}", keyfile = "${cwd}/${name}.key"`;
+  const trusts = (name: string) => `cacertfile = "${cwd}/${name}", verify_peer = true`;
+  const shows = (name: string) => ({ cert: `${cwd}/${name}`, key: `${cwd}/${name}.key` });
+
+  async function visit(keys: string, ca: string, more: Partial<TlsClientOptions> = {}) {
+    const { port, messages, stop } = await testGateway(
+      `log.level = info, listeners.ssl { bind = "127.0.0.1:0", ${keys} }`,
+    );
+    const socket = connect(port, '127.0.0.1');
+    onTestFinished(() => socket.destroy() && stop());
+    await once(socket, 'connect');
+    const outcome = await secure(socket, clientTls(`${cwd}/${ca}`, { verifyName: false, ...more }), {
+      host: 'a.example',
+    }).then((secured) => {
+      new MqttPeer(secured).connect('device');
+      return new Promise((resolve) => secured.on('data', () => resolve('in')).on('close', () => resolve('out')));
+    }, String);
+    return { port, outcome, logged: (wanted: string) => messages.find(({ id }) => id === wanted)?.fields };
+  }
+
+  test('a weak one that is configured works on both sides, with a warning', async () => {
+    for (const { outcome, logged } of [
+      await visit(own('weak'), 'weak'),
+      await visit(`${own('weak')}, ciphers = TLS_AES_128_GCM_SHA256`, 'weak'),
+      await visit(`${own('strong')}, certificates = [{ servername = a.example, ${own('weak')} }]`, 'weak'),
+      await visit(`${own('by-weak')}, ${trusts('weak')}`, 'weak', shows('by-weak')),
+    ])
+      expect([outcome, logged('TLS-WEAK-KEY')?.bits]).toEqual(['in', 1024]);
+  });
+
+  test.each([true, false])('a refusal names the size and a setting that helps (required: %s)', async (required) => {
+    const keys = `${own('ec')}, ${trusts('ec')}, fail_if_no_peer_cert = ${required}`;
+    const { logged } = await visit(`${keys}, ciphers = "${STRICT}"`, 'ec', shows('weak-leaf'));
+    await expect.poll(() => logged('CON-REFUSED')?.hint).toContain('1024 bits');
+    const setting = /ciphers = .*/.exec(String(logged('CON-REFUSED')?.hint));
+    expect((await visit(`${keys}, ${setting}`, 'ec', shows('weak-leaf'))).outcome).toBe('in');
+  });
+
+  test('so does the refusal of a server', async () => {
+    const { outcome } = await visit(own('weak-leaf'), 'ec', { ciphers: STRICT });
+    const [, ciphers] = /1024 bits.*ciphers = "(.*)"/.exec(String(outcome)) ?? [];
+    expect((await visit(own('weak-leaf'), 'ec', { ciphers: ciphers ?? STRICT })).outcome).toBe('in');
+  });
+
+  test.each([
+    ['ec', /^(?!.*DEFAULT).*needs an RSA certificate/],
+    ['strong', /ciphers = "DEFAULT"/],
+  ])('an old device that speaks only RSA meets the certificate "%s"', async (name, hint) => {
+    const { port, logged } = await visit(own(name), name);
+    connectTls({ host: '127.0.0.1', port, maxVersion: 'TLSv1.2', ciphers: 'AES128-SHA' }).on('error', () => {});
+    await expect.poll(() => logged('CON-REFUSED')?.hint).toMatch(hint);
+  });
+});
