@@ -47,6 +47,8 @@ async function readRows(): Promise<Map<string, TcpRow[]>> {
   const rows = new Map<string, TcpRow[]>();
   for (const file of ['/proc/net/tcp', '/proc/net/tcp6'])
     for (const line of (await readFile(file, 'latin1').catch(() => '')).split('\n')) {
+      // Most rows of a busy machine are closed sockets in the state TIME_WAIT.
+      if (line.includes(' 06 ')) continue;
       const fields = line.match(/\w+/g)?.map((field) => Number.parseInt(field, 16)) ?? [];
       const [, , from, , to, , output, input, , , retransmissions, , probes] = fields;
       // A FIN counts as one byte.

@@ -21,7 +21,9 @@ export interface Outage {
   readonly during?: 'stop' | 'kill' | 'reload' | 'stall' | 'silence';
 }
 
-const { type, url, loses, pauses, during, main, key, cert }: Outage & KeyPair & { main: string } = JSON.parse(process.argv[2]);
+const { type, url, loses, pauses, during, main, key, cert }: Outage & KeyPair & { main: string } = JSON.parse(
+  process.argv[2],
+);
 const listens = /1]?:7081/.test(url);
 const alive = setInterval(() => {}, 1000);
 const children: ChildProcess[] = [];
