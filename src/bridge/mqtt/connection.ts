@@ -155,7 +155,7 @@ export class RemoteConnection {
   /** May be set below MARKER_BYTES. */
   markerBytes = MARKER_BYTES;
   /** Whether the remote has exceeded PATIENCE_MS at present. */
-  ignoresPings = false;
+  private ignoresPings = false;
   private state: 'connecting' | 'open' | 'closed' = 'connecting';
   private readonly connection: Connection;
   private readonly options: MqttBridgeOptions;
@@ -233,6 +233,11 @@ export class RemoteConnection {
   /** As in OpenPings. */
   get recounting(): boolean {
     return this.pings.recounting;
+  }
+
+  /** Whether pings do not show in time what the remote has read. */
+  get isBlind(): boolean {
+    return this.ignoresPings || this.pings.isFarBehind;
   }
 
   /** How long a ping has gone without any sign of life. */
@@ -344,10 +349,8 @@ export class RemoteConnection {
 
   /** The remote has answered the packet that ended at this position of the output. */
   confirm(position: number): void {
-    const { pings } = this;
     if (position > this.confirmed) this.confirmed = position;
-    // The answers to earlier pings would have come first.
-    while ((pings.oldest?.position ?? position) < position) pings.answered(this.heardMs);
+    this.pings.passed(position, this.heardMs);
     this.line.sizes.confirmed(position);
     if (position === this.written) this.largestBytes = 0;
   }
@@ -366,7 +369,7 @@ export class RemoteConnection {
 
   /** Makes sure that a ping is on its way, and that it is repeated if need be. Call again while the wait lasts. */
   awaitAnswer(): void {
-    if (this.pings.oldest === undefined) this.ping(false);
+    if (this.pings.oldest === undefined && !this.recounting) this.ping(false);
     this.pings.awaited = true;
   }
 
@@ -388,10 +391,10 @@ export class RemoteConnection {
 
   private ping(isRepeat: boolean): void {
     const packet = encodePacket(this.version, { type: PINGREQ });
-    this.writer.append(packet, 0, packet.length);
-    this.pingBytes += packet.length;
+    const copies = this.pings.send(this.written, this.parts.clock.mono(), isRepeat);
+    for (let n = 0; n < copies; n++) this.writer.append(packet, 0, packet.length);
+    this.pingBytes += copies * packet.length;
     this.keepAlive.spoke = true;
-    this.pings.sent({ position: this.written, sentMs: this.parts.clock.mono() }, isRepeat);
     if (!isRepeat) this.askedAt = this.written;
   }
 

@@ -40,11 +40,11 @@ export class LineLimit {
   get hasRoom(): boolean {
     const { connection } = this;
     const isBelow = connection.written - connection.confirmed < this.bytes;
-    return (isBelow && this.drainTo === null && !connection.recounting) || connection.ignoresPings;
+    return (isBelow && this.drainTo === null && !connection.recounting) || connection.isBlind;
   }
 
   get draining(): boolean {
-    return this.drainTo !== null && !this.connection.ignoresPings;
+    return this.drainTo !== null && !this.connection.isBlind;
   }
 
   /** Call when a message waits for room. writable() follows the remote's next answer. */

@@ -3,6 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { PINGRESP } from '../../../../src/mqtt/packet-type.ts';
+import { mqttForward } from '../../../harness/mqtt-remote.ts';
 import { rounds } from '../../../harness/rounds.ts';
 import { judgeProgress } from './progress.ts';
 import { Tunnel, UPLINKS } from './tunnel.ts';
@@ -76,6 +77,19 @@ test('a line that falls further behind after an outage drops pictures instead of
   await tunnel.drain(60_000);
   const missing = tunnel.journeys.filter(({ arrivedMs }) => arrivedMs === NEVER).map(({ topic }) => topic);
   expect(missing).toEqual(Array.from({ length: bench.dropped('slow') }, () => 'cam'));
+});
+
+test.each([30_000, 50_000])('alarms stay fresh beside conflated pictures at %i B/s', async (bytesPerSecond) => {
+  const forwards = [mqttForward('cam/#', '', { conflate: true }), mqttForward('alarm', '', { priority: 9 })];
+  const tunnel = await Tunnel.open({ forwards }, { bytesPerSecond, roundTripMs: 20 });
+  for (let tenths = 0; tenths < 600; tenths++) {
+    tunnel.publish(`cam/${tenths % 10}`, 20_000);
+    if (tenths % 10 === 0) tunnel.publish('alarm', 10, 1);
+    await tunnel.run(100);
+  }
+  await tunnel.drain(60_000);
+  expect(tunnel.worstAgeMs('alarm')).toBeLessThan((1000 * 250_000) / bytesPerSecond);
+  expect(tunnel.bench.targets).toHaveLength(1);
 });
 
 test('a slow login is not taken for the round trip', async () => {
