@@ -8,6 +8,8 @@ import { Fifo } from './queue.ts';
 
 /** Few devices give up in less than a few seconds, and their work must fit into the rest of that time. */
 export const LATE_MS = 1000;
+/** A peer that hangs up within this time has not waited for an answer, so it will not try again. */
+export const AT_ONCE_MS = LATE_MS / 2;
 const OLDEST_EVERY = 8;
 
 export interface Waiter {

@@ -47,6 +47,7 @@ import type { Routes } from './router/routes.ts';
 import { COUNTED_TOPICS, WINDOW_MS } from './router/topics.ts';
 import { Budget } from './session/budget.ts';
 import { Caps } from './session/caps.ts';
+import { ConnectAttempts } from './session/connect/attempts.ts';
 import { Contests } from './session/connect/contest.ts';
 import { deniedPublish } from './session/denials.ts';
 import { IntakeBuffer } from './session/intake.ts';
@@ -189,7 +190,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     return this.core.journal;
   }
 
-  accept(connection: Connection, listener: ListenerContext): void {
+  accept(connection: Connection, listener: ListenerContext, arrivedMs: number = performance.now()): void {
     const { limits, stats, ledger } = this.core;
     const why = this.stopping ? 'stopping' : this.newcomers.refusal(limits, this.connections.size - stats.connected);
     if (why !== null) {
@@ -200,6 +201,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
       connection.destroy();
       return;
     }
+    this.core.attempts.arrivals.set(connection, arrivedMs);
     const served = this.serve(connection, listener);
     this.connections.add(served);
     ledger.add('connections', connectionBytes(connection.kind));
@@ -344,6 +346,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
 
   /** Removes a closed connection. */
   protected forget(connection: C): void {
+    this.core.attempts.closed(connection.connection);
     if (this.connections.delete(connection))
       this.core.ledger.add('connections', -connectionBytes(connection.connection.kind));
   }
@@ -432,6 +435,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
       caps,
       denials,
       deniedPublish: (origin, topic) => deniedPublish({ denials, absentees }, origin, topic),
+      attempts: new ConnectAttempts(),
       contests: new Contests(),
       policies: options.policies ?? null,
       quotas: options.quotas ?? null,

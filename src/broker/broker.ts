@@ -278,8 +278,8 @@ export type BrokerEvent =
   | { readonly kind: 'dropped'; readonly clientId: string; readonly reason: string; readonly count: number };
 
 export interface Broker extends Service {
-  /** Takes over a new connection: everything from CONNECT on. */
-  accept(connection: Connection, listener: ListenerContext): void;
+  /** Takes over a new connection: everything from CONNECT on. `arrivedMs` is as in Accept. */
+  accept(connection: Connection, listener: ListenerContext, arrivedMs?: number): void;
   attach(options: LocalOptions): LocalClient;
   /** Rights or users have changed: caches are dropped, clients and subscriptions checked again. */
   accessChanged(): void;

@@ -110,7 +110,7 @@ export class Listeners implements Part {
         log('warn', 'CON-REFUSED', { ...fields, certificate: subject, issuer, expires: new Date(validTo).toJSON() });
       }
     };
-    const accept: Accept = (connection) => broker.accept(connection, context);
+    const accept: Accept = (connection, arrivedMs) => broker.accept(connection, context, arrivedMs);
     const handlers = { accept, reject, ports: addresses.ports, occupancy };
     const listener = mqttListener(config, handlers, maxPacketBytes);
     const bound = await listener.start();

@@ -3,7 +3,7 @@
 import { GatewayError } from '../base/errors.ts';
 import type { MqttParts } from '../bridge/mqtt/options.ts';
 import type { ListenerConfig, TlsNameConfig } from '../config/listeners.ts';
-import { onlyConnects } from '../mqtt/codec/hint.ts';
+import { hasClientId, mayBeConnect, onlyConnects } from '../mqtt/codec/hint.ts';
 import { lookupHost } from '../outbound/lookup.ts';
 import type { ListenAt, ProxyTransports } from '../proxy/proxy.ts';
 import type { ListenTarget, ProgramTarget, Transports } from '../sp/transports.ts';
@@ -105,7 +105,8 @@ export function mqttListener(
     ...handlers,
     handshakeTimeoutMs: config.connectTimeoutMs,
     proxyTls,
-    needsAnswer: onlyConnects,
+    // The broker refuses a connection that a later one with the same client id has overtaken.
+    isWanted: (sent, overtaken) => !onlyConnects(sent) && (!overtaken || hasClientId(sent)),
   };
   switch (config.kind) {
     case 'tcp':
@@ -173,7 +174,9 @@ export function proxyTransports(): ProxyTransports {
 
 function proxyListener(at: ListenAt, options: ListenerOptions): Listener {
   const { host, port, tls, tlsNames, web } = at;
-  const plain = { ...options, host, port, needsAnswer: onlyConnects };
+  const isWanted: ListenerOptions['isWanted'] = (sent, overtaken) =>
+    !onlyConnects(sent) && !(overtaken && mayBeConnect(sent, 0, sent.length));
+  const plain = { ...options, host, port, isWanted };
   const secure = tls === null ? null : { ...plain, tls, names: namesOf(tls, tlsNames) };
   if (web !== null) return lazyWs({ ...(secure ?? plain), path: '/mqtt', ...web });
   return secure === null ? listenTcp(plain) : lazyTls(secure);

@@ -1,15 +1,18 @@
 // The connections of a port that wait to be served: in a storm, or while the port has no listener.
 //
 // libuv accepts one connection in each round of the event loop, and the kernel's queue hides how long the others have
-// waited. So when connections come without a pause, that queue is emptied into a WaitingLine, as bare descriptors that
-// cost next to nothing. Only a few are started in a round. Each round also reads all that were started before, so what
-// was begun is finished first. A peer that has hung up meanwhile is closed without any work; its CONNECT would
-// otherwise take the session from its own next attempt. Sources: accept4(2); libuv's uv__server_io.
+// waited. So when connections come without a pause, that queue is emptied into this one, as bare descriptors that cost
+// next to nothing. Only a few are started in a round, in their order. Once they are late, they are sorted:
+//   1. A peer that sent something and left at once will not come back. No later connection overtakes it.
+//   2. A peer that waits for an answer joins a WaitingLine, where later ones may overtake it.
+//   3. A peer that has hung up is closed without any work, unless the listener still wants its input.
+// Sources: accept4(2); libuv's uv__server_io.
 import { closeSync, readSync } from 'node:fs';
 import { type Server, Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import { optionalLibc } from '../base/libc.ts';
-import { LATE_MS, WaitingLine } from '../base/waiting-line.ts';
+import { Fifo } from '../base/queue.ts';
+import { AT_ONCE_MS, LATE_MS, WaitingLine } from '../base/waiting-line.ts';
 import { ACCEPT_RESERVE, Descriptors } from './descriptors.ts';
 import { descriptorOf, errorName } from './socket.ts';
 
@@ -27,12 +30,11 @@ const STORM_COUNT = 8;
 const BATCH_COUNT = 128;
 /** Without libc, the rounds that only accept, for each that serves. */
 const GATHER_ROUNDS = 8;
-/** Beyond these, the oldest connection is closed. */
+/** Further connections are left in the kernel's queue. */
 const MOST_WAITING = 16_384;
-const LONGEST_WAIT_MS = 120_000;
-/** A peer that has sent more than this is served, whether it is still there or not. */
+/** How much of its input a peer is judged by. */
 const PEEK_BYTES = 4096;
-/** The first byte of TCP_INFO is the state of the connection: tcp(7). */
+/** tcp(7). */
 const [IPPROTO_TCP, TCP_INFO, TCP_ESTABLISHED] = [6, 11, 1];
 const NOTHING = Buffer.alloc(0);
 
@@ -41,8 +43,8 @@ export interface PortUser {
   /** How many connections it can begin in one round of the event loop. */
   readonly perRound: number;
   /** As in ListenerOptions. */
-  readonly needsAnswer?: (sent: Buffer) => boolean;
-  take(socket: Socket): void;
+  readonly isWanted?: (sent: Buffer, overtaken: boolean) => boolean;
+  take(socket: Socket, arrivedMs: number): void;
   /** A connection has ended before it was served. */
   lost(reason: string): void;
 }
@@ -56,16 +58,20 @@ interface Arrival {
 
 export class AcceptQueue {
   private user: PortUser | null = null;
+  private readonly unsorted = new Fifo<Arrival>();
+  private readonly departed = new Fifo<Arrival>();
   private readonly line = new WaitingLine<Arrival>();
   private readonly mono: () => number;
   /** Those that have accepted in this round, and may have more. */
   private readonly servers = new Set<Server>();
-  private descriptors: Descriptors | null = null;
+  private readonly descriptors = new Descriptors();
   private round: NodeJS.Immediate | null = null;
   /** Connections since the event loop last waited, and its idle time then. */
   private streak = { count: 0, idleMs: -1 };
   private gathered = 0;
-  /** Some connection has been late since the line was last empty. */
+  /** Waiting for a listener is no overload, so nobody is late before this time. */
+  private servedSinceMs = 0;
+  /** Some connection has been late since the queue was last empty. */
   private isBehind = false;
 
   constructor(mono: () => number = () => performance.now()) {
@@ -74,127 +80,124 @@ export class AcceptQueue {
 
   /** The connections that wait, once they wait for long. */
   get lateCount(): number {
-    return this.isBehind ? this.line.length : 0;
+    return this.isBehind ? this.length : 0;
   }
 
   /** With null, connections are kept for the next user. */
   serve(user: PortUser | null): void {
     this.user = user;
-    // Waiting for a listener is no overload, so it does not change their order.
-    for (const arrival of this.takeAll()) this.line.push({ ...arrival, sinceMs: this.mono() });
-    if (this.line.length > 0) this.schedule();
+    this.servedSinceMs = this.mono();
+    if (this.length > 0) this.schedule();
   }
 
   add(socket: Socket, server: Server): void {
-    const isStorm = this.countInStreak() >= STORM_COUNT;
-    if (this.user !== null && this.line.length === 0 && !isStorm) {
-      this.user.take(socket);
-      return;
+    const idleMs = performance.nodeTiming.idleTime;
+    if (idleMs !== this.streak.idleMs) this.streak = { count: 0, idleMs };
+    const isStorm = ++this.streak.count >= STORM_COUNT;
+    if (this.user !== null && this.length === 0 && !isStorm) this.user.take(socket, this.mono());
+    else if (this.user === null && this.length >= MOST_WAITING) socket.destroy();
+    else {
+      this.unsorted.push({ sinceMs: this.mono(), socket: socket.on('error', ignore), sent: NOTHING });
+      if (isStorm) this.servers.add(server);
+      this.schedule();
     }
-    socket.on('error', ignore);
-    this.push(socket);
-    if (isStorm) this.servers.add(server);
-    this.schedule();
   }
 
   close(): void {
-    for (const arrival of this.takeAll()) discard(arrival);
+    while (this.length > 0) discard(this.departed.shift() ?? this.line.takeOldest() ?? this.unsorted.shift());
   }
 
-  private takeAll(): Arrival[] {
-    return Array.from({ length: this.line.length }, () => this.line.takeOldest() ?? []).flat();
+  private get length(): number {
+    return this.unsorted.length + this.departed.length + this.line.length;
   }
 
-  private countInStreak(): number {
-    const idleMs = performance.nodeTiming.idleTime;
-    if (idleMs !== this.streak.idleMs) this.streak = { count: 0, idleMs };
-    return ++this.streak.count;
-  }
-
-  private push(socket: Socket | number): void {
-    this.line.push({ sinceMs: this.mono(), socket, sent: NOTHING });
-    if (this.line.length > MOST_WAITING) this.drop(this.line.takeOldest(), 'overloaded');
+  /** Those that wait leave as many descriptors free as they hold. */
+  private hasRoom(): boolean {
+    return this.length < Math.min(MOST_WAITING, (this.descriptors.free ?? MOST_WAITING) - ACCEPT_RESERVE);
   }
 
   private schedule(): void {
     this.round ??= setImmediate(() => {
       this.round = null;
-      const { user, line } = this;
-      if (user === null) return;
+      if (this.user === null) return;
       try {
-        if (this.acceptRest() || ++this.gathered % GATHER_ROUNDS === 0) this.startSome(user);
+        if (this.acceptRest() || ++this.gathered % GATHER_ROUNDS === 0) this.startSome(this.user);
       } finally {
-        if (line.length > 0) this.schedule();
+        if (this.length > 0) this.schedule();
         else this.isBehind = false;
       }
     });
   }
 
-  /** Empties the kernel's queues. Returns false if only libuv can do that. */
+  /** Empties the kernel's queues, as far as there is room. Returns false if only libuv can do that. */
   private acceptRest(): boolean {
     if (this.servers.size === 0) return true;
     const listening = [...this.servers].map(descriptorOf);
     this.servers.clear();
     const libc = optionalLibc();
-    if (libc === null) return false;
-    this.descriptors ??= new Descriptors();
+    if (libc === null) return !this.hasRoom();
     for (const server of listening) {
-      // Those that wait must leave descriptors for those that are started.
-      for (let n = 0; n < BATCH_COUNT && !this.descriptors.short(2 * ACCEPT_RESERVE); n++) {
-        const descriptor = libc.accept(server);
-        if (descriptor < 0) break;
-        this.push(descriptor);
+      for (let n = 0; n < BATCH_COUNT && this.hasRoom(); n++) {
+        const socket = libc.accept(server);
+        if (socket < 0) break;
+        this.unsorted.push({ sinceMs: this.mono(), socket, sent: NOTHING });
       }
     }
     return true;
   }
 
   private startSome(user: PortUser): void {
-    const { line } = this;
+    const { unsorted, departed, line } = this;
     const nowMs = this.mono();
-    this.dropOld(nowMs);
+    this.isBehind ||= nowMs - Math.max(this.servedSinceMs, unsorted.peek()?.sinceMs ?? nowMs) > LATE_MS;
+    if (this.isBehind && user.isWanted !== undefined) this.sort(nowMs);
     for (let n = 0, started = 0; n < BATCH_COUNT && started < user.perRound && this.user === user; n++) {
-      const arrival = user.needsAnswer === undefined ? line.takeOldest() : line.take(nowMs);
+      const hasWaited = departed.length === 0 && line.length > 0;
+      const arrival = departed.shift() ?? line.take(nowMs) ?? unsorted.shift();
       if (arrival === undefined) return;
-      if (this.hasGivenUp(arrival)) this.drop(arrival, 'gave-up');
+      if (hasWaited && this.hasGivenUp(arrival)) this.drop(arrival);
       else {
         started++;
-        this.start(arrival, user);
+        start(arrival, user);
       }
     }
   }
 
-  private dropOld(nowMs: number): void {
+  private sort(nowMs: number): void {
+    const { unsorted, line } = this;
+    for (let n = 0; n < BATCH_COUNT && this.hasGivenUp(line.oldest()); n++) this.drop(line.takeOldest());
     for (let n = 0; n < BATCH_COUNT; n++) {
-      const oldest = this.line.oldest();
-      if (oldest === undefined || nowMs - oldest.sinceMs <= LATE_MS) return;
-      this.isBehind = true;
-      const isOverdue = nowMs - oldest.sinceMs > LONGEST_WAIT_MS;
-      if (!isOverdue && !this.hasGivenUp(oldest)) return;
-      this.drop(this.line.takeOldest(), isOverdue ? 'overloaded' : 'gave-up');
+      const arrival = unsorted.peek();
+      if (arrival === undefined || nowMs - arrival.sinceMs < AT_ONCE_MS) return;
+      unsorted.shift();
+      const sent = wholeInput(arrival);
+      if (sent === null || (tcpInfo(arrival)?.lingeredMs ?? 0) >= AT_ONCE_MS) line.push(arrival);
+      else if (this.user?.isWanted?.(sent, false)) this.departed.push(arrival);
+      else this.drop(arrival);
     }
   }
 
-  private hasGivenUp(arrival: Arrival): boolean {
-    const needsAnswer = this.user?.needsAnswer;
-    if (!this.isBehind || needsAnswer === undefined) return false;
-    const sent = wholeInput(arrival);
-    return sent !== null && needsAnswer(sent);
+  private hasGivenUp(arrival: Arrival | undefined): boolean {
+    const sent = arrival === undefined ? null : wholeInput(arrival);
+    return sent !== null && this.user?.isWanted?.(sent, true) === false;
   }
 
-  private start({ socket: given, sent }: Arrival, user: PortUser): void {
-    const socket = typeof given === 'number' ? socketOf(given) : given;
-    if (sent.length > 0) socket.unshift(sent);
-    if (socket.readable) user.take(socket);
-    else {
-      socket.destroy();
-      user.lost('gone');
-    }
+  private drop(arrival: Arrival | undefined): void {
+    discard(arrival);
+    this.user?.lost('gave-up');
   }
+}
 
-  private drop(arrival: Arrival | undefined, reason: string): void {
-    if (arrival !== undefined) discard(arrival);
-    this.user?.lost(reason);
+function start(arrival: Arrival, user: PortUser): void {
+  const { socket: given } = arrival;
+  const socket = typeof given === 'number' ? socketOf(given) : given;
+  // Of those that start together, the ones with input at hand would otherwise be heard first.
+  if (user.perRound > 1 && socket.bytesRead === 0) readAhead(arrival, descriptorOf(socket));
+  if (arrival.sent.length > 0) socket.unshift(arrival.sent);
+  if (socket.readable) user.take(socket, arrival.sinceMs);
+  else {
+    socket.destroy();
+    user.lost('gone');
   }
 }
 
@@ -203,12 +206,12 @@ function socketOf(fd: number): Socket {
   return new Socket({ fd, allowHalfOpen }).setNoDelay(noDelay).setKeepAlive(keepAlive, keepAliveInitialDelay);
 }
 
-function discard({ socket }: Arrival): void {
-  if (typeof socket === 'number') closeSync(socket);
-  else socket.destroy();
+function discard(arrival: Arrival | undefined): void {
+  if (typeof arrival?.socket === 'number') closeSync(arrival.socket);
+  else arrival?.socket.destroy();
 }
 
-/** All that a peer has sent, if its input has ended; otherwise null. None of it is lost for the later reader. */
+/** What a peer has sent, if its input has ended; otherwise null. None of it is lost for the later reader. */
 function wholeInput(arrival: Arrival): Buffer | null {
   const { socket } = arrival;
   if (typeof socket !== 'number') {
@@ -219,25 +222,33 @@ function wholeInput(arrival: Arrival): Buffer | null {
     socket.unshift(sent);
     return sent;
   }
-  if (isEstablished(socket)) return null;
+  const info = tcpInfo(arrival);
+  if (info?.isOpen) return null;
+  // On a Unix socket, only a second read shows the end of the input.
+  return readAhead(arrival, socket) || info !== null || readAhead(arrival, socket) ? arrival.sent : null;
+}
+
+/** Returns whether it has found the end of the input. */
+function readAhead(arrival: Arrival, descriptor: number): boolean {
+  if (arrival.sent.length >= PEEK_BYTES) return false;
   const buffer = Buffer.allocUnsafe(PEEK_BYTES);
   try {
-    while (arrival.sent.length < PEEK_BYTES) {
-      const bytes = readSync(socket, buffer);
-      if (bytes === 0) return arrival.sent;
-      arrival.sent = Buffer.concat([arrival.sent, buffer.subarray(0, bytes)]);
-    }
-    return null;
+    const bytes = readSync(descriptor, buffer);
+    arrival.sent = Buffer.concat([arrival.sent, buffer.subarray(0, bytes)]);
+    return bytes === 0;
   } catch (error) {
-    return errorName(error as Error) === 'EAGAIN' ? null : arrival.sent;
+    return errorName(error as Error) !== 'EAGAIN';
   }
 }
 
-/** Whether a TCP peer has not closed its side. A read that finds nothing throws, which costs far more. */
-function isEstablished(descriptor: number): boolean {
-  const state = Buffer.allocUnsafe(1);
-  const code = optionalLibc()?.getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, state, Uint32Array.of(state.length));
-  return code === 0 && state[0] === TCP_ESTABLISHED;
+/** null for a Unix socket. `lingeredMs` is the time from the peer's last data to its last packet, such as FIN. */
+function tcpInfo({ socket }: Arrival): { isOpen: boolean; lingeredMs: number } | null {
+  // struct tcp_info begins with the state. Its words 13 and 14 are tcpi_last_data_recv and tcpi_last_ack_recv.
+  const words = new Uint32Array(15);
+  const info = Buffer.from(words.buffer);
+  const descriptor = typeof socket === 'number' ? socket : descriptorOf(socket);
+  const code = optionalLibc()?.getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, info, Uint32Array.of(info.length));
+  return code === 0 ? { isOpen: info[0] === TCP_ESTABLISHED, lingeredMs: words[13] - words[14] } : null;
 }
 
 function ignore(): void {}

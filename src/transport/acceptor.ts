@@ -17,7 +17,7 @@ export interface AcceptorOptions extends Omit<ListenerOptions, 'accept'> {
   /** Names the endpoints of a new socket; defaults to its TCP addresses. */
   readonly nameOf?: (socket: Socket) => PeerAddress;
   /** Receives a socket that is ready for use. */
-  readonly onSocket: (socket: Socket, peer: PeerAddress) => void;
+  readonly onSocket: (socket: Socket, peer: PeerAddress, arrivedMs: number) => void;
   /** For listeners with their own handshake: receives the sockets instead of onSocket. */
   readonly onHandshake?: (handshake: Handshake) => void;
 }
@@ -44,8 +44,8 @@ export class Acceptor {
     this.trusts = trustOf(options);
     this.user = {
       perRound: options.onHandshake === undefined ? PLAIN_PER_ROUND : 1,
-      needsAnswer: needsAnswerOf(options),
-      take: (socket) => this.take(socket),
+      isWanted: isWantedOf(options),
+      take: (socket, arrivedMs) => this.take(socket, arrivedMs),
       lost: (reason) => options.reject(reason, ''),
     };
   }
@@ -73,66 +73,56 @@ export class Acceptor {
     await new Promise<void>((closed) => setImmediate(closed));
   }
 
-  private take(socket: Socket): void {
-    const { nameOf, maxConnections, reject, onSocket } = this.options;
-    const peer = nameOf === undefined ? peerOf(socket) : nameOf(socket);
-    if (nameOf === undefined && peer.remoteAddress === '') {
-      // Already disconnected. A peer without an address must not bypass address rules.
-      socket.on('error', ignore);
-      socket.destroy();
-      reject('gone', '');
-      return;
-    }
-    // Check before counting, so an untrusted peer does not take up a slot.
-    if (this.trusts !== null && !this.trusts(peer.remoteAddress)) {
-      socket.on('error', ignore);
-      socket.destroy();
-      reject('proxy-untrusted', peer.remote);
-      return;
-    }
-    if (maxConnections > 0 && this.occupancy.open >= maxConnections) {
-      socket.on('error', ignore);
-      socket.destroy();
-      reject('full', peer.remote);
-      return;
-    }
-    if (this.descriptors.short(ACCEPT_RESERVE)) {
-      socket.on('error', ignore);
-      socket.destroy();
-      reject('descriptors', peer.remote);
+  private take(socket: Socket, arrivedMs: number): void {
+    const { nameOf = peerOf, reject, onSocket, onHandshake, proxyProtocol } = this.options;
+    const peer = nameOf(socket);
+    const refusal = this.refusalOf(peer);
+    if (refusal !== null) {
+      socket.on('error', ignore).destroy();
+      reject(refusal, refusal === 'gone' ? '' : peer.remote);
       return;
     }
     this.occupancy.open++;
     socket.on('close', this.left);
-    if (this.options.onHandshake === undefined && !this.options.proxyProtocol) onSocket(socket, peer);
-    else this.shakeHands(socket, peer);
+    if (onHandshake === undefined && !proxyProtocol) onSocket(socket, peer, arrivedMs);
+    else this.shakeHands(socket, peer, arrivedMs);
   }
 
-  private shakeHands(socket: Socket, peer: PeerAddress): void {
+  private refusalOf({ remoteAddress }: PeerAddress): string | null {
+    const { nameOf, maxConnections } = this.options;
+    // A peer that has already disconnected has no address, and must not bypass address rules.
+    if (nameOf === undefined && remoteAddress === '') return 'gone';
+    if (this.trusts !== null && !this.trusts(remoteAddress)) return 'proxy-untrusted';
+    if (maxConnections > 0 && this.occupancy.open >= maxConnections) return 'full';
+    return this.descriptors.short(ACCEPT_RESERVE) ? 'descriptors' : null;
+  }
+
+  private shakeHands(socket: Socket, peer: PeerAddress, arrivedMs: number): void {
     const { handshakeTimeoutMs, reject, proxyProtocol } = this.options;
     const handshake = new Handshake(socket, peer, handshakeTimeoutMs, reject, this.handshakes);
-    if (proxyProtocol) handshake.readProxyHeader(this.options.proxyTls ?? 'ignored', () => this.handOn(handshake));
-    else this.handOn(handshake);
+    if (proxyProtocol)
+      handshake.readProxyHeader(this.options.proxyTls ?? 'ignored', () => this.handOn(handshake, arrivedMs));
+    else this.handOn(handshake, arrivedMs);
   }
 
-  private handOn(handshake: Handshake): void {
+  private handOn(handshake: Handshake, arrivedMs: number): void {
     const { onHandshake, onSocket, admit } = this.options;
     const refusal = admit?.(handshake.peer.remoteAddress, handshake) ?? null;
     if (refusal !== null) handshake.fail(refusal);
     else if (onHandshake !== undefined) onHandshake(handshake);
-    else if (handshake.finish()) onSocket(handshake.socket, handshake.peer);
+    else if (handshake.finish()) onSocket(handshake.socket, handshake.peer, arrivedMs);
   }
 }
 
 function ignore(): void {}
 
-/** Extends the listener's `needsAnswer` to what comes before its own protocol. */
-function needsAnswerOf({ needsAnswer, onHandshake, proxyProtocol }: AcceptorOptions): PortUser['needsAnswer'] {
-  if (onHandshake !== undefined) return () => true;
-  if (needsAnswer === undefined || !proxyProtocol) return needsAnswer;
-  return (sent) => {
+/** Extends the listener's `isWanted` to what comes before its own protocol. */
+function isWantedOf({ isWanted, onHandshake, proxyProtocol }: AcceptorOptions): PortUser['isWanted'] {
+  if (onHandshake !== undefined) return () => false;
+  if (isWanted === undefined || !proxyProtocol) return isWanted;
+  return (sent, overtaken) => {
     const header = parseProxyHeader(sent);
-    return typeof header === 'string' || needsAnswer(sent.subarray(header.bytes));
+    return typeof header !== 'string' && isWanted(sent.subarray(header.bytes), overtaken);
   };
 }
 

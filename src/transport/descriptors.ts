@@ -39,17 +39,9 @@ export class Descriptors {
       this.unasked--;
       return false;
     }
-    try {
-      // open() returns the lowest free number, so all below it are in use.
-      const lowest = openSync('/dev/null', 'r');
-      closeSync(lowest);
-      const { limit } = this;
-      if (limit === null) return false;
-      if (lowest * 2 < limit) this.unasked = UNASKED;
-      return lowest >= limit - reserve;
-    } catch (error) {
-      return ranOut(error);
-    }
+    const { free, limit } = this;
+    if (free !== null && limit !== null && 2 * free > limit) this.unasked = UNASKED;
+    return free !== null && free <= reserve;
   }
 }
 

@@ -1,9 +1,7 @@
 // The TCP listener. Built by gateway/transports.ts for MQTT, SP and proxy addresses without TLS, and below tls/tls.ts
 // and ws/listener.ts. Must not read: the Connection's user does. Source: RFC 9293 (keep-alive: section 3.8.4).
-import type { Socket } from 'node:net';
 import { Acceptor } from './acceptor.ts';
 import { formatHostPort, plainAddress } from './address.ts';
-import type { PeerAddress } from './stream.ts';
 import { StreamConnection } from './stream.ts';
 import type { Bound, Listener, ListenerOptions } from './transport.ts';
 
@@ -22,7 +20,11 @@ class TcpListener implements Listener {
 
   constructor(options: TcpListenerOptions) {
     this.options = options;
-    this.acceptor = new Acceptor({ ...options, onSocket: (socket, peer) => this.take(socket, peer) });
+    this.acceptor = new Acceptor({
+      ...options,
+      onSocket: (socket, peer, arrivedMs) =>
+        options.accept(new StreamConnection('tcp', socket, peer, peer.tls ?? null), arrivedMs),
+    });
   }
 
   async start(): Promise<Bound[]> {
@@ -31,10 +33,6 @@ class TcpListener implements Listener {
 
   stop(): Promise<void> {
     return this.acceptor.close();
-  }
-
-  private take(socket: Socket, peer: PeerAddress): void {
-    this.options.accept(new StreamConnection('tcp', socket, peer, peer.tls ?? null));
   }
 }
 

@@ -198,8 +198,11 @@ export interface Listener {
   stop(): Promise<void>;
 }
 
-/** Called for each connection once its TLS, WebSocket and PROXY handshakes are done. */
-export type Accept = (connection: Connection) => void;
+/**
+ * Called for each connection once its TLS, WebSocket and PROXY handshakes are done. `arrivedMs` is the
+ * performance.now() from which its peer could send, if that was earlier.
+ */
+export type Accept = (connection: Connection, arrivedMs?: number) => void;
 
 /**
  * Called for each peer that fails before becoming a connection, with a stable reason for metrics: tls-unknown-ca,
@@ -238,10 +241,10 @@ export interface ListenerOptions {
    */
   readonly admit?: (remoteAddress: string, handshake: { onOver: (() => void) | null }) => string | null;
   /**
-   * Whether the whole input of a peer that has hung up is of no use without an answer. In a storm such peers are
-   * rejected with "gave-up", and newer ones may overtake those that wait. Absent: all are served, in order.
+   * Whether the whole input of a peer that has hung up is still to be served; `overtaken`: later connections may have
+   * been served before it. In a storm, the others are rejected with "gave-up". Absent: all are served, in order.
    */
-  readonly needsAnswer?: (sent: Buffer) => boolean;
+  readonly isWanted?: (sent: Buffer, overtaken: boolean) => boolean;
   /** Where a change of the configuration may have reserved the address; absent: the listener binds it. */
   readonly ports?: Ports;
   /** Called when a started listener can no longer be reached (its socket file is gone), and with null once it can. */

@@ -18,7 +18,7 @@ class UnixListener implements Listener {
     this.acceptor = new Acceptor({
       ...options,
       nameOf: () => this.nextName(),
-      onSocket: (socket, peer) => this.options.accept(new StreamConnection('unix', socket, peer)),
+      onSocket: (socket, peer, arrivedMs) => this.options.accept(new StreamConnection('unix', socket, peer), arrivedMs),
     });
   }
 

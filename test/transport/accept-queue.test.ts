@@ -11,12 +11,12 @@ const ALL = Array.from({ length: COUNT }, (_, n) => n);
 
 interface Storm {
   readonly serveMs: number;
-  readonly needsAnswer?: PortUser['needsAnswer'];
+  readonly isWanted?: PortUser['isWanted'];
   readonly hangsUp?: (n: number) => boolean;
 }
 
 /** Each peer sends its number. Returns the numbers in the order of their service, and why the others were lost. */
-async function storm({ serveMs, needsAnswer, hangsUp }: Storm) {
+async function storm({ serveMs, isWanted, hangsUp }: Storm) {
   let nowMs = 0;
   let [accepted, mostLate] = [0, 0];
   const served: Promise<number>[] = [];
@@ -29,7 +29,7 @@ async function storm({ serveMs, needsAnswer, hangsUp }: Storm) {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   arrivals.serve({
     perRound: 1,
-    needsAnswer,
+    isWanted,
     lost: (reason) => lost.push(reason),
     take: (socket) => {
       nowMs += serveMs;
@@ -50,14 +50,15 @@ async function storm({ serveMs, needsAnswer, hangsUp }: Storm) {
   return { served: await Promise.all(served), lost, accepted, mostLate };
 }
 
+const never = (): boolean => false;
 const always = (): boolean => true;
 
 test('connections that are served in time keep their order', async () => {
-  expect(await storm({ serveMs: 1, needsAnswer: always })).toMatchObject({ served: ALL, mostLate: 0 });
+  expect(await storm({ serveMs: 1, isWanted: never })).toMatchObject({ served: ALL, mostLate: 0 });
 });
 
 test('once connections are late, the newest come first, and all that stay are served with their input', async () => {
-  const { served, accepted, mostLate } = await storm({ serveMs: 400, needsAnswer: always });
+  const { served, accepted, mostLate } = await storm({ serveMs: 400, isWanted: never });
   expect(served.indexOf(COUNT - 1)).toBeLessThan(COUNT / 2);
   expect(served.sort((a, b) => a - b)).toEqual(ALL);
   expect(mostLate).toBeGreaterThan(COUNT / 2);
@@ -66,7 +67,7 @@ test('once connections are late, the newest come first, and all that stay are se
 });
 
 test('late peers that have hung up are not served, unless they need no answer', async () => {
-  const { served, lost } = await storm({ serveMs: 400, hangsUp: (n) => n >= 30, needsAnswer: ([n]) => n !== 40 });
+  const { served, lost } = await storm({ serveMs: 400, hangsUp: (n) => n >= 30, isWanted: ([n]) => n === 40 });
   expect(served.filter((n) => n >= 30)).toEqual([40]);
   expect(lost).toEqual(Array(29).fill('gave-up'));
 });
@@ -75,8 +76,11 @@ test('a listener that cannot tell who needs an answer gets all connections in or
   expect((await storm({ serveMs: 400, hangsUp: always })).served).toEqual(ALL);
 });
 
-test('no connection waits for more than two minutes', async () => {
-  expect(new Set((await storm({ serveMs: 10_000, needsAnswer: always })).lost)).toEqual(new Set(['overloaded']));
+test('no later connection overtakes a peer that has left at once, however long that takes', async () => {
+  const hangsUp = (n: number): boolean => n % 2 === 0;
+  const { served, lost } = await storm({ serveMs: 10_000, hangsUp, isWanted: (_, overtaken) => !overtaken });
+  expect(lost).toEqual([]);
+  expect(served.filter((n, i) => hangsUp(n) && Math.max(...served.slice(0, i)) > n)).toEqual([]);
 });
 
 const CONNECT = '100d00044d5154540402003c000163';

@@ -6,13 +6,14 @@ import { Duplex } from 'node:stream';
 import type { Identity } from '../../auth/auth.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
+import { AT_ONCE_MS } from '../../base/waiting-line.ts';
 import type { ConnectPacket } from '../../mqtt/packet.ts';
 import { followKeepAlive } from '../../mqtt/tcp-keep-alive.ts';
 import type { Connection } from '../../transport/transport.ts';
 import type { ListenerContext } from '../broker.ts';
 import { encodeRefused } from '../session/connect/connack.ts';
 import { readFirstPacket } from '../session/connect/first-packet.ts';
-import type { Refusal } from '../session/peer.ts';
+import type { Departure, Refusal } from '../session/peer.ts';
 import type { SessionLimits } from '../session/session.ts';
 import { PacketGuard } from './guard.ts';
 import type { Inbox } from './inbox.ts';
@@ -55,6 +56,7 @@ export class Front extends Duplex {
   /** Resolves when earlier packets have been authorized; null if none is pending. */
   judging: Promise<void> | null = null;
   why = '';
+  departure: Departure | null = null;
   private readonly options: FrontOptions;
   readonly guard = new PacketGuard();
   private head: Buffer = NOTHING;
@@ -81,11 +83,17 @@ export class Front extends Duplex {
     if (listener.connectTimeoutMs > 0)
       this.timer = clock.after(listener.connectTimeoutMs, () => this.refuse('no CONNECT in time'));
     connection.onClose(() => this.destroy());
+    const startedMs = clock.mono();
     connection.onEnd(() => {
+      this.departure = clock.mono() - startedMs < AT_ONCE_MS ? 'at-once' : 'gave-up';
       if (this.connect === null) this.destroy();
       else this.push(null);
     });
     connection.onData((chunk) => this.receive(chunk));
+  }
+
+  isClosed(): boolean {
+    return this.over;
   }
 
   /** Bytes not yet sent to the peer. */

@@ -101,6 +101,12 @@ export class AedesSessions {
         done(refusal(IDENTIFIER_REJECTED, ''), false);
         return;
       }
+      const overtaken = this.core.attempts.admit(front, result.identity, connect.clientId !== '');
+      if (overtaken !== null) {
+        this.refused(front, credentials, overtaken.why, overtaken.reasonCode);
+        done(refusal(SERVER_UNAVAILABLE, ''), false);
+        return;
+      }
       this.admit(client, front, packet, result.identity).then(
         (why) => {
           if (why === FOREIGN) this.refused(front, credentials, why, CLIENT_IDENTIFIER_NOT_VALID);
@@ -110,7 +116,11 @@ export class AedesSessions {
         (error: unknown) => done(refusal(SERVER_UNAVAILABLE, errorText(error)), false),
       );
     };
-    const result = listener.access().authenticator.authenticate(credentials);
+    const result = this.core.attempts.inOrder(
+      front,
+      client.id,
+      listener.access().authenticator.authenticate(credentials),
+    );
     const failed = (error: unknown): void => {
       this.refusals('error', 'GW-INTERNAL', { error: errorText(error) });
       decide({ accepted: false, reasonCode: UNSPECIFIED_ERROR, why: 'source-down' });

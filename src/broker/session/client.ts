@@ -28,7 +28,7 @@ import { reportBadPacket } from './bad-packet.ts';
 import type { Opened } from './connect/opening.ts';
 import type { Arriving } from './connect/phase.ts';
 import { ConnectPhase } from './connect/phase.ts';
-import type { ServedPeer } from './peer.ts';
+import type { Departure, ServedPeer } from './peer.ts';
 import { type PacketHandler, Reader } from './reader.ts';
 import type { Registry } from './registry.ts';
 import { Served } from './served.ts';
@@ -92,6 +92,10 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
 
   isClosed(): boolean {
     return this.state === 'closed';
+  }
+
+  get departure(): Departure | null {
+    return this.reader.ended;
   }
 
   /** Stops reading. Resolves when everything read has been acknowledged, or the connection closes. */

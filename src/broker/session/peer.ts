@@ -8,6 +8,8 @@ export interface ClientLink {
   readonly connection: Connection;
   readonly listener: ListenerContext;
   readonly writer: Writer;
+  /** How the peer has hung up, if it has left input that is not handled yet. */
+  readonly departure: Departure | null;
   /** CONNACK has been written and the connection is still open. */
   isOpen(): boolean;
   /** The connection has ended. */
@@ -20,6 +22,8 @@ export interface ClientLink {
   /** Another connection has the same client id [MQTT-3.1.4-3]. `continued`: it resumes the session. */
   takeOver(continued: boolean): void;
 }
+
+export type Departure = 'at-once' | 'gave-up';
 
 /** An admitted connection. */
 export interface ServedPeer extends ClientLink {

@@ -4,6 +4,7 @@
 import { ProtocolError } from '../../base/errors.ts';
 import { SLICE_MS, type Slice } from '../../base/pace.ts';
 import { SHARE_BYTES, type SharedBytes } from '../../base/shared-bytes.ts';
+import { AT_ONCE_MS } from '../../base/waiting-line.ts';
 import type { Writer } from '../../base/writer.ts';
 import { isShortAck } from '../../mqtt/codec/ack.ts';
 import { Assembler } from '../../mqtt/codec/assembler.ts';
@@ -14,6 +15,7 @@ import { mayBeConnect } from '../../mqtt/codec/hint.ts';
 import { PUBLISH } from '../../mqtt/packet-type.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
 import type { Connection, Intake } from '../../transport/transport.ts';
+import type { Departure } from './peer.ts';
 import { WAIT } from './publish/publish.ts';
 import type { PublishTaker } from './publish/throttle.ts';
 import type { Core } from './session.ts';
@@ -70,6 +72,7 @@ export class Reader implements Intake {
   private readonly frame: Frame = newFrame();
   private readonly assembler: Assembler;
   private readonly source: number;
+  private readonly startedMs: number;
   private unread: Buffer[] = [];
   private unreadBytes = 0;
   /** A run of similar messages cannot be interrupted, so it gets as many bytes as have lately fitted into a slice. */
@@ -79,7 +82,7 @@ export class Reader implements Intake {
   /** The chunk of `unread` being replayed, which is already a copy. */
   private again: Buffer | null = null;
   /** The peer has half-closed; its buffered input is still handled. */
-  private ended = false;
+  ended: Departure | null = null;
   private state: 'reading' | 'suspended' | 'closed' = 'reading';
 
   constructor(core: Core, connection: Connection, handler: PacketHandler) {
@@ -88,7 +91,7 @@ export class Reader implements Intake {
     this.handler = handler;
     this.source = core.turn.newSource();
     this.assembler = new Assembler(core.slab.spare, (bytes) => this.claim(bytes));
-    this.heardMs = core.clock.mono();
+    this.heardMs = this.startedMs = core.clock.mono();
   }
 
   get suspended(): boolean {
@@ -176,7 +179,8 @@ export class Reader implements Intake {
    * handled.
    */
   private peerEnds(): void {
-    if (this.state === 'suspended' && this.unreadBytes > 0) this.ended = true;
+    if (this.state === 'suspended' && this.unreadBytes > 0)
+      this.ended = this.core.clock.mono() - this.startedMs < AT_ONCE_MS ? 'at-once' : 'gave-up';
     else {
       this.core.turn.settle();
       this.connection.end();

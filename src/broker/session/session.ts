@@ -27,6 +27,7 @@
 //   weight.ts       Memory estimates for sessions and connections, and their limits
 //   wills.ts        Wills from disconnect until published or cancelled: delay, authorization, persistence
 // connect/
+//   attempts.ts      Keeps the connections of one client in their order
 //   checks.ts        CONNECT checks that run before any takeover; each returns a refusal or null
 //   connack.ts       Encodes CONNACK for accepted and refused clients
 //   connect.ts       CONNECT as an array of named steps: read CONNECT_STEPS from top to bottom
@@ -73,6 +74,7 @@ import type { Policies, Quotas } from '../policy/policy.ts';
 import type { Router } from '../router/router.ts';
 import type { Budget } from './budget.ts';
 import type { Caps } from './caps.ts';
+import type { ConnectAttempts } from './connect/attempts.ts';
 import type { Contests } from './connect/contest.ts';
 import type { IntakeBuffer } from './intake.ts';
 import type { SessionLimits } from './limits.ts';
@@ -175,6 +177,7 @@ export interface Core {
   readonly deniedPublish: (origin: Origin, topic: string) => void;
   /** Client ids that several programs seem to use. */
   readonly contests: Contests;
+  readonly attempts: ConnectAttempts;
   /** Topic and payload policies, or null. Replaced on reload. */
   policies: Policies | null;
   /** Client quotas, or null. Replaced on reload. */

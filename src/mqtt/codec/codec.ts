@@ -10,7 +10,7 @@
 //   connect.ts      CONNECT and CONNACK (sections 3.1 and 3.2 of MQTT 5.0, 3.1.1 and 3.1)
 //   cutter.ts       Splits a connection's chunks into packets
 //   frame.ts        The fixed header (MQTT 5.0 section 2.1, 3.1.1 section 2.2)
-//   hint.ts         What the first bytes of a peer show without decoding them: whether it speaks MQTT, and if not
+//   hint.ts         What the first bytes of a peer show: whether it speaks MQTT, and if not
 //   loss-report.ts  The User Property by which a box tells a hub of messages that it has given up
 //   packet.ts       Encodes and decodes every Control Packet except PUBLISH, dispatching on its type
 //   property.ts     MQTT 5.0 properties (section 2.2.2): a Property Length, then identifier-value pairs

@@ -1,7 +1,8 @@
-// What the first bytes of a peer show without decoding them: whether it speaks MQTT, and if not, which protocol it may
+// What the first bytes of a peer show: whether it speaks MQTT, and if not, which protocol it may
 // speak, as a hint for the log. Stateless.
 import { CONNECT, DISCONNECT, PUBLISH } from '../packet-type.ts';
 import { newFrame } from './codec.ts';
+import { decodeConnect } from './connect.ts';
 import { readFrame } from './frame.ts';
 
 export function hintFor(buffer: Buffer, at: number, end: number): string {
@@ -39,6 +40,16 @@ export function onlyConnects(sent: Buffer): boolean {
       if (frame.type === PUBLISH || frame.type === DISCONNECT) return false;
     }
     return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Whether the input of a peer begins with a CONNECT that names its client. */
+export function hasClientId(sent: Buffer): boolean {
+  const frame = newFrame();
+  try {
+    return readFrame(sent, 0, sent.length, frame, sent.length) === 1 && decodeConnect(sent, frame).clientId !== '';
   } catch {
     return false;
   }

@@ -37,6 +37,7 @@ export const CONNECT_STEPS: readonly Step[] = [
   fitMountPoint,
   ownClientId,
   findRoom,
+  keepOrder,
   // This step closes any older connection with the same client id.
   open,
   encodeAnswer,
@@ -78,7 +79,7 @@ function takeTurnByName({ core, identity }: ConnectPhase): ReturnType<Step> {
 
 /** Authenticates by username and password, certificate, or AUTH exchange. */
 function authenticate(phase: ConnectPhase): ReturnType<Step> {
-  const { packet, listener, client } = phase;
+  const { core, packet, listener, client } = phase;
   const credentials = credentialsOf(packet, client.connection, listener.name, () => client.isClosed());
   const isRevoked = listener.access().watchLogin(packet.username);
   // An account is bound to the client id in CONNECT, which nameByUsername may replace.
@@ -89,7 +90,7 @@ function authenticate(phase: ConnectPhase): ReturnType<Step> {
     phase.exchangeAuth(method, credentials);
     return BY_AUTH;
   }
-  const result = listener.access().authenticator.authenticate(credentials);
+  const result = core.attempts.inOrder(client, clientId, listener.access().authenticator.authenticate(credentials));
   return result instanceof Promise ? result.then((known) => judge(phase, known)) : judge(phase, result);
 }
 
@@ -129,6 +130,10 @@ function ownClientId({ core, registry, identity }: ConnectPhase): Outcome {
 function findRoom({ core, registry, packet, identity }: ConnectPhase): Outcome {
   const known = registry.get(identity.clientId);
   return checkSessions(core, known, identity) ?? checkRoom(core, registry, packet, identity);
+}
+
+function keepOrder({ core, client, identity, assignedClientId }: ConnectPhase): Outcome {
+  return core.attempts.admit(client, identity, assignedClientId === null || assignedClientId === identity.username);
 }
 
 /** Closes any older connection and finds or creates the session [MQTT-3.1.4-3]. */
