@@ -10,7 +10,8 @@
 import { createHash } from 'node:crypto';
 import { levels } from '../mqtt/topic.ts';
 import { intersect } from '../mqtt/topic-sets.ts';
-import type { Envelope, QueueStore, StateTables } from '../store/store.ts';
+import type { Envelope } from '../store/store.ts';
+import type { QueueContents } from './contents.ts';
 import type { Lane } from './lane.ts';
 import type { Entry, PriorityRule, PriorityRules } from './queue.ts';
 
@@ -18,37 +19,20 @@ import type { Entry, PriorityRule, PriorityRules } from './queue.ts';
 const TABLE = 'priorities:';
 const [SETTLED, UNSETTLED] = ['=', '?'];
 
-/** The queue, as a promotion sees it. */
-export interface PromotionHost {
-  readonly name: string;
-  /** Highest priority first. */
-  readonly lanes: readonly Lane[];
-  readonly store: QueueStore | null;
-  /**
-   * Moves up those entries of a lane that the promotion raises, as far as their sequences are below `below`.
-   * @param read those of them that were only in the store
-   */
-  moveUp(promotion: Promotion, lane: Lane, read: readonly Entry[], below: number): void;
-  /** As for a lane that has read a page. */
-  loaded(lost: 0, lostBytes: 0): void;
-}
-
 function digestOf({ localTopic, priority, identity }: PriorityRule): string {
   return createHash('sha256').update(`${priority} ${localTopic}\0${identity}`).digest('base64url');
 }
 
 export class Promotion {
-  readonly rules: PriorityRules;
-  private readonly host: PromotionHost;
-  private readonly tables: StateTables;
+  private readonly rules: PriorityRules;
+  private readonly queue: QueueContents;
   private readonly unsettled = new Set<PriorityRule>();
   private unsearched: Lane[] = [];
   /** The sequence from which a search that waits goes on. */
   private waitsAt: number | null = null;
 
-  constructor(host: PromotionHost, tables: StateTables, rules: PriorityRules) {
-    this.host = host;
-    this.tables = tables;
+  constructor(queue: QueueContents, rules: PriorityRules) {
+    this.queue = queue;
     this.rules = rules;
   }
 
@@ -57,9 +41,9 @@ export class Promotion {
   }
 
   start(): void {
-    const { host, unsettled } = this;
+    const { queue, unsettled } = this;
     const rules = new Map(this.rules.list.map((rule) => [rule, digestOf(rule)]));
-    const rows = this.tables.all.get(TABLE + host.name) ?? new Map<string, string>();
+    const rows = queue.parts.tables.all.get(TABLE + queue.name) ?? new Map<string, string>();
     const digests = new Set(rules.values());
     const gone = [...rows].flatMap(([digest, row]) => (digests.has(digest) ? [] : [levels(row.slice(1))]));
     let highest = 0;
@@ -70,7 +54,7 @@ export class Promotion {
       unsettled.add(rule);
       highest = Math.max(highest, rule.priority);
     }
-    this.unsearched = host.lanes.filter(({ priority }) => priority < highest);
+    this.unsearched = queue.lanes.filter(({ priority }) => priority < highest);
     if (this.searching) this.record();
     this.search(0);
   }
@@ -94,11 +78,11 @@ export class Promotion {
   }
 
   /** The priority that a waiting entry should have. */
-  priorityOf(entry: Entry): number {
+  private priorityOf(entry: Entry): number {
     return Math.max(entry.priority, this.unsettledPriority(entry.message.topic, entry));
   }
 
-  readonly raises = (entry: Entry): boolean => this.priorityOf(entry) > entry.priority;
+  private readonly raises = (entry: Entry): boolean => this.priorityOf(entry) > entry.priority;
 
   private unsettledPriority(topic: string, envelope: Envelope): number {
     let priority = 0;
@@ -116,7 +100,7 @@ export class Promotion {
     } else if (from < lane.nextSequence && (lane.spilled > 0 || lane.shelf?.oldest !== undefined))
       lane.readStored(from, (entries, next) => this.searchPage(lane, entries, from, next));
     else {
-      this.host.moveUp(this, lane, [], lane.nextSequence);
+      this.moveUp(lane, [], lane.nextSequence);
       this.unsearched.shift();
       this.search(0);
     }
@@ -124,32 +108,86 @@ export class Promotion {
 
   private searchPage(lane: Lane, page: readonly Entry[], from: number, next: number): void {
     if (!this.searching) return;
-    const { host } = this;
+    const { queue } = this;
     const raised = page.filter(this.raises);
     const cannotMove = (entry: Entry): boolean =>
-      lane.isSpilled(entry) ? host.store?.accepting === false : lane.shelf?.has(entry) === true;
+      lane.isSpilled(entry) ? queue.store?.accepting === false : lane.shelf?.has(entry) === true;
     if (raised.some(cannotMove)) {
       this.waitsAt = from;
       return;
     }
     const read = raised.flatMap((entry) => (lane.isSpilled(entry) ? (lane.extract(entry) ?? []) : []));
-    host.moveUp(this, lane, read, next);
+    this.moveUp(lane, read, next);
     if (read.length === 0 || next >= lane.nextSequence) this.search(next);
     // Moved entries stay in memory until they are committed.
-    else host.store?.whenDurable(() => this.resume(next), false, true);
-    host.loaded(0, 0);
+    else queue.store?.whenDurable(() => this.resume(next), false, true);
+    queue.loaded(0, 0);
   }
 
   private resume(from: number): void {
     if (!this.searching) return;
     this.search(from);
-    this.host.loaded(0, 0);
+    this.queue.loaded(0, 0);
+  }
+
+  /** Moves the raised entries whose sequences are below `below`. `read` has those that were only in the store. */
+  private moveUp(from: Lane, read: readonly Entry[], below: number): void {
+    const { queue } = this;
+    const moves = (one: Entry): boolean => one.priority === from.priority && one.sequence < below && this.raises(one);
+    const held = [...(queue.consumer?.held() ?? [])].filter(moves);
+    const taken = new Set(held.filter(({ parked }) => !parked));
+    const entries = [...held, ...from.extractAll(moves), ...read].sort((a, b) => a.sequence - b.sequence);
+    queue.peeked = null;
+    // The last goes first, or the consumer would line up an entry that has waited for the one before it.
+    for (const entry of entries.toReversed()) {
+      if (entry.parked) queue.setParked(entry, false);
+      if (!taken.has(entry)) queue.consumer?.left?.(entry);
+    }
+    let at = 0;
+    const moveBelow = (sequence: number): void => {
+      for (; at < entries.length && entries[at].sequence < sequence; at++)
+        this.changeLane(entries[at], taken.has(entries[at]));
+    };
+    queue.backlog?.line.promote(from.priority, below, (entry, serial) => {
+      moveBelow(serial);
+      return this.raises(entry) ? this.renumber(entry) : entry;
+    });
+    moveBelow(below);
+  }
+
+  /** In one commit, so that a crash leaves the entry in exactly one of the two lanes. */
+  private changeLane(entry: Entry, isTaken: boolean): void {
+    const { queue } = this;
+    const before = { ...entry };
+    const [from, to] = [queue.lane(before.priority), queue.lane(this.renumber(entry).priority)];
+    queue.capacity.forgetOversized(from, before);
+    if (!isTaken || queue.capacity.limits.withTaken) queue.capacity.noteOversized(to, entry);
+    queue.store?.gather(true);
+    if (!isTaken && entry.state === 'queued' && entry.flow === null) to.push(entry, entry.stored);
+    else {
+      if (entry.stored) to.record(entry);
+      to.overtake(entry);
+      to.bookMemory(entry, 1);
+      if (!isTaken) to.putBack([entry]);
+    }
+    from.remove(before, true);
+    queue.store?.join();
+  }
+
+  private renumber(entry: Entry): Entry {
+    const { queue } = this;
+    const { priority, sequence } = entry;
+    const lane = queue.lane(this.priorityOf(entry));
+    Object.assign(entry, { priority: lane.priority, sequence: lane.nextSequence++ });
+    // While a bridge is replaced, the rules are the new instance's, and the user is still the old one.
+    for (const listener of [queue.user, this.rules]) listener?.promoted?.({ priority, sequence }, entry);
+    return entry;
   }
 
   /** Rows are committed in order with the entries, so the store never calls a rule settled too early. */
   private record(): void {
-    const { tables } = this;
-    const table = TABLE + this.host.name;
+    const { tables } = this.queue.parts;
+    const table = TABLE + this.queue.name;
     const stale = new Map(tables.all.get(table));
     const { list } = this.rules;
     for (const rule of list.some(({ priority }) => priority > 0) ? list : []) {

@@ -15,11 +15,15 @@
 //
 // Map (made by `make docs`):
 //   backlog.ts        The entries of a queue that are never written and may be dropped
+//   capacity.ts       How much a queue may hold, and what gives way when it is full: the new message
+//   contents.ts       What a queue holds, and its accounts: every entry that enters, is taken or leaves is counted here
 //   delivery.ts       What the dispatcher and a sender say to each other
 //   dispatcher.ts     The one way out of a queue, for MQTT bridges, the webhook, NNG spools and work
+//   expiry.ts         Drops the waiting entries that are stale: expired
 //   forecast.ts       How fast queues grow, and when they will be full or empty at that rate
 //   lane.ts           The entries of one priority of a queue: a head in memory, the rest in the store
-//   message-queue.ts  One queue: priorities, limits, expiry and dead letters over its lanes
+//   message-queue.ts  One queue, as its receiver and operators use it
+//   order.ts          Which entry leaves a queue next: first those that were sent before
 //   pager.ts          Shares memory and the store's reads among the heads of all queues
 //   promotion.ts      When a rule gets a higher priority, its waiting entries move up
 //   queues.ts         The queues of one gateway: creates and restores them, and sweeps out what has waited too long

@@ -6,7 +6,7 @@ import { type Log, limitLog } from '../base/log.ts';
 import type { Message } from '../mqtt/message.ts';
 import { laneKey, laneOfKey } from '../mqtt/queued.ts';
 import type { QueueCursor, QueueStore, StateTables } from '../store/store.ts';
-import { MessageQueue, type QueueParts } from './message-queue.ts';
+import { MessageQueue, type RegistryParts } from './message-queue.ts';
 import { Pager } from './pager.ts';
 import { limitsOf, type Queue, type QueueAccount, type QueueLimits, type QueueSet } from './queue.ts';
 
@@ -33,7 +33,7 @@ export class QueueRegistry implements QueueSet, QueueAccount {
   memoryBytes = 0;
   onGrown: QueueSet['onGrown'] = null;
   private readonly options: QueuesOptions;
-  private readonly parts: QueueParts;
+  private readonly parts: RegistryParts;
   private readonly named = new Map<string, MessageQueue>();
   private readonly watched = new Set<MessageQueue>();
   private timer: Timer | null = null;
