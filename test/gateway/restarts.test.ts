@@ -34,6 +34,20 @@ test('a job that outlasts a stop stays queued', async () => {
   });
 });
 
+test('a picture that waits for the peer of a spool outlasts a change of its socket', async () => {
+  const priorities = { a: 0, b: 0, picture: 0 };
+  await ChainSite.with({ ...PLAIN, links: [], ends: ['spool'], priorities }, async (site) => {
+    site.leave('spool');
+    await site.run(100);
+    site.publish('picture');
+    await site.run(100);
+    site.edit(0, { priorities, generation: 1 });
+    await site.reload();
+    site.comeBack();
+    expect(await new ChainJudge(site).breaches()).toEqual([]);
+  });
+});
+
 describe.each(['restart', 'crash', 'reload'] as const)('a priority that comes with a %s', (how) => {
   test.each(['uplink', 'spool'] as const)('moves up what waits for the %s', async (end) => {
     const priorities = { a: 0, b: 0, picture: 0 };

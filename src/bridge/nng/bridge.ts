@@ -110,13 +110,13 @@ export class NngBridge implements BridgeInstance {
     await link.stop(0);
   }
 
-  async stop(deadlineMs: number): Promise<void> {
+  async stop(deadlineMs: number, replaced: boolean): Promise<void> {
     const { clock } = this.parts;
     const endMs = clock.mono() + deadlineMs;
     // Half the time for the queue, the rest for the peers' send queues.
     await (this.asks === null ? this.out?.finish(deadlineMs / 2) : this.stopInput(deadlineMs / 2));
     await this.link.stop(Math.max(0, endMs - clock.mono()));
-    this.out?.stop();
+    this.out?.stop(replaced);
     this.in?.stop();
     this.asks?.stop();
     this.answers?.stop();

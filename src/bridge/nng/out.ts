@@ -187,10 +187,11 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   }
 
   /** Called after the socket has stopped. Spooled entries stay; publishers of transient ones are refused. */
-  stop(): void {
+  stop(replaced: boolean): void {
     this.socket = null;
     this.sender.stop();
-    this.dropTransient('stopped', UNSPECIFIED_ERROR);
+    // The next instance sends the backlog, as long as that repeats nothing whose publisher is refused.
+    if (!replaced || !this.keeps || this.transients.heldBytes > 0) this.dropTransient('stopped', UNSPECIFIED_ERROR);
     // Those behind spooled entries stay in the queue, and may reach a peer twice.
     this.transients.removeAll(UNSPECIFIED_ERROR);
     if (this.queue.user === this) this.queue.user = null;
