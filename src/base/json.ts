@@ -75,17 +75,6 @@ export function withCommas(parts: readonly string[]): string {
   return parts.length === 0 ? '' : parts.reduce((all, part) => `${all},${part}`);
 }
 
-/** Whether UTF-8 JSON contains LONG_DIGITS consecutive digits. */
-export function mayHoldLongInteger(bytes: Uint8Array): boolean {
-  let run = 0;
-  for (let i = 0; i < bytes.length; i++) {
-    const byte = bytes[i];
-    run = byte >= 0x30 && byte <= 0x39 ? run + 1 : 0;
-    if (run === LONG_DIGITS) return true;
-  }
-  return false;
-}
-
 function isDigitAt(text: string, at: number): boolean {
   return at >= 0 && at < text.length && (text.charCodeAt(at) - 0x30) >>> 0 <= 9;
 }
@@ -105,7 +94,7 @@ function hasLongDigits(text: string): boolean {
 
 /**
  * Parses JSON; returns undefined if it is invalid. The last duplicate key wins, as in JSON.parse.
- * @param long false if the text has no long integer, or if a double will do for one
+ * @param long false if a double will do for a long integer
  */
 export function parseJson(text: string, long = true): unknown {
   try {

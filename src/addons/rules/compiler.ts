@@ -25,8 +25,6 @@ export interface CompiledRule {
   readonly changed: Expression | null;
   /** Message variables that the expressions and templates read. */
   readonly names: ReadonlySet<string>;
-  /** Payload fields that they read; null = the whole payload. */
-  readonly fields: ReadonlySet<string> | null;
   readonly decoder: PayloadDecoder | null;
 }
 
@@ -67,18 +65,8 @@ export class Compiler {
     const names = new Set(expressions.flatMap((one) => [...one.names]));
     if (sources.some(({ to }) => to.json)) names.add('payload');
     const decoder = options.payload === 'auto' ? this.decoder : null;
-    return { options, sources, decoder, where, set, changed, names, fields: fieldsOf(expressions, sources) };
+    return { options, sources, decoder, where, set, changed, names };
   }
-}
-
-function fieldsOf(expressions: readonly Expression[], sources: readonly RuleSource[]): Set<string> | null {
-  const fields = new Set<string>();
-  for (const one of expressions) {
-    if (one.fields === null) return null;
-    for (const field of one.fields) fields.add(field);
-  }
-  for (const { to } of sources) for (const part of to.parts) if (part.kind === 'json') fields.add(part.path[0]);
-  return fields;
 }
 
 function sourcesOf(options: RuleOptions, problems: RuleProblem[]): RuleSource[] {

@@ -32,8 +32,6 @@ export interface Expression {
   readonly source: string;
   /** Scope variables that it reads; the others need not be computed. */
   readonly names: ReadonlySet<string>;
-  /** Payload fields that it reads; null = the whole payload. */
-  readonly fields: ReadonlySet<string> | null;
   /** Nesting depth of comprehensions; 0 = none. */
   readonly loops: number;
   /** Returns the value; throws a one-line Error if evaluation fails for this message. */
@@ -43,13 +41,10 @@ export interface Expression {
 /** The result of inspecting a syntax tree. */
 interface Found {
   readonly names: ReadonlySet<string>;
-  readonly fields: ReadonlySet<string> | null;
   readonly loops: number;
   readonly splits: boolean;
   readonly nodes: readonly SyntaxNode[];
 }
-
-const PAYLOAD = 'payload';
 
 /** Replaces matches(), which in the library uses a backtracking engine. */
 const LINEAR = 'matchesInLinearTime';
@@ -104,9 +99,7 @@ export class Expressions {
   /** Collects a tree's names and loop depth; returns an error string for forbidden constructs. */
   private inspect(root: SyntaxNode): Found | string {
     const names = new Set<string>();
-    const fields = new Set<string>();
     const nodes: SyntaxNode[] = [];
-    let whole = false;
     let splits = false;
     let loops = 0;
     let problem = '';
@@ -115,14 +108,7 @@ export class Expressions {
       if (!isNode(node)) return;
       const { op, args } = node;
       nodes.push(node);
-      const field = fieldOf(node);
-      if (field !== null) {
-        names.add(PAYLOAD);
-        fields.add(field);
-        return;
-      }
       if (op === 'id') names.add(String(args));
-      if (op === 'id' && args === PAYLOAD) whole = true;
       if (op === 'map' && hasPrototypeKey(args)) problem = '__proto__ is not allowed as a key of an object literal';
       else if (op === 'map') keepAllKeys(node);
       if (depth > 0 && (op === '||' || op === '&&')) this.errors.guardOperand((args as SyntaxNode[])[0]);
@@ -142,9 +128,7 @@ export class Expressions {
       visit(given, inner);
     };
     visit(root, 0);
-    // The loop bound is computed from the whole message.
-    const read = whole || loops > 1 || splits ? null : fields;
-    return problem === '' ? { names, fields: read, loops, splits, nodes } : problem;
+    return problem === '' ? { names, loops, splits, nodes } : problem;
   }
 
   /** Rewrites a matches() call to use the linear engine. Returns an error for a bad pattern, or null. */
@@ -166,15 +150,6 @@ function hasPrototypeKey(entries: unknown): boolean {
   return entries.some((entry) => Array.isArray(entry) && isNode(entry[0]) && entry[0].args === '__proto__');
 }
 
-/** The name in payload.name and payload["name"], else null. */
-function fieldOf({ op, args }: SyntaxNode): string | null {
-  if (op !== '.' && op !== '[]') return null;
-  const [left, right] = args as readonly unknown[];
-  if (!isNode(left) || left.op !== 'id' || left.args !== PAYLOAD) return null;
-  if (op === '.') return typeof right === 'string' ? right : null;
-  return isNode(right) && right.op === 'value' && typeof right.args === 'string' ? right.args : null;
-}
-
 function expressionOf(
   source: string,
   parsed: ParseResult,
@@ -182,7 +157,7 @@ function expressionOf(
   errors: LoopErrors,
   steps: StepBudget,
 ): Expression {
-  const { names, fields, loops, splits } = found;
+  const { names, loops, splits } = found;
   const reads = loopReads(parsed.ast);
   const evaluate = (scope: Scope, maxValues = MOST_VALUES): unknown => {
     if (loops > 1 || splits) bound(scope, loops, splits);
@@ -195,7 +170,7 @@ function expressionOf(
       throw new Error(firstLine(error));
     }
   };
-  return { source, names, fields, loops, evaluate };
+  return { source, names, loops, evaluate };
 }
 
 /** Throws if nested loops could take too many steps for this message. */

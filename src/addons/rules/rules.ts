@@ -12,7 +12,6 @@
 //   engine.ts       The rule engine: each rule subscribes to its filters and sends its output to its target
 //   exact.ts        Keeps a message's values intact in the expression library
 //   expression.ts   Rule expressions in CEL (Common Expression Language): compiled once, run per message
-//   fields.ts       Fast path for JSON objects: parses only the fields a rule needs and validates the rest
 //   loop-cost.ts    What the loops of an expression cost for one message, estimated before they run
 //   loop-errors.ts  A bound on the errors within the loops of one expression
 //   metrics.ts      Rule metric declarations

@@ -2,7 +2,7 @@
 // injected clock. Called by rule.ts for each message and by trial.ts for samples. A bad message yields an outcome with
 // a reason, never an exception.
 import { isUtf8 } from 'node:buffer';
-import { hasMoreValues, mayHoldLongInteger, parseJson, writeJson } from '../../base/json.ts';
+import { hasMoreValues, parseJson, writeJson } from '../../base/json.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { capturesOf, fillFromJson, fillTemplate } from '../../mqtt/template.ts';
@@ -10,7 +10,6 @@ import { isTopicName } from '../../mqtt/topic.ts';
 import type { CompiledRule, RuleSource } from './compiler.ts';
 import { mayHideType, withPlainTypes } from './exact.ts';
 import type { Expression, Scope } from './expression.ts';
-import { PayloadFieldReader } from './fields.ts';
 import type { ChangedValue } from './pace.ts';
 
 /** A rule's view of a message. */
@@ -65,8 +64,6 @@ export class Transform {
   /** Whether `set` has "*". Keys can then repeat, and the last value wins. */
   private readonly spreads: boolean;
   private readonly needs: { readonly payload: boolean; readonly properties: boolean; readonly now: boolean };
-  /** Set if the rule reads only individual payload fields. */
-  private readonly fields: PayloadFieldReader | null;
   /** Whether results must outlive the next run(): a bridge sends directly from their bytes. */
   private readonly keeps: boolean;
   /** The payload is in a format that has NaN and infinities. */
@@ -85,8 +82,6 @@ export class Transform {
     const { names, options } = rule;
     this.keeps = options.toNng !== '' || options.toWebhook;
     const payload = names.has('payload') || options.payload === 'json';
-    const isJson = options.payload === 'auto' || options.payload === 'json';
-    this.fields = isJson && rule.fields !== null ? PayloadFieldReader.of(rule.fields) : null;
     this.needs = { payload, properties: names.has('properties'), now: names.has('now') };
   }
 
@@ -101,7 +96,7 @@ export class Transform {
       const decoded = this.decode(input);
       if (decoded === null || (decoded === undefined && this.isTooLarge(input))) return 'error';
       this.measured = decoded !== undefined;
-      scope.payload = decoded ?? this.readFields(input) ?? readPayload(rule.options.payload, input);
+      scope.payload = decoded ?? readPayload(rule.options.payload, input);
       if (scope.payload === undefined) return 'not-json';
     }
     if (needs.properties) scope.properties = propertiesOf(input.properties);
@@ -132,11 +127,6 @@ export class Transform {
     if (!hasMoreValues(buffer.subarray(payloadStart, payloadEnd), maxValues)) return false;
     this.error = `payload: more than ${maxValues} JSON values (max_values)`;
     return true;
-  }
-
-  /** Returns null if the whole payload must be parsed. */
-  private readFields({ buffer, payloadStart, payloadEnd }: RuleInput): unknown {
-    return this.fields === null ? null : this.fields.read(buffer, payloadStart, payloadEnd);
   }
 
   /** Evaluates `changed` for the last run(), as text and, if numeric, as a number; null: see `error`. */
@@ -251,14 +241,13 @@ function readPayload(form: 'auto' | 'json' | 'text' | 'bytes', input: RuleInput)
   const { buffer, payloadStart: start, payloadEnd: end } = input;
   if (form === 'bytes') return Uint8Array.from(buffer.subarray(start, end));
   const bytes = Buffer.from(buffer.buffer, buffer.byteOffset + start, end - start);
-  const short = end - start <= SHORT_BYTES;
-  const ascii = short && isAscii(bytes);
+  const ascii = end - start <= SHORT_BYTES && isAscii(bytes);
   // JSON must be UTF-8; checking first is cheaper than parsing text with replacement characters.
   if (!ascii && !isUtf8(bytes))
     return form === 'json' ? undefined : form === 'text' ? bytes.toString() : Uint8Array.from(bytes);
   const text = ascii ? bytes.toString('latin1') : bytes.toString();
   if (form === 'text') return text;
-  const value = parseJson(text, !short || mayHoldLongInteger(bytes));
+  const value = parseJson(text);
   if (value === undefined) return form === 'auto' ? text : undefined;
   return mayHideType(text) ? withPlainTypes(value) : value;
 }

@@ -2,7 +2,6 @@
 // store. Each checks that only the reader's own error is thrown, plus the invariants in its comment.
 import assert from 'node:assert/strict';
 import { numberIn } from '../../../src/addons/archive/number.ts';
-import { PayloadFieldReader } from '../../../src/addons/rules/fields.ts';
 import { parseJson as parseBody } from '../../../src/admin/http/body.ts';
 import { answerAll } from '../../../src/auth/accounts/commands.ts';
 import { BookDraft } from '../../../src/auth/accounts/draft.ts';
@@ -23,8 +22,6 @@ function texts(...documents: unknown[]): string[] {
   return documents.map((document) => JSON.stringify(document));
 }
 
-const FIELDS = new Set(['a', 'b']);
-const fields = PayloadFieldReader.of(FIELDS);
 const TOPIC = parseTemplate('t/{json:a}', 0, ['json']);
 
 /** A rep bridge answers each request once, and neither reads nor publishes outside its topics. */
@@ -38,7 +35,7 @@ function askRepBridge(request: string | Buffer): void {
   for (const { topic } of rep.broker.published) assert.match(topic, /^state(\/|$)/);
 }
 
-/** The fast field reader agrees with JSON.parse; a field becomes a single topic level without wildcards. */
+/** Both parsers accept the same texts; a field becomes a single topic level without wildcards. */
 export const json: ByteTarget = {
   seeds: () => [
     '{"a":-1.25, "c":[true,{"d":null}], "b":"x"}',
@@ -54,11 +51,6 @@ export const json: ByteTarget = {
     const plain = parseJson(bytes.toString(), false);
     const exact = parseJson(bytes.toString());
     assert.equal(exact === undefined, plain === undefined);
-    const quick = fields?.read(bytes, 0, bytes.length);
-    if (quick !== null) {
-      assert(isRecord(plain));
-      assert.deepEqual(quick, Object.fromEntries(Object.entries(plain).filter(([name]) => FIELDS.has(name))));
-    }
     assert.match(fillFromJson(TOPIC, '', '', [], exact) ?? 't/none', /^t\/[^/+#\0]+$/);
     for (const field of ['', 'a']) assert(Number.isFinite(numberIn(bytes, field) ?? 0));
     for (const payload of ['json', 'base64'] as const)
