@@ -97,10 +97,3 @@ export function hasBytes(raw: string, buffer: Uint8Array, start: number): boolea
   for (let i = raw.length - 1; i >= 0; i--) if (raw.charCodeAt(i) !== buffer[start + i]) return false;
   return true;
 }
-
-/** Writes what hasWords() compares. */
-export function putWords(view: DataView, start: number, length: number, words: readonly number[]): void {
-  const last = words.length - 1;
-  for (let i = 0, at = start + length - 4; i < last; i++, at -= 4) view.setInt32(at, words[i], true);
-  view.setInt32(start, words[last], true);
-}

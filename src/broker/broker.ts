@@ -3,7 +3,6 @@
 //
 // Map (made by `make docs`):
 //   base.ts            The base class of both engines
-//   batch.ts           Batches a local client's consecutive QoS 0 publishes that have the same receivers
 //   boot-clock.ts      Times of messages that stay right when the wall clock is set later
 //   client-views.ts    The ClientView of each kind of session, side by side so that a field means the same in all
 //   local-target.ts    A local client's subscription as the router sees it
@@ -114,10 +113,6 @@ export interface LocalReceiver {
   refusal?(publication: Publication, qos: Qos): DropCause | null;
   /** `qos` is already capped at the subscription's. To delay the acknowledgement, call publication.hold().add(). */
   receive(publication: Publication, qos: Qos): void;
-  /**
-   * Called instead of receive() for QoS 0 packets of one topic in publication.buffer[start, end). Iterate with step().
-   */
-  receiveRun?(publication: Publication, start: number, end: number): void;
 }
 
 export interface LocalSubscription {
@@ -168,23 +163,8 @@ export interface LocalClient {
     /** The time that the message brings along; absent = now. */
     arrived?: ArrivalTime | null,
   ): PublishOutcome;
-  /**
-   * Like publish() at QoS 0 without RETAIN, but delivery may be deferred to the end of the turn to batch consecutive
-   * messages. For bulk publishing within a turn: `count` payloads (default 1) of equal length, `stride` bytes apart.
-   * The outcome applies to all of them.
-   */
-  publishSoon(
-    topic: string,
-    bytes: Uint8Array,
-    start: number,
-    end: number,
-    count?: number,
-    stride?: number,
-  ): PublishOutcome;
   /** Whether publish() would find no room in the store for this message. */
   lacksStore?(topic: string, payload: Uint8Array, qos: Qos, retain: boolean, properties: Properties | null): boolean;
-  /** False if publishSoon() would deliver a message of this size at once instead. */
-  batches?(topic: string, bytes: number): boolean;
   /** See TrafficWitness.received(). */
   noteFrame?(bytes: Uint8Array, start: number, headEnd: number, end: number): void;
   /** A topic denied to this client within the last minute, or null. */

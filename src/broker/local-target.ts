@@ -53,10 +53,6 @@ export class LocalTarget implements Receiver {
 
   deliverRun(publication: Publication, _target: Target, start: number, end: number): void {
     const { receiver } = this.subscription;
-    if (receiver.receiveRun !== undefined && publication.names === null) {
-      receiver.receiveRun(publication, start, end);
-      return;
-    }
     for (let at = start; at < end; ) {
       at = publication.step(at);
       receiver.receive(publication, 0);

@@ -5,28 +5,25 @@
 import type { Access, Identity } from '../auth/auth.ts';
 import { partyOf } from '../base/drops.ts';
 import { type Log, limitLog } from '../base/log.ts';
-import type { Flushable } from '../base/turn.ts';
-import { wordsOf } from '../base/words.ts';
 import type { ArrivalTime } from '../mqtt/arrival-time.ts';
 import { type Message, type Origin, Publication } from '../mqtt/message.ts';
-import { deferred, HEARD, type PublishOutcome, UNHEARD } from '../mqtt/outcome.ts';
+import { deferred, type PublishOutcome } from '../mqtt/outcome.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import type { Clearance, Recourse, RouteSlot, Submitter } from './admission/admission.ts';
-import { type EncodedTopic, PublishBatch } from './batch.ts';
 import type { LocalClient, LocalOptions, LocalSubscription, Source } from './broker.ts';
 import { LocalTarget } from './local-target.ts';
 import type { Policies, TopicPlan } from './policy/policy.ts';
-import type { Route } from './router/router.ts';
 import { releasable } from './session/origin.ts';
 import type { Core } from './session/session.ts';
 
 /** Number of topics cached with their route and verdict. */
 const TOPICS = 4096;
-/** Their total length; each is held as text, as bytes and as words. */
+/** Their total length; each is held as text and as bytes. */
 const TOPIC_BYTES = 1 << 20;
 
-interface LocalTopic extends EncodedTopic, RouteSlot {
+interface LocalTopic extends RouteSlot {
+  readonly utf8: Uint8Array;
   /** The effective topic. */
   name: string;
   /** A promise while the permission check is pending; it resolves when the topic is worth trying again. */
@@ -38,8 +35,7 @@ const RETRY_MS = 1000;
 /** How often a denial is logged, and how long it is shown. */
 const DENIED_MS = 60_000;
 
-export class NativeLocalClient implements LocalClient, Submitter, Flushable {
-  dirty = false;
+export class NativeLocalClient implements LocalClient, Submitter {
   readonly identity: Identity;
   readonly absent = false;
   readonly policy = { plan: (topic: string): TopicPlan | null => this.core.policies?.planInside(topic) ?? null };
@@ -48,24 +44,13 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
   private readonly recourse: Recourse;
   private readonly localAccess: () => Access;
   private readonly publication: Publication;
-  /** True while `publication` and the batch are in use: what a receiver publishes meanwhile must touch neither. */
+  /** True while `publication` is in use: what a receiver publishes meanwhile must not touch it. */
   private routing = false;
   private readonly targets = new Map<LocalSubscription, LocalTarget>();
   private readonly topics = new Map<string, LocalTopic>();
   private topicBytes = 0;
   private verdictVersion = -1;
   private policies: Policies | null = null;
-  private readonly batch = new PublishBatch();
-  /** The last topic in the batch, and the route shared by the whole batch. */
-  private batched: LocalTopic | null = null;
-  private way: Route | null = null;
-  private mixed = false;
-  /** The part of the batch already added to the per-topic counts. */
-  private countedMessages = 0;
-  private countedBytes = 0;
-  /** Of the batch's messages that are not counted yet. */
-  private largestBytes = 0;
-  private batchedOutcome: PublishOutcome = HEARD;
   private readonly warn: Log;
   private lastDenied: string | null = null;
   private lastDeniedMs = Number.NEGATIVE_INFINITY;
@@ -147,7 +132,6 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
     const known = this.find(topic, qos, retain);
     const { clearance } = known;
     if (this.recourse === 'tells' && this.options.kind === 'api') this.core.stats.receivedApi++;
-    this.flush();
     const publication = this.routing ? new Publication(this.publication.origin) : this.publication;
     this.read(publication, known, bytes, start, end, qos, retain, properties);
     publication.delayMs = delayMs;
@@ -198,128 +182,6 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
     publication.payloadEnd = end;
   }
 
-  publishSoon(topic: string, bytes: Uint8Array, start: number, end: number, count = 1, stride = 0): PublishOutcome {
-    const { batch } = this;
-    let outcome: PublishOutcome = HEARD;
-    for (let i = 0; i < count; ) {
-      const at = start + i * stride;
-      outcome = this.publishOne(topic, bytes, at, end + i * stride);
-      i++;
-      // The first message passed all checks; the rest are just copied, as far as they fit.
-      const isBatched = i < count && outcome.kind === 'accepted' && this.topics.get(topic) === this.batched;
-      if (isBatched) i += batch.addMany(bytes, at + stride, end - start, stride, count - i);
-    }
-    return outcome;
-  }
-
-  batches(topic: string, bytes: number): boolean {
-    const { admission } = this.core;
-    if (bytes > admission.runPayloadBytes || this.routing) return false;
-    const known = this.batched?.name === topic ? this.batched : this.find(topic, 0, false);
-    return known.clearance === admission.allowed;
-  }
-
-  private publishOne(topic: string, bytes: Uint8Array, start: number, end: number): PublishOutcome {
-    const { batch, core } = this;
-    const { admission } = core;
-    if (end - start > admission.runPayloadBytes) return this.publish(topic, bytes, start, end, 0, false);
-    // An open batch was begun in this turn, and rights and policies change only between turns.
-    const cached = batch.count > 0 ? this.topics.get(topic) : undefined;
-    if (cached === this.batched && this.gather(cached, bytes, start, end)) return this.batchedOutcome;
-    const known = cached ?? this.find(topic, 0, false);
-    if (known.clearance !== admission.allowed || this.routing) return this.publish(topic, bytes, start, end, 0, false);
-    if (known.route?.version !== core.router.version) known.route = core.router.route(topic);
-    const { route } = known;
-    this.turnTo(known, route);
-    if (!this.gather(known, bytes, start, end)) {
-      this.flush();
-      if (!this.gather(known, bytes, start, end)) return this.publish(topic, bytes, start, end, 0, false);
-      this.batched = known;
-      this.way = route;
-    }
-    if (!this.dirty) core.turn.touch(this);
-    this.batchedOutcome = route.targets.length + route.groups.length > 0 ? HEARD : UNHEARD;
-    return this.batchedOutcome;
-  }
-
-  private gather(known: LocalTopic, bytes: Uint8Array, start: number, end: number): boolean {
-    const isAdded = this.batch.add(known, bytes, start, end);
-    if (isAdded && end - start > this.largestBytes) this.largestBytes = end - start;
-    return isAdded;
-  }
-
-  /** Continues the batch with this topic, or flushes it first if the receivers differ. */
-  private turnTo(known: LocalTopic, route: Route): void {
-    const { batch, batched, way } = this;
-    if (batched === known) return;
-    const joins = batched !== null && way !== null && way.version === route.version && way.targets === route.targets;
-    if (joins && way.groups.length + route.groups.length === 0) {
-      this.settle(batched);
-      this.mixed = true;
-      batch.turn();
-    } else {
-      this.flush();
-      this.way = route;
-    }
-    this.batched = known;
-  }
-
-  private settle({ route }: LocalTopic): void {
-    const { batch } = this;
-    const { count } = route as Route;
-    count.messages += batch.count - this.countedMessages;
-    count.bytes += batch.payloadBytes - this.countedBytes;
-    if (this.largestBytes > count.largestBytes) count.largestBytes = this.largestBytes;
-    this.largestBytes = 0;
-    if (count.keeping && batch.count > this.countedMessages)
-      count.keep(batch.buffer, batch.bytes - batch.lastBytes, batch.bytes, this.publication.origin, 0, false);
-    this.countedMessages = batch.count;
-    this.countedBytes = batch.payloadBytes;
-  }
-
-  /** Delivers what publishSoon() has gathered; called by the turn. */
-  flush(): void {
-    const { batch, batched: known, core, publication, mixed, way } = this;
-    this.batched = null;
-    this.mixed = false;
-    if (known === null || way === null || batch.count === 0) return;
-    const { router } = core;
-    this.settle(known);
-    publication.reset();
-    publication.topic = known.name;
-    publication.topicUtf8 = mixed ? null : known.utf8;
-    publication.names = mixed ? router.known : null;
-    publication.qos = 0;
-    publication.retain = false;
-    publication.buffer = batch.buffer;
-    publication.wireVersion = 4;
-    publication.step(0);
-    this.routing = true;
-    try {
-      if (mixed && way.version !== router.version) this.flushEach();
-      else {
-        const route = way.version === router.version ? way : router.route(way.topic);
-        router.publishRun(publication, route, 0, batch.bytes, batch.count, batch.longest);
-      }
-    } finally {
-      this.routing = false;
-      this.countedMessages = 0;
-      this.countedBytes = 0;
-      batch.clear();
-    }
-  }
-
-  /** Routes each message separately, because subscriptions changed after batching. */
-  private flushEach(): void {
-    const { batch, publication, core } = this;
-    const { router } = core;
-    for (let at = 0; at < batch.bytes; ) {
-      const start = at;
-      at = publication.step(start);
-      router.publishRun(publication, router.route(publication.topic), start, at, 1, at - start);
-    }
-  }
-
   relieve(source: Source): void {
     const { budget } = this.core;
     if (budget.exceeded) budget.throttle(source);
@@ -330,7 +192,6 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
   }
 
   close(): void {
-    this.flush();
     for (const subscription of [...this.targets.keys()]) this.unsubscribe(subscription);
   }
 
@@ -380,13 +241,9 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
   }
 
   private remember(asked: string, clearance: LocalTopic['clearance']): LocalTopic {
-    const { admission, router } = this.core;
     const name = clearance instanceof Promise ? asked : (clearance.plan?.topic ?? asked);
     const utf8 = Buffer.from(name);
-    // Topics in mixed runs are looked up by their bytes.
-    if (clearance === admission.allowed && router.known.find(utf8, 0, utf8.length, null) === null)
-      router.known.add(name, utf8, 0, utf8.length);
-    const made: LocalTopic = { utf8, words: wordsOf(utf8), route: null, name, clearance };
+    const made: LocalTopic = { utf8, route: null, name, clearance };
     this.topics.set(asked, made);
     this.topicBytes += utf8.length;
     return made;

@@ -137,7 +137,6 @@ export class BrokerStandIn implements Broker {
         if (retain && end === start) this.retainedList.delete(topic);
         return this.hold === null ? this.outcome : accepted(true, this.hold);
       },
-      publishSoon: () => this.outcome,
       relieve: () => {},
       relieved: () => {},
       deniedTopic: () => null,

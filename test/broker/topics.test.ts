@@ -65,7 +65,7 @@ test('messages from bridges are counted, singly and in batches', async () => {
   const local = room.broker.attach({ clientId: 'b', username: null, kind: 'bridge', bridge: 'nng:b', trusted: true });
   const bytes = Buffer.from('0123456789');
   local.publish('t', bytes, 2, 5, 0, false);
-  local.publishSoon('t', bytes, 0, 2, 5, 2);
+  for (let at = 0; at < 10; at += 2) local.publish('t', bytes, at, at + 2, 0, false);
   local.publish('t', bytes, 0, 1, 1, false);
   expect(counted()).toEqual(new Map([['t', [7, 14]]]));
 });
@@ -95,11 +95,11 @@ test("a bridge's batch of mixed topics is counted and delivered in order, by cur
   await some.subscribe('b', 0);
   const local = room.broker.attach({ clientId: 'l', username: null, kind: 'bridge', bridge: 'nng:l', trusted: true });
   const bytes = Buffer.from('0123456789');
-  // Gathered until the turn ends: topics with the same receivers, one with others, a subscription in between.
+  // Topics with the same receivers, one with others, a subscription in between.
   const order = ['a', 'c', 'a', 'b', 'c', 'longer', 'longer', 'a'];
-  for (const [n, topic] of order.entries()) local.publishSoon(topic, bytes, n, n + 1);
+  for (const [n, topic] of order.entries()) local.publish(topic, bytes, n, n + 1, 0, false);
   await late.subscribe('c', 0);
-  for (const [n, topic] of order.entries()) local.publishSoon(topic, bytes, n, n + 2);
+  for (const [n, topic] of order.entries()) local.publish(topic, bytes, n, n + 2, 0, false);
   await settled();
   const came = async (client: typeof all): Promise<string[]> =>
     (await client.messages()).map(({ topic, payload }) => `${topic} ${payload}`);
@@ -135,7 +135,7 @@ test('runs from a bridge arrive like single publishes; a refused run never arriv
       const expected: string[] = [];
       for (const { topic, length, count } of runs) {
         const stride = length + 9;
-        local.publishSoon(topic, bytes, 0, length, count, stride);
+        for (let i = 0; i < count; i++) local.publish(topic, bytes, i * stride, i * stride + length, 0, false);
         for (let i = 0; i < count && allowed.includes(topic); i++)
           expected.push(`${topic} ${bytes.subarray(i * stride, i * stride + length)}`);
       }

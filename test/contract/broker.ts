@@ -246,26 +246,18 @@ export function brokerContract(name: string, open: (options?: RoomOptions) => Pr
       expect((await monitor.message()).topic).toBe('$SYS/brokers/client_status/short');
     });
 
-    test.each([
-      ['publish', 'publish'],
-      ['publish', 'publishSoon'],
-      ['publishSoon', 'publish'],
-      ['publishSoon', 'publishSoon'],
-    ] as const)('a message of %s() survives a receiver that calls %s() of the same client', async (outer, inner) => {
+    test('a message survives a receiver that publishes through the same client', async () => {
       room = await open();
       const local = room.broker.attach(BRIDGE);
-      const send = (how: typeof outer, topic: string): void => {
-        if (how === 'publish') local.publish(topic, Buffer.from(topic), 0, 1, 0, false);
-        else local.publishSoon(topic, Buffer.from(topic), 0, 1);
-      };
+      const send = (topic: string): unknown => local.publish(topic, Buffer.from(topic), 0, 1, 0, false);
       const receive = (): void => {
-        send(inner, 'b');
-        send(inner, 'c');
+        send('b');
+        send('c');
       };
       local.subscribe({ topicFilter: 'a', qos: 0, receiver: { receive }, retainHandling: 2 });
       const receiver = new Listener();
       for (const topicFilter of 'abc') local.subscribe({ topicFilter, qos: 0, receiver, retainHandling: 2 });
-      send(outer, 'a');
+      send('a');
       await settled();
       expect(receiver.heard.sort()).toEqual(['a a 0', 'b b 0', 'c c 0']);
     });

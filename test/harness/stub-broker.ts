@@ -3,7 +3,7 @@
 
 import type { Broker, LocalClient, LocalOptions, LocalSubscription } from '../../src/broker/broker.ts';
 import { type Hold, Message, type Origin, Publication } from '../../src/mqtt/message.ts';
-import { accepted, HEARD, type PublishOutcome } from '../../src/mqtt/outcome.ts';
+import { accepted, type PublishOutcome } from '../../src/mqtt/outcome.ts';
 import type { Qos } from '../../src/mqtt/packet.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
 import { isTopicName, matches } from '../../src/mqtt/topic.ts';
@@ -50,12 +50,6 @@ export class StubBroker implements Pick<Broker, 'attach'> {
       if (at >= 0) this.subscriptions.splice(at, 1);
     };
     const client: LocalClient = {
-      publishSoon: (topic, bytes, start, end, count = 1, stride = 0) => {
-        let outcome: PublishOutcome = HEARD;
-        for (let i = 0, at = 0; i < count; i++, at += stride)
-          outcome = client.publish(topic, bytes, start + at, end + at, 0, false);
-        return outcome;
-      },
       subscribe: (subscription) => {
         own.add(subscription);
         this.subscriptions.push(subscription);

@@ -341,18 +341,11 @@ export class RunningRule implements Flushable {
     properties: Properties | null,
     publication: Publication | null,
   ): void {
-    const { toNng, toWebhook, retain, to } = this.options;
+    const { toNng, toWebhook, to } = this.options;
     const expiresAt = publication?.expiresAt ?? 0;
     if (toNng !== '' || (toWebhook && to === '')) {
       this.fillOutput(topic, bytes, start, end, qos, properties, expiresAt);
       if (this.sendElsewhere(from, publication)) this.passed.value++;
-      return;
-    }
-    const plain = qos === 0 && !toWebhook && !retain && properties === null && this.pending.length === 0;
-    if (plain && chain.client.batches?.(topic, end - start) !== false) {
-      const outcome = chain.client.publishSoon(topic, bytes, start, end);
-      if (outcome.kind === 'accepted') this.passed.value++;
-      else this.lose(from, failureLabel(outcome));
       return;
     }
     const hold = publication !== null && publication.qos > 0 ? publication.hold() : null;

@@ -111,7 +111,7 @@ export class NngAnswer {
   }
 
   private request(body: Uint8Array, answer: SendReply, from: RequestSource): void {
-    this.throttle.count(1, body.length);
+    this.throttle.count(body.length);
     if (this.held.size > 0 && this.isRepeat(body, answer, from)) return;
     this.counters.matched.value++;
     if (!isUtf8(body)) {

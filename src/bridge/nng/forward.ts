@@ -42,8 +42,6 @@ export interface Forwarding extends Pick<QueueUser, 'promoted'> {
   readonly accepting: boolean;
   refusal?(): DropCause | null;
   forward(rule: ForwardRule, from: Publication, qos: Qos): void;
-  /** Likewise for a run of same-topic packets in publication.buffer[start, end); returns their count. */
-  forwardRun?(rule: ForwardRule, head: Uint8Array, publication: Publication, start: number, end: number): number;
 }
 
 /** One rule as a receiver of the broker. */
@@ -121,32 +119,6 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
     this.label.publisher = origin.clientId;
     this.label.topic = topic;
     return this.label;
-  }
-
-  /** The fast path skips receive(), so any option that acts on each message must turn it off here. */
-  receiveRun(publication: Publication, start: number, end: number): void {
-    const { out } = this;
-    if (
-      publication.origin.bridge !== null ||
-      this.rate !== null ||
-      this.conflate ||
-      !this.outgoing.plain ||
-      out.forwardRun === undefined
-    ) {
-      for (let at = start; at < end; ) {
-        at = publication.step(at);
-        this.receive(publication, 0);
-      }
-      return;
-    }
-    this.delimiter?.see(publication.topic);
-    this.counters.matched.value += out.forwardRun(
-      this,
-      this.outgoing.headOf(publication.topic),
-      publication,
-      start,
-      end,
-    );
   }
 
   receive(publication: Publication, qos: Qos): void {

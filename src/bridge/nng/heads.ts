@@ -32,7 +32,8 @@ export class FrameHeads<Rule> {
   /** The head that followed the last one before, if it decides the frame bytes[start, end). */
   predict(bytes: Uint8Array, start: number, end: number): FrameHead<Rule> | null {
     const head = this.last === null ? null : this.last.next;
-    if (head === null || !head.decisive || end - start <= head.bytes || !this.isAt(head, bytes, start)) return null;
+    if (head === null || !head.decisive || end - start <= head.bytes || !this.cache.isAt(head, bytes, start))
+      return null;
     this.last = head;
     return head;
   }
@@ -52,11 +53,6 @@ export class FrameHeads<Rule> {
       evicted.next = null;
     }
     return head;
-  }
-
-  /** Whether `bytes`, which must be long enough, has this head at `start`. */
-  isAt(head: FrameHead<Rule>, bytes: Uint8Array, start: number): boolean {
-    return this.cache.isAt(head, bytes, start);
   }
 
   private follow(head: FrameHead<Rule>): FrameHead<Rule> {

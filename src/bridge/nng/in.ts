@@ -11,7 +11,6 @@ import type { ArrivalTime } from '../../mqtt/arrival-time.ts';
 import type { Hold, Taker } from '../../mqtt/message.ts';
 import { shownNames } from '../../mqtt/message-json.ts';
 import { type Deferred, failureLabel, type Rejected } from '../../mqtt/outcome.ts';
-import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import type { PipeView, SpSocket } from '../../sp/sp.ts';
 import type { ReceivingBridgeOptions, RuleView, SubscriptionOptions } from '../bridge.ts';
@@ -55,8 +54,6 @@ export class NngIn {
   private extractor: Extractor;
   private readonly incoming = new Incoming();
   private rules: SubRule[] = [];
-  /** Whether all rules are plain; if so, similar frames are published as a batch. */
-  private plain = true;
   /** 0.25.5: counts frames sent to the fallback topic `nng`. */
   private readonly fallback: RuleCounters | null;
   private readonly takers: readonly Taker[];
@@ -89,7 +86,6 @@ export class NngIn {
     // Subscribe to everything, so that unmatched frames are counted.
     if (socket.protocol === 'sub0') socket.subscribe(EVERYTHING);
     socket.onMessage((bytes, start, end, pipe) => this.received(bytes, start, end, pipe));
-    socket.onRun?.((...run) => this.receivedRun(...run));
   }
 
   /** Stops reading. */
@@ -125,7 +121,6 @@ export class NngIn {
     const { type } = options;
     this.extractor = new Extractor(options.subscription, options.compat, type === 'sub');
     this.extractor.onNewHead = (bytes, start, headEnd, end) => this.client?.noteFrame?.(bytes, start, headEnd, end);
-    this.plain = options.subscription.every((rule) => !rule.enable || isPlain(rule));
     this.rules = options.subscription.map((rule, index) => ({
       counters: this.countersOf(type === 'pair' ? `subscription.${index}` : String(index)),
       works: needsWork(rule),
@@ -140,7 +135,7 @@ export class NngIn {
 
   /** One frame; called within the turn of its chunk. */
   private received(bytes: Uint8Array, start: number, end: number, pipe: PipeView): void {
-    this.throttle.count(1, end - start);
+    this.throttle.count(end - start);
     const { extractor } = this;
     const outcome = extractor.extract(bytes, start, end);
     if (outcome === 'match') {
@@ -153,46 +148,6 @@ export class NngIn {
       counters.matched.value++;
       this.drop(counters, outcome, '');
     }
-  }
-
-  /** Handles a run of equal-length frames; consecutive ones that match identically are batched. */
-  private receivedRun(
-    bytes: Uint8Array,
-    start: number,
-    length: number,
-    stride: number,
-    count: number,
-    pipe: PipeView,
-  ): void {
-    const { extractor } = this;
-    for (let i = 0; i < count; ) {
-      const at = start + i * stride;
-      const matched =
-        this.plain && this.unpublished.length === 0 && extractor.extract(bytes, at, at + length) === 'match';
-      const same = matched ? extractor.alike(bytes, at, stride, count - i) : 1;
-      if (!matched) this.received(bytes, at, at + length, pipe);
-      else this.handMany(bytes, extractor.payloadStart, at + length, stride, same);
-      i += same;
-    }
-  }
-
-  private handMany(bytes: Uint8Array, start: number, end: number, stride: number, count: number): void {
-    const { client, extractor } = this;
-    const { counters } = this.rules[extractor.index];
-    this.throttle.count(count, stride * count);
-    counters.matched.value += count;
-    if (client === null) return;
-    const outcome = client.publishSoon(extractor.topic, bytes, start, end, count, stride);
-    if (outcome.kind !== 'accepted') {
-      for (let i = 0, at = start; i < count; i++, at += stride)
-        this.failed(outcome, unpublished(counters, extractor.topic, bytes.subarray(at, at + end - start), PLAIN, null));
-      return;
-    }
-    counters.forwarded.value += count;
-    counters.bytes.value += (end - start) * count;
-    if (this.takers.length === 0) return;
-    for (let i = 0, at = start; i < count; i++, at += stride)
-      this.tell(extractor.topic, bytes, at, at + end - start, 0, false);
   }
 
   private publish(rule: SubRule, options: SubscriptionOptions, bytes: Uint8Array, start: number, end: number): void {
@@ -246,10 +201,18 @@ export class NngIn {
       return;
     }
     const { qos, retain, time } = flags;
-    const outcome =
-      qos === 0 && !retain && properties === null && !time
-        ? client.publishSoon(topic, bytes, start, end)
-        : client.publish(topic, bytes, start, end, qos, retain, properties, this.throttle.delayMs, false, time);
+    const outcome = client.publish(
+      topic,
+      bytes,
+      start,
+      end,
+      qos,
+      retain,
+      properties,
+      this.throttle.delayMs,
+      false,
+      time,
+    );
     if (outcome.kind === 'accepted') this.published(outcome, counters, topic, bytes, start, end, flags);
     else this.failed(outcome, unpublished(counters, topic, bytes.subarray(start, end), flags, properties));
   }
@@ -266,7 +229,7 @@ export class NngIn {
     counters.forwarded.value++;
     counters.bytes.value += end - start;
     if (qos > 0 && hold?.open === true) this.throttle.track(hold, end - start);
-    if (this.takers.length > 0) this.tell(topic, bytes, start, end, qos, retain);
+    for (let i = 0; i < this.takers.length; i++) this.takers[i](topic, bytes, start, end, qos, retain);
   }
 
   private failed(outcome: Rejected | Deferred, message: Unpublished): void {
@@ -321,10 +284,6 @@ export class NngIn {
     this.parts.metrics.drops.report(reason, topic, this.party, '');
   }
 
-  private tell(topic: string, bytes: Uint8Array, start: number, end: number, qos: Qos, retain: boolean): void {
-    for (let i = 0; i < this.takers.length; i++) this.takers[i](topic, bytes, start, end, qos, retain);
-  }
-
   private lost(bytes: Uint8Array, start: number, end: number, pipe: PipeView): void {
     this.unmatched.value++;
     const begins = escapeBytes(bytes, start, Math.min(end, start + SHOWN_BYTES));
@@ -347,11 +306,6 @@ function unpublished(
   properties: Properties | null,
 ): Unpublished {
   return { counters, topic, payload: Buffer.from(payload), flags, properties };
-}
-
-/** Whether a rule forwards payloads unchanged, with no rate limit, retain flag or acknowledgement. */
-function isPlain(rule: SubscriptionOptions): boolean {
-  return rule.qos === 0 && !rule.retain && !needsWork(rule) && (rule.rateLimit ?? 0) === 0;
 }
 
 /** Escapes everything but printable ASCII as \xNN. */

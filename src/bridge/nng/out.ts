@@ -42,8 +42,6 @@ const HELD_BYTES = 256 << 20;
 const HELD_FACTOR = 4;
 /** Memory of a transient entry beside its frame, so that the byte limit also bounds small frames. */
 const ENTRY_BYTES = 150;
-/** Messages handed to the socket at once. */
-const MOST_SPANS = 1024;
 const WARN_EVERY_MS = 1000;
 
 export class NngOut implements Forwarding, QueueUser, PeerWatcher {
@@ -68,8 +66,6 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   private reported = 0;
   /** The rule that inject() uses; created lazily. */
   private injected: ForwardRule | null = null;
-  /** Start and end offsets of the payloads in a run. */
-  private readonly spans = new Int32Array(2 * MOST_SPANS);
 
   constructor(options: SendingBridgeOptions, parts: BridgeParts, link: SpLink) {
     this.options = options;
@@ -255,44 +251,6 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
       from.trail?.note('queued', joinFrame(head, bytes, start, end));
       this.sender.appended();
     }
-  }
-
-  forwardRun(rule: ForwardRule, head: Uint8Array, publication: Publication, start: number, end: number): number {
-    const { spans } = this;
-    const socket = this.queue.limits.maxAgeMs > 0 || this.state.active ? null : this.clearSocket();
-    let at = start;
-    let all = 0;
-    while (at < end && socket !== null && !this.link.away) {
-      const first = at;
-      let count = 0;
-      let bytes = 0;
-      for (; at < end && count < MOST_SPANS; count++) {
-        at = publication.step(at);
-        spans[2 * count] = publication.payloadStart;
-        spans[2 * count + 1] = publication.payloadEnd;
-        bytes += publication.payloadEnd - publication.payloadStart;
-      }
-      const sent = socket.sendMany(head, publication.buffer, spans, count, rule.labelFor(publication));
-      all += sent;
-      rule.counters.forwarded.value += sent;
-      if (sent < count) {
-        // Queue or drop the rest one by one.
-        at = first;
-        bytes = 0;
-        for (let i = 0; i < sent; i++) {
-          at = publication.step(at);
-          bytes += spans[2 * i + 1] - spans[2 * i];
-        }
-      }
-      rule.counters.bytes.value += bytes;
-      if (socket.stats.dropped !== this.reported) this.reportPeerDrops(publication);
-      if (sent < count) break;
-    }
-    for (; at < end; all++) {
-      at = publication.step(at);
-      this.forward(rule, publication, 0);
-    }
-    return all;
   }
 
   // ---- from the queue

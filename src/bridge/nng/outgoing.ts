@@ -34,7 +34,7 @@ export type FrameRule = Pick<
 
 export class Outgoing {
   /** True if a frame is only headOf() and the unchanged payload. */
-  readonly plain: boolean;
+  private readonly plain: boolean;
   /** True if frames contain the time of the message, which must be stamped before it is queued or made. */
   readonly timed: boolean;
   /** The frame of the last make(): head + bytes[start, end). The head is shared: do not change it. */

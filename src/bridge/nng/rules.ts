@@ -122,8 +122,6 @@ export class Extractor {
   /** Those that may match an empty body. */
   private readonly forEmpty: CompiledRule[];
   private readonly heads = new FrameHeads<CompiledRule>();
-  /** Of the last match; null where its topic comes from the payload. */
-  private head: FrameHead<CompiledRule> | null = null;
 
   /** @param subscriber on a sub socket a body starts with its topic, so an empty one needs `frame = payload` */
   constructor(rules: readonly SubscriptionOptions[], compat: Compat, subscriber: boolean) {
@@ -161,18 +159,6 @@ export class Extractor {
     return this.compat === '0.25.5' ? this.leftOver(bytes, start, end) : 'unmatched';
   }
 
-  /**
-   * Counts the consecutive bodies that match like the one at `start`, which extract() has just matched; at least 1.
-   * There are `count` equal-length bodies, `stride` bytes apart.
-   */
-  alike(bytes: Uint8Array, start: number, stride: number, count: number): number {
-    const { head, heads } = this;
-    if (head === null || !head.decisive) return 1;
-    let same = 1;
-    for (let at = start + stride; same < count && heads.isAt(head, bytes, at); at += stride) same++;
-    return same;
-  }
-
   private publishTo(
     rule: CompiledRule,
     bytes: Uint8Array,
@@ -194,7 +180,6 @@ export class Extractor {
   }
 
   private takeHead(head: FrameHead<CompiledRule>, start: number): Extraction {
-    this.head = head;
     this.take(head.scope, head.topic ?? '', head.scope.keepsTag ? start : start + head.bytes);
     return head.topic === null ? 'invalid-topic' : 'match';
   }
@@ -203,7 +188,6 @@ export class Extractor {
   private leaveOpen(rule: CompiledRule, bytes: Uint8Array, start: number, end: number): Extraction {
     const topic = Buffer.from(bytes.subarray(start, end));
     if (!isUtf8(topic)) return 'invalid-topic';
-    this.head = null;
     this.template = rule.template;
     this.extracted = topic.toString();
     this.suffix = topic.toString('utf8', Math.min(rule.prefix.length, topic.length));

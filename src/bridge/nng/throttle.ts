@@ -54,9 +54,9 @@ export class SocketThrottle implements Source {
     this.socket = null;
   }
 
-  /** Counts input. The socket is slowed down, like any client, while the gateway is over its memory budget. */
-  count(frames: number, bytes: number): void {
-    this.framesUntilLook -= frames;
+  /** Counts a frame. The socket is slowed down, like any client, while the gateway is over its memory budget. */
+  count(bytes: number): void {
+    this.framesUntilLook--;
     this.bytesUntilLook -= bytes;
     if (this.framesUntilLook > 0 && this.bytesUntilLook > 0) return;
     this.framesUntilLook = LOOK_FRAMES;

@@ -160,5 +160,9 @@ describe('the cache of frame heads', () => {
 test('a catch-all rule does not take the frames of another rule that follow in a run', () => {
   const extractor = new Extractor([taking('a', 'own', '/'), taking('', 'rest', '/')], 'documented', true);
   const run = Buffer.from('xxx1a/12');
-  expect([extractor.extract(run, 0, 4), extractor.alike(run, 0, 4, 2)]).toEqual(['match', 1]);
+  expect([extractor.extract(run, 0, 4), extractor.extract(run, 4, 8), extractor.topic]).toEqual([
+    'match',
+    'match',
+    'own',
+  ]);
 });

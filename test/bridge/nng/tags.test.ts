@@ -73,10 +73,7 @@ describe('NNG to MQTT', () => {
           const { length } = frames[0];
           const at = found.length * length;
           if (extractor.extract(bytes, at, at + length) !== 'match') found.push('unmatched');
-          else {
-            const count = extractor.alike(bytes, at, length, frames.length - found.length);
-            found.push(...Array(count).fill(`${extractor.topic} ${extractor.payloadStart - at}`));
-          }
+          else found.push(`${extractor.topic} ${extractor.payloadStart - at}`);
         }
         expect(found).toEqual(frames.map(expected));
       }

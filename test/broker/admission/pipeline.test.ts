@@ -75,7 +75,8 @@ describe.each<[string, RoomOptions]>([
   test('every payload of a batch over the limit is rejected', async () => {
     room = await openRoom({ ...engine, limits: { maxPayloadSize: 1 } });
     const local = room.broker.attach(BRIDGE);
-    expect(local.publishSoon('t', Buffer.from('aabbcc'), 0, 2, 3, 2).kind).toBe('rejected');
+    for (const at of [0, 2, 4])
+      expect(local.publish('t', Buffer.from('aabbcc'), at, at + 2, 0, false).kind).toBe('rejected');
     expect(room.metrics.drops.count('payload-too-large')).toBe(3);
   });
 

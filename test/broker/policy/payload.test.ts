@@ -162,10 +162,11 @@ describe('through the broker', () => {
       kind: 'rejected',
       reason: 'payload-check',
     });
-    expect(local.publishSoon('t/x', Buffer.from('nono'), 0, 2, 2, 2)).toMatchObject({
-      kind: 'rejected',
-      reason: 'payload-check',
-    });
+    for (const at of [0, 2])
+      expect(local.publish('t/x', Buffer.from('nono'), at, at + 2, 0, false)).toMatchObject({
+        kind: 'rejected',
+        reason: 'payload-check',
+      });
     await settled();
     expect(local.publish('t/x', Buffer.from('2'), 0, 1, 0, false)).toMatchObject({ kind: 'accepted' });
     expect(await b.message()).toMatchObject({ payload: '2' });

@@ -141,7 +141,7 @@ describe('a delayed message', () => {
     await a.drop();
     const local = room.broker.attach({ clientId: 'in', username: null, kind: 'api', bridge: null, trusted: true });
     expect(local.publish('$delayed/5/in', Buffer.from('x'), 0, 1, 1, false)).toMatchObject({ kind: 'accepted' });
-    expect(local.publishSoon('$delayed/5/soon', Buffer.from('x'), 0, 1)).toMatchObject({ kind: 'accepted' });
+    expect(local.publish('$delayed/5/soon', Buffer.from('x'), 0, 1, 0, false)).toMatchObject({ kind: 'accepted' });
     const waiting = [...room.broker.delayedMessages()];
     expect(waiting.map(({ topic }) => topic)).toEqual(['w', 'in', 'soon']);
     expect(room.broker.removeDelayed(waiting[1].id)).toBe(true);
