@@ -25,7 +25,7 @@ export interface CrashChain {
   readonly affinity?: boolean;
   /** Every bridge has a rule for each name, with these priorities. The rules for `picture` conflate. */
   readonly priorities?: Readonly<Record<'a' | 'b' | typeof PICTURE, number>>;
-  /** Some messages are retained, and the spool sends the retained values to its peer. */
+  /** Some messages are retained, and the spool is that of a `pub` bridge that sends them to each new peer. */
   readonly someRetained?: boolean;
 }
 
@@ -209,7 +209,8 @@ export function configurationOf(
   if (ends.includes('uplink')) mqtt.up = { ...bridgeTo(places.up, edit), forwards: [...copies, ...forwards] };
   const webhook = { url: 'http://127.0.0.1:1/', events: [{ event: 'on_message_publish', topic: last }] };
   const spooled = forwards.map((rule) => ({ ...rule, retain: chain.someRetained ? 'retained' : undefined }));
-  const spool = { ...socket, push_url: 'inproc://spool', spool: '1MB', forwards: spooled };
+  const type = chain.someRetained ? 'pub' : 'push';
+  const spool = { ...socket, [`${type}_url`]: 'inproc://spool', spool: '1MB', forwards: spooled };
   return JSON.stringify({
     listeners: { tcp: { bind: '127.0.0.1:0' } },
     auth: { acl_file: `${places.folder}/acl` },
@@ -218,7 +219,7 @@ export function configurationOf(
     topics: { delayed: { enable: true }, unpack: ['batches/+'] },
     rules,
     bridges: {
-      nng: { req, push: ends.includes('spool') ? { s: spool } : {} },
+      nng: { req, [type]: ends.includes('spool') ? { s: spool } : {} },
       mqtt,
     },
     webhook: ends.includes('webhook') ? webhook : undefined,

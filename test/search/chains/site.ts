@@ -461,7 +461,8 @@ export class ChainSite {
 
   private startPuller(life: Life): void {
     if (!this.chain.ends.includes('spool') || this.away.has('spool')) return;
-    const socket = life.gateway.native.open('pull0', SP_DEFAULTS);
+    const socket = life.gateway.native.open(this.chain.someRetained ? 'sub0' : 'pull0', SP_DEFAULTS);
+    if (this.chain.someRetained) socket.subscribe(Buffer.alloc(0));
     const lastPipes = new Map<string, unknown>();
     socket.onMessage((bytes, start, end, pipe) => {
       const [payload] = /\d+$/.exec(Buffer.from(bytes.subarray(start, end)).toString()) ?? [''];
