@@ -10,7 +10,7 @@ const ROUND_MS = 8;
 /** Reading the processor time is a system call: the watchdog does it at most this often. */
 const SAMPLE_MS = 10;
 /** Steps of a walk between clock checks. */
-const WALK_STEPS = 64;
+const WALK_STEPS = 16;
 /** Sources whose time is added up; one that floods is among the first to be read. */
 const MOST_SOURCES = 1024;
 /** Naming a source costs a saturated loop too much for each short read. A prime does not fall in step with clients. */
@@ -22,6 +22,8 @@ export interface Slice {
   dueMs: number;
   readonly endCpuMs: number;
 }
+
+type WalkStep = (index: number) => boolean | Promise<void> | undefined;
 
 export class Pace {
   /** How often a client's work was deferred. */
@@ -81,29 +83,28 @@ export class Pace {
     if (before !== undefined || sources.size < MOST_SOURCES) sources.set(name, (before ?? 0) + weight * ms);
   }
 
-  /** Calls `step` until it returns false: at once for one slice, and then in later turns. */
-  walk(step: () => boolean): void {
-    let slice: Slice | null = null;
-    for (let count = 1; step(); count++) {
-      if (count % WALK_STEPS !== 0) continue;
-      if (slice === null) slice = this.begin();
-      else if (this.isOver(slice)) {
-        this.later(() => this.walk(step));
-        return;
-      }
+  /**
+   * Calls `step` up to `count` times, until it returns false: at once for one slice, and then in later ones. A promise
+   * from a step is awaited. Returns true if no wait was needed. The promise is false if `goOn` was, after a wait.
+   */
+  walk(count: number, step: WalkStep, goOn = (): boolean => true, from = 0): true | Promise<boolean> {
+    let slice = from > 0 ? this.begin() : null;
+    for (let next = from; next < count; ) {
+      const result = step(next++);
+      if (result === false) break;
+      const isOver = next % WALK_STEPS === 0 && next < count && this.isOver((slice ??= this.begin()));
+      if (result instanceof Promise) return result.then(() => this.resume(count, step, goOn, next));
+      if (isOver) return this.resume(count, step, goOn, next);
     }
+    return true;
   }
 
-  /** Resolves when it is this client's turn again. */
-  turn(): Promise<void> {
-    this.putOff++;
-    return new Promise((resolve) => {
-      this.waiting.push(resolve);
-      this.schedule();
-    });
+  private async resume(count: number, step: WalkStep, goOn: () => boolean, from: number): Promise<boolean> {
+    if (from < count) await new Promise<void>((resolve) => this.later(resolve));
+    return goOn() && (await this.walk(count, step, goOn, from)) && goOn();
   }
 
-  /** As turn(), with a callback. */
+  /** Calls `go` when the others have had their slices. */
   later(go: () => void): void {
     this.putOff++;
     this.waiting.push(go);

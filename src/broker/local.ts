@@ -275,7 +275,7 @@ export class NativeLocalClient implements LocalClient, Submitter {
       return;
     }
     const messages = core.router.retainedInPieces(topicFilter, 'all');
-    core.pace.walk(() => {
+    void core.pace.walk(Number.POSITIVE_INFINITY, () => {
       if (!this.targets.has(subscription)) return false;
       const { done, value } = messages.next();
       if (done) stored.done();

@@ -188,7 +188,7 @@ export class NngAnswer {
     if (metadata !== null && typeof metadata !== 'boolean') ignored.push('metadata');
     const steps = this.gather(filter, typeof after === 'string' ? after : '', metadata === true);
     this.listCount++;
-    this.parts.turn.pace.walk(() => {
+    void this.parts.turn.pace.walk(Number.POSITIVE_INFINITY, () => {
       const step = steps.next();
       if (!step.done && this.client !== null) return true;
       this.listCount--;

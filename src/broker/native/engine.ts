@@ -24,7 +24,6 @@ import { publisherOf } from '../session/origin.ts';
 import { enterScopes } from '../session/quotas.ts';
 import { Registry } from '../session/registry.ts';
 import type { SessionLimits } from '../session/session.ts';
-import { inSlices } from '../session/slices.ts';
 import type { Session } from '../session/state.ts';
 import { autoSubscribe } from '../session/subscribe/automatic.ts';
 import { checkOwner, endDenied, followExclusives, followRewrites } from '../session/subscribe/reconcile.ts';
@@ -260,7 +259,7 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
       count += endDenied(core, session, denied);
       return moving;
     };
-    await inSlices(core.pace, sessions.length, look, () => !this.stopped);
+    await core.pace.walk(sessions.length, look, () => !this.stopped);
     return count;
   }
 
@@ -318,7 +317,7 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
         this.emit({ kind: 'unsubscribed', clientId, topicFilter });
     };
     core.pace.later(() => {
-      void Promise.resolve(inSlices(core.pace, excess.length, endOne, isThere)).then(() => {
+      void Promise.resolve(core.pace.walk(excess.length, endOne, isThere)).then(() => {
         this.crowding.delete(clientId);
         core.caps.refused('matching', clientId, topic);
         core.turn.enter();

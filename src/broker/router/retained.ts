@@ -123,7 +123,7 @@ export class RetainedStore {
     const now = this.clock.steady();
     if (this.sweeping) return;
     const messages = this.expiring.values();
-    pace.walk(() => {
+    void pace.walk(Number.POSITIVE_INFINITY, () => {
       this.sweeping = false;
       const { value: message } = messages.next();
       if (message === undefined) return false;

@@ -20,7 +20,6 @@
 //   reader.ts       Splits a connection's input into packets, in order
 //   registry.ts     A broker's sessions by client id: opening, disconnect handling and expiry
 //   served.ts       An admitted client's state: session, pending acknowledgements and packet handlers
-//   slices.ts       Runs a packet's many work steps in time slices, yielding to other clients in between
 //   stall.ts        Handles a client that does not read its output
 //   state.ts        One session: the MQTT state of a client id, connected or not
 //   verdicts.ts     Per-client caches of authorizer verdicts, which replace rule evaluation with a lookup

@@ -3,7 +3,6 @@
 import { expect, test } from 'vitest';
 import { ProtocolError } from '../../../src/base/errors.ts';
 import { Pace, SLICE_MS } from '../../../src/base/pace.ts';
-import { inSlices } from '../../../src/broker/session/slices.ts';
 import { CONNACK, DISCONNECT, PUBACK, SUBACK, SUBSCRIBE } from '../../../src/mqtt/packet-type.ts';
 import { Room, type RoomClient, type RoomOptions } from '../../broker/room.ts';
 
@@ -131,10 +130,10 @@ test('sliced work yields when its time is up, and stops when the client has gone
       nowMs += 1;
       if (i % 10 === 0) order.push(name);
     };
-  const a = inSlices(pace, 100, step('a'), () => true);
-  const b = inSlices(pace, 100, step('b'), () => true);
+  const a = pace.walk(100, step('a'), () => true);
+  const b = pace.walk(100, step('b'), () => true);
   let here = true;
-  const c = inSlices(pace, 1000, step('c'), () => here);
+  const c = pace.walk(1000, step('c'), () => here);
   here = false;
   expect(await Promise.all([a, b, c])).toEqual([true, true, false]);
   // They strictly alternate.
@@ -147,7 +146,7 @@ test('a slice ends on time, although the work within it begins slices of its own
   const step = (): undefined => {
     nowMs += 1 / 64;
   };
-  for (const read = pace.begin(); !pace.isOver(read) && nowMs < 100; ) void inSlices(pace, 64, step, () => true);
+  for (const read = pace.begin(); !pace.isOver(read) && nowMs < 100; ) void pace.walk(64, step);
   expect(nowMs).toBe(SLICE_MS);
 });
 

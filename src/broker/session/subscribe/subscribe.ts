@@ -34,7 +34,6 @@ import { mostQos } from '../connect/checks.ts';
 import { judgedSubscribe } from '../denials.ts';
 import { noMoreSubscriptions } from '../quotas.ts';
 import type { Core } from '../session.ts';
-import { inSlices } from '../slices.ts';
 import type { Session } from '../state.ts';
 import { backlogOf } from './retained.ts';
 import { judgedBy, put, remove, same, split, subscriptionTotal } from './subscriptions.ts';
@@ -160,8 +159,8 @@ export function subscribe(
   const grant = (i: number): undefined => {
     granted.add(checked[i], verdicts[i] === true);
   };
-  const all = (): true | Promise<boolean> => inSlices(core.pace, count, grant, isOpen);
-  const judged = inSlices(core.pace, count, judge, isOpen);
+  const all = (): true | Promise<boolean> => core.pace.walk(count, grant, isOpen);
+  const judged = core.pace.walk(count, judge, isOpen);
   const done = judged === true ? all() : judged.then((goOn) => goOn && all());
   return done === true ? granted : done.then((complete) => (complete ? granted : null));
 }
@@ -374,6 +373,6 @@ export function unsubscribe(
     stored: ended.length > 0 && session.outbox.durable,
     takeBack,
   });
-  const done = inSlices(core.pace, packet.topicFilters.length, endOne, isOpen);
+  const done = core.pace.walk(packet.topicFilters.length, endOne, isOpen);
   return done === true ? result() : done.then((complete) => (complete ? result() : null));
 }

@@ -4,7 +4,6 @@ import { EXCLUSIVE_PREFIX, isShared, parseShare } from '../../../mqtt/topic.ts';
 import type { StoredSubscription } from '../../../store/store.ts';
 import { countSubscriptions } from '../quotas.ts';
 import type { Core } from '../session.ts';
-import { inSlices } from '../slices.ts';
 import type { Session } from '../state.ts';
 
 /** Subscriptions of an ending session that are withdrawn in one go. Thousands of deep ones would hold the loop. */
@@ -98,7 +97,7 @@ export function withdrawAll(core: Core, session: Session): void {
   }
   if (rest.length === 0) return;
   const step = (i: number): undefined => void core.router.unsubscribe(session.outbox, rest[i]);
-  core.pace.later(() => void inSlices(core.pace, rest.length, step, () => true));
+  core.pace.later(() => void core.pace.walk(rest.length, step));
 }
 
 /** Takes a session out of its shared subscriptions' groups, or puts it back. It keeps the subscriptions. */
