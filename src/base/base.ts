@@ -31,7 +31,7 @@
 //   log-file.ts         A log file that is rotated by size, or by another program followed by reopen()
 //   log.ts              The logging interface: level, stable id, fields
 //   logger.ts           The pino-based Log: one JSON line per call, or coloured output on a terminal
-//   lru.ts              A Map as a bounded table that forgets its least recently used entry
+//   lru.ts              Maps of bounded size
 //   messages.ts         All log messages, by stable id
 //   metrics.ts          The metrics registry behind /metrics, REST, the console and $SYS
 //   mutex.ts            A mutex for asynchronous work: one task at a time, in the order of the calls

@@ -1,5 +1,7 @@
 // Recorded messages in the archive file: batch writes, queries and downsampled series. Queries select by topic filter
 // and time. Runs on the archive thread. Every result is bounded in rows, bytes and rows scanned.
+
+import { BoundedCache } from '../../base/lru.ts';
 import { matches } from '../../mqtt/topic.ts';
 import type { Database, Statement, Value } from '../../store/sqlite/driver.ts';
 import type { MessageQuery, MessageRow, Point, SeriesQuery, TopicRow } from './archive.ts';
@@ -26,7 +28,7 @@ const SERIES_TOPICS = 10;
 
 export class Recordings {
   private readonly db: Database;
-  private readonly ids = new Map<string, number>();
+  private readonly ids = new BoundedCache<string, number>(KNOWN_TOPICS);
   private readonly insert: Statement;
   private readonly insertMany: Statement;
   private readonly lastId: Statement;
@@ -136,7 +138,6 @@ export class Recordings {
     if (known !== undefined) return known;
     const id = Number((this.findTopic.get([name]) ?? this.addTopic.get([name]))?.[0]);
     if (name.length > KNOWN_CHARACTERS) return id;
-    if (this.ids.size >= KNOWN_TOPICS) this.ids.clear();
     this.ids.set(name, id);
     return id;
   }

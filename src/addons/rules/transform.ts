@@ -3,6 +3,7 @@
 // a reason, never an exception.
 import { isUtf8 } from 'node:buffer';
 import { hasMoreValues, parseJson, writeJson } from '../../base/json.ts';
+import { BoundedCache } from '../../base/lru.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { capturesOf, fillFromJson, fillTemplate } from '../../mqtt/template.ts';
@@ -203,7 +204,7 @@ export class Transform {
       return this.takeTopic(source, fillFromJson(to, topic, '', captured(source, topic), this.scope.payload));
     let filled = this.filled.get(source);
     if (filled === undefined) {
-      filled = new Map();
+      filled = new BoundedCache(REMEMBERED);
       this.filled.set(source, filled);
     }
     const known = filled.get(topic);
@@ -216,7 +217,6 @@ export class Transform {
       to.parts.length === 0 ? topic : fillTemplate(to, topic, '', captured(source, topic)),
     );
     if (outcome !== 'passed' || topic.length > LONG_CHARACTERS) return outcome;
-    if (filled.size >= REMEMBERED) filled.clear();
     filled.set(topic, this.topic);
     return outcome;
   }

@@ -1,6 +1,7 @@
 // Locks out an address temporarily after repeated failed logins. Bounded: the oldest address is evicted; an IPv6 /64
 // counts as one address. Attempts while locked do not extend the lock.
 import type { Clock } from '../../base/clock.ts';
+import { remember } from '../../base/lru.ts';
 import { ownerOf } from '../../base/networks.ts';
 
 const MAX_FAILURES = 10;
@@ -39,21 +40,11 @@ export class LoginLimiter {
     let entry = this.entries.get(key);
     if (entry === undefined || nowMs >= entry.until) entry = { failures: 0, until: nowMs + WINDOW_MS, locked: false };
     if (entry.locked) return false;
-    // Move to the end, so that the map is ordered by last failure.
-    this.entries.delete(key);
-    this.entries.set(key, entry);
-    if (this.entries.size > MAX_ADDRESSES) this.forgetOldest();
+    remember(this.entries, key, entry, MAX_ADDRESSES);
     entry.failures++;
     if (entry.failures < MAX_FAILURES) return false;
     entry.locked = true;
     entry.until = nowMs + LOCK_MS;
     return true;
-  }
-
-  private forgetOldest(): void {
-    for (const key of this.entries.keys()) {
-      this.entries.delete(key);
-      return;
-    }
   }
 }

@@ -6,6 +6,7 @@
 import { isUtf8 } from 'node:buffer';
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { boundedKey } from '../../base/brief.ts';
+import { BoundedCache } from '../../base/lru.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY } from '../../mqtt/reason.ts';
 import type { Credentials, EnhancedExchange, EnhancedMethod, EnhancedStep } from '../auth.ts';
 import type { Gate } from '../gate.ts';
@@ -88,7 +89,7 @@ export class ScramMethod implements EnhancedMethod {
   readonly name = METHOD;
   readonly tools: ScramTools;
   private readonly users: ScramUsers;
-  private readonly derived = new Map<string, Promise<ScramKeys | null>>();
+  private readonly derived = new BoundedCache<string, Promise<ScramKeys | null>>(KEPT);
   /** The most common parameters, also used for unknown users. */
   private readonly usual: { readonly iterations: number; readonly saltBytes: number };
 
@@ -127,7 +128,6 @@ export class ScramMethod implements EnhancedMethod {
     const password = configured ?? randomBytes(32).toString('base64');
     const made = this.tools.gate.run(() => deriveScram(password, salt, iterations), { key: address });
     if (made === null) return null;
-    if (this.derived.size >= KEPT) this.derived.clear();
     this.derived.set(key, made);
     // Do not cache a derivation that was evicted from the queue or failed.
     void made.then(

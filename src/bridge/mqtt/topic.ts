@@ -1,6 +1,8 @@
 // Topic mapping for MQTT bridges, from a rule's filter, target, prefix and suffix. Pure; results are cached.
 // The result is a valid Topic Name or null, never a wildcard.
 // Source: docs/concepts/mqtt-bridges.md; NanoMQ's remote_topic, local_topic, prefix and suffix.
+
+import { BoundedCache } from '../../base/lru.ts';
 import { fillFromJson, parseTemplate, type Template } from '../../mqtt/template.ts';
 import { captures, isTopicName, levels, matches } from '../../mqtt/topic.ts';
 import { jsonOf } from '../trace.ts';
@@ -26,8 +28,8 @@ export class TopicMapper {
   /** The result if all topics map to the same one (null = invalid); otherwise undefined. */
   private readonly constant: string | null | undefined;
   private readonly keeps: boolean;
-  private readonly known = new Map<string, string | null>();
-  private readonly matched = new Map<string, boolean>();
+  private readonly known = new BoundedCache<string, string | null>(REMEMBERED);
+  private readonly matched = new BoundedCache<string, boolean>(REMEMBERED);
 
   constructor(mapping: TopicMapping) {
     this.mapping = mapping;
@@ -60,7 +62,6 @@ export class TopicMapper {
     let matched = this.matched.get(topic);
     if (matched === undefined) {
       matched = matches(this.mapping.filter, topic);
-      if (this.matched.size >= REMEMBERED) this.matched.clear();
       if (topic.length <= LONG_CHARACTERS) this.matched.set(topic, matched);
     }
     return matched;
@@ -73,7 +74,6 @@ export class TopicMapper {
     let mapped = this.known.get(topic);
     if (mapped === undefined) {
       mapped = mapTopic(this.mapping, topic);
-      if (this.known.size >= REMEMBERED) this.known.clear();
       if (topic.length <= LONG_CHARACTERS) this.known.set(topic, mapped);
     }
     return mapped;

@@ -4,6 +4,7 @@
 //   frame = [topic part + delimiter, or tag] + [trace header] + payload
 import { tagBytes } from '../../base/frame-tag.ts';
 import { parseJson } from '../../base/json.ts';
+import { BoundedCache } from '../../base/lru.ts';
 import type { SharedBytes } from '../../base/shared-bytes.ts';
 import { type ArrivalTime, EPOCH, givenTime } from '../../mqtt/arrival-time.ts';
 import { type Message, Publication } from '../../mqtt/message.ts';
@@ -140,7 +141,7 @@ const LABELS = 1024;
 /** Builds the frames of messages that have waited. A frame is valid until the next call. */
 export class QueuedFrames {
   private readonly view = new Publication({ kind: 'server', clientId: '', username: null, bridge: null });
-  private readonly byLabel = new Map<string, Outgoing | null>();
+  private readonly byLabel = new BoundedCache<string, Outgoing | null>(LABELS);
   private readonly whole = new Outgoing(
     { localTopic: '#', remoteTopic: '', nngDelimiter: '/', frame: 'payload' },
     'documented',
@@ -169,7 +170,6 @@ export class QueuedFrames {
   private parse(label: string): Outgoing | null {
     let outgoing = this.byLabel.get(label);
     if (outgoing === undefined) {
-      if (this.byLabel.size >= LABELS) this.byLabel.clear();
       outgoing = outgoingOf(label, this.clocks);
       this.byLabel.set(label, outgoing);
     }

@@ -1,6 +1,7 @@
 // Where the result of a job is published. A queued job names its `work` rule in its label, so that a change of the
 // rules never gives it the topic of another: it follows its rule if that was edited, and keeps it if it was removed.
 import { parseJson } from '../../base/json.ts';
+import { BoundedCache } from '../../base/lru.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { capturesOf, fillTemplate, parseTemplate, type Template, wildcardCount } from '../../mqtt/template.ts';
 import { matches } from '../../mqtt/topic.ts';
@@ -41,7 +42,7 @@ export class ResultTopic {
 
 export class ResultTopics {
   private readonly rules: readonly WorkOptions[];
-  private readonly byLabel = new Map<string | null, ResultTopic>();
+  private readonly byLabel = new BoundedCache<string | null, ResultTopic>(LABELS);
 
   constructor(rules: readonly WorkOptions[]) {
     this.rules = rules;
@@ -69,7 +70,6 @@ export class ResultTopics {
     const now =
       alike.find((rule) => rule.resultTopic === resultTopic) ?? (alike.length === count ? alike[place] : null);
     const found = new ResultTopic(now ?? { localTopic, resultTopic, resultQos, resultRetain });
-    if (this.byLabel.size >= LABELS) this.byLabel.clear();
     this.byLabel.set(label, found);
     return found;
   }

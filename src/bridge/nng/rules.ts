@@ -5,6 +5,7 @@
 //   frame = topic part + delimiter + payload, or tag + payload, or the payload alone
 import { isUtf8 } from 'node:buffer';
 import { tagBytes } from '../../base/frame-tag.ts';
+import { BoundedCache } from '../../base/lru.ts';
 import { copyBytes } from '../../base/writer.ts';
 import { capturesOf, fillTemplate, parseTemplate, type Template, wildcardCount } from '../../mqtt/template.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
@@ -26,7 +27,7 @@ export class ForwardHead {
   private readonly template: Template | null;
   private readonly fixed: Uint8Array | null;
   private readonly captures: number;
-  private readonly known = new Map<string, Uint8Array>();
+  private readonly known = new BoundedCache<string, Uint8Array>(CACHED_HEADS);
   private lastTopic = '';
   private last: Uint8Array = NO_BYTES;
 
@@ -47,7 +48,6 @@ export class ForwardHead {
     let head = this.known.get(topic);
     if (head === undefined) {
       head = Buffer.from(this.topicPart(topic) + this.delimiter);
-      if (this.known.size >= CACHED_HEADS) this.known.clear();
       if (topic.length <= LONG_CHARACTERS) this.known.set(topic, head);
     }
     this.lastTopic = topic;

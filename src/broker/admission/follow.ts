@@ -2,6 +2,7 @@
 // after the last, so it costs nothing otherwise. Only observes: a followed message is handled as any other.
 import { brief } from '../../base/brief.ts';
 import { type DropCause, type DropSource, partyOf } from '../../base/drops.ts';
+import { BoundedCache } from '../../base/lru.ts';
 import type { Publication, Trail, TrailReceiver } from '../../mqtt/message.ts';
 import type { PublishOutcome } from '../../mqtt/outcome.ts';
 import { matches } from '../../mqtt/topic.ts';
@@ -96,7 +97,7 @@ export class Follower {
   private trail: PathTrail | null | undefined;
   private topic = '';
   /** Who follows the rule output that will be published on a topic. */
-  private readonly expected = new Map<string, readonly PathWatch[]>();
+  private readonly expected = new BoundedCache<string, readonly PathWatch[]>(EXPECTED);
 
   constructor(core: Core) {
     this.core = core;
@@ -123,7 +124,6 @@ export class Follower {
   }
 
   expect(topic: string, watches: readonly PathWatch[]): void {
-    if (this.expected.size >= EXPECTED) this.expected.clear();
     this.expected.set(topic, watches);
   }
 

@@ -3,6 +3,7 @@
 // retained messages, router/. Enforces nothing itself.
 import { boundedKey, brief } from '../../base/brief.ts';
 import { type Log, limitLog } from '../../base/log.ts';
+import { BoundedCache } from '../../base/lru.ts';
 
 /** The limit that caused a refusal. */
 export type Cap =
@@ -32,7 +33,7 @@ export class Caps {
   private readonly logs: Record<Cap, Log>;
   private readonly mono: () => number;
   /** When each client was last closed at a limit. */
-  private readonly closed = new Map<string, number>();
+  private readonly closed = new BoundedCache<string, number>(SPARED_CLIENTS);
 
   /** @param mono milliseconds, see Clock */
   constructor(log: Log, mono: () => number) {
@@ -53,7 +54,6 @@ export class Caps {
 
   /** Records that a client before MQTT 5.0 is being closed because its message met a limit. */
   closing(clientId: string): void {
-    if (this.closed.size >= SPARED_CLIENTS) this.closed.clear();
     this.closed.set(boundedKey(clientId), this.mono());
   }
 

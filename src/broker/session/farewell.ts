@@ -2,17 +2,12 @@
 // The others are not read any more, so they bring no new messages, and only get their last acknowledgements.
 // An acknowledgement that meets a closed socket resets it, and the kernel then discards what it has not sent. So the
 // socket of a client that owes some stays open until the client closes it or has all of its messages.
-import { type Clock, sleep, within } from '../../base/clock.ts';
+import { type Clock, waitWhile, within } from '../../base/clock.ts';
 import type { Connection } from '../../transport/transport.ts';
 import type { Client } from './client.ts';
 
-const POLL_MS = 10;
 /** The rest of the time is for acknowledging what the clients that were behind have published meanwhile. */
 const CATCH_UP_SHARE = 0.9;
-
-async function waitWhile(clock: Clock, limitMs: number, waits: () => boolean): Promise<void> {
-  for (const endMs = clock.mono() + limitMs; clock.mono() < endMs && waits(); ) await sleep(clock, POLL_MS);
-}
 
 /** Resolves when the clients can be disconnected without a loss, or after `deadlineMs`. */
 export async function finishServing(clients: readonly Client[], clock: Clock, deadlineMs: number): Promise<void> {

@@ -1,6 +1,7 @@
 // How long recent requests took, to tell whether one that has waited can still be answered in time. Requests are
 // grouped by their timeout, since one peer may serve both quick and slow ones. A request that has not waited always
 // passes, so a wrong estimate is corrected by the next answers.
+import { BoundedCache } from '../../base/lru.ts';
 
 const SAMPLES = 32;
 /** The estimate covers this share of the samples, so that a few stalls do not count. */
@@ -12,14 +13,13 @@ const MOST_GROUPS = 256;
 
 export class AnswerTimes {
   /** By timeout: the time that each of the last requests should have had left, oldest first. */
-  private readonly groups = new Map<number, number[]>();
+  private readonly groups = new BoundedCache<number, number[]>(MOST_GROUPS);
 
   record(timeoutMs: number, tookMs: number): void {
     // No request could have been saved by knowing this.
     if (tookMs >= timeoutMs) return;
     let needs = this.groups.get(timeoutMs);
     if (needs === undefined) {
-      if (this.groups.size >= MOST_GROUPS) this.groups.clear();
       needs = [];
       this.groups.set(timeoutMs, needs);
     }
