@@ -30,7 +30,7 @@ export class WordView {
  * Copies eight bytes as one double. Every bit pattern survives that except those of NaN, which an engine may change
  * (ECMA-262, NumericToRawBytes): they are copied as integers.
  */
-export function copyEight(source: DataView, from: number, target: DataView, at: number): void {
+function copyEight(source: DataView, from: number, target: DataView, at: number): void {
   const word = source.getFloat64(from, true);
   if (Number.isNaN(word)) copyHalves(source, from, target, at);
   else target.setFloat64(at, word, true);

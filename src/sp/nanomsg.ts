@@ -147,11 +147,6 @@ class NanomsgSocket extends SocketHandlers implements SpSocket {
     return true;
   }
 
-  sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): number {
-    for (let i = 0; i < count; i++) if (!this.send(head, source, spans[2 * i], spans[2 * i + 1])) return i;
-    return count;
-  }
-
   /** The library does not report readiness; with overflow = block, send() returns false instead. */
   ready(): boolean {
     return true;

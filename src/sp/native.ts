@@ -22,7 +22,6 @@ import type {
   EndpointView,
   OnDisplaced,
   OnRequest,
-  OnRun,
   Overflow,
   PipeGate,
   PipeView,
@@ -123,7 +122,6 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
   private paused = false;
   /** The peer of a pair that is being checked for signs of life. */
   private doubted: Pipe | null = null;
-  private runHandler: OnRun | null = null;
   private displacedHandler: OnDisplaced | null = null;
   private emptied: (() => void) | null = null;
 
@@ -154,10 +152,6 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
       rejected: (endpoint, reason, remote, hint) => this.refused(endpoint.url, remote, reason, undefined, hint),
       changed: (endpoint) => this.tell({ kind: 'endpoint', endpoint: viewOf(endpoint) }),
     };
-  }
-
-  onRun(handler: OnRun): void {
-    this.runHandler = handler;
   }
 
   onDisplaced(handler: OnDisplaced): void {
@@ -203,10 +197,6 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     label?: FlowLabel,
   ): boolean {
     return this.pattern.send(head, body, start, end, shared, label);
-  }
-
-  sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number, label?: FlowLabel): number {
-    return this.pattern.sendMany(head, source, spans, count, label);
   }
 
   ready(bytes: number, priority?: number): boolean {
@@ -379,14 +369,6 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     if (this.pattern.plain) this.handler(bytes, start, end, pipe);
     else if (this.pattern.received === undefined) pipe.refuse('unexpected-message');
     else this.pattern.received(pipe, bytes, start, end);
-  }
-
-  pipeRun(pipe: Pipe, bytes: Uint8Array, start: number, length: number, stride: number, count: number): boolean {
-    if (this.runHandler === null || !this.pattern.plain) return false;
-    this.stats.messagesReceived += count;
-    this.stats.bytesReceived += length * count;
-    this.runHandler(bytes, start, length, stride, count, pipe);
-    return true;
   }
 
   pipeDropped(count: number): void {

@@ -55,8 +55,6 @@ export interface SpPeer extends PipeView {
     shared?: SharedBytes | null,
     label?: FlowLabel,
   ): void;
-  /** Sends messages from index `from` while no queueing is needed; returns the first index not sent. */
-  sendReady(head: Uint8Array, source: Uint8Array, spans: Int32Array, from: number, count: number): number;
   /** Closes the peer for invalid input. */
   refuse(reason: string): void;
 }
@@ -133,7 +131,6 @@ export interface Pattern {
     shared?: SharedBytes | null,
     label?: FlowLabel,
   ): boolean;
-  sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number, label?: FlowLabel): number;
   ready(bytes: number, priority?: number): boolean;
   receipt(): Receipt;
   /** Handles a message when `plain` is false. Without this method, a peer that sends is closed. */

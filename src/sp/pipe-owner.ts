@@ -31,8 +31,6 @@ export interface PipeOwner {
   pipeSilent(pipe: Pipe): void;
   handlerFailed(pipe: Pipe, error: unknown): void;
   pipeMessage(pipe: Pipe, bytes: Uint8Array, start: number, end: number): void;
-  /** `count` messages of `length` bytes, `stride` bytes apart. Returns false to receive them one by one. */
-  pipeRun(pipe: Pipe, bytes: Uint8Array, start: number, length: number, stride: number, count: number): boolean;
   /** The pipe dropped `count` messages. */
   pipeDropped(count: number): void;
   /** The queue of the pipe has given up a message of this topic for another. */

@@ -38,10 +38,6 @@ export class PipeReader {
       recvMaxSize > 0 ? recvMaxSize + row.headerBytes : 0,
       (bytes, start, end) => this.received(bytes, start, end),
       {
-        // No runs with a hop header: it must be checked in each message.
-        onRun: row.hops
-          ? null
-          : (bytes, start, length, stride, count) => this.receivedRun(bytes, start, length, stride, count),
         onSkipped: context.owner.skipsOversize ? (word) => context.owner.pipeOversize(pipe, word) : null,
         spare: context.pool.spare,
         claim: context.claim,
@@ -169,14 +165,5 @@ export class PipeReader {
     this.pipe.messagesReceived++;
     this.context.owner.pipeMessage(this.pipe, bytes, start, end);
     return this.pipe.receiving;
-  }
-
-  private receivedRun(bytes: Uint8Array, start: number, length: number, stride: number, count: number): boolean {
-    if (this.context.owner.pipeRun(this.pipe, bytes, start, length, stride, count)) {
-      this.pipe.messagesReceived += count;
-      return this.pipe.receiving;
-    }
-    for (let i = 0, at = start; i < count; i++, at += stride) if (!this.received(bytes, at, at + length)) return false;
-    return true;
   }
 }

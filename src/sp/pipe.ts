@@ -17,7 +17,6 @@ import { copyBytes, Writer } from '../base/writer.ts';
 import type { CloseReason, Connection } from '../transport/transport.ts';
 import { CountingSink } from './counting-sink.ts';
 import { FrameQueue, type FrameQueueUser, LOST } from './frame-queue.ts';
-import { appendFrames } from './frames.ts';
 import { MessageWriter } from './message-writer.ts';
 import { type PipeView, type Receipt, type SpPeer, UNLABELLED } from './pattern.ts';
 import type { Framing, PipeContext } from './pipe-owner.ts';
@@ -255,30 +254,6 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
       (this.unconfirmed() === 0 || ((label.conflate === null || this.keepsUp) && this.hasRoom(total, TURN_BYTES)));
     if (direct) this.write(total, head, body, start, end, shared);
     else this.enqueue(head, body, start, end, this.writer === null ? null : shared, label);
-  }
-
-  /**
-   * Sends messages from index `from` while no queueing is needed; returns the first index not sent. Sends none with
-   * message framing or a hop header.
-   */
-  sendReady(head: Uint8Array, source: Uint8Array, spans: Int32Array, from: number, count: number): number {
-    const { writer } = this;
-    if (writer === null || this.hopBytes > 0 || this.queue.frames > 0 || this.withheld !== null || this.held)
-      return from;
-    let next = from;
-    for (;;) {
-      const before = writer.queuedBytes;
-      next = appendFrames(writer, this.window, this.framing === 'ipc', head, source, spans, next, count);
-      const { queuedBytes } = writer;
-      this.sentBytes += queuedBytes - before;
-      if (next === count) break;
-      // As in hasRoom().
-      writer.flush();
-      if (writer.queuedBytes === queuedBytes) break;
-    }
-    this.messagesSent += next - from;
-    this.last = 0;
-    return next;
   }
 
   hurry(bytes: number): void {

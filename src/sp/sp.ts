@@ -7,7 +7,6 @@
 //   counting-sink.ts   Wraps a pipe's transport for its writer, counting bytes accepted and bytes lost
 //   endpoint.ts        Listeners and dialers of a native socket: they retry indefinitely and report their state
 //   frame-queue.ts     The wire frames that wait for one slow pipe
-//   frames.ts          Hot path for bursts of small messages: writes frames with one head into a pipe's output
 //   handlers.ts        The callbacks that the owner of an SP socket registers: the common base of both drivers' sockets
 //   libnanomsg.ts      Types and loader for the libnanomsg bindings of the npm package nanomsg
 //   message-writer.ts  Pipe output for message-based transports (WebSocket): one write per message, no header
@@ -131,19 +130,6 @@ export function noStats(): SpStats {
  */
 export type OnMessage = (bytes: Uint8Array, start: number, end: number, pipe: PipeView) => void;
 
-/**
- * `count` received messages of `length` bytes, `stride` bytes apart, starting at bytes[start]. Valid until the handler
- * returns.
- */
-export type OnRun = (
-  bytes: Uint8Array,
-  start: number,
-  length: number,
-  stride: number,
-  count: number,
-  pipe: PipeView,
-) => void;
-
 export type OnDisplaced = (topic: string, cause: 'full' | 'conflated') => void;
 
 /** Sends one peer something ahead of the socket's other messages. After a refusal, onRoom is called later. */
@@ -171,8 +157,8 @@ export interface SpSocket {
   /** False if the driver does not report peers: pipes() is then empty, and there are no pipe events. */
   readonly knowsPeers: boolean;
   onMessage(handler: OnMessage): void;
-  /** If supported, runs of equal-length messages go to this handler instead of onMessage. */
-  onRun?(handler: OnRun): void;
+  /** @deprecated The handler is never called: every message goes to onMessage. */
+  onRun?(handler: (...run: [Uint8Array, number, number, number, number, PipeView]) => void): void;
   onEvent(handler: (event: SpEvent) => void): void;
   /** sub0 only: adds a prefix to receive; none = nothing, "" = everything. */
   subscribe(prefix: Uint8Array): void;

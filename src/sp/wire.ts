@@ -76,19 +76,11 @@ export type FrameFault = 'too-large' | 'bad-frame' | 'no-memory';
 /** Receives each body as bytes[start, end), valid during the call. Return false to stop reading: the pipe is closed. */
 export type OnFrame = (bytes: Uint8Array, start: number, end: number) => boolean;
 
-/** Receives `count` bodies of `length` bytes each, starting at bytes[start] and spaced `stride` bytes apart. */
-export type OnBodies = (bytes: Uint8Array, start: number, length: number, stride: number, count: number) => boolean;
-
-/** Minimum number of consecutive equal-length frames that form a run. */
-const RUN_FRAMES = 4;
-
 /** The largest body that is skipped. A longer one is taken for a broken stream. */
 const SKIPPED_BYTES = 2 ** 32;
 
 /** What an SpFrameReader does beyond handing over bodies one by one. */
 export interface FrameReading {
-  /** Receives runs of equal-length frames within a chunk. */
-  readonly onRun?: OnBodies | null;
   /** Gets the first four bytes of a body above the limit, which is then skipped. Without it, that is a fault. */
   readonly onSkipped?: ((word: number) => void) | null;
   /** The buffers for partial bodies, and the limit on them. */
@@ -112,7 +104,6 @@ export class SpFrameReader {
   private readonly headerBytes: number;
   private readonly maxBytes: number;
   private readonly onFrame: OnFrame;
-  private readonly onRun: OnBodies | null;
   private readonly spare: SpareBuffers;
   /** A partial header. */
   private readonly header = new Uint8Array(IPC_HEADER_BYTES);
@@ -126,7 +117,6 @@ export class SpFrameReader {
   /** @param maxBytes maximum body size, 0 = no limit */
   constructor(ipc: boolean, maxBytes: number, onFrame: OnFrame, reading: FrameReading = {}) {
     this.onSkipped = reading.onSkipped ?? null;
-    this.onRun = reading.onRun ?? null;
     this.spare = reading.spare ?? new SpareBuffers(0);
     this.body = new PartialMessage(this.spare, reading.claim ?? (() => true));
     this.ipc = ipc;
@@ -183,12 +173,6 @@ export class SpFrameReader {
         continue;
       }
       if (end - at < length) return this.begin(chunk, at, end, length) ? null : 'no-memory';
-      const count = this.onRun === null ? 1 : this.alike(chunk, at, length, end);
-      if (count >= RUN_FRAMES) {
-        if (!this.giveRun(chunk, at, length, count)) return null;
-        at += (headerBytes + length) * count - headerBytes;
-        continue;
-      }
       if (!this.give(chunk, at, at + length)) return null;
       at += length;
     }
@@ -221,25 +205,6 @@ export class SpFrameReader {
       if (++this.wordHave === 4) this.onSkipped?.(this.word);
     }
     return end;
-  }
-
-  /** Counts consecutive complete frames with the same header, from the one whose body is at `at`. */
-  private alike(chunk: Uint8Array, at: number, length: number, end: number): number {
-    const { headerBytes } = this;
-    const stride = headerBytes + length;
-    const most = Math.floor((end - at + headerBytes) / stride);
-    // Compare backwards: the low bytes of the length are the most likely to differ.
-    let header = at - headerBytes;
-    for (let count = 1; count < most; count++, header += stride) {
-      for (let i = headerBytes - 1; i >= 0; i--) if (chunk[header + i] !== chunk[header + stride + i]) return count;
-    }
-    return most;
-  }
-
-  private giveRun(bytes: Uint8Array, start: number, length: number, count: number): boolean {
-    this.frames += count;
-    this.bytes += length * count;
-    return this.onRun?.(bytes, start, length, this.headerBytes + length, count) ?? false;
   }
 
   private give(bytes: Uint8Array, start: number, end: number): boolean {

@@ -47,11 +47,6 @@ export class Answers implements Pattern {
     return true;
   }
 
-  sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): number {
-    for (let i = 0; i < count; i++) this.send(head, source, spans[2 * i], spans[2 * i + 1]);
-    return count;
-  }
-
   ready(): boolean {
     return this.last !== null;
   }

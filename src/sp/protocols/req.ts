@@ -89,11 +89,6 @@ class Req implements Pattern {
     return true;
   }
 
-  sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): number {
-    for (let i = 0; i < count; i++) this.send(head, source, spans[2 * i], spans[2 * i + 1]);
-    return count;
-  }
-
   ready(bytes: number): boolean {
     if (this.host.peers.some((peer) => peer.takes(bytes + WORD_BYTES))) return true;
     this.host.waiting = true;

@@ -3,9 +3,7 @@
 // message may also wait in the shortest queue or evict an older one. Source: the nanomsg RFCs sp-pipeline, sp-pair.
 import type { SharedBytes } from '../../base/shared-bytes.ts';
 import { type Host, type Receipt, type SpPeer, UNLABELLED } from '../pattern.ts';
-import { countRun, receiptOf } from './fanout.ts';
-
-const FEW = 4;
+import { receiptOf } from './fanout.ts';
 
 export class Rotation {
   readonly plain: boolean;
@@ -47,19 +45,6 @@ export class Rotation {
     this.last = null;
     stats.dropped++;
     return true;
-  }
-
-  sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number, label = UNLABELLED): number {
-    const { host } = this;
-    const { peers } = host;
-    let sent = 0;
-    if (count >= FEW && peers.length === 1) {
-      this.last = peers[0];
-      sent = peers[0].sendReady(head, source, spans, 0, count);
-      countRun(host, head, spans, sent);
-    }
-    while (sent < count && this.send(head, source, spans[2 * sent], spans[2 * sent + 1], null, label)) sent++;
-    return sent;
   }
 
   ready(bytes: number, priority = 0): boolean {

@@ -9,10 +9,6 @@ export class Silent {
     return true;
   }
 
-  sendMany(_head: Uint8Array, _source: Uint8Array, _spans: Int32Array, count: number): number {
-    return count;
-  }
-
   ready(): boolean {
     return false;
   }

@@ -35,11 +35,6 @@ class Surveyor extends Fanout implements Pattern {
     return true;
   }
 
-  override sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): number {
-    for (let i = 0; i < count; i++) this.send(head, source, spans[2 * i], spans[2 * i + 1]);
-    return count;
-  }
-
   received(peer: SpPeer, bytes: Uint8Array, start: number, end: number): void {
     const at = bodyStart(bytes, start, end);
     if (at !== start + WORD_BYTES) {
