@@ -154,13 +154,14 @@ describe.skipIf(lacking !== '')(`installing${lacking}`, { timeout: PATIENCE_MS }
 
   test('a git URL, into a project', async () => {
     const folder = project('local');
-    await place.run(folder, 'npm', 'install', `git+file://${place.repository}`);
+    await place.run(folder, 'npm', 'install', '--allow-git=root', `git+file://${place.repository}`);
     await commandDoesTheMainJob(path.join(folder, 'node_modules/.bin/tidegate'), 'local');
   });
 
   test('a git URL, globally', async () => {
     const prefix = place.made('global');
-    await place.run(place.folder, 'npm', 'install', '--global', '--prefix', prefix, `git+file://${place.repository}`);
+    const options = ['--global', '--allow-git=root', '--allow-scripts=nanomsg'];
+    await place.run(place.folder, 'npm', 'install', ...options, '--prefix', prefix, `git+file://${place.repository}`);
     expect(readdirSync(path.join(prefix, 'lib/node_modules/tidegate/node_modules'))).toContain('aedes');
     await commandDoesTheMainJob(path.join(prefix, 'bin/tidegate'), 'global');
   });

@@ -1,4 +1,5 @@
-// Publishes a counter on result/count twice a second. Needs: npm install nanomsg
+// Publishes a counter on result/count twice a second.
+// Needs: echo allow-scripts=nanomsg >>.npmrc; npm install nanomsg
 import nanomsg from 'nanomsg';
 
 const socket = nanomsg.socket('pub');

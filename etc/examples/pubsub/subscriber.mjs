@@ -1,4 +1,5 @@
-// Prints every message below sensor/. Needs: npm install nanomsg
+// Prints every message below sensor/.
+// Needs: echo allow-scripts=nanomsg >>.npmrc; npm install nanomsg
 import nanomsg from 'nanomsg';
 
 const socket = nanomsg.socket('sub', { chan: ['sensor/'], rcvmaxsize: -1 });

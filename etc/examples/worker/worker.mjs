@@ -1,4 +1,5 @@
-// Converts °C to °F, for the gateway of `tidegate init worker`. Needs: npm install nanomsg
+// Converts °C to °F, for the gateway of `tidegate init worker`.
+// Needs: echo allow-scripts=nanomsg >>.npmrc; npm install nanomsg
 import nanomsg from 'nanomsg';
 
 const socket = nanomsg.socket('rep');
