@@ -33,7 +33,7 @@ all := $(quick) --project long --project long-alone
 # Keeps compiled modules between runs, by the hash of their source.
 cached := --experimental.fsModuleCache
 
-.PHONY: $(shell sed -nE 's/^([a-z-]+):.*/\1/p' Makefile)
+.PHONY: $(shell sed -nE '/: OPTIONS/!s/^([a-z-]+):.*/\1/p' Makefile)
 
 help:
 	@sed -nE 's/^##@ (.*)/\n\1/p; s/^([a-z-]+):.*## /  make \1\t/p' Makefile | expand -t 22
@@ -139,19 +139,19 @@ search-limits: setup
 search-main-job: setup
 	ALL_ROUNDS=1 npx vitest run test/search/main-job $(OPTIONS)
 
-# Other names of the searches, each with its own variable for the options.
+# Other names of the searches, and of their OPTIONS.
 fuzz keys model chaos simulate strand churn limits undo: %: search-%
 chaos-standby chaos-dispatch chaos-chains: chaos-%: search-%
 chaos-work: search-workers
-fuzz: OPTIONS = $(FUZZ)
-keys: OPTIONS = $(KEYS)
-model: OPTIONS = $(MODEL)
-chaos chaos-standby chaos-dispatch chaos-work: OPTIONS = $(CHAOS)
-chaos-chains: OPTIONS = $(CHAINS)
-simulate: OPTIONS = $(SIMULATE)
-strand: OPTIONS = $(STRAND)
-churn: OPTIONS = $(if $(MINUTES),--minutes $(MINUTES)) $(CHURN)
-undo: OPTIONS = $(UNDO)
+search-fuzz: OPTIONS = $(FUZZ)
+search-keys: OPTIONS = $(KEYS)
+search-model: OPTIONS = $(MODEL)
+search-chaos search-standby search-dispatch search-workers: OPTIONS = $(CHAOS)
+search-chains: OPTIONS = $(CHAINS)
+search-simulate: OPTIONS = $(SIMULATE)
+search-strand: OPTIONS = $(STRAND)
+search-churn: OPTIONS = $(if $(MINUTES),--minutes $(MINUTES)) $(CHURN)
+search-undo: OPTIONS = $(UNDO)
 
 ##@ Measure, on a quiet machine
 bench: setup peers build ## compare with mosquitto on this machine

@@ -177,8 +177,12 @@ test.each(CASES)('$name, conflate $conflate, priority $priority', async (one) =>
     while (metrics.drops.lost === 0) await sleep(500).then(() => playRound(0));
     for (let left = ROUNDS / 4; left > 0; left--) await playRound(0);
   }
-  // The bound is for the stalled receiver. What a quick peer has yet to read comes on top, for a moment.
-  await expect.poll(() => heldBytes('unsent') + heldBytes('queued')).toBeLessThan(16 * MB);
+  for (let left = 3; left > 0; left--) {
+    await playRound(ROUNDS);
+    // The bound is for the stalled receiver, so a quick peer must first have read its share.
+    if (name.includes('quick')) await expect.poll(() => made.gateway.bridges.list()[0].peers[1].queuedBytes).toBe(0);
+    expect(heldBytes('unsent') + heldBytes('queued')).toBeLessThan(16 * MB);
+  }
   if (name !== 'session')
     await expect
       .poll(() => made.gateway.bridges.list()[0].dropping?.map(({ topic }) => topic.slice(0, 4)))

@@ -35,6 +35,8 @@ it('make search names the searches if NAME is none of them', () => {
 it.each([
   ['chains', ['search', 'NAME=chains', 'OPTIONS=--seed 7']],
   ['chains', ['chaos-chains', 'CHAINS=--seed 7']],
+  ['chains', ['search', 'NAME=chains', 'CHAINS=--seed 7']],
+  ['model', ['search', 'NAME=model', 'MODEL=--seed 7']],
   ['workers', ['chaos-work', 'CHAOS=--seed 7']],
   ['standby', ['chaos-standby', 'CHAOS=--seed 7']],
   ...['fuzz', 'keys', 'model', 'chaos', 'simulate', 'strand', 'churn'].map((name): [string, string[]] => [

@@ -18,7 +18,11 @@ import { bytesOf } from './watch.ts';
 
 const COUNT = 2500;
 const STEP_MS = 0.05;
-const MOST_IN_A_ROUND = COUNT / 2;
+/**
+ * A slice has 80 steps, but the clock is not read within a source's first 4 KB, nor within 500 rows of a REST list. The
+ * limit is just above that, and does not follow SLICE_MS, so that a longer slice fails.
+ */
+const MOST_IN_A_ROUND = 550;
 const NUMBERS = Array.from({ length: COUNT }, (_, n) => String(n));
 
 const authority = new Authority();
