@@ -1,13 +1,15 @@
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
-import { configDefaults, defineConfig } from 'vitest/config';
-import { filesByProcess } from './test/alone.ts';
+import { defineConfig } from 'vitest/config';
 import { fastSources } from './test/fast-sources.ts';
-import { GATES, LONG, RELEASE } from './test/long.ts';
+import { type TestSuite, testFiles } from './test/suites.ts';
 
 const SEEDED = fileURLToPath(new URL('test/harness/seeded.ts', import.meta.url));
-const { alone: ALONE, sharing: SHARING } = filesByProcess(fileURLToPath(new URL('.', import.meta.url)));
-const NOT_QUICK = [...configDefaults.exclude, ...LONG, ...RELEASE];
+/** The Makefile chooses the suites of a run. */
+const SUITES = process.env.TEST_SUITES?.match(/\w+/g);
+const FILES = testFiles(fileURLToPath(new URL('.', import.meta.url))).filter(
+  ({ suite }) => SUITES?.includes(suite) ?? true,
+);
 /** Most code runs only briefly here. Collecting and optimising less eagerly saves a fifth of the processor time. */
 const execArgv = [
   '--min-semi-space-size=16',
@@ -16,7 +18,11 @@ const execArgv = [
 ];
 /** `make test-full` isolates every file, so that none comes to depend on another. */
 const isolate = process.env.ALL_ROUNDS === '1';
-const long = process.env.ONLY_GATES === '1' ? GATES : LONG;
+
+function filesOf(suites: readonly TestSuite[], alone?: boolean): string[] {
+  const chosen = FILES.filter(({ suite, isAlone }) => suites.includes(suite) && isAlone === (alone ?? isAlone));
+  return chosen.map(({ name }) => name);
+}
 
 // With this variable, every start of Node.js parses all root certificates, which takes twice as long as the rest of
 // the start. Only the installations reach a server outside this machine.
@@ -37,13 +43,13 @@ export default defineConfig({
     // The console runs in a browser, where no coverage is measured.
     coverage: { reporter: ['json-summary', 'html'], exclude: ['src/console/web/**'], reportOnFailure: true },
     setupFiles: ['test/harness/after-file.ts'],
-    // They start in the order of their names, so the short files of `quick` fill the time until the last long one ends.
+    // They start in the order of their names, so the short files of `shared` fill the time until the long ones end.
     projects: [
-      { name: 'alone', include: ALONE, exclude: NOT_QUICK },
-      { name: 'long', include: [...long], exclude: ALONE, execArgv },
-      { name: 'long-alone', include: [...long], exclude: SHARING },
-      { name: 'quick', include: ['test/**/*.test.ts'], exclude: [...NOT_QUICK, ...ALONE], execArgv, isolate },
-      { name: 'release', include: [...RELEASE], env: { NODE_EXTRA_CA_CERTS } },
+      { name: 'alone', include: filesOf(['quick', 'medium'], true) },
+      { name: 'long', include: filesOf(['gates', 'long'], false), execArgv },
+      { name: 'long-alone', include: filesOf(['gates', 'long'], true) },
+      { name: 'shared', include: filesOf(['quick', 'medium'], false), execArgv, isolate },
+      { name: 'release', include: filesOf(['release']), env: { NODE_EXTRA_CA_CERTS } },
     ].map((test) => ({ extends: true, test })),
   },
 });

@@ -5,7 +5,7 @@
 #   setup.sh peers      Debian packages of programs that tests and benchmarks talk to. Also a Python with the
 #                       libraries of the samples, if micromamba is there. Never fails: without root, apt or network,
 #                       the tests that need them are skipped
-# Must not stop or start any service, or reinstall anything that is up to date.
+# Must not stop or start any service, leave one enabled that it has brought, or reinstall anything that is up to date.
 set -u
 cd "$(dirname "$0")/.."
 
@@ -17,7 +17,7 @@ peers=(mosquitto:mosquitto mosquitto_pub:mosquitto-clients nngcat:nng-utils nano
   rabbitmq-server:rabbitmq-server nats-server:nats-server)
 # files that identify packages without a program
 headers=(/usr/include/nng/nng.h:libnng-dev)
-policy=/usr/sbin/policy-rc.d
+policy=${DPKG_ROOT:-}/usr/sbin/policy-rc.d
 
 say() { echo "setup: $*" >&2; }
 
@@ -75,10 +75,27 @@ prepare() {
   node --import tsx scripts/build.ts >&2
 }
 
+# The links through which systemd or SysV init starts something at boot.
+boot_links() {
+  find "${DPKG_ROOT:-}"/etc/{systemd/system,rc2.d} -type l \( -path '*.wants/*' -o -path '*/rc2.d/S*' \) 2>/dev/null | sort
+}
+
 # Debian starts a service as soon as its package is installed; a temporary policy script that exits 101 prevents that.
 hold_services() {
+  links_before=$(boot_links)
+  trap release_services EXIT
   [ -e "$policy" ] && return 0
-  printf '#!/bin/sh\nexit 101\n' >"$policy" && chmod 755 "$policy" && trap 'rm -f "$policy"' EXIT
+  own_policy=1
+  printf '#!/bin/sh\nexit 101\n' >"$policy" && chmod 755 "$policy"
+}
+
+# Tests start their servers themselves. Comparing the links also finds the services of dependencies, such as epmd.
+release_services() {
+  local link
+  comm -13 <(echo "$links_before") <(boot_links) | while read -r link; do
+    if [[ $link == */rc2.d/* ]]; then update-rc.d "${link##*/S??}" disable </dev/null >>apt.log 2>&1; else rm -f "$link"; fi
+  done
+  [ -z "${own_policy:-}" ] || rm -f "$policy"
 }
 
 peers() {
@@ -93,7 +110,7 @@ peers() {
     say "not installed: ${missing[*]} (root and apt are needed); tests that need them are skipped"
     return 0
   fi
-  say "apt-get install ${missing[*]}"
+  say "installing these Debian packages and their dependencies, with their services off (apt.log): ${missing[*]}"
   export DEBIAN_FRONTEND=noninteractive
   hold_services
   local apt=(apt-get -q -o DPkg::Lock::Timeout=120 -o Acquire::Retries=2)
@@ -104,9 +121,7 @@ peers() {
       for row in "${missing[@]}"; do timeout 120 "${apt[@]}" install -y --no-install-recommends "$row"; done
   } </dev/null >apt.log 2>&1
   for row in "${missing[@]}"; do
-    if ! dpkg -s "$row" >/dev/null 2>&1; then say "$row could not be installed (apt.log); tests that need it are skipped"; continue; fi
-    # Tests start these servers themselves; they must not run as services and occupy ports after the next boot.
-    if [[ "$row" =~ ^(mosquitto|slapd|pgbouncer|rabbitmq-server|nats-server)$ ]] && command -v systemctl >/dev/null; then systemctl disable --quiet "$row" 2>/dev/null || true; fi
+    dpkg -s "$row" >/dev/null 2>&1 || say "$row could not be installed (apt.log); tests that need it are skipped"
   done
   return 0
 }
@@ -119,7 +134,7 @@ python_libraries() {
     say "not installed: pynng numpy paho-mqtt (micromamba or pip installs them); tests that need them are skipped"
     return 0
   fi
-  say "micromamba create .python"
+  say "installing Python with pynng, numpy and paho-mqtt in .python/, about 280 MB (micromamba.log)"
   rm -rf .python
   timeout 600 micromamba create -y -q -p "$PWD/.python" -c conda-forge python pynng numpy 'paho-mqtt>=2' </dev/null >micromamba.log 2>&1 ||
     say "pynng could not be installed (micromamba.log); tests that need it are skipped"
@@ -128,6 +143,6 @@ python_libraries() {
 case "${1:-}" in
   packages) packages ;;
   prepare) prepare ;;
-  peers) peers; python_libraries ;;
+  peers) (peers); python_libraries ;;
   *) say "usage: setup.sh packages|prepare|peers"; exit 64 ;;
 esac

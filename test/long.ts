@@ -1,7 +1,24 @@
-// The test files that `make test` leaves to `make test-all`: floods, fault injection, model checks, browsers.
-// A file belongs here if it takes more than about 10 s of processor time. Read by vitest.config.ts.
+// The test files that take too long for `make test`. suites.ts reads these lists, and refuses a name without a file.
 
-/** Those that CI runs too. They guard the main job and the hard promises, and have to fit into a few minutes. */
+/** Each takes more than about 4 s of processor time. CI runs them. */
+export const HEAVY: readonly string[] = [
+  'test/auth/combinations.test.ts',
+  'test/base/fair-backlog.test.ts',
+  'test/bridge/mqtt/{line/line,recovery,window}.test.ts',
+  'test/broker/{admission/serials,delivery/stored-queue,load}.test.ts',
+  'test/broker/session/{absent,allocation,large,persistence,refusal}.test.ts',
+  'test/config/text/hocon.test.ts',
+  'test/e2e/{conversations,nng-backpressure,orderly-stop,overload}.test.ts',
+  'test/gateway/trials/model.test.ts',
+  'test/mqtt/codec/roundtrip.test.ts',
+  'test/queue/{dispatcher,shelf}.test.ts',
+  'test/scripts/make-options.test.ts',
+  'test/search/{chains/order,limits/idle-peers,limits/ledger,model/flows/flows,simulate/short}.test.ts',
+  'test/store/{convert,damage}.test.ts',
+  'test/upgrade/data.test.ts',
+];
+
+/** The long suites that CI runs. They guard the main job and the hard promises, and have to fit into a few minutes. */
 export const GATES: readonly string[] = [
   // No loss and no repeat.
   'test/e2e/{chaos,kill,nng-kill,nng-loss,nng-work-kill,local-analytics,pictures,uplinks}.test.ts',
@@ -23,8 +40,8 @@ export const GATES: readonly string[] = [
   'test/e2e/console-{drops,queues,sites}.test.ts',
 ];
 
+/** Floods, fault injection, model checks and browsers. Unless they are gates, only `make test-all` runs them. */
 export const LONG: readonly string[] = [
-  ...GATES,
   'test/search/churn/churn.test.ts',
   'test/cli/store/store.test.ts',
   'test/search/keys/sweep.test.ts',

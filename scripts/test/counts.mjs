@@ -1,4 +1,4 @@
-// Prints "N passed, N failed, N skipped" from a vitest JSON report, for .ci/run. Plain JavaScript, so that it works
+// Prints "N passed, N failed, N skipped" from vitest's JSON reports, for .ci/run. Plain JavaScript, so that it works
 // when the set-up has failed. A test file that could not even be loaded counts as one failed test. Exits 1 when
 // something failed or nothing ran. The failures go to standard error, so that the end of a long log names them.
 import { readFileSync } from 'node:fs';
@@ -12,8 +12,9 @@ function tell(title, message = '') {
   console.error([`FAILED ${title}`, ...lines.map((line) => `    ${line.slice(0, LINE_LENGTH)}`)].join('\n'));
 }
 
-const report = JSON.parse(readFileSync(process.argv[2], 'utf8'));
-const failedFiles = report.testResults.filter(({ status }) => status === 'failed');
+const reports = process.argv.slice(2).map((file) => JSON.parse(readFileSync(file, 'utf8')));
+const sum = (key) => reports.reduce((total, report) => total + report[key], 0);
+const failedFiles = reports.flatMap(({ testResults }) => testResults).filter(({ status }) => status === 'failed');
 for (const file of failedFiles) {
   const name = path.relative('.', file.name ?? '');
   const tests = file.assertionResults.filter(({ status }) => status === 'failed');
@@ -21,8 +22,8 @@ for (const file of failedFiles) {
   for (const test of tests) tell(`${name}: ${test.fullName}`, test.failureMessages?.[0]);
 }
 const broken = failedFiles.filter((file) => file.assertionResults.length === 0).length;
-const passed = report.numPassedTests;
-const failed = report.numFailedTests + broken;
-const skipped = report.numPendingTests + report.numTodoTests;
+const passed = sum('numPassedTests');
+const failed = sum('numFailedTests') + broken;
+const skipped = sum('numPendingTests') + sum('numTodoTests');
 console.log(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`);
-if (failed > 0 || passed === 0 || !report.success) process.exitCode = 1;
+if (failed > 0 || passed === 0 || !reports.every(({ success }) => success)) process.exitCode = 1;

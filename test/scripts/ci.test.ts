@@ -18,7 +18,7 @@ const REPORT = {
 /** `failing` is the target of make that fails. */
 function run(failing: string): { status: number | null; lines: string[] } {
   const cwd = folder({
-    make: `#!/bin/sh\necho make "$@"\n[ "$1" != test-ci ] || cp report test-report.json\n[ "$1" != "${failing}" ]\n`,
+    make: `#!/bin/sh\necho make "$@"\ncase $1 in test*) cp report test-report.json; esac\n[ "$1" != "${failing}" ]\n`,
     npx: '#!/bin/sh\n',
     report: JSON.stringify(REPORT),
   });
@@ -33,12 +33,12 @@ test('a failure of make check ends the run at once, with a count', () => {
   expect(run('check')).toEqual({ status: 1, lines: ['make check', '0 passed, 1 failed'] });
 });
 
-test('a run ends with the twenty slowest files and the count', () => {
+test('a run ends with the twenty slowest files and the count of both reports', () => {
   const { status, lines } = run('');
-  const slowest = Array.from({ length: 20 }, (_, n) => `${24 - n} s  ${24 - n}.test.ts`);
-  expect([status, ...lines.slice(-21).map((line) => line.trim())]).toEqual([0, ...slowest, '25 passed, 0 failed']);
+  const slowest = Array.from({ length: 20 }, (_, n) => 24 - (n >> 1)).map((n) => `${n} s  ${n}.test.ts`);
+  expect([status, ...lines.slice(-21).map((line) => line.trim())]).toEqual([0, ...slowest, '50 passed, 0 failed']);
 });
 
-test('a failure of make test-ci fails the run, whatever the report says', () => {
-  expect(run('test-ci').status).toBe(1);
+test.each(['test', 'peers', 'test-rest'])('a failure of make %s fails the run, whatever the report says', (target) => {
+  expect(run(target).status).toBe(1);
 });

@@ -1,9 +1,11 @@
-// What a run of single test files builds and installs, and the report of `make coverage`.
+// What a run of tests takes, builds and installs, and the report of `make coverage`.
 import { execFileSync } from 'node:child_process';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
 import { usesBuild } from '../fresh-build.ts';
 import { folder } from '../harness/config-files.ts';
+import { testFiles } from '../suites.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
 
@@ -19,11 +21,30 @@ test.each([
   expect(usesBuild([path.join(ROOT, `test/${name}.test.ts`)], path.join(ROOT, 'test'))).toBe(uses);
 });
 
-test('make installs Debian packages for the whole suite, but not for chosen files', () => {
-  const planned = (tests: string): string =>
-    execFileSync('make', ['--dry-run', 'test', `TESTS=${tests}`], { cwd: ROOT, encoding: 'utf8' });
-  expect(planned('')).toContain('setup.sh peers');
-  expect(planned('one.test.ts')).not.toMatch(/setup\.sh peers|scripts\/build\.ts/);
+const planned = (...words: string[]): string =>
+  execFileSync('make', ['--dry-run', ...words], {
+    cwd: ROOT,
+    env: { PATH: process.env.PATH },
+    stdio: 'pipe',
+    encoding: 'utf8',
+  });
+
+test.each(['', 'one.test.ts'])('make test TESTS=%s installs no peer', (tests) => {
+  expect(planned('test', `TESTS=${tests}`)).not.toMatch(/setup\.sh peers|scripts\/build\.ts/);
+});
+
+test('the two runs of CI take each of its suites once', () => {
+  expect(planned('test', 'test-rest').match(/(?<=TEST_SUITES=')[^']*/g)).toEqual(['quick', 'medium gates']);
+});
+
+test('a file that no list names runs in CI, and a name without a file is refused', () => {
+  const root = folder({});
+  mkdirSync(`${root}/test`);
+  for (const [name, call] of Object.entries({ a: 'each', b: 'skipIf', c: 'each', d: 'each' }))
+    writeFileSync(`${root}/test/${name}.test.ts`, `test.${call}(missing)`);
+  const sorted = testFiles(root, { gates: ['test/c*.ts'], long: ['test/{c,d}.test.ts'] });
+  expect(sorted.map(({ suite }) => suite)).toEqual(['quick', 'medium', 'gates', 'long']);
+  expect(() => testFiles(root, { gates: ['test/{a,moved}.test.ts'] })).toThrow('test/moved.test.ts');
 });
 
 test('the coverage report begins with the file that has the most lines left', () => {

@@ -1,4 +1,4 @@
-// A few small runs of the dispatcher's simulation, for `make test`. simulation.test.ts and `make search NAME=simulate`
+// A few small runs of the dispatcher's simulation, for CI. simulation.test.ts and `make search NAME=simulate`
 // have more.
 import { expect, test } from 'vitest';
 import { drawTrial, judge, withBatches } from './scenarios.ts';

@@ -1,0 +1,30 @@
+// `make peers` on a system in a folder. Its PATH has stand-ins for apt, and none of the peers.
+import { spawnSync } from 'node:child_process';
+import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { folder } from '../harness/config-files.ts';
+
+const WANTS = 'etc/systemd/system/multi-user.target.wants';
+const STAND_INS = {
+  id: 'echo 0',
+  dpkg: '',
+  'apt-get': `for link in ${WANTS}/epmd.socket etc/rc2.d/S01prometheus; do ln -sf unit $link; done; usr/sbin/policy-rc.d
+    echo "policy $?"`,
+  'update-rc.d': 'echo "$@"',
+};
+const TOOLS = ['bash', 'chmod', 'comm', 'dirname', 'find', 'ln', 'rm', 'sort', 'timeout'];
+
+test('it names the packages, starts no service, and disables only those that it has brought', () => {
+  const root = folder({});
+  for (const name of ['bin', 'usr/sbin', 'etc/rc2.d', WANTS]) mkdirSync(`${root}/${name}`, { recursive: true });
+  for (const link of [`${WANTS}/ssh.service`, 'etc/rc2.d/S01ssh']) symlinkSync('unit', `${root}/${link}`);
+  const tools = TOOLS.map((name) => [name, `exec "$(command -pv ${name})" "$@"`]);
+  for (const [name, text] of [...Object.entries(STAND_INS), ...tools])
+    writeFileSync(`${root}/bin/${name}`, `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+  cpSync(new URL('../../scripts/setup.sh', import.meta.url), `${root}/scripts/setup.sh`);
+  const env = { PATH: `${root}/bin`, DPKG_ROOT: root };
+  const { stderr } = spawnSync('bash', ['scripts/setup.sh', 'peers'], { cwd: root, env, encoding: 'utf8' });
+  expect(stderr).toMatch(/installing these Debian packages.* prometheus/);
+  expect(readFileSync(`${root}/apt.log`, 'utf8')).toBe('policy 101\npolicy 101\nprometheus disable\n');
+  expect([readdirSync(`${root}/${WANTS}`), readdirSync(`${root}/usr/sbin`)]).toEqual([['ssh.service'], []]);
+});
