@@ -49,7 +49,7 @@ start: build ## set up, build and run the gateway with etc/tidegate.conf (CONF=f
 build: dist/main.js ## build dist/main.js, the command
 
 dist/main.js: $(sources) | setup
-	npx tsx scripts/build.ts
+	node --import tsx scripts/build.ts
 
 setup: ## install npm packages that are missing or outdated
 	@scripts/setup.sh packages
