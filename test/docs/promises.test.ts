@@ -7,7 +7,6 @@ import { expect, test } from 'vitest';
 const ROOT = join(import.meta.dirname, '../..');
 /** The exceptions that no judge needs, with the words that they begin with. No search draws their causes. */
 const NOT_DRAWN = new Map([
-  [6, 'The promises end at the other program'],
   [8, 'A damaged store'],
   [16, 'Other engines'],
 ]);
