@@ -59,6 +59,8 @@ export class SiteTrial {
   private readonly row: SiteRow;
   private readonly call: ApiCall;
   private readonly id = randomId().slice(0, 12).replaceAll('-', '_');
+  /** The parts that the change touches, as the dry run names them. */
+  private changed: readonly string[] = [];
   private exact: true | undefined;
   private body: InputOf<'POST /config/patch'>['body'] = {};
 
@@ -81,6 +83,7 @@ export class SiteTrial {
       const loose = change.isExact && !this.exact ? [LOOSE] : [];
       const found = await this.dryRun();
       const { changed = [], need_restart = [], restarts = [], clients_dropped, differences, missing } = found;
+      this.changed = [...changed, ...restarts];
       if (this.exact) checkReturns(differences ?? [], this.body.patch ?? {});
       const restartsSite = restart && need_restart.length > 0;
       if (found.up_to_date === true && !restartsSite)
@@ -135,7 +138,7 @@ export class SiteTrial {
         const report = await this.report();
         const nowMs = performance.now();
         if (report.confirm_in_ms === null || report.trial?.id !== trial) return await this.explainEnd(report, problem);
-        const fault = newFault(before, report);
+        const fault = newFault(before, report, this.changed);
         healthyMs = fault === null ? (healthyMs ?? nowMs) : null;
         problem = fault ?? SILENT;
         // A bridge that is still connecting is degraded too, so a fault gets half of the time to pass.
@@ -220,10 +223,12 @@ function reasonOf(error: unknown): string {
   return refusal?.detail ?? errorText(refusal ?? error);
 }
 
-function newFault(before: SiteReport, now: SiteReport): string | null {
+function newFault(before: SiteReport, now: SiteReport, changed: readonly string[]): string | null {
   if (now.trial?.problem) return now.trial.problem;
   if (now.duplicate === true) return PHRASES.twin;
-  const fault = now.degraded.find(({ part }) => !before.degraded.some((old) => old.part === part));
+  // A stall shows long after its cause, and comes and goes with a receiver such as a periodic job.
+  const suspects = now.degraded.filter(({ part, problem }) => problem !== PHRASES.stalled || changed.includes(part));
+  const fault = suspects.find(({ part }) => !before.degraded.some((old) => old.part === part));
   if (fault !== undefined) return `${fault.part} became degraded: ${fault.problem}`;
   // A queue that loses only one topic to the broker's rights is not degraded.
   return before.dead_letters === 0 && now.dead_letters > 0 ? 'its messages began to become dead letters' : null;
