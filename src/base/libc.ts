@@ -6,6 +6,8 @@ import { type FeatureName, reportMissing } from './packages.ts';
 export interface Libc {
   /** A new stream socket of that address family, which does not block and is not inherited. */
   streamSocket(family: number): number;
+  /** The same for AF_NETLINK, SOCK_DGRAM and NETLINK_SOCK_DIAG; -1 if that fails. */
+  diagnosticSocket(): number;
   bind(fd: number, address: Uint8Array, bytes: number): number;
   listen(fd: number, backlog: number): number;
   /** The next connection of a listening socket, with the flags of streamSocket(); -1 if there is none. */
@@ -73,6 +75,7 @@ function libcOf(koffi: Koffi): Libc {
       if (fd < 0) throw failure('socket', fd);
       return fd;
     },
+    diagnosticSocket: () => socket(16, 2 | FLAGS, 4),
     bind: call('int bind(int fd, const uint8_t *address, uint32_t bytes)'),
     listen: call('int listen(int fd, int backlog)'),
     accept: (fd) => accept(fd, null, null, FLAGS),

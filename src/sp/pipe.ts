@@ -142,6 +142,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     const { id, url, remote, since, queuedBytes, messagesSent, messagesReceived, dropped } = this;
     const { sentBytes } = this.connection;
     const pending = (this.receipts.remote && this.connection.unacknowledgedBytes?.()) ?? 0;
+    const unread = queuedBytes + pending > 0 && this.reachable ? (this.connection.unreadBytes?.() ?? null) : 0;
     return {
       id,
       url,
@@ -152,6 +153,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
       messagesReceived,
       dropped,
       wireBytes: sentBytes && Math.max(0, sentBytes - pending),
+      unreadBytes: unread,
     };
   }
 

@@ -12,6 +12,7 @@ import { offerCorked, type WriteDone } from '../base/writer.ts';
 import { formatHostPort, plainAddress } from './address.ts';
 import { checkReachable, pendingOutput, tcpRows } from './liveness.ts';
 import { PacedInput } from './paced-input.ts';
+import { unreadByPeer } from './peer-input.ts';
 import { ReadBuffer, readInto } from './read-buffers.ts';
 import { FULL_READ_BYTES, ReadShare } from './read-share.ts';
 import { FIRST_LIMIT_BYTES, limitSendBuffer, type SendBuffer } from './send-buffer.ts';
@@ -193,6 +194,11 @@ export class StreamConnection implements Connection {
     // The FIN counts as one byte, and no output follows it.
     this.lastUnacknowledged = this.socket.writableFinished ? Math.max(0, bytes - 1) : Number.POSITIVE_INFINITY;
     return Math.min(bytes, this.lastUnacknowledged);
+  }
+
+  unreadBytes(): number | null {
+    // TLS reads a whole record at a time, which may hold minutes of work.
+    return this.kind === 'tls' ? null : unreadByPeer(this.carrier);
   }
 
   checkReachable(): boolean {

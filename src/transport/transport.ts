@@ -23,6 +23,7 @@
 //   liveness.ts       Asks the kernel what has become of a socket's output
 //   memory.ts         In-process connections: a pair for tests, and named endpoints for inproc:// and memory
 //   paced-input.ts    Hands a connection's input to its reader in pieces that take about one slice of the Pace each
+//   peer-input.ts     Asks the kernel how much a program on this machine has yet to read from our connection
 //   ports.ts          Listening sockets, held apart from the listeners that serve them
 //   proxy-line.ts     The PROXY protocol header, versions 1 and 2: read from clients, written to upstreams
 //   pushback.ts       Wraps a partly read connection so that a new reader sees it from the start
@@ -163,6 +164,8 @@ export interface Connection extends ByteSink {
   liftSendLimit?(input?: LateInput): void;
   /** How many of `sentBytes` the peer's machine may lack: 0 where the kernel cannot tell, infinite after a failure. */
   unacknowledgedBytes?(): number;
+  /** How many of them its machine has and its program has not read; null = unknown. */
+  unreadBytes?(): number | null;
   /**
    * Whether the peer's machine answers TCP. If not, a close or a kill before the next check discards the output, which
    * could otherwise arrive after the newer messages of another connection.

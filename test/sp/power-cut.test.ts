@@ -22,7 +22,7 @@ const OUTAGES: readonly Outage[] = [
   { type: 'push', url: 'ws://10.9.0.2:7081/a', loses: 'cable', during: 'reload' },
   { type: 'pub', url: 'wss://10.9.0.1:7081/a', loses: 'address' },
   { type: 'pub', url: 'tls+tcp://10.9.0.1:7081', during: 'reload' },
-  { type: 'push', url: 'tcp://10.9.0.1:7081', pauses: true, during: 'stall' },
+  { type: 'push', url: 'tcp://10.9.0.1:7081', pauses: true },
   { type: 'push', url: 'tls+tcp://10.9.0.1:7081', pauses: true, during: 'stop' },
   { type: 'pair', url: 'tcp://10.9.0.1:7081', loses: 'address' },
   { type: 'pair', url: 'tcp://[fd09::2]:7081' },

@@ -6,6 +6,7 @@ import { BRIDGE_METRICS } from '../../bridge/counters.ts';
 import type { Engine } from '../../broker/broker.ts';
 import type { Config } from '../../config/config.ts';
 import type { Queue } from '../../queue/queue.ts';
+import type { PipeView } from '../../sp/sp.ts';
 import { bridgePath } from '../bridging.ts';
 import { UplinkTimeout } from './uplink.ts';
 
@@ -75,11 +76,20 @@ export class ProgressSampler {
         timeoutMs: Math.max(0, ...requests.map(({ timeoutMs }) => timeoutMs)),
       };
     } else {
-      yield { ...queued, moved: peers.reduce((sum, { wireBytes = 0 }) => sum + wireBytes, queued.moved) };
-      for (const { id, remote, queuedBytes, messagesSent, wireBytes = messagesSent } of peers)
-        yield { part, lane: `peer ${id} (${remote})`, isWaiting: queuedBytes > 0, moved: wireBytes, timeoutMs: 0 };
+      const lanes = peers.map((peer) => ofPeer(part, peer));
+      // The nanomsg library does not show its peers.
+      const isHidden =
+        ('driver' in options && options.driver === 'nanomsg') || lanes.some(({ timeoutMs }) => timeoutMs > 0);
+      const moved = lanes.reduce((sum, lane) => sum + lane.moved, queued.moved);
+      yield { ...queued, moved, timeoutMs: isHidden ? Number.POSITIVE_INFINITY : 0 };
+      yield* lanes;
     }
   }
+}
+
+function ofPeer(part: string, { id, remote, queuedBytes, wireBytes = 0, unreadBytes }: PipeView): ProgressSample {
+  const [moved, timeoutMs] = [wireBytes - (unreadBytes ?? 0), unreadBytes === null ? Number.POSITIVE_INFINITY : 0];
+  return { part, lane: `peer ${id} (${remote})`, isWaiting: queuedBytes > 0, moved, timeoutMs };
 }
 
 function ofQueue(part: string, queue: Queue | null | undefined, timeoutMs: number): ProgressSample {

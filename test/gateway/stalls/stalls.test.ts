@@ -1,15 +1,22 @@
 // Every kind of part is reported when it stalls, and cleared when it moves. What is only slow is not reported.
-import { readFileSync } from 'node:fs';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { once } from 'node:events';
+import { readFileSync, readSync } from 'node:fs';
+import { type AddressInfo, createServer, type ListenOptions } from 'node:net';
+import { networkInterfaces } from 'node:os';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { parse } from 'yaml';
 import { runCli } from '../../../src/cli/cli.ts';
 import { UplinkTimeout } from '../../../src/gateway/stalls/uplink.ts';
 import type { QueueTotals } from '../../../src/queue/queue.ts';
+import { formatHostPort } from '../../../src/transport/address.ts';
+import { descriptorOf } from '../../../src/transport/socket.ts';
+import { StreamConnection } from '../../../src/transport/stream.ts';
 import { testGateway } from '../../harness/gateway.ts';
 import { fakeIo } from '../../harness/io.ts';
 import { HELLO } from '../../harness/raw-sp.ts';
 import { CASES, PATIENT, StallRig, WORK } from './cases.ts';
 
+const hasIpv6 = Object.values(networkInterfaces()).some((list) => list?.some(({ address }) => address === '::1'));
 const SLOW = { timeout: 120_000 };
 const COMPOSE = parse(readFileSync(new URL('../../../etc/docker/compose.site.yaml', import.meta.url), 'utf8'));
 /** What follows "CMD tidegate ctl -c FILE". */
@@ -78,6 +85,48 @@ describe('no stall is reported for', SLOW, () => {
       await expect.poll(() => [peer.read(), view().wireBytes][1], PATIENT).not.toBe(wireBytes);
     }
     expect([logged(rig), view().queuedBytes > 0]).toEqual([[], true]);
+  });
+});
+
+describe('a process that works slowly through its spool', SLOW, () => {
+  /** Its socket reads only when the returned function is called, and does not read ahead, like that of libnng. */
+  async function slowPeer(rig: StallRig, where: ListenOptions): Promise<() => void> {
+    const server = createServer({ pauseOnConnect: true }).listen(where);
+    await once(server, 'listening');
+    const port = (server.address() as AddressInfo).port;
+    const url = where.path ? `ipc://${where.path}` : `tcp://${formatHostPort(where.host ?? '127.0.0.1', port)}`;
+    const accepted = once(server, 'connection');
+    await rig.start(`bridges.nng.push.b { enable = true, push_url = "${url}", mode = dial
+      spool = 8MB, forwards = [{ local_topic = "s/#", qos = 1 }] }`);
+    const [socket] = await accepted;
+    onTestFinished(() => void [socket.destroy(), server.close()]);
+    socket.write(Buffer.from(HELLO.pull, 'hex'));
+    await rig.connected();
+    rig.publish(300, 5000);
+    return () => readSync(descriptorOf(socket), Buffer.alloc(200));
+  }
+
+  test.for(['ipc', '127.0.0.1', ...(hasIpv6 ? ['::1'] : [])])(
+    'on %s is stalled only if it stops reading',
+    async (host) => {
+      const rig = new StallRig();
+      const read = await slowPeer(rig, host === 'ipc' ? { path: `${rig.site.folder}/b` } : { host, port: 0 });
+      for (let i = 0; i < 5; i++) await rig.pass(25).then(read);
+      expect(logged(rig)).toEqual([]);
+      await expect.poll(() => rig.pass(32).then(() => logged(rig))).toEqual(['GW-STALLED bridges.nng.push.b']);
+      read();
+      await rig.pass(1);
+      expect(rig.site.gateway.faults()).toEqual([]);
+    },
+  );
+
+  test('is not stalled if the kernel does not say what it has read', async () => {
+    const asking = vi.spyOn(StreamConnection.prototype, 'unreadBytes').mockReturnValue(null);
+    onTestFinished(() => asking.mockRestore());
+    const rig = new StallRig();
+    await slowPeer(rig, { path: `${rig.site.folder}/b` });
+    await rig.pass(100);
+    expect(logged(rig)).toEqual([]);
   });
 });
 
