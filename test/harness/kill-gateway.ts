@@ -84,6 +84,8 @@ export interface Surroundings {
   readonly env?: NodeJS.ProcessEnv;
   /** Options of Node.js itself. */
   readonly nodeArgs?: readonly string[];
+  /** A command that replaces itself with Node.js, such as prlimit. */
+  readonly launcher?: readonly string[];
   /** Called between a kill and the next start. */
   readonly afterKill?: (folder: string) => void;
 }
@@ -116,15 +118,13 @@ export class KillGateway {
   /** Starts it, unless it is running, and waits until it is ready. */
   async start(): Promise<void> {
     if (this.child !== null) return;
-    const child = spawn(
-      process.execPath,
-      [...(this.surroundings.nodeArgs ?? []), this.program.main, 'start', '-c', this.file],
-      {
-        stdio: ['ignore', 'pipe', 'pipe'],
-        cwd: this.folder,
-        env: { ...process.env, ...this.surroundings.env },
-      },
-    );
+    const { launcher = [], nodeArgs = [] } = this.surroundings;
+    const [command, ...args] = [...launcher, process.execPath, ...nodeArgs, this.program.main];
+    const child = spawn(command, [...args, 'start', '-c', this.file], {
+      stdio: ['ignore', 'pipe', 'pipe'],
+      cwd: this.folder,
+      env: { ...process.env, ...this.surroundings.env },
+    });
     this.child = child;
     this.text = '';
     await new Promise<void>((resolve, reject) => {

@@ -48,6 +48,7 @@ function text(value: string): number[] {
 
 /** MQTT 3.1.1, as a client or as a remote broker. */
 export class MqttPeer extends Peer {
+  connected = false;
   subscribed = false;
   private packetId = 0;
 
@@ -75,6 +76,7 @@ export class MqttPeer extends Peer {
       else if (frame.type === type.PUBREL) answer(0x70);
       else if (frame.type === type.CONNECT) this.send(0x20, [0, 0]);
       else if (frame.type === type.PINGREQ) this.send(0xd0, []);
+      else if (frame.type === type.CONNACK) this.connected = bytes[end - 1] === 0;
       else if (frame.type === type.SUBACK) this.subscribed = true;
     }
     return at;

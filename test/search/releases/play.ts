@@ -19,12 +19,12 @@ const STUCK_MS = 60_000;
 const BLOCKED = { withinMs: 10_000, cpuMs: 200 };
 const QUIET_MS = 150;
 
-async function until(done: () => boolean, limitMs = STUCK_MS): Promise<boolean> {
+export async function until(done: () => boolean, limitMs = STUCK_MS): Promise<boolean> {
   for (const endMs = performance.now() + limitMs; !done() && performance.now() < endMs; ) await pause(4);
   return done();
 }
 
-function payloadOf(number: number, bytes = 4): Buffer {
+export function payloadOf(number: number, bytes = 4): Buffer {
   const payload = Buffer.allocUnsafe(bytes).fill(0);
   payload.writeInt32BE(number, bytes - 4);
   return payload;

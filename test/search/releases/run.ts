@@ -1,11 +1,14 @@
 // Compares this tree with the last two releases: [--draws N] [--seed N] [--jobs N]. With --build COMMIT, it compares
-// that commit with them instead. Further arguments are single seeds.
+// that commit with them instead. Further arguments are single seeds. Of every twenty seeds, one draws a storm of
+// connections, one a source that cannot wait, and the others a slow receiver.
 import { parseArgs } from 'node:util';
 import { gatewayProgram, type Program } from '../../harness/kill-gateway.ts';
 import { checkOut } from '../../upgrade/checkout.ts';
 import { RELEASES } from '../../upgrade/stored.ts';
 import { regressions } from './judge.ts';
 import { sceneOf } from './scene.ts';
+import { sourceOf, sourceRegressions } from './source.ts';
+import { stormOf, stormRegressions } from './storm.ts';
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -22,12 +25,18 @@ const build = await (values.build === undefined ? gatewayProgram() : checkOut(va
 const releases = new Map<string, Program>();
 for (const commit of RELEASES.slice(-2)) if (commit !== values.build) releases.set(commit, await checkOut(commit));
 
+function compare(seed: number): [drawn: object, found: Promise<string[]>] {
+  if (seed % 20 === 0) return [stormOf(seed), stormRegressions(stormOf(seed), build, releases)];
+  if (seed % 20 === 10) return [sourceOf(seed), sourceRegressions(sourceOf(seed), build, releases)];
+  return [sceneOf(seed), regressions(sceneOf(seed), build, releases)];
+}
+
 let [played, failed] = [0, 0];
 const left = seeds.values();
 async function work(): Promise<void> {
   for (const seed of left) {
-    const scene = sceneOf(seed);
-    const found = await regressions(scene, build, releases).catch((error) => [String(error).slice(0, 2000)]);
+    const [scene, comparison] = compare(seed);
+    const found = await comparison.catch((error) => [String(error).slice(0, 2000)]);
     if (found.length > 0) console.log(`seed ${seed}: ${found.join('; ')}\n  ${JSON.stringify(scene)}`);
     failed += Math.sign(found.length);
     if (++played % 50 === 0 || played === seeds.length)
