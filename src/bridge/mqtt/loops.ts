@@ -263,6 +263,7 @@ export const LOOP_PAUSE_MS = 60_000;
 const INNOCENT_MS = 60_000;
 
 export interface GuardUser {
+  readonly queue: { readonly durable: boolean };
   /** A message has repeated suspiciously often. */
   suspected(topic: string): void;
   /** Forwards a held message. */
@@ -305,12 +306,13 @@ export class LoopGuard implements TrialUser {
     const { topic } = publication;
     if (trial.running) {
       if (!trial.concerns(topic, rule)) return false;
-      trial.take(heldOf(publication, rule));
-      return true;
+      if (this.mayHold(publication)) trial.take(heldOf(publication, rule));
+      else trial.end();
+      return this.mayHold(publication);
     }
     if (!this.repeats.passes(topic, publication.buffer, publication.payloadStart, publication.payloadEnd)) return false;
     this.user.suspected(topic);
-    if (!this.asks() || this.clock.mono() - this.innocentMs < INNOCENT_MS) return false;
+    if (!this.asks() || !this.mayHold(publication) || this.clock.mono() - this.innocentMs < INNOCENT_MS) return false;
     trial.start(heldOf(publication, rule));
     return true;
   }
@@ -330,6 +332,13 @@ export class LoopGuard implements TrialUser {
     this.waiting.add(rule);
     this.user.paused(rule, topic, left);
     this.resume ??= this.clock.after(LOOP_PAUSE_MS, () => this.unpause());
+  }
+
+  /** A held message is only in memory. If its source stores that it has arrived, it does not come again in a crash. */
+  private mayHold({ qos, origin, commitLater }: Publication): boolean {
+    // The output of a rule does not show what its input was.
+    const isRecorded = commitLater || origin.kind === 'api' || (origin.kind === 'bridge' && qos === 2);
+    return qos === 0 || !this.user.queue.durable || !isRecorded;
   }
 
   private unpause(): void {

@@ -163,6 +163,7 @@ export class Unpacking {
     publication.payloadEnd = payload.length;
     publication.qos = qos > limits.maxQos ? limits.maxQos : qos;
     publication.retain = message.retain;
+    publication.commitLater = true;
     publication.properties = withTime(properties, message.timeMs);
     // It may have waited for days, so the time of its batch is not its own.
     if (message.timeMs === null) publication.arrived = UNKNOWN_TIME;
@@ -258,6 +259,7 @@ export class Unpacking {
       // During a wait, the box may have sent it again on a new connection.
       if (seen.has(this.box, one.message.stream, one.message.serial)) continue;
       const outcome = core.admission.admit(one.publication, one.clearance, this.recourseOfEach, null);
+      if (one.publication.stored && one.publication.qos > 0) core.journal.barrier(one.publication.hold());
       if (outcome.kind !== 'accepted' && this.comesAgain(outcome)) failure = outcome;
       else taken.push(one);
       if (failure !== null || (this.repeatable && crowded.size > 0)) break;

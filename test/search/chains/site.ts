@@ -86,7 +86,7 @@ export class ChainSite {
   /** Disconnect the `uplink` and the peer of the `spool`, while they are there. */
   private readonly cuts = new Map<string, () => unknown>();
   declare private places: ChainPlaces;
-  private readonly source: Device;
+  readonly source: Device;
   private readonly uplink = new Device(5, 'client');
   private readonly clients = new Map<string, Client>();
   private readonly posted: Copy[] = [];
