@@ -96,7 +96,10 @@ export class ChainJudge {
       const before = newest.get(nameOf(copy)) ?? -1;
       // `live` may have missed the first copy [exception 1].
       const isExcused = this.mayBeLate.has(copy.payload) || (end === 'live' && this.liveMayMiss.has(copy.payload));
-      if (!seen.has(copy.payload) && Number(copy.payload) < before && !isExcused)
+      // The first copy of a picture that its publisher repeats may have been replaced [exceptions 3 and 12].
+      const isRepeat =
+        seen.has(copy.payload) || (isConflated(copy) && chain.qos === 1 && sent[Number(copy.payload)].repeated);
+      if (!isRepeat && Number(copy.payload) < before && !isExcused)
         found.push(`overtaken: ${end} has ${copy.payload} after ${before}`);
       seen.add(copy.payload);
       newest.set(nameOf(copy), Math.max(before, Number(copy.payload)));

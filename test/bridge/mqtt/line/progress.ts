@@ -53,14 +53,17 @@ async function play(story: ReturnType<typeof drawStory>, faulty: boolean) {
   return { tunnel, recoveryMs, drainMs: drainMs + (await burst()), burstMs: await burst() };
 }
 
-/** Returns the breaches with their story, or null. */
-export async function judgeProgress(seed: number): Promise<string | null> {
+/** Returns the breaches with their story, or null. While guesses are forced, any delay is allowed that ends. */
+export async function judgeProgress(seed: number, isForced = false): Promise<string | null> {
   const story = drawStory(seed);
-  const sound = await play(story, false);
+  const sound = isForced ? { drainMs: 120_000, burstMs: 60_000 } : await play(story, false);
   const { tunnel, recoveryMs, drainMs, burstMs } = await play(story, true);
   const { journeys, bench } = tunnel;
   const arrived = journeys.filter(({ arrivedMs }) => Number.isFinite(arrivedMs));
-  const missing = journeys.length - arrived.length - bench.metrics.drops.count('away');
+  // A forced guess may end a connection in the middle of its QoS 0 messages [exception 2].
+  const isCut = isForced && bench.targets.length > 1;
+  const absent = journeys.filter(({ arrivedMs, qos }) => !Number.isFinite(arrivedMs) && (qos > 0 || !isCut));
+  const missing = absent.length - (isCut ? 0 : bench.metrics.drops.count('away'));
   const isInOrder = (topic: string): boolean =>
     arrived
       .filter((one) => one.topic === topic)
