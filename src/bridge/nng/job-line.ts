@@ -7,9 +7,9 @@ import type { Delivery } from '../../queue/delivery.ts';
 import type { Queue } from '../../queue/queue.ts';
 import { insertSorted, removeFrom } from '../../queue/sorted.ts';
 
-/** False once the queue has dropped the job. */
-function isWaiting({ entry }: Delivery): boolean {
-  return entry.parked;
+/** False once the queue has dropped the job, or moved it to a higher priority. */
+function isWaiting({ entry, state }: Delivery): boolean {
+  return entry.parked && state === 'sent';
 }
 
 export class JobLine {
