@@ -16,6 +16,7 @@ import type {
 import { CONNACK, CONNECT, SUBSCRIBE } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { UNSUPPORTED_PROTOCOL_VERSION } from '../../mqtt/reason.ts';
+import { VARINT_MAX } from '../../mqtt/varint.ts';
 import type { DialTarget } from '../../transport/transport.ts';
 import type { CertificateDoubt } from './lockout.ts';
 import { notificationWill } from './notifications.ts';
@@ -66,7 +67,7 @@ function connectProperties(options: MqttBridgeOptions, maxPacketBytes: number): 
     sessionExpiryInterval: orAbsent(conn.sessionExpiryIntervalSeconds),
     receiveMaximum: receiveMaximum === 65_535 ? undefined : receiveMaximum,
     topicAliasMaximum: orAbsent(conn.topicAliasMaximum),
-    maximumPacketSize: maxPacketBytes,
+    maximumPacketSize: Math.min(maxPacketBytes, VARINT_MAX),
     requestProblemInformation: conn.requestProblemInformation ? undefined : false,
     requestResponseInformation: conn.requestResponseInformation ? true : undefined,
     userProperties: pairs(conn.userProperty),
