@@ -80,8 +80,6 @@ const GOODBYE_MS = 500;
 const ABSENCE_MS = 5000;
 /** Failures without any acknowledgement for this long are a stall. */
 const STALL_MS = 15_000;
-/** A line that is silent for this long counts as a failure, even if its timeout allows more. */
-const SILENT_MS = 30_000;
 /** Time for messages in flight to be acknowledged before the connection is replaced for new credentials. */
 const RENEW_DRAIN_MS = 5000;
 /** The replies of a side channel cannot pass the messages on the line, so only this much may queue up there. */
@@ -465,9 +463,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.subscriptions.tick(nowMs);
     this.requests.tick(nowMs);
     this.requests.flush();
-    const cause = sender.tick(nowMs) ?? this.blockage;
-    const silent = this.link !== null && this.link.silentMs(nowMs) >= SILENT_MS;
-    this.watchProgress(cause ?? (silent ? 'the line is silent, or very slow' : null), cause !== null);
+    this.watchProgress(sender.tick(nowMs) ?? this.blockage);
     if (nowMs >= this.renewMs && this.link !== null && !this.stopped) this.renew(nowMs);
     return sender.inflight > 0 || this.requests.singly;
   }
@@ -488,7 +484,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     // The dispatcher has pauses of its own, so a probe need not wait for the reconnect's as well.
     const mended = this.sender.detach(end, blameless) && this.sender.dispatcher.ready;
     const blocked = this.blockage;
-    if (this.sender.length > 0) this.watchProgress(blocked ?? end.reason, true);
+    if (this.sender.length > 0) this.watchProgress(blocked ?? end.reason);
     this.announce(false, link);
     this.expectReturn();
     const advice = this.line.sizes.ended(provoked, this.parts.clock.mono());
@@ -559,24 +555,24 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     return problem === null ? null : `the queue is blocked by ${problem}`;
   }
 
-  /** @param cause why messages do not pass, if anything is known. `certain` is false if the line may only be slow */
-  private watchProgress(cause: string | null, certain: boolean): void {
+  /** @param cause why messages do not pass, if anything is known */
+  private watchProgress(cause: string | null): void {
     const { acknowledgedCount: acknowledged, length } = this.sender;
     const nowMs = this.parts.clock.mono();
     if (this.failing !== null && (this.failing.acknowledged !== acknowledged || (length === 0 && cause === null))) {
       this.failing = null;
-      if (this.stall !== null) this.stalled(null, true);
+      if (this.stall !== null) this.stalled(null);
     }
     if (cause === null) return;
     this.failing ??= { sinceMs: nowMs, acknowledged };
-    if (nowMs - this.failing.sinceMs >= STALL_MS) this.stalled(cause, certain);
+    if (nowMs - this.failing.sinceMs >= STALL_MS) this.stalled(cause);
   }
 
-  private stalled(cause: string | null, certain: boolean): void {
+  private stalled(cause: string | null): void {
     const before = this.stall;
     const fields = { ...this.labels, queued: this.sender.length };
     this.stall = cause === null ? null : `no progress: ${cause}`;
-    if (certain) this.setDraining(cause === null);
+    this.setDraining(cause === null);
     if (cause === null) this.parts.log('warn', 'MQB-STATE', { ...fields, state: this.state, progress: true });
     else if (before === null) this.parts.log('warn', 'MQB-STALLED', { ...fields, cause });
   }

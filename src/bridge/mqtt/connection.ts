@@ -240,11 +240,6 @@ export class RemoteConnection {
     return this.ignoresPings || this.pings.isFarBehind;
   }
 
-  /** How long a ping has gone without any sign of life. */
-  silentMs(nowMs: number): number {
-    return this.keepAlive.silentMs(nowMs);
-  }
-
   /** Throws if CONNECT cannot be encoded for the protocol version. */
   start(connect: ConnectPacket): void {
     this.connection.onClose((reason) => this.gone(reason));

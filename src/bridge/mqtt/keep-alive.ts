@@ -50,11 +50,6 @@ export class KeepAlive {
     this.acknowledgedMs = nowMs;
   }
 
-  /** How long a ping has gone without any sign of life. */
-  silentMs(nowMs: number): number {
-    return this.askedMs < 0 ? 0 : nowMs - this.askedMs;
-  }
-
   scale(timeouts: number): void {
     this.options.timeoutScale.timeouts = timeouts;
   }
