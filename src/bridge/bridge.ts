@@ -82,8 +82,6 @@ export type { ChannelLink, ChannelUser, MqttBridgeOptions } from './mqtt/options
 // The options are the keys of config/schema/nng.ts and are documented there.
 /** Which behaviour applies where sources disagree: the documented one, or that of the given NanoMQ version. */
 export type Compat = keys.NngCompat;
-/** Payload encoding: unchanged, base64 text, or a JSON object (mqtt/message-json.ts). */
-export type PayloadForm = keys.ForwardRuleConfig['payload'];
 /** Handling of the 26-byte trace header before a payload (bridge/trace.ts). */
 export type TraceForm = keys.ForwardRuleConfig['trace'];
 

@@ -148,7 +148,7 @@ export const TLS_SERVER = {
     file: 'read',
     default: null,
     trim: true,
-    text: 'OCSP response for certfile, DER; stapled until it expires, read again at a reload.',
+    text: 'OCSP response for certfile, DER; stapled until it expires, read again when it changes.',
     example: '/etc/tidegate/certs/server.ocsp',
     when: ALWAYS,
   }),

@@ -314,7 +314,7 @@ const SPOOL_QUEUE = queueWith({
     HAS_SPOOL,
     { unmet: '', holds: (scope) => scope.value('pub_url') === undefined },
   ]),
-  dead_letters: never('here: only work has dead letters'),
+  dead_letters: anyOf('without a spool', [HAS_SPOOL]),
 });
 
 function sending(overflow: 'drop_oldest' | 'block') {

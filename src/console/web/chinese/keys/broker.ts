@@ -243,8 +243,8 @@ export const BROKER_KEYS: Readonly<Record<string, string>> = {
   'Bytes of all delayed messages.': '所有延迟消息的字节数。',
   'Percentage of max_messages and max_bytes that one user may take; anonymous clients count by address.':
     '单个用户可占用 max_messages 和 max_bytes 的百分比；匿名客户端按地址计算。',
-  'OCSP response for certfile, DER; stapled until it expires, read again at a reload.':
-    'certfile 的 OCSP 响应（DER）；过期前随握手发送，重新加载时再次读取。',
+  'OCSP response for certfile, DER; stapled until it expires, read again when it changes.':
+    'certfile 的 OCSP 响应（DER）；过期前随握手发送，文件变化时再次读取。',
   'Whether the rule is active.': '规则是否启用。',
   'Topics whose messages are checked, from every publisher: clients, wills, bridges, rules, REST.':
     '检查消息的主题，无论由谁发布：客户端、遗嘱、桥接、规则、REST。',
