@@ -22,7 +22,7 @@ export class ByteCache<Entry extends ByteKeyed> {
   private readonly sets: number;
   private readonly ways: number;
   /** The way of each set that is replaced next. */
-  private readonly turns: Uint8Array;
+  private readonly nextWays: Uint8Array;
   /** Random, so that attackers cannot predict collisions. */
   private readonly seed = Math.floor(Math.random() * 0x7fff_ffff);
   private readonly source = new WordView();
@@ -32,7 +32,7 @@ export class ByteCache<Entry extends ByteKeyed> {
     this.entries = new Array(sets * ways).fill(null);
     this.sets = sets;
     this.ways = ways;
-    this.turns = new Uint8Array(sets);
+    this.nextWays = new Uint8Array(sets);
   }
 
   /** The entry with the key buffer[start, end), and with `scope` if that is given. */
@@ -57,8 +57,8 @@ export class ByteCache<Entry extends ByteKeyed> {
   /** Adds an entry that find() missed, and returns the one that it evicts. */
   insert(entry: Entry, key: Uint8Array): Entry | null {
     const set = this.setOf(key, 0, key.length);
-    const way = this.turns[set];
-    this.turns[set] = (way + 1) % this.ways;
+    const way = this.nextWays[set];
+    this.nextWays[set] = (way + 1) % this.ways;
     const evicted = this.entries[set * this.ways + way];
     this.entries[set * this.ways + way] = entry;
     return evicted;

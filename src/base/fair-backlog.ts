@@ -14,7 +14,7 @@ const LEAST_OVERHEAD_BYTES = 2 << 20;
 /** One message displaces at most this many, unless they are together less than twice its size. */
 const MOST_DISPLACED = 16;
 
-/** What decides a message's turn. The backlog copies what it needs. */
+/** What decides a message's place in line. The backlog copies what it needs. */
 export interface FlowLabel {
   readonly topic: string;
   /** Its client id. */
@@ -145,8 +145,8 @@ export class FairBacklog<T> {
   private readonly bands: Band<T>[] = [];
   private newest: Place<T> | null = null;
   private serials = 0;
-  /** Counts the messages that have left since the first drop, from 1. Without drops, turns do not matter. */
-  private turn = 0;
+  /** Counts the messages that have left since the first drop, from 1. Without drops, nothing needs it. */
+  private tick = 0;
 
   constructor(owner: BacklogOwner<T>) {
     this.owner = owner;
@@ -172,7 +172,7 @@ export class FairBacklog<T> {
 
   /** Whether it has displaced a message since it was last empty. */
   get overloaded(): boolean {
-    return this.turn > 0;
+    return this.tick > 0;
   }
 
   /** The priority of the next message; -1 if there is none. */
@@ -224,7 +224,7 @@ export class FairBacklog<T> {
   shift(): T | undefined {
     const band = this.front;
     if (band === undefined) return undefined;
-    return this.remove(band, band.first as Place<T>, this.overloaded ? ++this.turn : 0);
+    return this.remove(band, band.first as Place<T>, this.overloaded ? ++this.tick : 0);
   }
 
   /** Replaces the message that push() has just accepted by another form of the same size. */
@@ -340,16 +340,16 @@ export class FairBacklog<T> {
 
   private evict(band: Band<T>, place: Place<T>): void {
     const topic = topicOf(place);
-    this.turn ||= 1;
+    this.tick ||= 1;
     this.owner.dropped(this.remove(band, place, 0), topic, 'full');
   }
 
-  private remove(band: Band<T>, place: Place<T>, turn: number): T {
-    this.leave(band, place, turn);
+  private remove(band: Band<T>, place: Place<T>, tick: number): T {
+    this.leave(band, place, tick);
     band.unlink(place);
     if (place === this.newest) this.newest = null;
     if (band.first === null) this.bands.splice(this.bands.indexOf(band), 1);
-    if (this.bands.length === 0) this.turn = 0;
+    if (this.bands.length === 0) this.tick = 0;
     return place.item;
   }
 
@@ -360,10 +360,10 @@ export class FairBacklog<T> {
     this.book(place, 1, index.overheadBytes - overheadBytes);
   }
 
-  private leave(band: Band<T>, place: Place<T>, turn: number): void {
+  private leave(band: Band<T>, place: Place<T>, tick: number): void {
     const index = band.indexOf(place.key !== null);
     const { overheadBytes } = index;
-    index.remove(place, this.wireSizeOf(place.item), turn);
+    index.remove(place, this.wireSizeOf(place.item), tick);
     this.book(place, -1, index.overheadBytes - overheadBytes);
   }
 

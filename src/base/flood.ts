@@ -4,8 +4,8 @@
 //
 // Sizes tell pictures from readings, whatever their topics. Publishers tell a scan of many tags from another device's
 // alarm. Of two equally busy publishers or topics, the one that was served last gives way.
-// The flood loses its second oldest message: the oldest holds its turn, and the newest is its last value. Of two
-// it loses the older, unless there is no room for one of each topic anyway, and it has missed a whole round of turns.
+// The flood loses its second oldest message: the oldest holds its place, and the newest is its last value. Of two
+// it loses the older, unless there is no room for one of each topic anyway, and it has missed a whole round.
 // Where a flood is spread thinly over publishers or topics, a handful of alarms is the busiest group. So a handful
 // competes with the next busiest group, and the older message goes.
 // add() and remove() cost O(log publishers + log topics). Source of the idea: fq_codel, RFC 8290, section 4.1.
@@ -13,7 +13,7 @@ import { Heap, type HeapItem } from './heap.ts';
 
 /** The memory of a waiting message's member, of a topic without its name, and of a publisher. */
 const [MEMBER_BYTES, TOPIC_BYTES, PUBLISHER_BYTES] = [88, 168, 720];
-/** The total length of the names whose last turn is remembered. */
+/** The total length of the names whose last tick is remembered. */
 const SERVED_CHARACTERS = 32_768;
 /** The most that the handfuls of one size class, or of one publisher, have together. */
 const HANDFULS = { groups: 4, messages: 64, share: 1 / 4 } as const;
@@ -33,7 +33,7 @@ export interface TopicGroup<M> extends HeapItem {
   first: M;
   last: M;
   count: number;
-  /** Its last turn; 0 = none that is known. */
+  /** The tick at which it was last served; 0 = none that is known. */
   served: number;
 }
 
@@ -50,9 +50,9 @@ interface SizeClass<M> {
   readonly busiest: Heap<PublisherGroup<M>>;
   bytes: number;
   count: number;
-  /** The turn after which a topic last lost its only message. */
-  crampedAt: number;
-  /** Whether any of its messages has had a turn. */
+  /** The tick after which a topic last lost its only message. */
+  starvedAt: number;
+  /** Whether any of its messages has been served. */
   moves: boolean;
 }
 
@@ -80,7 +80,7 @@ interface Parent<G extends Group> {
   readonly count: number;
 }
 
-/** A group that has had a turn in this overload is part of it, and the turns decide. */
+/** A group that has been served in this overload is part of it, and the ticks decide. */
 function isHandful<G extends Group>({ count, served }: G, busierCount: number, parent: Parent<G>): boolean {
   const standsOut = count > Math.round(parent.count / parent.busiest.length);
   return served === 0 && standsOut && busierCount + count <= Math.min(HANDFULS.messages, HANDFULS.share * parent.count);
@@ -106,31 +106,31 @@ function victimAmong<M extends FloodMember<M>, G extends Group>(
 }
 
 function victimOfTopic<M extends FloodMember<M>>({ first, count, served }: TopicGroup<M>, sizes: SizeClass<M>): M {
-  return count > 2 || (count === 2 && sizes.crampedAt - served > sizes.count) ? (first.nextOfTopic as M) : first;
+  return count > 2 || (count === 2 && sizes.starvedAt - served > sizes.count) ? (first.nextOfTopic as M) : first;
 }
 
 function victimOfPublisher<M extends FloodMember<M>>(publisher: PublisherGroup<M>, sizes: SizeClass<M>): M {
   const { busiest } = publisher;
   const { count, served } = busiest.top;
-  // With a topic for each message, it is the publisher's oldest that holds the turn.
+  // With a topic for each message, it is the publisher's oldest that holds the place.
   if (sizes.moves && count === 1 && served === 0 && busiest.length > 2) return busiest.runnerUp.first;
   return victimAmong(publisher, sizes, victimOfTopic);
 }
 
-/** The last turns of names that have nothing waiting. Forgetting them costs only fairness. */
-class LastTurns {
-  private turns: Map<string, number> | null = null;
+/** The last ticks of names that have nothing waiting. Forgetting them costs only fairness. */
+class LastTicks {
+  private ticks: Map<string, number> | null = null;
   private characters = 0;
 
   keep({ name, served }: { readonly name: string; readonly served: number }): void {
     if (served === 0) return;
-    if (this.turns === null || this.characters > SERVED_CHARACTERS) [this.turns, this.characters] = [new Map(), 0];
-    if (!this.turns.has(name)) this.characters += name.length;
-    this.turns.set(name, served);
+    if (this.ticks === null || this.characters > SERVED_CHARACTERS) [this.ticks, this.characters] = [new Map(), 0];
+    if (!this.ticks.has(name)) this.characters += name.length;
+    this.ticks.set(name, served);
   }
 
   of(name: string): number {
-    return this.turns?.get(name) ?? 0;
+    return this.ticks?.get(name) ?? 0;
   }
 }
 
@@ -138,10 +138,10 @@ export class FloodIndex<M extends FloodMember<M>> {
   count = 0;
   /** The memory of the index and its members. */
   overheadBytes = 0;
-  private turn = 0;
+  private tick = 0;
   private readonly classes: (SizeClass<M> | undefined)[] = [];
-  private readonly topicTurns = new LastTurns();
-  private readonly publisherTurns = new LastTurns();
+  private readonly topicTicks = new LastTicks();
+  private readonly publisherTicks = new LastTicks();
 
   add(member: M, bytes: number, publisherName: string, name: string): void {
     const sizes = (this.classes[classOf(bytes)] ??= {
@@ -149,13 +149,13 @@ export class FloodIndex<M extends FloodMember<M>> {
       busiest: new Heap<PublisherGroup<M>>(publisherGivesWay),
       bytes: 0,
       count: 0,
-      crampedAt: -1,
+      starvedAt: -1,
       moves: false,
     });
     const publisher: PublisherGroup<M> = sizes.publishers.get(publisherName) ?? this.addPublisher(sizes, publisherName);
     let topic = publisher.topics.get(name);
     if (topic === undefined) {
-      const served = this.topicTurns.of(name);
+      const served = this.topicTicks.of(name);
       topic = { name, publisher, first: member, last: member, count: 0, served, heapIndex: -1 };
       publisher.topics.set(name, topic);
       this.overheadBytes += TOPIC_BYTES + name.length;
@@ -167,9 +167,9 @@ export class FloodIndex<M extends FloodMember<M>> {
 
   /**
    * The member must be among the first of its topic, or this is slow.
-   * @param turn a rising number if it is served, else 0
+   * @param tick a rising number if it is served, else 0
    */
-  remove(member: M, bytes: number, turn: number): void {
+  remove(member: M, bytes: number, tick: number): void {
     const topic = member.group as TopicGroup<M>;
     if (topic.first === member) topic.first = member.nextOfTopic ?? member;
     else {
@@ -181,9 +181,9 @@ export class FloodIndex<M extends FloodMember<M>> {
     member.group = null;
     member.nextOfTopic = null;
     const sizes = this.classes[classOf(bytes)] as SizeClass<M>;
-    sizes.moves ||= turn > 0;
-    if (turn > 0) topic.served = topic.publisher.served = this.turn = turn;
-    else if (topic.count === 1) sizes.crampedAt = this.turn;
+    sizes.moves ||= tick > 0;
+    if (tick > 0) topic.served = topic.publisher.served = this.tick = tick;
+    else if (topic.count === 1) sizes.starvedAt = this.tick;
     this.book(topic, bytes, -1);
   }
 
@@ -198,7 +198,7 @@ export class FloodIndex<M extends FloodMember<M>> {
 
   private addPublisher(sizes: SizeClass<M>, name: string): PublisherGroup<M> {
     const busiest = new Heap<TopicGroup<M>>(topicGivesWay);
-    const served = this.publisherTurns.of(name);
+    const served = this.publisherTicks.of(name);
     const publisher: PublisherGroup<M> = { name, topics: new Map(), busiest, count: 0, served, heapIndex: -1 };
     sizes.publishers.set(name, publisher);
     this.overheadBytes += PUBLISHER_BYTES + name.length;
@@ -219,14 +219,14 @@ export class FloodIndex<M extends FloodMember<M>> {
     else {
       publisher.busiest.remove(topic);
       publisher.topics.delete(topic.name);
-      this.topicTurns.keep(topic);
+      this.topicTicks.keep(topic);
       this.overheadBytes -= TOPIC_BYTES + topic.name.length;
     }
     if (publisher.count > 0) sizes.busiest.place(publisher, publisher.count);
     else {
       sizes.busiest.remove(publisher);
       sizes.publishers.delete(publisher.name);
-      this.publisherTurns.keep(publisher);
+      this.publisherTicks.keep(publisher);
       this.overheadBytes -= PUBLISHER_BYTES + publisher.name.length;
     }
   }

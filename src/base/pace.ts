@@ -1,6 +1,6 @@
 // Shares event loop time fairly: a source or a long walk that has used its slice waits behind the others. There is one
 // Pace for a gateway, in its Turn. All deferred work together gets at most ROUND_MS per loop iteration, so other
-// sockets are read in between. test/search/limits/turns.test.ts lists everything that takes turns.
+// sockets are read in between. test/search/limits/turns.test.ts lists everything that runs in slices.
 import { Fifo } from './queue.ts';
 
 /** How long one client may run without yielding. */
@@ -27,7 +27,7 @@ type WalkStep = (index: number) => boolean | Promise<void> | undefined;
 
 export class Pace {
   /** How often a client's work was deferred. */
-  putOff = 0;
+  deferredCount = 0;
   /** The milliseconds that each source has taken, by its name; null while nobody asks. */
   sources: Map<string, number> | null = null;
   private readonly waiting = new Fifo<() => void>();
@@ -106,7 +106,7 @@ export class Pace {
 
   /** Calls `go` when the others have had their slices. */
   later(go: () => void): void {
-    this.putOff++;
+    this.deferredCount++;
     this.waiting.push(go);
     this.schedule();
   }

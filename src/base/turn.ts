@@ -105,12 +105,12 @@ export class Turn {
    * alone, and deferring its output would only cost another poll.
    */
   leaveRead(source: number, bytes: number, beganMs: number): void {
-    const crowded = source !== this.lastSource && source !== this.otherSource;
+    const hasManySources = source !== this.lastSource && source !== this.otherSource;
     if (source !== this.lastSource) this.otherSource = this.lastSource;
     this.lastSource = source;
     if (this.joinedBytes === 0) this.joinedMs = beganMs;
     this.joinedBytes += bytes;
-    const joins = crowded && this.joinedBytes < JOIN_BYTES && beganMs - this.joinedMs < JOIN_MS;
+    const joins = hasManySources && this.joinedBytes < JOIN_BYTES && beganMs - this.joinedMs < JOIN_MS;
     const writes = this.waiting.length;
     const alone = writes <= FEW_WRITES && beganMs - this.outputMs >= JOIN_MS;
     if (writes > 0) this.outputMs = beganMs;

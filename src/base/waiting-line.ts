@@ -1,8 +1,8 @@
 // The order in which peers that may give up are served. Oldest first collapses under overload: all work goes to peers
 // that are about to hang up, and they come back for more. The rules:
-// 1. Requesters take turns, and each one's items are served oldest first.
+// 1. Requesters are served round-robin, and each one's items are served oldest first.
 // 2. Items that are late are passed over for newer ones, whose peers will still be there when the work is done.
-// 3. Every eighth turn ignores rule 2, so a patient peer waits at most eight times as long as it would without it.
+// 3. Every eighth pick ignores rule 2, so a patient peer waits at most eight times as long as it would without it.
 // The technique is known as adaptive LIFO.
 import { Fifo } from './queue.ts';
 
@@ -21,7 +21,7 @@ export class WaitingLine<T extends Waiter> {
   length = 0;
   /** The items of each requester, never empty. The next in turn comes first. */
   private readonly queues = new Map<string, Fifo<T>>();
-  private turns = 0;
+  private picks = 0;
 
   push(item: T, key = ''): void {
     const queue = this.queues.get(key) ?? new Fifo<T>();
@@ -32,7 +32,7 @@ export class WaitingLine<T extends Waiter> {
 
   /** Removes the item to serve next. O(requesters) while items are late. */
   take(nowMs: number): T | undefined {
-    const lateMs = ++this.turns % OLDEST_EVERY === 0 ? Number.NEGATIVE_INFINITY : nowMs - LATE_MS;
+    const lateMs = ++this.picks % OLDEST_EVERY === 0 ? Number.NEGATIVE_INFINITY : nowMs - LATE_MS;
     const key = this.nextKey(lateMs);
     const queue = this.queues.get(key);
     if (queue === undefined) return undefined;

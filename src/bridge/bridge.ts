@@ -62,9 +62,9 @@
 //   out.ts         The way from MQTT to the peers of pub, push and pair bridges
 //   outgoing.ts    Builds a frame's head and payload from a message under one `forwards` rule
 //   results.ts     Where the result of a job is published
+//   retained.ts    Sends the retained messages of rules with `retain = retained` to each new peer, and to no other
 //   rules.ts       NNG bridge rule semantics: from message to frame, and from frame to topic and payload
 //   sender.ts      Sends what the dispatcher hands it over a socket without acknowledgements
-//   state.ts       Sends the retained messages of rules with `retain = retained` to each new peer, and to no other
 //   storm.ts       Names a message that circles through a local process
 //   taps.ts        Listeners for incoming NNG messages by bridge name, whether or not the bridge is running
 //   throttle.ts    Back-pressure on a socket whose peers publish

@@ -327,7 +327,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     this.timers.push(clock.every(SWEEP_MS, () => this.core.quotas?.sweep(clock.mono())));
     this.timers.push(clock.every(SWEEP_MS, () => slab.spare.trim()));
     this.timers.push(clock.every(CLOCKS_MS, () => this.times.refresh()));
-    this.timers.push(clock.every(WINDOW_MS, () => router.turnTopics()));
+    this.timers.push(clock.every(WINDOW_MS, () => router.rotateTopicWindows()));
     this.timers.push(clock.every(REFILL_MS, () => router.topics.refill()));
   }
 

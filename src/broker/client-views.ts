@@ -22,7 +22,7 @@ export function nativeView(session: Session): ClientView {
     inflight: outbox.inflightCount,
     queued: outbox.queuedCount,
     queuedBytes: outbox.queuedBytes,
-    unsentBytes: (client?.writer.queuedBytes ?? 0) + outbox.overflowBytes,
+    unsentBytes: (client?.writer.queuedBytes ?? 0) + outbox.backlogBytes,
     messagesIn: session.messagesIn,
     messagesOut: outbox.sent,
     dropped: outbox.dropped,

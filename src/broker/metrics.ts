@@ -123,7 +123,7 @@ function declareLoad(counter: Declare, gauge: Declare, core: Core): void {
     'work_put_off',
     'Times a client used up its share of the event loop and was postponed',
     'items',
-    () => core.pace.putOff,
+    () => core.pace.deferredCount,
   );
 }
 

@@ -221,7 +221,7 @@ export interface Trail {
   /** Has the message that a rule is about to publish on `topic` followed too. */
   leadsTo(topic: string): void;
   /** Called by the router before each receiver, and with null after the last. */
-  turnTo(receiver: TrailReceiver | null): void;
+  setReceiver(receiver: TrailReceiver | null): void;
 }
 
 export interface TrailReceiver {

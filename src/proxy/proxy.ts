@@ -51,7 +51,6 @@
 //   answers.ts         Merges the responses of several servers into one for the client
 //   arrivals.ts        Forwards messages from a split session's servers to its client, translating packet identifiers
 //   attendance.ts      Reacts when a server of a split session connects, reconnects, refuses the client or is lost
-//   backlog.ts         One client's queued and unacknowledged packets for one server
 //   client-packets.ts  Dispatches a client's packets once its split session is open
 //   client-side.ts     The client side of a split session: splits input into packets and keeps output in order
 //   cutter.ts          Wraps mqtt/codec/cutter.ts for one side of a split session
@@ -66,6 +65,7 @@
 //   legs.ts            One client's server sessions: one per upstream in its table, created on demand
 //   loan.ts            Tracks the reusable read buffers lent to a split session
 //   opening.ts         Opens a split session: connects the initial sessions and merges their CONNACKs
+//   outbox.ts          One client's queued and unacknowledged packets for one server
 //   outlet.ts          Ordered output with back-pressure for a connection that has several writers
 //   pings.ts           Decides when to ping a server, since the client's packets may all go to other servers
 //   publishes.ts       Routes a client's PUBLISH packets to the server that owns the topic, and tracks their acks

@@ -6,7 +6,7 @@
 //      probes go until one passes. Then the deferred messages go first, in order.
 //   3. A busy receiver also sets the pace (retry/pacer.ts). Neither busy nor away ever makes a dead letter.
 //   4. A message that fails both before and after another has passed gets a *strike* (retry/evidence.ts). It loses its
-//      place, has a backoff of its own, and becomes a dead letter when its attempts are used up. With a backlog,
+//      place, has a backoff of its own, and becomes a dead letter when its attempts are used up. If many wait,
 //      the last attempt counts only if several messages in a row have passed before it.
 //   5. While the receiver singles out messages like that, such failures do not open the breaker. Retries then spend
 //      from a budget, which deliveries and time refill; without budget, the untried messages go first.
@@ -260,7 +260,7 @@ export class Dispatcher implements QueueConsumer {
       if (struck !== null && (untried === null || precedes(struck, untried))) return this.retry(struck);
     }
     if (untried === null) return false;
-    // If these were tried in their turn, the others would have no time on the line.
+    // If these were tried in queue order, the others would have no time on the line.
     return evidence.keepsClosingOn(untried) && !deliveries.strict ? this.skip(untried) : this.send(untried);
   }
 
@@ -440,10 +440,10 @@ export class Dispatcher implements QueueConsumer {
 
   /** A receiver that is nearly full takes a message now and then, which makes those around it look bad. */
   private mayBeOverloaded(): boolean {
-    return this.evidence.passedInARow < CONFIRMING && this.deliveries.hasBacklog(CONFIRMING);
+    return this.evidence.passedInARow < CONFIRMING && this.deliveries.hasWaiting(CONFIRMING);
   }
 
-  /** The backlog has failed as this message did, and none of it has recovered. That spares it another attempt. */
+  /** The queue has failed as this message did, and none of it has recovered. That spares it another attempt. */
   private isConfirmed({ history }: DeferredItem): boolean {
     const { evidence } = this;
     if (!evidence.isCondemned(history) || evidence.passedInARow > 0) return false;

@@ -34,7 +34,7 @@ export class Forecaster {
     const { depth, roomBytes, limits, totals } = queue;
     const now = { atMs: this.clock.mono(), bytes: totals.bytesIn - totals.bytesOut };
     const ageMs = oldestAgeMs(queue, this.clock);
-    const growth = this.growthOf(queue, now) ?? backlogGrowth(queue, ageMs);
+    const growth = this.growthOf(queue, now) ?? queueGrowth(queue, ageMs);
     const rate = (growth ?? 0) / 1000;
     const fillMs = rate > 0 ? roomBytes / rate : Number.POSITIVE_INFINITY;
     // It stops growing once its oldest messages expire.
@@ -62,7 +62,7 @@ export function oldestAgeMs({ oldestAt }: Queue, clock: Clock): number {
 }
 
 /** Without a sample: the average since the oldest message came, for a queue that is fed and not read. */
-function backlogGrowth({ user, online, bytes, totals }: Queue, ageMs: number): number | null {
+function queueGrowth({ user, online, bytes, totals }: Queue, ageMs: number): number | null {
   const isFed = user !== null && totals.offered > totals.inherited;
   return isFed && !online && ageMs >= SHORTEST_MS ? (bytes * 1000) / ageMs : null;
 }

@@ -49,7 +49,7 @@ export class PipeReader {
   start(connection: Connection, dialed: boolean): void {
     const { context } = this;
     const { remote, local } = connection;
-    connection.takeTurns?.(context.turn.pace, dialed ? `process at ${remote}` : `process ${remote} on ${local}`);
+    connection.paceInput?.(context.turn.pace, dialed ? `process at ${remote}` : `process ${remote} on ${local}`);
     if (this.framing === 'message') {
       // sp-websocket-mapping has no greeting: the subprotocol identifies the protocol.
       connection.onData((chunk) => this.whole(chunk));

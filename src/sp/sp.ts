@@ -174,7 +174,7 @@ export interface SpSocket {
    * answers the latest request. Returns false if it does not fit and `overflow` is block; nothing is queued then, and
    * onRoom is called when there is room again.
    * @param shared the owner of `body`, which is then held instead of copied
-   * @param label decides its turn and its drop if it has to wait for a slow peer
+   * @param label decides its place and its drop if it has to wait for a slow peer
    */
   send(
     head: Uint8Array,

@@ -18,7 +18,6 @@
 //   records.ts        The fields of stored sessions, subscriptions and wills
 //   values.ts         The kinds of stored values, and their checks when a row is read back
 // journal/
-//   batch.ts         What the events of a frame mean, whichever database carries them out
 //   commit.ts        Commits the open log to disk: decides when, sends batches to the writer
 //   compact.ts       Compacts the open log while writes fail, keeping only the latest event per row
 //   encode.ts        Encodes events for the writer thread, where sqlite/apply.ts decodes them
@@ -32,6 +31,7 @@
 //   stats.ts         Metrics of the durable store, shown in /metrics, REST, the console and `ctl store`
 //   time.ts          Continues the expiry clock across restarts by estimating the downtime
 //   wear.ts          How many bytes a day the gateway writes at its recent rate
+//   write-batch.ts   What the events of a frame mean, whichever database carries them out
 //   writer.ts        What the journal needs of a back end
 // postgres/
 //   changes.ts     The net effect of one batch on the tables of PostgreSQL, as the arguments of one call of `apply`
@@ -44,7 +44,7 @@
 //   schema.ts      The schema `tidegate` of a PostgreSQL database, as a list of migrations
 //   writer.ts      The journal's writer for PostgreSQL: speaks journal/protocol.ts like the SQLite thread
 // sqlite/
-//   apply.ts          Carries out the events of a frame (journal/batch.ts) in SQLite
+//   apply.ts          Carries out the events of a frame (journal/write-batch.ts) in SQLite
 //   backup-source.ts  The writer thread's side of a backup: serves the database file, piece by piece, between batches
 //   backup.ts         The main thread's side of a backup: asks the writer thread
 //   convert.ts        Moves the queued messages of store formats 2 and 4 into blocks

@@ -54,8 +54,8 @@ export class ConnectionLayer<Below extends Connection> {
     this.below.uncork();
   }
 
-  takeTurns(pace: Pace, source: string): void {
-    this.below.takeTurns?.(pace, source);
+  paceInput(pace: Pace, source: string): void {
+    this.below.paceInput?.(pace, source);
   }
 
   pause(): void {

@@ -16,7 +16,7 @@ export interface PacedCarrier {
 }
 
 export class PacedInput {
-  /** Reading is stopped until the next turn. */
+  /** Reading is stopped until the next slice. */
   waiting = false;
   readonly sourceName: string;
   private readonly pace: Pace;
@@ -47,7 +47,7 @@ export class PacedInput {
       this.carrier.take(rest, rest.length);
   }
 
-  /** Returns the bytes that it has handed over. If these are not all, the next turn has been asked for. */
+  /** Returns the bytes that it has handed over. If these are not all, the next slice has been asked for. */
   private slice(buffer: Buffer, bytes: number): number {
     const { pace } = this;
     const beganMs = pace.mono();

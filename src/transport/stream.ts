@@ -211,7 +211,7 @@ export class StreamConnection implements Connection {
     this.sendBuffer?.lift();
   }
 
-  takeTurns(pace: Pace, source: string): void {
+  paceInput(pace: Pace, source: string): void {
     this.paced = new PacedInput(pace, source, {
       take: (buffer, bytes) => {
         if (this.state === 'open' || this.state === 'shut') this.taker?.take(buffer, bytes);

@@ -41,7 +41,7 @@
 //   certificate.ts      TLS contexts and peer certificates
 //   der.ts              A minimal ASN.1 DER reader for revocation lists: one-byte tags and definite lengths
 //   examine.ts          Inspects a TLS server's certificate: names, validity and whether it would be trusted
-//   handshake-turns.ts  Paces TLS handshakes
+//   handshake-pacer.ts  Paces TLS handshakes
 //   https.ts            TLS for the console's HTTPS server, with the same rules as listeners
 //   psk.ts              TLS pre-shared keys: parses a listener's identity file
 //   reason.ts           Maps OpenSSL and Node handshake errors to stable reasons for metrics and logs
@@ -137,8 +137,10 @@ export interface Connection extends ByteSink {
   readonly sentBytes?: number;
   /** Bytes that the OS has delivered, counted likewise. */
   readonly receivedBytes?: number;
-  /** Before onData() or fill(): costly input then arrives in small chunks that take turns. `source` names the peer. */
-  takeTurns?(pace: Pace, source: string): void;
+  /**
+   * Before onData() or fill(): costly input then arrives in small chunks, one for each slice. `source` names the peer.
+   */
+  paceInput?(pace: Pace, source: string): void;
   /** The first handler starts reading; a later one replaces it. */
   onData(handler: (chunk: Buffer) => void): void;
   /**

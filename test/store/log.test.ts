@@ -21,7 +21,7 @@ import {
   SUBSCRIPTION_DELETE,
   SUBSCRIPTION_PUT,
 } from '../../src/store/journal/event.ts';
-import { Batch, OpenLog } from '../../src/store/journal/log.ts';
+import { OpenLog, WriteBatch } from '../../src/store/journal/log.ts';
 import { message, queued, session, subscription } from '../harness/journal.ts';
 
 let serial = 0;
@@ -47,15 +47,15 @@ function waiting(log: OpenLog, slot: Slot, sequence: number): Event {
 }
 
 /** Closes once; returns the sequences written. */
-function close(log: OpenLog, all = false, nowMs = 0): { batch: Batch; written: number[]; bytes: number } {
-  const batch = new Batch(++serial);
+function close(log: OpenLog, all = false, nowMs = 0): { batch: WriteBatch; written: number[]; bytes: number } {
+  const batch = new WriteBatch(++serial);
   batch.postedMs = nowMs;
   const frame = new FrameWriter();
   log.take(frame, batch, all, Infinity);
   return { batch, written: batch.events.map((e) => e.sequence), bytes: frame.at };
 }
 
-function barrier(log: OpenLog, posted: Batch | null = null, waitMs = 0): Hold {
+function barrier(log: OpenLog, posted: WriteBatch | null = null, waitMs = 0): Hold {
   const hold = new Hold();
   log.barrier(hold, waitMs, posted);
   return hold;
@@ -70,7 +70,7 @@ describe('the open log', () => {
       told(log, INBOUND_PUT, publisher, packetId);
     };
     for (const packetId of [1, 2, 3]) publish(packetId);
-    const batch = new Batch(++serial);
+    const batch = new WriteBatch(++serial);
     log.take(new FrameWriter(), batch, true, 4);
     expect(batch.events.map((e) => [e.kind, e.sequence])).toEqual(
       [1, 2].flatMap((n) => [
@@ -112,7 +112,7 @@ describe('the open log', () => {
     for (const packetId of [1, 2, 3]) publish(packetId);
     const written: string[][] = [];
     for (let left = 3; left > 0; left--) {
-      const batch = new Batch(++serial);
+      const batch = new WriteBatch(++serial);
       log.take(new FrameWriter(), batch, true, 2);
       written.push(batch.events.map((e) => `${e.kind} ${e.sequence}`));
     }
@@ -127,7 +127,7 @@ describe('the open log', () => {
     log.gather(false);
     waiting(log, a, 2);
     told(log, INBOUND_PUT, p, 2);
-    const batch = new Batch(++serial);
+    const batch = new WriteBatch(++serial);
     log.take(new FrameWriter(), batch, true, 1);
     expect(batch.events.map((e) => e.sequence)).toEqual([1]);
   });

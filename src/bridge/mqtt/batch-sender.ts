@@ -320,7 +320,7 @@ export class BatchSender extends BridgeSender {
     return this.stalled.length > 0 && !this.awaitsDisk(this.stalled[0].entry);
   }
 
-  /** Losses are reported with the last message of a backlog. Before that, the hub would miss those that still wait. */
+  /** Losses are reported with the last message of a queue. Before that, the hub would miss those that still wait. */
   private lossesWith(entry: Entry): readonly LostSpan[] {
     if (this.queue.length > 0 || entry.size + REPORT_BYTES > this.roomBytes) return [];
     return [this.open, ...this.sealed].some((one) => one?.losses.length) ? [] : this.batching.losses.next();

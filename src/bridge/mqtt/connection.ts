@@ -248,7 +248,7 @@ export class RemoteConnection {
       this.connection.end();
       this.gone({ by: 'peer' });
     });
-    this.connection.takeTurns?.(this.parts.turn.pace, `remote broker ${this.connection.remote}`);
+    this.connection.paceInput?.(this.parts.turn.pace, `remote broker ${this.connection.remote}`);
     this.connection.onData((chunk) => this.data(chunk));
     this.send(connect);
     this.timer = this.parts.clock.every(TICK_MS, () => this.tick());
@@ -610,11 +610,11 @@ export class RemoteConnection {
     this.fail({ kind: 'closed', reason, reasonCode: 0 });
   }
 
-  /** @param farewell reason code of a DISCONNECT for a 5.0 remote; null = send none */
-  private fail(end: ConnectionEnd, farewell: number | null = null): void {
+  /** @param disconnectCode reason code of a DISCONNECT for a 5.0 remote; null = send none */
+  private fail(end: ConnectionEnd, disconnectCode: number | null = null): void {
     if (this.state === 'closed') return;
-    if (farewell !== null && this.version === 5 && this.state === 'open') {
-      this.send({ type: DISCONNECT, reasonCode: farewell, properties: null });
+    if (disconnectCode !== null && this.version === 5 && this.state === 'open') {
+      this.send({ type: DISCONNECT, reasonCode: disconnectCode, properties: null });
       this.writer.flush();
       this.finish();
       this.connection.end(1000);

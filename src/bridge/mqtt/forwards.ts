@@ -2,7 +2,7 @@
 // subscriptions.ts is the other direction. Source: docs/concepts/mqtt-bridges.md.
 //
 // The queue holds a message as it was published. Topic, QoS and RETAIN are worked out when it is sent, so new settings
-// apply to the backlog. Each entry also carries its rule as a label, in case that rule is gone by then.
+// apply to the queue. Each entry also carries its rule as a label, in case that rule is gone by then.
 
 import type { Log } from '../../base/log.ts';
 import type { Cell } from '../../base/metrics.ts';

@@ -19,7 +19,7 @@ const INITIAL_SIZE = 19;
 /** On a long line the first window is larger by one for each of these, up to AWS's limit. */
 const INITIAL_STEP_MS = 8;
 const MOST_INITIAL_SIZE = 100;
-/** A larger Receive Maximum is reached by doubling, so that a remote with a quota does not refuse a whole backlog. */
+/** A larger Receive Maximum is reached by doubling, so that a remote with a quota does not refuse a whole queue. */
 const SLOW_START_SIZE = 128;
 /** Without a known limit: the largest window on a short line, its growth with the round trip, and its upper bound. */
 const SHORT_LINE_SIZE = 128;
@@ -33,7 +33,7 @@ const PROMPT_SIZE = 2;
 const BUNCH_MS = 100;
 /**
  * The window around QoS 2 doubles while it holds messages back. Up to the cautious size: after a short time in which
- * the backlog has not shrunk, or a long one in which it has hardly. Beyond it: only while the backlog grows, and soon
+ * the queue has not shrunk, or a long one in which it has hardly. Beyond it: only while the queue grows, and soon
  * only for a queue in memory, which a stop would lose. On a short line never: there a busy machine is what is slow.
  */
 const CAUTIOUS_SIZE = 5;
@@ -105,7 +105,7 @@ export class SendWindow {
   private singleMs = -1;
   /** Whether that limit has held a message back since the last tick, and since when in every tick. */
   private limiting = false;
-  private limited: { readonly sinceMs: number; readonly backlog: number } | null = null;
+  private limited: { readonly sinceMs: number; readonly queued: number } | null = null;
   private growthStep = GROWTH_STEP;
   private acknowledged = 0;
   private openedMs = 0;
@@ -253,10 +253,10 @@ export class SendWindow {
     this.timedLeft = 0;
   }
 
-  /** Widens the window around QoS 2 as far as it takes to send `backlog` messages in half of the time left. */
-  hurry(backlog: number, leftMs: number): void {
+  /** Widens the window around QoS 2 as far as it takes to send `queued` messages in half of the time left. */
+  hurry(queued: number, leftMs: number): void {
     const eachMs = Math.max(this.latestMs, this.timedLeft > 0 ? this.clock.mono() - this.timedMs : 0);
-    const needed = Math.ceil((2 * backlog * eachMs) / Math.max(1, leftMs));
+    const needed = Math.ceil((2 * queued * eachMs) / Math.max(1, leftMs));
     this.exchangeSize = Math.max(this.exchangeSize, Math.min(INITIAL_SIZE, needed));
   }
 
@@ -281,11 +281,11 @@ export class SendWindow {
     this.bytes?.take(packetBytes);
   }
 
-  /** Called periodically while connected. @param backlog messages not yet acknowledged */
-  tick(nowMs: number, backlog: number): void {
+  /** Called periodically while connected. @param queued messages not yet acknowledged */
+  tick(nowMs: number, queued: number): void {
     if (!this.limiting) this.limited = null;
-    else if (this.limited === null || this.review(nowMs - this.limited.sinceMs, this.limited.backlog - backlog))
-      this.limited = { sinceMs: nowMs, backlog };
+    else if (this.limited === null || this.review(nowMs - this.limited.sinceMs, this.limited.queued - queued))
+      this.limited = { sinceMs: nowMs, queued };
     this.limiting = false;
     if (this.known === 0 && this.ceiling >= INITIAL_SIZE && nowMs - this.loweredMs >= WARY_MS) this.ceiling = MOST_SIZE;
     if (this.pace > 0 && nowMs - this.lostMs >= PACE_MS) {
@@ -301,7 +301,7 @@ export class SendWindow {
     this.setRate();
   }
 
-  /** Widens the window around QoS 2 if the backlog shrinks too slowly. Returns whether to start a new period. */
+  /** Widens the window around QoS 2 if the queue shrinks too slowly. Returns whether to start a new period. */
   private review(forMs: number, progress: number): boolean {
     const { exchangeSize } = this;
     const cautious = exchangeSize < CAUTIOUS_SIZE;

@@ -240,7 +240,7 @@ export class ForwardRules {
     return counters;
   }
 
-  /** All that decides the turns of waiting frames, for comparing. */
+  /** All that decides the order of waiting frames, for comparing. */
   get precedence(): string {
     return JSON.stringify(this.list.map((rule) => [rule.index, rule.localTopic, rule.priority, rule.conflate]));
   }

@@ -1,8 +1,8 @@
 // The jobs that wait for one busy worker, with `affinity = topic`. The dispatcher takes them for sent, and so goes on
 // to the jobs of other workers. There is at most one of each topic. They are parked in the queue, so its limits drop
 // them like any other waiting job.
-// A job whose turn has come is not sent from here, since it may have expired or been replaced. It goes back to the
-// dispatcher, and its topic is invited: that alone may pass the line.
+// When the worker has room, the first job goes back to the dispatcher, which checks that it has not expired or been
+// replaced. Meanwhile, the worker is reserved for that job's topic, so no other job can take the place.
 import type { Delivery } from '../../queue/delivery.ts';
 import type { Queue } from '../../queue/queue.ts';
 import { insertSorted, removeFrom } from '../../queue/sorted.ts';
@@ -17,8 +17,8 @@ export class JobLine {
   private jobs: Delivery[] = [];
   /** The argument `together` with which each job came. */
   private readonly together = new WeakMap<Delivery, number>();
-  private invited: string | null = null;
-  /** The invited job has come back, because the worker could not take it after all. */
+  private reservedTopic: string | null = null;
+  /** The job with the reservation has come back, because the worker could not take it after all. */
   private refused = false;
 
   constructor(queue: Queue) {
@@ -27,11 +27,11 @@ export class JobLine {
 
   /** Whether the job may go to the worker without passing another. */
   admits({ entry }: Delivery): boolean {
-    return this.invited === null ? this.jobs.length === 0 : this.invited === entry.message.topic;
+    return this.reservedTopic === null ? this.jobs.length === 0 : this.reservedTopic === entry.message.topic;
   }
 
   add(job: Delivery, together: number): void {
-    this.refused ||= this.invited === job.entry.message.topic;
+    this.refused ||= this.reservedTopic === job.entry.message.topic;
     this.together.set(job, together);
     this.queue.park(job.entry);
     if (this.jobs.length > 2 * this.queue.length) this.jobs = this.jobs.filter(isWaiting);
@@ -43,12 +43,14 @@ export class JobLine {
     removeFrom(this.jobs, job);
   }
 
-  /** Ends the last invitation. Takes the first job out and invites its topic, if the worker `takes` it now. */
-  invite(takes: (job: Delivery, together: number) => boolean): Delivery | undefined {
+  /**
+   * If the worker `takes` the first job now, removes it and reserves the worker for it. Ends any earlier reservation.
+   */
+  reserveNext(takes: (job: Delivery, together: number) => boolean): Delivery | undefined {
     while (this.jobs.length > 0 && !isWaiting(this.jobs[0])) this.jobs.shift();
     const [first] = this.jobs;
     const isDue = first !== undefined && !this.refused && takes(first, this.together.get(first) ?? 1);
-    this.invited = isDue ? first.entry.message.topic : null;
+    this.reservedTopic = isDue ? first.entry.message.topic : null;
     if (isDue) this.remove(first);
     return isDue ? first : undefined;
   }
@@ -59,7 +61,7 @@ export class JobLine {
   }
 
   takeAll(): Delivery[] {
-    this.invited = null;
+    this.reservedTopic = null;
     const jobs = this.jobs.splice(0).filter(isWaiting);
     for (const { entry } of jobs) this.queue.takeParked(entry);
     return jobs;

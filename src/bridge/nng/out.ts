@@ -29,9 +29,9 @@ import type { DropReason } from '../counters.ts';
 import { describe, type Forwarding, type ForwardRule, ForwardRules } from './forward.ts';
 import { type BridgeParts, type PeerWatcher, queueName, type SpLink } from './link.ts';
 import { type FrameBytes, QueuedFrames } from './outgoing.ts';
+import { RetainedSender } from './retained.ts';
 import { joinFrame } from './rules.ts';
 import { FrameSender } from './sender.ts';
-import { CurrentState } from './state.ts';
 import { Transients } from './transients.ts';
 
 /**
@@ -54,7 +54,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   private readonly rules: ForwardRules;
   private readonly frames: QueuedFrames;
   private readonly transients = new Transients();
-  private readonly state: CurrentState;
+  private readonly retained: RetainedSender;
   private client: LocalClient | null = null;
   private socket: SpSocket | null = null;
   private spools = false;
@@ -74,13 +74,13 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     this.frames = new QueuedFrames(parts);
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
     this.queue = parts.queues.open(queueName(options), queueLimits(options, 0));
-    this.state = new CurrentState(parts, `nng:${options.name}`, () => this.sender.startReplay(false));
+    this.retained = new RetainedSender(parts, `nng:${options.name}`, () => this.sender.startReplay(false));
     this.sender = new FrameSender(this.queue, link, parts, {
       frameOf: (entry) => this.frameOf(entry),
       sent: (entry) => this.sent(entry),
       delivered: (entry) => this.delivered(entry),
       sending: (socket, entry) => this.sending(socket, entry),
-      state: this.state,
+      retained: this.retained,
     });
     this.rules = new ForwardRules(this, parts);
     this.policy();
@@ -121,7 +121,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   peerUp(pipe: PipeView | null): void {
     if (this.link.peers.size <= 1) this.policy();
     // Workers of a pipeline share the messages, so they get the retained ones only once.
-    if (pipe !== null && (this.options.type !== 'push' || !this.greeted)) this.beginState(pipe);
+    if (pipe !== null && (this.options.type !== 'push' || !this.greeted)) this.beginRetained(pipe);
     this.sender.peerUp(pipe);
     if (pipe === null && !this.greeted && this.client !== null)
       this.rules.subscribe(this.client, this.options.forwards, true);
@@ -137,10 +137,10 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
         peer: pipe.remote,
         reason: 'the peer closed with frames unread',
       });
-    if (this.state.end(pipe) && type === 'push') {
+    if (this.retained.end(pipe) && type === 'push') {
       const heir = [...this.link.peers.keys()].find((other) => other !== pipe);
       this.greeted = heir !== undefined;
-      if (heir !== undefined) this.beginState(heir);
+      if (heir !== undefined) this.beginRetained(heir);
     }
     this.reportPeerDrops(null);
     this.sender.peerDown();
@@ -176,7 +176,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   finish(deadlineMs: number): Promise<void> {
     this.stopping = true;
     this.queue.releasePublishers();
-    if (this.socket !== null) this.state.stop(this.socket);
+    if (this.socket !== null) this.retained.stop(this.socket);
     // What a durable spool keeps is safer there than in the kernel.
     if (this.transients.count > 0 || !this.queue.durable) this.socket?.liftSendLimits?.();
     return this.sender.finish(deadlineMs);
@@ -228,7 +228,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     const { outgoing, counters } = rule;
     // What was acknowledged stays in the queue until a peer has it.
     const socket = spooled && qos > 0 ? null : this.clearSocket();
-    if (this.state.active) this.lineUpWithState(from, rule.priority, socket !== null);
+    if (this.retained.active) this.lineUpWithRetained(from, rule.priority, socket !== null);
     if (socket !== null || from.trail !== null) outgoing.make(from);
     const { head, bytes, start, end } = outgoing;
     // Nothing expires in the send queue of a peer. Peers that share the messages must not each keep a newest one.
@@ -246,7 +246,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     } else if (this.link.away && !this.keeps) rule.drop('no-peer', from);
     else {
       if (rule.options.retain === 'retained')
-        rule.stamp(from, `.${from.retain ? '' : this.state.versionOf(from.topic)}`);
+        rule.stamp(from, `.${from.retain ? '' : this.retained.versionOf(from.topic)}`);
       if (!(spooled ? this.spool(rule, from, qos) : this.keepTransient(rule, from, qos))) return;
       from.trail?.note('queued', joinFrame(head, bytes, start, end));
       this.sender.appended();
@@ -289,8 +289,8 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   }
 
   private sending(socket: SpSocket, entry: Entry): void {
-    const { state } = this;
-    if (state.active) state.leaves(socket, entry.message.topic, state.isNewer(entry), entry.priority);
+    const { retained } = this;
+    if (retained.active) retained.leaves(socket, entry.message.topic, retained.isNewer(entry), entry.priority);
   }
 
   private sent(entry: Entry): void {
@@ -313,23 +313,23 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     return this.queue.length === 0 && !this.link.away && !(this.keeps && this.sender.holdsBack) ? this.socket : null;
   }
 
-  private beginState(pipe: PipeView): void {
+  private beginRetained(pipe: PipeView): void {
     const rules = this.rules.list.filter(({ options }) => options.retain === 'retained');
     if (rules.length === 0 || this.socket === null) return;
     const { length, roomBytes, limits } = this.queue;
     // Half, so that there is room for what comes while those that have waited leave.
     const room = Math.min(this.options.sendBuffer, roomBytes, ENTRY_BYTES * (limits.maxCount || roomBytes)) / 2;
-    this.state.begin(this.socket, pipe, rules, length > 0 ? 0 : room);
+    this.retained.begin(this.socket, pipe, rules, length > 0 ? 0 : room);
   }
 
-  private lineUpWithState(from: Publication, priority: number, direct: boolean): void {
-    const { socket, state } = this;
+  private lineUpWithRetained(from: Publication, priority: number, direct: boolean): void {
+    const { socket, retained } = this;
     if (socket === null) return;
     // A message that can expire does not wait.
     const perishable = from.expiresAt > 0 || this.queue.limits.maxAgeMs > 0;
     const bytes = from.topic.length + from.payloadEnd - from.payloadStart + ENTRY_BYTES;
-    state.arrives(socket, from, bytes, perishable ? Number.POSITIVE_INFINITY : priority);
-    if (direct) state.leaves(socket, from.topic, !from.retain, priority);
+    retained.arrives(socket, from, bytes, perishable ? Number.POSITIVE_INFINITY : priority);
+    if (direct) retained.leaves(socket, from.topic, !from.retain, priority);
   }
 
   private spool(rule: ForwardRule, from: Publication, qos: Qos): boolean {
@@ -388,7 +388,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   /** The queue of a slow peer has given up a frame that was counted as forwarded. */
   private displaced(topic: string, cause: 'full' | 'conflated'): void {
     if (cause === 'full') this.reported++;
-    this.parts.metrics.drops.report(cause === 'full' ? 'overflow' : cause, topic, '', this.state.party);
+    this.parts.metrics.drops.report(cause === 'full' ? 'overflow' : cause, topic, '', this.retained.party);
   }
 
   /** Reports the other drops of the socket: of the message `cause`, or without one, of what waited for a peer. */
@@ -401,7 +401,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
       cause === null ? 'no-peer' : 'overflow',
       cause?.topic ?? '',
       cause?.origin ?? '',
-      this.state.party,
+      this.retained.party,
       count,
     );
   }

@@ -2,7 +2,7 @@
 // receipts say. A peer can only refuse a frame by closing the connection. Invariants:
 //   1. A new peer gets nothing until it has stayed for a moment, so one that greets and hangs up takes nothing.
 //   2. A loss counts against a frame only if it was sent alone.
-//   3. A backlog reaches subscribers at a limited rate, since sub0 drops what its short queue cannot hold.
+//   3. A spool reaches subscribers at a limited rate, since sub0 drops what its short queue cannot hold.
 import { type Timer, within } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import { Fifo } from '../../base/queue.ts';
@@ -15,13 +15,13 @@ import type { Entry, Queue } from '../../queue/queue.ts';
 import type { PipeView, Receipt, SpSocket } from '../../sp/sp.ts';
 import { type BridgeParts, PROBATION_MS, type SpLink, STOCK_LIMIT_BYTES } from './link.ts';
 import type { FrameBytes } from './outgoing.ts';
-import type { CurrentState } from './state.ts';
+import type { RetainedSender } from './retained.ts';
 
 /** Poll interval for receipts; a crash within it causes a resend. */
 const LOOK_MS = 20;
 /** The longest that a frame which goes alone waits for others to be confirmed, and they for it: a peer may stall. */
 const ALONE_MS = 1000;
-/** Without `replay_rate`: messages a second, or as many as it takes to send the backlog in this time. */
+/** Without `replay_rate`: messages a second, or as many as it takes to send the spool in this time. */
 const REPLAY_RATE = 1000;
 const REPLAY_SECONDS = 60;
 /** A paced sender wakes up this often, and after a stall sends at most the messages of this long at once. */
@@ -37,7 +37,7 @@ export interface SenderUser {
   /** The entry was given to the socket, perhaps not for the first time. */
   sent(entry: Entry): void;
   delivered(entry: Entry): void;
-  readonly state: Pick<CurrentState, 'active' | 'holds' | 'send'>;
+  readonly retained: Pick<RetainedSender, 'active' | 'holds' | 'send'>;
 }
 
 interface SentFrame {
@@ -48,14 +48,14 @@ interface SentFrame {
   readonly aloneMs: number;
 }
 
-/** The rate limit while a backlog is sent. New messages go on top of it, or the backlog might never end. */
+/** The rate limit while a spool is sent. New messages go on top of it, or it might never empty. */
 interface Replay {
   readonly bucket: TokenBucket;
   newCount: number;
 }
 
 export class FrameSender implements DispatchTarget {
-  /** Messages a second for a backlog; 0 = no limit, null = chosen by its size. */
+  /** Messages a second for a spool; 0 = no limit, null = chosen by its size. */
   replayRate: number | null = 0;
   readonly dispatcher: Dispatcher;
   private readonly queue: Queue;
@@ -131,7 +131,7 @@ export class FrameSender implements DispatchTarget {
   /** A new message has entered the queue. */
   appended(): void {
     if (this.link.away) return;
-    if (this.replay !== null && !this.user.state.holds) this.replay.newCount++;
+    if (this.replay !== null && !this.user.retained.holds) this.replay.newCount++;
     this.dispatcher.pump();
   }
 
@@ -203,11 +203,11 @@ export class FrameSender implements DispatchTarget {
   pumped(): void {
     const { socket, queue } = this;
     if (this.link.away || queue.length === 0) this.finished?.();
-    const { state } = this.user;
-    if (socket === null || this.link.away || (queue.length > 0 && !state.holds)) return;
+    const { retained } = this.user;
+    if (socket === null || this.link.away || (queue.length > 0 && !retained.holds)) return;
     const quiet = this.isQuiet();
     const most = this.allowance();
-    const sent = state.active ? state.send(socket, most, queue.length === 0) : 0;
+    const sent = retained.active ? retained.send(socket, most, queue.length === 0) : 0;
     this.replay?.bucket.take(sent);
     if (sent > 0 && this.replay !== null) this.wakeUp.waitsUntil(this.parts.clock.mono() + PACE_MS);
     else if (most >= 1 && !quiet && queue.length === 0) this.replay = null;

@@ -245,9 +245,9 @@ export class WorkerPool {
   serveLines(): void {
     if (this.affinity === null) return;
     for (const { line } of this.workers) line.reopen();
-    const invite = (worker: Worker): Delivery | [] =>
-      worker.line.invite(({ entry }, together) => this.takes(worker, entry, together)) ?? [];
-    for (let due = this.workers.flatMap(invite); due.length > 0; due = this.workers.flatMap(invite)) {
+    const reserveNext = (worker: Worker): Delivery | [] =>
+      worker.line.reserveNext(({ entry }, together) => this.takes(worker, entry, together)) ?? [];
+    for (let due = this.workers.flatMap(reserveNext); due.length > 0; due = this.workers.flatMap(reserveNext)) {
       this.dispatcher.lost(due);
       this.dispatcher.pump();
     }

@@ -26,14 +26,14 @@ export class Backpressure {
     this.clock = clock;
   }
 
-  /** Runs `publish`, and adds the queues that it leaves nearly full to `crowded`. */
-  watch<Result>(crowded: Set<Queue>, publish: () => Result): Result {
+  /** Runs `publish`, and adds the queues that it leaves nearly full to `congested`. */
+  watch<Result>(congested: Set<Queue>, publish: () => Result): Result {
     const { queues, slow } = this;
     const outer = queues.onGrown;
     queues.onGrown = (queue) => {
       const fill = fillOf(queue);
       if (fill <= HALF) slow.delete(queue);
-      else if (fill >= NEARLY_FULL && !slow.has(queue)) crowded.add(queue);
+      else if (fill >= NEARLY_FULL && !slow.has(queue)) congested.add(queue);
     };
     try {
       return publish();
@@ -43,8 +43,8 @@ export class Backpressure {
   }
 
   /** Resolves when each of the queues has room again, or has proved slow. */
-  async relieved(crowded: ReadonlySet<Queue>): Promise<void> {
-    let waiting = [...crowded];
+  async relieved(congested: ReadonlySet<Queue>): Promise<void> {
+    let waiting = [...congested];
     for (let looks = 0; looks < MOST_LOOKS && waiting.length > 0; looks++) {
       await sleep(this.clock, LOOK_MS);
       waiting = waiting.filter((queue) => fillOf(queue) > HALF);

@@ -55,7 +55,7 @@ class PathTrail implements Trail {
     this.watches = watches;
   }
 
-  turnTo(receiver: TrailReceiver | null): void {
+  setReceiver(receiver: TrailReceiver | null): void {
     const { current } = this;
     if (current !== null) this.add(step('receiver', this.resultOf(current), this.found), partyOfReceiver(current));
     this.current = receiver;

@@ -240,16 +240,16 @@ export class Unpacking {
     while (rest.length > 0) {
       if (this.repeatable && !this.hasRights) return deferred('undecided');
       if (this.repeatable && !core.journal.writing) return this.refuseForDisk();
-      const crowded = new Set<Queue>();
-      const failure = backpressure.watch(crowded, () => this.publishSome(rest, crowded));
+      const congested = new Set<Queue>();
+      const failure = backpressure.watch(congested, () => this.publishSome(rest, congested));
       if (failure !== null) return failure;
-      if (this.repeatable && crowded.size > 0) yield backpressure.relieved(crowded);
+      if (this.repeatable && congested.size > 0) yield backpressure.relieved(congested);
     }
     return null;
   }
 
-  /** Takes messages from the end of `rest` until a queue is crowded. They are stored together with their serials. */
-  private publishSome(rest: Unpacked[], crowded: ReadonlySet<Queue>): Failure | null {
+  /** Takes messages from the end of `rest` until a queue is congested. They are stored together with their serials. */
+  private publishSome(rest: Unpacked[], congested: ReadonlySet<Queue>): Failure | null {
     const { core, seen } = this.parts;
     const taken: Unpacked[] = [];
     let failure: Failure | null = null;
@@ -262,7 +262,7 @@ export class Unpacking {
       if (one.publication.stored && one.publication.qos > 0) core.journal.barrier(one.publication.hold());
       if (outcome.kind !== 'accepted' && this.comesAgain(outcome)) failure = outcome;
       else taken.push(one);
-      if (failure !== null || (this.repeatable && crowded.size > 0)) break;
+      if (failure !== null || (this.repeatable && congested.size > 0)) break;
     }
     this.record(taken);
     core.journal.join();

@@ -5,19 +5,19 @@
 // bytes are valid only during the call. Order is preserved per topic and QoS [MQTT-4.6.0-6].
 //
 // Map (made by `make docs`):
-//   alias.ts            Outgoing topic aliases for one client (MQTT 5.0 section 3.3.2.3.4)
-//   altering-sender.ts  A Sender for clients with a mount point or a delivery hook
-//   backlogs.ts         Retained messages still to be sent to a session's new subscriptions
-//   flight.ts           The sending side of a session's QoS 1 and 2 exchanges
-//   handovers.ts        Hands a shared subscription's message from one member to another
-//   inflight.ts         Packet Identifiers and states of a session's outgoing QoS 1 and 2 messages
-//   leftovers.ts        What is left in the queue of a session that has ended
-//   outbox.ts           A session's outgoing messages: queue, flow control and, while connected, output bytes
-//   overflow.ts         The QoS 0 messages that wait for a connected client
-//   sender.ts           Encodes PUBLISH and PUBREL for one connected client
-//   state-first.ts      Gives the retained messages of each new subscription a place in the session's line
-//   tally.ts            Counts a session's messages, for itself and for the whole broker
-//   traced-sender.ts    A Sender that reports each message the first time it is written
+//   alias.ts             Outgoing topic aliases for one client (MQTT 5.0 section 3.3.2.3.4)
+//   altering-sender.ts   A Sender for clients with a mount point or a delivery hook
+//   backlog.ts           The QoS 0 messages that wait for a connected client
+//   flight.ts            The sending side of a session's QoS 1 and 2 exchanges
+//   handovers.ts         Hands a shared subscription's message from one member to another
+//   inflight.ts          Packet Identifiers and states of a session's outgoing QoS 1 and 2 messages
+//   leftovers.ts         What is left in the queue of a session that has ended
+//   outbox.ts            A session's outgoing messages: queue, flow control and, while connected, output bytes
+//   retained-first.ts    Gives the retained messages of each new subscription a place in the session's line
+//   retained-replays.ts  Retained messages still to be sent to a session's new subscriptions
+//   sender.ts            Encodes PUBLISH and PUBREL for one connected client
+//   tally.ts             Counts a session's messages, for itself and for the whole broker
+//   traced-sender.ts     A Sender that reports each message the first time it is written
 
 import type { Clock } from '../../base/clock.ts';
 import type { DropCause, Drops } from '../../base/drops.ts';
@@ -217,7 +217,7 @@ export interface Peer {
 }
 
 /** Retained messages still to be sent to a new subscription. Pulled on demand, so any number is cheap. */
-export interface Backlog {
+export interface RetainedReplay {
   /**
    * Returns the next message, null at the end, or undefined if the search paused without a result. A returned promise
    * settles when next() may be called again.
@@ -226,7 +226,7 @@ export interface Backlog {
   /** Whether the SUBACK is still to come. */
   unanswered?: boolean;
   readonly target: Target;
-  /** The subscription's filter; a new backlog for the same filter replaces this one. */
+  /** The subscription's filter; a new replay for the same filter replaces this one. */
   readonly filter: string;
 }
 
@@ -257,7 +257,7 @@ export interface OutboxOwner {
   roomMade(): void;
   /** Called when a full queue or slow reader causes a drop; at most once until the condition clears. */
   trouble(reason: 'queue-full' | 'slow'): void;
-  /** Calls back on this session's next turn; paces large backlogs of retained messages. */
+  /** Calls back on this session's next slice; paces large replays of retained messages. */
   later(go: () => void): void;
 }
 
@@ -285,7 +285,7 @@ export interface SessionOutbox extends Receiver {
   readonly queuedCount: number;
   readonly queuedBytes: number;
   /** The size of the QoS 0 messages that wait because the client's write buffer has filled up. */
-  readonly overflowBytes: number;
+  readonly backlogBytes: number;
   /** True if the session outlives its connection, so unacknowledged messages are kept. */
   resumable: boolean;
   /** True if changes are reported to the journal. Clear it before the session is deleted from the journal. */
@@ -307,9 +307,9 @@ export interface SessionOutbox extends Receiver {
   /** Whether messages wait that would be lost if the gateway stopped now. */
   readonly unsaved: boolean;
   /** Lines up the retained messages of a new subscription. pump() sends them, at the client's pace. */
-  addBacklog(backlog: Backlog): void;
+  addReplay(replay: RetainedReplay): void;
   /** Discards the pending retained messages of an unsubscribed filter; with `only`, if they are still those. */
-  dropBacklog(filter: string, only?: Backlog): void;
+  dropReplay(filter: string, only?: RetainedReplay): void;
 }
 
 export type MakeOutbox = (options: OutboxOptions, resumable: boolean) => SessionOutbox;

@@ -3,8 +3,8 @@
 // not depend on subscriptions or sockets. Sources: MQTT 5.0 sections 4.3 to 4.6 and 4.9, 3.1.1 sections 4.3 to 4.6.
 //
 // Messages wait in three lines, which are sent as one, in the order of arrival: the queue, postponed QoS 0
-// (overflow.ts), and the state of new subscriptions (state-first.ts). Only while the client's window is closed does
-// QoS 0 pass the queue, because MQTT lets a client withhold its acknowledgements for any time.
+// (backlog.ts), and the retained messages of new subscriptions (retained-first.ts). Only while the client's window is
+// closed does QoS 0 pass the queue, because MQTT lets a client withhold its acknowledgements for any time.
 import type { Clock } from '../../base/clock.ts';
 import { kernelBytesOf, WINDOW_BYTES } from '../../base/fair-backlog.ts';
 import type { Ledger } from '../../base/ledger.ts';
@@ -24,9 +24,8 @@ import {
 } from '../../queue/queue.ts';
 import type { Journal, QueueCursor } from '../../store/store.ts';
 import { AlteringSender } from './altering-sender.ts';
-import { Backlogs } from './backlogs.ts';
+import { type BacklogMessage, backlogLimits, SubscriberBacklog } from './backlog.ts';
 import type {
-  Backlog,
   DeliveryBooks,
   MemberPosition,
   OutboxLimits,
@@ -35,15 +34,16 @@ import type {
   OutboxServices,
   Peer,
   Redelivery,
+  RetainedReplay,
   SessionOutbox,
   Target,
 } from './delivery.ts';
 import { Flight, type FlightOwner } from './flight.ts';
 import { Inflight, SENT_QOS1, SENT_QOS2 } from './inflight.ts';
 import { bequeath, bequeathAll, endedName, type Heir } from './leftovers.ts';
-import { type OverflowMessage, overflowLimits, Qos0Overflow } from './overflow.ts';
+import { RetainedFirst } from './retained-first.ts';
+import { RetainedReplays } from './retained-replays.ts';
 import { Sender } from './sender.ts';
-import { StateFirst } from './state-first.ts';
 import { Tally } from './tally.ts';
 import { TracedSender } from './traced-sender.ts';
 
@@ -86,9 +86,9 @@ export class Outbox implements SessionOutbox, FlightOwner {
   /** A message of a shared subscription waits elsewhere for room here. */
   private awaited = false;
   /** Set only while retained messages are pending. */
-  private backlogs: Backlogs | null = null;
+  private replays: RetainedReplays | null = null;
   /** Set only while QoS 0 messages wait for a connected client. */
-  private overflow: Qos0Overflow | null = null;
+  private backlog: SubscriberBacklog | null = null;
   private postponedCount = 0;
   private window = 0;
   /** Of the connected client. */
@@ -153,12 +153,12 @@ export class Outbox implements SessionOutbox, FlightOwner {
     return this.peer !== null && this.queuedCount === 0 && this.inflight.count < this.window && this.keepsUp(this.peer);
   }
 
-  get overflowBytes(): number {
-    return this.overflow === null ? 0 : this.overflow.line.bytes;
+  get backlogBytes(): number {
+    return this.backlog === null ? 0 : this.backlog.line.bytes;
   }
 
   get unsaved(): boolean {
-    return this.overflow !== null || (this.queuedCount > 0 && (this.qos0Count > 0 || this.queue?.durable === false));
+    return this.backlog !== null || (this.queuedCount > 0 && (this.qos0Count > 0 || this.queue?.durable === false));
   }
 
   get stores(): boolean {
@@ -213,7 +213,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     if (this.ready) return 0;
     if (qos === 0 && peer !== null && !this.hasQos0) {
       if (this.keepsUp(peer)) return 1;
-      if (!handedOver) return peer.writer.queuedBytes + this.overflowBytes;
+      if (!handedOver) return peer.writer.queuedBytes + this.backlogBytes;
     } else if (this.hasQueueRoom(publication.message(), handedOver ? 2 : 1)) return this.queuedCount + 1;
     this.awaited ||= handedOver;
     return 'full';
@@ -267,27 +267,27 @@ export class Outbox implements SessionOutbox, FlightOwner {
     }
   }
 
-  addBacklog(backlog: Backlog): void {
+  addReplay(replay: RetainedReplay): void {
     const pump = (): void => this.pump();
-    this.backlogs ??= new Backlogs(
+    this.replays ??= new RetainedReplays(
       (go) => this.owner.later(go),
       pump,
       (bytes) => this.tally.weigh(bytes),
-      new StateFirst(this.clock, this.tally, pump),
+      new RetainedFirst(this.clock, this.tally, pump),
     );
-    this.backlogs.add(backlog, { sequence: this.lastSequence, serial: this.postponedCount });
+    this.replays.add(replay, { sequence: this.lastSequence, serial: this.postponedCount });
   }
 
-  dropBacklog(filter: string, only?: Backlog): void {
-    if (this.backlogs?.drop(filter, only)) this.pump();
+  dropReplay(filter: string, only?: RetainedReplay): void {
+    if (this.replays?.drop(filter, only)) this.pump();
   }
 
   // ---- from the session
 
   /** On connect: resends unacknowledged messages in order [MQTT-4.4.0-1] [MQTT-4.6.0-1], then the queue. */
   attach(client: Peer): void {
-    this.dropOverflow();
-    this.backlogs?.detach();
+    this.dropBacklog();
+    this.replays?.detach();
     const plain = (client.mount ?? '') === '' && (client.alter ?? null) === null;
     const watched = (client.sent ?? null) !== null;
     const Kind = !plain ? AlteringSender : watched ? TracedSender : Sender;
@@ -310,8 +310,8 @@ export class Outbox implements SessionOutbox, FlightOwner {
   /** The client has disconnected. A resumable session keeps its unacknowledged messages. */
   detach(): void {
     this.peer = null;
-    this.dropOverflow();
-    this.backlogs?.detach();
+    this.dropBacklog();
+    this.replays?.detach();
     if (!this.resumable) {
       this.end();
       return;
@@ -325,8 +325,8 @@ export class Outbox implements SessionOutbox, FlightOwner {
   /** The session has ended: discards everything, and hands shared subscription messages to other members. */
   end(): boolean {
     this.peer = null;
-    this.dropOverflow();
-    this.backlogs?.clear();
+    this.dropBacklog();
+    this.replays?.clear();
     const { queue, shares } = this;
     if (queue !== null) this.flight.recall(queue);
     const inFlight: Entry[] = [];
@@ -367,14 +367,14 @@ export class Outbox implements SessionOutbox, FlightOwner {
     this.qos0Count = this.current.queueQos0 ? Number.POSITIVE_INFINITY : 0;
   }
 
-  /** Sends from the queue and backlogs while there is room. Called whenever space may have been freed. */
+  /** Sends from the queue and replays while there is room. Called whenever space may have been freed. */
   pump(): void {
     const peer = this.peer;
     if (peer === null || this.window === 0) return;
     this.pumping = true;
     try {
       this.pumpLive(peer);
-      if (this.backlogs !== null) this.pumpBacklogs(peer, this.backlogs);
+      if (this.replays !== null) this.pumpReplays(peer, this.replays);
     } finally {
       this.pumping = false;
     }
@@ -407,7 +407,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
   }
 
   forget(entry: Entry, delivered: boolean, handedOver = false): void {
-    this.backlogs?.order.overtakers.delete(entry.sequence);
+    this.replays?.order.overtakers.delete(entry.sequence);
     if (delivered) {
       this.tally.deliver(1);
       this.queue?.done(entry);
@@ -416,7 +416,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
 
   /** An exchange has ended. */
   windowOpened(): void {
-    if ((this.queuedCount > 0 || this.backlogs !== null || this.awaited) && !this.pumping) this.pump();
+    if ((this.queuedCount > 0 || this.replays !== null || this.awaited) && !this.pumping) this.pump();
   }
 
   // ---- inside
@@ -436,7 +436,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
 
   /** Whether the queue would keep the message within 1/`divisor` of its limits. An empty one takes any size. */
   private hasQueueRoom(message: Message, divisor: number): boolean {
-    if (!this.journaled && this.tally.crowded(this.current.totalBytes ?? 0)) return false;
+    if (!this.journaled && this.tally.isMemoryScarce(this.current.totalBytes ?? 0)) return false;
     const { length, bytes, durable, limits, fullBy } = this.ownQueue();
     const size = durable ? storedSize(message) : message.bytes;
     const maxBytes = limits.maxBytes || Number.POSITIVE_INFINITY;
@@ -462,7 +462,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
 
   /** Whether a new QoS 0 message can be written at once. */
   private keepsUp(peer: Sender): boolean {
-    return this.overflow === null && (this.backlogs === null || !this.backlogs.order.holds) && this.hasRoom(peer);
+    return this.backlog === null && (this.replays === null || !this.replays.order.holds) && this.hasRoom(peer);
   }
 
   /** What may wait for the client beyond its write buffer; null while memory is short. */
@@ -476,22 +476,22 @@ export class Outbox implements SessionOutbox, FlightOwner {
 
   private postpone(peer: Sender, publication: Publication, retain: boolean, target: Target): void {
     const message = publication.message();
-    const order = this.backlogs?.order;
+    const order = this.replays?.order;
     const { writeBuffer, totalBytes = 0 } = this.current;
-    const limits = this.tally.crowded(totalBytes)
-      ? overflowLimits(SCARCE.backlogBytes, 0, null)
-      : overflowLimits(writeBuffer, peer.writer.queuedBytes, this.kernelBytes(peer));
-    const givesUp = order?.holds === true && this.overflow?.line.fits(message.bytes, limits) === false;
+    const limits = this.tally.isMemoryScarce(totalBytes)
+      ? backlogLimits(SCARCE.backlogBytes, 0, null)
+      : backlogLimits(writeBuffer, peer.writer.queuedBytes, this.kernelBytes(peer));
+    const givesUp = order?.holds === true && this.backlog?.line.fits(message.bytes, limits) === false;
     if (givesUp) this.sendAhead(peer, () => this.hasRoom(peer));
     order?.noteLive(publication);
     const waiting = { message, retain, target, after: this.lastSequence, serial: ++this.postponedCount };
-    (this.overflow ??= new Qos0Overflow(this.tally)).push(waiting, limits);
+    (this.backlog ??= new SubscriberBacklog(this.tally)).push(waiting, limits);
   }
 
   /** @param skips drops it instead */
-  private sendPostponed(peer: Sender, overflow: Qos0Overflow, skips: boolean): void {
-    const waiting = overflow.shift() as OverflowMessage;
-    if (overflow.line.length === 0) this.overflow = null;
+  private sendPostponed(peer: Sender, backlog: SubscriberBacklog, skips: boolean): void {
+    const waiting = backlog.shift() as BacklogMessage;
+    if (backlog.line.length === 0) this.backlog = null;
     const { message, retain, target } = waiting;
     if (skips) this.tally.drop('slow', message);
     else if (hasExpired(message, this.clock)) this.tally.drop('expired', message);
@@ -501,10 +501,10 @@ export class Outbox implements SessionOutbox, FlightOwner {
     else this.pass(target.share, message);
   }
 
-  private dropOverflow(): void {
-    const { overflow } = this;
-    this.overflow = null;
-    overflow?.clear();
+  private dropBacklog(): void {
+    const { backlog } = this;
+    this.backlog = null;
+    backlog?.clear();
   }
 
   private get hasQos0(): boolean {
@@ -555,13 +555,13 @@ export class Outbox implements SessionOutbox, FlightOwner {
   }
 
   private enqueue(publication: Publication, qos: Qos, retain: boolean, target: Target): void {
-    if (!this.journaled && this.tally.crowded(this.current.totalBytes ?? 0)) {
+    if (!this.journaled && this.tally.isMemoryScarce(this.current.totalBytes ?? 0)) {
       this.tally.drop('queue-full', publication);
       return;
     }
     if (this.peer !== null && this.inflight.count < this.window) this.makeRoom(this.peer, publication.message());
-    else if (this.backlogs !== null && !this.hasQueueRoom(publication.message(), 2)) this.backlogs.order.giveUp();
-    this.backlogs?.order.noteLive(publication);
+    else if (this.replays !== null && !this.hasQueueRoom(publication.message(), 2)) this.replays.order.giveUp();
+    this.replays?.order.noteLive(publication);
     // Before the offer, which counts it down again if it is dropped.
     if (qos === 0) this.qos0Count++;
     this.ownQueue().offer(publication, this.envelopeFor(qos, retain, target));
@@ -571,11 +571,11 @@ export class Outbox implements SessionOutbox, FlightOwner {
   private makeRoom(peer: Sender, message: Message): void {
     if (this.hasQueueRoom(message, 1)) return;
     // A backlog that drops anyway must not fill the writer for that.
-    const skips = this.overflow?.line.overloaded === true;
+    const skips = this.backlog?.line.overloaded === true;
     this.sendAhead(peer, () => this.inflight.count < this.window && !this.hasQueueRoom(message, 1), skips);
   }
 
-  /** Writes live messages before they are due, for as long as that is `needed`. They no longer wait for the state. */
+  /** Writes live messages before they are due, for as long as that is `needed`. They no longer wait for the replay. */
   private sendAhead(peer: Sender, needed: () => boolean, skips = false): void {
     const { pumping } = this;
     const fits = (): boolean => {
@@ -584,7 +584,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
         this.hasRoom(peer) || (kernelBytes !== null && peer.writer.queuedBytes < this.current.writeBuffer + kernelBytes)
       );
     };
-    this.backlogs?.order.giveUp();
+    this.replays?.order.giveUp();
     this.pumping = true;
     try {
       while (this.peer === peer && fits() && needed() && this.sendLive(peer, skips));
@@ -596,23 +596,23 @@ export class Outbox implements SessionOutbox, FlightOwner {
   /** What is written can no longer be dropped, so while QoS 0 waits, messages are written a few at a time. */
   private pumpLive(peer: Sender): void {
     while (this.peer === peer && this.hasRoom(peer)) {
-      if (this.overflow !== null && peer.writer.queuedBytes >= WINDOW_BYTES) return;
+      if (this.backlog !== null && peer.writer.queuedBytes >= WINDOW_BYTES) return;
       if (!this.sendLive(peer, false)) return;
     }
   }
 
   /** Sends the oldest live message that may go now; returns false if there is none. */
   private sendLive(peer: Sender, skips: boolean): boolean {
-    const { queue, overflow } = this;
+    const { queue, backlog } = this;
     const entry = queue === null ? null : queue.peek();
-    const place = this.backlogs?.order.place;
+    const place = this.replays?.order.place;
     const closed = entry?.qos !== 0 && this.inflight.count >= this.window;
-    if (overflow !== null) {
-      const { after, serial } = overflow.line.peek() as OverflowMessage;
+    if (backlog !== null) {
+      const { after, serial } = backlog.line.peek() as BacklogMessage;
       // Without an entry, a queue that has some is reading them from the store.
       const isNext = closed || this.queuedCount === 0 || after < (entry?.sequence ?? 1);
       if (isNext && serial <= (place?.serial ?? serial)) {
-        this.sendPostponed(peer, overflow, skips);
+        this.sendPostponed(peer, backlog, skips);
         return true;
       }
     }
@@ -634,26 +634,26 @@ export class Outbox implements SessionOutbox, FlightOwner {
     }
   }
 
-  private pumpBacklogs(peer: Sender, backlogs: Backlogs): void {
+  private pumpReplays(peer: Sender, replays: RetainedReplays): void {
     const isDue = (target: Target): boolean => {
-      // The state of the subscription before may have ended.
+      // The replay of the subscription before may have ended.
       this.pumpLive(peer);
       if (this.peer !== peer || !this.hasRoom(peer)) return false;
-      return (target.qos === 0 || this.inflight.count < this.window) && this.isStateNext(backlogs.order);
+      return (target.qos === 0 || this.inflight.count < this.window) && this.isReplayNext(replays.order);
     };
-    backlogs.send(isDue, (message, target) => this.deliverStored(peer, message, target, backlogs.order));
-    if (backlogs.idle && this.backlogs === backlogs) this.backlogs = null;
+    replays.send(isDue, (message, target) => this.deliverStored(peer, message, target, replays.order));
+    if (replays.idle && this.replays === replays) this.replays = null;
     this.pumpLive(peer);
   }
 
-  private isStateNext({ place }: StateFirst): boolean {
+  private isReplayNext({ place }: RetainedFirst): boolean {
     if (place === undefined) return this.queuedCount === 0;
     if (this.queuedCount > 0 && (this.queue?.peek()?.sequence ?? 1) <= place.sequence) return false;
-    return (this.overflow?.line.peek()?.serial ?? Number.POSITIVE_INFINITY) > place.serial;
+    return (this.backlog?.line.peek()?.serial ?? Number.POSITIVE_INFINITY) > place.serial;
   }
 
   /** A retained message for a new subscription goes out with RETAIN 1 [MQTT-3.3.1-8]. */
-  private deliverStored(peer: Sender, message: Message, target: Target, order: StateFirst): void {
+  private deliverStored(peer: Sender, message: Message, target: Target, order: RetainedFirst): void {
     if (!this.owner.mayReceive(message.topic)) return;
     const qos = message.qos < target.qos ? message.qos : target.qos;
     const view = peer.view(message);

@@ -92,7 +92,7 @@ export class Tally implements QueueAccount, DeliveryBooks {
   }
 
   /** Whether memory is full or all sessions together have reached `totalBytes` (0 = no limit). */
-  crowded(totalBytes: number): boolean {
+  isMemoryScarce(totalBytes: number): boolean {
     return this.stats.full || (totalBytes > 0 && this.stats.queuedBytes >= totalBytes);
   }
 

@@ -174,7 +174,7 @@ export class Routes implements Router {
     for (let i = 0; i < targets.length; i++) {
       const target = forPublisher(targets[i], publication);
       if (target === null) continue;
-      if (trail !== null) trail.turnTo(target.receiver);
+      if (trail !== null) trail.setReceiver(target.receiver);
       target.receiver.deliver(publication, target);
       receivers++;
     }
@@ -182,11 +182,11 @@ export class Routes implements Router {
     for (let i = 0; i < groups.length; i++) {
       const target = groups[i].pick(publication);
       if (target === null) continue;
-      if (trail !== null) trail.turnTo(target.receiver);
+      if (trail !== null) trail.setReceiver(target.receiver);
       target.receiver.deliver(publication, target);
       receivers++;
     }
-    if (trail !== null) trail.turnTo(null);
+    if (trail !== null) trail.setReceiver(null);
     if (receivers === 0) this.stats.noSubscribers++;
     if (copied) publication.shared?.handled();
     return receivers;
@@ -299,8 +299,8 @@ export class Routes implements Router {
   }
 
   /** Call once per topic count window. */
-  turnTopics(): void {
-    if (this.topics.turn()) this.version++;
+  rotateTopicWindows(): void {
+    if (this.topics.rotate()) this.version++;
   }
 
   /** Removes one retained message, as an empty retained publish would. */

@@ -17,7 +17,7 @@ const COUNT_BYTES = 240;
 export const COUNTED_TOPICS = 20_000;
 /** Longer topics are counted together. */
 const LONG_CHARACTERS = 256;
-/** The interval at which to call turn(); rates cover the last one to two windows. */
+/** The interval at which to call rotate(); rates cover the last one to two windows. */
 export const WINDOW_MS = 5000;
 const DAY_WINDOWS = 86_400_000 / WINDOW_MS;
 /** Idle windows after which a topic is evicted when space is needed: first pass, second pass. */
@@ -39,7 +39,7 @@ class Count implements TopicCount {
   oldLargestBytes = 0;
   keeping = false;
   value: LastValue | null = null;
-  /** Snapshots from the last two calls to turn(). */
+  /** Snapshots from the last two calls to rotate(). */
   lastMessages = 0;
   lastBytes = 0;
   oldMessages = 0;
@@ -75,7 +75,7 @@ class Count implements TopicCount {
     this.keeping = keeping && !this.topic.startsWith(COMMANDS);
   }
 
-  turn(): void {
+  rotate(): void {
     this.silentWindows = this.messages === this.lastMessages ? this.silentWindows + 1 : 0;
     this.oldMessages = this.lastMessages;
     this.oldBytes = this.lastBytes;
@@ -123,7 +123,7 @@ export class TopicCounts {
     this.oldMs = this.beganMs;
   }
 
-  /** A topic's count, or the shared overflow count. Valid until turn() returns true. */
+  /** A topic's count, or the shared overflow count. Valid until rotate() returns true. */
   of(topic: string): TopicCount {
     const known = this.counts.get(topic);
     if (known !== undefined) return known;
@@ -139,12 +139,12 @@ export class TopicCounts {
   }
 
   /** Ends a window. Returns true if idle topics were evicted, which invalidates cached counts. O(topics). */
-  turn(): boolean {
+  rotate(): boolean {
     const nowMs = this.clock.mono();
     this.oldMs = this.lastMs;
     this.lastMs = nowMs;
-    this.rest.turn();
-    for (const count of this.counts.values()) count.turn();
+    this.rest.rotate();
+    for (const count of this.counts.values()) count.rotate();
     if (++this.windows % DAY_WINDOWS === 0)
       for (const count of this.counts.values()) [count.oldLargestBytes, count.largestBytes] = [count.largestBytes, 0];
     if (++this.sinceEviction < EVICTION_WINDOWS || !this.crowded || !this.makeRoom()) return false;

@@ -142,7 +142,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
       return;
     }
     const { outbox, sendTimeoutMs } = this.core.limits;
-    const overflows = (this.served?.session.outbox.overflowBytes ?? 0) > 0;
+    const overflows = (this.served?.session.outbox.backlogBytes ?? 0) > 0;
     const full = overflows || (outbox.writeBuffer > 0 && this.writer.queuedBytes >= outbox.writeBuffer);
     if (this.stall.lasts(nowMs, full, this.connection, sendTimeoutMs))
       this.disconnect(QUOTA_EXCEEDED, 'the client does not read');

@@ -12,7 +12,7 @@ export const RELAX_MS = 20;
 const LONGEST_WAIT_MS = 5000;
 
 /** Rate-limits a CONNECT. Returns null to proceed, a promise to proceed later, or a refusal. */
-export function takeTurn(core: Core, scopes: readonly Usage[]): Refusal | Promise<null> | null {
+export function throttleConnect(core: Core, scopes: readonly Usage[]): Refusal | Promise<null> | null {
   const nowMs = core.clock.mono();
   let waitMs = 0;
   for (const [i, scope] of scopes.entries()) {

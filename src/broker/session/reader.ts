@@ -259,7 +259,7 @@ export class Reader implements Intake {
   }
 
   /** The client has used up its slice and resumes after the others. */
-  private putOff(): void {
+  private yieldSlice(): void {
     this.state = 'suspended';
     this.connection.pause();
     this.core.pace.later(() => this.wake(() => {}));
@@ -290,9 +290,9 @@ export class Reader implements Intake {
         this.publishedBytes += next - at;
         at = next;
         if (router.searched - searched > COSTLY) steps = 1;
-        const crowd = this.inbound.crowd();
-        if (crowd !== null) {
-          this.suspend(crowd, () => {});
+        const backpressure = this.inbound.backpressure();
+        if (backpressure !== null) {
+          this.suspend(backpressure, () => {});
           return at;
         }
       } else {
@@ -310,7 +310,7 @@ export class Reader implements Intake {
       const spentMs = nowMs - this.heardMs;
       if (spentMs >= QUICK_MS) slice ??= this.core.pace.begin(spentMs);
       if (slice !== null && this.core.pace.isOver(slice, nowMs)) {
-        this.putOff();
+        this.yieldSlice();
         return at;
       }
       steps = lookedMs > 0 && nowMs - lookedMs > SLOW_MS ? 1 : STEPS;

@@ -11,7 +11,6 @@
 //   clean-wills.ts  Keeps the wills of sessions that are not stored through a crash
 //   client.ts       One MQTT connection: dispatches each packet to its current phase
 //   denials.ts      Counts and logs what the rights deny a client, with the rule that decided
-//   farewell.ts     The end of all connections at an orderly stop
 //   intake.ts       The read buffer shared by all connections of a broker
 //   limits.ts       The configured limits that sessions obey
 //   origin.ts       The client identity stored with messages and sessions, for offline authorization
@@ -20,6 +19,7 @@
 //   reader.ts       Splits a connection's input into packets, in order
 //   registry.ts     A broker's sessions by client id: opening, disconnect handling and expiry
 //   served.ts       An admitted client's state: session, pending acknowledgements and packet handlers
+//   shutdown.ts     The end of all connections at an orderly stop
 //   stall.ts        Handles a client that does not read its output
 //   state.ts        One session: the MQTT state of a client id, connected or not
 //   verdicts.ts     Per-client caches of authorizer verdicts, which replace rule evaluation with a lookup

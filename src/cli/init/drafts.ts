@@ -187,7 +187,7 @@ bridges.mqtt.central {
 log { level = info }
 `;
 
-const HUB = `# A central broker for many gateways: it loses none of their backlogs, and confines each to its own topics.
+const HUB = `# A central broker for many gateways: it loses none of their messages, and confines each to its own topics.
 # See docs/guides/central-broker.md.
 ${HEAD}
 # The gateways. Each has a certificate from your CA, whose common name becomes its user name and its client id.

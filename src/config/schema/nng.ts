@@ -23,7 +23,6 @@ import {
   isSet,
   isUnset,
   type KeyScope,
-  never,
   where,
 } from './when.ts';
 

@@ -27,7 +27,7 @@ const LOOK_MS = 250;
 /** How often going back, a write, or a kept change that was left out is tried again. */
 const RETRY_MS = 5000;
 /** The answer to a request must leave before the gateway ends. */
-const FAREWELL_MS = 500;
+const GRACE_MS = 500;
 /** A reason is part of every report of a site. */
 const REASON_CHARACTERS = 300;
 export const UNCONFIRMED =
@@ -260,7 +260,7 @@ export class Trials {
     }
     recorder.note({ kind: 'phase', phase: 'restarting' });
     log('warn', 'GW-RESTART', { user: asked.by?.name });
-    clock.after(FAREWELL_MS, () => host?.restart());
+    clock.after(GRACE_MS, () => host?.restart());
   }
 
   /** Throws if a further change would hide from the open trial what its kept changes do to the desk. */
@@ -294,7 +294,7 @@ export class Trials {
     const { previous, hasReadFiles } = this.open as ConfigTrial<Revision>;
     if (previous === null && host !== undefined) {
       recorder.note({ kind: 'phase', phase: 'restarting' });
-      clock.after(FAREWELL_MS, () => host.fail(reason));
+      clock.after(GRACE_MS, () => host.fail(reason));
       return { ok: true };
     }
     let { files } = recorder.state.disk.record;

@@ -35,7 +35,7 @@ const TICK_MS = 400;
 const SILENT_TICKS = 4;
 /** Limits for draining at a hand-over, and for telling the database about a stop. */
 const DRAIN_MS = 1000;
-const FAREWELL_MS = 1000;
+const GRACE_MS = 1000;
 /** How many ticks a hand-over waits for its successor's rehearsal. */
 const REHEARSAL_TICKS = 40;
 
@@ -115,10 +115,10 @@ export class ClusterMember implements Service {
   async stop(deadlineMs: number): Promise<void> {
     this.stopping = true;
     // A take-over that waits for the database must not hold up the stop.
-    if (this.changes > 0) await within(this.parts.clock, FAREWELL_MS, this.changing.idle());
+    if (this.changes > 0) await within(this.parts.clock, GRACE_MS, this.changing.idle());
     if (this.changes > 0) this.ownership?.end();
     await this.change(() => this.retire(deadlineMs));
-    if (this.joined) await within(this.parts.clock, FAREWELL_MS, this.lease.leave());
+    if (this.joined) await within(this.parts.clock, GRACE_MS, this.lease.leave());
     this.db.close();
   }
 
@@ -233,7 +233,7 @@ export class ClusterMember implements Service {
     const ownership = await this.claim().catch((error: unknown) => this.unanswered(error));
     if (!ownership) return;
     // It may be trying an address.
-    await within(this.parts.clock, FAREWELL_MS, this.rehearsal.running ?? Promise.resolve());
+    await within(this.parts.clock, GRACE_MS, this.rehearsal.running ?? Promise.resolve());
     await this.retire(0);
     this.ownership = ownership;
     try {
@@ -285,8 +285,8 @@ export class ClusterMember implements Service {
   private async retire(deadlineMs: number): Promise<void> {
     const { gateway, ownership } = this;
     this.standbyRetry?.cancel();
-    await within(this.parts.clock, FAREWELL_MS, this.answering);
-    if (deadlineMs > 0) await within(this.parts.clock, FAREWELL_MS, this.settle());
+    await within(this.parts.clock, GRACE_MS, this.answering);
+    if (deadlineMs > 0) await within(this.parts.clock, GRACE_MS, this.settle());
     this.loaded = gateway?.movingState()?.confirmed ?? this.loaded;
     await gateway?.stop(deadlineMs);
     this.gateway = null;
@@ -295,7 +295,7 @@ export class ClusterMember implements Service {
     ownership.end();
     this.served = ownership.files?.shared ?? this.served;
     this.rehearsal = this.newRehearsal();
-    await within(this.parts.clock, FAREWELL_MS, this.lease.release(ownership.tenure));
+    await within(this.parts.clock, GRACE_MS, this.lease.release(ownership.tenure));
   }
 
   // ---- the configuration

@@ -49,7 +49,7 @@ export class Attendance {
     }
     if (answer.sessionPresent || (!again && !opening.presumed(leg))) return;
     // The client must learn that the session is lost and the state of its QoS 2 messages is unknown.
-    if (leg.persistent || leg.backlog.hasQos2 || ends.deliveries.hasQos2(leg.index)) {
+    if (leg.persistent || leg.outbox.hasQos2 || ends.deliveries.hasQos2(leg.index)) {
       ends.close(SERVER_BUSY, 'a server has lost the session');
       return;
     }
@@ -78,7 +78,7 @@ export class Attendance {
     const upstream = ends.table.upstreams[leg.index];
     home.parts.log('debug', 'PXY-TOPICS-LOST', { proxy: ends.options.name, upstream, reason });
     // A refusal would free an identifier that the server may hold: the next message with it would be lost.
-    const inDoubt = lost === 'refuse' && leg.persistent && leg.backlog.awaitsPubrec;
+    const inDoubt = lost === 'refuse' && leg.persistent && leg.outbox.awaitsPubrec;
     if (lost === 'close' || broken || inDoubt) ends.close(broken ? UNSPECIFIED_ERROR : SERVER_SHUTTING_DOWN, reason);
     else if (lost === 'refuse') this.refuseAll(leg, UNSPECIFIED_ERROR);
   }
@@ -93,7 +93,7 @@ export class Attendance {
 
   private refuseAll(leg: Leg, code: number): void {
     const { isOver, publishes, requests } = this.parts;
-    for (const { first, packetId } of leg.backlog.takeBack()) {
+    for (const { first, packetId } of leg.outbox.takeBack()) {
       if (isOver()) return;
       if (first >> 4 === PUBLISH) publishes.refuse(((first >> 1) & 3) as Qos, packetId, code);
       else requests.failed(leg.index, packetId, code);

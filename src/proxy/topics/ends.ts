@@ -41,8 +41,8 @@ export interface Ends {
   flushToServers(): void;
   /** Disconnects the client because of an error. */
   close(code: number, reason: string): void;
-  /** Ends the split session at one side's request. Servers get `farewell`; without it they see a lost connection. */
-  over(reason: string, farewell: Buffer | null): void;
+  /** Ends the split session at one side's request. Servers get `disconnect`; without it they see a lost connection. */
+  over(reason: string, disconnect: Buffer | null): void;
 }
 
 /** Why an upstream accepts nothing now, as a 5.0 reason code; 0 if it does or soon will. */

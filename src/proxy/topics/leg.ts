@@ -18,11 +18,11 @@ import type { Connection } from '../../transport/transport.ts';
 import type { ProxyParts } from '../proxy.ts';
 import { Dialing } from '../upstream/dialing.ts';
 import type { Pool } from '../upstream/pool.ts';
-import { ID_COUNT, isQos2, ServerBacklog } from './backlog.ts';
 import { Cutter } from './cutter.ts';
 import { DeferredMessages } from './deferred.ts';
 import { outlives } from './greeting.ts';
 import type { LegClient } from './leg-client.ts';
+import { ID_COUNT, isQos2, ServerOutbox } from './outbox.ts';
 import { Outlet } from './outlet.ts';
 import { Pings } from './pings.ts';
 import { Retries } from './retries.ts';
@@ -49,7 +49,7 @@ export class Leg {
   state: LegState = 'idle';
   readonly index: number;
   /** Queued and unacknowledged packets. */
-  readonly backlog: ServerBacklog;
+  readonly outbox: ServerOutbox;
   /** The server's maximum packet size. */
   maxPacketBytes = 268_435_460;
   /** The server has read CONNECT and closed without CONNACK. */
@@ -68,7 +68,7 @@ export class Leg {
   private readonly pings = new Pings();
   private greeted = false;
   /** The split session has ended with this DISCONNECT, or without one (null). */
-  private farewell: Buffer | null | undefined = undefined;
+  private disconnect: Buffer | null | undefined = undefined;
   private readonly retries = new Retries();
   private stale: StaleIdentifiers | null = null;
   /** Reasons to pause the server: the client is backed up, or a packet is deferred until the client acknowledges. */
@@ -79,7 +79,7 @@ export class Leg {
     this.parts = parts;
     this.index = parts.index;
     this.deferred = new DeferredMessages(this, parts.owner, parts.held);
-    this.backlog = new ServerBacklog(parts.held, parts.options.topicRouting.lost === 'wait', (full) =>
+    this.outbox = new ServerOutbox(parts.held, parts.options.topicRouting.lost === 'wait', (full) =>
       parts.owner.legFull(full),
     );
   }
@@ -106,12 +106,12 @@ export class Leg {
 
   /** Open with an empty queue, so pass() preserves order. */
   get isReady(): boolean {
-    return this.state === 'open' && this.backlog.waitingCount === 0;
+    return this.state === 'open' && this.outbox.waitingCount === 0;
   }
 
   /** Whether a packet with this first byte can be sent now. Above QoS 0, note() it first. */
   takes(first: number): boolean {
-    return this.isReady && !this.backlog.mustWait(first);
+    return this.isReady && !this.outbox.mustWait(first);
   }
 
   /** The server may have a session that the client has discarded. `open`: QoS 2 identifiers known to be in it. */
@@ -122,7 +122,7 @@ export class Leg {
 
   /** Records a packet with an identifier, which must be sent next. False if out of memory. */
   note(bytes: Buffer, packetId: number): boolean {
-    if (!this.backlog.note(bytes, packetId)) return false;
+    if (!this.outbox.note(bytes, packetId)) return false;
     if (this.stale !== null && isQos2(bytes[0]) && this.stale.mustFree(packetId)) this.free(packetId);
     return true;
   }
@@ -134,20 +134,20 @@ export class Leg {
 
   /** Sends or queues a client packet; `packetId` is 0 for QoS 0. False if out of memory. */
   send(bytes: Buffer, packetId: number): boolean {
-    return this.takes(bytes[0]) ? this.transmit(bytes, packetId) : this.backlog.put(bytes, packetId);
+    return this.takes(bytes[0]) ? this.transmit(bytes, packetId) : this.outbox.put(bytes, packetId);
   }
 
   /** Forwards the client's PUBREL. */
   release(packetId: number, bytes: Buffer): void {
-    this.backlog.release(packetId);
+    this.outbox.release(packetId);
     this.acknowledge(bytes);
   }
 
   /** Records an acknowledgement from the server. */
   acknowledged(type: number, packetId: number, code: number): void {
-    const { backlog } = this;
-    backlog.acknowledged(type, packetId, code);
-    if (backlog.waitingCount > 0) this.drain();
+    const { outbox } = this;
+    outbox.acknowledged(type, packetId, code);
+    if (outbox.waitingCount > 0) this.drain();
   }
 
   /** Pauses the server while the client is backed up. */
@@ -168,15 +168,15 @@ export class Leg {
 
   // ---- the end
 
-  /** Sends the queue, then closes: with `farewell`, or else as if the connection were lost. */
-  finish(farewell: Buffer | null): void {
+  /** Sends the queue, then closes: with `disconnect`, or else as if the connection were lost. */
+  finish(disconnect: Buffer | null): void {
     const onItsWay = this.state === 'dialing' || this.state === 'greeting';
-    if (this.state !== 'open' && !(onItsWay && this.backlog.waitingCount > 0)) {
+    if (this.state !== 'open' && !(onItsWay && this.outbox.waitingCount > 0)) {
       this.destroy();
       return;
     }
     this.deadline = this.parts.proxy.clock.after(this.parts.options.connectTimeoutMs, () => this.destroy());
-    this.farewell = farewell;
+    this.disconnect = disconnect;
     this.deferred.clear();
     this.hold(false);
     if (this.state === 'open') this.drain();
@@ -191,8 +191,8 @@ export class Leg {
     this.deadline?.cancel();
     this.dialing?.giveUp();
     this.leave();
-    this.parts.refused.value += this.backlog.waitingCount;
-    this.backlog.drop();
+    this.parts.refused.value += this.outbox.waitingCount;
+    this.outbox.drop();
     this.state = 'over';
   }
 
@@ -309,7 +309,7 @@ export class Leg {
     if (answer.reasonCode !== 0) {
       this.leave();
       this.state = 'refused';
-      if (this.farewell === undefined) owner.legRefused(this, answer);
+      if (this.disconnect === undefined) owner.legRefused(this, answer);
       else this.destroy();
       return;
     }
@@ -318,16 +318,16 @@ export class Leg {
     this.state = 'open';
     const nowMs = proxy.clock.mono();
     this.retries.opened(nowMs);
-    this.backlog.receiveMaximum = answer.properties?.receiveMaximum ?? ID_COUNT;
+    this.outbox.receiveMaximum = answer.properties?.receiveMaximum ?? ID_COUNT;
     this.maxPacketBytes = answer.properties?.maximumPacketSize ?? 268_435_460;
     this.pings.begin((answer.properties?.serverKeepAlive ?? connect.keepAlive) * 1000, nowMs);
     this.parts.sessions.value++;
     this.freeStale();
     owner.legUp(this, answer, again);
     if (this.state !== 'open') return;
-    for (const bytes of this.backlog.again(connect.version)) this.pass(bytes);
+    for (const bytes of this.outbox.again(connect.version)) this.pass(bytes);
     this.drain();
-    this.backlog.settle();
+    this.outbox.settle();
   }
 
   private freeStale(): void {
@@ -346,18 +346,18 @@ export class Leg {
 
   private drain(): void {
     while (this.state === 'open') {
-      const next = this.backlog.next();
+      const next = this.outbox.next();
       if (next === null) break;
       // Cannot fail: next() has just released this memory.
       this.transmit(next.bytes, next.packetId);
     }
-    if (this.farewell === undefined || this.state !== 'open') return;
-    if (this.backlog.waitingCount > 0) return;
-    const { server, farewell } = this;
-    if (farewell !== null) this.outlet?.write(farewell);
+    if (this.disconnect === undefined || this.state !== 'open') return;
+    if (this.outbox.waitingCount > 0) return;
+    const { server, disconnect } = this;
+    if (disconnect !== null) this.outlet?.write(disconnect);
     this.deadline?.cancel();
     this.leave(server);
-    this.backlog.drop();
+    this.outbox.drop();
     this.state = 'over';
   }
 
@@ -371,7 +371,7 @@ export class Leg {
     const wasOpen = this.state === 'open';
     this.timer?.cancel();
     this.leave();
-    if (this.farewell !== undefined) {
+    if (this.disconnect !== undefined) {
       this.destroy();
       return;
     }
@@ -396,7 +396,7 @@ export class Leg {
     this.cutter?.stop();
     this.cutter = null;
     if (outlet?.isFull) this.parts.owner.legFull(false);
-    this.backlog.settle();
+    this.outbox.settle();
     if (ending === null) server?.destroy();
     else ending.end();
     giveBack?.();

@@ -96,8 +96,8 @@ export class SplitOpening {
   /** Keeps the unfinished QoS 2 exchanges of both directions for the client's next connection. */
   remember(): void {
     const { deliveries, splitSessions, key, legs, table } = this.parts;
-    const published = legs.all.flatMap(({ index: upstream, backlog }) =>
-      backlog.openQos2.map((serverId) => ({ upstream, serverId, clientId: 0, qos: 2 }) as const),
+    const published = legs.all.flatMap(({ index: upstream, outbox }) =>
+      outbox.openQos2.map((serverId) => ({ upstream, serverId, clientId: 0, qos: 2 }) as const),
     );
     splitSessions.remember(key, table.upstreams, [...deliveries.unfinished(), ...published]);
   }

@@ -257,8 +257,8 @@ export class SplitSession implements Counts, Ends, LegOwner {
     this.finish(code === SESSION_TAKEN_OVER || code === KEEP_ALIVE_TIMEOUT ? 200 : statusOf(code), reason, null);
   }
 
-  over(reason: string, farewell: Buffer | null): void {
-    this.finish(200, reason, farewell);
+  over(reason: string, disconnect: Buffer | null): void {
+    this.finish(200, reason, disconnect);
   }
 
   // ---- packets of the client
@@ -372,14 +372,14 @@ export class SplitSession implements Counts, Ends, LegOwner {
 
   // ---- the end
 
-  private finish(status: Status, reason: string, farewell: Buffer | null): void {
+  private finish(status: Status, reason: string, disconnect: Buffer | null): void {
     if (this.state === 'over') return;
-    this.leave(farewell);
+    this.leave(disconnect);
     void this.client.end();
     this.parts.onOver(status, reason);
   }
 
-  private leave(farewell: Buffer | null): void {
+  private leave(disconnect: Buffer | null): void {
     if (this.state === 'over') return;
     this.upRun.flush();
     this.client.leave();
@@ -388,7 +388,7 @@ export class SplitSession implements Counts, Ends, LegOwner {
     this.requests.stop();
     this.parts.home.splitSessions.leave(this.key, this);
     if (this.connect.clientId !== '' && outlives(this.connect)) this.opening.remember();
-    for (const leg of this.legs()) leg.finish(farewell);
+    for (const leg of this.legs()) leg.finish(disconnect);
   }
 }
 

@@ -140,11 +140,11 @@ export class Evidence {
     if (this.failingKinds.size >= MOST_KINDS) this.failingKinds.clear();
     this.failingKinds.set(kindOf(entry), this.failuresLike(entry) + 1);
     if (!struck || patient) return;
-    if (busy) this.putOff(entry);
+    if (busy) this.defer(entry);
     if (!busy || !(known || this.busyByChance)) this.singledOut(failure);
   }
 
-  private putOff(entry: Entry): void {
+  private defer(entry: Entry): void {
     const [kinds, kind] = [this.busyKinds, kindOf(entry)];
     if (kinds.size >= MOST_KINDS) kinds.clear();
     if (!kinds.has(kind)) kinds.set(kind, this.clock.mono());

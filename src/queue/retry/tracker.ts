@@ -47,7 +47,7 @@ export class DeliveryTracker {
   }
 
   /** Whether more than `count` messages are untried, in flight, or have failed without a strike. */
-  hasBacklog(count: number): boolean {
+  hasWaiting(count: number): boolean {
     const { queue, deferred } = this;
     let open = queue.inLine + queue.taken + this.behindCount;
     for (const item of deferred.undecided.slice(0, count + 1)) open += lastOf(item).sequence - item.sequence + 1;

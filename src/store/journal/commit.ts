@@ -22,7 +22,7 @@ import type { StoreContents } from '../sqlite/opening.ts';
 import type { StoreBackup } from '../store.ts';
 import { compact, isDeletion } from './compact.ts';
 import { type Event, GONE, POSTED, release, type Slot, STATE, sizeOf } from './event.ts';
-import { awaitRegardless, Batch, OpenLog } from './log.ts';
+import { awaitRegardless, OpenLog, WriteBatch } from './log.ts';
 import type { JournalOptions } from './options.ts';
 import { PASS_THROUGH_BYTES, PassThrough, refuse } from './pass-through.ts';
 import type { FromWriter, Space } from './protocol.ts';
@@ -84,7 +84,7 @@ export class Committer {
   private readonly wear: Wear;
   private wearTimer: Timer | null = null;
   private serial = 0;
-  private readonly posted: Batch[] = [];
+  private readonly posted: WriteBatch[] = [];
   private immediate = false;
   private timer: Timer | null = null;
   private timerMs = Number.POSITIVE_INFINITY;
@@ -383,7 +383,7 @@ export class Committer {
   }
 
   /** The most recent batch, if still in flight. */
-  private get last(): Batch | null {
+  private get last(): WriteBatch | null {
     return this.posted.length > 0 ? this.posted[this.posted.length - 1] : null;
   }
 
@@ -450,7 +450,7 @@ export class Committer {
 
   /** Sends the events that are due. Returns false if there are none, unless the batch is a `probe` of the disk. */
   private post(link: WriterLink, all: boolean, limit: number, probe = false): boolean {
-    const batch = new Batch(++this.serial);
+    const batch = new WriteBatch(++this.serial);
     const frame = new FrameWriter(link.frame());
     frame.nowMs = this.options.clock.steady();
     batch.postedMs = this.options.clock.mono();
@@ -540,7 +540,7 @@ export class Committer {
     for (const hold of batch.holds) hold.done(0);
     if (this.state === 'closing' && this.thread.link !== null) this.drain(this.thread.link);
     else {
-      // What is left of a large backlog does not wait for the interval.
+      // What is left of a large log does not wait for the interval.
       if (this.pendingBytes > EARLY_BYTES) this.log.hurry();
       this.plan();
     }
@@ -619,7 +619,7 @@ export class Committer {
   }
 
   /** After a successful retry: sends the next piece or completes the recovery. */
-  private recovering(batch: Batch): void {
+  private recovering(batch: WriteBatch): void {
     const link = this.thread.link;
     if (link === null) return;
     if (batch.emptiedLog || !this.post(link, true, BATCH_EVENTS)) this.recovered();

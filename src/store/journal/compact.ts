@@ -119,7 +119,7 @@ function isRemoval({ kind }: Event): boolean {
   return kind === DONE || kind === DONE_RANGE;
 }
 
-/** Joins the removals of neighbouring messages, so that a backlog of any length drains in bounded memory. */
+/** Joins the removals of neighbouring messages, so that a queue of any length drains in bounded memory. */
 function joinRemovals(events: readonly Event[]): Event[] {
   const endOf = ({ kind, sequence, body }: Event): number => (kind === DONE ? sequence : (body as number));
   const removals = events.filter(isRemoval);

@@ -25,7 +25,7 @@ import {
 } from './event.ts';
 
 /** An in-flight batch. Its events and holds are kept until the writer confirms, so that it can be retried. */
-export class Batch {
+export class WriteBatch {
   readonly serial: number;
   readonly events: Event[] = [];
   readonly holds: Hold[] = [];
@@ -93,7 +93,7 @@ export class OpenLog {
   /** An earlier open event has changed since the last barrier, and the next one must wait for it. */
   private touched = false;
   /** The last batch that took events before their barrier was called. */
-  private strayed: Batch | null = null;
+  private strayed: WriteBatch | null = null;
   /** What this turn of the event loop has added since the last barrier: nothing, only open messages, or more. */
   private recent: 'nothing' | 'messages' | 'more' = 'nothing';
   private pruneAt = 4096;
@@ -194,7 +194,7 @@ export class OpenLog {
    * Makes `hold` wait for the events since the last barrier, or for all if there are none. O(new events).
    * @param waitMs how long their commit may be put off; 0 = not at all
    */
-  barrier(hold: Hold, waitMs: number, posted: Batch | null): void {
+  barrier(hold: Hold, waitMs: number, posted: WriteBatch | null): void {
     const { strayed, events, grouped, recent } = this;
     this.recent = 'nothing';
     this.strayed = null;
@@ -281,7 +281,7 @@ export class OpenLog {
   }
 
   /** Makes `hold` wait for all events so far, without affecting the next barrier. */
-  everything(hold: Hold, waitMs: number, posted: Batch | null): void {
+  everything(hold: Hold, waitMs: number, posted: WriteBatch | null): void {
     if (this.awaited || this.anyOpen()) {
       this.pinned = true;
       this.wait(hold, waitMs);
@@ -312,7 +312,7 @@ export class OpenLog {
    * @param limit maximum number of events
    * @returns false if nothing was written
    */
-  take(frame: FrameWriter, batch: Batch, all: boolean, limit: number): boolean {
+  take(frame: FrameWriter, batch: WriteBatch, all: boolean, limit: number): boolean {
     const whole = all || this.pinned;
     if (this.recent === 'messages') this.recent = 'more';
     this.stamp(batch.postedMs);
@@ -367,7 +367,7 @@ export class OpenLog {
   }
 
   /** Marks the queues whose messages are written now. */
-  private mark({ serial, postedMs }: Batch): void {
+  private mark({ serial, postedMs }: WriteBatch): void {
     const messages = this.events.filter(({ place, kind }) => place === OPEN && kind === QUEUED);
     // Late receivers share their commits: otherwise each of them would cause its own.
     const late = messages.some(({ online, bornMs, waitMs }) => online && waitMs > 0 && postedMs >= bornMs + waitMs);
@@ -379,7 +379,7 @@ export class OpenLog {
   }
 
   /** Puts in-flight events back ahead of the open ones; returns the holds that waited for whole batches. */
-  reopen(batches: readonly Batch[]): Hold[] {
+  reopen(batches: readonly WriteBatch[]): Hold[] {
     const holds: Hold[] = [];
     const events: Event[] = [];
     for (const batch of batches) {

@@ -5,7 +5,7 @@ import { FINISHED, readVarints } from '../format/block.ts';
 import { BlockBuilder, type FramedEntry } from '../format/block-builder.ts';
 import { addChange, mark, type StateChange } from '../format/marks.ts';
 import { Placer } from '../format/placer.ts';
-import type { BatchTarget, QueueTarget, SessionTable } from '../journal/batch.ts';
+import type { BatchTarget, QueueTarget, SessionTable } from '../journal/write-batch.ts';
 import type { Row, Value } from '../sqlite/driver.ts';
 import { byteaArray } from './connection.ts';
 import type { BlockHead, HeadCache } from './head-cache.ts';

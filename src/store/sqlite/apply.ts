@@ -1,9 +1,9 @@
-// Carries out the events of a frame (journal/batch.ts) in SQLite. One transaction per batch, bound parameters only.
-// Applying a batch twice gives the same rows.
+// Carries out the events of a frame (journal/write-batch.ts) in SQLite. One transaction per batch, bound parameters
+// only. Applying a batch twice gives the same rows.
 
 import { SESSION, SUBSCRIPTION, WILL } from '../format/records.ts';
-import { type BatchTarget, readBatch, type SessionTable } from '../journal/batch.ts';
 import type { Noted } from '../journal/time.ts';
+import { type BatchTarget, readBatch, type SessionTable } from '../journal/write-batch.ts';
 import { type Database, type Row, Statements, transaction, type Value } from './driver.ts';
 import { writeNote } from './note.ts';
 import { QueueTables } from './queue-tables.ts';

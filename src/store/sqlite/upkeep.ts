@@ -103,7 +103,7 @@ export class Upkeep {
     const { freeBytes, databaseBytes } = space;
     const nowMs = performance.now();
     if (freeBytes < VACUUM_BYTES || freeBytes * 4 < databaseBytes) this.spare = null;
-    // A vacuum moves the pages in use, which a drain that goes on would free anyway and a new backlog would need.
+    // A vacuum moves the pages in use, which a drain that goes on would free anyway and a new queue would need.
     else if (this.spare === null || Math.abs(freeBytes - this.spare.bytes) > VACUUM_BYTES)
       this.spare = { bytes: freeBytes, sinceMs: nowMs };
     else if (nowMs - this.spare.sinceMs >= VACUUM_AFTER_MS && this.vacuumTimer === null) this.vacuum();

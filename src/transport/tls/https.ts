@@ -4,7 +4,7 @@ import type { TLSSocket } from 'node:tls';
 import { TlsSource } from '../../base/tls-source.ts';
 import type { HttpsContext, TlsServerOptions } from '../transport.ts';
 import { revocationsOf, serverMaterial, sessionContextOf } from './certificate.ts';
-import { paceHandshakes } from './handshake-turns.ts';
+import { paceHandshakes } from './handshake-pacer.ts';
 import { staplerOf } from './staple.ts';
 
 /** Reads all files. Throws TRANSPORT-TLS. */

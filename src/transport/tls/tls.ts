@@ -16,7 +16,7 @@ import { bareHost, boundAs, type TcpListenerOptions } from '../tcp.ts';
 import type { Bound, CertificateFacts, Listener, TlsInfo, TlsServerOptions } from '../transport.ts';
 import { revocationsOf, serverMaterial, sessionContextOf, tlsInfo, verifiesPeers } from './certificate.ts';
 import { certificateFacts } from './examine.ts';
-import { HandshakeTurns } from './handshake-turns.ts';
+import { HandshakePacer } from './handshake-pacer.ts';
 import { readPskFile } from './psk.ts';
 import { cipherHint, failureReason, verifyReason } from './reason.ts';
 import type { Revocations } from './revocations.ts';
@@ -46,7 +46,7 @@ export class TlsDoor {
   /** The certificates of peers whose sockets Node.js closes itself; see noteCertificate(). */
   private readonly shown = new WeakMap<TLSSocket, X509Certificate | undefined>();
   private readonly hints = new WeakMap<TLSSocket, string>();
-  private readonly turns = new HandshakeTurns();
+  private readonly pacer = new HandshakePacer();
 
   /** Throws TRANSPORT-TLS when the files cannot be used. */
   constructor(
@@ -68,7 +68,7 @@ export class TlsDoor {
     // During the handshake, a half close is a disconnect; half-open is allowed again afterwards. The TLS socket
     // inherits this setting.
     socket.allowHalfOpen = false;
-    this.turns.enter(socket);
+    this.pacer.enter(socket);
     if (descriptorOf(socket) < CROWD) this.server.current().emit('connection', socket);
     else this.awaitHello(handshake);
   }
@@ -149,7 +149,7 @@ export class TlsDoor {
       return;
     }
     this.under.delete(handshake.socket);
-    this.turns.leave(handshake.socket);
+    this.pacer.leave(handshake.socket);
     socket.allowHalfOpen = true;
     // Not earlier: many small TLS libraries cannot join a handshake message that is split over records.
     if (tls.maxRecordSize) socket.setMaxSendFragment(tls.maxRecordSize);

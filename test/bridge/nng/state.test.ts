@@ -1,7 +1,7 @@
-// Retained messages for a subscriber that subscribes only after it has dialled: src/bridge/nng/state.ts.
+// Retained messages for a subscriber that subscribes only after it has dialled: src/bridge/nng/retained.ts.
 import { afterEach, expect, test } from 'vitest';
 import { PROBATION_MS } from '../../../src/bridge/nng/link.ts';
-import { HOLD_MS } from '../../../src/bridge/nng/state.ts';
+import { HOLD_MS } from '../../../src/bridge/nng/retained.ts';
 import type { Protocol } from '../../../src/sp/sp.ts';
 import { BridgeBench, forward, pubBridge } from '../../harness/bridges.ts';
 import { FakeClock } from '../../harness/clock.ts';

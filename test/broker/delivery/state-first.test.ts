@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { STATE_PATIENCE_MS } from '../../../src/broker/delivery/state-first.ts';
+import { REPLAY_TIMEOUT_MS } from '../../../src/broker/delivery/retained-first.ts';
 import type { Qos } from '../../../src/mqtt/packet.ts';
 import { PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL, SUBSCRIBE } from '../../../src/mqtt/packet-type.ts';
 import { settled as committed, crashCopy, storePath, testJournal } from '../../harness/journal.ts';
@@ -86,7 +86,7 @@ test('a client that acknowledges nothing still gets QoS 0', async () => {
   await reader.subscribe('s/#', 1);
   await reader.message(false);
   publish('s/live', 'live', 0);
-  await room.advance(STATE_PATIENCE_MS);
+  await room.advance(REPLAY_TIMEOUT_MS);
   expect((await reader.message()).payload).toBe('live');
 });
 

@@ -49,9 +49,9 @@ test('long payloads leave room for a value of every topic, and evicted topics fr
   for (let i = 0; i < COUNTED_TOPICS; i++) publish(`t${i}`, 'x'.repeat(i < 2000 ? 20_000 : 128));
   expect(last('t0')).toMatchObject({ bytes: 20_000, text: 'x'.repeat(LONGEST_BYTES) });
   expect(last(`t${COUNTED_TOPICS - 1}`)?.text).toHaveLength(128);
-  topics.turn();
+  topics.rotate();
   publish('one more', 'x');
-  topics.turn();
+  topics.rotate();
   expect(topics.values.bytes).toBe(0);
 });
 

@@ -42,12 +42,12 @@ function place() {
     publication.payloadEnd = bytes;
     routes.publish(publication, routes.route(topic));
   };
-  const turn = (): void => {
+  const rotate = (): void => {
     clock.advance(WINDOW_MS);
-    routes.turnTopics();
+    routes.rotateTopicWindows();
   };
   const of = (topic: string) => [...routes.topics.list()].find((view) => view.topic === topic);
-  return { clock, routes, subscribe, publish, publication, turn, of };
+  return { clock, routes, subscribe, publish, publication, rotate, of };
 }
 
 describe('a count', () => {
@@ -76,16 +76,16 @@ describe('a count', () => {
 
 describe('rates', () => {
   it('cover the last one to two windows', () => {
-    const { clock, publish, turn, routes, of } = place();
-    turn();
-    turn();
+    const { clock, publish, rotate, routes, of } = place();
+    rotate();
+    rotate();
     for (let n = 0; n < 100; n++) publish('t', 10);
     clock.advance(5000);
     expect(routes.topics.windowMs).toBe(2 * WINDOW_MS);
     expect(of('t')).toMatchObject({ messageRate: 10, byteRate: 100 });
-    routes.turnTopics();
+    routes.rotateTopicWindows();
     expect(of('t')).toMatchObject({ messageRate: 20 });
-    turn();
+    rotate();
     expect(of('t')).toMatchObject({ messages: 100, messageRate: 0, byteRate: 0 });
   });
 
@@ -108,13 +108,13 @@ describe('topics beyond the limit of individual counts', () => {
   });
 
   it('replace idle ones, whose counts move to "others" without a jump in its rate', () => {
-    const { publish, turn, routes, of } = place();
+    const { publish, rotate, routes, of } = place();
     for (let n = 0; n < COUNTED_TOPICS; n++) publish(`old/${n}`);
-    turn();
+    rotate();
     publish('old/7');
     publish('new');
     expect(of('new')).toBeUndefined();
-    turn();
+    rotate();
     expect(routes.topics.others()).toMatchObject({ messages: COUNTED_TOPICS, messageRate: 0.2 });
     publish('new');
     expect(of('new')).toMatchObject({ messages: 1 });
@@ -123,21 +123,21 @@ describe('topics beyond the limit of individual counts', () => {
   });
 
   it('do not evict idle ones while there is room', () => {
-    const { publish, turn, of } = place();
+    const { publish, rotate, of } = place();
     publish('t');
-    for (let n = 0; n < 100; n++) turn();
+    for (let n = 0; n < 100; n++) rotate();
     expect(of('t')).toMatchObject({ messages: 1 });
   });
 
   it('evict long-idle ones before recently idle ones', () => {
-    const { publish, turn, of } = place();
+    const { publish, rotate, of } = place();
     for (let n = 0; n < COUNTED_TOPICS / 2; n++) publish(`old/${n}`);
-    for (let n = 0; n < 12; n++) turn();
+    for (let n = 0; n < 12; n++) rotate();
     for (let n = 0; n < COUNTED_TOPICS / 2; n++) publish(`young/${n}`);
-    turn();
-    turn();
+    rotate();
+    rotate();
     publish('new');
-    turn();
+    rotate();
     expect(of('old/0')).toBeUndefined();
     expect(of('young/0')).toMatchObject({ messages: 1 });
   });
@@ -146,13 +146,13 @@ describe('topics beyond the limit of individual counts', () => {
 it('topics and "others" together count every message, despite evictions', () => {
   const act = fc.oneof(
     fc.record({ topics: fc.integer({ min: 1, max: COUNTED_TOPICS }), from: fc.nat(60_000) }),
-    fc.constant('turn' as const),
+    fc.constant('rotate' as const),
   );
   fc.assert(
     fc.property(fc.array(act, { maxLength: 6 }), (acts) => {
-      const { publish, turn, routes } = place();
+      const { publish, rotate, routes } = place();
       for (const one of acts) {
-        if (one === 'turn') turn();
+        if (one === 'rotate') rotate();
         else for (let n = 0; n < one.topics; n++) publish(`t/${one.from + n}`, 2);
       }
       let messages = routes.topics.others().messages;
@@ -171,6 +171,6 @@ it('an evicted count is no longer incremented by routes that are looked up', () 
   const counts = new TopicCounts(new FakeClock());
   const first = counts.of('first');
   for (let n = 1; n <= COUNTED_TOPICS; n++) counts.of(`t/${n}`).messages++;
-  expect(counts.turn()).toBe(true);
+  expect(counts.rotate()).toBe(true);
   expect(counts.of('first')).not.toBe(first);
 });

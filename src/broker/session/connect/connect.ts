@@ -10,7 +10,7 @@ import type { ConnectPacket } from '../../../mqtt/packet.ts';
 import { NOT_AUTHORIZED, PACKET_TOO_LARGE } from '../../../mqtt/reason.ts';
 import type { Connection } from '../../../transport/transport.ts';
 import type { Refusal } from '../peer.ts';
-import { checkSessions, takeTurn } from '../quotas.ts';
+import { checkSessions, throttleConnect } from '../quotas.ts';
 import { checkLimits, checkOwner, checkPlace, checkPrefix, checkRoom, mostQos, notStored } from './checks.ts';
 import { encodeAccepted } from './connack.ts';
 import { openSession } from './opening.ts';
@@ -29,10 +29,10 @@ export const CONNECT_STEPS: readonly Step[] = [
   keepLimits,
   assignClientId,
   matchPrefix,
-  takeTurnByPlace,
+  throttleByPlace,
   authenticate,
   nameByUsername,
-  takeTurnByName,
+  throttleByName,
   refuseRevoked,
   fitMountPoint,
   ownClientId,
@@ -65,16 +65,16 @@ function matchPrefix({ core, packet }: ConnectPhase): Outcome {
 }
 
 /** Applies the connect rate limits of address and listener, before the expensive password check. */
-function takeTurnByPlace({ core, packet, listener, client }: ConnectPhase): ReturnType<Step> {
+function throttleByPlace({ core, packet, listener, client }: ConnectPhase): ReturnType<Step> {
   if (core.quotas === null) return null;
   const { clientId, username } = packet;
   const whose = { clientId, username, listener: listener.name, remoteAddress: client.connection.remoteAddress };
-  return takeTurn(core, core.quotas.ofPlace(whose, core.clock.mono()));
+  return throttleConnect(core, core.quotas.ofPlace(whose, core.clock.mono()));
 }
 
 /** Applies the connect rate limits of client id and user, after authentication. */
-function takeTurnByName({ core, identity }: ConnectPhase): ReturnType<Step> {
-  return core.quotas === null ? null : takeTurn(core, core.quotas.ofName(identity, core.clock.mono()));
+function throttleByName({ core, identity }: ConnectPhase): ReturnType<Step> {
+  return core.quotas === null ? null : throttleConnect(core, core.quotas.ofName(identity, core.clock.mono()));
 }
 
 /** Authenticates by username and password, certificate, or AUTH exchange. */

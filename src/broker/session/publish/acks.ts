@@ -51,8 +51,8 @@ export class Acks {
   private delay: AckDelay | null = null;
   private readonly connackMs: number;
   private roundTripMs = -1;
-  private calm: (() => void) | null = null;
-  private calmCount = 0;
+  private onDrained: (() => void) | null = null;
+  private lowWaterMark = 0;
   /** A pending failure will close the connection. Later messages would overtake the one that must be resent. */
   private failing = false;
   private readonly writer: Writer;
@@ -112,23 +112,23 @@ export class Acks {
    * Whether reading should pause: `most` acknowledgements or too many bytes are pending, or any are while the global
    * limit is exceeded or one of them will close the connection.
    */
-  crowded(most: number): boolean {
+  isFull(most: number): boolean {
     const count = this.waiting.length;
     return count > 0 && (this.failing || count >= most || this.bytes >= CLIENT_HELD_BYTES || this.held.exceeded);
   }
 
-  /** Resolves when the backlog is down to half the limits of crowded(). */
-  calmed(most: number): Promise<void> {
-    this.calmCount = this.failing ? 0 : most >> 1;
+  /** Resolves when the pending acknowledgements are down to half the limits of isFull(). */
+  whenDrained(most: number): Promise<void> {
+    this.lowWaterMark = this.failing ? 0 : most >> 1;
     this.hurry();
     return new Promise((resolve) => {
-      this.calm = resolve;
+      this.onDrained = resolve;
     });
   }
 
   /** Resolves when nothing is pending, or on close(). */
   emptied(): Promise<void> {
-    return this.waiting.length === 0 ? Promise.resolve() : this.calmed(0);
+    return this.waiting.length === 0 ? Promise.resolve() : this.whenDrained(0);
   }
 
   /**
@@ -169,9 +169,9 @@ export class Acks {
   /** Discards pending acknowledgements when the connection closes. */
   close(): void {
     this.waiting.clear();
-    const { calm } = this;
-    this.calm = null;
-    calm?.();
+    const { onDrained } = this;
+    this.onDrained = null;
+    onDrained?.();
   }
 
   private settle(entry: Waiting, hold: Hold, reasonCode: number): void {
@@ -181,7 +181,7 @@ export class Acks {
     entry.notifies &&= !hold.refused || (this.parts.journal.diskFault ?? null) !== null;
     this.user.settled(entry.type, entry.packetId, hold);
     this.waiting.settle(entry);
-    if (this.calm !== null) this.tellCalm();
+    if (this.onDrained !== null) this.checkDrained();
   }
 
   /**
@@ -216,13 +216,13 @@ export class Acks {
     this.writer.append(packet, 0, packet.length);
   }
 
-  private tellCalm(): void {
-    const { calm, held } = this;
+  private checkDrained(): void {
+    const { onDrained, held } = this;
     const count = this.waiting.length;
-    if (calm === null || count > this.calmCount || this.bytes > CLIENT_HELD_BYTES / 2) return;
+    if (onDrained === null || count > this.lowWaterMark || this.bytes > CLIENT_HELD_BYTES / 2) return;
     if (count > 0 && held.exceeded) return;
-    this.calm = null;
-    calm();
+    this.onDrained = null;
+    onDrained();
   }
 
   /**

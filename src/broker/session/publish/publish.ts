@@ -189,11 +189,11 @@ export class Inbound {
     return this.names.waiting;
   }
 
-  /** Resolves when the acknowledgement backlog has halved, or the store has caught up; null = no need to pause. */
-  crowd(): Promise<void> | null {
+  /** Resolves when the pending acknowledgements have halved, or the store has caught up; null = no need to pause. */
+  backpressure(): Promise<void> | null {
     if (this.acks.unanswered > 0) {
       const mostHeld = heldCount(this.version, (this.granted ?? this.core.limits).maxAwaitingRel);
-      if (this.acks.crowded(mostHeld)) return this.acks.calmed(mostHeld);
+      if (this.acks.isFull(mostHeld)) return this.acks.whenDrained(mostHeld);
     }
     return this.publication.stored ? this.core.journal.lag() : null;
   }
@@ -289,7 +289,9 @@ export class Inbound {
     return maximum > 0 && this.acks.unacknowledged + this.exchanges.open >= maximum;
   }
 
-  /** Too many of QoS 1 only pause the client (crowd()). That cannot limit QoS 2, whose PUBREL has yet to be read. */
+  /**
+   * Too many of QoS 1 only pause the client (backpressure()). That cannot limit QoS 2, whose PUBREL has yet to be read.
+   */
   private checkQuota(): void {
     const maximum = this.granted?.maxAwaitingRel ?? 0;
     if (maximum === 0 || this.exchanges.open < maximum) return;

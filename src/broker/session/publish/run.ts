@@ -88,7 +88,7 @@ export class Run {
       let i = nameBytes - 1;
       if (nameBytes === topicBytes) while (i >= 0 && buffer[o + i] === buffer[topicAt + i]) i--;
       if (i >= 0) {
-        const others = this.turnTo(buffer, o, o + nameBytes, route);
+        const others = this.switchTopic(buffer, o, o + nameBytes, route);
         if (others === null) break;
         if (counts?.keeping === true) counts.keep(buffer, lastPayloadAt, at, this.origin, 0, false);
         counts = others;
@@ -110,13 +110,13 @@ export class Run {
   }
 
   /** Switches to another topic and returns its count; null if it cannot join the run. */
-  private turnTo(buffer: Buffer, start: number, end: number, route: Route | null): TopicCount | null {
+  private switchTopic(buffer: Buffer, start: number, end: number, route: Route | null): TopicCount | null {
     const { names, topic } = this;
     // Denied runs and runs to shared subscriptions are limited to one topic.
     if (topic === null || route === null || route.groups.length > 0) return null;
     const other = names.next(buffer, start, end, topic);
     if (other === null) return null;
-    // Spread many route lookups over several turns.
+    // Spread many route lookups over several slices.
     const isCached = names.hasRoute(other);
     if (!isCached && ++this.found > ROUTES_FOUND) return null;
     const { targets, groups, count } = isCached ? (other.route as Route) : names.route(other);

@@ -24,7 +24,7 @@ const DROP_BYTES = 1024;
 export interface PublishTaker {
   publish(buffer: Buffer, frame: Frame, end: number, shared: SharedBytes | null): number;
   readonly waiting: Promise<unknown> | null;
-  crowd(): Promise<void> | null;
+  backpressure(): Promise<void> | null;
 }
 
 export class Throttle implements PublishTaker {
@@ -88,8 +88,8 @@ export class Throttle implements PublishTaker {
     return this.pause ?? this.inner.waiting;
   }
 
-  crowd(): Promise<void> | null {
-    return this.inner.crowd();
+  backpressure(): Promise<void> | null {
+    return this.inner.backpressure();
   }
 
   /** Call when the connection closes or the quotas change. */
@@ -105,14 +105,14 @@ export class Throttle implements PublishTaker {
   private waitMs(qos: number, nowMs: number): number {
     let longest = 0;
     for (const scope of this.scopes) {
-      const crowded = qos > 0 && scope.inflightFull();
-      const ms = Math.max(this.prepaid ? 0 : scope.publishMs(nowMs), crowded ? LOOK_MS : 0);
+      const isFull = qos > 0 && scope.inflightFull();
+      const ms = Math.max(this.prepaid ? 0 : scope.publishMs(nowMs), isFull ? LOOK_MS : 0);
       if (ms === 0) continue;
-      const what = crowded ? 'inflight' : scope.exceeded(nowMs);
+      const what = isFull ? 'inflight' : scope.exceeded(nowMs);
       if (scope.action === 'disconnect') {
         scope.count(what, 'refused');
-        const code = crowded ? QUOTA_EXCEEDED : MESSAGE_RATE_TOO_HIGH;
-        throw new ProtocolError(code, crowded ? 'too many messages in flight' : 'message rate exceeded');
+        const code = isFull ? QUOTA_EXCEEDED : MESSAGE_RATE_TOO_HIGH;
+        throw new ProtocolError(code, isFull ? 'too many messages in flight' : 'message rate exceeded');
       }
       if (scope.action === 'drop' && qos === 0) {
         scope.count(what, 'dropped');

@@ -2,18 +2,18 @@
 // Source: MQTT 5.0 section 3.3.1.3.
 import type { Message } from '../../../mqtt/message.ts';
 import type { StoredSubscription } from '../../../store/store.ts';
-import type { Backlog } from '../../delivery/delivery.ts';
+import type { RetainedReplay } from '../../delivery/delivery.ts';
 import { releasable } from '../origin.ts';
 import type { Core } from '../session.ts';
 import type { Session } from '../state.ts';
 
 /** `filter` is the subscription's filter as the router knows it. Returns null if a short search shows no state. */
-export function backlogOf(
+export function replayOf(
   core: Core,
   session: Session,
   filter: string,
   subscription: StoredSubscription,
-): Backlog | null {
+): RetainedReplay | null {
   if (core.router.retainedInPieces(filter).next().done === true) return null;
   const messages = core.router.retainedInPieces(filter, subscription.qos === 2);
   const target = {
@@ -26,7 +26,7 @@ export function backlogOf(
     order: 0,
   };
   const party = `client:${session.clientId}`;
-  /** The message that was permitted while the backlog waited. */
+  /** The message that was permitted while the replay waited. */
   let permitted: Message | null = null;
   return {
     target,

@@ -27,7 +27,7 @@ import {
 } from '../../../mqtt/topic.ts';
 import type { StoredSubscription } from '../../../store/store.ts';
 import type { ListenerContext } from '../../broker.ts';
-import type { Backlog } from '../../delivery/delivery.ts';
+import type { RetainedReplay } from '../../delivery/delivery.ts';
 import type { ClientPolicy } from '../../policy/policy.ts';
 import type { Cap } from '../caps.ts';
 import { mostQos } from '../connect/checks.ts';
@@ -35,7 +35,7 @@ import { judgedSubscribe } from '../denials.ts';
 import { noMoreSubscriptions } from '../quotas.ts';
 import type { Core } from '../session.ts';
 import type { Session } from '../state.ts';
-import { backlogOf } from './retained.ts';
+import { replayOf } from './retained.ts';
 import { judgedBy, put, remove, same, split, subscriptionTotal } from './subscriptions.ts';
 
 /** A request with its effective filter. `asked`: the filter before rewriting, below the mount point, if it differs. */
@@ -118,7 +118,7 @@ interface Requests {
 /**
  * Grants subscriptions. Returns one code per request, in order [MQTT-3.8.4-6]; before 5.0, failures are 0x80
  * [MQTT-3.9.3-2]. Call `afterAnswer` after SUBACK to send retained messages. Throws on a denial with deny_action
- * disconnect. Many filters take several turns; the result is null if the client disconnects meanwhile (`isOpen`).
+ * disconnect. Many filters take several slices; the result is null if the client disconnects meanwhile (`isOpen`).
  * Rejects if the authorizer fails.
  */
 export function subscribe(
@@ -200,7 +200,7 @@ class Grant implements Subscribed {
   private readonly subscriptionIdentifier: number;
   private readonly told: Told[] = [];
   /** Retained messages of each new subscription, by position. */
-  private readonly backlogs = new Map<number, Backlog>();
+  private readonly replays = new Map<number, RetainedReplay>();
 
   constructor(core: Core, session: Session, { access, maxQos }: Rights, subscriptionIdentifier: number) {
     this.core = core;
@@ -216,8 +216,8 @@ class Grant implements Subscribed {
   }
 
   readonly afterAnswer = (): void => {
-    for (const backlog of this.backlogs.values()) backlog.unanswered = false;
-    if (this.backlogs.size > 0) this.session.outbox.pump();
+    for (const replay of this.replays.values()) replay.unanswered = false;
+    if (this.replays.size > 0) this.session.outbox.pump();
   };
 
   readonly takeBack = (): void => {
@@ -225,7 +225,7 @@ class Grant implements Subscribed {
     for (const { at, subscription, before } of this.told) {
       this.reasonCodes[at] = this.failure(QUOTA_EXCEEDED);
       const { topicFilter } = subscription;
-      if (this.backlogs.has(at)) session.outbox.dropBacklog(topicFilter, this.backlogs.get(at));
+      if (this.replays.has(at)) session.outbox.dropReplay(topicFilter, this.replays.get(at));
       core.caps.refused('store', session.clientId, topicFilter);
       // Another SUBSCRIBE or UNSUBSCRIBE may have come in between, or the end of the session.
       if (session.subscriptions.get(topicFilter) !== subscription) continue;
@@ -250,7 +250,7 @@ class Grant implements Subscribed {
     if (!allowed) {
       if (access.denyAction !== 'disconnect') return this.failure(NOT_AUTHORIZED);
       // No answer will follow, and after an automatic subscription the client stays.
-      for (const backlog of this.backlogs.values()) session.outbox.dropBacklog(backlog.filter, backlog);
+      for (const replay of this.replays.values()) session.outbox.dropReplay(replay.filter, replay);
       throw new ProtocolError(NOT_AUTHORIZED, `subscribing to ${topicFilter} is not allowed`);
     }
     if (c.exclusive && core.exclusives.taken(c.filter, session.clientId)) {
@@ -276,10 +276,10 @@ class Grant implements Subscribed {
     core.emit({ kind: 'subscribed', clientId: session.clientId, topicFilter });
     // [MQTT-3.3.1-9] to [MQTT-3.3.1-11]; a shared subscription gets no retained messages (section 4.8.2).
     const wanted = subscription.retainHandling === 0 || (subscription.retainHandling === 1 && !existed);
-    const backlog = wanted && c.shareName === null ? backlogOf(core, session, c.filter, subscription) : null;
-    if (backlog !== null) {
-      this.backlogs.set(this.reasonCodes.length, backlog);
-      session.outbox.addBacklog(backlog);
+    const replay = wanted && c.shareName === null ? replayOf(core, session, c.filter, subscription) : null;
+    if (replay !== null) {
+      this.replays.set(this.reasonCodes.length, replay);
+      session.outbox.addReplay(replay);
     }
     return subscription.qos;
   }
@@ -321,7 +321,7 @@ export interface Unsubscribed {
 
 /**
  * Removes subscriptions; returns one code per filter, in order [MQTT-3.10.4-5] [MQTT-3.11.3-1]. Many filters take
- * several turns; the result is null if the client disconnects meanwhile.
+ * several slices; the result is null if the client disconnects meanwhile.
  */
 export function unsubscribe(
   core: Core,

@@ -130,7 +130,7 @@ export function remove(core: Core, session: Session, topicFilter: string): boole
   countSubscriptions(session, -1);
   countSuspended(core, session, topicFilter, -1);
   withdraw(core, session, topicFilter);
-  session.outbox.dropBacklog(topicFilter);
+  session.outbox.dropReplay(topicFilter);
   if (session.outbox.durable) core.journal.subscriptionDelete(session.clientId, topicFilter);
   return true;
 }

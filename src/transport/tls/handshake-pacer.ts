@@ -14,7 +14,7 @@ function control(socket: Socket, method: 'readStart' | 'readStop'): void {
   Reflect.get(socket, '_handle')?.[method]?.();
 }
 
-export class HandshakeTurns {
+export class HandshakePacer {
   private readonly reading = new Set<Socket>();
   /** The next in turn comes first. */
   private readonly stopped = new Set<Socket>();
@@ -61,7 +61,7 @@ export class HandshakeTurns {
 
 /** Makes the handshakes of `server` take turns. */
 export function paceHandshakes(server: Server): void {
-  const turns = new HandshakeTurns();
-  server.on('connection', (socket: Socket) => turns.enter(socket));
-  server.prependListener('secureConnection', (socket) => turns.leave(Reflect.get(socket, '_parent')));
+  const pacer = new HandshakePacer();
+  server.on('connection', (socket: Socket) => pacer.enter(socket));
+  server.prependListener('secureConnection', (socket) => pacer.leave(Reflect.get(socket, '_parent')));
 }

@@ -10,7 +10,7 @@ const DUP = 8;
 /** First byte without DUP and RETAIN. */
 const QOS_2_PUBLISH = (PUBLISH << 4) | 4;
 export const ID_COUNT = 65_535;
-const CROWDED_BYTES = 128 * 1024;
+const FULL_BYTES = 128 * 1024;
 
 interface Waiting {
   readonly bytes: Buffer;
@@ -18,7 +18,7 @@ interface Waiting {
   readonly packetId: number;
 }
 
-export class ServerBacklog {
+export class ServerOutbox {
   /** The server's limit on QoS 1 and 2 messages in flight. */
   receiveMaximum = ID_COUNT;
   private readonly held: ClientMemory;
@@ -33,18 +33,18 @@ export class ServerBacklog {
   /** QoS 2 exchanges past PUBREC; true = the client has sent PUBREL. */
   private readonly releasing = new Map<number, boolean>();
   private publishing = 0;
-  private readonly onCrowded: (on: boolean) => void;
+  private readonly onFull: (on: boolean) => void;
   /** State of the first connection attempt, during which a long queue pauses the client. */
-  private first: 'opening' | 'crowded' | 'over' = 'opening';
+  private first: 'opening' | 'full' | 'over' = 'opening';
 
   /**
-   * `keepsCopies`: resend unacknowledged packets after a reconnect. `onCrowded` is called with true if the client
+   * `keepsCopies`: resend unacknowledged packets after a reconnect. `onFull` is called with true if the client
    * should be paused before settle(), then once with false.
    */
-  constructor(held: ClientMemory, keepsCopies: boolean, onCrowded: (on: boolean) => void) {
+  constructor(held: ClientMemory, keepsCopies: boolean, onFull: (on: boolean) => void) {
     this.held = held;
     this.keepsCopies = keepsCopies;
-    this.onCrowded = onCrowded;
+    this.onFull = onFull;
   }
 
   /** Number of queued packets. */
@@ -89,9 +89,9 @@ export class ServerBacklog {
     // Copy, so that one packet does not pin a whole chunk.
     this.queue.push({ bytes: Buffer.from(bytes), packetId });
     this.waitingBytes += bytes.length;
-    if (this.first === 'opening' && this.waitingBytes > CROWDED_BYTES) {
-      this.first = 'crowded';
-      this.onCrowded(true);
+    if (this.first === 'opening' && this.waitingBytes > FULL_BYTES) {
+      this.first = 'full';
+      this.onFull(true);
     }
     return true;
   }
@@ -100,7 +100,7 @@ export class ServerBacklog {
   settle(): void {
     const { first } = this;
     this.first = 'over';
-    if (first === 'crowded') this.onCrowded(false);
+    if (first === 'full') this.onFull(false);
   }
 
   /** Dequeues the next packet; null if there is none or it must still wait. */

@@ -10,7 +10,7 @@ import type { Tally } from './tally.ts';
 /** The shortest fixed header, and the length of the topic. */
 const HEADER_BYTES = 4;
 
-export interface OverflowMessage {
+export interface BacklogMessage {
   readonly message: Message;
   readonly retain: boolean;
   readonly target: Target;
@@ -25,15 +25,15 @@ export interface OverflowMessage {
  * @param unsentBytes how much of `writeBuffer` the client's writer holds
  * @param kernelBytes null if memory is short
  */
-export function overflowLimits(writeBuffer: number, unsentBytes: number, kernelBytes: number | null): BacklogLimits {
+export function backlogLimits(writeBuffer: number, unsentBytes: number, kernelBytes: number | null): BacklogLimits {
   const room = writeBuffer === 0 ? Number.POSITIVE_INFINITY : roomBeside(unsentBytes, writeBuffer);
   const maxBytes = kernelBytes === null ? room : writeBuffer / 4;
   const burstBytes = kernelBytes === null ? 0 : room - maxBytes + kernelBytes;
   return { maxBytes, burstBytes, hasSpareMemory: kernelBytes !== null, conflatedBytes: 0, dropsNewest: false };
 }
 
-export class Qos0Overflow implements BacklogOwner<OverflowMessage> {
-  readonly line = new FairBacklog<OverflowMessage>(this);
+export class SubscriberBacklog implements BacklogOwner<BacklogMessage> {
+  readonly line = new FairBacklog<BacklogMessage>(this);
   private readonly tally: Tally;
   private bookedBytes = 0;
 
@@ -41,7 +41,7 @@ export class Qos0Overflow implements BacklogOwner<OverflowMessage> {
     this.tally = tally;
   }
 
-  push(waiting: OverflowMessage, limits: BacklogLimits): void {
+  push(waiting: BacklogMessage, limits: BacklogLimits): void {
     const { message } = waiting;
     const label = { topic: message.topic, publisher: message.origin.clientId, priority: 0, conflate: null };
     message.settle();
@@ -49,7 +49,7 @@ export class Qos0Overflow implements BacklogOwner<OverflowMessage> {
     this.line.push(waiting, label, limits);
   }
 
-  shift(): OverflowMessage | undefined {
+  shift(): BacklogMessage | undefined {
     const waiting = this.line.shift();
     if (waiting !== undefined) this.book(waiting.message, -1);
     return waiting;
@@ -60,11 +60,11 @@ export class Qos0Overflow implements BacklogOwner<OverflowMessage> {
     for (let waiting = this.line.shift(); waiting !== undefined; waiting = this.line.shift()) this.dropped(waiting);
   }
 
-  sizeOf({ message }: OverflowMessage): number {
+  sizeOf({ message }: BacklogMessage): number {
     return message.bytes;
   }
 
-  wireSizeOf({ message }: OverflowMessage): number {
+  wireSizeOf({ message }: BacklogMessage): number {
     const { payloadBytes, topic, properties } = message;
     return (
       HEADER_BYTES +
@@ -74,7 +74,7 @@ export class Qos0Overflow implements BacklogOwner<OverflowMessage> {
     );
   }
 
-  dropped({ message }: OverflowMessage): void {
+  dropped({ message }: BacklogMessage): void {
     this.book(message, -1);
     this.tally.drop('slow', message);
   }

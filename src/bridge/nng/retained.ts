@@ -1,9 +1,9 @@
 // Sends the retained messages of rules with `retain = retained` to each new peer, and to no other. Invariants:
 //   1. A topic's retained value never follows a newer message of that topic.
-//   2. Live frames wait in the peer's own backlog until it has the whole state, so no other peer waits for it. They
-//      then leave at the pace of the state, since sub0 drops what its short queue cannot hold.
+//   2. Live frames wait in the peer's own backlog until it has all of them, so no other peer waits for it. They
+//      then leave at the pace of the replay, since sub0 drops what its short queue cannot hold.
 //   3. That wait ends early before the backlog is full, for a frame of a higher priority, and after HOLD_MS. A spool
-//      is older than the state, and never waits. Each topic's value then goes just ahead of its first frame.
+//      is older than the replay, and never waits. Each topic's value then goes just ahead of its first frame.
 //   4. A queued message notes which value its topic had. If the value is still that one, it goes before the message,
 //      and otherwise after it. So the peer ends on the newer of the two, whatever was dropped in between.
 import { createHash } from 'node:crypto';
@@ -19,14 +19,14 @@ import { type BridgeParts, PROBATION_MS } from './link.ts';
 import { QueuedFrames } from './outgoing.ts';
 
 export const HOLD_MS = 10_000;
-/** Values that are looked at for one peer before other work gets its turn. */
+/** Values that are looked at for one peer before other work may run. */
 const SLICE = 256;
 
 /** What one peer has yet to get of one rule. */
 interface Walk {
   readonly rule: ForwardRule;
   readonly messages: Iterator<Message | null>;
-  /** The topics that it has got, or will get out of turn. */
+  /** The topics that it has got, or will get ahead of the rest. */
   readonly done: Set<string>;
 }
 
@@ -56,7 +56,7 @@ function digestOf({ arrived, payload }: Message): string {
   return createHash('sha256').update(`${arrived?.sinceMs} `).update(payload).digest('base64url').slice(0, 8);
 }
 
-export class CurrentState {
+export class RetainedSender {
   /** The bridge, as a receiver. */
   readonly party: string;
   private readonly parts: BridgeParts;
@@ -64,7 +64,7 @@ export class CurrentState {
   private readonly peers = new Map<PipeView, Newcomer>();
   private readonly versions = new WeakMap<Message, string>();
   private readonly wake: () => void;
-  private awaitsTurn = false;
+  private awaitsSlice = false;
 
   /** @param wake leads to a call of send() */
   constructor(parts: BridgeParts, party: string, wake: () => void) {
@@ -77,7 +77,7 @@ export class CurrentState {
     return this.peers.size > 0;
   }
 
-  /** Whether live frames wait for the state of some peer. */
+  /** Whether live frames wait for the replay of some peer. */
   get holds(): boolean {
     if (this.active) for (const { live } of this.peers.values()) if (live !== 'free') return true;
     return false;
@@ -86,7 +86,7 @@ export class CurrentState {
   /**
    * A sub0 peer discards what arrives before it has subscribed. Many subscribe only after they have dialled, and the
    * protocol does not tell when, so it gets a moment for that. A worker that hangs up in that moment takes nothing.
-   * @param roomBytes how much may wait for the state
+   * @param roomBytes how much may wait for the replay
    */
   begin(socket: SpSocket, pipe: PipeView, rules: readonly ForwardRule[], roomBytes: number): void {
     const walks = rules.map((rule) => {
@@ -110,13 +110,13 @@ export class CurrentState {
     after(HOLD_MS, () => (peer.overdue = true));
   }
 
-  /** Returns whether the peer still lacked some of the state. */
+  /** Returns whether the peer still lacked some of the replay. */
   end(pipe: PipeView): boolean {
     for (const timer of this.peers.get(pipe)?.timers ?? []) timer.cancel();
     return this.peers.delete(pipe);
   }
 
-  /** Lets all live frames go, and sends no more of the state. */
+  /** Lets all live frames go, and sends no more of the replay. */
   stop(socket: SpSocket): void {
     for (const peer of this.peers.values()) {
       this.free(socket, peer);
@@ -199,10 +199,10 @@ export class CurrentState {
       else if (peer.live === 'free' && !idle) return sent;
       else this.step(peer);
     }
-    if (this.awaitsTurn) return sent;
-    this.awaitsTurn = true;
+    if (this.awaitsSlice) return sent;
+    this.awaitsSlice = true;
     this.parts.turn.pace.later(() => {
-      this.awaitsTurn = false;
+      this.awaitsSlice = false;
       if (this.active) this.wake();
     });
     return sent;

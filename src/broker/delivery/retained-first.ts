@@ -1,23 +1,23 @@
 // Gives the retained messages of each new subscription a place in the session's line: behind the messages that waited
 // when it was made, and ahead of all later ones. The places are given up if the session makes no progress, and the
-// outbox gives them up before a live message is lost. The rest of the state then follows the live messages.
+// outbox gives them up before a live message is lost. The rest of the replay then follows the live messages.
 import type { Clock, Timer } from '../../base/clock.ts';
 import { hasExpired, type Message, type Publication } from '../../mqtt/message.ts';
 
 /** How long live messages wait while nothing at all is sent, for want of an acknowledgement, a commit or a verdict. */
-export const STATE_PATIENCE_MS = 10_000;
+export const REPLAY_TIMEOUT_MS = 10_000;
 
-/** The last entry of the queue, and the last postponed QoS 0 message, that go before the state. */
-export interface StatePlace {
+/** The last entry of the queue, and the last postponed QoS 0 message, that go before the replay. */
+export interface ReplayPlace {
   readonly sequence: number;
   readonly serial: number;
 }
 
-export class StateFirst {
+export class RetainedFirst {
   /** The sequences of unacknowledged values that have passed entries of the queue. */
   readonly overtakers = new Set<number>();
   /** By filter, earliest first. */
-  private readonly places = new Map<string, StatePlace>();
+  private readonly places = new Map<string, ReplayPlace>();
   /** By topic: the first retained message among the live ones that wait. */
   private updates: Map<string, Message> | null = null;
   private timer: Timer | null = null;
@@ -36,18 +36,18 @@ export class StateFirst {
     return this.places.size > 0;
   }
 
-  get place(): StatePlace | undefined {
+  get place(): ReplayPlace | undefined {
     return this.holds ? this.places.values().next().value : undefined;
   }
 
-  /** After a restart, resends go by sequence. So the entries that were passed wait until the state is acknowledged. */
+  /** After a restart, resends go by sequence. So the entries that were passed wait until the replay is acknowledged. */
   get mayEnd(): boolean {
     if (this.overtakers.size === 0) return true;
     const [first, second] = this.places.values();
     return first?.sequence === second?.sequence;
   }
 
-  begin(filter: string, place: StatePlace): void {
+  begin(filter: string, place: ReplayPlace): void {
     this.places.set(filter, place);
     this.updates = null;
   }
@@ -81,7 +81,7 @@ export class StateFirst {
 
   private watch(): void {
     const { sent } = this.progress;
-    this.timer = this.clock.after(STATE_PATIENCE_MS, () => {
+    this.timer = this.clock.after(REPLAY_TIMEOUT_MS, () => {
       if (this.progress.sent > sent) return this.watch();
       this.giveUp();
       this.gaveUp();

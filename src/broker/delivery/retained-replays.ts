@@ -1,33 +1,33 @@
 // Retained messages still to be sent to a session's new subscriptions. They are pulled one at a time, in slices, at the
 // client's pace, so that even 100,000 neither stall the event loop nor fill memory. Used by outbox.ts.
 import type { Message } from '../../mqtt/message.ts';
-import type { Backlog, Target } from './delivery.ts';
-import type { StateFirst, StatePlace } from './state-first.ts';
+import type { RetainedReplay, Target } from './delivery.ts';
+import type { ReplayPlace, RetainedFirst } from './retained-first.ts';
 
 /** Messages sent before yielding. */
 const SLICE = 256;
 /** A search step that finds nothing counts as this many messages. */
 const SEARCH = 32;
 
-/** Memory of one backlog: its search state, target and map entry. */
-const BACKLOG_BYTES = 900;
+/** Memory of one replay: its search state, target and map entry. */
+const REPLAY_BYTES = 900;
 
-export class Backlogs {
-  readonly order: StateFirst;
+export class RetainedReplays {
+  readonly order: RetainedFirst;
   /**
    * By filter, in subscription order. Resubscribing sends all messages again, so it replaces the filter's earlier
-   * backlog.
+   * replay.
    */
-  private readonly list = new Map<string, Backlog>();
+  private readonly list = new Map<string, RetainedReplay>();
   private scheduled = false;
-  /** The first backlog, while it awaits a verdict and blocks the others. */
-  private waiting: Backlog | null = null;
+  /** The first replay, while it awaits a verdict and blocks the others. */
+  private waiting: RetainedReplay | null = null;
   private readonly later: (go: () => void) => void;
   private readonly pump: () => void;
   private readonly weigh: (bytes: number) => void;
 
   /** `later` schedules the next call to `pump`; `weigh` reports changes in memory use. */
-  constructor(later: (go: () => void) => void, pump: () => void, weigh: (bytes: number) => void, order: StateFirst) {
+  constructor(later: (go: () => void) => void, pump: () => void, weigh: (bytes: number) => void, order: RetainedFirst) {
     this.order = order;
     this.later = later;
     this.pump = pump;
@@ -43,18 +43,18 @@ export class Backlogs {
     return this.empty && !this.scheduled;
   }
 
-  add(backlog: Backlog, place: StatePlace): void {
-    this.drop(backlog.filter);
-    this.order.begin(backlog.filter, place);
-    this.list.set(backlog.filter, backlog);
-    this.weigh(BACKLOG_BYTES);
+  add(replay: RetainedReplay, place: ReplayPlace): void {
+    this.drop(replay.filter);
+    this.order.begin(replay.filter, place);
+    this.list.set(replay.filter, replay);
+    this.weigh(REPLAY_BYTES);
   }
 
-  /** Discards a filter's backlog. Returns true if it had one. */
-  drop(filter: string, only?: Backlog): boolean {
-    const backlog = this.list.get(filter);
-    if (backlog === undefined || backlog !== (only ?? backlog)) return false;
-    if (backlog === this.waiting) this.waiting = null;
+  /** Discards a filter's replay. Returns true if it had one. */
+  drop(filter: string, only?: RetainedReplay): boolean {
+    const replay = this.list.get(filter);
+    if (replay === undefined || replay !== (only ?? replay)) return false;
+    if (replay === this.waiting) this.waiting = null;
     this.list.delete(filter);
     this.order.end(filter);
     this.weigh(-BACKLOG_BYTES);
@@ -67,8 +67,8 @@ export class Backlogs {
     for (const { filter, unanswered } of this.list.values()) if (unanswered === true) this.drop(filter);
   }
 
-  private first(): Backlog | undefined {
-    for (const backlog of this.list.values()) return backlog;
+  private first(): RetainedReplay | undefined {
+    for (const replay of this.list.values()) return replay;
     return undefined;
   }
 
@@ -81,32 +81,32 @@ export class Backlogs {
 
   /** Passes messages to `deliver` while they are due, yielding after each slice. */
   send(isDue: (target: Target) => boolean, deliver: (message: Message, target: Target) => void): void {
-    // Already scheduled: new subscriptions must not earn this session extra turns.
+    // Already scheduled: new subscriptions must not earn this session extra slices.
     if (this.scheduled) return;
     let left = SLICE;
-    for (let backlog = this.first(); backlog !== undefined; backlog = this.first()) {
-      if (this.waiting !== null || backlog.unanswered === true || !isDue(backlog.target)) return;
+    for (let replay = this.first(); replay !== undefined; replay = this.first()) {
+      if (this.waiting !== null || replay.unanswered === true || !isDue(replay.target)) return;
       if (left <= 0) {
         this.continueLater();
         return;
       }
-      const message = backlog.next();
+      const message = replay.next();
       if (message instanceof Promise) {
-        this.wait(backlog, message);
+        this.wait(replay, message);
         return;
       }
       left -= message === undefined ? SEARCH : 1;
       if (message === null && !this.order.mayEnd) return;
-      if (message === null) this.drop(backlog.filter);
-      else if (message !== undefined) deliver(this.order.inPlaceOf(message), backlog.target);
+      if (message === null) this.drop(replay.filter);
+      else if (message !== undefined) deliver(this.order.inPlaceOf(message), replay.target);
     }
   }
 
-  private wait(backlog: Backlog, verdict: Promise<void>): void {
-    this.waiting = backlog;
+  private wait(replay: RetainedReplay, verdict: Promise<void>): void {
+    this.waiting = replay;
     const known = (): void => {
       // The session may have ended or restarted meanwhile.
-      if (this.waiting !== backlog) return;
+      if (this.waiting !== replay) return;
       this.waiting = null;
       this.pump();
     };
