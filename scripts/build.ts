@@ -5,7 +5,7 @@ import { chmodSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, st
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build, type Plugin } from 'esbuild';
-import { OPTIONAL_FEATURES } from '../src/base/packages.ts';
+import { OPTIONAL_FEATURES } from '../src/base/system/packages.ts';
 import { lazyBuiltins } from './build/builtins.ts';
 import { CORE, coreApart, oneCore } from './build/core.ts';
 import { writeDeclarations } from './build/declarations.ts';

@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ERRORS } from '../src/base/errors.ts';
-import { MESSAGES } from '../src/base/messages.ts';
+import { MESSAGES } from '../src/base/log/messages.ts';
 import { FOREIGN } from '../src/config/schema/foreign.ts';
 import { cliMarkdown } from './docs/cli-reference.ts';
 import { metricsMarkdown } from './docs/metrics.ts';

@@ -82,7 +82,7 @@ const COMMENTED = /\.(?:tsx?|[cm]?js|c|py|sh)$/;
 const TYPE_CYCLE_FILES = 3;
 
 /** May keep state that all gateways of a process share: the helper for name lookups, libc, and a read of /proc. */
-const PROCESS_WIDE: readonly string[] = ['outbound/lookup.ts', 'base/libc.ts', 'transport/liveness.ts'];
+const PROCESS_WIDE: readonly string[] = ['outbound/lookup.ts', 'base/system/libc.ts', 'transport/liveness.ts'];
 
 /** Files that run at import time by design: the command, and worker threads. */
 function isEntry(file: string): boolean {
@@ -95,7 +95,13 @@ function isPage(file: string): boolean {
 }
 
 /** Code that the pages share with the gateway. It imports only types. */
-const FOR_PAGES = ['admin/client.ts', 'base/backoff.ts', 'base/csv.ts', 'base/frame-tag.ts', 'base/phrases.ts'];
+const FOR_PAGES = [
+  'admin/client.ts',
+  'base/backoff.ts',
+  'base/text/csv.ts',
+  'base/text/frame-tag.ts',
+  'base/text/phrases.ts',
+];
 
 const TYPE_DECLARATIONS = ['ClassDeclaration', 'TSInterfaceDeclaration', 'TSTypeAliasDeclaration'];
 

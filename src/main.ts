@@ -34,7 +34,7 @@ if (isStart && process.features.inspector && !`${process.execArgv} ${process.env
 /** A closed pipe (`tidegate sub ... | head`) ends the command successfully; a full disk is an error. */
 async function onWritten(error: NodeJS.ErrnoException): Promise<void> {
   if (error.code === 'EPIPE') process.exit(0);
-  const { systemErrorText } = await import('./base/system-error.ts');
+  const { systemErrorText } = await import('./base/system/system-error.ts');
   process.stderr.write(`tidegate: standard output: ${systemErrorText(error)}\n`, () => process.exit(1));
 }
 

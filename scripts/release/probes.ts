@@ -10,7 +10,7 @@ import path from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { connectAsync, type IClientOptions, type MqttClient } from 'mqtt';
-import { type FeatureName, OPTIONAL_FEATURES, type OptionalFeature } from '../../src/base/packages.ts';
+import { type FeatureName, OPTIONAL_FEATURES, type OptionalFeature } from '../../src/base/system/packages.ts';
 import { ARGON2ID } from '../../src/formats/hash-formats.ts';
 
 export interface Installation {

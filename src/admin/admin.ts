@@ -100,8 +100,8 @@ import type { RuleSample, RuleStatus, RuleTrial } from '../addons/rules/rules.ts
 import type { SparkplugAccess } from '../addons/sparkplug/sparkplug.ts';
 import type { RealmView } from '../auth/auth.ts';
 import type { Clock } from '../base/clock.ts';
-import type { Ledger } from '../base/ledger.ts';
-import type { Level, Log } from '../base/log.ts';
+import type { Ledger } from '../base/flow/ledger.ts';
+import type { Level, Log } from '../base/log/log.ts';
 import type { Metrics } from '../base/metrics.ts';
 import type { Broker } from '../broker/broker.ts';
 import type { AuthConfig, HttpServerConfig, ListenerConfig, MqttConfig, PersistenceConfig } from '../config/config.ts';

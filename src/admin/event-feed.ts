@@ -3,10 +3,10 @@
 // others.
 
 import type { ServerResponse } from 'node:http';
-import { brief } from '../base/brief.ts';
 import type { Timer } from '../base/clock.ts';
-import { limitLog } from '../base/log.ts';
+import { limitLog } from '../base/log/log.ts';
 import type { Cell } from '../base/metrics.ts';
+import { brief } from '../base/text/brief.ts';
 import type { BrokerEvent, ClientView } from '../broker/broker.ts';
 import type { BridgeView, ConsoleOptions, JsonObject } from './admin.ts';
 import { booksOf } from './api/books.ts';

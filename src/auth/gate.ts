@@ -2,7 +2,7 @@
 // that a connection storm has a bounded cost. Requesters (addresses, clients) take turns in a WaitingLine, so a heavy
 // one delays only itself. Jobs of closed connections are dropped. Every caller gets a result.
 import { type Clock, systemClock } from '../base/clock.ts';
-import { LATE_MS, WaitingLine } from '../base/waiting-line.ts';
+import { LATE_MS, WaitingLine } from '../base/flow/waiting-line.ts';
 
 /** The requester of a job. */
 export interface Asker {

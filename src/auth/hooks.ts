@@ -4,7 +4,7 @@
 // than 5 s refuses; this is counted and logged.
 import type { Clock } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
-import { type Log, limitLog } from '../base/log.ts';
+import { type Log, limitLog } from '../base/log/log.ts';
 import type { Metrics } from '../base/metrics.ts';
 import { NOT_AUTHORIZED, SERVER_UNAVAILABLE } from '../mqtt/reason.ts';
 import type { Action } from './acl/rules.ts';

@@ -3,11 +3,11 @@
 // names are hashed and the oldest entries evicted. A user locked out by others can still log in from an address that
 // has succeeded before. An IPv6 /64 is counted too, with higher limits: it may be one guesser, or a whole LAN.
 import { backoffMs } from '../base/backoff.ts';
-import { boundedKey, brief } from '../base/brief.ts';
 import type { Clock } from '../base/clock.ts';
-import { type Log, limitLog } from '../base/log.ts';
-import { remember } from '../base/lru.ts';
-import { ownerOf } from '../base/networks.ts';
+import { remember } from '../base/collections/bounded.ts';
+import { type Log, limitLog } from '../base/log/log.ts';
+import { ownerOf } from '../base/net/networks.ts';
+import { boundedKey, brief } from '../base/text/brief.ts';
 import type { AuthConfig } from '../config/config.ts';
 import { addressTest } from './address.ts';
 

@@ -3,9 +3,9 @@
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { errorText } from '../base/errors.ts';
-import type { Log } from '../base/log.ts';
-import { readRegularFile } from '../base/regular-file.ts';
-import { replaceFileSync } from '../base/replace-file.ts';
+import type { Log } from '../base/log/log.ts';
+import { readRegularFile } from '../base/system/regular-file.ts';
+import { replaceFileSync } from '../base/system/replace-file.ts';
 
 const VERSION = 1;
 

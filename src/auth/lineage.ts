@@ -8,9 +8,9 @@
 // A name that is not in the history is judged in the same way, by the path that it contains.
 import { createHash } from 'node:crypto';
 import { realpathSync } from 'node:fs';
-import { isPemText } from '../base/pem.ts';
-import { readRegularFile } from '../base/regular-file.ts';
-import { decodeText } from '../base/user-text.ts';
+import { isPemText } from '../base/net/pem.ts';
+import { readRegularFile } from '../base/system/regular-file.ts';
+import { decodeText } from '../base/text/user-text.ts';
 import type { Identity } from './auth.ts';
 import type { KnownListener, KnownRealm, RealmHistory } from './lineage-file.ts';
 import type { AuthOptions, ListenerAuthOptions } from './options.ts';

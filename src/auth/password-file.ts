@@ -2,7 +2,7 @@
 // mosquitto 2.1: an invalid line aborts the load and is reported by file and line, never by content. Comments start
 // with # in the first column. As in mosquitto, lines without a colon, including blank ones, are skipped.
 
-import { asItLooks } from '../base/user-text.ts';
+import { asItLooks } from '../base/text/user-text.ts';
 import { missingPackage, type PasswordHash, parseHash } from '../formats/password-hash.ts';
 import { lineError, readTextFile, type TextFile, trim } from './text-file.ts';
 

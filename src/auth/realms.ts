@@ -5,8 +5,8 @@
 
 import type { Clock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
-import type { Ledger } from '../base/ledger.ts';
-import type { Log } from '../base/log.ts';
+import type { Ledger } from '../base/flow/ledger.ts';
+import type { Log } from '../base/log/log.ts';
 import type { Metrics } from '../base/metrics.ts';
 import type { Book } from '../formats/accounts.ts';
 import type { Accounts, Reading } from './accounts/accounts.ts';

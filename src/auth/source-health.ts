@@ -1,6 +1,6 @@
 // Logs the outages of a remote source of users, keys or rights: its failures, at a limited rate, and its recovery.
 import type { Clock } from '../base/clock.ts';
-import { type Log, limitLog } from '../base/log.ts';
+import { type Log, limitLog } from '../base/log/log.ts';
 
 const LOG_PERIOD_MS = 10_000;
 

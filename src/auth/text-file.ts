@@ -2,8 +2,8 @@
 // failure is an error that names the path.
 
 import { errorCode, errorText, GatewayError } from '../base/errors.ts';
-import { loadRegularFile } from '../base/regular-file.ts';
-import { decodeText, NOT_UTF8, undecodableAt } from '../base/user-text.ts';
+import { loadRegularFile } from '../base/system/regular-file.ts';
+import { decodeText, NOT_UTF8, undecodableAt } from '../base/text/user-text.ts';
 
 /** About 300,000 users with the longest hashes; small enough to read at once. */
 const LARGEST_BYTES = 64 * 1024 * 1024;

@@ -1,7 +1,7 @@
 // A bounded cache whose entries expire. Keys may contain secrets, so only their HMACs are stored.
 import { createHmac, randomBytes } from 'node:crypto';
 import type { Clock } from '../base/clock.ts';
-import { remember } from '../base/lru.ts';
+import { remember } from '../base/collections/bounded.ts';
 
 export class TimedCache<T> {
   private readonly most: number;

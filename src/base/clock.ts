@@ -2,7 +2,7 @@
 // process alive unless you ask it to.
 
 import { uptime } from 'node:os';
-import { textOrEmpty } from './optional-files.ts';
+import { textOrEmpty } from './system/optional-files.ts';
 
 export interface Timer {
   cancel(): void;

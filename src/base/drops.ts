@@ -1,7 +1,7 @@
 // The one table of reasons why a message was not delivered, and the one call that reports it: `metrics.drops.report()`.
 // Keeps a count for each reason and its latest cases. Memory is bounded, and reporting allocates nothing once a
 // reason's list is full. A drop is reported once, by the stage that gives the message up.
-import { brief } from './brief.ts';
+import { brief } from './text/brief.ts';
 
 interface ReasonRow {
   readonly text: string;

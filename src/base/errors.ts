@@ -1,6 +1,6 @@
 // The table of errors: stable code, exit code and message. Expected outcomes (refused, dropped, queued) are return
 // values, never errors. Wire errors are ProtocolError, which alone determines the MQTT 5.0 reason code (section 2.4).
-import { PHRASES } from './phrases.ts';
+import { PHRASES } from './text/phrases.ts';
 
 interface ErrorRow {
   readonly text: string;

@@ -4,7 +4,7 @@
 //
 //   | 0A CE | trace id, 16 bytes | span id, 8 bytes |       00-<trace id, 32 hex>-<span id, 16 hex>-01
 import { randomBytes } from 'node:crypto';
-import { isTooCostly, parseJson } from '../base/json.ts';
+import { isTooCostly, parseJson } from '../base/text/json.ts';
 import type { Properties } from '../mqtt/property.ts';
 import { traceOf, traceparentOf, withTraceparent } from '../mqtt/traceparent.ts';
 import type { TraceForm } from './bridge.ts';

@@ -52,6 +52,7 @@
 
 import type { Access, Identity, Verdict } from '../auth/auth.ts';
 import type { DropCause } from '../base/drops.ts';
+import type { Source } from '../base/flow/flow.ts';
 import type { Service } from '../base/service.ts';
 import type { ArrivalTime } from '../mqtt/arrival-time.ts';
 import type { Message, Origin, Publication, Via } from '../mqtt/message.ts';
@@ -174,12 +175,6 @@ export interface LocalClient {
   /** Call when the source has closed. */
   relieved(source: Source): void;
   close(): void;
-}
-
-/** An input that can be paused. */
-export interface Source {
-  pause(): void;
-  resume(): void;
 }
 
 /** A client as shown in REST, the console and `ctl`. */

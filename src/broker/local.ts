@@ -4,14 +4,15 @@
 
 import type { Access, Identity } from '../auth/auth.ts';
 import { partyOf } from '../base/drops.ts';
-import { type Log, limitLog } from '../base/log.ts';
+import type { Source } from '../base/flow/flow.ts';
+import { type Log, limitLog } from '../base/log/log.ts';
 import type { ArrivalTime } from '../mqtt/arrival-time.ts';
 import { type Message, type Origin, Publication } from '../mqtt/message.ts';
 import { deferred, type PublishOutcome } from '../mqtt/outcome.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import type { Clearance, Recourse, RouteSlot, Submitter } from './admission/admission.ts';
-import type { LocalClient, LocalOptions, LocalSubscription, Source } from './broker.ts';
+import type { LocalClient, LocalOptions, LocalSubscription } from './broker.ts';
 import { LocalTarget } from './local-target.ts';
 import type { Policies, TopicPlan } from './policy/policy.ts';
 import { releasable } from './session/origin.ts';

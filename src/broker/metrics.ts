@@ -1,7 +1,7 @@
 // Exposes the counters of session/, router/ and delivery/ as metrics. Declared once by broker/base.ts; read on demand.
 
 import { DROP_REASONS, type DropCause } from '../base/drops.ts';
-import { KINDS } from '../base/ledger.ts';
+import { KINDS } from '../base/flow/ledger.ts';
 import type { Labels, Metrics } from '../base/metrics.ts';
 import type { Core } from './session/session.ts';
 import { subscriptionTotal } from './session/subscribe/subscriptions.ts';

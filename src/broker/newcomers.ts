@@ -1,7 +1,7 @@
 // Limits on new connections: rate, number awaiting admission, and total memory. broker/base.ts calls it for each new
 // connection. Closes nothing itself.
 import type { Clock } from '../base/clock.ts';
-import type { Ledger } from '../base/ledger.ts';
+import type { Ledger } from '../base/flow/ledger.ts';
 import type { SessionLimits } from './session/session.ts';
 import { connectionLimit } from './session/weight.ts';
 

@@ -3,7 +3,7 @@
 
 import { getHeapStatistics } from 'node:v8';
 import type { Timer } from '../base/clock.ts';
-import { TokenBucket } from '../base/token-bucket.ts';
+import { TokenBucket } from '../base/flow/token-bucket.ts';
 import { Publication } from '../mqtt/message.ts';
 import { isTopicName } from '../mqtt/topic.ts';
 import type { QueueSet } from '../queue/queue.ts';

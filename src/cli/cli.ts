@@ -102,7 +102,7 @@
 import { PassThrough } from 'node:stream';
 import { Command, CommanderError, Help } from 'commander';
 import { ERRORS, errorText, GatewayError } from '../base/errors.ts';
-import { maskUrl } from '../base/url.ts';
+import { maskUrl } from '../base/net/url.ts';
 import { version } from '../base/version.ts';
 import { ConfigError, formatProblem } from '../config/problem.ts';
 import type { Context, Io, Register } from './command.ts';

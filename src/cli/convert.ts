@@ -6,7 +6,7 @@ import { writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
 import { GatewayError } from '../base/errors.ts';
-import { systemErrorText } from '../base/system-error.ts';
+import { systemErrorText } from '../base/system/system-error.ts';
 import { type ConvertedTree, effective, parseText, readForConvert, type SourceForm } from '../config/converting.ts';
 import { formatProblem } from '../config/problem.ts';
 import { writeHocon, writeToml } from '../config/text/write.ts';

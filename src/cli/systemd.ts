@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import type { Readable, Writable } from 'node:stream';
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
-import { type Log, limitLog } from '../base/log.ts';
+import { type Log, limitLog } from '../base/log/log.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 

@@ -1,7 +1,7 @@
 // What the commands share in handling their arguments: errors, and repeated options. Source: sysexits(3), EX_USAGE.
 
 import { GatewayError } from '../base/errors.ts';
-import { systemErrorText } from '../base/system-error.ts';
+import { systemErrorText } from '../base/system/system-error.ts';
 
 /** A CLI-USAGE error. @param text one line, without the command's name */
 export function usage(text: string): GatewayError {

@@ -6,8 +6,8 @@
 import { closeSync, openSync, realpathSync } from 'node:fs';
 import { dirname, extname, isAbsolute, join, resolve, sep } from 'node:path';
 import { GatewayError } from '../base/errors.ts';
-import { readBounded } from '../base/regular-file.ts';
-import { decodeText, hasByteOrderMark, plainLines } from '../base/user-text.ts';
+import { readBounded } from '../base/system/regular-file.ts';
+import { decodeText, hasByteOrderMark, plainLines } from '../base/text/user-text.ts';
 import { buildConfig } from './build/build.ts';
 import type { Config, Loaded, LoadOptions, Tree } from './config.ts';
 import { dropInNames, FOLDER, KEPT_NAME, layOver, rawLeaves, rawOf, removeRaw, withoutOrphans } from './drop-ins.ts';

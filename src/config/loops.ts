@@ -1,7 +1,7 @@
 // Loop detection for NNG bridges. Finds a rule whose messages leave over another bridge as frames that the rule would
 // take again. Only warns, because a relay between two processes looks the same. A message never goes back through a
 // bridge of the same name, so those cannot loop.
-import { tagBytes } from '../base/frame-tag.ts';
+import { tagBytes } from '../base/text/frame-tag.ts';
 import type {
   ForwardRuleConfig,
   NngConfig,

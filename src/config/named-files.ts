@@ -1,5 +1,5 @@
 // The files that a configuration names, found by the `file` of their keys in the schema. Pure: it opens none of them.
-import { isPemText } from '../base/pem.ts';
+import { isPemText } from '../base/net/pem.ts';
 import { BlockScope } from './effects.ts';
 import { memberKey } from './reload.ts';
 import type { FileUse, Key } from './schema/key.ts';

@@ -3,8 +3,8 @@
 // path to a changed value is copied.
 
 import { resolve } from 'node:path';
-import { readBounded } from '../base/regular-file.ts';
-import { decodeSecret } from '../base/user-text.ts';
+import { readBounded } from '../base/system/regular-file.ts';
+import { decodeSecret } from '../base/text/user-text.ts';
 import { fileError, type Position, type Problem } from './problem.ts';
 import { DiskSnapshot } from './snapshot.ts';
 import { parsePath } from './text/hocon.ts';

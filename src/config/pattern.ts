@@ -1,9 +1,9 @@
 // Compiles user-supplied regular expressions for V8's linear engine. Its run time is bounded by the input length, which
-// is itself limited (base/linear-pattern.ts). Called by build code for routes. Features the engine lacks (back
+// is itself limited (base/text/linear-pattern.ts). Called by build code for routes. Features the engine lacks (back
 // references, look-around) are refused when the configuration is read; counts are expanded (counts.ts). It has no i
 // flag either, so case is ignored by writing both cases into the pattern.
 import { setFlagsFromString } from 'node:v8';
-import { LinearPattern, statesOf } from '../base/linear-pattern.ts';
+import { LinearPattern, statesOf } from '../base/text/linear-pattern.ts';
 import { writeOut } from './counts.ts';
 
 const MAX_LENGTH = 1000;

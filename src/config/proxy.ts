@@ -1,7 +1,7 @@
 // Types of the effective proxy configuration: proxy.<name>, routes, filters, upstreams.<name>. Made by
 // config/build/proxy.ts; read by the wiring (gateway/options.ts), which passes it to proxy/. Keys, their types and
 // descriptions are in config/schema/proxy.ts; this file adds only names and derived fields.
-import type { AddressTest } from '../base/networks.ts';
+import type { AddressTest } from '../base/net/networks.ts';
 import type { TlsClientConfig, TlsNameConfig, TlsServerConfig } from './listeners.ts';
 import type { Position } from './problem.ts';
 import type { Effective } from './schema/effective.ts';

@@ -3,9 +3,9 @@
 // section 4.7 (filters); NanoMQ's units (1024, `m` is minutes).
 
 import { isIP } from 'node:net';
-import { networkTest } from '../base/networks.ts';
-import { PHRASES, phrase } from '../base/phrases.ts';
-import { parseSpUrl, spScheme } from '../base/sp-url.ts';
+import { networkTest } from '../base/net/networks.ts';
+import { parseSpUrl, spScheme } from '../base/net/sp-url.ts';
+import { PHRASES, phrase } from '../base/text/phrases.ts';
 import { intersect } from '../mqtt/topic-sets.ts';
 
 const SIZE = /^(\d{1,15}(?:\.\d{1,6})?)\s*(b|kb?|kib|mb?|mib|gb?|gib)?$/i;

@@ -1,7 +1,7 @@
 // Reads and writes users, groups and roles in mosquitto's dynamic security JSON format. Errors never include a hash.
 // Sources: files of mosquitto 2.0.11 and 2.1.
 
-import { JsonTextError, parseJsonText } from '../base/user-text.ts';
+import { JsonTextError, parseJsonText } from '../base/text/user-text.ts';
 import {
   type Account,
   type AccountRole,

@@ -3,7 +3,7 @@
 // hash in an error, or compute anything slow on the event loop. Sources: the files of mosquitto 1.6, 2.0 and 2.1.
 import { createHash, pbkdf2, randomBytes, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
-import { strictBase64 } from '../base/base64.ts';
+import { strictBase64 } from '../base/bytes/base64.ts';
 
 export interface HashFormat {
   /** As in `tidegate passwd -H`. */

@@ -6,7 +6,7 @@ import type { AccountsChange } from '../auth/accounts/accounts.ts';
 import { CONTROL_TOPIC } from '../auth/authorizer.ts';
 import type { AccessControl } from '../auth/chain.ts';
 import { errorText } from '../base/errors.ts';
-import { type Log, limitLog } from '../base/log.ts';
+import { type Log, limitLog } from '../base/log/log.ts';
 import type { Engine, LocalClient } from '../broker/broker.ts';
 import type { Publication } from '../mqtt/message.ts';
 import type { AccountCommands } from './account-commands.ts';

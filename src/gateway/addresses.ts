@@ -3,8 +3,8 @@
 // else can refuse the change. An address that cannot be had refuses a change; a start waits for one that does not exist
 // yet or that only a kept change asks for, and an NNG bridge that did not listen before waits for any.
 import { errorText, GatewayError } from '../base/errors.ts';
-import type { Log } from '../base/log.ts';
-import { parseSpUrl } from '../base/sp-url.ts';
+import type { Log } from '../base/log/log.ts';
+import { parseSpUrl } from '../base/net/sp-url.ts';
 import type { NngBridgeConfig } from '../config/bridges.ts';
 import type { Config } from '../config/config.ts';
 import { nngBridges } from '../config/nng-bridges.ts';

@@ -15,7 +15,7 @@ import type {
   Trial,
   TrialResult,
 } from '../admin/admin.ts';
-import { snakeKeys } from '../base/snake-keys.ts';
+import { snakeKeys } from '../base/text/snake-keys.ts';
 import type { BridgeOptions, BridgeStatus, BridgeType } from '../bridge/bridge.ts';
 import { publishOf } from '../bridge/nng/incoming.ts';
 import { buildFrame } from '../bridge/nng/outgoing.ts';

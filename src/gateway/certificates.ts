@@ -1,6 +1,6 @@
 // The part that checks the TLS material of every client and server before a change, and watches its expiry. Also lists
 // subjects and expiry dates for REST (/certificates) and `tidegate doctor`. Those who use the material take it from
-// base/tls-source.ts.
+// base/net/tls-source.ts.
 
 import { X509Certificate } from 'node:crypto';
 import { statSync } from 'node:fs';
@@ -8,16 +8,16 @@ import { resolve } from 'node:path';
 import type { CertificateView } from '../admin/admin.ts';
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
-import type { Log } from '../base/log.ts';
+import type { Log } from '../base/log/log.ts';
 import type { MetricSpec, Metrics } from '../base/metrics.ts';
-import { isPemText } from '../base/pem.ts';
-import { PHRASES } from '../base/phrases.ts';
-import { readRegularFile } from '../base/regular-file.ts';
-import { systemErrorText } from '../base/system-error.ts';
-import { clientContext, readAuthorities } from '../base/tls-files.ts';
-import { stampOf, tlsFiles } from '../base/tls-source.ts';
-import { decodeText } from '../base/user-text.ts';
-import { PEM_CERTIFICATE, weakBits } from '../base/weak-keys.ts';
+import { isPemText } from '../base/net/pem.ts';
+import { clientContext, readAuthorities } from '../base/net/tls-files.ts';
+import { stampOf, tlsFiles } from '../base/net/tls-source.ts';
+import { PEM_CERTIFICATE, weakBits } from '../base/net/weak-keys.ts';
+import { readRegularFile } from '../base/system/regular-file.ts';
+import { systemErrorText } from '../base/system/system-error.ts';
+import { PHRASES } from '../base/text/phrases.ts';
+import { decodeText } from '../base/text/user-text.ts';
 import type { Config, Tree, TreeValue } from '../config/config.ts';
 import type { TlsClientConfig, TlsNameConfig } from '../config/listeners.ts';
 import { nngBridges } from '../config/nng-bridges.ts';

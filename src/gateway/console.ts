@@ -20,7 +20,7 @@ import type { MetricsServer } from '../admin/metrics/server.ts';
 import type { AccessControl } from '../auth/chain.ts';
 import { errorText } from '../base/errors.ts';
 import type { Service } from '../base/service.ts';
-import { snakeKeys } from '../base/snake-keys.ts';
+import { snakeKeys } from '../base/text/snake-keys.ts';
 import { version } from '../base/version.ts';
 import type { Engine } from '../broker/broker.ts';
 import type { Config, HttpServerConfig, MetricsConfig } from '../config/config.ts';

@@ -3,7 +3,7 @@
 // left out.
 import { dirname } from 'node:path';
 import { ResumedClock, systemClock } from '../base/clock.ts';
-import { nullLog } from '../base/log.ts';
+import { nullLog } from '../base/log/log.ts';
 import type { Config, Loaded } from '../config/config.ts';
 import { Addresses } from './addresses.ts';
 import { Gateway, type GatewayParts } from './gateway.ts';

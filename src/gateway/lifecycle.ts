@@ -5,13 +5,14 @@
 //  - One change runs at a time (running.ts sees to that), and none commits once a stop has begun.
 //  - Parts stop in reverse order, each within what is left of the deadline. A stopped part starts again with the next
 //    change.
+
+import type { BlockPool } from '../base/bytes/writer.ts';
 import { type ResumedClock, within } from '../base/clock.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
-import type { Ledger } from '../base/ledger.ts';
-import type { Log } from '../base/log.ts';
+import type { Ledger } from '../base/flow/ledger.ts';
+import type { Turn } from '../base/flow/turn.ts';
+import type { Log } from '../base/log/log.ts';
 import type { Metrics } from '../base/metrics.ts';
-import type { Turn } from '../base/turn.ts';
-import type { BlockPool } from '../base/writer.ts';
 import type { Config, Loaded } from '../config/config.ts';
 import { type Change, diffConfig } from '../config/reload.ts';
 import type { ClusterRole } from './cluster/role.ts';

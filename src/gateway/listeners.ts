@@ -2,8 +2,8 @@
 // their certificates by certificates.ts. Connections belong to the broker; closing a listener does not affect them.
 
 import type { AccessControl } from '../auth/chain.ts';
-import { isLoopback } from '../base/networks.ts';
-import { withHint } from '../base/refusals.ts';
+import { withHint } from '../base/log/refusals.ts';
+import { isLoopback } from '../base/net/networks.ts';
 import type { Broker, ListenerContext } from '../broker/broker.ts';
 import type { ListenerConfig } from '../config/listeners.ts';
 import type { Accept, Bound, Listener, Occupancy, Reject } from '../transport/transport.ts';

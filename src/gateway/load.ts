@@ -3,7 +3,7 @@
 // Being slow is no fault, so it neither degrades the gateway nor fails a trial.
 import { performance } from 'node:perf_hooks';
 import { processCpuMs, type Timer } from '../base/clock.ts';
-import type { Turn } from '../base/turn.ts';
+import type { Turn } from '../base/flow/turn.ts';
 import type { Common, Part, Prepared } from './lifecycle.ts';
 
 const LOOK_MS = 2500;

@@ -1,8 +1,9 @@
 // Keeps recent log lines in memory for the console and the event stream. Bounded, and filtered by the log's level.
 // Wraps the Log that every stage gets.
-import { brief } from '../base/brief.ts';
-import type { Fields, Level, Log } from '../base/log.ts';
-import { ALWAYS, MESSAGES, type MsgId } from '../base/messages.ts';
+
+import type { Fields, Level, Log } from '../base/log/log.ts';
+import { ALWAYS, MESSAGES, type MsgId } from '../base/log/messages.ts';
+import { brief } from '../base/text/brief.ts';
 
 export interface TailLine {
   /** Wall-clock milliseconds. */

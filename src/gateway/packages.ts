@@ -1,7 +1,7 @@
 // Finds the optional npm packages that a configuration needs and this installation lacks. Called by `tidegate check`
 // and `tidegate doctor`. Each package is loaded, because an addon may be installed without having been compiled.
 import { createRequire } from 'node:module';
-import { type FeatureName, missingText, OPTIONAL_FEATURES } from '../base/packages.ts';
+import { type FeatureName, missingText, OPTIONAL_FEATURES } from '../base/system/packages.ts';
 import type { Config } from '../config/config.ts';
 import { nngBridges } from '../config/nng-bridges.ts';
 import type { Position, Problem } from '../config/problem.ts';

@@ -4,8 +4,8 @@
 import type { Absentees } from '../auth/auth.ts';
 import { errorText } from '../base/errors.ts';
 import { Metrics } from '../base/metrics.ts';
-import { readRegularFile } from '../base/regular-file.ts';
-import { decodeText, parseJsonText } from '../base/user-text.ts';
+import { readRegularFile } from '../base/system/regular-file.ts';
+import { decodeText, parseJsonText } from '../base/text/user-text.ts';
 import type { SchemaCheck } from '../broker/policy/payload.ts';
 import type { Policies, Quotas } from '../broker/policy/policy.ts';
 import type { Config, Problem, ValidationConfig } from '../config/config.ts';

@@ -2,7 +2,7 @@
 // are made sure of by addresses.ts, their certificates by certificates.ts.
 import type { AccessControl } from '../auth/chain.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
-import { LogFile } from '../base/log-file.ts';
+import { LogFile } from '../base/log/log-file.ts';
 import type { Engine } from '../broker/broker.ts';
 import type { ProxyConfig } from '../config/config.ts';
 import type { Proxies } from '../proxy/proxies.ts';

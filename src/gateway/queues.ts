@@ -4,7 +4,7 @@
 import type { QueueControl, QueueMove, QueueView } from '../admin/admin.ts';
 import { type Timer, within } from '../base/clock.ts';
 import type { MetricSpec } from '../base/metrics.ts';
-import { PHRASES, phrase } from '../base/phrases.ts';
+import { PHRASES, phrase } from '../base/text/phrases.ts';
 import type { Engine } from '../broker/broker.ts';
 import { ENDED } from '../broker/delivery/leftovers.ts';
 import type { Config } from '../config/config.ts';

@@ -2,9 +2,9 @@
 // console.ts; computed on request. Reads the store's metrics, never its files.
 import { dirname } from 'node:path';
 import type { Json, JsonObject } from '../admin/admin.ts';
-import { roomIn } from '../base/disk-room.ts';
 import type { Metrics } from '../base/metrics.ts';
-import { maskUrl } from '../base/url.ts';
+import { maskUrl } from '../base/net/url.ts';
+import { roomIn } from '../base/system/disk-room.ts';
 import type { PersistenceConfig } from '../config/config.ts';
 import { WEARING_BYTES_A_DAY } from '../store/journal/wear.ts';
 

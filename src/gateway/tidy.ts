@@ -10,9 +10,9 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { performance } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { Backoff } from '../base/backoff.ts';
+import { LARGE_MESSAGES } from '../base/bytes/partial-message.ts';
 import { type Clock, processCpuMs, type Timer } from '../base/clock.ts';
-import { optionalLibc } from '../base/libc.ts';
-import { LARGE_MESSAGES } from '../base/partial-message.ts';
+import { optionalLibc } from '../base/system/libc.ts';
 
 const LOOK_MS = 5000;
 /** CPU thresholds, as fractions of one core: light load and idle. */
@@ -73,7 +73,7 @@ export class Tidy {
     this.parts = parts;
   }
 
-  /** @param counted bytes currently held on behalf of peers (base/ledger.ts) */
+  /** @param counted bytes currently held on behalf of peers (base/flow/ledger.ts) */
   start(counted: () => number = () => 0): void {
     const { clock, cpuUs, busyMs, heap } = this.parts;
     this.last = { atMs: clock.mono(), cpuUs: cpuUs(), busyMs: busyMs(), share: 1 };

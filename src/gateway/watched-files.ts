@@ -2,8 +2,8 @@
 // gateway's own bounded parser.
 
 import { stat } from 'node:fs/promises';
-import { loadRegularFile } from '../base/regular-file.ts';
-import { decodeText, parseJsonText } from '../base/user-text.ts';
+import { loadRegularFile } from '../base/system/regular-file.ts';
+import { decodeText, parseJsonText } from '../base/text/user-text.ts';
 import type { Node } from '../config/text/node.ts';
 import { parseToml } from '../config/text/toml.ts';
 import type { WatchedFiles } from '../proxy/proxy.ts';

@@ -2,7 +2,7 @@
 // subscription of library.ts. Without the limit, a handler that waits for the publisher's next step would deadlock.
 import type { Clock } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
-import type { Log } from '../base/log.ts';
+import type { Log } from '../base/log/log.ts';
 import type { Hold, Publication } from '../mqtt/message.ts';
 import { IMPLEMENTATION_SPECIFIC_ERROR, SUCCESS } from '../mqtt/reason.ts';
 

@@ -13,7 +13,7 @@ import { isIP } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { systemClock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
-import { type Log, nullLog } from '../base/log.ts';
+import { type Log, nullLog } from '../base/log/log.ts';
 import type { BridgeStatus } from '../bridge/bridge.ts';
 import type { ClientView, LocalClient, LocalSubscription } from '../broker/broker.ts';
 import { loadConfig } from '../config/load.ts';
@@ -33,7 +33,7 @@ import { HandlerAcks } from './handler-acks.ts';
 
 export type { AuthHooks, HookAnswer, HookClient, RefusalCode } from '../auth/hooks.ts';
 export { GatewayError } from '../base/errors.ts';
-export type { Fields, Level, Log } from '../base/log.ts';
+export type { Fields, Level, Log } from '../base/log/log.ts';
 export type { BridgeState, BridgeStatus } from '../bridge/bridge.ts';
 export type { ClientView } from '../broker/broker.ts';
 export type { DeliveredInstead, GatewayHooks, PublishedMessage, Publisher } from '../gateway/plugins/hooks.ts';

@@ -24,7 +24,7 @@
 // most one ack_delay later than it would without delays. A publisher that takes time between its messages is tried
 // again, and on a long line a full window of such messages can pass for a stream.
 import type { Clock, Timer } from '../base/clock.ts';
-import { TokenBucket } from '../base/token-bucket.ts';
+import { TokenBucket } from '../base/flow/token-bucket.ts';
 import type { Hold } from './message.ts';
 import { ReportPeriod } from './report-period.ts';
 

@@ -1,6 +1,6 @@
 // Converts an Arrival (how a client connected) to and from JSON. The text appears in session and publisher rows and in
 // `tidegate store` lines. Unreadable input becomes null (unknown), which auth/ denies.
-import { isRecord } from '../base/json.ts';
+import { isRecord } from '../base/text/json.ts';
 import type { Arrival, Via } from './message.ts';
 
 const VIAS: readonly Via[] = ['anonymous', 'unchecked', 'users', 'token', 'ldap', 'http', 'certificate', 'hook'];

@@ -6,11 +6,11 @@
 // The reader takes every spelling that any writer has used. It names the members that it has no use for instead of
 // refusing them, because programs have always been free to send members of their own.
 import { isUtf8 } from 'node:buffer';
-import { strictBase64 } from '../base/base64.ts';
+import { strictBase64 } from '../base/bytes/base64.ts';
 import { PLAUSIBLE_MS } from '../base/clock.ts';
-import { isRecord, parseJson } from '../base/json.ts';
-import { compact, memberOf } from '../base/json-source.ts';
-import { jsonProblem } from '../base/user-text.ts';
+import { isRecord, parseJson } from '../base/text/json.ts';
+import { compact, memberOf } from '../base/text/json-source.ts';
+import { jsonProblem } from '../base/text/user-text.ts';
 import { type ArrivalTime, givenTime, LATEST_MS } from './arrival-time.ts';
 import { MESSAGE_PROPERTIES, unmetRequirement } from './message-property.ts';
 import type { Qos } from './packet.ts';

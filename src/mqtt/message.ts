@@ -2,10 +2,10 @@
 // handled: a reusable view of the input bytes, valid until the handler returns. A Message is the copy that outlives
 // them: in flight, queued, retained or spooled.
 
+import { SHARE_BYTES, SharedBytes } from '../base/bytes/shared-bytes.ts';
+import { PIECE_BYTES, type Slab } from '../base/bytes/slab.ts';
 import type { Clock } from '../base/clock.ts';
-import { textBytes } from '../base/ledger.ts';
-import { SHARE_BYTES, SharedBytes } from '../base/shared-bytes.ts';
-import { PIECE_BYTES, type Slab } from '../base/slab.ts';
+import { textBytes } from '../base/flow/ledger.ts';
 import type { ArrivalTime } from './arrival-time.ts';
 import type { Qos, Version } from './packet.ts';
 import { type Properties, propertiesMemory } from './property.ts';

@@ -1,6 +1,6 @@
 // The table of MQTT 5.0 properties (section 2.2.2.2). Each row gives the identifier, wire type and packets that may
 // carry it. To add a property, add a row: its type, the codec, the store, REST publishing and `pub -D` follow from it.
-import { BUFFER_BYTES, OBJECT_BYTES, textBytes } from '../base/ledger.ts';
+import { BUFFER_BYTES, OBJECT_BYTES, textBytes } from '../base/flow/ledger.ts';
 import {
   AUTH,
   CONNACK,

@@ -3,7 +3,7 @@
 // payload field. Called by bridge/nng/ and rules/; without {json:}, only for a new rule or topic. Unknown placeholders
 // are left unchanged. A field never expands to several levels or a wildcard. Source: docs/concepts/nng-bridges.md,
 // docs/guides/local-analytics.md.
-import { jsonAt } from '../base/json.ts';
+import { jsonAt } from '../base/text/json.ts';
 import { captures } from './topic.ts';
 
 type Part =

@@ -1,7 +1,7 @@
 // One attempt to connect: the deadline and abort signal that all its steps share, and the error it ends with.
 import { systemClock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
-import { systemErrorText } from '../base/system-error.ts';
+import { systemErrorText } from '../base/system/system-error.ts';
 
 export interface AttemptOptions {
   /** Total for name lookup, connecting, tunnel and handshakes. Default 10,000. */

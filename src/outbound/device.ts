@@ -2,7 +2,7 @@
 // Linux chooses the way out by the destination. Source: socket(7), SO_BINDTODEVICE.
 import { Socket, type SocketConstructorOpts } from 'node:net';
 import { errorCode, errorText } from '../base/errors.ts';
-import { type Libc, loadLibc } from '../base/libc.ts';
+import { type Libc, loadLibc } from '../base/system/libc.ts';
 
 const [AF_INET, AF_INET6] = [2, 10];
 const [SOL_SOCKET, SO_BINDTODEVICE] = [1, 25];

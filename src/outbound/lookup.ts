@@ -4,7 +4,7 @@
 //    dial's timeout still leads to a connection.
 import { lookup } from 'node:dns/promises';
 import { isIP, isIPv6 } from 'node:net';
-import { remember } from '../base/lru.ts';
+import { remember } from '../base/collections/bounded.ts';
 import { LONGEST_LOOKUP_MS, type LookupAnswer, LookupHelper } from './lookup-helper.ts';
 
 export interface LookupOptions {

@@ -2,12 +2,12 @@
 // another attempt, from a peer that is not trusted. Source: RFC 8446, RFC 6066 section 3 (SNI), RFC 7301 (ALPN).
 import { isIP, type Socket } from 'node:net';
 import { type ConnectionOptions, checkServerIdentity, connect, type SecureContext, type TLSSocket } from 'node:tls';
-import { pskBytes } from '../base/ciphers.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
-import { UntrustedPeer } from '../base/system-tls.ts';
-import { type ClientTls, clientContext } from '../base/tls-files.ts';
-import { TlsSource } from '../base/tls-source.ts';
-import { weakKeyHint } from '../base/weak-keys.ts';
+import { pskBytes } from '../base/net/ciphers.ts';
+import { UntrustedPeer } from '../base/net/system-tls.ts';
+import { type ClientTls, clientContext } from '../base/net/tls-files.ts';
+import { TlsSource } from '../base/net/tls-source.ts';
+import { weakKeyHint } from '../base/net/weak-keys.ts';
 
 export interface SecureOptions {
   /** The dialed host, which the certificate must match unless serverName is set. */

@@ -4,9 +4,8 @@
 import { request } from 'node:http';
 import { isIP, type Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
-import { networkTest } from '../base/networks.ts';
-import { systemErrorText } from '../base/system-error.ts';
-import { SYSTEM_TLS } from '../base/system-tls.ts';
+import { networkTest } from '../base/net/networks.ts';
+import { SYSTEM_TLS } from '../base/net/system-tls.ts';
 import {
   basicAuthorization,
   checkProxyUrl,
@@ -14,7 +13,8 @@ import {
   hostOf,
   PROXY_FROM_ENVIRONMENT,
   urlHost,
-} from '../base/url.ts';
+} from '../base/net/url.ts';
+import { systemErrorText } from '../base/system/system-error.ts';
 import { type Attempt, dialError } from './attempt.ts';
 import type { Destination } from './outbound.ts';
 import { connectDirect } from './race.ts';

@@ -1,7 +1,7 @@
 // The lines of the proxy's access log: one per connection, NGINX-escaped or JSON. Entries never contain passwords.
 // Source: NGINX, ngx_stream_log_module (escape=default: bytes below 32, above 126, quote and backslash as \xXX; - for
 // missing values).
-import { escapeControls } from '../base/json.ts';
+import { escapeControls } from '../base/text/json.ts';
 import type { Facts } from './connect/facts.ts';
 
 /** 200 normal end, 400 invalid input, 403 not allowed, 500 no route, 502 no server, 503 limit reached. */

@@ -2,8 +2,8 @@
 // only; the listener is reopened only if its own settings (address, TLS files, etc.) change. Counts survive both.
 
 import { type Timer, within } from '../base/clock.ts';
-import { Denials } from '../base/denials.ts';
-import type { LogFile } from '../base/log-file.ts';
+import { Denials } from '../base/log/denials.ts';
+import type { LogFile } from '../base/log/log-file.ts';
 import { hintFor } from '../mqtt/codec/hint.ts';
 import type { Bound, Connection, Listener, Occupancy } from '../transport/transport.ts';
 import { type AccessEntry, clientFields, FAULTS } from './access-log.ts';

@@ -1,8 +1,9 @@
 // Proxy limits: concurrent connections and event rates per key, kept across reloads. Bounded: a key uses memory only
 // while it has an open connection or is among the most recently seen.
-import { boundedKey } from '../base/brief.ts';
-import { remember } from '../base/lru.ts';
-import { TokenBucket } from '../base/token-bucket.ts';
+
+import { remember } from '../base/collections/bounded.ts';
+import { TokenBucket } from '../base/flow/token-bucket.ts';
+import { boundedKey } from '../base/text/brief.ts';
 
 /** Open connections by key (an address, a client id). */
 export class ConnectionCount {

@@ -2,7 +2,7 @@
 // at every connection, so a reload of one does not touch the other.
 import { within } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
-import { LogFile } from '../base/log-file.ts';
+import { LogFile } from '../base/log/log-file.ts';
 import type { Bound } from '../transport/transport.ts';
 import { DatagramEntrance } from './datagrams.ts';
 import { Entrance, type EntranceContext } from './entrance.ts';

@@ -88,7 +88,7 @@
 //   ring.ts       The consistent hashing ring: 160 points per unit of server weight
 //   sticky.ts     Remembers each client's last server (`sticky` of a pool)
 import type { Clock } from '../base/clock.ts';
-import type { Log } from '../base/log.ts';
+import type { Log } from '../base/log/log.ts';
 import type { Metrics } from '../base/metrics.ts';
 import type { Given, ProxyConfig, UpstreamConfig } from '../config/config.ts';
 import type {

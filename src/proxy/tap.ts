@@ -2,7 +2,7 @@
 // routes to "local". With `inspect`, packets in both directions pass through the client's filter; otherwise nothing is
 // changed.
 
-import type { WriteDone } from '../base/writer.ts';
+import type { WriteDone } from '../base/bytes/writer.ts';
 import type { CloseReason, Connection, TlsInfo, TransportKind } from '../transport/transport.ts';
 import type { FilterGuard } from './inspect/guard.ts';
 import type { Out } from './inspect/packet-stream.ts';

@@ -1,7 +1,8 @@
 // Bounds the proxy's own answers to a client that does not read them. Back-pressure pauses only the servers, so such a
 // client could fill memory with PINGRESP packets or refusals. Used by inspect/guard.ts and topics/client-side.ts.
+
+import type { ByteSink } from '../base/bytes/writer.ts';
 import { ProtocolError } from '../base/errors.ts';
-import type { ByteSink } from '../base/writer.ts';
 import { QUOTA_EXCEEDED } from '../mqtt/reason.ts';
 
 /** Memory of a queued write beside its bytes. */

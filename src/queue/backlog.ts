@@ -1,6 +1,12 @@
 // The entries of a queue that are never written and may be dropped: QoS 0 for a slow receiver, and conflated messages.
 // They are numbered with the entries of their lane, so that the queue can send both in one order.
-import { type BacklogLimits, type BacklogOwner, FairBacklog, type FlowLabel, flowKey } from '../base/fair-backlog.ts';
+import {
+  type BacklogLimits,
+  type BacklogOwner,
+  FairBacklog,
+  type FlowLabel,
+  flowKey,
+} from '../base/flow/fair-backlog.ts';
 import type { Entry, QueueDrop, Shedding } from './queue.ts';
 
 /** What an entry counts beside its payload, so that the limit also bounds small messages. */

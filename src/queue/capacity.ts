@@ -1,5 +1,5 @@
 // How much a queue may hold, and what gives way when it is full: the new message, the oldest, or its publisher's time.
-import { Fifo } from '../base/queue.ts';
+import { Fifo } from '../base/collections/fifo.ts';
 import type { Hold } from '../mqtt/message.ts';
 import type { QueueContents } from './contents.ts';
 import type { Lane } from './lane.ts';

@@ -1,8 +1,8 @@
 // What a queue holds, and its accounts: every entry that enters, is taken or leaves is counted here.
 import type { Clock } from '../base/clock.ts';
+import type { Fifo } from '../base/collections/fifo.ts';
 import type { Drops } from '../base/drops.ts';
-import type { Log } from '../base/log.ts';
-import type { Fifo } from '../base/queue.ts';
+import type { Log } from '../base/log/log.ts';
 import type { Message } from '../mqtt/message.ts';
 import type { Envelope, QueueStore, StateTables } from '../store/store.ts';
 import type { BacklogMemory, QueueBacklog } from './backlog.ts';

@@ -12,7 +12,7 @@
 //      from a budget, which deliveries and time refill; without budget, the untried messages go first.
 // FailureHints has the exceptions to 4. Source: docs/concepts/queues.md.
 import type { Clock } from '../base/clock.ts';
-import { TokenBucket } from '../base/token-bucket.ts';
+import { TokenBucket } from '../base/flow/token-bucket.ts';
 import { WakeUp } from '../base/wake-up.ts';
 import type { Message } from '../mqtt/message.ts';
 import {

@@ -1,5 +1,5 @@
 // Drops the waiting entries that are stale: expired, older than max_age, or replaced by a newer one of their topic.
-import type { Fifo } from '../base/queue.ts';
+import type { Fifo } from '../base/collections/fifo.ts';
 import type { QueueContents } from './contents.ts';
 import type { Lane } from './lane.ts';
 import type { Entry, QueueDrop } from './queue.ts';

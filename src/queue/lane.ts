@@ -2,7 +2,7 @@
 // numbers, entries are:
 //
 //   done, taken, parked, shelved or returned | head | spilled (from `unread` on, only in the store)
-import { Fifo } from '../base/queue.ts';
+import { Fifo } from '../base/collections/fifo.ts';
 import type { Message } from '../mqtt/message.ts';
 import type { Envelope, QueueCursor, QueuePage, QueueStore, StoredMessage } from '../store/store.ts';
 import type { Pager } from './pager.ts';

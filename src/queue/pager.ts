@@ -1,7 +1,7 @@
 // Shares memory and the store's reads among the heads of all queues. Made by queues.ts, used by lane.ts. A head may use
 // a fraction of what the others have left (a dynamic threshold), so one queue gets much and a thousand get little each.
 import type { Clock, Timer } from '../base/clock.ts';
-import { Fifo } from '../base/queue.ts';
+import { Fifo } from '../base/collections/fifo.ts';
 
 /** Reads in progress: the second keeps the store's thread busy while the first is decoded. */
 const READS = 2;

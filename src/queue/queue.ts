@@ -151,7 +151,7 @@ export type QueueDrop =
   | 'session-ended'
   | 'stopped';
 
-/** The limit of a queue's backlog, as in base/fair-backlog.ts, and the reason that its drops are counted under. */
+/** The limit of a queue's backlog, as in base/flow/fair-backlog.ts, and the reason that its drops are counted under. */
 export interface Shedding {
   readonly maxBytes: number;
   /** As in BacklogLimits; absent = 0. */

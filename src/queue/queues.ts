@@ -1,8 +1,8 @@
 // The queues of one gateway: creates and restores them, and sweeps out what has waited too long.
 import type { Clock, Timer } from '../base/clock.ts';
 import type { Drops } from '../base/drops.ts';
-import type { Ledger } from '../base/ledger.ts';
-import { type Log, limitLog } from '../base/log.ts';
+import type { Ledger } from '../base/flow/ledger.ts';
+import { type Log, limitLog } from '../base/log/log.ts';
 import type { Message } from '../mqtt/message.ts';
 import { laneKey, laneOfKey } from '../mqtt/queued.ts';
 import type { QueueCursor, QueueStore, StateTables } from '../store/store.ts';

@@ -1,6 +1,6 @@
 // Wraps a pipe's transport for its writer, counting bytes accepted and bytes lost. Made by pipe.ts, one per stream. Has
 // no buffer and no policy.
-import { type ByteSink, offerTogether } from '../base/writer.ts';
+import { type ByteSink, offerTogether } from '../base/bytes/writer.ts';
 import type { Connection } from '../transport/transport.ts';
 
 export class CountingSink implements ByteSink {

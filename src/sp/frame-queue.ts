@@ -1,14 +1,15 @@
-// The wire frames that wait for one slow pipe. base/fair-backlog.ts decides their order and which are dropped; this
-// file keeps their bytes. Of a large frame it stores only the beginning, and the body is held where it lies.
+// The wire frames that wait for one slow pipe. base/flow/fair-backlog.ts decides their order and which are dropped;
+// this file keeps their bytes. Of a large frame it stores only the beginning, and the body is held where it lies.
+
+import type { SharedBytes } from '../base/bytes/shared-bytes.ts';
+import type { BlockPool, Writer } from '../base/bytes/writer.ts';
 import {
   type BacklogLimits,
   type BacklogOwner,
   FairBacklog,
   type FlowLabel,
   type Reprioritize,
-} from '../base/fair-backlog.ts';
-import type { SharedBytes } from '../base/shared-bytes.ts';
-import type { BlockPool, Writer } from '../base/writer.ts';
+} from '../base/flow/fair-backlog.ts';
 import type { Receipt } from './pattern.ts';
 import { TCP_HEADER_BYTES } from './wire.ts';
 

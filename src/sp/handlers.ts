@@ -1,6 +1,6 @@
 // The callbacks that the owner of an SP socket registers: the common base of both drivers' sockets.
 import { errorText } from '../base/errors.ts';
-import type { FlowLabel } from '../base/fair-backlog.ts';
+import type { FlowLabel } from '../base/flow/fair-backlog.ts';
 import { noStats, type OnMessage, type PipeView, type SpEvent, type SpSocket, type SpStats } from './sp.ts';
 
 function ignore(): void {}

@@ -1,7 +1,7 @@
 // Pipe output for message-based transports (WebSocket): one write per message, no header. Tracks unconfirmed bytes.
 // Made by pipe.ts, which decides what is sent and what is queued. Source: sp-websocket-mapping (one SP message is one
 // binary WebSocket message).
-import { copyBytes } from '../base/writer.ts';
+import { copyBytes } from '../base/bytes/writer.ts';
 import type { Connection } from '../transport/transport.ts';
 import { TCP_HEADER_BYTES } from './wire.ts';
 

@@ -5,12 +5,12 @@
 import { chmodSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { backoffMs } from '../base/backoff.ts';
+import { copyBytes } from '../base/bytes/writer.ts';
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
-import { parseSpUrl, type SpUrl } from '../base/sp-url.ts';
-import type { Turn } from '../base/turn.ts';
-import { urlHost } from '../base/url.ts';
-import { copyBytes } from '../base/writer.ts';
+import type { Turn } from '../base/flow/turn.ts';
+import { parseSpUrl, type SpUrl } from '../base/net/sp-url.ts';
+import { urlHost } from '../base/net/url.ts';
 import { lookupHost } from '../outbound/lookup.ts';
 import { SocketHandlers } from './handlers.ts';
 import { hasProtocol, type Library, loadLibrary, protocolNumber } from './libnanomsg.ts';

@@ -2,15 +2,16 @@
 // bounds queues in bytes. Opened by gateway/ and cli/, for bridge/ through the seam sp.ts. A pattern from protocols/
 // routes and interprets messages; pipes carry them; endpoints find peers. Must not know MQTT. Passes
 // test/contract/sp.ts.
+
+import { type Claim, type CommonBuffer, HEAD_BYTES } from '../base/bytes/partial-message.ts';
+import type { SharedBytes } from '../base/bytes/shared-bytes.ts';
+import { WordView } from '../base/bytes/words.ts';
+import type { BlockPool } from '../base/bytes/writer.ts';
 import type { Clock } from '../base/clock.ts';
-import { type BacklogLimits, type FlowLabel, kernelBytesOf, type Reprioritize } from '../base/fair-backlog.ts';
-import type { Ledger } from '../base/ledger.ts';
-import { type Claim, type CommonBuffer, HEAD_BYTES } from '../base/partial-message.ts';
-import type { SharedBytes } from '../base/shared-bytes.ts';
-import { parseSpUrl, SCHEMES, type SpUrl } from '../base/sp-url.ts';
-import type { Turn } from '../base/turn.ts';
-import { WordView } from '../base/words.ts';
-import type { BlockPool } from '../base/writer.ts';
+import { type BacklogLimits, type FlowLabel, kernelBytesOf, type Reprioritize } from '../base/flow/fair-backlog.ts';
+import type { Ledger } from '../base/flow/ledger.ts';
+import type { Turn } from '../base/flow/turn.ts';
+import { parseSpUrl, SCHEMES, type SpUrl } from '../base/net/sp-url.ts';
 import type { Connection } from '../transport/transport.ts';
 import { DialEndpoint, type Endpoint, type EndpointContext, ListenEndpoint } from './endpoint.ts';
 import { SocketHandlers } from './handlers.ts';

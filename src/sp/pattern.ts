@@ -2,9 +2,10 @@
 // message and interprets received ones. Implemented in protocols/, one file per protocol; native.ts hosts a pattern,
 // and pipe.ts implements its peers. Sources: the nanomsg RFCs (sp-pubsub, sp-pipeline, sp-pair, sp-reqrep, sp-survey,
 // sp-bus) and nng's protocol table.
+
+import type { SharedBytes } from '../base/bytes/shared-bytes.ts';
 import type { Clock } from '../base/clock.ts';
-import type { FlowLabel } from '../base/fair-backlog.ts';
-import type { SharedBytes } from '../base/shared-bytes.ts';
+import type { FlowLabel } from '../base/flow/fair-backlog.ts';
 
 /** Policy for a new message when a pipe's send queue is full. */
 export type Overflow = 'drop_oldest' | 'drop_newest' | 'block';

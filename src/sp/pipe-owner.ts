@@ -1,11 +1,12 @@
 // The interface between a pipe and its socket: context and callbacks. Types only. native.ts is the owner; pipe.ts calls
 // it for every message and state change.
+
+import type { Claim, CommonBuffer } from '../base/bytes/partial-message.ts';
+import type { WordView } from '../base/bytes/words.ts';
+import type { BlockPool } from '../base/bytes/writer.ts';
 import type { Clock } from '../base/clock.ts';
-import type { BacklogLimits } from '../base/fair-backlog.ts';
-import type { Claim, CommonBuffer } from '../base/partial-message.ts';
-import type { Turn } from '../base/turn.ts';
-import type { WordView } from '../base/words.ts';
-import type { BlockPool } from '../base/writer.ts';
+import type { BacklogLimits } from '../base/flow/fair-backlog.ts';
+import type { Turn } from '../base/flow/turn.ts';
 import type { ProtocolRow } from './pattern.ts';
 import type { Pipe } from './pipe.ts';
 import type { SpOptions } from './sp.ts';

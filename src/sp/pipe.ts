@@ -1,6 +1,10 @@
 // One peer of a native socket: reads frames (pipe-reader.ts), sends with a bounded queue. Made by native.ts for each
 // connection. Patterns (protocols/) are left to the socket. Fast path: a message goes straight into the writer's block.
 // Only while the writer is backed up do messages wait in the queue, where they can still be overtaken or dropped.
+
+import type { SharedBytes } from '../base/bytes/shared-bytes.ts';
+import { copyWords, WordView } from '../base/bytes/words.ts';
+import { copyBytes, Writer } from '../base/bytes/writer.ts';
 import type { Timer } from '../base/clock.ts';
 import {
   type BacklogLimits,
@@ -8,12 +12,9 @@ import {
   kernelBytesOf,
   type Reprioritize,
   WINDOW_BYTES,
-} from '../base/fair-backlog.ts';
-import { isLoopback } from '../base/networks.ts';
-import type { SharedBytes } from '../base/shared-bytes.ts';
-import type { Flushable } from '../base/turn.ts';
-import { copyWords, WordView } from '../base/words.ts';
-import { copyBytes, Writer } from '../base/writer.ts';
+} from '../base/flow/fair-backlog.ts';
+import type { Flushable } from '../base/flow/turn.ts';
+import { isLoopback } from '../base/net/networks.ts';
 import type { CloseReason, Connection } from '../transport/transport.ts';
 import { CountingSink } from './counting-sink.ts';
 import { FrameQueue, type FrameQueueUser, LOST } from './frame-queue.ts';

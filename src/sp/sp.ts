@@ -40,8 +40,9 @@
 //   silent.ts        Base for receive-only sockets: sends are discarded
 //   sub.ts           sub0: receives messages that start with a subscribed prefix
 //   surveyor.ts      surveyor0: sends a survey to all peers and collects responses until the deadline
-import type { FlowLabel, Reprioritize } from '../base/fair-backlog.ts';
-import type { SharedBytes } from '../base/shared-bytes.ts';
+
+import type { SharedBytes } from '../base/bytes/shared-bytes.ts';
+import type { FlowLabel, Reprioritize } from '../base/flow/fair-backlog.ts';
 import type { TlsClientOptions, TlsServerOptions } from '../transport/transport.ts';
 import type { OnRequest, Overflow, PipeView, Receipt, ReplyHandler } from './pattern.ts';
 import type { PROTOCOLS } from './protocol.ts';

@@ -5,8 +5,8 @@
 //   greeting | 00 | 53 'S' | 50 'P' | 00 version | protocol u16 | 00 00 reserved |
 //   tcp      | length u64, big-endian | body |
 //   ipc      | 01 | length u64, big-endian | body |     (the RFC says type 0; every implementation sends 1)
-import { type Claim, PartialMessage, REFUSED } from '../base/partial-message.ts';
-import { SpareBuffers } from '../base/shared-bytes.ts';
+import { type Claim, PartialMessage, REFUSED } from '../base/bytes/partial-message.ts';
+import { SpareBuffers } from '../base/bytes/shared-bytes.ts';
 
 export const GREETING_BYTES = 8;
 export const TCP_HEADER_BYTES = 8;

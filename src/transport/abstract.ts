@@ -3,7 +3,7 @@
 // (package koffi, loaded on first use) and its descriptor passed to Node.js. Used by socket-file.ts and dial.ts.
 // Source: unix(7).
 import { Socket } from 'node:net';
-import { loadLibc } from '../base/libc.ts';
+import { loadLibc } from '../base/system/libc.ts';
 
 const AF_UNIX = 1;
 

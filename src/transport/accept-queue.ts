@@ -10,9 +10,9 @@
 import { closeSync, readSync } from 'node:fs';
 import { type Server, Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
-import { optionalLibc } from '../base/libc.ts';
-import { Fifo } from '../base/queue.ts';
-import { AT_ONCE_MS, LATE_MS, WaitingLine } from '../base/waiting-line.ts';
+import { Fifo } from '../base/collections/fifo.ts';
+import { AT_ONCE_MS, LATE_MS, WaitingLine } from '../base/flow/waiting-line.ts';
+import { optionalLibc } from '../base/system/libc.ts';
 import { ACCEPT_RESERVE, Descriptors } from './descriptors.ts';
 import { descriptorOf, errorName } from './socket.ts';
 

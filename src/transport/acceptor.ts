@@ -2,7 +2,7 @@
 // for a PROXY protocol header. One peer's error never affects another.
 import type { Socket } from 'node:net';
 import { GatewayError } from '../base/errors.ts';
-import { type AddressTest, networkTest } from '../base/networks.ts';
+import { type AddressTest, networkTest } from '../base/net/networks.ts';
 import type { PortUser } from './accept-queue.ts';
 import { ACCEPT_RESERVE, Descriptors } from './descriptors.ts';
 import { Handshake } from './handshake.ts';

@@ -3,7 +3,7 @@
 // length).
 
 import { isIP } from 'node:net';
-import { urlHost } from '../base/url.ts';
+import { urlHost } from '../base/net/url.ts';
 
 export interface HostPort {
   /** A name, an IPv4 or IPv6 address without brackets, or "*" for every address. */

@@ -4,9 +4,9 @@
 import { isIP, type Socket } from 'node:net';
 import type { SecureContext } from 'node:tls';
 import { GatewayError } from '../base/errors.ts';
-import { SYSTEM_TLS } from '../base/system-tls.ts';
-import type { TlsSource } from '../base/tls-source.ts';
-import { hostOf, maskUrl, portOf } from '../base/url.ts';
+import { SYSTEM_TLS } from '../base/net/system-tls.ts';
+import type { TlsSource } from '../base/net/tls-source.ts';
+import { hostOf, maskUrl, portOf } from '../base/net/url.ts';
 import { Attempt, type AttemptOptions, dialError } from '../outbound/attempt.ts';
 import { openSocket, openUnixSocket } from '../outbound/socket.ts';
 import { formatHostPort } from './address.ts';

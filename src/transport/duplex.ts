@@ -3,8 +3,8 @@
 // A write completes when the stream calls back.
 
 import type { Duplex } from 'node:stream';
+import type { WriteDone } from '../base/bytes/writer.ts';
 import { systemClock, type Timer } from '../base/clock.ts';
-import type { WriteDone } from '../base/writer.ts';
 import { errorName } from './socket.ts';
 import { GRACE_MS, WRITE_LOST, writeTo } from './stream.ts';
 import type { CloseReason, Connection } from './transport.ts';

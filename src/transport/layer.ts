@@ -1,5 +1,5 @@
 // The base of a connection that runs on top of another: it has the same peer and shares its output queue.
-import type { Pace } from '../base/pace.ts';
+import type { Pace } from '../base/flow/pace.ts';
 import type { Connection, LateInput, TlsInfo } from './transport.ts';
 
 export class ConnectionLayer<Below extends Connection> {

@@ -2,7 +2,7 @@
 // vanished with data outstanding would be noticed only after 15 minutes. Rare questions go to /proc, which needs no
 // package and also shows the peer's end of a local connection. Sources: proc(5), net/tcp; tcp(7); socket(7).
 import { readFile } from 'node:fs/promises';
-import { optionalLibc } from '../base/libc.ts';
+import { optionalLibc } from '../base/system/libc.ts';
 import type { Connection } from './transport.ts';
 
 const SIOCOUTQ = 0x5411;

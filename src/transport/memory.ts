@@ -2,10 +2,10 @@
 // never synchronous with the write. Bytes are not copied: the reader sees the writer's buffer, and done() is called
 // after the reader returns.
 
+import type { WriteDone } from '../base/bytes/writer.ts';
 import type { Timer } from '../base/clock.ts';
 import { systemClock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
-import type { WriteDone } from '../base/writer.ts';
 import { GRACE_MS, LINGER_MS, WRITE_LOST } from './stream.ts';
 import type { Bound, CloseReason, Connection, Listener, ListenerOptions, Occupancy } from './transport.ts';
 

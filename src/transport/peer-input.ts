@@ -2,7 +2,7 @@
 // gets room again only after the peer has read most of a buffer, which takes a slow one minutes. Source: sock_diag(7).
 import { closeSync, fstatSync, readSync, writeSync } from 'node:fs';
 import type { Socket } from 'node:net';
-import { optionalLibc } from '../base/libc.ts';
+import { optionalLibc } from '../base/system/libc.ts';
 import { plainAddress } from './address.ts';
 import { descriptorOf } from './socket.ts';
 

@@ -5,7 +5,7 @@ import type { AddressInfo, ListenOptions, Server, Socket } from 'node:net';
 import { createServer, isIP } from 'node:net';
 import { systemClock, type Timer } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
-import { DISK_ERRORS, listenErrorText } from '../base/system-error.ts';
+import { DISK_ERRORS, listenErrorText } from '../base/system/system-error.ts';
 import { lookupHost } from '../outbound/lookup.ts';
 import { AcceptQueue, type PortUser, SOCKET_OPTIONS } from './accept-queue.ts';
 import { formatHostPort } from './address.ts';

@@ -2,7 +2,7 @@
 // proxy/, for preread clients routed to the built-in broker. No overhead once the bytes are delivered: the reader is
 // then attached to the underlying connection.
 
-import type { WriteDone } from '../base/writer.ts';
+import type { WriteDone } from '../base/bytes/writer.ts';
 import { ConnectionLayer } from './layer.ts';
 import type { CloseReason, Connection, TransportKind } from './transport.ts';
 

@@ -6,7 +6,7 @@
 // grows to 1 MB, as far as net.core.wmem_max allows, so that a picture leaves in one write.
 // Sources: tcp(7) and ip-sysctl.rst, TCP_NOTSENT_LOWAT; socket(7), SO_SNDBUF; Linux's byte queue limits for the idea.
 import type { Clock, Timer } from '../base/clock.ts';
-import { optionalLibc } from '../base/libc.ts';
+import { optionalLibc } from '../base/system/libc.ts';
 
 /** Long enough that a busy event loop refills the kernel before it runs empty. */
 export const PERIOD_MS = 100;

@@ -22,13 +22,11 @@
 //   layer.ts          The base of a connection that runs on top of another
 //   liveness.ts       Asks the kernel what has become of a socket's output
 //   memory.ts         In-process connections: a pair for tests, and named endpoints for inproc:// and memory
-//   paced-input.ts    Hands a connection's input to its reader in pieces that take about one slice of the Pace each
 //   peer-input.ts     Asks the kernel how much a program on this machine has yet to read from our connection
 //   ports.ts          Listening sockets, held apart from the listeners that serve them
 //   proxy-line.ts     The PROXY protocol header, versions 1 and 2: read from clients, written to upstreams
 //   pushback.ts       Wraps a partly read connection so that a new reader sees it from the start
 //   read-buffers.ts   Reusable read buffers, for readers that are done with a chunk when they return
-//   read-share.ts     One socket's share of the event loop
 //   send-buffer.ts    Limits what waits in the kernel for a slow peer
 //   sliced-writes.ts  Passes large writes to a TLS socket in slices
 //   socket-file.ts    Binds a Unix socket: a file or, on Linux, an abstract name
@@ -54,8 +52,8 @@
 //   frames.ts      A streaming WebSocket frame codec
 //   listener.ts    The WebSocket listener, with and without TLS
 import type { Server, TLSSocket, TlsOptions } from 'node:tls';
-import type { Pace } from '../base/pace.ts';
-import type { ByteSink } from '../base/writer.ts';
+import type { ByteSink } from '../base/bytes/writer.ts';
+import type { Pace } from '../base/flow/pace.ts';
 import type { Ports } from './ports.ts';
 
 export type TransportKind = 'tcp' | 'tls' | 'ws' | 'wss' | 'unix' | 'memory';

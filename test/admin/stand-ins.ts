@@ -24,7 +24,7 @@ import type {
 import { HttpServer } from '../../src/admin/http/server.ts';
 import { ProcessMetrics } from '../../src/admin/metrics/process.ts';
 import { systemClock } from '../../src/base/clock.ts';
-import type { Level, Log } from '../../src/base/log.ts';
+import type { Level, Log } from '../../src/base/log/log.ts';
 import { Metrics } from '../../src/base/metrics.ts';
 import type {
   Broker,

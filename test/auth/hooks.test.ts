@@ -5,7 +5,7 @@ import type { Identity, Verdict } from '../../src/auth/auth.ts';
 import type { AccessControl } from '../../src/auth/chain.ts';
 import { type AuthHooks, HOOK_LIMIT_MS, Hooks } from '../../src/auth/hooks.ts';
 import type { AuthOptions } from '../../src/auth/options.ts';
-import { nullLog } from '../../src/base/log.ts';
+import { nullLog } from '../../src/base/log/log.ts';
 import { Metrics } from '../../src/base/metrics.ts';
 import { checkHooks } from '../../src/gateway/plugins/hooks.ts';
 import { reloadAuth } from '../harness/auth-reload.ts';

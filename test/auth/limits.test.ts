@@ -1,7 +1,7 @@
 // Limits on password guessing, with a fake clock.
 import { describe, expect, it } from 'vitest';
 import { FailureLimits, type LimitOptions, REMEMBERED } from '../../src/auth/limits.ts';
-import { nullLog } from '../../src/base/log.ts';
+import { nullLog } from '../../src/base/log/log.ts';
 import { FakeClock } from '../harness/clock.ts';
 
 const OPTIONS: LimitOptions = {

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { Gate } from '../../src/auth/gate.ts';
 import { sleep } from '../../src/base/clock.ts';
-import { WaitingLine } from '../../src/base/waiting-line.ts';
+import { WaitingLine } from '../../src/base/flow/waiting-line.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { Random } from '../harness/random.ts';
 import { rounds } from '../harness/rounds.ts';

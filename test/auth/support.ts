@@ -9,7 +9,7 @@ import type { AuthOptions } from '../../src/auth/options.ts';
 import type { AuthDeps } from '../../src/auth/realms.ts';
 import { type TextFile, textFile } from '../../src/auth/text-file.ts';
 import { systemClock } from '../../src/base/clock.ts';
-import { nullLog } from '../../src/base/log.ts';
+import { nullLog } from '../../src/base/log/log.ts';
 import { Metrics } from '../../src/base/metrics.ts';
 
 export function credentials(

@@ -1,6 +1,6 @@
 // One grammar for broker URLs: valid ones are dialled as written, invalid ones are never dialled.
 import { describe, expect, test } from 'vitest';
-import { parseBrokerUrl } from '../../src/base/broker-url.ts';
+import { parseBrokerUrl } from '../../src/base/net/broker-url.ts';
 import { remoteTarget } from '../../src/bridge/mqtt/connect.ts';
 import { BROKER_URLS } from '../harness/broker-urls.ts';
 import { benchLimit } from '../harness/timing.ts';

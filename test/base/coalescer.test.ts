@@ -1,7 +1,7 @@
 // broker.coalesce on a simulated event loop: when it pauses, and what that costs whom.
 import { stat } from 'node:fs/promises';
 import { expect, it } from 'vitest';
-import { Coalescer, processLoop } from '../../src/base/coalescer.ts';
+import { Coalescer, processLoop } from '../../src/base/flow/coalescer.ts';
 
 const RUN_MS = 1000;
 const DEVICES = 120;

@@ -1,6 +1,6 @@
 // Fields of a CSV export: numbers stay numbers, and formulas stay text.
 import { expect, it } from 'vitest';
-import { csvField } from '../../src/base/csv.ts';
+import { csvField } from '../../src/base/text/csv.ts';
 
 it.each(['-18.5', '+3', '-.5', '-1e-7', '-9223372036854775808', 'a-b', -18.5])('%j is written as it is', (value) => {
   expect(csvField(value)).toBe(String(value));

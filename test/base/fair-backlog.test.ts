@@ -1,6 +1,6 @@
 // The backlog against a model that keeps one plain list and searches it for every decision.
 import { describe, expect, it } from 'vitest';
-import { type BacklogLimits, FairBacklog, type FlowLabel, flowKey } from '../../src/base/fair-backlog.ts';
+import { type BacklogLimits, FairBacklog, type FlowLabel, flowKey } from '../../src/base/flow/fair-backlog.ts';
 import { Random } from '../harness/random.ts';
 
 interface Item {

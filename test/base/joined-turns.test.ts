@@ -1,7 +1,7 @@
 // Turns of reads that share a flush.
 import { setImmediate as endOfRound } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { Turn } from '../../src/base/turn.ts';
+import { Turn } from '../../src/base/flow/turn.ts';
 
 function reads() {
   const turn = new Turn();

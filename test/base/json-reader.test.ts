@@ -1,8 +1,8 @@
 // The parser for long integers and many shapes agrees with JSON.parse on everything else, valid or not.
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { parseJson, writeJson } from '../../src/base/json.ts';
-import { hasManyShapes, readJson } from '../../src/base/json-reader.ts';
+import { parseJson, writeJson } from '../../src/base/text/json.ts';
+import { hasManyShapes, readJson } from '../../src/base/text/json-reader.ts';
 
 const PIECES = [
   ...'[]{},:"\\ \t\n\r\0\ufeff\u00a0\ud800-+.eE01',

@@ -1,6 +1,6 @@
 // The bound on JSON that bridges parse lies above series of samples and below documents made to be slow.
 import { expect, test } from 'vitest';
-import { isTooCostly } from '../../src/base/json.ts';
+import { isTooCostly } from '../../src/base/text/json.ts';
 
 const list = (count: number, item: string): string => `[${Array(count).fill(item).join()}]`;
 

@@ -1,9 +1,9 @@
-// Lines to a descriptor: src/base/line-writer.ts. /dev/full is a full disk.
+// Lines to a descriptor: src/base/log/line-writer.ts. /dev/full is a full disk.
 import { existsSync, fstatSync, mkdtempSync, openSync, readFileSync, rmSync, write } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { afterAll, describe, expect, it, vi } from 'vitest';
-import { LineWriter } from '../../src/base/line-writer.ts';
+import { LineWriter } from '../../src/base/log/line-writer.ts';
 
 vi.mock('node:fs', async (original) => {
   const fs = await original<typeof import('node:fs')>();

@@ -1,6 +1,6 @@
 // Patterns on untrusted text: engine steps, and therefore time, are bounded for any pattern and text.
 import { describe, expect, test } from 'vitest';
-import { LinearPattern, StepBudget, statesOf, TextTooLong } from '../../src/base/linear-pattern.ts';
+import { LinearPattern, StepBudget, statesOf, TextTooLong } from '../../src/base/text/linear-pattern.ts';
 import { compilePattern } from '../../src/config/pattern.ts';
 import { benchLimit } from '../harness/timing.ts';
 

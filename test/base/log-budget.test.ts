@@ -1,7 +1,7 @@
 // Log lines that any peer can trigger are rate-limited, and the suppression is reported.
 import { expect, it } from 'vitest';
-import { budgetLog, type Fields } from '../../src/base/log.ts';
-import type { MsgId } from '../../src/base/messages.ts';
+import { budgetLog, type Fields } from '../../src/base/log/log.ts';
+import type { MsgId } from '../../src/base/log/messages.ts';
 
 it('peer-triggered lines are limited per id; suppression is logged once, counted and temporary', () => {
   let nowMs = 0;

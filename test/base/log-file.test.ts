@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSyn
 import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { LogFile } from '../../src/base/log-file.ts';
+import { LogFile } from '../../src/base/log/log-file.ts';
 
 describe('a log file', () => {
   let folder = '';

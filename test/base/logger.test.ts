@@ -4,8 +4,8 @@ import os from 'node:os';
 import path from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { Fields } from '../../src/base/log.ts';
-import { createLogger, type Logger, type LoggerOptions } from '../../src/base/logger.ts';
+import type { Fields } from '../../src/base/log/log.ts';
+import { createLogger, type Logger, type LoggerOptions } from '../../src/base/log/logger.ts';
 
 let folder: string;
 let file: string;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { networkTest } from '../../src/base/networks.ts';
+import { networkTest } from '../../src/base/net/networks.ts';
 
 describe('a list of networks', () => {
   it.each([

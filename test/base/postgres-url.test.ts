@@ -1,7 +1,7 @@
 // URLs of PostgreSQL databases. test/store/libpq.test.ts compares their meaning with psql.
 import { expect, test } from 'vitest';
-import { parsePostgresUrl } from '../../src/base/postgres-url.ts';
-import { maskUrl } from '../../src/base/url.ts';
+import { parsePostgresUrl } from '../../src/base/net/postgres-url.ts';
+import { maskUrl } from '../../src/base/net/url.ts';
 
 test.each([
   [

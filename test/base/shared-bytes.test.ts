@@ -1,8 +1,8 @@
 // Bytes shared by several writers: their memory is reused only after all writers are done.
 import { expect, it } from 'vitest';
-import { SharedBytes, SpareBuffers } from '../../src/base/shared-bytes.ts';
-import { Turn } from '../../src/base/turn.ts';
-import { BlockPool, Writer } from '../../src/base/writer.ts';
+import { SharedBytes, SpareBuffers } from '../../src/base/bytes/shared-bytes.ts';
+import { BlockPool, Writer } from '../../src/base/bytes/writer.ts';
+import { Turn } from '../../src/base/flow/turn.ts';
 
 function make(spare: SpareBuffers, bytes = 20_000): SharedBytes {
   const memory = spare.take(bytes);

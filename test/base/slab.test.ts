@@ -1,9 +1,9 @@
 // Slabs: pieces are copies and do not overlap, whether they are copied one by one or many at a time.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { SpareBuffers } from '../../src/base/shared-bytes.ts';
-import { PIECE_BYTES, Slab } from '../../src/base/slab.ts';
-import { WordView } from '../../src/base/words.ts';
+import { SpareBuffers } from '../../src/base/bytes/shared-bytes.ts';
+import { PIECE_BYTES, Slab } from '../../src/base/bytes/slab.ts';
+import { WordView } from '../../src/base/bytes/words.ts';
 import { Publication } from '../../src/mqtt/message.ts';
 
 const SERVER = { kind: 'server', clientId: '', username: null, bridge: null } as const;

@@ -1,7 +1,7 @@
 // Readable one-line messages for Node.js and OpenSSL errors.
 import { describe, expect, it } from 'vitest';
 import { errorText } from '../../src/base/errors.ts';
-import { listenErrorText, systemErrorText } from '../../src/base/system-error.ts';
+import { listenErrorText, systemErrorText } from '../../src/base/system/system-error.ts';
 
 function failed(code: string, message: string): Error {
   return Object.assign(new Error(message), { code });

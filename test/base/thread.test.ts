@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { expect, test } from 'vitest';
-import { spawnThread } from '../../src/base/thread.ts';
+import { spawnThread } from '../../src/base/system/thread.ts';
 
 test('a thread that is terminated inside SQLite ends, and the process lives on', { timeout: 60_000 }, async () => {
   const worker = spawnThread('busy', new URL('./busy-thread.ts', import.meta.url), {});

@@ -1,6 +1,6 @@
 // The token bucket behind every rate limit.
 import { expect, it } from 'vitest';
-import { TokenBucket } from '../../src/base/token-bucket.ts';
+import { TokenBucket } from '../../src/base/flow/token-bucket.ts';
 
 function drain(bucket: TokenBucket, nowMs: number): number {
   return Array.from({ length: 500 }).filter(() => bucket.tryTake(nowMs)).length;

@@ -1,6 +1,6 @@
-// One flush per object and turn: src/base/turn.ts.
+// One flush per object and turn: src/base/flow/turn.ts.
 import { expect, test } from 'vitest';
-import { type Flushable, Turn } from '../../src/base/turn.ts';
+import { type Flushable, Turn } from '../../src/base/flow/turn.ts';
 
 function counting(more: () => void = () => {}): Flushable & { count: number } {
   return {

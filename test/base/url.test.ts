@@ -1,8 +1,8 @@
 // Secrets in URLs, and URLs with long signed paths.
 import { createServer } from 'node:http';
 import { expect, it } from 'vitest';
-import { parseBrokerUrl } from '../../src/base/broker-url.ts';
-import { credentialsOf, maskUrl } from '../../src/base/url.ts';
+import { parseBrokerUrl } from '../../src/base/net/broker-url.ts';
+import { credentialsOf, maskUrl } from '../../src/base/net/url.ts';
 import { dial } from '../../src/transport/dial.ts';
 import { onLoopback } from '../harness/loopback.ts';
 

@@ -1,7 +1,13 @@
 // The decoding that all user files share.
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { decodeSecret, decodeText, JsonTextError, parseJsonText, undecodableAt } from '../../src/base/user-text.ts';
+import {
+  decodeSecret,
+  decodeText,
+  JsonTextError,
+  parseJsonText,
+  undecodableAt,
+} from '../../src/base/text/user-text.ts';
 import { SAVED } from '../harness/saved-as.ts';
 
 describe('decodeText', () => {

@@ -1,6 +1,6 @@
-// Copies of short pieces: src/base/words.ts.
+// Copies of short pieces: src/base/bytes/words.ts.
 import { expect, test } from 'vitest';
-import { copyWords, WordView } from '../../src/base/words.ts';
+import { copyWords, WordView } from '../../src/base/bytes/words.ts';
 
 test('copyWords copies any number of bytes between any offsets, with or without views', () => {
   const source = Buffer.from(Array.from({ length: 1000 }, (_, i) => (i * 7) & 255));

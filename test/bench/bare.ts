@@ -5,9 +5,9 @@
 // the cost of the runtime. With `chained` (one publisher, one subscriber), PUBACK waits for the subscriber's PUBACK, as
 // is required to acknowledge a message for a durable session without a commit.
 import net from 'node:net';
-import { SHARE_BYTES } from '../../src/base/shared-bytes.ts';
-import { Turn } from '../../src/base/turn.ts';
-import { BlockPool, Writer } from '../../src/base/writer.ts';
+import { SHARE_BYTES } from '../../src/base/bytes/shared-bytes.ts';
+import { BlockPool, Writer } from '../../src/base/bytes/writer.ts';
+import { Turn } from '../../src/base/flow/turn.ts';
 import { IntakeBuffer } from '../../src/broker/session/intake.ts';
 import { Assembler } from '../../src/mqtt/codec/assembler.ts';
 import { newFrame } from '../../src/mqtt/codec/codec.ts';

@@ -2,11 +2,11 @@
 // tests in test/broker. Anything a test does not set has the broker's default.
 import type { Absentees, Access, Authenticator, Authorizer, Identity } from '../../src/auth/auth.ts';
 import type { AccessControl } from '../../src/auth/chain.ts';
-import type { Fields, Level } from '../../src/base/log.ts';
-import type { MsgId } from '../../src/base/messages.ts';
+import { BlockPool } from '../../src/base/bytes/writer.ts';
+import { Turn } from '../../src/base/flow/turn.ts';
+import type { Fields, Level } from '../../src/base/log/log.ts';
+import type { MsgId } from '../../src/base/log/messages.ts';
 import { Metrics } from '../../src/base/metrics.ts';
-import { Turn } from '../../src/base/turn.ts';
-import { BlockPool } from '../../src/base/writer.ts';
 import type { EngineOptions } from '../../src/broker/base.ts';
 import type { ClientRules } from '../../src/broker/broker.ts';
 import { NativeBroker } from '../../src/broker/native/engine.ts';

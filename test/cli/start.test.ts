@@ -5,7 +5,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { GatewayError } from '../../src/base/errors.ts';
-import type { Fields, Level } from '../../src/base/log.ts';
+import type { Fields, Level } from '../../src/base/log/log.ts';
 import { type RunnableGateway, type StartParts, start } from '../../src/cli/start.ts';
 import { digestOfText } from '../../src/gateway/changes/machine.ts';
 import type { GatewayParts } from '../../src/gateway/gateway.ts';

@@ -1,6 +1,6 @@
 // The keys `tag` and `keep_tag` of NNG rules: their notation, and what `check` says about them.
 import { expect, test } from 'vitest';
-import { hexTag, tagBytes } from '../../src/base/frame-tag.ts';
+import { hexTag, tagBytes } from '../../src/base/text/frame-tag.ts';
 import { config, problems, warnings } from '../harness/config-files.ts';
 
 const bridge = (type: string, list: string, rules: string[]): string =>

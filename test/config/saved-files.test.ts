@@ -9,7 +9,7 @@ import { KeptText } from '../../src/auth/accounts/kept-text.ts';
 import { loadAclFile } from '../../src/auth/acl/file.ts';
 import { WRITE } from '../../src/auth/acl/tree.ts';
 import { loadPasswordFile } from '../../src/auth/password-file.ts';
-import { readKey } from '../../src/base/tls-files.ts';
+import { readKey } from '../../src/base/net/tls-files.ts';
 import { passwd } from '../../src/cli/passwd.ts';
 import { parseBook } from '../../src/formats/accounts-file.ts';
 import { PBKDF2 } from '../../src/formats/hash-formats.ts';

@@ -1,9 +1,9 @@
 // Scalar configuration values: sizes, durations, addresses, URLs, topic filters, keywords, patterns.
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { LinearPattern } from '../../src/base/linear-pattern.ts';
-import { isLoopback } from '../../src/base/networks.ts';
-import { maskUrl } from '../../src/base/url.ts';
+import { isLoopback } from '../../src/base/net/networks.ts';
+import { maskUrl } from '../../src/base/net/url.ts';
+import { LinearPattern } from '../../src/base/text/linear-pattern.ts';
 import { compilePattern } from '../../src/config/pattern.ts';
 import {
   checkNngUrl,

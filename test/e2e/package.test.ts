@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { probe } from '../../scripts/release/probes.ts';
-import { type FeatureName, OPTIONAL_FEATURES } from '../../src/base/packages.ts';
+import { type FeatureName, OPTIONAL_FEATURES } from '../../src/base/system/packages.ts';
 import { noRedis } from '../harness/redis.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');

@@ -1,8 +1,8 @@
-// Large messages are not copied, and their buffers are reused (src/base/shared-bytes.ts). Whatever still refers to a
-// picture must find it unchanged after many others have come, over MQTT and over SP.
+// Large messages are not copied, and their buffers are reused (src/base/bytes/shared-bytes.ts). Whatever still refers
+// to a picture must find it unchanged after many others have come, over MQTT and over SP.
 import { connectAsync } from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { SharedBytes } from '../../src/base/shared-bytes.ts';
+import { SharedBytes } from '../../src/base/bytes/shared-bytes.ts';
 import { Message } from '../../src/mqtt/message.ts';
 import { folder } from '../harness/config-files.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';

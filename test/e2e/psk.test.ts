@@ -7,7 +7,7 @@ import path from 'node:path';
 import { createServer as createTlsServer, type Server } from 'node:tls';
 import { promisify } from 'node:util';
 import { afterEach, describe, expect, it } from 'vitest';
-import { pskBytes } from '../../src/base/ciphers.ts';
+import { pskBytes } from '../../src/base/net/ciphers.ts';
 import { readPskFile } from '../../src/transport/tls/psk.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { dial } from '../harness/dynsec.ts';

@@ -6,7 +6,7 @@ import { connect, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as tlsConnect } from 'node:tls';
 import { describe, expect, it } from 'vitest';
 import { systemClock } from '../../src/base/clock.ts';
-import { nullLog } from '../../src/base/log.ts';
+import { nullLog } from '../../src/base/log/log.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { Gateway } from '../../src/gateway/gateway.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';

@@ -1,7 +1,7 @@
 // Configured certificates: the relevant keys, logging, metrics and reloads.
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { Fields, Level } from '../../src/base/log.ts';
+import type { Fields, Level } from '../../src/base/log/log.ts';
 import { Metrics } from '../../src/base/metrics.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { CERTIFICATE_METRICS, CertificateWatch, certificatesOf } from '../../src/gateway/certificates.ts';

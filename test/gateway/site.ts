@@ -4,7 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import type { Caution, ChangeResult } from '../../src/admin/admin.ts';
 import { type Clock, systemClock } from '../../src/base/clock.ts';
-import type { Fields } from '../../src/base/log.ts';
+import type { Fields } from '../../src/base/log/log.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { Gateway } from '../../src/gateway/gateway.ts';
 import { Wire } from './wire.ts';

@@ -1,8 +1,8 @@
 // NNG bridges for tests: options with defaults, a supervisor over a stub broker, SP peers on the in-process transport.
 import { type Clock, systemClock } from '../../src/base/clock.ts';
-import type { Log } from '../../src/base/log.ts';
+import { Turn } from '../../src/base/flow/turn.ts';
+import type { Log } from '../../src/base/log/log.ts';
 import { Metrics } from '../../src/base/metrics.ts';
-import { Turn } from '../../src/base/turn.ts';
 import type {
   BridgeOptions,
   ForwardOptions,

@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { systemClock } from '../../src/base/clock.ts';
-import type { Fields, Level } from '../../src/base/log.ts';
-import type { MsgId } from '../../src/base/messages.ts';
+import type { Fields, Level } from '../../src/base/log/log.ts';
+import type { MsgId } from '../../src/base/log/messages.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { createGateway, type Gateway } from '../../src/gateway/gateway.ts';
 

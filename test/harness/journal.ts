@@ -7,7 +7,7 @@ import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { type BuildOptions, build, buildSync, type PluginBuild } from 'esbuild';
 import { type Clock, systemClock } from '../../src/base/clock.ts';
-import type { MsgId } from '../../src/base/messages.ts';
+import type { MsgId } from '../../src/base/log/messages.ts';
 import { Metrics } from '../../src/base/metrics.ts';
 import { Hold, Message, type Origin } from '../../src/mqtt/message.ts';
 import type { Qos } from '../../src/mqtt/packet.ts';

@@ -1,11 +1,11 @@
 // A scripted remote broker and a bridge to it, over memory connections and with a fake clock. Used by the MQTT bridge
 // tests in test/bridge.
 
+import { BlockPool } from '../../src/base/bytes/writer.ts';
 import type { Clock } from '../../src/base/clock.ts';
-import type { Log } from '../../src/base/log.ts';
+import { Turn } from '../../src/base/flow/turn.ts';
+import type { Log } from '../../src/base/log/log.ts';
 import { Metrics } from '../../src/base/metrics.ts';
-import { Turn } from '../../src/base/turn.ts';
-import { BlockPool } from '../../src/base/writer.ts';
 import { MqttBridge, queueLimits } from '../../src/bridge/mqtt/bridge.ts';
 import type { MqttBridgeOptions, MqttForward, MqttParts, MqttSubscription } from '../../src/bridge/mqtt/options.ts';
 import { RemoteSession } from '../../src/bridge/mqtt/session.ts';

@@ -1,7 +1,7 @@
 // Fixtures for proxy tests: options with their defaults, CONNECT bytes, and parts that need no sockets (connections
 // live in a MemoryNetwork, under "host:port"). Used by test/proxy/.
-import type { Fields, Level } from '../../src/base/log.ts';
-import type { MsgId } from '../../src/base/messages.ts';
+import type { Fields, Level } from '../../src/base/log/log.ts';
+import type { MsgId } from '../../src/base/log/messages.ts';
 import { Metrics } from '../../src/base/metrics.ts';
 import { encodeConnect } from '../../src/mqtt/codec/connect.ts';
 import type { ConnectPacket } from '../../src/mqtt/packet.ts';

@@ -1,7 +1,7 @@
 // A set of queues for tests, in memory or on a journal, with its drops and its log captured.
 import { type Clock, systemClock } from '../../src/base/clock.ts';
 import { Drops } from '../../src/base/drops.ts';
-import type { MsgId } from '../../src/base/messages.ts';
+import type { MsgId } from '../../src/base/log/messages.ts';
 import { JournalTables } from '../../src/broker/tables.ts';
 import { QueueRegistry } from '../../src/queue/queues.ts';
 import { memoryJournal } from '../../src/store/memory.ts';

@@ -1,5 +1,5 @@
 // The answering half of a rep bridge over a stub broker, without a network: requests are function calls.
-import type { Pace } from '../../src/base/pace.ts';
+import type { Pace } from '../../src/base/flow/pace.ts';
 import { NngAnswer } from '../../src/bridge/nng/answer.ts';
 import type { OnRequest, PipeView, SpSocket } from '../../src/sp/sp.ts';
 import { BridgeBench, COMMON } from './bridges.ts';

@@ -1,7 +1,8 @@
 // SP sockets for tests: a native driver over real transports, and helpers that wait for socket events.
+
+import { BlockPool } from '../../src/base/bytes/writer.ts';
 import { systemClock } from '../../src/base/clock.ts';
-import { Turn } from '../../src/base/turn.ts';
-import { BlockPool } from '../../src/base/writer.ts';
+import { Turn } from '../../src/base/flow/turn.ts';
 import { spTransports } from '../../src/gateway/transports.ts';
 import { nativeDriver } from '../../src/sp/native.ts';
 import type { SpDriver, SpEvent, SpOptions, SpSocket } from '../../src/sp/sp.ts';

@@ -1,8 +1,8 @@
 // A native broker with in-memory connections and a fake clock, for conversation.ts.
 import type { Access, EnhancedMethod, Identity } from '../../src/auth/auth.ts';
+import { BlockPool } from '../../src/base/bytes/writer.ts';
+import { Turn } from '../../src/base/flow/turn.ts';
 import { Metrics } from '../../src/base/metrics.ts';
-import { Turn } from '../../src/base/turn.ts';
-import { BlockPool } from '../../src/base/writer.ts';
 import type { ListenerContext } from '../../src/broker/broker.ts';
 import { NativeBroker } from '../../src/broker/native/engine.ts';
 import type { SessionLimits } from '../../src/broker/session/session.ts';

@@ -4,7 +4,7 @@ import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { createServer as createTlsServer } from 'node:tls';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { isUntrusted, SYSTEM_TLS } from '../../src/base/system-tls.ts';
+import { isUntrusted, SYSTEM_TLS } from '../../src/base/net/system-tls.ts';
 import { dial } from '../../src/transport/dial.ts';
 import { Authority, clientTls, hasOpenssl } from '../harness/certificates.ts';
 import { onLoopback } from '../harness/loopback.ts';

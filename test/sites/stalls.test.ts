@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { ApiCall } from '../../src/admin/client.ts';
 import type { SiteRow } from '../../src/admin/sites/report.ts';
-import { PHRASES } from '../../src/base/phrases.ts';
+import { PHRASES } from '../../src/base/text/phrases.ts';
 import { SiteTrial, type TrialTerms } from '../../src/cli/sites/trial.ts';
 import { reportOf } from './fleet.ts';
 

@@ -1,6 +1,6 @@
-// The state of the turn after an exception during a read: src/sp/pipe-reader.ts and src/base/turn.ts.
+// The state of the turn after an exception during a read: src/sp/pipe-reader.ts and src/base/flow/turn.ts.
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { Turn } from '../../src/base/turn.ts';
+import { Turn } from '../../src/base/flow/turn.ts';
 import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/sp-sockets.ts';
 
 function fail(): never {

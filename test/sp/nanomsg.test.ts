@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { systemClock } from '../../src/base/clock.ts';
 import { errorText, GatewayError } from '../../src/base/errors.ts';
-import { Turn } from '../../src/base/turn.ts';
+import { Turn } from '../../src/base/flow/turn.ts';
 import { nanomsgDriver } from '../../src/sp/nanomsg.ts';
 import type { SpDriver } from '../../src/sp/sp.ts';
 import { spContract } from '../contract/sp.ts';

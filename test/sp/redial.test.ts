@@ -1,6 +1,6 @@
 // How often a dialer tries a peer that stays away.
 import { expect, test } from 'vitest';
-import { parseSpUrl } from '../../src/base/sp-url.ts';
+import { parseSpUrl } from '../../src/base/net/sp-url.ts';
 import { DialEndpoint, type EndpointContext } from '../../src/sp/endpoint.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { SP_DEFAULTS } from '../harness/sp-sockets.ts';

@@ -1,7 +1,7 @@
 // How req0 chooses a peer, when it sends a request again, and what one bad reply or request costs.
 import { afterEach, expect, test } from 'vitest';
-import { Turn } from '../../src/base/turn.ts';
-import { BlockPool } from '../../src/base/writer.ts';
+import { BlockPool } from '../../src/base/bytes/writer.ts';
+import { Turn } from '../../src/base/flow/turn.ts';
 import { spTransports } from '../../src/gateway/transports.ts';
 import { nativeDriver } from '../../src/sp/native.ts';
 import type { SendReply, SpOptions, SpSocket } from '../../src/sp/sp.ts';

@@ -5,7 +5,7 @@ import { setImmediate } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { systemClock } from '../../src/base/clock.ts';
-import { nullLog } from '../../src/base/log.ts';
+import { nullLog } from '../../src/base/log/log.ts';
 import { Metrics } from '../../src/base/metrics.ts';
 import { NAMED_QUEUE } from '../../src/mqtt/client-id.ts';
 import { QUOTA_EXCEEDED } from '../../src/mqtt/reason.ts';

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } 
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import type { Fields, Log } from '../../src/base/log.ts';
+import type { Fields, Log } from '../../src/base/log/log.ts';
 import { flashUnder } from '../../src/cli/doctor/flash.ts';
 import type { Origin } from '../../src/mqtt/message.ts';
 import { Wear } from '../../src/store/journal/wear.ts';

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { optionalLibc } from '../../src/base/libc.ts';
+import { optionalLibc } from '../../src/base/system/libc.ts';
 import { onlyConnects } from '../../src/mqtt/codec/hint.ts';
 import { AcceptQueue, type PortUser, SOCKET_OPTIONS } from '../../src/transport/accept-queue.ts';
 

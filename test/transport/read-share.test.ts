@@ -1,6 +1,6 @@
 import { setTimeout as idle } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { ReadShare } from '../../src/transport/read-share.ts';
+import { ReadShare } from '../../src/base/flow/read-share.ts';
 
 test.each([
   ['in a row stop their socket', false, 1],

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls, TLSSocket } from 'node:tls';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { loadLibc } from '../../src/base/libc.ts';
+import { loadLibc } from '../../src/base/system/libc.ts';
 import { FIRST_LIMIT_BYTES, limitSendBuffer, PERIOD_MS, SendBuffer } from '../../src/transport/send-buffer.ts';
 import { descriptorOf } from '../../src/transport/socket.ts';
 import { peerOf, StreamConnection } from '../../src/transport/stream.ts';

@@ -18,7 +18,7 @@ import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { offerTogether } from '../../src/base/writer.ts';
+import { offerTogether } from '../../src/base/bytes/writer.ts';
 import { dial } from '../../src/transport/dial.ts';
 import type { Listener } from '../../src/transport/transport.ts';
 import { listenUnix, type UnixListenerOptions } from '../../src/transport/unix.ts';

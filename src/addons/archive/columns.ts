@@ -1,6 +1,6 @@
 // Reads text from an archive file that may be damaged. SQLite's checks do not look at the content of a value, and
 // libsql aborts the process on text that is not UTF-8, so text is selected as bytes and decoded here.
-import { parseJson } from '../../base/json.ts';
+import { parseJson } from '../../base/text/json.ts';
 import type { Value } from '../../store/sqlite/driver.ts';
 
 /** SQL for the bytes of a column, whatever its type. */

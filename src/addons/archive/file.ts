@@ -2,7 +2,7 @@
 // tables, not the meaning of the rows. Sources: https://www.sqlite.org/pragma.html, /wal.html.
 import { closeSync, existsSync, mkdirSync, openSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { roomIn } from '../../base/disk-room.ts';
+import { roomIn } from '../../base/system/disk-room.ts';
 import {
   type Database,
   openDatabase,

@@ -1,10 +1,11 @@
 // Event history: starts, reloads, changes and their authors, bridges, alarms, client totals. Clients are totalled per
 // minute; the other events come from the gateway's log calls, regardless of log level. Built by gateway/archive.ts.
 // Bounded in memory and in rows per minute, so a flapping peer cannot crowd out the rest.
-import { brief } from '../../base/brief.ts';
+
 import type { Clock, Timer } from '../../base/clock.ts';
-import type { Fields, Log } from '../../base/log.ts';
-import { MESSAGES, type MsgId } from '../../base/messages.ts';
+import type { Fields, Log } from '../../base/log/log.ts';
+import { MESSAGES, type MsgId } from '../../base/log/messages.ts';
+import { brief } from '../../base/text/brief.ts';
 import type { Broker } from '../../broker/broker.ts';
 import type { EventQuery, EventRow, NewEvent } from './archive.ts';
 import type { Archive } from './protocol.ts';

@@ -1,6 +1,6 @@
 // Extracts a number from a payload: the whole payload, or one JSON field. Used for series of recorded messages
 // (recordings.ts) and for sparklines of recent values. Pure; input size is bounded.
-import { jsonAt, parseJson } from '../../base/json.ts';
+import { jsonAt, parseJson } from '../../base/text/json.ts';
 
 /** Longer payloads are not read. */
 const MOST_BYTES = 65_536;

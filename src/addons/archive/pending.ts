@@ -4,7 +4,7 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { appendFile, mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { sizeOrZero } from '../../base/optional-files.ts';
+import { sizeOrZero } from '../../base/system/optional-files.ts';
 import type { Written } from './protocol.ts';
 
 export type HistoryRows = Exclude<Written, { what: 'messages' }>;

@@ -2,8 +2,8 @@
 // ten seconds. Never applies back-pressure: if the archive falls behind, messages are buffered up to a byte limit;
 // beyond it they are counted as missed and logged.
 import { type Clock, type Timer, within } from '../../base/clock.ts';
-import type { Ledger } from '../../base/ledger.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import type { Ledger } from '../../base/flow/ledger.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
 import type { Broker, LocalClient, LocalSubscription } from '../../broker/broker.ts';
 import { FilterReceiver } from '../../mqtt/filter-receiver.ts';

@@ -1,7 +1,7 @@
 // Recorded messages in the archive file: batch writes, queries and downsampled series. Queries select by topic filter
 // and time. Runs on the archive thread. Every result is bounded in rows, bytes and rows scanned.
 
-import { BoundedCache } from '../../base/lru.ts';
+import { BoundedCache } from '../../base/collections/bounded.ts';
 import { matches } from '../../mqtt/topic.ts';
 import type { Database, Statement, Value } from '../../store/sqlite/driver.ts';
 import type { MessageQuery, MessageRow, Point, SeriesQuery, TopicRow } from './archive.ts';

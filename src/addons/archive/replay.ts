@@ -2,7 +2,7 @@
 // REST API; each replay runs until its last message, stop() or shutdown. Messages are read page by page, so memory use
 // does not grow with the recording.
 import type { Clock } from '../../base/clock.ts';
-import { PHRASES } from '../../base/phrases.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import type { Broker, LocalClient } from '../../broker/broker.ts';
 import { readProperties, readTime } from '../../mqtt/message-json.ts';
 import type { Qos } from '../../mqtt/packet.ts';

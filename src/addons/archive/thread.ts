@@ -3,8 +3,8 @@
 // rows go to a file (pending.ts), and the thread runs for queries and once an hour.
 import type { Worker } from 'node:worker_threads';
 import { type Clock, type Timer, within } from '../../base/clock.ts';
-import { type Log, limitLog } from '../../base/log.ts';
-import { spawnThread } from '../../base/thread.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
+import { spawnThread } from '../../base/system/thread.ts';
 import { SET_CLOCK_MS } from './clock-steps.ts';
 import { appendPending, type HistoryRows, pendingBytes } from './pending.ts';
 import type { Archive, ArchiveLimits, FromThread, Questions, ThreadOptions, ToThread, Written } from './protocol.ts';

@@ -3,10 +3,10 @@
 // chain.ts stops loops.
 
 import type { Clock } from '../../base/clock.ts';
-import type { Ledger } from '../../base/ledger.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import type { Ledger } from '../../base/flow/ledger.ts';
+import type { Turn } from '../../base/flow/turn.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
-import type { Turn } from '../../base/turn.ts';
 import type { Broker } from '../../broker/broker.ts';
 import { Chains, LONGEST_CHAIN } from './chain.ts';
 import { Compiler, type RuleProblem } from './compiler.ts';

@@ -4,8 +4,8 @@
 // size; nested comprehensions by the message's largest list; regular expressions run in linear time. Source: the
 // cel-spec language definition; docs/guides/rules.md.
 import { Environment, type ParseResult } from '@marcbachmann/cel-js';
-import { MOST_VALUES, writeJson } from '../../base/json.ts';
-import { StepBudget } from '../../base/linear-pattern.ts';
+import { MOST_VALUES, writeJson } from '../../base/text/json.ts';
+import { StepBudget } from '../../base/text/linear-pattern.ts';
 import { compilePattern } from '../../config/pattern.ts';
 import { computeExactly, keepAllKeys } from './exact.ts';
 import { boundReads, isNode, largestIn, loopReads, MACROS, type SyntaxNode } from './loop-cost.ts';

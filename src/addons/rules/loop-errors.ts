@@ -1,6 +1,6 @@
 // A bound on the errors within the loops of one expression. CEL's all(), exists(), || and && go on after an error, and
 // an error costs as much as a hundred steps: unbounded, 2 KB of the wrong type take seconds. Used by expression.ts.
-import { TextTooLong } from '../../base/linear-pattern.ts';
+import { TextTooLong } from '../../base/text/linear-pattern.ts';
 
 /** One error is allowed for this many JSON values that a message may have. */
 const VALUES_AN_ERROR = 20;

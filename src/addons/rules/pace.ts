@@ -1,8 +1,9 @@
 // Limits a rule's output per topic: on change only, or throttled to the latest message. The topic count is bounded: the
 // oldest is evicted, and its pending message is sent.
-import { boundedKey } from '../../base/brief.ts';
+
 import type { Clock, Timer } from '../../base/clock.ts';
-import { remember } from '../../base/lru.ts';
+import { remember } from '../../base/collections/bounded.ts';
+import { boundedKey } from '../../base/text/brief.ts';
 
 /** Topics tracked per rule. */
 const MOST_TOPICS = 100_000;

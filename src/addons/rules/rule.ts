@@ -4,9 +4,9 @@
 
 import type { Clock } from '../../base/clock.ts';
 import type { DropCause } from '../../base/drops.ts';
-import type { Log } from '../../base/log.ts';
+import type { Flushable, Turn } from '../../base/flow/turn.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
-import type { Flushable, Turn } from '../../base/turn.ts';
 import type { Broker, LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
 import { type Hold, type Origin, Publication, type Taker, type Trail, UNHURRIED } from '../../mqtt/message.ts';
 import { failureLabel } from '../../mqtt/outcome.ts';

@@ -2,8 +2,8 @@
 // injected clock. Called by rule.ts for each message and by trial.ts for samples. A bad message yields an outcome with
 // a reason, never an exception.
 import { isUtf8 } from 'node:buffer';
-import { hasMoreValues, parseJson, writeJson } from '../../base/json.ts';
-import { BoundedCache } from '../../base/lru.ts';
+import { BoundedCache } from '../../base/collections/bounded.ts';
+import { hasMoreValues, parseJson, writeJson } from '../../base/text/json.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { capturesOf, fillFromJson, fillTemplate } from '../../mqtt/template.ts';

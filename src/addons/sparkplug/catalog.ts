@@ -1,6 +1,6 @@
 // The metrics declared by one birth, by name and by alias, with their latest values. Template members are separate
 // metrics named instance/member. Source: Sparkplug 3.0.0 section 6.4.6.
-import { BUFFER_BYTES, textBytes } from '../../base/ledger.ts';
+import { BUFFER_BYTES, textBytes } from '../../base/flow/ledger.ts';
 import type { Payload, WireMetric } from './payload.ts';
 import type { Listed, MetricRow } from './sparkplug.ts';
 import { shown, typedValue, typeName, type WireValue } from './value.ts';

@@ -1,8 +1,8 @@
 // Tracks the STATE of host applications, and publishes the gateway's own if it is a host. Used by service.ts. Sources:
 // Sparkplug 3.0.0 (spBv1.0/STATE/id, JSON) and 2.2 (STATE/id, ONLINE or OFFLINE).
 import type { Clock, Timer } from '../../base/clock.ts';
-import { parseJson } from '../../base/json.ts';
 import type { Metrics } from '../../base/metrics.ts';
+import { parseJson } from '../../base/text/json.ts';
 import { SPARKPLUG_METRICS, type SparkplugProblem } from './metrics.ts';
 import type { HostRow } from './sparkplug.ts';
 import { LONGEST_TOPIC, NAMESPACE } from './topic.ts';

@@ -1,7 +1,7 @@
 // All known edge nodes and devices, bounded by max_memory. Used by tracker.ts. Those not online are evicted, oldest
 // first; online ones are never evicted.
 import type { Clock } from '../../base/clock.ts';
-import { textBytes } from '../../base/ledger.ts';
+import { textBytes } from '../../base/flow/ledger.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
 import type { Catalog } from './catalog.ts';
 import { Entity, nameOf } from './entity.ts';

@@ -2,10 +2,10 @@
 // by gateway/sparkplug.ts. It publishes only as configured or requested: its STATE, rebirth requests and copies of
 // births.
 import type { Clock } from '../../base/clock.ts';
-import type { Ledger } from '../../base/ledger.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import type { Ledger } from '../../base/flow/ledger.ts';
+import type { Turn } from '../../base/flow/turn.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
-import type { Turn } from '../../base/turn.ts';
 import type { Broker, LocalClient } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Catalog } from './catalog.ts';

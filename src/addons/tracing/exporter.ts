@@ -6,10 +6,10 @@
 import { hostname } from 'node:os';
 import { Backoff } from '../../base/backoff.ts';
 import { sleep, type Timer } from '../../base/clock.ts';
-import { parseJson } from '../../base/json.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import { Fifo } from '../../base/collections/fifo.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Cell } from '../../base/metrics.ts';
-import { Fifo } from '../../base/queue.ts';
+import { parseJson } from '../../base/text/json.ts';
 import { HttpClient, type HttpResult } from '../../outbound/http.ts';
 import { retryAfterMs, verdictOf } from '../../outbound/retry.ts';
 import { TRACING_METRICS } from './metrics.ts';

@@ -3,8 +3,8 @@
 // clients continue the trace. Source: W3C Trace Context, sections 3 and 4; OpenTelemetry's messaging conventions.
 import { randomBytes } from 'node:crypto';
 import type { Clock } from '../../base/clock.ts';
+import { TokenBucket } from '../../base/flow/token-bucket.ts';
 import type { Cell } from '../../base/metrics.ts';
-import { TokenBucket } from '../../base/token-bucket.ts';
 import type { Receiver } from '../../broker/delivery/delivery.ts';
 import type { RouteTracer, TracedMessage } from '../../broker/router/router.ts';
 import type { Origin, Publication } from '../../mqtt/message.ts';

@@ -1,7 +1,7 @@
 // Posts what the dispatcher hands it to the webhook's service, singly or in batches, and reports the answers. The key
 // of an event is its client, whose events are thus in one request at a time.
 import { type Clock, type Timer, within } from '../../base/clock.ts';
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { Cell } from '../../base/metrics.ts';
 import type { HttpClient, HttpResult } from '../../outbound/http.ts';
 import { retryAfterMs, verdictOf } from '../../outbound/retry.ts';

@@ -6,7 +6,7 @@
 //   body.ts    Webhook request bodies in NanoMQ's format
 //   sender.ts  Posts what the dispatcher hands it to the webhook's service
 import type { Clock } from '../../base/clock.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { MetricSpec, Metrics } from '../../base/metrics.ts';
 import type { BrokerEvent, Engine, LocalClient, LocalReceiver } from '../../broker/broker.ts';
 import { FilterReceiver } from '../../mqtt/filter-receiver.ts';

@@ -3,12 +3,12 @@
 // closed: anything not understood is refused. Failures are counted per address; passwords.ts compares passwords.
 
 import { createHmac, randomBytes } from 'node:crypto';
-import { strictBase64 } from '../../base/base64.ts';
+import { strictBase64 } from '../../base/bytes/base64.ts';
 import type { Clock } from '../../base/clock.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
-import { isLoopback } from '../../base/networks.ts';
-import { PHRASES, phrase } from '../../base/phrases.ts';
+import { isLoopback } from '../../base/net/networks.ts';
+import { PHRASES, phrase } from '../../base/text/phrases.ts';
 import { type HttpSettings, type MatchesHash, ROLES, type Role, type WebUser } from '../admin.ts';
 import { asText } from '../api/text.ts';
 import { type Answer, fail } from '../http/answer.ts';

@@ -3,8 +3,8 @@
 import { appendFile } from 'node:fs/promises';
 import * as v from 'valibot';
 import { Mutex } from '../../base/mutex.ts';
-import { textOrEmpty } from '../../base/optional-files.ts';
-import { replaceFile } from '../../base/replace-file.ts';
+import { textOrEmpty } from '../../base/system/optional-files.ts';
+import { replaceFile } from '../../base/system/replace-file.ts';
 import { INT, NUMBER, TEXT } from '../http/schema.ts';
 import { readJson } from '../sites/protocol.ts';
 import { AUDIT_KINDS, type Audit, type KeptEntry, UPLINK } from './audit.ts';

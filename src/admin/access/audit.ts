@@ -1,7 +1,7 @@
 // Audit trail of the HTTP API: one log line per action, plus recent entries for the console. Bodies are never recorded:
 // they contain passwords and payloads.
 import type { Clock } from '../../base/clock.ts';
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 
 /** Per kind, so that a script publishing through the API cannot evict configuration changes. */
 const KEPT = 500;

@@ -4,8 +4,8 @@
 import { createHash, createPublicKey, type KeyObject } from 'node:crypto';
 import type { Clock } from '../../base/clock.ts';
 import { GatewayError } from '../../base/errors.ts';
-import { readRegularFile } from '../../base/regular-file.ts';
-import { decodeText } from '../../base/user-text.ts';
+import { readRegularFile } from '../../base/system/regular-file.ts';
+import { decodeText } from '../../base/text/user-text.ts';
 import type { JwtSettings, Role } from '../admin.ts';
 import { ROLES } from '../admin.ts';
 import { BY_TOKEN } from './login.ts';

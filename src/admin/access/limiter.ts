@@ -1,8 +1,8 @@
 // Locks out an address temporarily after repeated failed logins. Bounded: the oldest address is evicted; an IPv6 /64
 // counts as one address. Attempts while locked do not extend the lock.
 import type { Clock } from '../../base/clock.ts';
-import { remember } from '../../base/lru.ts';
-import { ownerOf } from '../../base/networks.ts';
+import { remember } from '../../base/collections/bounded.ts';
+import { ownerOf } from '../../base/net/networks.ts';
 
 const MAX_FAILURES = 10;
 /** Failures older than this are forgotten. */

@@ -2,9 +2,9 @@
 // only means that users must log in again.
 import { readFile } from 'node:fs/promises';
 import { errorText } from '../../base/errors.ts';
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import { Mutex } from '../../base/mutex.ts';
-import { replaceFile } from '../../base/replace-file.ts';
+import { replaceFile } from '../../base/system/replace-file.ts';
 import type { KeptLogins } from './login.ts';
 
 /** Of the file's format. A file without it is of version 1. */

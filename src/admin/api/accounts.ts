@@ -3,7 +3,7 @@
 // them, and each is applied atomically. Passwords arrive in plain text and are never returned.
 
 import * as v from 'valibot';
-import { phrase } from '../../base/phrases.ts';
+import { phrase } from '../../base/text/phrases.ts';
 import { RIGHTS } from '../../formats/accounts.ts';
 import type { AccountsCaller, AccountsControl, AccountsOutcome, Json, JsonObject } from '../admin.ts';
 import { type Answer, done, fail } from '../http/answer.ts';

@@ -2,7 +2,7 @@
 // of the bridge's block plus its `name`; validation is left to the schema. A failed call changes nothing.
 
 import * as v from 'valibot';
-import { PHRASES } from '../../base/phrases.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import type { BridgeRef, BridgeView, NngDirection } from '../admin.ts';
 import { changed, fail } from '../http/answer.ts';
 import { type RawCall, type RouteParts, route } from '../http/route.ts';

@@ -2,8 +2,8 @@
 // returned to any caller: passwords appear as "***", keys as their file name.
 
 import * as v from 'valibot';
-import { holdsPrivateKey } from '../../base/pem.ts';
-import { snakeKeys } from '../../base/snake-keys.ts';
+import { holdsPrivateKey } from '../../base/net/pem.ts';
+import { snakeKeys } from '../../base/text/snake-keys.ts';
 import type { ListenerConfig } from '../../config/config.ts';
 import type { ChangeResult, ConsoleOptions, Json, JsonObject, ShownConfig } from '../admin.ts';
 import { type Answer, changed, fail, failWith, isObject } from '../http/answer.ts';

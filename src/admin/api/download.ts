@@ -2,8 +2,8 @@
 // the reader disconnects.
 import type { ServerResponse } from 'node:http';
 import * as v from 'valibot';
-import { csvLine } from '../../base/csv.ts';
 import { errorText } from '../../base/errors.ts';
+import { csvLine } from '../../base/text/csv.ts';
 import type { JsonObject } from '../admin.ts';
 import type { Answer } from '../http/answer.ts';
 import type { TypeOf } from '../http/schema.ts';

@@ -2,7 +2,7 @@
 // the document, as it would for a real bridge. Changes nothing.
 
 import * as v from 'valibot';
-import { PHRASES } from '../../base/phrases.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import type { BridgeRef, ProbeStep } from '../admin.ts';
 import { fail, refuse } from '../http/answer.ts';
 import { route } from '../http/route.ts';

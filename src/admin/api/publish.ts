@@ -4,7 +4,7 @@
 
 import { setImmediate as nextRound } from 'node:timers/promises';
 import * as v from 'valibot';
-import { strictBase64 } from '../../base/base64.ts';
+import { strictBase64 } from '../../base/bytes/base64.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Broker, LocalClient } from '../../broker/broker.ts';
 import type { Hold } from '../../mqtt/message.ts';

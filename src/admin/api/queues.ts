@@ -2,7 +2,7 @@
 // are for operators, and each export is audited.
 
 import * as v from 'valibot';
-import { snakeKeys } from '../../base/snake-keys.ts';
+import { snakeKeys } from '../../base/text/snake-keys.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import type { Entry, Queue } from '../../queue/queue.ts';
 import type { ConsoleOptions, JsonObject, QueueControl, QueueMove } from '../admin.ts';

@@ -1,5 +1,5 @@
 // REST: quotas with their limits, violation counts and usage per scope.
-import { snakeKeys } from '../../base/snake-keys.ts';
+import { snakeKeys } from '../../base/text/snake-keys.ts';
 import { route } from '../http/route.ts';
 import { ANY_OBJECT, arrayOf, INT, mapOf, NUMBER, open, TEXT, type TypeOf } from '../http/schema.ts';
 

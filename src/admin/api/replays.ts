@@ -3,8 +3,8 @@
 
 import * as v from 'valibot';
 import type { ReplayView } from '../../addons/archive/archive.ts';
-import { memberOf, partsOf } from '../../base/json-source.ts';
-import { PHRASES } from '../../base/phrases.ts';
+import { memberOf, partsOf } from '../../base/text/json-source.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import { readMessageJson } from '../../mqtt/message-json.ts';
 import { Player, REPLAY_CLIENT_ID } from '../../mqtt/player.ts';
 import { isTopicName } from '../../mqtt/topic.ts';

@@ -3,7 +3,7 @@
 // never shown.
 
 import * as v from 'valibot';
-import { PHRASES } from '../../base/phrases.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import { changed, done, isObject } from '../http/answer.ts';
 import { route } from '../http/route.ts';
 import {

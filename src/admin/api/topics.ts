@@ -1,7 +1,7 @@
 // REST: per-topic traffic and rates. The engine does the counting; this file keeps no state and works only on request.
 
 import * as v from 'valibot';
-import { PHRASES } from '../../base/phrases.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import type { TopicView } from '../../broker/router/router.ts';
 import { isTopicFilter, matches } from '../../mqtt/topic.ts';
 import type { ConsoleOptions } from '../admin.ts';

@@ -2,7 +2,7 @@
 // so the schema validates them. Passwords arrive in plain text, are stored as hashes and are never returned.
 
 import * as v from 'valibot';
-import { phrase } from '../../base/phrases.ts';
+import { phrase } from '../../base/text/phrases.ts';
 import { type ConsoleOptions, ROLES, type Role } from '../admin.ts';
 import { changed, fail } from '../http/answer.ts';
 import { type RawCall, type RouteParts, route } from '../http/route.ts';

@@ -2,7 +2,7 @@
 // Independent of the HTTP server.
 
 import type { ServerResponse } from 'node:http';
-import { snakeKeys } from '../../base/snake-keys.ts';
+import { snakeKeys } from '../../base/text/snake-keys.ts';
 import type { ApiProblem, ChangeResult, JsonObject } from '../document.ts';
 
 interface CodeRow {

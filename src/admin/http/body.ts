@@ -2,7 +2,7 @@
 // length is too large is refused unread.
 import type { IncomingMessage } from 'node:http';
 import type { Clock } from '../../base/clock.ts';
-import { abortPipeline } from '../../base/http-abort.ts';
+import { abortPipeline } from '../../base/net/http-abort.ts';
 import type { HttpSettings, Json } from '../admin.ts';
 
 /** Time and byte limits for draining a refused body, so that the peer sees the response instead of a reset. */

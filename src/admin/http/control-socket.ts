@@ -5,8 +5,8 @@
 import { chmodSync, lstatSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, type Stats } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { SOCKET_NAME } from '../../base/run-folder.ts';
-import { systemErrorText } from '../../base/system-error.ts';
+import { SOCKET_NAME } from '../../base/system/run-folder.ts';
+import { systemErrorText } from '../../base/system/system-error.ts';
 
 /** Enough for local scripts, each making one call at a time. */
 const MAX_CONNECTIONS = 64;

@@ -4,8 +4,8 @@ import type { Server } from 'node:http';
 import type { Server as TlsServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { GatewayError } from '../../base/errors.ts';
-import { listenErrorText } from '../../base/system-error.ts';
-import { urlHost } from '../../base/url.ts';
+import { urlHost } from '../../base/net/url.ts';
+import { listenErrorText } from '../../base/system/system-error.ts';
 import { CountedResponse, oneAtATime } from './pipelining.ts';
 
 /** Node's limits: bytes of request line and headers (431 beyond), then header, request and keep-alive timeouts. */

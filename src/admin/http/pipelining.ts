@@ -2,7 +2,7 @@
 // still queued when its connection closes never emits 'close'. Here they are bounded, and served one after the other.
 import { type IncomingMessage, type RequestListener, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { abortPipeline } from '../../base/http-abort.ts';
+import { abortPipeline } from '../../base/net/http-abort.ts';
 
 /** Unanswered requests of one connection, the one being served and those waiting; one more closes it. */
 const MOST_UNANSWERED = 1 + 64;

@@ -3,8 +3,8 @@
 // keywords of JSON Schema, for the description.
 
 import * as v from 'valibot';
-import { strictBase64 } from '../../base/base64.ts';
-import { PHRASES, phrase } from '../../base/phrases.ts';
+import { strictBase64 } from '../../base/bytes/base64.ts';
+import { PHRASES, phrase } from '../../base/text/phrases.ts';
 import { isShared, isTopicFilter, isTopicName } from '../../mqtt/topic.ts';
 import type { Json, JsonObject } from '../document.ts';
 import { type Answer, fail, isObject } from './answer.ts';
@@ -78,7 +78,7 @@ export function component<S extends Schema>(name: string, schema: S) {
   return v.pipe(schema, v.title(name));
 }
 
-/** The former name of the member `name` (base/snake-keys.ts). */
+/** The former name of the member `name` (base/text/snake-keys.ts). */
 export function formerly<S extends Schema>(name: string, schema: S) {
   return annotated(schema, { deprecated: true, description: `deprecated: use ${name}` });
 }

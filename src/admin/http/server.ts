@@ -8,7 +8,7 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Timer } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import { isLoopback } from '../../base/networks.ts';
+import { isLoopback } from '../../base/net/networks.ts';
 import type { Service } from '../../base/service.ts';
 import type { HttpsContext, TlsServerOptions } from '../../transport/transport.ts';
 import { isOpen, WebAccess } from '../access/access.ts';

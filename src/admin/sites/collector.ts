@@ -1,6 +1,6 @@
 // Collects the reports of sites that arrive at this gateway, for REST, the Sites page and the metrics.
 import type { Clock } from '../../base/clock.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { MetricSpec, Metrics } from '../../base/metrics.ts';
 import type { Broker, LocalClient } from '../../broker/broker.ts';
 import type { Config } from '../../config/config.ts';

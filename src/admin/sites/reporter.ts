@@ -1,8 +1,9 @@
 // Decides when a site sends its report: on each connection, when a state changes, and otherwise every half hour. All
 // reports share one budget of bytes, so that neither a flapping state nor a flapping line costs 100 KB a day.
-import { brief } from '../../base/brief.ts';
+
 import type { Clock } from '../../base/clock.ts';
-import { TokenBucket } from '../../base/token-bucket.ts';
+import { TokenBucket } from '../../base/flow/token-bucket.ts';
+import { brief } from '../../base/text/brief.ts';
 import type { ChannelLink } from '../../bridge/bridge.ts';
 import type { SiteTopics } from '../../mqtt/site-topics.ts';
 import { BACKLOG_MS, EXPIRY_DAYS, MAX_REPORT_BYTES, type SiteReport } from './report.ts';

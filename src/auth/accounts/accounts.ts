@@ -3,7 +3,7 @@
 // persisted before it takes effect and is answered; if the write fails, nothing changes.
 
 import { errorText, GatewayError } from '../../base/errors.ts';
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import { Mutex } from '../../base/mutex.ts';
 import { type Account, type Book, EMPTY_BOOK, objectOf } from '../../formats/accounts.ts';
 import { BookError, bookText, parseBook, type ReadBook } from '../../formats/accounts-file.ts';

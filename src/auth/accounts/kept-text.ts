@@ -4,9 +4,9 @@ import type { Stats } from 'node:fs';
 import { type FileHandle, mkdir, stat } from 'node:fs/promises';
 import path from 'node:path';
 import { errorCode } from '../../base/errors.ts';
-import { loadRegularFile } from '../../base/regular-file.ts';
-import { replaceFile } from '../../base/replace-file.ts';
-import { decodeText } from '../../base/user-text.ts';
+import { loadRegularFile } from '../../base/system/regular-file.ts';
+import { replaceFile } from '../../base/system/replace-file.ts';
+import { decodeText } from '../../base/text/user-text.ts';
 
 /** Enough for 50,000 users with their roles. */
 const LARGEST_BYTES = 64 * 1024 * 1024;

@@ -2,7 +2,7 @@
 // verdict. An invalid line aborts the load and is reported with file and line. User rules take precedence over pattern
 // rules; within each list a deny wins regardless of order; anything not granted is denied. In pattern lines, %c and %u
 // are substituted only as a whole level.
-import { asItLooks, betweenQuotes, oddCharacter } from '../../base/user-text.ts';
+import { asItLooks, betweenQuotes, oddCharacter } from '../../base/text/user-text.ts';
 import { sharedFilter } from '../../mqtt/topic.ts';
 import { covers, intersect } from '../../mqtt/topic-sets.ts';
 import { lineError, readTextFile, type TextFile, trim, trimEnd } from '../text-file.ts';

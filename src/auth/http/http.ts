@@ -7,7 +7,7 @@ import { hash } from 'node:crypto';
 import { backoffMs } from '../../base/backoff.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
 import { GatewayError, ProtocolError } from '../../base/errors.ts';
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { HttpAuthConfig } from '../../config/config.ts';
 import type { LoginDetails } from '../../mqtt/message.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY, SERVER_UNAVAILABLE } from '../../mqtt/reason.ts';

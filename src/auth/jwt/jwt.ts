@@ -5,7 +5,7 @@ import { createHash, createPublicKey, createSecretKey, type KeyObject } from 'no
 import type { JWTPayload, JWTVerifyGetKey, JWTVerifyOptions } from 'jose';
 import type { Clock } from '../../base/clock.ts';
 import { errorCode, errorText, GatewayError } from '../../base/errors.ts';
-import { isRecord } from '../../base/json.ts';
+import { isRecord } from '../../base/text/json.ts';
 import type { Given, JwtConfig } from '../../config/config.ts';
 import { NOT_AUTHORIZED, SERVER_UNAVAILABLE } from '../../mqtt/reason.ts';
 import type { Explanation } from '../acl/file.ts';

@@ -6,10 +6,10 @@
 import type { JWTVerifyGetKey } from 'jose';
 import type { Clock } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
-import { isRecord } from '../../base/json.ts';
-import type { Log } from '../../base/log.ts';
-import { TokenBucket } from '../../base/token-bucket.ts';
-import { shownUrl } from '../../base/url.ts';
+import { TokenBucket } from '../../base/flow/token-bucket.ts';
+import type { Log } from '../../base/log/log.ts';
+import { shownUrl } from '../../base/net/url.ts';
+import { isRecord } from '../../base/text/json.ts';
 import type { RemoteKeysConfig } from '../../config/config.ts';
 import { SourceHealth } from '../source-health.ts';
 

@@ -4,9 +4,9 @@
 import type { SecureContext } from 'node:tls';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import type { Log } from '../../base/log.ts';
-import { SYSTEM_TLS } from '../../base/system-tls.ts';
-import type { TlsSource } from '../../base/tls-source.ts';
+import type { Log } from '../../base/log/log.ts';
+import { SYSTEM_TLS } from '../../base/net/system-tls.ts';
+import type { TlsSource } from '../../base/net/tls-source.ts';
 import { NOT_AUTHORIZED, SERVER_UNAVAILABLE } from '../../mqtt/reason.ts';
 import { contextSource } from '../../outbound/tls.ts';
 import type { Explanation } from '../acl/file.ts';

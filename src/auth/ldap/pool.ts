@@ -3,7 +3,7 @@
 
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import { type Asker, Gate } from '../gate.ts';
 import { SourceHealth } from '../source-health.ts';
 import { LdapConnection, type LdapWork, type Server } from './connection.ts';

@@ -5,8 +5,8 @@
 //   client-final  c=<header>,r=<nonce>,p=<proof>   server-final  v=<signature>
 import { isUtf8 } from 'node:buffer';
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
-import { boundedKey } from '../../base/brief.ts';
-import { BoundedCache } from '../../base/lru.ts';
+import { BoundedCache } from '../../base/collections/bounded.ts';
+import { boundedKey } from '../../base/text/brief.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY } from '../../mqtt/reason.ts';
 import type { Credentials, EnhancedExchange, EnhancedMethod, EnhancedStep } from '../auth.ts';
 import type { Gate } from '../gate.ts';

@@ -3,7 +3,7 @@
 // RFC 7677, MQTT 5.0 section 4.12. Channel binding is not offered (`n` and `y` are accepted).
 import { createHash, createHmac, pbkdf2, randomBytes, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
-import { strictBase64 } from '../../base/base64.ts';
+import { strictBase64 } from '../../base/bytes/base64.ts';
 import { MOST_ITERATIONS } from '../../formats/hash-formats.ts';
 import { lineError, readTextFile, type TextFile } from '../text-file.ts';
 

@@ -4,7 +4,7 @@
 
 import { createHmac, randomBytes } from 'node:crypto';
 import { closeSync, openSync, writeSync } from 'node:fs';
-import { textOrEmpty } from '../../base/optional-files.ts';
+import { textOrEmpty } from '../../base/system/optional-files.ts';
 
 const BYTES = 32;
 const MACHINE_IDS = ['/etc/machine-id', '/var/lib/dbus/machine-id'] as const;

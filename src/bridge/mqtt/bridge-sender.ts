@@ -1,7 +1,7 @@
 // What a bridge asks of its sender, and what its two senders share. sender.ts publishes each message on its own, and
 // batch-sender.ts many as one. A sender only sends and reports: the dispatcher decides what is sent again, and when.
 import type { Clock } from '../../base/clock.ts';
-import type { Turn } from '../../base/turn.ts';
+import type { Turn } from '../../base/flow/turn.ts';
 import * as codes from '../../mqtt/reason.ts';
 import type { Delivery, DeliveryFailure, DispatchTarget } from '../../queue/delivery.ts';
 import { Dispatcher } from '../../queue/dispatcher.ts';

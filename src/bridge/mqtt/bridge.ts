@@ -14,9 +14,9 @@
 import { randomBytes } from 'node:crypto';
 import { sleep, type Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
-import { limitLog } from '../../base/log.ts';
+import { limitLog } from '../../base/log/log.ts';
 import type { Cell } from '../../base/metrics.ts';
-import { maskUrl } from '../../base/url.ts';
+import { maskUrl } from '../../base/net/url.ts';
 import type { LocalClient } from '../../broker/broker.ts';
 import { AWAY_TOPIC, NOTICE_PACKET_ID } from '../../mqtt/codec/batch.ts';
 import type { Publication } from '../../mqtt/message.ts';

@@ -1,8 +1,8 @@
 // Builds an MQTT bridge's dial target and its CONNECT and SUBSCRIBE packets. Pure: options in, packets out. Sources:
 // MQTT 5.0 and 3.1.1 sections 3.1, 3.8; the bridge bit 0x80 of the Protocol Level.
 
-import { parseBrokerUrl } from '../../base/broker-url.ts';
-import { SYSTEM_TLS } from '../../base/system-tls.ts';
+import { parseBrokerUrl } from '../../base/net/broker-url.ts';
+import { SYSTEM_TLS } from '../../base/net/system-tls.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
 import type {
   ConnackPacket,

@@ -7,10 +7,10 @@
 // Output is numbered by byte: an answer to a packet proves that the remote has read everything before it. That tells
 // a slow line, on which a message is still travelling, from a remote that has read the message and ignores it.
 
+import { Writer } from '../../base/bytes/writer.ts';
 import type { Timer } from '../../base/clock.ts';
 import { errorText, ProtocolError } from '../../base/errors.ts';
 import type { Cell } from '../../base/metrics.ts';
-import { Writer } from '../../base/writer.ts';
 import { ACK_BYTES, ackPacketId, encodeAck, isShortAck, writeAck } from '../../mqtt/codec/ack.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
 import { PacketCutter } from '../../mqtt/codec/cutter.ts';

@@ -4,7 +4,7 @@
 // The queue holds a message as it was published. Topic, QoS and RETAIN are worked out when it is sent, so new settings
 // apply to the queue. Each entry also carries its rule as a label, in case that rule is gone by then.
 
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { Cell } from '../../base/metrics.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
 import type { Message, Origin, Publication } from '../../mqtt/message.ts';

@@ -4,9 +4,9 @@
 // With TLS 1.3 the client's handshake is over before the server has looked at the client's certificate. Its refusal
 // therefore looks like a connection that is closed before CONNACK, and not every server sends an alert first.
 import { X509Certificate } from 'node:crypto';
-import { isPemText } from '../../base/pem.ts';
-import { readRegularFile } from '../../base/regular-file.ts';
-import { decodeText } from '../../base/user-text.ts';
+import { isPemText } from '../../base/net/pem.ts';
+import { readRegularFile } from '../../base/system/regular-file.ts';
+import { decodeText } from '../../base/text/user-text.ts';
 import * as codes from '../../mqtt/reason.ts';
 import type { DialTarget } from '../../transport/transport.ts';
 

@@ -1,10 +1,11 @@
 // Options and dependencies of an MQTT bridge. The configuration's MqttBridgeConfig is compatible. Types only. Source:
 // docs/concepts/mqtt-bridges.md, which states the guarantees to users.
+
+import type { BlockPool } from '../../base/bytes/writer.ts';
 import type { Clock } from '../../base/clock.ts';
-import type { Log } from '../../base/log.ts';
+import type { Turn } from '../../base/flow/turn.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
-import type { Turn } from '../../base/turn.ts';
-import type { BlockPool } from '../../base/writer.ts';
 import type { Engine } from '../../broker/broker.ts';
 import type { Given, MqttBridgeConfig, MqttForwardRule, MqttSubscriptionRule } from '../../config/config.ts';
 import type { Connection, DialTarget, TlsClientOptions } from '../../transport/transport.ts';

@@ -6,7 +6,7 @@
 // than CLEAR_MS for what waits, and that keeps growing: by BURST_BYTES after the first moments, or for as long again.
 // The backlog is then kept short, so that the messages which pass are fresh, until the line has caught up.
 import type { Clock } from '../../base/clock.ts';
-import { roomBeside } from '../../base/fair-backlog.ts';
+import { roomBeside } from '../../base/flow/fair-backlog.ts';
 import type { Queue, Shedding } from '../../queue/queue.ts';
 import { type RemoteConnection, WRITE_BUFFER } from './connection.ts';
 

@@ -5,7 +5,7 @@
 //   3. Answers that are then still missing may yet come, so they are never written off. Instead, each further ping is
 //      sent once more for each of them. An acknowledgement names its packet, and makes the count exact again.
 import { backoffMs } from '../../base/backoff.ts';
-import { Fifo } from '../../base/queue.ts';
+import { Fifo } from '../../base/collections/fifo.ts';
 
 /** The time for an answer, beyond two round trips. It doubles while the silence lasts. */
 const DEADLINE = { firstMs: 500, maxMs: 4000 } as const;

@@ -2,7 +2,7 @@
 // its quirks, and the credentials of Azure IoT Hub. Pure. Sources: the vendors' documents; see
 // docs/guides/cloud.md.
 import { createHmac } from 'node:crypto';
-import { parseBrokerUrl } from '../../base/broker-url.ts';
+import { parseBrokerUrl } from '../../base/net/broker-url.ts';
 import { topicObjection } from '../../mqtt/service-topics.ts';
 import type { MqttBridgeOptions } from './options.ts';
 

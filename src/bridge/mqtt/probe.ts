@@ -5,7 +5,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { errorText } from '../../base/errors.ts';
-import { PHRASES, phrase } from '../../base/phrases.ts';
+import { PHRASES, phrase } from '../../base/text/phrases.ts';
 import { encodeConnect } from '../../mqtt/codec/connect.ts';
 import { PacketCutter } from '../../mqtt/codec/cutter.ts';
 import { decodePacket } from '../../mqtt/codec/packet.ts';

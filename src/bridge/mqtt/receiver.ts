@@ -3,10 +3,10 @@
 // [MQTT-4.6.0-2] [MQTT-4.6.0-3]. A message that cannot be accepted yet is kept and offered again; the connection stays,
 // because draining the bridge's own queue may be what makes room.
 import type { Clock, Timer } from '../../base/clock.ts';
+import { Fifo } from '../../base/collections/fifo.ts';
+import { InOrder, type Settled } from '../../base/collections/in-order.ts';
 import { ProtocolError } from '../../base/errors.ts';
-import { InOrder, type Settled } from '../../base/in-order.ts';
-import { Fifo } from '../../base/queue.ts';
-import type { Turn } from '../../base/turn.ts';
+import type { Turn } from '../../base/flow/turn.ts';
 import { AckDelay } from '../../mqtt/ack-delay.ts';
 import { type Hold, type Message, Publication } from '../../mqtt/message.ts';
 import { type Deferred, DISK_FULL } from '../../mqtt/outcome.ts';

@@ -7,9 +7,9 @@
 import { Backoff } from '../../base/backoff.ts';
 import type { Timer } from '../../base/clock.ts';
 import { errorCode, errorText, GatewayError } from '../../base/errors.ts';
-import { isUntrusted } from '../../base/system-tls.ts';
-import { stampOf, tlsFiles } from '../../base/tls-source.ts';
-import { maskUrl } from '../../base/url.ts';
+import { isUntrusted } from '../../base/net/system-tls.ts';
+import { stampOf, tlsFiles } from '../../base/net/tls-source.ts';
+import { maskUrl } from '../../base/net/url.ts';
 import type { Connection, DialTarget } from '../../transport/transport.ts';
 import type { BridgeState, EndpointStatus } from '../bridge.ts';
 import { remoteTarget, wantsBridgeBit } from './connect.ts';

@@ -5,7 +5,7 @@
 // On a new connection, messages wait for the SUBACKs. A cloud broker sets up subscriptions in the background, and the
 // answer to a queued request would otherwise be published before the bridge has subscribed to it.
 import { type BackoffOptions, backoffMs } from '../../base/backoff.ts';
-import { Fifo } from '../../base/queue.ts';
+import { Fifo } from '../../base/collections/fifo.ts';
 import { NOTICE_PACKET_ID } from '../../mqtt/codec/batch.ts';
 import { reasonText } from '../../mqtt/reason.ts';
 import { PUBLISH_IDS, type RemoteConnection } from './connection.ts';

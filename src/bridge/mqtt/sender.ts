@@ -9,8 +9,8 @@
 // twice: PUBLISH for the packet id, PUBREL for "received". QoS 1 is sent at once.
 
 import type { Timer } from '../../base/clock.ts';
-import { WINDOW_BYTES } from '../../base/fair-backlog.ts';
-import { Fifo } from '../../base/queue.ts';
+import { Fifo } from '../../base/collections/fifo.ts';
+import { WINDOW_BYTES } from '../../base/flow/fair-backlog.ts';
 import type { Message } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../mqtt/packet-type.ts';

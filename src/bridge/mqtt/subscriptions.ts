@@ -1,7 +1,7 @@
 // Remote to local: subscribes at the remote broker by the `subscription` rules and publishes its messages locally.
 // Publishes as a local client, so permissions and limits apply. Source: docs/concepts/mqtt-bridges.md.
 
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
 import type { LocalClient } from '../../broker/broker.ts';
 import { UNKNOWN_TIME } from '../../mqtt/arrival-time.ts';

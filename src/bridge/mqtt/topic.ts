@@ -2,7 +2,7 @@
 // The result is a valid Topic Name or null, never a wildcard.
 // Source: docs/concepts/mqtt-bridges.md; NanoMQ's remote_topic, local_topic, prefix and suffix.
 
-import { BoundedCache } from '../../base/lru.ts';
+import { BoundedCache } from '../../base/collections/bounded.ts';
 import { fillFromJson, parseTemplate, type Template } from '../../mqtt/template.ts';
 import { captures, isTopicName, levels, matches } from '../../mqtt/topic.ts';
 import { jsonOf } from '../trace.ts';

@@ -11,7 +11,7 @@
 // remote closes the connection amid QoS 2 exchanges, the window is halved, and the QoS 1 acknowledgements of the last
 // second do not count.
 import type { Clock } from '../../base/clock.ts';
-import { TokenBucket } from '../../base/token-bucket.ts';
+import { TokenBucket } from '../../base/flow/token-bucket.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 
 /** Without a known limit: the first window on a short line, and the largest around QoS 2. Below mosquitto's limit. */

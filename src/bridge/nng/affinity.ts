@@ -4,7 +4,7 @@
 //      shares differ by one topic at most, and a worker that joins or leaves moves no more topics than that needs.
 //   3. Once the table is full, further topics go by rendezvous hashing, which needs no memory.
 import { crc32 } from 'node:zlib';
-import { ownText } from '../../base/brief.ts';
+import { ownText } from '../../base/text/brief.ts';
 
 const TABLE = { topics: 4096, characters: 512 * 1024 } as const;
 

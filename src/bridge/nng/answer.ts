@@ -7,10 +7,10 @@
 //   {"topic":"a/b","payload":...}        {"ok":true}                       an error: {"error":"..."}
 
 import { isUtf8 } from 'node:buffer';
-import { brief } from '../../base/brief.ts';
 import type { DropCause } from '../../base/drops.ts';
-import { isTooCostly } from '../../base/json.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
+import { brief } from '../../base/text/brief.ts';
+import { isTooCostly } from '../../base/text/json.ts';
 import type { LocalClient } from '../../broker/broker.ts';
 import { Hold, type Message } from '../../mqtt/message.ts';
 import {

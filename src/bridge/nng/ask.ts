@@ -3,8 +3,8 @@
 // gets an error. Source: MQTT 5.0 section 4.10 (request / response), docs/guides/requests.md.
 
 import type { DropSource } from '../../base/drops.ts';
-import { textBytes } from '../../base/ledger.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import { textBytes } from '../../base/flow/ledger.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Cell } from '../../base/metrics.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';

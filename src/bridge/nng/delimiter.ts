@@ -1,6 +1,6 @@
 // Logs the first message of a rule whose topic brings the delimiter into the topic part of its frame. Nothing is
 // escaped, so a peer splits such a frame in the wrong place. The frame is still sent: peers may read only its prefix.
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import { capturesOf, fillTemplate, parseTemplate, wildcardCount } from '../../mqtt/template.ts';
 import type { ForwardOptions, NngBridgeOptions } from '../bridge.ts';
 

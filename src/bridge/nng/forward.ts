@@ -1,9 +1,9 @@
 // The rules of a bridge that send MQTT messages to NNG, as receivers of the broker: each decides by loop, rate, retain
 // flag and origin whether a message is sent.
 import type { DropCause } from '../../base/drops.ts';
-import type { FlowLabel } from '../../base/fair-backlog.ts';
-import { type Log, limitLog } from '../../base/log.ts';
-import { TokenBucket } from '../../base/token-bucket.ts';
+import type { FlowLabel } from '../../base/flow/fair-backlog.ts';
+import { TokenBucket } from '../../base/flow/token-bucket.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';

@@ -1,7 +1,7 @@
 // A cache from the head of a frame (topic part and delimiter, or tag) to its meaning. Peers send their topics in turns,
 // so each head remembers its successor, which is tried first.
-import { ByteCache, type ByteKeyed, MAX_KEY_BYTES } from '../../base/byte-cache.ts';
-import { wordsOf } from '../../base/words.ts';
+import { ByteCache, type ByteKeyed, MAX_KEY_BYTES } from '../../base/bytes/byte-cache.ts';
+import { wordsOf } from '../../base/bytes/words.ts';
 
 export class FrameHead<Rule> implements ByteKeyed {
   /** The rule that the head was read by. */

@@ -2,10 +2,10 @@
 // frame yields at most one publish; drops are counted by reason. While the broker cannot take a message yet, it waits,
 // those behind it too, and the socket is not read.
 import type { Timer } from '../../base/clock.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import { Fifo } from '../../base/collections/fifo.ts';
+import { TokenBucket } from '../../base/flow/token-bucket.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Cell } from '../../base/metrics.ts';
-import { Fifo } from '../../base/queue.ts';
-import { TokenBucket } from '../../base/token-bucket.ts';
 import type { LocalClient } from '../../broker/broker.ts';
 import type { ArrivalTime } from '../../mqtt/arrival-time.ts';
 import type { Hold, Taker } from '../../mqtt/message.ts';

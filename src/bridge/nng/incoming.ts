@@ -1,7 +1,7 @@
 // Computes the topic and payload for a frame that matched a `subscription` rule. Takes the extractor's result and
 // applies trace header, payload form and JSON topic fields.
-import { strictBase64 } from '../../base/base64.ts';
-import { isTooCostly } from '../../base/json.ts';
+import { strictBase64 } from '../../base/bytes/base64.ts';
+import { isTooCostly } from '../../base/text/json.ts';
 import { parseMembers, type ReadMessage, readMessageJson, readPayload } from '../../mqtt/message-json.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { fillFromJson } from '../../mqtt/template.ts';

@@ -2,9 +2,9 @@
 // broker.
 import type { Clock } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import type { Turn } from '../../base/flow/turn.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
-import type { Turn } from '../../base/turn.ts';
 import type { Broker, Engine } from '../../broker/broker.ts';
 import type { QueueSet } from '../../queue/queue.ts';
 import type { PipeView, Protocol, SpDriver, SpEvent, SpOptions, SpSocket } from '../../sp/sp.ts';

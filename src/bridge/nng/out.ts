@@ -8,7 +8,7 @@
 //
 //   spooled, transient, backlog -> queue -> dispatcher -> sender.ts -> socket
 import type { DropCause } from '../../base/drops.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { LocalClient } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';

@@ -2,10 +2,11 @@
 // Source: docs/concepts/nng-bridges.md, docs/guides/local-analytics.md.
 //
 //   frame = [topic part + delimiter, or tag] + [trace header] + payload
-import { tagBytes } from '../../base/frame-tag.ts';
-import { parseJson } from '../../base/json.ts';
-import { BoundedCache } from '../../base/lru.ts';
-import type { SharedBytes } from '../../base/shared-bytes.ts';
+
+import type { SharedBytes } from '../../base/bytes/shared-bytes.ts';
+import { BoundedCache } from '../../base/collections/bounded.ts';
+import { tagBytes } from '../../base/text/frame-tag.ts';
+import { parseJson } from '../../base/text/json.ts';
 import { type ArrivalTime, EPOCH, givenTime } from '../../mqtt/arrival-time.ts';
 import { type Message, Publication } from '../../mqtt/message.ts';
 import { writeMessageJson } from '../../mqtt/message-json.ts';

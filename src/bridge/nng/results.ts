@@ -1,7 +1,8 @@
 // Where the result of a job is published. A queued job names its `work` rule in its label, so that a change of the
 // rules never gives it the topic of another: it follows its rule if that was edited, and keeps it if it was removed.
-import { parseJson } from '../../base/json.ts';
-import { BoundedCache } from '../../base/lru.ts';
+
+import { BoundedCache } from '../../base/collections/bounded.ts';
+import { parseJson } from '../../base/text/json.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { capturesOf, fillTemplate, parseTemplate, type Template, wildcardCount } from '../../mqtt/template.ts';
 import { matches } from '../../mqtt/topic.ts';

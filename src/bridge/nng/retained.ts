@@ -8,7 +8,7 @@
 //      and otherwise after it. So the peer ends on the newer of the two, whatever was dropped in between.
 import { createHash } from 'node:crypto';
 import type { Timer } from '../../base/clock.ts';
-import { Fifo } from '../../base/queue.ts';
+import { Fifo } from '../../base/collections/fifo.ts';
 import { hasExpired, type Message } from '../../mqtt/message.ts';
 import { matches } from '../../mqtt/topic.ts';
 import type { Entry } from '../../queue/queue.ts';

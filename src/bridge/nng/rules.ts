@@ -4,9 +4,9 @@
 //
 //   frame = topic part + delimiter + payload, or tag + payload, or the payload alone
 import { isUtf8 } from 'node:buffer';
-import { tagBytes } from '../../base/frame-tag.ts';
-import { BoundedCache } from '../../base/lru.ts';
-import { copyBytes } from '../../base/writer.ts';
+import { copyBytes } from '../../base/bytes/writer.ts';
+import { BoundedCache } from '../../base/collections/bounded.ts';
+import { tagBytes } from '../../base/text/frame-tag.ts';
 import { capturesOf, fillTemplate, parseTemplate, type Template, wildcardCount } from '../../mqtt/template.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
 import type { Compat, ForwardOptions, SubscriptionOptions } from '../bridge.ts';

@@ -4,9 +4,9 @@
 //   2. A loss counts against a frame only if it was sent alone.
 //   3. A spool reaches subscribers at a limited rate, since sub0 drops what its short queue cannot hold.
 import { type Timer, within } from '../../base/clock.ts';
-import { type Log, limitLog } from '../../base/log.ts';
-import { Fifo } from '../../base/queue.ts';
-import { TokenBucket } from '../../base/token-bucket.ts';
+import { Fifo } from '../../base/collections/fifo.ts';
+import { TokenBucket } from '../../base/flow/token-bucket.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import { WakeUp } from '../../base/wake-up.ts';
 import { labelOf } from '../../queue/backlog.ts';
 import type { Delivery, DispatchTarget } from '../../queue/delivery.ts';

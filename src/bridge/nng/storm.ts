@@ -1,6 +1,6 @@
 // Names a message that circles through a local process: it comes in over one NNG bridge and leaves over another, again
 // and again. Frames carry no marks, and a peer that sends one value rapidly looks the same, so nothing is dropped.
-import { type Log, limitLog } from '../../base/log.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { NngBridgeOptions } from '../bridge.ts';
 import { BRIDGE_METRICS } from '../counters.ts';

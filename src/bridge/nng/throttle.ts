@@ -1,6 +1,7 @@
 // Back-pressure on a socket whose peers publish. Reading pauses while too many publishes await acknowledgement (a store
 // commit) or the gateway is over its memory budget.
-import type { LocalClient, Source } from '../../broker/broker.ts';
+import type { Source } from '../../base/flow/flow.ts';
+import type { LocalClient } from '../../broker/broker.ts';
 import { type Hold, UNHURRIED } from '../../mqtt/message.ts';
 
 /** Unacknowledged publishes (count and bytes) at which reading pauses; it resumes at half. */

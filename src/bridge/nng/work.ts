@@ -4,8 +4,9 @@
 //
 // A job is delivered when its result is accepted, which is committed together with its removal. A reply that cannot be
 // published is kept, and the next attempt publishes it without asking a worker again.
-import { type Log, limitLog } from '../../base/log.ts';
-import type { Flushable } from '../../base/turn.ts';
+
+import type { Flushable } from '../../base/flow/turn.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { LocalClient } from '../../broker/broker.ts';
 import { type Publication, UNHURRIED } from '../../mqtt/message.ts';
 import { failureText, type PublishOutcome, UNHEARD } from '../../mqtt/outcome.ts';

@@ -6,7 +6,7 @@
 //   5. With affinity, a job goes only to the worker of its topic, and waits in that worker's line while it is busy.
 //      The topics of a worker that has stopped replying stay with the others, so its trial is only a copy of a job.
 import type { Timer } from '../../base/clock.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Delivery } from '../../queue/delivery.ts';
 import type { Dispatcher } from '../../queue/dispatcher.ts';
 import type { Entry } from '../../queue/queue.ts';

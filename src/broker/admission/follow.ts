@@ -1,8 +1,9 @@
 // Follows live messages through admission and to each receiver. Made by pipeline.ts for the first watch and discarded
 // after the last, so it costs nothing otherwise. Only observes: a followed message is handled as any other.
-import { brief } from '../../base/brief.ts';
+
+import { BoundedCache } from '../../base/collections/bounded.ts';
 import { type DropCause, type DropSource, partyOf } from '../../base/drops.ts';
-import { BoundedCache } from '../../base/lru.ts';
+import { brief } from '../../base/text/brief.ts';
 import type { Publication, Trail, TrailReceiver } from '../../mqtt/message.ts';
 import type { PublishOutcome } from '../../mqtt/outcome.ts';
 import { matches } from '../../mqtt/topic.ts';

@@ -5,10 +5,10 @@
 //
 // A new check of messages is one more entry in MESSAGE_STEPS. The usual outcomes are constants.
 
-import { brief } from '../../base/brief.ts';
 import type { Clock } from '../../base/clock.ts';
 import { partyOf } from '../../base/drops.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
+import { brief } from '../../base/text/brief.ts';
 import { isBatch } from '../../mqtt/codec/batch.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import {

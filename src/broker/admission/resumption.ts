@@ -2,7 +2,7 @@
 // release 0.6.0 or earlier, or one behind another gateway. Such a box probes in rounds, first with its oldest message
 // and then with later ones, and whichever comes first after the recovery would overtake the rest. So a message that
 // skips others is refused once more. If it comes again before the oldest, it is the oldest.
-import { remember } from '../../base/lru.ts';
+import { remember } from '../../base/collections/bounded.ts';
 import type { BatchedMessage } from '../../mqtt/codec/batch.ts';
 import type { SeenSerials } from './serials.ts';
 

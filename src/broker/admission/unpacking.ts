@@ -12,9 +12,10 @@
 // A write that fails in step 5, or a limit that the batch's own messages reach, refuses a batch that was delivered in
 // whole or in part. Its serials are remembered, so its repeat only completes what is missing.
 // A source that cannot repeat a batch would lose it in a refusal, so only the messages that fail are dropped.
-import { brief } from '../../base/brief.ts';
+
 import { partyOf } from '../../base/drops.ts';
 import type { Cell } from '../../base/metrics.ts';
+import { brief } from '../../base/text/brief.ts';
 import { UNKNOWN_TIME } from '../../mqtt/arrival-time.ts';
 import type { BatchedMessage } from '../../mqtt/codec/batch.ts';
 import { lossesIn, withoutLosses } from '../../mqtt/codec/loss-report.ts';

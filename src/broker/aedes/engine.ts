@@ -9,7 +9,7 @@ import { randomUUID } from 'node:crypto';
 import type { Identity } from '../../auth/auth.ts';
 import type { Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { ConnectPacket } from '../../mqtt/packet.ts';
 import { SERVER_UNAVAILABLE } from '../../mqtt/reason.ts';
 import type { Connection } from '../../transport/transport.ts';

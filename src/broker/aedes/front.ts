@@ -6,7 +6,7 @@ import { Duplex } from 'node:stream';
 import type { Identity } from '../../auth/auth.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
-import { AT_ONCE_MS } from '../../base/waiting-line.ts';
+import { AT_ONCE_MS } from '../../base/flow/waiting-line.ts';
 import type { ConnectPacket } from '../../mqtt/packet.ts';
 import { followKeepAlive } from '../../mqtt/tcp-keep-alive.ts';
 import type { Connection } from '../../transport/transport.ts';

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { EngineSubscription } from './parts.ts';
 
 /** Announces new subscriptions to every gateway's persistence (aedes-persistence, broadcastPersistence.js). */

@@ -2,7 +2,7 @@
 // messages, publishing.ts takes over publishing. Applied by engine.ts once, before the first client.
 import { Readable } from 'node:stream';
 import { errorText } from '../../base/errors.ts';
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { BrokerEvent } from '../broker.ts';
 import { releasable } from '../session/origin.ts';
 import type { Core } from '../session/session.ts';

@@ -3,7 +3,7 @@
 // immediately instead of piling up in memory.
 
 import { errorText, GatewayError } from '../../base/errors.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import { REDIS_METRICS } from './metrics.ts';
 import { type Emitter, loadRedis, type Persistence, type Redis } from './parts.ts';

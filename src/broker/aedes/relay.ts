@@ -3,7 +3,7 @@
 // queue limits, since aedes's persistence has none.
 import type { Drops } from '../../base/drops.ts';
 import { errorText } from '../../base/errors.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Hold, Message } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { IMPLEMENTATION_SPECIFIC_ERROR } from '../../mqtt/reason.ts';

@@ -1,7 +1,7 @@
 // The aedes engine's router. Finds receivers as usual, then passes each publication on for work beyond this turn:
 // stored queues, QoS 1 and 2 clients, other gateways. Built by engine.ts. Used by local clients through the same seam.
 import type { Clock } from '../../base/clock.ts';
-import type { Ledger } from '../../base/ledger.ts';
+import type { Ledger } from '../../base/flow/ledger.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Journal } from '../../store/store.ts';

@@ -3,8 +3,8 @@
 import { randomUUID } from 'node:crypto';
 import type { Access, Credentials, Identity } from '../../auth/auth.ts';
 import { errorText } from '../../base/errors.ts';
-import { type Log, limitLog } from '../../base/log.ts';
-import { withHint } from '../../base/refusals.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
+import { withHint } from '../../base/log/refusals.ts';
 import type { ConnectPacket } from '../../mqtt/packet.ts';
 import { CLIENT_IDENTIFIER_NOT_VALID, NOT_AUTHORIZED, UNSPECIFIED_ERROR } from '../../mqtt/reason.ts';
 import { aedesView } from '../client-views.ts';

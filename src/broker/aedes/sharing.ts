@@ -3,7 +3,7 @@
 
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import { type ArrivalTime, UNKNOWN_TIME } from '../../mqtt/arrival-time.ts';
 import { exceedsLevels, isTopicName } from '../../mqtt/topic.ts';

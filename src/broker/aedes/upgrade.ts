@@ -8,7 +8,7 @@
 // full, continues at the next start. Several gateways may run it at once. Source: aedes-persistence-redis 11.
 // Its version 12 does not read the open QoS 2 exchanges of 11, so it needs a migration of ours first.
 import { errorText, GatewayError } from '../../base/errors.ts';
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { EnginePacket, Redis } from './parts.ts';
 
 const VERSION_KEY = 'tidegate:version';

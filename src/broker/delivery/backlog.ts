@@ -1,6 +1,6 @@
 // The QoS 0 messages that wait for a connected client: its write buffer has filled up, or retained messages go first.
-// base/fair-backlog.ts decides which of them are dropped.
-import { type BacklogLimits, type BacklogOwner, FairBacklog, roomBeside } from '../../base/fair-backlog.ts';
+// base/flow/fair-backlog.ts decides which of them are dropped.
+import { type BacklogLimits, type BacklogOwner, FairBacklog, roomBeside } from '../../base/flow/fair-backlog.ts';
 import { encodedPropertiesBytes } from '../../mqtt/codec/property.ts';
 import type { Message } from '../../mqtt/message.ts';
 import { PUBLISH } from '../../mqtt/packet-type.ts';

@@ -19,10 +19,10 @@
 //   tally.ts             Counts a session's messages, for itself and for the whole broker
 //   traced-sender.ts     A Sender that reports each message the first time it is written
 
+import type { Writer } from '../../base/bytes/writer.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { DropCause, Drops } from '../../base/drops.ts';
-import type { Ledger } from '../../base/ledger.ts';
-import type { Writer } from '../../base/writer.ts';
+import type { Ledger } from '../../base/flow/ledger.ts';
 import type { Message, Publication } from '../../mqtt/message.ts';
 import type { Qos, Version } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';

@@ -6,8 +6,8 @@
 // (backlog.ts), and the retained messages of new subscriptions (retained-first.ts). Only while the client's window is
 // closed does QoS 0 pass the queue, because MQTT lets a client withhold its acknowledgements for any time.
 import type { Clock } from '../../base/clock.ts';
-import { kernelBytesOf, WINDOW_BYTES } from '../../base/fair-backlog.ts';
-import type { Ledger } from '../../base/ledger.ts';
+import { kernelBytesOf, WINDOW_BYTES } from '../../base/flow/fair-backlog.ts';
+import type { Ledger } from '../../base/flow/ledger.ts';
 import { Hold, hasExpired, type Message, type Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { storedSize } from '../../mqtt/queued.ts';

@@ -1,9 +1,10 @@
 // Encodes PUBLISH and PUBREL for one connected client. Respects its version, aliases and limits. Made by outbox.ts for
 // each connection. Writes to the client's output buffer; independent of queues and sessions. Sources: MQTT 5.0 sections
 // 3.1.2.11.4, 3.3 and 3.6, 3.1.1 sections 3.3 and 3.6.
+
+import { PIECE_BYTES } from '../../base/bytes/slab.ts';
+import type { Writer } from '../../base/bytes/writer.ts';
 import type { Clock } from '../../base/clock.ts';
-import { PIECE_BYTES } from '../../base/slab.ts';
-import type { Writer } from '../../base/writer.ts';
 import { ACK_BYTES, encodeAck, writeAck } from '../../mqtt/codec/ack.ts';
 import { encodedPropertiesBytes } from '../../mqtt/codec/property.ts';
 import { newParts, type PublishParts, publishBytes, writePublish, writePublishHead } from '../../mqtt/codec/publish.ts';

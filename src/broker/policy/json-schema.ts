@@ -7,8 +7,8 @@ import { Ajv, type Options } from 'ajv';
 import { Ajv2019 } from 'ajv/dist/2019.js';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { errorText } from '../../base/errors.ts';
-import { isRecord, MOST_VALUES, withCommas, writeJson } from '../../base/json.ts';
-import { StepBudget } from '../../base/linear-pattern.ts';
+import { isRecord, MOST_VALUES, withCommas, writeJson } from '../../base/text/json.ts';
+import { StepBudget } from '../../base/text/linear-pattern.ts';
 import { compilePattern } from '../../config/pattern.ts';
 import type { SchemaCheck } from './payload.ts';
 

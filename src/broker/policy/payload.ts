@@ -2,8 +2,8 @@
 // the outcomes. Built by gateway/; topics.ts finds the checks for a topic. The size is checked before the content.
 // Schemas are compiled by json-schema.ts, which is loaded only when needed.
 import { isUtf8 } from 'node:buffer';
-import { hasMoreValues, parseJson } from '../../base/json.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
+import { hasMoreValues, parseJson } from '../../base/text/json.ts';
 import type { ValidationConfig } from '../../config/config.ts';
 import { matches } from '../../mqtt/topic.ts';
 import type { PayloadChecks, PayloadVerdict } from './policy.ts';

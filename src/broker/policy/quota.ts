@@ -1,9 +1,10 @@
 // Quotas shared by the clients of one scope: a client id, user, listener or address. Checked at CONNECT, SUBSCRIBE and
 // PUBLISH for the clients they apply to. Scopes are created on demand and removed when idle; their number is bounded.
-import { boundedKey, brief } from '../../base/brief.ts';
+
+import { TokenBucket } from '../../base/flow/token-bucket.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
-import { ownerOf } from '../../base/networks.ts';
-import { TokenBucket } from '../../base/token-bucket.ts';
+import { ownerOf } from '../../base/net/networks.ts';
+import { boundedKey, brief } from '../../base/text/brief.ts';
 import type { Given, QuotaConfig } from '../../config/config.ts';
 import type { QuotaAction, Quotas, QuotaView, QuotaWhat, Usage, Whose } from './policy.ts';
 

@@ -1,8 +1,8 @@
 // A cache of Topic Names, keyed by their bytes. A hit skips decoding, validation, authorization and route lookup. Holds
 // only validated names. A full set admits few of the topics that miss it: with more topics than entries, most would be
 // evicted before their next use, and each would be garbage for the old generation.
-import { ByteCache, MAX_KEY_BYTES } from '../../base/byte-cache.ts';
-import { wordsOf } from '../../base/words.ts';
+import { ByteCache, MAX_KEY_BYTES } from '../../base/bytes/byte-cache.ts';
+import { wordsOf } from '../../base/bytes/words.ts';
 import type { KnownTopic, KnownTopics, Route } from './router.ts';
 
 /** Power of two; four entries each: 16,384 topics in all. */

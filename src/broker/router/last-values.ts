@@ -1,8 +1,9 @@
 // The last message of each tracked topic, retained or not, for the console and REST API. Used by topics.ts. Memory is
 // bounded: long payloads are truncated before any topic goes without a value. CPU time is bounded by a copy credit;
 // once a flood exhausts it, each topic is copied once a second and reports how many newer messages it has had.
+
+import { copyBytes } from '../../base/bytes/writer.ts';
 import type { Clock } from '../../base/clock.ts';
-import { copyBytes } from '../../base/writer.ts';
 import type { Origin } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 

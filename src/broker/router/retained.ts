@@ -2,10 +2,11 @@
 // Used by routes.ts; messages found are pulled one at a time, so a hundred thousand of them do not stall the loop.
 // Enforces each message's `expiresAt`: no reader gets an expired one, even before the sweep has removed it.
 // Sources: MQTT 5.0 section 3.3.1.3, message expiry in 3.3.2.3.3.
-import { ownText } from '../../base/brief.ts';
+
 import type { Clock } from '../../base/clock.ts';
-import { entryBytes, MAP_BYTES, textBytes } from '../../base/ledger.ts';
-import { Pace } from '../../base/pace.ts';
+import { entryBytes, MAP_BYTES, textBytes } from '../../base/flow/ledger.ts';
+import { Pace } from '../../base/flow/pace.ts';
+import { ownText } from '../../base/text/brief.ts';
 import { hasExpired, type Message } from '../../mqtt/message.ts';
 
 /** Nodes visited between pauses: about a tenth of a millisecond. */

@@ -1,7 +1,7 @@
 // A cache of routes by topic. Bounded in count and memory, since a topic may have thousands of targets; cleared
 // entirely when full. Used by routes.ts, which compares versions to decide whether a route is valid. sweep() empties
 // stale routes, so that remaining references to them do not keep ended sessions in memory.
-import { ENTRY_BYTES, OBJECT_BYTES } from '../../base/ledger.ts';
+import { ENTRY_BYTES, OBJECT_BYTES } from '../../base/flow/ledger.ts';
 import type { Route } from './router.ts';
 
 /** Limits on the number and memory of cached routes. */

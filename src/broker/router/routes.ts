@@ -3,8 +3,8 @@
 
 import type { Clock } from '../../base/clock.ts';
 import type { DropCause } from '../../base/drops.ts';
-import { ENTRY_BYTES, Ledger, MAP_BYTES, OBJECT_BYTES, pathBytes, textBytes } from '../../base/ledger.ts';
-import type { Pace } from '../../base/pace.ts';
+import { ENTRY_BYTES, Ledger, MAP_BYTES, OBJECT_BYTES, pathBytes, textBytes } from '../../base/flow/ledger.ts';
+import type { Pace } from '../../base/flow/pace.ts';
 import { type ArrivalTime, UNKNOWN_TIME } from '../../mqtt/arrival-time.ts';
 import type { Message, Origin, Publication } from '../../mqtt/message.ts';
 import { isShared, parseShare } from '../../mqtt/topic.ts';

@@ -1,7 +1,7 @@
 // Builds and interns a topic's target list from its matching subscriptions. Topics with the same subscriptions share
 // one array and can be compared by identity. Used by routes.ts for each new route. Bounded in count and memory, since a
 // list may have thousands of receivers.
-import { ENTRY_BYTES, OBJECT_BYTES } from '../../base/ledger.ts';
+import { ENTRY_BYTES, OBJECT_BYTES } from '../../base/flow/ledger.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Receiver, Target } from '../delivery/delivery.ts';
 import type { Subscription } from './router.ts';

@@ -2,7 +2,7 @@
 // Made by gateway/tracing.ts instead of Routes when tracing is configured, which keeps tracing out of the normal
 // router.
 import type { Clock } from '../../base/clock.ts';
-import type { Ledger } from '../../base/ledger.ts';
+import type { Ledger } from '../../base/flow/ledger.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Journal } from '../../store/store.ts';
 import type { Receiver, Target } from '../delivery/delivery.ts';

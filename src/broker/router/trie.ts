@@ -1,7 +1,8 @@
 // A trie of subscriptions by topic filter. Matching cost depends on the topic's levels, not on the number of
 // subscriptions. Used by routes.ts only. Wildcards follow MQTT 5.0 section 4.7.1; $ topics follow 4.7.2.
-import { ownText } from '../../base/brief.ts';
-import { entryBytes, MAP_BYTES, textBytes } from '../../base/ledger.ts';
+
+import { entryBytes, MAP_BYTES, textBytes } from '../../base/flow/ledger.ts';
+import { ownText } from '../../base/text/brief.ts';
 import type { Receiver } from '../delivery/delivery.ts';
 import type { Subscription } from './router.ts';
 import type { SharedGroup } from './shared.ts';

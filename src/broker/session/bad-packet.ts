@@ -2,7 +2,7 @@
 
 import type { Drops } from '../../base/drops.ts';
 import type { ProtocolError } from '../../base/errors.ts';
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import { MALFORMED_PACKET, PACKET_TOO_LARGE, PROTOCOL_ERROR } from '../../mqtt/reason.ts';
 
 /** The log limits the rate of CLI-PROTOCOL. Other reason codes object to a packet that could be read. */

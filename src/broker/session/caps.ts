@@ -1,9 +1,10 @@
 // Counts and logs refusals caused by global limits. These cover sessions, subscriptions, retained messages and the
 // store; each is logged at most every ten seconds. Used by subscribe/subscribe.ts; also serves CONNECT and, for
 // retained messages, router/. Enforces nothing itself.
-import { boundedKey, brief } from '../../base/brief.ts';
-import { type Log, limitLog } from '../../base/log.ts';
-import { BoundedCache } from '../../base/lru.ts';
+
+import { BoundedCache } from '../../base/collections/bounded.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
+import { boundedKey, brief } from '../../base/text/brief.ts';
 
 /** The limit that caused a refusal. */
 export type Cap =

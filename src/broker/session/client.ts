@@ -2,9 +2,9 @@
 // into a response. reader.ts frames the packets; ConnectPhase (connect/phase.ts) handles them until CONNACK, Served
 // (served.ts) afterwards.
 
-import { brief } from '../../base/brief.ts';
+import { Writer } from '../../base/bytes/writer.ts';
 import { errorText, ProtocolError } from '../../base/errors.ts';
-import { Writer } from '../../base/writer.ts';
+import { brief } from '../../base/text/brief.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
 import { ConnectError, encodeRefusal } from '../../mqtt/codec/connect.ts';
 import { hintFor } from '../../mqtt/codec/hint.ts';

@@ -1,6 +1,6 @@
 // The read buffer shared by all connections of a broker. Each read is handled before the next, so connections need no
 // buffer of their own and reads can be large. Made by the engines, used by reader.ts.
-import { type CommonBuffer, HEAD_BYTES } from '../../base/partial-message.ts';
+import { type CommonBuffer, HEAD_BYTES } from '../../base/bytes/partial-message.ts';
 
 /** Large enough that a busy sender needs few reads and 16 KB packets are rarely split. */
 const WHOLE_BYTES = 262_144;

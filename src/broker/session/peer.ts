@@ -1,6 +1,6 @@
 // The connection interfaces for the rest of session/. They serve a connection's phases (connect/phase.ts,
 // served.ts) and its session. client.ts is the only implementation. Types only.
-import type { Writer } from '../../base/writer.ts';
+import type { Writer } from '../../base/bytes/writer.ts';
 import type { Connection } from '../../transport/transport.ts';
 import type { ListenerContext } from '../broker.ts';
 

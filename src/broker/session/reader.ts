@@ -1,11 +1,12 @@
 // Splits a connection's input into packets, in order. Complete packets are handled in place; fragmented ones are
 // reassembled first. While suspended, it buffers input in `unread` [MQTT-3.1.4-5]. Independent of sessions and sends
 // nothing; exceptions go to the client's fail().
+
+import { SHARE_BYTES, type SharedBytes } from '../../base/bytes/shared-bytes.ts';
+import type { Writer } from '../../base/bytes/writer.ts';
 import { ProtocolError } from '../../base/errors.ts';
-import { SLICE_MS, type Slice } from '../../base/pace.ts';
-import { SHARE_BYTES, type SharedBytes } from '../../base/shared-bytes.ts';
-import { AT_ONCE_MS } from '../../base/waiting-line.ts';
-import type { Writer } from '../../base/writer.ts';
+import { SLICE_MS, type Slice } from '../../base/flow/pace.ts';
+import { AT_ONCE_MS } from '../../base/flow/waiting-line.ts';
 import { isShortAck } from '../../mqtt/codec/ack.ts';
 import { Assembler } from '../../mqtt/codec/assembler.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';

@@ -6,7 +6,6 @@
 //
 // Map (made by `make docs`):
 //   bad-packet.ts   Names a packet that has ended the connection of a client, in the log and among the drops
-//   budget.ts       The memory budget for all clients' unsent output and queues
 //   caps.ts         Counts and logs refusals caused by global limits
 //   clean-wills.ts  Keeps the wills of sessions that are not stored through a crash
 //   client.ts       One MQTT connection: dispatches each packet to its current phase
@@ -39,7 +38,6 @@
 //   acks.ts        Acknowledges a client's QoS 1 and 2 publishes
 //   delayed.ts     Delayed messages ($delayed/<seconds>/<topic>)
 //   exchanges.ts   The receiving side of QoS 2: a session's packet ids that await PUBREL
-//   held.ts        Limits on publishes whose acknowledgements wait for a commit or a slow SP peer
 //   named.ts       Resolves the topic of each PUBLISH on a connection, by bytes or alias, and caches its clearance
 //   publish.ts     Handles a client's PUBLISH: decodes it, submits it to admission/ and acknowledges it
 //   run.ts         A run: consecutive QoS 0 PUBLISH packets with the same targets, delivered in one piece
@@ -54,15 +52,17 @@
 //   subscribe.ts      SUBSCRIBE and UNSUBSCRIBE: grants filters and finds their retained messages
 //   subscriptions.ts  Adds and removes a session's subscriptions
 import type { Absentees, Identity } from '../../auth/auth.ts';
+import type { Slab } from '../../base/bytes/slab.ts';
+import type { BlockPool } from '../../base/bytes/writer.ts';
 import type { Clock } from '../../base/clock.ts';
-import type { Denials } from '../../base/denials.ts';
 import type { Drops } from '../../base/drops.ts';
-import type { Ledger } from '../../base/ledger.ts';
-import type { Log } from '../../base/log.ts';
-import type { Pace } from '../../base/pace.ts';
-import type { Slab } from '../../base/slab.ts';
-import type { Turn } from '../../base/turn.ts';
-import type { BlockPool } from '../../base/writer.ts';
+import type { Budget } from '../../base/flow/budget.ts';
+import type { Held } from '../../base/flow/held.ts';
+import type { Ledger } from '../../base/flow/ledger.ts';
+import type { Pace } from '../../base/flow/pace.ts';
+import type { Turn } from '../../base/flow/turn.ts';
+import type { Denials } from '../../base/log/denials.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { SharedAckDelay } from '../../mqtt/ack-delay.ts';
 import type { Origin } from '../../mqtt/message.ts';
 import type { Journal } from '../../store/store.ts';
@@ -71,14 +71,12 @@ import type { BrokerEvent } from '../broker.ts';
 import type { Alter, DeliveryStats, MakeOutbox, Sent, SharedHandover } from '../delivery/delivery.ts';
 import type { Policies, Quotas } from '../policy/policy.ts';
 import type { Router } from '../router/router.ts';
-import type { Budget } from './budget.ts';
 import type { Caps } from './caps.ts';
 import type { ConnectAttempts } from './connect/attempts.ts';
 import type { Contests } from './connect/contest.ts';
 import type { IntakeBuffer } from './intake.ts';
 import type { SessionLimits } from './limits.ts';
 import type { Delayed } from './publish/delayed.ts';
-import type { Held } from './publish/held.ts';
 import type { Exclusives } from './subscribe/exclusive.ts';
 
 export type { SessionLimits } from './limits.ts';

@@ -1,6 +1,6 @@
 // Handles a client that does not read its output. Its input is paused while too much is pending, and it is disconnected
 // if there is no progress. One per client; serves client.ts and reader.ts.
-import type { Writer } from '../../base/writer.ts';
+import type { Writer } from '../../base/bytes/writer.ts';
 import type { Connection } from '../../transport/transport.ts';
 
 /** Messages may fill one write buffer, responses to the client's own packets a second. */

@@ -3,7 +3,7 @@
 
 import type { Access, Identity } from '../../auth/auth.ts';
 import type { Timer } from '../../base/clock.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Message, Origin } from '../../mqtt/message.ts';
 import type { Version, Will } from '../../mqtt/packet.ts';
 import type { StoredSubscription } from '../../store/store.ts';

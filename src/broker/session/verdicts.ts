@@ -1,7 +1,7 @@
 // Per-client caches of authorizer verdicts, which replace rule evaluation with a lookup. Used by publish/named.ts and
 // state.ts; cleared when the authorizer's version changes. Memory is bounded regardless of the topics.
 
-import { ENTRY_BYTES, type Ledger, textBytes } from '../../base/ledger.ts';
+import { ENTRY_BYTES, type Ledger, textBytes } from '../../base/flow/ledger.ts';
 
 /** Topics cached per client; the cache is cleared when full. */
 const TOPICS = 1000;

@@ -1,7 +1,7 @@
 // Memory estimates for sessions and connections, and their limits. Used by registry.ts, connect/checks.ts, reader.ts
 // and publish/named.ts. Kept in one place so that nothing a client can grow is overlooked.
 import type { Identity } from '../../auth/auth.ts';
-import { BUFFER_BYTES, OBJECT_BYTES, textBytes } from '../../base/ledger.ts';
+import { BUFFER_BYTES, OBJECT_BYTES, textBytes } from '../../base/flow/ledger.ts';
 import type { Will } from '../../mqtt/packet.ts';
 import { propertiesMemory } from '../../mqtt/property.ts';
 import type { TransportKind } from '../../transport/transport.ts';

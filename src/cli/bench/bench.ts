@@ -3,7 +3,7 @@
 // when messages were lost or came out of order at QoS 1 and 2, or a client was refused.
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
-import { SYSTEM_TLS } from '../../base/system-tls.ts';
+import { SYSTEM_TLS } from '../../base/net/system-tls.ts';
 import { remoteTarget } from '../../bridge/mqtt/connect.ts';
 import type { Qos, Version } from '../../mqtt/packet.ts';
 import type { DialTarget } from '../../transport/transport.ts';

@@ -1,6 +1,6 @@
 // One load generator connection: reads into its own buffer and writes blocks. Used by publishers and subscribers.
 // Allocates one view per read and nothing per packet.
-import { systemErrorText } from '../../base/system-error.ts';
+import { systemErrorText } from '../../base/system/system-error.ts';
 import { dial } from '../../transport/dial.ts';
 import type { Connection, DialTarget, Intake } from '../../transport/transport.ts';
 

@@ -17,11 +17,11 @@ import {
   requestOf,
 } from '../../admin/client.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import { markOf } from '../../base/run-folder.ts';
-import { systemErrorText } from '../../base/system-error.ts';
-import { SYSTEM_TLS } from '../../base/system-tls.ts';
-import { basicAuthorization, hostOf, portOf, urlHost } from '../../base/url.ts';
-import { decodeSecret, decodeText } from '../../base/user-text.ts';
+import { SYSTEM_TLS } from '../../base/net/system-tls.ts';
+import { basicAuthorization, hostOf, portOf, urlHost } from '../../base/net/url.ts';
+import { markOf } from '../../base/system/run-folder.ts';
+import { systemErrorText } from '../../base/system/system-error.ts';
+import { decodeSecret, decodeText } from '../../base/text/user-text.ts';
 import type { HttpServerConfig, WebUserConfig } from '../../config/config.ts';
 import { loadConfig } from '../../config/load.ts';
 import { looksHashed } from '../../formats/password-hash.ts';

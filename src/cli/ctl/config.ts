@@ -7,7 +7,7 @@ import type { ReloadReportJson } from '../../admin/api/configuration.ts';
 import type { LogLineJson } from '../../admin/api/inspect.ts';
 import type { ListenerJson } from '../../admin/api/security.ts';
 import { GatewayError } from '../../base/errors.ts';
-import { PHRASES, phrase } from '../../base/phrases.ts';
+import { PHRASES, phrase } from '../../base/text/phrases.ts';
 import { reloadText } from './reload.ts';
 import { type Column, column, facts, fieldsText, timeColumn } from './table.ts';
 import {

@@ -3,7 +3,7 @@
 import { lstatSync, readdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
-import { runFolders, SERVICE_FOLDER, SOCKET_NAME } from '../../base/run-folder.ts';
+import { runFolders, SERVICE_FOLDER, SOCKET_NAME } from '../../base/system/run-folder.ts';
 
 export interface LocalGateway {
   readonly pid: number;

@@ -3,8 +3,8 @@
 import { createReadStream } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { GatewayError } from '../../base/errors.ts';
-import { systemErrorText } from '../../base/system-error.ts';
-import { NOT_UTF8, utf16Order } from '../../base/user-text.ts';
+import { systemErrorText } from '../../base/system/system-error.ts';
+import { NOT_UTF8, utf16Order } from '../../base/text/user-text.ts';
 import { writeProperties } from '../../mqtt/message-json.ts';
 import { isTopicFilter, isTopicName, matches } from '../../mqtt/topic.ts';
 import { readReplayLine } from './replay-line.ts';

@@ -2,8 +2,8 @@
 // numbers, missing values into null and times into ISO 8601. That is undone where the line still allows it.
 import { isUtf8 } from 'node:buffer';
 import { isDeepStrictEqual } from 'node:util';
-import { strictBase64 } from '../../base/base64.ts';
-import { parseJson } from '../../base/json.ts';
+import { strictBase64 } from '../../base/bytes/base64.ts';
+import { parseJson } from '../../base/text/json.ts';
 import { parseMembers, type ReadMessage, readMessageJson, shownNames } from '../../mqtt/message-json.ts';
 
 /** pandas writes ten decimals, or ten digits with an exponent. */

@@ -2,8 +2,8 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
-import { replaceFile } from '../../base/replace-file.ts';
-import { systemErrorText } from '../../base/system-error.ts';
+import { replaceFile } from '../../base/system/replace-file.ts';
+import { systemErrorText } from '../../base/system/system-error.ts';
 import { facts, sizeText } from './table.ts';
 import { type Adder, say, type Work } from './work.ts';
 

@@ -8,9 +8,9 @@ import type { CutJson, DifferenceJson, KeptJson } from '../../admin/api/keeping.
 import type { PageJson } from '../../admin/api/paging.ts';
 import type { ApiCall, InputOf } from '../../admin/client.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import { escapeControls } from '../../base/json.ts';
-import { systemErrorText } from '../../base/system-error.ts';
-import { decodeText, parseJsonText } from '../../base/user-text.ts';
+import { systemErrorText } from '../../base/system/system-error.ts';
+import { escapeControls } from '../../base/text/json.ts';
+import { decodeText, parseJsonText } from '../../base/text/user-text.ts';
 import { formatDuration } from '../../config/values.ts';
 import type { Io } from '../command.ts';
 import type { CtlClient } from './client.ts';

@@ -12,8 +12,8 @@ import {
   writeSync,
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { isInMemory, roomIn } from '../../base/disk-room.ts';
-import { systemErrorText } from '../../base/system-error.ts';
+import { isInMemory, roomIn } from '../../base/system/disk-room.ts';
+import { systemErrorText } from '../../base/system/system-error.ts';
 import type { Config, Loaded } from '../../config/config.ts';
 import { isRead, namedFiles } from '../../config/named-files.ts';
 import { type Finding, Findings, sizeWords } from './finding.ts';

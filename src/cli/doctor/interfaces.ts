@@ -2,8 +2,8 @@
 // Sends nothing. Sources: rp_filter in Linux's ip-sysctl documentation; ip-route(8).
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { parseBrokerUrl } from '../../base/broker-url.ts';
-import { textOrEmpty } from '../../base/optional-files.ts';
+import { parseBrokerUrl } from '../../base/net/broker-url.ts';
+import { textOrEmpty } from '../../base/system/optional-files.ts';
 import type { Config } from '../../config/config.ts';
 import { type Finding, Findings } from './finding.ts';
 import { askSystem } from './machine.ts';

@@ -4,7 +4,7 @@
 import { constants, readlinkSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { errorCode } from '../../base/errors.ts';
-import { namesOrEmpty, textOrEmpty } from '../../base/optional-files.ts';
+import { namesOrEmpty, textOrEmpty } from '../../base/system/optional-files.ts';
 import type { Config } from '../../config/config.ts';
 import { needsOf } from '../../gateway/addresses.ts';
 import { isInUse, Port, type PortAddress, portText } from '../../transport/ports.ts';

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
 import { errorCode, GatewayError } from '../../base/errors.ts';
-import { systemErrorText } from '../../base/system-error.ts';
+import { systemErrorText } from '../../base/system/system-error.ts';
 import type { Context, Io } from '../command.ts';
 import { usage } from '../usage.ts';
 import { DRAFTS, type DraftKind, KINDS } from './drafts.ts';

@@ -5,8 +5,8 @@ import net from 'node:net';
 import tls from 'node:tls';
 import type { IClientOptions, MqttClient } from 'mqtt';
 import { GatewayError } from '../../base/errors.ts';
-import { systemErrorText } from '../../base/system-error.ts';
-import { urlHost } from '../../base/url.ts';
+import { urlHost } from '../../base/net/url.ts';
+import { systemErrorText } from '../../base/system/system-error.ts';
 import type { Io } from '../command.ts';
 import type { ClientSettings } from './options.ts';
 

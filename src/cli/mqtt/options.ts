@@ -7,10 +7,10 @@ import { type ConnectionOptions, checkServerIdentity, rootCertificates, type Sec
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { IClientOptions } from 'mqtt';
 import { GatewayError } from '../../base/errors.ts';
-import { systemAuthorities } from '../../base/system-cas.ts';
-import { hostOf } from '../../base/url.ts';
-import { decodeText } from '../../base/user-text.ts';
-import { ciphersFor } from '../../base/weak-keys.ts';
+import { systemAuthorities } from '../../base/net/system-cas.ts';
+import { hostOf } from '../../base/net/url.ts';
+import { ciphersFor } from '../../base/net/weak-keys.ts';
+import { decodeText } from '../../base/text/user-text.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
 import { cannotRead, collect, usage } from '../usage.ts';

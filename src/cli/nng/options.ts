@@ -3,8 +3,8 @@
 
 import type { Command } from 'commander';
 import { errorText } from '../../base/errors.ts';
-import { parseSpUrl } from '../../base/sp-url.ts';
-import { SYSTEM_TLS } from '../../base/system-tls.ts';
+import { parseSpUrl } from '../../base/net/sp-url.ts';
+import { SYSTEM_TLS } from '../../base/net/system-tls.ts';
 import { parseDuration } from '../../config/values.ts';
 import type { Protocol } from '../../sp/sp.ts';
 import type { TlsClientOptions, TlsServerOptions } from '../../transport/transport.ts';

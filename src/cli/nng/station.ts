@@ -1,9 +1,10 @@
 // A station: one SP socket for the command line, with peer count, wake-ups and a timeout. Used by nng.ts and
 // request.ts. Opens the native driver over the gateway's own transports; needs no configuration or broker.
+
+import { BlockPool } from '../../base/bytes/writer.ts';
 import { systemClock } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
-import { Turn } from '../../base/turn.ts';
-import { BlockPool } from '../../base/writer.ts';
+import { Turn } from '../../base/flow/turn.ts';
 import { spTransports } from '../../gateway/transports.ts';
 import { nativeDriver } from '../../sp/native.ts';
 import type { SpOptions, SpSocket } from '../../sp/sp.ts';

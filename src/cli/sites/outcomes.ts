@@ -1,5 +1,5 @@
 // The outcomes of a roll-out as text: sites with equal outcomes share their lines. Pure.
-import { phrase } from '../../base/phrases.ts';
+import { phrase } from '../../base/text/phrases.ts';
 import { SITE_NAME, withoutName } from '../../mqtt/site-topics.ts';
 import { cutLines, differenceLines } from '../ctl/work.ts';
 import type { SiteTrial } from './trial.ts';

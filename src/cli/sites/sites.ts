@@ -4,7 +4,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { SITE_STATES, type SiteRow } from '../../admin/sites/report.ts';
 import { GatewayError } from '../../base/errors.ts';
-import { escapeControls } from '../../base/json.ts';
+import { escapeControls } from '../../base/text/json.ts';
 import { formatProblem, type Problem } from '../../config/problem.ts';
 import { parseDuration } from '../../config/values.ts';
 import type { Context, Io } from '../command.ts';

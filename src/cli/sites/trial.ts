@@ -8,7 +8,7 @@ import type { CutJson, DifferenceJson } from '../../admin/api/keeping.ts';
 import { type ApiCall, ApiError, type InputOf } from '../../admin/client.ts';
 import type { SiteReport, SiteRow } from '../../admin/sites/report.ts';
 import { errorText } from '../../base/errors.ts';
-import { PHRASES } from '../../base/phrases.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import type { Tree } from '../../config/config.ts';
 import { guardOf } from '../../config/guards.ts';
 import { valueAt } from '../../config/keep.ts';

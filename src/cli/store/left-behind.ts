@@ -1,8 +1,8 @@
 // Warns of a SQLite store that still has contents although the gateway now uses PostgreSQL. Nothing is moved without
 // the operator: the file may have been imported already, and a second import would repeat its messages.
 import { errorText } from '../../base/errors.ts';
-import type { Log } from '../../base/log.ts';
-import { maskUrl } from '../../base/url.ts';
+import type { Log } from '../../base/log/log.ts';
+import { maskUrl } from '../../base/net/url.ts';
 import type { PersistenceConfig } from '../../config/config.ts';
 import { inspectStore } from '../../store/sqlite/inspect.ts';
 import { CURSORS } from '../../store/sqlite/queue-tables.ts';

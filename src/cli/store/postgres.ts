@@ -3,7 +3,7 @@
 import type { Writable } from 'node:stream';
 import { systemClock } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import { maskUrl } from '../../base/url.ts';
+import { maskUrl } from '../../base/net/url.ts';
 import { PageDecoder } from '../../store/format/block.ts';
 import type { JournalOptions } from '../../store/journal/options.ts';
 import { PostgresConnection, PostgresError } from '../../store/postgres/connection.ts';

@@ -1,7 +1,7 @@
-// Decodes a user's file that is too large for memory, line by line, by the rules of base/user-text.ts.
+// Decodes a user's file that is too large for memory, line by line, by the rules of base/text/user-text.ts.
 import { createInterface } from 'node:readline';
 import { Readable } from 'node:stream';
-import { decodeText, utf16Order } from '../../base/user-text.ts';
+import { decodeText, utf16Order } from '../../base/text/user-text.ts';
 
 /** utf16Order() needs this many bytes. */
 const HEAD_BYTES = 4;

@@ -1,9 +1,9 @@
 // Builds AuthConfig from the checked tree: users, rights, tokens, limits, anonymous access. Pure: problems go to the
 // sink. Warns about settings that would admit everyone or no one.
 
-import { isLoopback } from '../../base/networks.ts';
-import { PHRASES, phrase } from '../../base/phrases.ts';
-import { hostOf } from '../../base/url.ts';
+import { isLoopback } from '../../base/net/networks.ts';
+import { hostOf } from '../../base/net/url.ts';
+import { PHRASES, phrase } from '../../base/text/phrases.ts';
 import type { AclRule, AclWho, AuthConfig, HttpAuthConfig, JwtConfig, RemoteKeysConfig } from '../auth.ts';
 import { type ACL_RULE, AUTH, HTTP_AUTH, JWT, REMOTE_KEYS } from '../schema/auth.ts';
 import { effective, effectiveFields } from '../schema/effective.ts';

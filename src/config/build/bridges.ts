@@ -2,12 +2,12 @@
 // loops are found by config/loops.ts. Sources: the documented rules of NNG bridges (matching, frame format); NanoMQ's
 // MQTT bridge keys.
 
-import { type BrokerUrl, parseBrokerUrl } from '../../base/broker-url.ts';
-import { hexTag, tagBytes } from '../../base/frame-tag.ts';
-import { PHRASES } from '../../base/phrases.ts';
-import { spScheme } from '../../base/sp-url.ts';
-import { SYSTEM_TLS } from '../../base/system-tls.ts';
-import { maskUrl } from '../../base/url.ts';
+import { type BrokerUrl, parseBrokerUrl } from '../../base/net/broker-url.ts';
+import { spScheme } from '../../base/net/sp-url.ts';
+import { SYSTEM_TLS } from '../../base/net/system-tls.ts';
+import { maskUrl } from '../../base/net/url.ts';
+import { hexTag, tagBytes } from '../../base/text/frame-tag.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import type {
   ForwardRuleConfig,
   MqttBridgeConfig,

@@ -2,7 +2,7 @@
 // anonymous access. Takes a tree that the schema has accepted. Pure: problems go to the sink.
 
 import { isIP } from 'node:net';
-import { isLoopback } from '../../base/networks.ts';
+import { isLoopback } from '../../base/net/networks.ts';
 import type { Config } from '../config.ts';
 import { checkEngine } from '../engine.ts';
 import type { ListenerConfig } from '../listeners.ts';

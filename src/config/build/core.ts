@@ -1,10 +1,10 @@
 // Builds the core sections from the checked tree, with cross-key checks. These are MqttConfig, PersistenceConfig,
 // HttpServerConfig, MetricsConfig, WebhookConfig, LogConfig and BrokerConfig. Pure: problems go to the sink.
 
-import { isLoopback } from '../../base/networks.ts';
-import { PHRASES } from '../../base/phrases.ts';
-import { isPostgresUrl } from '../../base/postgres-url.ts';
-import { hostOf } from '../../base/url.ts';
+import { isLoopback } from '../../base/net/networks.ts';
+import { isPostgresUrl } from '../../base/net/postgres-url.ts';
+import { hostOf } from '../../base/net/url.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import type {
   BrokerConfig,
   HttpServerConfig,

@@ -1,7 +1,7 @@
 // Builds the listeners from the checked tree, with cross-key checks. Pure: problems go to the sink.
 
-import { isLoopback } from '../../base/networks.ts';
-import { PHRASES } from '../../base/phrases.ts';
+import { isLoopback } from '../../base/net/networks.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import type { ListenerConfig, ListenerKind, TlsNameConfig, TlsServerConfig } from '../listeners.ts';
 import { effectiveFields } from '../schema/effective.ts';
 import type { Checked } from '../schema/key.ts';

@@ -1,8 +1,8 @@
 // Builds ProxyConfig and UpstreamConfig from the checked tree, with cross-key checks. Routes need a target, pools need
 // servers, environment variables must be set. Pure: problems go to the sink.
 
-import { networkTest } from '../../base/networks.ts';
-import { PHRASES } from '../../base/phrases.ts';
+import { networkTest } from '../../base/net/networks.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import { compilePattern } from '../pattern.ts';
 import type { Position } from '../problem.ts';
 import type { MapEntry, ProxyConfig, UpstreamConfig, UpstreamServer } from '../proxy.ts';

@@ -1,9 +1,9 @@
 // Builds the rules from the checked tree: named rules and NanoMQ's repub rules alike. Pure: problems go to the sink.
 // Expressions are parsed by the engine, which is loaded only if there are rules; it reports their errors at `places`.
-import { type BrokerUrl, parseBrokerUrl } from '../../base/broker-url.ts';
-import { MOST_VALUES } from '../../base/json.ts';
-import { isLoopback } from '../../base/networks.ts';
-import { PHRASES } from '../../base/phrases.ts';
+import { type BrokerUrl, parseBrokerUrl } from '../../base/net/broker-url.ts';
+import { isLoopback } from '../../base/net/networks.ts';
+import { MOST_VALUES } from '../../base/text/json.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import { checkEffects } from '../effects.ts';
 import type { RuleConfig } from '../rules.ts';
 import { effective } from '../schema/effective.ts';

@@ -1,8 +1,8 @@
 // Helpers shared by the builders: addresses, QoS, server-side TLS, PROXY protocol, URLs. Pure: problems go to the sink.
 // The schema has already checked each individual value.
-import { isLoopback } from '../../base/networks.ts';
-import { PHRASES } from '../../base/phrases.ts';
-import { completesChain } from '../../base/tls-files.ts';
+import { isLoopback } from '../../base/net/networks.ts';
+import { completesChain } from '../../base/net/tls-files.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import type { QosLevel } from '../config.ts';
 import type { MinTlsVersion, TlsClientConfig, TlsNameConfig, TlsServerConfig } from '../listeners.ts';
 import { effectiveFields } from '../schema/effective.ts';

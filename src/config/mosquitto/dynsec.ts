@@ -2,7 +2,7 @@
 // guards all listeners. Refuses a file that this gateway would not start with. Sources: the plugin's documentation;
 // observed behaviour of mosquitto 2.0.11 with the plugin.
 
-import { plainLines } from '../../base/user-text.ts';
+import { plainLines } from '../../base/text/user-text.ts';
 import { BookError, bookText, parseBook, type ReadBook } from '../../formats/accounts-file.ts';
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';

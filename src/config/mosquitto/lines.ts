@@ -3,7 +3,7 @@
 // comment, a byte order mark) is accepted and reported. Sources: mosquitto.conf(5), observed behaviour of mosquitto
 // 2.0.11.
 
-import { asItLooks, betweenQuotes, oddCharacter } from '../../base/user-text.ts';
+import { asItLooks, betweenQuotes, oddCharacter } from '../../base/text/user-text.ts';
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
 import { type NodeValue, put } from '../text/grow.ts';

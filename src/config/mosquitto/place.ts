@@ -1,7 +1,7 @@
 // Converts the listeners of a mosquitto.conf, with their addresses and TLS settings. Authentication is in security.ts.
 // Sources: mosquitto.conf(5), observed behaviour of mosquitto 2.0.11.
 import { isIP } from 'node:net';
-import { PSK_CIPHERS, SERVER_CIPHERS } from '../../base/ciphers.ts';
+import { PSK_CIPHERS, SERVER_CIPHERS } from '../../base/net/ciphers.ts';
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
 import { child, listOf, put } from '../text/grow.ts';

@@ -2,7 +2,7 @@
 // that have no counterpart. Called by mosquitto.ts. As in mosquitto, each file starts with no current listener or
 // bridge. Sources: mosquitto.conf(5), observed behaviour of mosquitto 2.0.11.
 import { join } from 'node:path';
-import { NOT_UTF8, undecodableAt } from '../../base/user-text.ts';
+import { NOT_UTF8, undecodableAt } from '../../base/text/user-text.ts';
 import type { Report } from '../report.ts';
 import { nearest } from '../values.ts';
 import {

@@ -2,8 +2,8 @@
 // start. Sources: mosquitto.conf(5), observed behaviour of mosquitto 2.0.11.
 
 import { isIP } from 'node:net';
-import { PHRASES } from '../../base/phrases.ts';
-import { urlHost } from '../../base/url.ts';
+import { urlHost } from '../../base/net/url.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import type { Report } from '../report.ts';
 import { child, listOf, put } from '../text/grow.ts';
 import { type BlockNode, blockNode, FORBIDDEN_KEY, MAX_KEY } from '../text/node.ts';

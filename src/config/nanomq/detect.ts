@@ -1,5 +1,5 @@
 // Recognises NanoMQ's key=value format. Every start asks this, so it must not import the conversion (keyvalue.ts).
-import { asItLooks } from '../../base/user-text.ts';
+import { asItLooks } from '../../base/text/user-text.ts';
 
 export const SETTING = /^[ \t]*([a-z][A-Za-z0-9_.-]*)[ \t]*=[ \t]*(.*?)[ \t]*$/s;
 export const COMMENT = /^[ \t]*(?:#|\/\/|$)/;

@@ -1,8 +1,15 @@
 // Reads NanoMQ's pre-0.14 format: one key=value per line, # for comments. A value runs to the end of its line. Produces
 // a tree in the current format, which nanomq.ts then adapts. Sources: NanoMQ's documentation of 0.13.
-import { parseBrokerUrl } from '../../base/broker-url.ts';
-import { isLoopback } from '../../base/networks.ts';
-import { asItLooks, betweenQuotes, NOT_UTF8, oddCharacter, plainLines, undecodableAt } from '../../base/user-text.ts';
+import { parseBrokerUrl } from '../../base/net/broker-url.ts';
+import { isLoopback } from '../../base/net/networks.ts';
+import {
+  asItLooks,
+  betweenQuotes,
+  NOT_UTF8,
+  oddCharacter,
+  plainLines,
+  undecodableAt,
+} from '../../base/text/user-text.ts';
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
 import { append, child, listOf, type NodeValue, put } from '../text/grow.ts';

@@ -3,7 +3,7 @@
 // matching options of auth/, then run `make docs`. Keys shared with NanoMQ keep its names, units and meanings; those
 // this gateway does not need are `ignored`.
 
-import { maskUrl } from '../../base/url.ts';
+import { maskUrl } from '../../base/net/url.ts';
 import { checkNetwork, urlHostProblem } from '../values.ts';
 import { block, ignored, list, type NamedBlocks, needless, only, optional, pairs } from './blocks.ts';
 import { duration, flag, int, masked, text, word } from './keys.ts';

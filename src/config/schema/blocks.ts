@@ -1,7 +1,7 @@
 // Schema builders for container keys: lists, blocks, named blocks, string maps. Checked blocks have a null prototype,
 // so that no name in a file can reach one.
 
-import { PHRASES, phrase } from '../../base/phrases.ts';
+import { PHRASES, phrase } from '../../base/text/phrases.ts';
 import type { Sink } from '../sink.ts';
 import { type BlockNode, isNull, joinPath, type Member, type Node } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';

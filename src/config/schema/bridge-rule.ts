@@ -1,6 +1,6 @@
 // Keys shared by the rules of NNG and MQTT bridges: filters, QoS, frames, trace headers. Used by nng.ts and remote.ts.
 // Data only.
-import { tagDoubt, tagProblem } from '../../base/frame-tag.ts';
+import { tagDoubt, tagProblem } from '../../base/text/frame-tag.ts';
 import { checkTopicFilter, checkTopicName } from '../values.ts';
 import { digit, text, word } from './keys.ts';
 import { OWN_LANGUAGE } from './notation.ts';

@@ -1,7 +1,7 @@
 // The keys of broker (engine and memory profile), with type, default and description. Data for schema.ts. The wiring
 // uses them: gateway/engine.ts, gateway/options.ts.
 
-import { maskUrl } from '../../base/url.ts';
+import { maskUrl } from '../../base/net/url.ts';
 import { urlHostProblem } from '../values.ts';
 import { block } from './blocks.ts';
 import { duration, masked, text, word } from './keys.ts';

@@ -2,7 +2,7 @@
 // the types of config/bridges.ts, proxy.ts and config.ts derive from Effective. Pure. max_send_queue_len becomes
 // maxSendQueueLen; durations get a unit suffix (reconnect_max: reconnectMaxMs); ignored keys are omitted. Values of
 // keys with a custom reader (route conditions) and user-chosen names are unchanged.
-import type { AddressTest } from '../../base/networks.ts';
+import type { AddressTest } from '../../base/net/networks.ts';
 import type { Position } from '../problem.ts';
 import type { BlockKeys, Checked, Ignored, Key, KeyDoc, Quantity } from './key.ts';
 

@@ -1,7 +1,7 @@
 // The interface of a schema key: parsing, default, display and reference documentation. The seam between the tables
 // (schema*.ts), their builders (keys.ts, blocks.ts) and their consumers (config/load.ts, docs).
 
-import { PHRASES } from '../../base/phrases.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import type { Position } from '../problem.ts';
 import type { Sink } from '../sink.ts';
 import type { Node } from '../text/node.ts';

@@ -2,9 +2,9 @@
 // checked value, provides a default and shows a value with secrets masked. Problems are collected, never thrown, and
 // never echo a value that may be a secret.
 
-import { holdsPrivateKey } from '../../base/pem.ts';
-import { PHRASES, phrase } from '../../base/phrases.ts';
-import { oddCharacterInValue } from '../../base/user-text.ts';
+import { holdsPrivateKey } from '../../base/net/pem.ts';
+import { PHRASES, phrase } from '../../base/text/phrases.ts';
+import { oddCharacterInValue } from '../../base/text/user-text.ts';
 import { isNull, type ScalarNode } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
 import { formatDuration, formatSize, parseDuration, parseSize } from '../values.ts';

@@ -3,8 +3,8 @@
 // of transport/transport.ts. Then run `make docs`. Each listener kind is a group in KINDS. Keys shared with NanoMQ keep
 // its names, units and meanings; those this gateway does not need are `ignored`.
 
-import { isPemText } from '../../base/pem.ts';
-import { PHRASES } from '../../base/phrases.ts';
+import { isPemText } from '../../base/net/pem.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import { bindHostProblem, checkNetwork, checkTopicName, parseAddress } from '../values.ts';
 import { block, group, ignored, list } from './blocks.ts';
 import type { FileUse } from './key.ts';

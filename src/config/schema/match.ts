@@ -1,8 +1,8 @@
 // Conditions of a proxy's routes, allow and deny, in block or text form. Compiles their patterns. Data for proxy.ts.
 // Messages must not echo a value: it may be a person's name. Sources: NGINX's map (~ and ~* before patterns),
 // docs/guides/proxy.md (the text form).
-import { type AddressTest, networkTest } from '../../base/networks.ts';
-import { PHRASES } from '../../base/phrases.ts';
+import { type AddressTest, networkTest } from '../../base/net/networks.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import { TLS_VARIABLES, type TlsVariable } from '../../formats/tls-variables.ts';
 import { compilePattern } from '../pattern.ts';
 import { isNull, joinPath, type Node } from '../text/node.ts';

@@ -1,7 +1,7 @@
 // The keys of bridges.nng (Scalability Protocols peers), with type, default and description. Data for bridges.ts; to
 // add a key, add a row here, use it by its code name in bridge/nng/ (max_frame_rate: maxFrameRate) and run `make docs`.
 // Sources: NanoMQ's bridge documentation, whose names, units and defaults are kept.
-import { spScheme } from '../../base/sp-url.ts';
+import { spScheme } from '../../base/net/sp-url.ts';
 import { bindHostProblem, checkNngUrl, checkTopicName } from '../values.ts';
 import { allOnly, block, list, named, only, optional } from './blocks.ts';
 import { checkRuleFilter, DELIMITER, FALLBACK, FRAME, HAS_TOPIC, QOS, TAG, TRACE } from './bridge-rule.ts';

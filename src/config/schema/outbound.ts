@@ -1,6 +1,6 @@
 // The key `proxy_url`, which every block with outgoing connections has. Its value goes to outbound/ unchanged.
 
-import { checkProxyUrl, maskUrl, PROXY_FROM_ENVIRONMENT } from '../../base/url.ts';
+import { checkProxyUrl, maskUrl, PROXY_FROM_ENVIRONMENT } from '../../base/net/url.ts';
 import { urlHostProblem } from '../values.ts';
 import { masked, text } from './keys.ts';
 import { ALWAYS } from './when.ts';

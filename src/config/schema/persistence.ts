@@ -1,7 +1,7 @@
 // The keys of persistence, with type, default and description. Data for schema.ts; to add a key, add a row here and its
 // code name to the options of store/journal/options.ts, then run `make docs`.
-import { parsePostgresUrl } from '../../base/postgres-url.ts';
-import { maskUrl } from '../../base/url.ts';
+import { parsePostgresUrl } from '../../base/net/postgres-url.ts';
+import { maskUrl } from '../../base/net/url.ts';
 import { block } from './blocks.ts';
 import { duration, flag, masked, size, text, word } from './keys.ts';
 import { ALWAYS, is, isSet, isUnset, WITH_STORE } from './when.ts';

@@ -2,7 +2,7 @@
 // name to proxy/proxy.ts, then run `make docs`. Sources: NGINX's stream modules (mqtt_preread, limit_conn), whose
 // defaults are kept where they suit MQTT.
 
-import { PHRASES } from '../../base/phrases.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import { isTopicFilter } from '../../mqtt/topic.ts';
 import { isNull, type ScalarNode } from '../text/node.ts';
 import { bindHostProblem } from '../values.ts';

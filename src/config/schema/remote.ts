@@ -3,8 +3,8 @@
 // documentation, whose names, units and defaults are kept.
 
 import { isIP } from 'node:net';
-import { PHRASES } from '../../base/phrases.ts';
-import { maskUrl } from '../../base/url.ts';
+import { maskUrl } from '../../base/net/url.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import { checkTopicFilter, checkTopicName, urlHostProblem } from '../values.ts';
 import { block, list, needless, only, optional, pairs } from './blocks.ts';
 import { checkRuleFilter, FALLBACK, QOS, TRACE } from './bridge-rule.ts';

@@ -2,7 +2,7 @@
 // a key, add a row here and its code name to addons/rules/rules.ts, then run `make docs`. Expressions are CEL:
 // addons/rules/expression.ts parses them when the rules are activated. Source of the repub keys: NanoMQ's
 // documentation.
-import { MOST_VALUES } from '../../base/json.ts';
+import { MOST_VALUES } from '../../base/text/json.ts';
 import { isNull, joinPath } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
 import { checkTopicFilter, checkTopicName } from '../values.ts';

@@ -1,7 +1,7 @@
 // The keys of topics and validation.<name>, with type, default and description. Data for schema.ts; to add a key, add a
 // row here and its code name to broker/policy/topics.ts or broker/policy/payload.ts, then run `make docs`. Schemas are
 // compiled by gateway/policies.ts.
-import { MOST_VALUES } from '../../base/json.ts';
+import { MOST_VALUES } from '../../base/text/json.ts';
 import { checkTopicFilter, checkTopicName } from '../values.ts';
 import { block, list, named } from './blocks.ts';
 import { digit, flag, int, seconds, size, text, word } from './keys.ts';

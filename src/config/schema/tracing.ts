@@ -1,7 +1,7 @@
 // The keys of tracing: each once, with type, default and text. Data for schema.ts; to add a key, add a row here and
 // run `make docs`.
 
-import { maskUrl } from '../../base/url.ts';
+import { maskUrl } from '../../base/net/url.ts';
 import { urlHostProblem } from '../values.ts';
 import { needRestart, optional, pairs } from './blocks.ts';
 import { duration, flag, int, masked, real, text } from './keys.ts';

@@ -2,7 +2,7 @@
 // key, add a row here and its code name to proxy/proxy.ts, then run `make docs`. Sources: NGINX's upstream module,
 // whose defaults are kept where they suit MQTT.
 
-import { maskUrl } from '../../base/url.ts';
+import { maskUrl } from '../../base/net/url.ts';
 import { urlHostProblem } from '../values.ts';
 import { block, list, named, only, optional } from './blocks.ts';
 import { duration, flag, int, masked, text, word } from './keys.ts';

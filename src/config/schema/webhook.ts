@@ -1,7 +1,7 @@
 // The keys of webhook, with type, default and description. Data for schema.ts; to add a key, add a row here and its
 // code name to WebhookSettings of addons/webhook/webhook.ts, then run `make docs`. Keys shared with NanoMQ keep its
 // names, units and meanings; those this gateway does not need are `ignored`.
-import { maskUrl } from '../../base/url.ts';
+import { maskUrl } from '../../base/net/url.ts';
 import { checkTopicFilter, urlHostProblem } from '../values.ts';
 import { block, ignored, list, optional, pairs } from './blocks.ts';
 import { duration, flag, int, masked, text, word } from './keys.ts';

@@ -4,7 +4,7 @@
 // file, line and column. Unsupported: url() and classpath() includes, includes without an extension. Bounds:
 // MAX_FILE_BYTES over all files, MAX_DEPTH levels, MAX_INCLUDES nested files.
 import { isAbsolute, resolve as resolvePath } from 'node:path';
-import { betweenQuotes } from '../../base/user-text.ts';
+import { betweenQuotes } from '../../base/text/user-text.ts';
 import { ConfigError, type Position, type Problem } from '../problem.ts';
 import { FORBIDDEN_KEY, formatPath, MAX_DEPTH, MAX_KEY, MAX_NODES, type ScalarNode } from './node.ts';
 import { withPastedMark } from './pasted.ts';

@@ -1,5 +1,5 @@
 // Names the cause of a syntax error in text that was copied from a web page, a chat or a word processor. Pure.
-import { oddCharacter } from '../../base/user-text.ts';
+import { oddCharacter } from '../../base/text/user-text.ts';
 import { ConfigError } from '../problem.ts';
 
 /** Escapes, not the characters: one of them in a literal pattern doubles the memory of the bundle. */

@@ -2,7 +2,7 @@
 // reference not found in the file is looked up in the environment and taken literally. Work is bounded: a tree with
 // more than MAX_NODES nodes or MAX_TEXT characters of joined text is refused, not built.
 
-import { oddCharacter } from '../../base/user-text.ts';
+import { oddCharacter } from '../../base/text/user-text.ts';
 import { ConfigError, type Position, type Problem, syntaxError } from '../problem.ts';
 import { type BlockNode, MAX_NODES, type Member, type Node, textAt, textNode } from './node.ts';
 import { joinText, type Raw, type RawBlock, type RawConcat, type RawField, type RawReference } from './raw.ts';

@@ -2,7 +2,7 @@
 // Lines and columns count from 1, columns in UTF-16 units as in editors. Source: HOCON.md, "Comments", "Whitespace",
 // "Multi-line strings"; RFC 8259 section 7 for escapes.
 
-import { NOT_UTF8, undecodableAt } from '../../base/user-text.ts';
+import { NOT_UTF8, undecodableAt } from '../../base/text/user-text.ts';
 import { type Position, syntaxError } from '../problem.ts';
 
 const BLANKS = /[^\S\n]+/y;

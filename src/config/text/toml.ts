@@ -4,7 +4,7 @@
 // write the table [constructor] into Object itself. Sources: the package's error has 0-based `line` and `col`; `col`
 // can be up to two past the end of the line.
 import { createRequire } from 'node:module';
-import { NOT_UTF8, plainLines, undecodableAt } from '../../base/user-text.ts';
+import { NOT_UTF8, plainLines, undecodableAt } from '../../base/text/user-text.ts';
 import { ConfigError, type Position, syntaxError } from '../problem.ts';
 import { type BlockNode, FORBIDDEN_KEY, MAX_DEPTH, MAX_KEY, MAX_NODES, type Member, type Node } from './node.ts';
 import { withPastedMark } from './pasted.ts';

@@ -12,7 +12,7 @@
 import type { Caution, ChangeResult, JsonObject } from '../../admin/admin.ts';
 import type { TrialStatus } from '../../admin/sites/report.ts';
 import { within } from '../../base/clock.ts';
-import { PHRASES } from '../../base/phrases.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import type { Tree } from '../../config/config.ts';
 import { formatDuration, parseDuration } from '../../config/values.ts';
 import type { Review } from '../cuts/part.ts';

@@ -3,9 +3,9 @@
 // Every attempt reads the files that people edit, so an error in those still stops the start.
 
 import { createPrivateKey, X509Certificate } from 'node:crypto';
-import { isPemText } from '../../base/pem.ts';
-import { readRegularFile } from '../../base/regular-file.ts';
-import { decodeText } from '../../base/user-text.ts';
+import { isPemText } from '../../base/net/pem.ts';
+import { readRegularFile } from '../../base/system/regular-file.ts';
+import { decodeText } from '../../base/text/user-text.ts';
 import type { Loaded, Tree } from '../../config/config.ts';
 import { keptText, NULL_NODE, readKept, valueAt, withoutNode } from '../../config/keep.ts';
 import { type Node, withNode } from '../../config/text/node.ts';

@@ -3,7 +3,7 @@
 // the kept changes, which hands them back to the files.
 
 import { setImmediate } from 'node:timers/promises';
-import { isPemText } from '../../base/pem.ts';
+import { isPemText } from '../../base/net/pem.ts';
 import type { Loaded, Tree } from '../../config/config.ts';
 import { toNode } from '../../config/documents.ts';
 import { keptText, leavesOf, NULL_NODE, valueAt, withoutNode } from '../../config/keep.ts';

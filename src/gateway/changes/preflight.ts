@@ -4,7 +4,7 @@
 import { accessSync, constants, existsSync, mkdtempSync, rmdirSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { errorText } from '../../base/errors.ts';
-import { systemErrorText } from '../../base/system-error.ts';
+import { systemErrorText } from '../../base/system/system-error.ts';
 import type { Loaded } from '../../config/config.ts';
 import { same } from '../../config/keep.ts';
 import { isWritten, namedFiles } from '../../config/named-files.ts';

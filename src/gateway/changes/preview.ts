@@ -1,7 +1,7 @@
 // The keys that a dry run would change, each with its old and its new value as a file would have them. Secrets are
 // masked, and a block shows only the keys that differ from their defaults. Pure.
 import type { DifferenceJson } from '../../admin/api/keeping.ts';
-import { isPemText } from '../../base/pem.ts';
+import { isPemText } from '../../base/net/pem.ts';
 import type { Loaded, TreeValue } from '../../config/config.ts';
 import { same, valueAt } from '../../config/keep.ts';
 import { changedKeys, memberKey } from '../../config/reload.ts';

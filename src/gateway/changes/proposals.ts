@@ -2,7 +2,7 @@
 // change that is to be kept comes with the new text of 50-console.conf, and only if the files then really have it.
 // Changes and writes nothing. Every function throws like loadConfig, or with the reason for a refusal.
 import type { Caution, JsonObject } from '../../admin/admin.ts';
-import { phrase } from '../../base/phrases.ts';
+import { phrase } from '../../base/text/phrases.ts';
 import type { Tree } from '../../config/config.ts';
 import { keptText, readKept, same } from '../../config/keep.ts';
 import { keptForm } from '../../config/kept-digest.ts';

@@ -1,6 +1,6 @@
 // One trial, as a part of the state of machine.ts: whose it is, and whether it has passed, has failed or goes on. Pure.
 import type { Author, Caution } from '../../admin/admin.ts';
-import { PHRASES } from '../../base/phrases.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import type { HealthProblem } from '../sites/watch.ts';
 
 /** How long a site must be without a problem, and how long it must have one that is certain. */

@@ -3,10 +3,10 @@
 import { randomBytes } from 'node:crypto';
 import type { Caution, ChangeResult } from '../../admin/admin.ts';
 import type { TrialStatus } from '../../admin/sites/report.ts';
-import { brief } from '../../base/brief.ts';
 import type { Timer } from '../../base/clock.ts';
 import type { Cell } from '../../base/metrics.ts';
 import type { Mutex } from '../../base/mutex.ts';
+import { brief } from '../../base/text/brief.ts';
 import type { Loaded, Tree } from '../../config/config.ts';
 import { same, valueAt, withValue } from '../../config/keep.ts';
 import { changedKeys } from '../../config/reload.ts';

@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { usableBook } from '../../auth/accounts/accounts.ts';
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { Loaded } from '../../config/config.ts';
 import { checkWritable, keptPath, type LoadKept, readIfThere, replace } from '../kept.ts';
 import { authOptions, secretPath } from '../options.ts';

@@ -3,7 +3,7 @@
 // this gateway has fallen silent before another can claim. A term that has ended stays ended.
 import { type Clock, sleep, type Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { Loaded } from '../../config/config.ts';
 import type { JournalOptions } from '../../store/journal/options.ts';
 import type { PostgresConnection } from '../../store/postgres/connection.ts';

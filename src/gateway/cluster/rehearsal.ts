@@ -4,8 +4,8 @@
 // any such sign, so they are tried once a lease.
 import { hostname } from 'node:os';
 import { errorText } from '../../base/errors.ts';
-import { nullLog } from '../../base/log.ts';
-import { stampOf } from '../../base/tls-source.ts';
+import { nullLog } from '../../base/log/log.ts';
+import { stampOf } from '../../base/net/tls-source.ts';
 import type { Loaded } from '../../config/config.ts';
 import { isRead, namedFiles } from '../../config/named-files.ts';
 import { PostgresConnection, PostgresError } from '../../store/postgres/connection.ts';

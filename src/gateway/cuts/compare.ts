@@ -9,7 +9,7 @@
 import { setImmediate } from 'node:timers/promises';
 import type { CutJson } from '../../admin/api/keeping.ts';
 import { Metrics } from '../../base/metrics.ts';
-import { phrase } from '../../base/phrases.ts';
+import { phrase } from '../../base/text/phrases.ts';
 import type { Config } from '../../config/config.ts';
 import { authOptions } from '../options.ts';
 import { buildPolicies } from '../policies.ts';

@@ -3,8 +3,8 @@
 // up a client id for each connection. Pure.
 import { createHash } from 'node:crypto';
 import type { CutJson } from '../../admin/api/keeping.ts';
-import { brief } from '../../base/brief.ts';
-import { phrase } from '../../base/phrases.ts';
+import { brief } from '../../base/text/brief.ts';
+import { phrase } from '../../base/text/phrases.ts';
 
 /** Their ids must fit into the target of a request. */
 const MOST_CUTS = 200;

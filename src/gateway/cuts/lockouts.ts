@@ -3,7 +3,7 @@
 import type { Identity } from '../../auth/auth.ts';
 import { loginRefusal } from '../../auth/preview.ts';
 import { couldKnow, revoked } from '../../auth/realm.ts';
-import { phrase } from '../../base/phrases.ts';
+import { phrase } from '../../base/text/phrases.ts';
 import type { ListenerConfig } from '../../config/config.ts';
 import { same } from '../../config/reload.ts';
 import { loginOf } from '../sites/watch.ts';

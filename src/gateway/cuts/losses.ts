@@ -1,7 +1,7 @@
 // The second step of a comparison: which receivers each recent topic of each source would no longer reach, or reach
 // under another name. The router counts the largest size and the average rate of a topic's messages.
 import type { Identity } from '../../auth/auth.ts';
-import { phrase } from '../../base/phrases.ts';
+import { phrase } from '../../base/text/phrases.ts';
 import type { TopicView } from '../../broker/router/router.ts';
 import { same } from '../../config/reload.ts';
 import { matches, parseShare } from '../../mqtt/topic.ts';

@@ -1,6 +1,6 @@
 // Whether someone who has connected to one address would find another. Pure; resolves no names.
 import { isIP } from 'node:net';
-import { isLoopback } from '../../base/networks.ts';
+import { isLoopback } from '../../base/net/networks.ts';
 import type { Config, ListenerConfig } from '../../config/config.ts';
 import { parseHostPort } from '../../transport/address.ts';
 import type { HostAddress, PortAddress } from '../../transport/ports.ts';

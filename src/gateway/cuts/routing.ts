@@ -5,7 +5,7 @@ import { localAuthorizer } from '../../auth/preview.ts';
 import type { Realm } from '../../auth/realm.ts';
 import { abandon } from '../../auth/verdict.ts';
 import type { Clock } from '../../base/clock.ts';
-import { nullLog } from '../../base/log.ts';
+import { nullLog } from '../../base/log/log.ts';
 import { Pipeline } from '../../broker/admission/pipeline.ts';
 import type { Receiver } from '../../broker/delivery/delivery.ts';
 import type { Policies } from '../../broker/policy/policy.ts';

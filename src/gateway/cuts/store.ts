@@ -1,5 +1,5 @@
 // What would stay behind in the store if the next start used another store, or none.
-import { phrase } from '../../base/phrases.ts';
+import { phrase } from '../../base/text/phrases.ts';
 import type { Config } from '../../config/config.ts';
 import type { CutDraft } from './list.ts';
 import type { CompareParts } from './sides.ts';

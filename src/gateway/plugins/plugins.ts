@@ -5,7 +5,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import { type Log, limitLog } from '../../base/log.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import { checkHooks, type GatewayHooks, isReplacement } from './hooks.ts';
 import { trusted } from './trust.ts';

@@ -5,10 +5,10 @@
 import { connect, type Socket } from 'node:net';
 import type { ProbeStep } from '../../admin/admin.ts';
 import { errorText } from '../../base/errors.ts';
-import { PHRASES, phrase } from '../../base/phrases.ts';
-import { parseSpUrl, type SpUrl } from '../../base/sp-url.ts';
-import { listenErrorText, systemErrorText } from '../../base/system-error.ts';
-import { SYSTEM_TLS } from '../../base/system-tls.ts';
+import { parseSpUrl, type SpUrl } from '../../base/net/sp-url.ts';
+import { SYSTEM_TLS } from '../../base/net/system-tls.ts';
+import { listenErrorText, systemErrorText } from '../../base/system/system-error.ts';
+import { PHRASES, phrase } from '../../base/text/phrases.ts';
 import type { BridgeStatus, NngBridgeOptions } from '../../bridge/bridge.ts';
 import { Attempt } from '../../outbound/attempt.ts';
 import type { Destination } from '../../outbound/outbound.ts';

@@ -5,9 +5,9 @@
 import { isIP, type Socket } from 'node:net';
 import type { ProbeStep } from '../../admin/admin.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import { PHRASES } from '../../base/phrases.ts';
-import { systemErrorText } from '../../base/system-error.ts';
-import { hostOf, portOf, urlHost } from '../../base/url.ts';
+import { hostOf, portOf, urlHost } from '../../base/net/url.ts';
+import { systemErrorText } from '../../base/system/system-error.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import type { MqttBridgeOptions } from '../../bridge/bridge.ts';
 import { remoteTarget } from '../../bridge/mqtt/connect.ts';
 import { askBroker, type MqttAnswers } from '../../bridge/mqtt/probe.ts';

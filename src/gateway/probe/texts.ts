@@ -2,7 +2,7 @@
 // Sources: MQTT 5.0 sections 3.2.2.2, 3.9.3, 3.4.2.1; 3.1.1 sections 3.2.2.3, 3.9.3; X509_verify_cert_error_string(3).
 
 import type { ProbeStep } from '../../admin/admin.ts';
-import { PHRASES, phrase } from '../../base/phrases.ts';
+import { PHRASES, phrase } from '../../base/text/phrases.ts';
 import { NO_MATCHING_SUBSCRIBERS, NOT_AUTHORIZED, reasonText } from '../../mqtt/reason.ts';
 import type { CertificateFacts } from '../../transport/transport.ts';
 

@@ -1,6 +1,6 @@
 // The digest by which a desk sees whether sites have the same settings. Their own names and certificates do not count,
 // nor the order of their keys. Nor do secrets, which the broker could otherwise guess at. Pure.
-import { isPemText } from '../../base/pem.ts';
+import { isPemText } from '../../base/net/pem.ts';
 import type { Loaded } from '../../config/config.ts';
 import { ANY_SITE } from '../../config/site-name.ts';
 import { digestOf } from '../cluster/comparison.ts';

@@ -3,7 +3,7 @@
 // trials of the latest change have failed, so that the next dry run can list that, and a desk can accept it.
 import { couldKnow } from '../../auth/realm.ts';
 import type { Timer } from '../../base/clock.ts';
-import { remember } from '../../base/lru.ts';
+import { remember } from '../../base/collections/bounded.ts';
 import type { BrokerEvent, ClientView } from '../../broker/broker.ts';
 import type { Loaded } from '../../config/config.ts';
 import { same } from '../../config/keep.ts';

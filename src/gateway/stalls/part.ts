@@ -2,7 +2,7 @@
 // timeout if that is longer. It only reads counters (samples.ts), so it costs a message nothing, and it sees a part
 // that does not know that it is stuck. It reports, and changes nothing.
 import type { Timer } from '../../base/clock.ts';
-import { PHRASES } from '../../base/phrases.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import type { BridgeStatus } from '../../bridge/bridge.ts';
 import { oldestAgeMs } from '../../queue/forecast.ts';
 import type { Common, Degradation, Part, Prepared } from '../lifecycle.ts';

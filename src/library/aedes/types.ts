@@ -1,6 +1,6 @@
 // aedes-compatible types and the supported aedes options. Options that would be silently ignored are rejected.
 // Source: the documentation of aedes 1.x (Aedes.md).
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { type AedesClient, refused } from './client.ts';

@@ -1,7 +1,7 @@
 // Reassembles a packet that is split across chunks. Finds its size in the fixed header, and cuts down a PUBLISH that is
-// over the limit; base/partial-message.ts gathers the bytes.
-import { PartialMessage } from '../../base/partial-message.ts';
-import type { SharedBytes, SpareBuffers } from '../../base/shared-bytes.ts';
+// over the limit; base/bytes/partial-message.ts gathers the bytes.
+import { PartialMessage } from '../../base/bytes/partial-message.ts';
+import type { SharedBytes, SpareBuffers } from '../../base/bytes/shared-bytes.ts';
 import { PUBLISH } from '../packet-type.ts';
 import type { Frame } from './codec.ts';
 import { readFrame } from './frame.ts';

@@ -1,7 +1,7 @@
 // Splits a connection's chunks into packets. Packets are read in place; only one that spans chunks is copied. Used by
 // MQTT bridges and proxy/topics/cutter.ts. broker/session/reader.ts drives the
 // Assembler itself, because it chooses the read buffer.
-import { SpareBuffers } from '../../base/shared-bytes.ts';
+import { SpareBuffers } from '../../base/bytes/shared-bytes.ts';
 import { Assembler } from './assembler.ts';
 import { newFrame } from './codec.ts';
 import { readFrame } from './frame.ts';

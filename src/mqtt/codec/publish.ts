@@ -8,8 +8,9 @@
 //   2         Packet Identifier, QoS 1 and 2 only
 //   5.0       Property Length, properties
 //   rest      payload
+
+import { copyBytes } from '../../base/bytes/writer.ts';
 import { ProtocolError } from '../../base/errors.ts';
-import { copyBytes } from '../../base/writer.ts';
 import type { Publication } from '../message.ts';
 import type { Qos, Version } from '../packet.ts';
 import { PUBLISH } from '../packet-type.ts';

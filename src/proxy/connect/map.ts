@@ -2,7 +2,7 @@
 // them. Pure. Values may come from clients, so patterns run on the linear engine. Source: NGINX, ngx_stream_map_module
 // (exact text, longest *. mask, longest .* mask, first pattern), ngx_stream_geo_module (the smallest network),
 // ngx_stream_split_clients_module.
-import type { AddressTest } from '../../base/networks.ts';
+import type { AddressTest } from '../../base/net/networks.ts';
 import type { MapOptions, ShareOptions } from '../proxy.ts';
 
 export interface LookupTable {

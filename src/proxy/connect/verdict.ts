@@ -3,7 +3,7 @@
 // clients. Must not show a password. Source: MQTT 5.0 sections 3.1 and 3.2.2.2 (reason codes), 3.1.1 the same;
 // docs/guides/proxy.md.
 import { ProtocolError } from '../../base/errors.ts';
-import { TextTooLong } from '../../base/linear-pattern.ts';
+import { TextTooLong } from '../../base/text/linear-pattern.ts';
 import { newFrame } from '../../mqtt/codec/codec.ts';
 import { decodeConnect, encodeConnect } from '../../mqtt/codec/connect.ts';
 import { readFrame } from '../../mqtt/codec/frame.ts';

@@ -4,8 +4,8 @@
 // https://developer.hashicorp.com/consul/api-docs/health (Service.Address, Node.Address, Weights.Passing),
 // .../features/blocking.
 
-import { isRecord } from '../../base/json.ts';
-import { shownUrl } from '../../base/url.ts';
+import { shownUrl } from '../../base/net/url.ts';
+import { isRecord } from '../../base/text/json.ts';
 import type { DiscoveryOptions, ProxyParts } from '../proxy.ts';
 import { type DiscoveredServer, type DiscoverySource, distinct, foundServer, MAX_ANSWER, metadataOf } from './found.ts';
 

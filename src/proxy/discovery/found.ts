@@ -1,6 +1,6 @@
 // Discovered servers and their validation: address, weight, metadata and count. One malformed entry fails the whole
 // response, so a partial list is never used.
-import { urlHost } from '../../base/url.ts';
+import { urlHost } from '../../base/net/url.ts';
 
 export interface DiscoveredServer {
   /** "host:port", host in brackets where it has colons. */

@@ -1,6 +1,6 @@
 // Discovery over HTTP: Prometheus http_sd, or the file format (listed.ts). A GET with a timeout and a size limit; any
 // status but 200 or 304 is a failure. ETags avoid reparsing.
-import { shownUrl } from '../../base/url.ts';
+import { shownUrl } from '../../base/net/url.ts';
 import type { DiscoveryOptions, ProxyParts } from '../proxy.ts';
 import { type DiscoverySource, MAX_ANSWER } from './found.ts';
 import { listedServers } from './listed.ts';

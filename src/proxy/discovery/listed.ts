@@ -1,7 +1,7 @@
 // Extracts servers from a parsed document: our own list format or Prometheus target groups. Throws on a malformed
 // document, so none of it is used. Source: https://prometheus.io/docs/prometheus/latest/http_sd/ ([{ "targets":
 // ["host:port"], "labels": { "name": "value" } }]).
-import { isRecord } from '../../base/json.ts';
+import { isRecord } from '../../base/text/json.ts';
 import type { DiscoveryOptions } from '../proxy.ts';
 import { type DiscoveredServer, distinct, foundServer, MAX_SERVERS, metadataOf, splitAddress } from './found.ts';
 

@@ -4,10 +4,11 @@
 // (errors). During a pause the client's own PINGREQ is stuck behind its messages. The guard pings in its place, and the
 // server's PINGRESP reaches the client, so neither side times out. Pauses begin between packets, where a PINGREQ can be
 // sent.
+
+import type { ByteSink } from '../../base/bytes/writer.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { ProtocolError } from '../../base/errors.ts';
-import { TokenBucket } from '../../base/token-bucket.ts';
-import type { ByteSink } from '../../base/writer.ts';
+import { TokenBucket } from '../../base/flow/token-bucket.ts';
 import { encodePing } from '../../mqtt/codec/session.ts';
 import type { Version } from '../../mqtt/packet.ts';
 import { PINGREQ } from '../../mqtt/packet-type.ts';

@@ -4,8 +4,8 @@
 // packets (packet-stream.ts). Throws ProtocolError on invalid MQTT; the session must then end. Source: MQTT 5.0
 // sections 3.3, 3.8 to 3.11, 3.3.2.3.4 (Topic Alias), 3.3.2.3.5 (Response Topic); 3.1.1 the same without properties.
 
-import type { DeniedClient } from '../../base/denials.ts';
 import { ProtocolError } from '../../base/errors.ts';
+import type { DeniedClient } from '../../base/log/denials.ts';
 import type { Cell } from '../../base/metrics.ts';
 import { encodeAck } from '../../mqtt/codec/ack.ts';
 import {

@@ -8,8 +8,8 @@
 //
 // Sources: MQTT 5.0 sections 3.1, 3.2, 3.14, 4.8, 4.13; docs/guides/proxy.md states the guarantees.
 
-import { boundedKey } from '../../base/brief.ts';
 import { ProtocolError } from '../../base/errors.ts';
+import { boundedKey } from '../../base/text/brief.ts';
 import { type Frame, newFrame } from '../../mqtt/codec/codec.ts';
 import { decodeConnect, encodeConnack } from '../../mqtt/codec/connect.ts';
 import { readFrame } from '../../mqtt/codec/frame.ts';

@@ -2,7 +2,7 @@
 // clients routed to one upstream. Pure except for a bounded cache. Topics are compared bytewise: strings here are
 // latin1, taken from packets without decoding. Source: MQTT 5.0 section 4.7; docs/guides/proxy.md states the
 // guarantees.
-import { ByteCache, type ByteKeyed, MAX_KEY_BYTES } from '../../base/byte-cache.ts';
+import { ByteCache, type ByteKeyed, MAX_KEY_BYTES } from '../../base/bytes/byte-cache.ts';
 import { levels, matches, sharedFilter } from '../../mqtt/topic.ts';
 import { covers, intersect } from '../../mqtt/topic-sets.ts';
 import type { Facts } from '../connect/facts.ts';

@@ -1,7 +1,7 @@
 // One resolved address of a pool's server, with its balancing, failure and health state. Survives reloads and lookups
 // while server and address are unchanged. Source: NGINX, ngx_stream_upstream_round_robin (effective weight, fails,
 // checked, accessed).
-import { urlHost } from '../../base/url.ts';
+import { urlHost } from '../../base/net/url.ts';
 import type { PeerView, ServerOptions } from '../proxy.ts';
 
 export class UpstreamPeer {

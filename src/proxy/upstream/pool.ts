@@ -5,7 +5,7 @@
 import { type Timer, within } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Cell } from '../../base/metrics.ts';
-import { urlHost } from '../../base/url.ts';
+import { urlHost } from '../../base/net/url.ts';
 import type { Connection, DialTarget } from '../../transport/transport.ts';
 import type { Facts } from '../connect/facts.ts';
 import { compileTemplate, type FactTemplate } from '../connect/template.ts';

@@ -1,7 +1,7 @@
 // Remembers each client's last server (`sticky` of a pool). Keyed by the client id, for example; unused entries expire.
 // Made by pool.ts. Bounded: the least recently used entry is evicted first. Survives reloads, not restarts. Source:
 // HAProxy, stick-table and stick on.
-import { boundedKey } from '../../base/brief.ts';
+import { boundedKey } from '../../base/text/brief.ts';
 
 interface Entry {
   /** The server's address. */

@@ -1,7 +1,7 @@
 // How long recent requests took, to tell whether one that has waited can still be answered in time. Requests are
 // grouped by their timeout, since one peer may serve both quick and slow ones. A request that has not waited always
 // passes, so a wrong estimate is corrected by the next answers.
-import { BoundedCache } from '../../base/lru.ts';
+import { BoundedCache } from '../../base/collections/bounded.ts';
 
 const SAMPLES = 32;
 /** The estimate covers this share of the samples, so that a few stalls do not count. */

@@ -1,6 +1,6 @@
 // Fan-out sending for pub0, bus0 and surveys: one copy per peer. Used by pub.ts, bus.ts and surveyor.ts. Without peers
 // the message is discarded. Source: sp-pubsub and sp-bus of the nanomsg RFCs.
-import type { SharedBytes } from '../../base/shared-bytes.ts';
+import type { SharedBytes } from '../../base/bytes/shared-bytes.ts';
 import { type Host, type Receipt, type SpPeer, UNLABELLED } from '../pattern.ts';
 
 export class Fanout {

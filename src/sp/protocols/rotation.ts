@@ -1,7 +1,7 @@
 // Round-robin sending for push0 and pair: one peer per message. Used by push.ts, pair.ts. Among several peers, one
 // whose system buffers are full is passed over, so a stuck peer holds only what fits in those. Without `block`, a
 // message may also wait in the shortest queue or evict an older one. Source: the nanomsg RFCs sp-pipeline, sp-pair.
-import type { SharedBytes } from '../../base/shared-bytes.ts';
+import type { SharedBytes } from '../../base/bytes/shared-bytes.ts';
 import { type Host, type Receipt, type SpPeer, UNLABELLED } from '../pattern.ts';
 import { receiptOf } from './fanout.ts';
 

@@ -12,8 +12,8 @@
 import { Backoff } from '../../base/backoff.ts';
 import type { Timer } from '../../base/clock.ts';
 import { GatewayError } from '../../base/errors.ts';
-import { type Log, limitLog } from '../../base/log.ts';
-import { TokenBucket } from '../../base/token-bucket.ts';
+import { TokenBucket } from '../../base/flow/token-bucket.ts';
+import { type Log, limitLog } from '../../base/log/log.ts';
 import { Hold } from '../../mqtt/message.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
 import type { BlockPage } from '../format/block.ts';

@@ -1,6 +1,6 @@
 // Options of the durable journal. Defaults are in the configuration schema.
 import type { Clock } from '../../base/clock.ts';
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import type { Database } from '../sqlite/driver.ts';
 

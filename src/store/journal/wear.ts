@@ -1,9 +1,9 @@
 // How many bytes a day the gateway writes at its recent rate, and the warning when that wears out flash memory.
 // Source: proc_pid_io(5).
 import { readFileSync } from 'node:fs';
-import { brief } from '../../base/brief.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
-import { type Fields, type Log, limitLog } from '../../base/log.ts';
+import { type Fields, type Log, limitLog } from '../../base/log/log.ts';
+import { brief } from '../../base/text/brief.ts';
 import type { Origin } from '../../mqtt/message.ts';
 import type { JournalOptions } from './options.ts';
 

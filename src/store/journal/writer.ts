@@ -1,5 +1,5 @@
 // What the journal needs of a back end. protocol.ts has the messages between them.
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import type { StoreContents } from '../sqlite/opening.ts';
 import type { StoreBackup } from '../store.ts';
 import type { FromWriter, ToWriter } from './protocol.ts';

@@ -7,7 +7,7 @@ import pg from 'pg';
 import { type Clock, type Timer, within } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { Mutex } from '../../base/mutex.ts';
-import { systemErrorText } from '../../base/system-error.ts';
+import { systemErrorText } from '../../base/system/system-error.ts';
 import { Attempt } from '../../outbound/attempt.ts';
 import { lookupHost } from '../../outbound/lookup.ts';
 import { openSocket, openUnixSocket } from '../../outbound/socket.ts';

@@ -7,12 +7,12 @@ import { isIP } from 'node:net';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { type ConnectionOptions, createSecureContext, type SecureVersion } from 'node:tls';
-import { checkParameters, POSTGRES_PARAMETERS, parsePostgresUrl } from '../../base/postgres-url.ts';
-import { readRegularFile } from '../../base/regular-file.ts';
-import { systemAuthorities } from '../../base/system-cas.ts';
-import { systemErrorText } from '../../base/system-error.ts';
-import { decodeSecret, decodeText } from '../../base/user-text.ts';
-import { ciphersFor } from '../../base/weak-keys.ts';
+import { checkParameters, POSTGRES_PARAMETERS, parsePostgresUrl } from '../../base/net/postgres-url.ts';
+import { systemAuthorities } from '../../base/net/system-cas.ts';
+import { ciphersFor } from '../../base/net/weak-keys.ts';
+import { readRegularFile } from '../../base/system/regular-file.ts';
+import { systemErrorText } from '../../base/system/system-error.ts';
+import { decodeSecret, decodeText } from '../../base/text/user-text.ts';
 
 export type PostgresEnv = Readonly<Record<string, string | undefined>>;
 

@@ -7,7 +7,7 @@
 
 import { sleep } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
 import { Mutex } from '../../base/mutex.ts';
 import { DurableJournal } from '../journal/journal.ts';
 import type { JournalOptions } from '../journal/options.ts';

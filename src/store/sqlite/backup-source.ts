@@ -4,8 +4,8 @@
 import { fstatSync, openSync, readSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { MessagePort } from 'node:worker_threads';
-import { roomIn } from '../../base/disk-room.ts';
 import { errorText } from '../../base/errors.ts';
+import { roomIn } from '../../base/system/disk-room.ts';
 import type { BackupReply } from '../journal/protocol.ts';
 import type { Upkeep } from './upkeep.ts';
 

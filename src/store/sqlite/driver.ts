@@ -5,8 +5,8 @@
 // table name: use LIMIT.
 import { createRequire } from 'node:module';
 import { errorText } from '../../base/errors.ts';
-import { missingText } from '../../base/packages.ts';
-import { enterNative, leaveNative } from '../../base/thread.ts';
+import { missingText } from '../../base/system/packages.ts';
+import { enterNative, leaveNative } from '../../base/system/thread.ts';
 
 export type Value = number | string | Uint8Array | null;
 /** Values in column order. Integers beyond 2^53 do not occur in our tables. */

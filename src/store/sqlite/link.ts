@@ -1,7 +1,7 @@
 // The main thread's link to the writer thread. Starts it, sends it frames, forwards its replies and detects its exit.
 // Keeps no events, but pools returned frames for reuse.
 import type { Worker } from 'node:worker_threads';
-import { spawnThread } from '../../base/thread.ts';
+import { spawnThread } from '../../base/system/thread.ts';
 import type { JournalOptions } from '../journal/options.ts';
 import type { FromWriter, ToWriter, WriterOptions } from '../journal/protocol.ts';
 

@@ -15,7 +15,7 @@ import {
 } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { isDiskError, systemErrorText } from '../../base/system-error.ts';
+import { isDiskError, systemErrorText } from '../../base/system/system-error.ts';
 import {
   closeAfterError,
   type Database,

@@ -3,7 +3,7 @@
 // https://www.sqlite.org/lang_vacuum.html, unlink(2).
 import { chmodSync, existsSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { syncFile } from '../../base/replace-file.ts';
+import { syncFile } from '../../base/system/replace-file.ts';
 import type { Database } from './driver.ts';
 import { FILE_MODE, makeFolder, setAside } from './open.ts';
 

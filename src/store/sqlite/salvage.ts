@@ -3,7 +3,7 @@
 // is complete, so a kill at any moment leaves the old file or the new one.
 import { closeSync, existsSync, openSync, renameSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { syncFile } from '../../base/replace-file.ts';
+import { syncFile } from '../../base/system/replace-file.ts';
 import { type Database, SQLITE_CORRUPT, SqliteError } from './driver.ts';
 import { FILE_MODE } from './open.ts';
 import { APPLICATION_ID, upgrades } from './schema.ts';

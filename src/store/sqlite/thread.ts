@@ -1,8 +1,8 @@
 // The writer thread's lifecycle: start, load, open failure, crash and stop. Independent of events and batches.
 import { dirname } from 'node:path';
-import { isInMemory } from '../../base/disk-room.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import type { Log } from '../../base/log.ts';
+import type { Log } from '../../base/log/log.ts';
+import { isInMemory } from '../../base/system/disk-room.ts';
 import type { JournalOptions } from '../journal/options.ts';
 import type { FromWriter } from '../journal/protocol.ts';
 import type { StoreWriter, ThreadUser, WriterLink } from '../journal/writer.ts';

@@ -4,7 +4,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { setTimeout as after } from 'node:timers';
-import { roomIn } from '../../base/disk-room.ts';
+import { roomIn } from '../../base/system/disk-room.ts';
 import type { Space, WriterOptions } from '../journal/protocol.ts';
 import type { Statement } from './driver.ts';
 import type { OpenDatabase } from './open.ts';

@@ -4,12 +4,12 @@
 // (subject), RFC 7468 (PEM), Node's tls.createSecureContext.
 import { constants, createHash, randomBytes, type X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls';
-import { PSK_CIPHERS, SERVER_CIPHERS } from '../../base/ciphers.ts';
 import { errorText } from '../../base/errors.ts';
-import { PHRASES } from '../../base/phrases.ts';
-import { readRegularFile } from '../../base/regular-file.ts';
-import { failure, nameOf, readAuthorities, readCertificates, readKey, readText } from '../../base/tls-files.ts';
-import { ciphersFor } from '../../base/weak-keys.ts';
+import { PSK_CIPHERS, SERVER_CIPHERS } from '../../base/net/ciphers.ts';
+import { failure, nameOf, readAuthorities, readCertificates, readKey, readText } from '../../base/net/tls-files.ts';
+import { ciphersFor } from '../../base/net/weak-keys.ts';
+import { readRegularFile } from '../../base/system/regular-file.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import { distinguishedName } from '../../formats/distinguished-name.ts';
 import type { PeerCertificate, TlsInfo, TlsServerOptions } from '../transport.ts';
 import { PSK_OPTIONS } from './psk.ts';

@@ -5,7 +5,7 @@ import type { X509Certificate } from 'node:crypto';
 import { isIP, type Socket } from 'node:net';
 import { checkServerIdentity, connect } from 'node:tls';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import { clientContext } from '../../base/tls-files.ts';
+import { clientContext } from '../../base/net/tls-files.ts';
 import { distinguishedName } from '../../formats/distinguished-name.ts';
 import { cut, isCut } from '../../outbound/tls.ts';
 import type { CertificateFacts, TlsClientOptions } from '../transport.ts';

@@ -2,10 +2,10 @@
 // unknown identity has no key, and any problem in the file is an error. Source: RFC 4279 (identities, keys),
 // mosquitto.conf(5) psk_file.
 import { constants } from 'node:crypto';
-import { pskBytes } from '../../base/ciphers.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import { readRegularFile } from '../../base/regular-file.ts';
-import { decodeText, NOT_UTF8, undecodableAt } from '../../base/user-text.ts';
+import { pskBytes } from '../../base/net/ciphers.ts';
+import { readRegularFile } from '../../base/system/regular-file.ts';
+import { decodeText, NOT_UTF8, undecodableAt } from '../../base/text/user-text.ts';
 
 /** Satisfies RFC 4279 section 5.3; OpenSSL accepts nothing longer. */
 const LONGEST_IDENTITY_BYTES = 128;

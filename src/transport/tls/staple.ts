@@ -3,8 +3,8 @@
 // Sources: RFC 6066 section 8, RFC 6960 section 4.2.1.
 import { X509Certificate } from 'node:crypto';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import { readRegularFile } from '../../base/regular-file.ts';
-import { readCertificates } from '../../base/tls-files.ts';
+import { readCertificates } from '../../base/net/tls-files.ts';
+import { readRegularFile } from '../../base/system/regular-file.ts';
 import type { Stapler, TlsServerOptions } from '../transport.ts';
 import { children, type Der, readDer, readTime } from './der.ts';
 

@@ -3,7 +3,7 @@
 // message. The peer's Close frame ends its input; we cannot half-close (RFC 6455 sections 1.4 and 5.5.1).
 
 import { createHash } from 'node:crypto';
-import type { WriteDone } from '../../base/writer.ts';
+import type { WriteDone } from '../../base/bytes/writer.ts';
 import { ConnectionLayer } from '../layer.ts';
 import type { StreamConnection } from '../stream.ts';
 import type { CloseReason, Connection, Intake, LentReader, ReadBuffers, TransportKind } from '../transport.ts';

@@ -4,7 +4,7 @@
 import type { Server as HttpServer, IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { systemClock } from '../../base/clock.ts';
-import { abortPipeline } from '../../base/http-abort.ts';
+import { abortPipeline } from '../../base/net/http-abort.ts';
 import { Acceptor } from '../acceptor.ts';
 import type { Handshake } from '../handshake.ts';
 import { LINGER_MS, StreamConnection } from '../stream.ts';

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { Archive, Written } from '../../../src/addons/archive/protocol.ts';
 import { Recorder } from '../../../src/addons/archive/recorder.ts';
-import { Ledger } from '../../../src/base/ledger.ts';
+import { Ledger } from '../../../src/base/flow/ledger.ts';
 import { Metrics } from '../../../src/base/metrics.ts';
 import { openRoom, type Room, settled } from '../../broker/room.ts';
 

@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { diskRoom, openArchive, reserveLog } from '../../../src/addons/archive/file.ts';
 import type { Written } from '../../../src/addons/archive/protocol.ts';
 import { ArchiveThread } from '../../../src/addons/archive/thread.ts';
-import { nullLog } from '../../../src/base/log.ts';
+import { nullLog } from '../../../src/base/log/log.ts';
 import { openDatabase } from '../../../src/store/sqlite/driver.ts';
 import { FakeClock } from '../../harness/clock.ts';
 

@@ -5,7 +5,7 @@ import type { TracingSettings } from '../../../src/addons/tracing/options.ts';
 import { nanoseconds } from '../../../src/addons/tracing/otlp.ts';
 import type { Span } from '../../../src/addons/tracing/span.ts';
 import { type Clock, systemClock } from '../../../src/base/clock.ts';
-import { nullLog } from '../../../src/base/log.ts';
+import { nullLog } from '../../../src/base/log/log.ts';
 import { Metrics } from '../../../src/base/metrics.ts';
 import { Collector } from '../../harness/collector.ts';
 

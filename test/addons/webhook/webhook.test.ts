@@ -11,7 +11,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { base62 } from '../../../src/addons/webhook/body.ts';
 import { Webhook, type WebhookSettings } from '../../../src/addons/webhook/webhook.ts';
 import { type Clock, systemClock } from '../../../src/base/clock.ts';
-import { nullLog } from '../../../src/base/log.ts';
+import { nullLog } from '../../../src/base/log/log.ts';
 import { Metrics } from '../../../src/base/metrics.ts';
 import type { BrokerEvent, ClientView } from '../../../src/broker/broker.ts';
 import { Message, Publication } from '../../../src/mqtt/message.ts';

@@ -1,7 +1,7 @@
 // Failed logins by address: lockout, its expiry, and the size limit of the table.
 import { expect, test } from 'vitest';
 import { LoginLimiter } from '../../../src/admin/access/limiter.ts';
-import { ownerOf } from '../../../src/base/networks.ts';
+import { ownerOf } from '../../../src/base/net/networks.ts';
 import { FakeClock } from '../../harness/clock.ts';
 
 function failTimes(limiter: LoginLimiter, address: string, times: number): boolean[] {

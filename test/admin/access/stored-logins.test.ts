@@ -5,7 +5,7 @@ import path from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { BY_TOKEN, LoginSessions } from '../../../src/admin/access/login.ts';
 import { LoginFile } from '../../../src/admin/access/stored-logins.ts';
-import { nullLog } from '../../../src/base/log.ts';
+import { nullLog } from '../../../src/base/log/log.ts';
 import { FakeClock } from '../../harness/clock.ts';
 
 let folder: string;

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { collect, walk } from '../../../src/admin/api/paging.ts';
 import { asText, payloadFields } from '../../../src/admin/api/text.ts';
 import { readQuery, readTarget } from '../../../src/admin/http/target.ts';
-import { strictBase64 } from '../../../src/base/base64.ts';
+import { strictBase64 } from '../../../src/base/bytes/base64.ts';
 
 describe('walk', () => {
   test('yields to other work', async () => {

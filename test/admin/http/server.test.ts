@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { PageFile } from '../../../src/admin/admin.ts';
-import { Ledger } from '../../../src/base/ledger.ts';
+import { Ledger } from '../../../src/base/flow/ledger.ts';
 import { Hold } from '../../../src/mqtt/message.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { ask, basic, raw } from '../request.ts';

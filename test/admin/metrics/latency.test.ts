@@ -1,8 +1,8 @@
 // Percentiles of the latency histogram over the last minute or two, and the sampling of turns.
 import { expect, test } from 'vitest';
 import { Latency, latencyHistogram } from '../../../src/admin/metrics/latency.ts';
+import { Turn } from '../../../src/base/flow/turn.ts';
 import { Metrics } from '../../../src/base/metrics.ts';
-import { Turn } from '../../../src/base/turn.ts';
 import { FakeClock } from '../../harness/clock.ts';
 
 test('percentiles lie within the bucket of the value', () => {

@@ -4,7 +4,7 @@ import { WebAccess } from '../../../src/admin/access/access.ts';
 import type { MetricsSettings } from '../../../src/admin/admin.ts';
 import { MetricsServer } from '../../../src/admin/metrics/server.ts';
 import { systemClock } from '../../../src/base/clock.ts';
-import { nullLog } from '../../../src/base/log.ts';
+import { nullLog } from '../../../src/base/log/log.ts';
 import { Metrics } from '../../../src/base/metrics.ts';
 import { ask } from '../request.ts';
 import { ADMIN, VIEWER } from '../stand-ins.ts';

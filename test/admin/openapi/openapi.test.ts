@@ -11,7 +11,7 @@ import { transformSync } from 'esbuild';
 import mqtt, { type MqttClient } from 'mqtt';
 import { generateApi } from 'swagger-typescript-api';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { FORMER_NAMES } from '../../../src/base/snake-keys.ts';
+import { FORMER_NAMES } from '../../../src/base/text/snake-keys.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 import { PLANT } from '../../harness/sparkplug.ts';
 

@@ -8,7 +8,7 @@ import type { AccessControl } from '../../../src/auth/chain.ts';
 import type { HttpAuthOptions } from '../../../src/auth/http/http.ts';
 import type { HttpRequestOptions } from '../../../src/auth/http/request.ts';
 import { allOf } from '../../../src/auth/verdict.ts';
-import type { MsgId } from '../../../src/base/messages.ts';
+import type { MsgId } from '../../../src/base/log/messages.ts';
 import { originOf, publisherOf } from '../../../src/broker/session/origin.ts';
 import { packArrival } from '../../../src/mqtt/arrival.ts';
 import type { Arrival } from '../../../src/mqtt/message.ts';

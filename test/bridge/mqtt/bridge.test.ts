@@ -3,7 +3,7 @@
 
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
-import { UntrustedPeer } from '../../../src/base/system-tls.ts';
+import { UntrustedPeer } from '../../../src/base/net/system-tls.ts';
 import { LoopTrial } from '../../../src/bridge/mqtt/loops.ts';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
 import { Transparent } from '../../../src/bridge/mqtt/transparent.ts';

@@ -1,10 +1,10 @@
 // MQTT bridges under the supervisor: queued messages outlive workers and processes, and are removed with the bridge.
 
 import { expect, test } from 'vitest';
+import { BlockPool } from '../../../src/base/bytes/writer.ts';
 import { systemClock } from '../../../src/base/clock.ts';
+import { Turn } from '../../../src/base/flow/turn.ts';
 import { Metrics } from '../../../src/base/metrics.ts';
-import { Turn } from '../../../src/base/turn.ts';
-import { BlockPool } from '../../../src/base/writer.ts';
 import { MqttBridges } from '../../../src/bridge/mqtt/bridges.ts';
 import { BootClock } from '../../../src/broker/boot-clock.ts';
 import { JournalTables } from '../../../src/broker/tables.ts';

@@ -1,6 +1,6 @@
 // Hostile requests to a rep bridge: src/bridge/nng/answer.ts.
 import { expect, test } from 'vitest';
-import { Pace } from '../../../src/base/pace.ts';
+import { Pace } from '../../../src/base/flow/pace.ts';
 import { RepBench } from '../../harness/rep-bench.ts';
 
 test.each([

@@ -1,7 +1,7 @@
 // Frames with a tag and no delimiter, in both directions: src/bridge/nng/rules.ts, incoming.ts and outgoing.ts.
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { hexTag } from '../../../src/base/frame-tag.ts';
+import { hexTag } from '../../../src/base/text/frame-tag.ts';
 import type { Compat, ForwardOptions, SubscriptionOptions } from '../../../src/bridge/bridge.ts';
 import { publishOf } from '../../../src/bridge/nng/incoming.ts';
 import { buildFrame, labelOf, Outgoing, QueuedFrames } from '../../../src/bridge/nng/outgoing.ts';

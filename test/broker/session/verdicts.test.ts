@@ -1,6 +1,6 @@
 // Verdicts cached for a client: bounded in number, and in bytes where topics are long.
 import { expect, it } from 'vitest';
-import { Ledger } from '../../../src/base/ledger.ts';
+import { Ledger } from '../../../src/base/flow/ledger.ts';
 import { TopicVerdicts, UNKNOWN, Verdicts } from '../../../src/broker/session/verdicts.ts';
 
 it('verdicts are cached by topic; for long topics only the last one', () => {

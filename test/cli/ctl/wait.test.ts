@@ -5,7 +5,7 @@ import path from 'node:path';
 import { Command } from 'commander';
 import { expect, onTestFinished, test } from 'vitest';
 import { systemClock } from '../../../src/base/clock.ts';
-import { nullLog } from '../../../src/base/log.ts';
+import { nullLog } from '../../../src/base/log/log.ts';
 import { registerCtl } from '../../../src/cli/ctl/ctl.ts';
 import { loadConfig } from '../../../src/config/load.ts';
 import { Gateway } from '../../../src/gateway/gateway.ts';

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { systemClock } from '../../../src/base/clock.ts';
-import { nullLog } from '../../../src/base/log.ts';
+import { nullLog } from '../../../src/base/log/log.ts';
 import { loadConfig } from '../../../src/config/load.ts';
 import { createGateway } from '../../../src/gateway/gateway.ts';
 import { hasOpenssl } from '../../harness/certificates.ts';

@@ -1,6 +1,6 @@
 // What the answer of a `deliver` hook does to a message, alone and among several plugins.
 import { expect, test } from 'vitest';
-import { nullLog } from '../../../src/base/log.ts';
+import { nullLog } from '../../../src/base/log/log.ts';
 import { Metrics } from '../../../src/base/metrics.ts';
 import { type GatewayHooks, ProgramHooks } from '../../../src/gateway/plugins/hooks.ts';
 import { together } from '../../../src/gateway/plugins/plugins.ts';

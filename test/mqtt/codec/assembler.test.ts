@@ -1,7 +1,7 @@
 // Packet reassembly for any split: large packets are read in place, and memory grows only with the bytes received.
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { SpareBuffers } from '../../../src/base/shared-bytes.ts';
+import { SpareBuffers } from '../../../src/base/bytes/shared-bytes.ts';
 import { Assembler } from '../../../src/mqtt/codec/assembler.ts';
 import { newFrame } from '../../../src/mqtt/codec/codec.ts';
 import { encodePublish } from '../../../src/mqtt/codec/publish.ts';

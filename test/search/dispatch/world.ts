@@ -3,11 +3,11 @@
 import { syncBuiltinESMExports } from 'node:module';
 import zlib from 'node:zlib';
 import { Webhook, type WebhookSettings } from '../../../src/addons/webhook/webhook.ts';
+import { BlockPool } from '../../../src/base/bytes/writer.ts';
 import type { Clock } from '../../../src/base/clock.ts';
-import type { Log } from '../../../src/base/log.ts';
+import { Turn } from '../../../src/base/flow/turn.ts';
+import type { Log } from '../../../src/base/log/log.ts';
 import { Metrics } from '../../../src/base/metrics.ts';
-import { Turn } from '../../../src/base/turn.ts';
-import { BlockPool } from '../../../src/base/writer.ts';
 import type { BridgeOptions, WorkOptions } from '../../../src/bridge/bridge.ts';
 import { MqttBridges } from '../../../src/bridge/mqtt/bridges.ts';
 import { Supervisor } from '../../../src/bridge/supervisor.ts';

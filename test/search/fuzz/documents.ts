@@ -5,7 +5,7 @@ import { numberIn } from '../../../src/addons/archive/number.ts';
 import { parseJson as parseBody } from '../../../src/admin/http/body.ts';
 import { answerAll } from '../../../src/auth/accounts/commands.ts';
 import { BookDraft } from '../../../src/auth/accounts/draft.ts';
-import { isRecord, parseJson } from '../../../src/base/json.ts';
+import { isRecord, parseJson } from '../../../src/base/text/json.ts';
 import { publishOf } from '../../../src/bridge/nng/incoming.ts';
 import { compileSchema } from '../../../src/broker/policy/json-schema.ts';
 import { finishImport, tellLine } from '../../../src/cli/store/lines.ts';

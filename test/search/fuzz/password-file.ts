@@ -8,7 +8,7 @@ import { parseScram, parseScramFile } from '../../../src/auth/scram/scram.ts';
 import { textFile } from '../../../src/auth/text-file.ts';
 import { systemClock } from '../../../src/base/clock.ts';
 import { GatewayError } from '../../../src/base/errors.ts';
-import { nullLog } from '../../../src/base/log.ts';
+import { nullLog } from '../../../src/base/log/log.ts';
 import { credentials } from '../../auth/support.ts';
 import type { FuzzTarget } from '../../harness/fuzz.ts';
 import type { Random } from '../../harness/random.ts';

@@ -2,8 +2,8 @@
 // reading and leave, while its owner sends, asks and answers. Invariants: nothing is thrown; no body is above the
 // limit; peers get a greeting and whole frames; each request ends exactly once; no pipe outlives its peer.
 import assert from 'node:assert/strict';
-import { Turn } from '../../../src/base/turn.ts';
-import { BlockPool } from '../../../src/base/writer.ts';
+import { BlockPool } from '../../../src/base/bytes/writer.ts';
+import { Turn } from '../../../src/base/flow/turn.ts';
 import { spTransports } from '../../../src/gateway/transports.ts';
 import { nativeDriver } from '../../../src/sp/native.ts';
 import { PROTOCOLS } from '../../../src/sp/protocol.ts';

@@ -2,7 +2,7 @@
 // yields. In-process, at packet level; the memory and time models are in the same folder.
 import { expect, test } from 'vitest';
 import { ProtocolError } from '../../../src/base/errors.ts';
-import { Pace, SLICE_MS } from '../../../src/base/pace.ts';
+import { Pace, SLICE_MS } from '../../../src/base/flow/pace.ts';
 import { CONNACK, DISCONNECT, PUBACK, SUBACK, SUBSCRIBE } from '../../../src/mqtt/packet-type.ts';
 import { Room, type RoomClient, type RoomOptions } from '../../broker/room.ts';
 

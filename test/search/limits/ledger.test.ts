@@ -1,7 +1,7 @@
 // Checks the ledger against V8: for each kind of client state, in its worst case, the counted size is within 25% of the
 // growth of heap and buffers, and returns to zero on release.
 import { beforeEach, expect, test } from 'vitest';
-import { Ledger } from '../../../src/base/ledger.ts';
+import { Ledger } from '../../../src/base/flow/ledger.ts';
 import type { Target } from '../../../src/broker/delivery/delivery.ts';
 import { newDeliveryStats } from '../../../src/broker/delivery/delivery.ts';
 import { Outbox } from '../../../src/broker/delivery/outbox.ts';

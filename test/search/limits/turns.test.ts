@@ -1,6 +1,6 @@
-// The list of all sources and long walks that take turns (src/base/pace.ts). Each message, or each step of a walk, is
-// made to cost processor time, and the test counts how many of them one round of the event loop holds. A busy machine
-// can only lower that count.
+// The list of all sources and long walks that take turns (src/base/flow/pace.ts). Each message, or each step of a walk,
+// is made to cost processor time, and the test counts how many of them one round of the event loop holds. A busy
+// machine can only lower that count.
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
-import type { Log } from '../../../src/base/log.ts';
+import type { Log } from '../../../src/base/log/log.ts';
 import { loadConfig } from '../../../src/config/load.ts';
 import { createGateway, type Gateway } from '../../../src/gateway/gateway.ts';
 import { memoryPair } from '../../../src/transport/memory.ts';

@@ -2,7 +2,7 @@
 // overtake an earlier one. The earlier one is then refused: its messages, its will and its takeover would undo what the
 // client has done since. Nothing on it has been acknowledged.
 import type { Identity } from '../../../auth/auth.ts';
-import { boundedKey } from '../../../base/brief.ts';
+import { boundedKey } from '../../../base/text/brief.ts';
 import { SERVER_UNAVAILABLE } from '../../../mqtt/reason.ts';
 import type { Connection } from '../../../transport/transport.ts';
 import type { ClientLink, Refusal } from '../peer.ts';

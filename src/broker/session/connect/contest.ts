@@ -1,9 +1,10 @@
 // Detects clients that share a client id and keep disconnecting each other. Users tend to blame the broker, so the id
 // is logged, once a minute. Also logs attempts to use another user's client id. Serves connect.ts at every takeover.
 // Tracks a bounded number of ids, long ones by hash.
-import { boundedKey } from '../../../base/brief.ts';
-import type { Fields, Log } from '../../../base/log.ts';
-import { Fifo } from '../../../base/queue.ts';
+
+import { Fifo } from '../../../base/collections/fifo.ts';
+import type { Fields, Log } from '../../../base/log/log.ts';
+import { boundedKey } from '../../../base/text/brief.ts';
 
 /** The window in which takeovers of one client id are counted. */
 const WINDOW_MS = 60_000;

@@ -3,7 +3,7 @@
 // section 3.1.4.
 import type { Credentials, Identity } from '../../../auth/auth.ts';
 import { ProtocolError } from '../../../base/errors.ts';
-import { withHint } from '../../../base/refusals.ts';
+import { withHint } from '../../../base/log/refusals.ts';
 import type { Frame } from '../../../mqtt/codec/codec.ts';
 import { decodePacket } from '../../../mqtt/codec/packet.ts';
 import type { ConnectPacket } from '../../../mqtt/packet.ts';

@@ -1,8 +1,10 @@
 // Acknowledges a client's QoS 1 and 2 publishes. Acknowledgements are sent in arrival order [MQTT-4.6.0-2]
 // [MQTT-4.6.0-3], and only after the message is accepted: routed and, where required, durable or queued for a peer.
 // mqtt/ack-delay.ts says when that is.
-import { InOrder, type Settled } from '../../../base/in-order.ts';
-import type { Writer } from '../../../base/writer.ts';
+
+import type { Writer } from '../../../base/bytes/writer.ts';
+import { InOrder, type Settled } from '../../../base/collections/in-order.ts';
+import { CLIENT_HELD_BYTES, type Held } from '../../../base/flow/held.ts';
 import { AckDelay } from '../../../mqtt/ack-delay.ts';
 import { ACK_BYTES, encodeAck, writeAck } from '../../../mqtt/codec/ack.ts';
 import { AWAY_TOPIC } from '../../../mqtt/codec/batch.ts';
@@ -12,7 +14,6 @@ import type { AckPacket, Version } from '../../../mqtt/packet.ts';
 import { PUBACK, PUBCOMP, PUBREC } from '../../../mqtt/packet-type.ts';
 import { PACKET_IDENTIFIER_NOT_FOUND, reasonText, SUCCESS } from '../../../mqtt/reason.ts';
 import type { Core } from '../session.ts';
-import { CLIENT_HELD_BYTES, type Held } from './held.ts';
 
 /** Acknowledgements leave in order, so one that waits for a failing disk holds up all later ones. */
 const RECOVERY_MS = 30_000;

@@ -3,10 +3,10 @@
 import type { Absentees } from '../../../auth/auth.ts';
 import type { Clock, Timer } from '../../../base/clock.ts';
 import type { Drops } from '../../../base/drops.ts';
-import { type Ledger, OBJECT_BYTES } from '../../../base/ledger.ts';
-import type { Log } from '../../../base/log.ts';
-import { ownerOf } from '../../../base/networks.ts';
-import type { Turn } from '../../../base/turn.ts';
+import { type Ledger, OBJECT_BYTES } from '../../../base/flow/ledger.ts';
+import type { Turn } from '../../../base/flow/turn.ts';
+import type { Log } from '../../../base/log/log.ts';
+import { ownerOf } from '../../../base/net/networks.ts';
 import { DELAYED_SESSION } from '../../../mqtt/client-id.ts';
 import { Hold, hasExpired, Message, type Origin, Publication, UNHURRIED } from '../../../mqtt/message.ts';
 import { propertiesMemory } from '../../../mqtt/property.ts';

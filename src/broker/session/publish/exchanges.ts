@@ -1,7 +1,7 @@
 // The receiving side of QoS 2: a session's packet ids that await PUBREL. See MQTT 5.0 and 3.1.1 section 4.3.3. One per
 // connection; publish.ts begins exchanges, served.ts passes PUBREL, acks.ts reports outcomes. An id is kept only if its
 // message is: a refusal frees it, even after the connection has closed.
-import type { LedgerAccount } from '../../../base/ledger.ts';
+import type { LedgerAccount } from '../../../base/flow/ledger.ts';
 import type { Hold, Publication } from '../../../mqtt/message.ts';
 import type { AckPacket, Version } from '../../../mqtt/packet.ts';
 import { PUBCOMP, PUBREC } from '../../../mqtt/packet-type.ts';

@@ -2,9 +2,9 @@
 // cached topic costs one byte comparison and one bit; the cache is cleared when permissions or policies change. Topic
 // rules: MQTT 5.0 sections 3.3.2.1, 3.3.2.3.4 and 4.7.
 import type { Access, Identity } from '../../../auth/auth.ts';
+import { hasBytes } from '../../../base/bytes/words.ts';
 import { ProtocolError } from '../../../base/errors.ts';
-import { BUFFER_BYTES, ENTRY_BYTES, OBJECT_BYTES, textBytes } from '../../../base/ledger.ts';
-import { hasBytes } from '../../../base/words.ts';
+import { BUFFER_BYTES, ENTRY_BYTES, OBJECT_BYTES, textBytes } from '../../../base/flow/ledger.ts';
 import type { PublishScan } from '../../../mqtt/codec/publish.ts';
 import { readText } from '../../../mqtt/codec/text.ts';
 import { PROTOCOL_ERROR, QUOTA_EXCEEDED, TOPIC_NAME_INVALID } from '../../../mqtt/reason.ts';

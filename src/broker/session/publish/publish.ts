@@ -3,8 +3,9 @@
 // with the same targets are delivered as one run, both without allocating.
 
 import type { Access, Identity } from '../../../auth/auth.ts';
+import type { SharedBytes } from '../../../base/bytes/shared-bytes.ts';
 import { ProtocolError } from '../../../base/errors.ts';
-import type { SharedBytes } from '../../../base/shared-bytes.ts';
+import { heldCount } from '../../../base/flow/held.ts';
 import { NOTICE_PACKET_ID } from '../../../mqtt/codec/batch.ts';
 import type { Frame } from '../../../mqtt/codec/codec.ts';
 import { decodeProperties } from '../../../mqtt/codec/property.ts';
@@ -33,7 +34,6 @@ import type { Core } from '../session.ts';
 import type { Session } from '../state.ts';
 import type { Acks } from './acks.ts';
 import type { Exchanges } from './exchanges.ts';
-import { heldCount } from './held.ts';
 import { NamedTopics } from './named.ts';
 import { Run } from './run.ts';
 

@@ -1,8 +1,8 @@
 // Rate-limits one client's publishes according to its quotas. Placed in front of publish.ts only if such a quota
 // applies. Prefers back-pressure: a client over its rate is paused until it is within it.
 
+import type { SharedBytes } from '../../../base/bytes/shared-bytes.ts';
 import { ProtocolError } from '../../../base/errors.ts';
-import type { SharedBytes } from '../../../base/shared-bytes.ts';
 import type { Frame } from '../../../mqtt/codec/codec.ts';
 import { MESSAGE_RATE_TOO_HIGH, QUOTA_EXCEEDED } from '../../../mqtt/reason.ts';
 import type { Usage } from '../../policy/policy.ts';

@@ -1,5 +1,5 @@
 // The gateway's phrases in Chinese, by their ids. A missing one fails the type check.
-import type { PhraseId } from '../../../base/phrases.ts';
+import type { PhraseId } from '../../../base/text/phrases.ts';
 
 export const CHINESE_PHRASES: Readonly<Record<PhraseId, string>> = {
   expected: '应为{what}',

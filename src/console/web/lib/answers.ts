@@ -1,7 +1,7 @@
 // Translates the details of a gateway's messages into Chinese: a system error by its code, and a phrase by the
-// template that made it (base/phrases.ts). Pure. Other text is left unchanged: a wrong translation would be worse.
+// template that made it (base/text/phrases.ts). Pure. Other text is left unchanged: a wrong translation would be worse.
 
-import { GAP, PHRASES, type PhraseId } from '../../../base/phrases.ts';
+import { GAP, PHRASES, type PhraseId } from '../../../base/text/phrases.ts';
 import { CHINESE } from '../chinese/chinese.ts';
 import { SYSTEM_ERRORS } from '../chinese/errors.ts';
 import { CHINESE_PHRASES } from '../chinese/phrases.ts';

@@ -1,7 +1,7 @@
 // The language of the pages. Texts are written inline in English; chinese/chinese.ts has their translations. Used by
 // every page as t('Clients').
 
-import { GAP } from '../../../base/phrases.ts';
+import { GAP } from '../../../base/text/phrases.ts';
 import { CHINESE } from '../chinese/chinese.ts';
 import { inChinese } from './answers.ts';
 import { createStore, remember, remembered } from './store.ts';

@@ -3,7 +3,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { LiveMessage } from '../../../admin/api/messages.ts';
 import type { InputOf } from '../../../admin/client.ts';
-import { csvLine } from '../../../base/csv.ts';
+import { csvLine } from '../../../base/text/csv.ts';
 import { can, urlOf } from '../lib/api.ts';
 import { bytes, clock, count, short } from '../lib/format.ts';
 import { Stream, type StreamState } from '../lib/live.ts';

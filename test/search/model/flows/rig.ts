@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
 import { type BooksJson, booksOf } from '../../../../src/admin/api/books.ts';
-import type { Log } from '../../../../src/base/log.ts';
+import type { Log } from '../../../../src/base/log/log.ts';
 import { loadConfig } from '../../../../src/config/load.ts';
 import { createGateway, type Gateway } from '../../../../src/gateway/gateway.ts';
 import type { ConnectPacket, Qos, Version } from '../../../../src/mqtt/packet.ts';

@@ -4,7 +4,7 @@
 import type { NngDirection } from '../../../../admin/admin.ts';
 import type { NngOutcomeJson } from '../../../../admin/api/nng-bridges.ts';
 import type { InputOf } from '../../../../admin/client.ts';
-import { hexTag, tagBytes } from '../../../../base/frame-tag.ts';
+import { hexTag, tagBytes } from '../../../../base/text/frame-tag.ts';
 import { textOf } from '../../lib/api.ts';
 import { encodeText, fromBase64, fromHex, toBase64 } from '../../lib/bytes.ts';
 import { useSettled } from '../../lib/delayed.ts';

@@ -1,7 +1,7 @@
 // Logs denied publishes and subscriptions. Before MQTT 5 a client is not even told of a denied PUBLISH, so the log is
 // the only place where it shows. Clients can cause denials at will: the rate is limited for all of them together, and
 // for each, so that one device in a loop does not hide the others.
-import { boundedKey, brief } from './brief.ts';
+import { boundedKey, brief } from '../text/brief.ts';
 import type { Log } from './log.ts';
 
 const WINDOW_MS = 10_000;

@@ -1,9 +1,8 @@
 // The memory budget for all clients' unsent output and queues. When it is exceeded, sources are throttled to one chunk
 // every few milliseconds. They are never stopped entirely, because their acknowledgements may be what frees the memory.
-// Built by broker/; local clients check it, as does reader.ts after each chunk.
-import type { Clock, Timer } from '../../base/clock.ts';
-import { type Log, limitLog } from '../../base/log.ts';
-import type { Source } from '../broker.ts';
+import type { Clock, Timer } from '../clock.ts';
+import { type Log, limitLog } from '../log/log.ts';
+import type { Source } from './flow.ts';
 
 /** While over budget, each paused source is read once per interval. */
 const DRIP_MS = 20;

@@ -1,9 +1,9 @@
 // The output buffer of one peer, sent in a few large writes at the end of a turn. Holds no memory while idle: blocks
 // come from a pool and return once written. It never drops or refuses data; callers check `queuedBytes` before
 // appending and apply their own policy.
-import type { Requester } from './coalescer.ts';
+import type { Requester } from '../flow/coalescer.ts';
+import type { Flushable, Turn } from '../flow/turn.ts';
 import { type SharedBytes, SpareBuffers } from './shared-bytes.ts';
-import type { Flushable, Turn } from './turn.ts';
 import { copyWords, WordView } from './words.ts';
 
 /** Called once the bytes may be reused. Without `error` the OS has accepted them; with it they may be lost. */

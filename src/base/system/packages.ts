@@ -1,7 +1,7 @@
 // The one list of features that need an optional npm package. The bundler leaves these packages out, releases ship
 // them, `check` looks for them, and scripts/release/probes.ts has a probe for each feature.
 import { channel } from 'node:diagnostics_channel';
-import { errorText } from './errors.ts';
+import { errorText } from '../errors.ts';
 
 export interface OptionalFeature {
   /** The subject of "... needs the npm package". */

@@ -4,13 +4,13 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { createSecureContext, type SecureContext, type SecureVersion } from 'node:tls';
+import { errorText, GatewayError } from '../errors.ts';
+import { readRegularFile } from '../system/regular-file.ts';
+import { PHRASES, phrase } from '../text/phrases.ts';
+import { decodeText } from '../text/user-text.ts';
 import { PSK_CIPHERS } from './ciphers.ts';
-import { errorText, GatewayError } from './errors.ts';
 import { isPemText } from './pem.ts';
-import { PHRASES, phrase } from './phrases.ts';
-import { readRegularFile } from './regular-file.ts';
 import { HASHED_NAME, systemAuthorities } from './system-cas.ts';
-import { decodeText } from './user-text.ts';
 import { ciphersFor } from './weak-keys.ts';
 
 /** TLS client settings; keys and certificates are paths or inline PEM. */

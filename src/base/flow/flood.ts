@@ -9,7 +9,7 @@
 // Where a flood is spread thinly over publishers or topics, a handful of alarms is the busiest group. So a handful
 // competes with the next busiest group, and the older message goes.
 // add() and remove() cost O(log publishers + log topics). Source of the idea: fq_codel, RFC 8290, section 4.1.
-import { Heap, type HeapItem } from './heap.ts';
+import { Heap, type HeapItem } from '../collections/heap.ts';
 
 /** The memory of a waiting message's member, of a topic without its name, and of a publisher. */
 const [MEMBER_BYTES, TOPIC_BYTES, PUBLISHER_BYTES] = [88, 168, 720];

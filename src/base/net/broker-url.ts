@@ -4,7 +4,7 @@
 // Sources: NanoMQ's scheme names; RFC 3986 section 3.2; RFC 6874 for zones.
 
 import { isIPv6 } from 'node:net';
-import { PHRASES, phrase } from './phrases.ts';
+import { PHRASES, phrase } from '../text/phrases.ts';
 
 export interface BrokerUrl {
   readonly kind: 'tcp' | 'tls' | 'ws' | 'wss' | 'quic';

@@ -1,6 +1,6 @@
 // The parts of URLs that outgoing connections need, and URLs without their secrets. Pure. Source: RFC 3986, RFC 7617.
 import { unescape as decode } from 'node:querystring';
-import { PHRASES } from './phrases.ts';
+import { PHRASES } from '../text/phrases.ts';
 
 /** The value of `proxy_url` that takes the proxy from https_proxy, http_proxy, all_proxy and no_proxy. */
 export const PROXY_FROM_ENVIRONMENT = 'env';

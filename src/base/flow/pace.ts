@@ -1,7 +1,7 @@
 // Shares event loop time fairly: a source or a long walk that has used its slice waits behind the others. There is one
 // Pace for a gateway, in its Turn. All deferred work together gets at most ROUND_MS per loop iteration, so other
 // sockets are read in between. test/search/limits/turns.test.ts lists everything that runs in slices.
-import { Fifo } from './queue.ts';
+import { Fifo } from '../collections/fifo.ts';
 
 /** How long one client may run without yielding. */
 export const SLICE_MS = 4;

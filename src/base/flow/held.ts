@@ -1,6 +1,5 @@
 // Limits on publishes whose acknowledgements wait for a commit or a slow SP peer. Beyond them, a client is paused until
-// half of them have settled. This bounds memory per client and overall without refusing anything. Used by acks.ts
-// and publish.ts; one Held per broker.
+// half of them have settled. This bounds memory per client and overall without refusing anything.
 
 /** Limit on one client's pending publish bytes. */
 export const CLIENT_HELD_BYTES = 4 << 20;

@@ -2,10 +2,10 @@
 // are reported, and writing goes on in the file that is open.
 import { existsSync, fstatSync, mkdirSync, openSync, renameSync } from 'node:fs';
 import path from 'node:path';
-import { errorText } from './errors.ts';
+import { errorText } from '../errors.ts';
+import type { Cell } from '../metrics.ts';
+import { isDamageError, isDiskError } from '../system/system-error.ts';
 import { LineWriter, MAX_WAITING_CHARS } from './line-writer.ts';
-import type { Cell } from './metrics.ts';
-import { isDamageError, isDiskError } from './system-error.ts';
 
 /** Group-readable but not world-readable: logs contain addresses and client ids. */
 const FILE_MODE = 0o640;

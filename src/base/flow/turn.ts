@@ -1,11 +1,11 @@
 // Batches output into one write per peer per turn. Output produced while handling a chunk is flushed at its end.
 // Outside a turn, a flush is scheduled. Small reads from many sockets share one flush (leaveRead).
 
-import type { Clock } from './clock.ts';
+import { WordView } from '../bytes/words.ts';
+import type { Clock } from '../clock.ts';
+import type { Histogram } from '../metrics.ts';
 import type { Coalescer, Requester } from './coalescer.ts';
-import type { Histogram } from './metrics.ts';
 import { Pace } from './pace.ts';
-import { WordView } from './words.ts';
 
 /** Only one in this many turns is timed, so that reading the clock costs almost nothing. */
 const MEASURED = 64;

@@ -1,8 +1,9 @@
 // Hands a connection's input to its reader in pieces that take about one slice of the Pace each. One read can hold
 // thousands of messages, and a reader that knows nothing of time would handle them all before anybody else is heard.
 // The size of a piece follows the time of the last, so cheap input soon passes whole and is never copied.
-import { type Pace, SLICE_MS } from '../base/pace.ts';
-import { Fifo } from '../base/queue.ts';
+
+import { Fifo } from '../collections/fifo.ts';
+import { type Pace, SLICE_MS } from './pace.ts';
 
 const FIRST_BYTES = 4096;
 const LEAST_BYTES = 256;

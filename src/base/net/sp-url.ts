@@ -3,7 +3,7 @@
 // nng_ws).
 
 import { isIP } from 'node:net';
-import { GatewayError } from './errors.ts';
+import { GatewayError } from '../errors.ts';
 import { urlHost } from './url.ts';
 
 interface Address {

@@ -3,7 +3,7 @@
 
 import { delimiter, join } from 'node:path';
 import { rootCertificates } from 'node:tls';
-import { namesOrEmpty, textOrEmpty } from './optional-files.ts';
+import { namesOrEmpty, textOrEmpty } from '../system/optional-files.ts';
 
 /** The bundles of Debian and Alpine, Red Hat, SUSE, and of macOS and the BSDs. */
 const BUNDLES: readonly string[] = [

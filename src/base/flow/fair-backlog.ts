@@ -1,4 +1,4 @@
-// The messages that wait in memory for one slow receiver, and the one rule for dropping them:
+// The messages that wait in memory for one slow receiver, and the one rule for dropping them.
 //   1. Messages leave by priority, and within a priority in the order in which they came. A drop only leaves a gap.
 //   2. A full backlog drops from the lowest priority, and within it from the flood (flood.ts).
 //   3. A conflated topic has one waiting message, whose place a newer one takes. Such topics have a limit of their own.

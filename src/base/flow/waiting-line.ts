@@ -4,7 +4,7 @@
 // 2. Items that are late are passed over for newer ones, whose peers will still be there when the work is done.
 // 3. Every eighth pick ignores rule 2, so a patient peer waits at most eight times as long as it would without it.
 // The technique is known as adaptive LIFO.
-import { Fifo } from './queue.ts';
+import { Fifo } from '../collections/fifo.ts';
 
 /** Few devices give up in less than a few seconds, and their work must fit into the rest of that time. */
 export const LATE_MS = 1000;

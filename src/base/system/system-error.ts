@@ -1,6 +1,6 @@
 // Readable messages for operating system errors. Logs and REST otherwise use errorText(), whose technical form is
 // searchable. Unknown codes keep the system's message. Source: errno(3), getaddrinfo(3).
-import { errorCode, errorText } from './errors.ts';
+import { errorCode, errorText } from '../errors.ts';
 
 const WORDS: ReadonlyMap<string, string> = new Map([
   ['ENOENT', 'no such file or folder'],

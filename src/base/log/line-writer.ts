@@ -2,8 +2,8 @@
 // form the next. If the descriptor fails or stalls, lines are dropped and this is reported once. A full disk never
 // hangs the process, even in flush(). Source: write(2) on EAGAIN and partial writes.
 import { closeSync, write, writeSync } from 'node:fs';
-import { errorCode, errorText } from './errors.ts';
-import type { Cell } from './metrics.ts';
+import { errorCode, errorText } from '../errors.ts';
+import type { Cell } from '../metrics.ts';
 
 /** What a log may buffer for a slow disk or pipe. */
 export const MAX_WAITING_CHARS = 4 * 1024 * 1024;

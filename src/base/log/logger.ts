@@ -3,8 +3,8 @@
 // truncated and its control characters are escaped. Source: ECMA-48 (C0, C1), Unicode TR 9 (bidirectional controls).
 
 import pino from 'pino';
-import { brief } from './brief.ts';
-import { escapeControls } from './json.ts';
+import { brief } from '../text/brief.ts';
+import { escapeControls } from '../text/json.ts';
 import { LineWriter, MAX_WAITING_CHARS } from './line-writer.ts';
 import type { Fields, Level, Log } from './log.ts';
 import { LogFile } from './log-file.ts';

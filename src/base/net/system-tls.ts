@@ -1,5 +1,5 @@
 // The TLS client settings that apply when none are configured, and the error for a peer that fails verification.
-import { GatewayError } from './errors.ts';
+import { GatewayError } from '../errors.ts';
 
 /** Verifies the peer against the system's certificate authorities and presents no client certificate. */
 export const SYSTEM_TLS = {
