@@ -15,9 +15,9 @@ import { REDIS_METRICS } from '../../src/broker/aedes/metrics.ts';
 import { PAYLOAD_CHECKS } from '../../src/broker/policy/payload.ts';
 import { QUOTA_COUNTER } from '../../src/broker/policy/quota.ts';
 import { CERTIFICATE_METRICS } from '../../src/gateway/certificates.ts';
-import { CLUSTER_METRICS } from '../../src/gateway/cluster/metrics.ts';
+import { CLUSTER_METRICS } from '../../src/gateway/features/cluster/metrics.ts';
+import { PLUGIN_CALLS, PLUGIN_TIME } from '../../src/gateway/features/plugins/plugins.ts';
 import type { Gateway } from '../../src/gateway/gateway.ts';
-import { PLUGIN_CALLS, PLUGIN_TIME } from '../../src/gateway/plugins/plugins.ts';
 import { PROXY_METRICS, UPSTREAM_METRICS } from '../../src/proxy/metrics.ts';
 import { withGateway } from './sample-gateway.ts';
 

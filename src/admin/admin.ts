@@ -1,4 +1,4 @@
-// SEAM of admin/: everything the HTTP side needs, handed in by gateway/console.ts; admin/ reaches for nothing
+// SEAM of admin/: everything the HTTP side needs, handed in by gateway/manage/console.ts; admin/ reaches for nothing
 // itself. Tests build it from stand-ins. What comes back from here is shown to people: no secret may be in it, masked
 // values read "***". The web pages that use the API are in console/web/.
 //

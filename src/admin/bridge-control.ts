@@ -1,5 +1,5 @@
 // Run-time bridge control for REST and console: views, documents, trials, connection tests. Types only, for admin.ts;
-// gateway/bridges.ts implements them. Secrets in views are masked.
+// gateway/manage/bridges.ts implements them. Secrets in views are masked.
 
 import type { BridgeState } from '../bridge/bridge.ts';
 import type { Qos } from '../mqtt/packet.ts';

@@ -1,5 +1,5 @@
 // History as REST and console query it: figures, events, recorded messages, replay. Types only, for admin.ts;
-// gateway/archive.ts implements them.
+// gateway/optional/archive.ts implements them.
 import type {
   EventQuery,
   EventRow,

@@ -10,9 +10,9 @@ import { fileError, formatProblem, type Problem } from '../config/problem.ts';
 import { ROOT } from '../config/schema/schema.ts';
 import { withUnits } from '../config/schema/units.ts';
 import { type BlockNode, nodeAt } from '../config/text/node.ts';
-import { installationWarnings } from '../gateway/installation.ts';
+import { installationWarnings } from '../gateway/manage/installation.ts';
+import { checkRules } from '../gateway/optional/rules.ts';
 import { checkPolicies } from '../gateway/policies.ts';
-import { checkRules } from '../gateway/rules.ts';
 import type { Context, Io } from './command.ts';
 import { configOptions, type StartOptions } from './start.ts';
 
@@ -30,7 +30,7 @@ export interface CheckPlace {
 
 export function thisProcess(): CheckPlace {
   const startProblem = async (loaded: Loaded): Promise<string | null> =>
-    (await import('../gateway/dry-start.ts')).startProblem(loaded);
+    (await import('../gateway/manage/dry-start.ts')).startProblem(loaded);
   return { env: process.env, cwd: process.cwd(), startProblem };
 }
 

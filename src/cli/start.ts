@@ -22,10 +22,10 @@ import { loadConfig } from '../config/load.ts';
 import { formatProblem } from '../config/problem.ts';
 import { TRUE } from '../config/schema/keys.ts';
 import { logPath } from '../config/schema/log.ts';
-import type { StartAttempt } from '../gateway/changes/fallback.ts';
-import type { Fallback } from '../gateway/changes/machine.ts';
+import type { StartAttempt } from '../gateway/features/changes/fallback.ts';
+import type { Fallback } from '../gateway/features/changes/machine.ts';
 import type { GatewayParts } from '../gateway/gateway.ts';
-import { keptPath, type LoadKept, savedPath } from '../gateway/kept.ts';
+import { keptPath, type LoadKept, savedPath } from '../gateway/manage/kept.ts';
 import type { Context, Io } from './command.ts';
 import { nanomqOptions } from './nanomq-options.ts';
 import type { Systemd } from './systemd.ts';
@@ -199,7 +199,7 @@ export async function start(options: StartOptions, io: Io, parts: StartParts): P
   try {
     const { kept, files } = firstLook(options, parts, load);
     if (kept === null || ![kept, savedPath(kept)].some(existsSync)) return await attempt(files ?? load());
-    const { startOnFiles } = await import('../gateway/changes/fallback.ts');
+    const { startOnFiles } = await import('../gateway/features/changes/fallback.ts');
     return await startOnFiles(kept, files?.config.site?.name, load, attempt);
   } finally {
     systemd?.stop();
@@ -334,7 +334,7 @@ export function configOptions(command: Command): Command {
 
 async function makerFor(shared = false): Promise<MakeGateway> {
   if (!shared) return (await import('../gateway/gateway.ts')).createGateway;
-  const { ClusterMember } = await import('../gateway/cluster/member.ts');
+  const { ClusterMember } = await import('../gateway/features/cluster/member.ts');
   return (loaded, parts) => new ClusterMember(loaded, parts);
 }
 

@@ -309,9 +309,11 @@ export interface Loaded {
   readonly masked: Tree;
   /** `masked` as the files give it to any site, with ANY_SITE as the name; absent if they name one site. */
   readonly common?: Tree;
-  /** The unconfirmed files that this configuration takes the place of; see gateway/changes/saved.ts. */
+  /** The unconfirmed files that this configuration takes the place of; see gateway/features/changes/saved.ts. */
   readonly insteadOf?: Loaded;
-  /** It lacks kept changes that cannot work; `whole` has them, if it is valid. See gateway/changes/left-out.ts. */
+  /**
+   * It lacks kept changes that cannot work; `whole` has them, if it is valid. See gateway/features/changes/left-out.ts.
+   */
   readonly leftOut?: {
     readonly problem: string;
     readonly whole: Loaded | null;

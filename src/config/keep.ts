@@ -1,5 +1,5 @@
 // tidegate.d/50-console.conf as a tree: computes what to write to persist a change. Also renders the file's text.
-// Reads only that file; gateway/kept.ts writes it.
+// Reads only that file; gateway/manage/kept.ts writes it.
 import { existsSync } from 'node:fs';
 import type { Tree, TreeValue } from './config.ts';
 import { readText, treeOf } from './load.ts';

@@ -1,5 +1,5 @@
 // Types of the effective rule configuration, as exported by config.ts. Made by config/build/rules.ts; read by
-// gateway/rules.ts. Keys, their types and descriptions are in config/schema/rules.ts.
+// gateway/optional/rules.ts. Keys, their types and descriptions are in config/schema/rules.ts.
 import type { Position } from './problem.ts';
 import type { Effective } from './schema/effective.ts';
 import type { ValueOf } from './schema/key.ts';

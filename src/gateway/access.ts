@@ -3,10 +3,10 @@
 import { existsSync } from 'node:fs';
 import { AccessControl, type AuthChange } from '../auth/chain.ts';
 import type { Engine } from '../broker/broker.ts';
-import { fetchKeys } from './fetch-keys.ts';
+import type { ProgramHooks } from './features/plugins/hooks.ts';
 import { type Common, type Part, type Prepared, started, type Transition } from './lifecycle.ts';
+import { fetchKeys } from './optional/fetch-keys.ts';
 import { authOptions, secretPath } from './options.ts';
-import type { ProgramHooks } from './plugins/hooks.ts';
 
 const SECTIONS = ['auth', 'listeners'] as const;
 

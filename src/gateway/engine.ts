@@ -11,9 +11,9 @@ import type { Policies, Quotas } from '../broker/policy/policy.ts';
 import type { Config } from '../config/config.ts';
 import { memoryJournal } from '../store/memory.ts';
 import type { Journal } from '../store/store.ts';
+import type { ProgramHooks } from './features/plugins/hooks.ts';
 import { type Common, type Effects, type Part, type Prepared, started, type Transition, touches } from './lifecycle.ts';
 import { coalesceMs, presets, sessionLimits } from './options.ts';
-import type { ProgramHooks } from './plugins/hooks.ts';
 import { buildPolicies, buildQuotas } from './policies.ts';
 
 export interface EngineParts extends Common {

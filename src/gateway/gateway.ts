@@ -1,49 +1,27 @@
 // The wiring: a gateway is a list of parts (parts.ts) that lifecycle.ts starts, changes and stops. Knows only their
-// dependencies, nothing about MQTT, SP or HTTP. Optional parts are loaded when configured.
+// dependencies, nothing about MQTT, SP or HTTP. The files of this folder wire up the core. The main job passes none
+// of its subfolders: optional/ wires up what is loaded only when configured, manage/ serves REST, the console and the
+// commands, and features/ has what is built on a whole gateway, such as sites and the standby.
 //
 // Map (made by `make docs`):
 //   access.ts             The part that holds users and permissions
-//   account-commands.ts   Takes commands for run-time users, groups and roles over MQTT
-//   accounts.ts           Wires run-time users, groups and roles into the gateway, and enforces revocations immediately
 //   addresses.ts          The part that makes sure of every address the configuration listens on
-//   archive.ts            Wires up the history: recorded messages, metrics and events
 //   bridge-rights.ts      Warns in advance about bridges that lack permission to publish their incoming messages
-//   bridges.ts            Bridge management for REST, console and `ctl`: validates documents, returns masked views
 //   bridging.ts           The part that runs the bridges
 //   certificates.ts       The part that checks the TLS material of every client and server before a change
-//   console.ts            Wires up the HTTP servers: console and REST API (http_server), Prometheus (metrics)
-//   dry-start.ts          A start that is aborted before anything is served or stored: the prepare() of every part
-//   edits.ts              Edits of the running configuration: a bridge or rule that REST
 //   engine.ts             The part that runs the broker engine and its journal, with their limits, policies and quotas
-//   explain.ts            Explains why a client's action is allowed or denied, for `ctl explain` and the console
-//   fetch-keys.ts         Fetches token keys for auth/: one bounded GET by the one HTTP client
-//   history.ts            The part that keeps the history: recorded messages, metrics and events
-//   installation.ts       What only the machine at hand can tell about a configuration
-//   kept.ts               The files that the gateway writes to tidegate.d, next to the main file
-//   key-schema.ts         JSON Schemas of bridge and rule documents, for the OpenAPI description
-//   keys.ts               The configuration schema as a flat list of keys, for the console
 //   lifecycle.ts          The one way in which a gateway changes: a transaction over an ordered list of parts
 //   listeners.ts          The part that runs the MQTT listeners and counts their rejections
 //   load.ts               Says when the gateway is short of processor time, and who takes it
-//   log-tail.ts           Keeps recent log lines in memory for the console and the event stream
 //   options.ts            Maps the configuration to each stage's options; the only place that knows both
-//   packages.ts           Finds the optional npm packages that a configuration needs and this installation lacks
 //   parts.ts              The parts of a gateway, wired to each other
 //   policies.ts           Builds the topic, payload and quota policies (policy/) from the configuration
 //   program-transport.ts  Custom SP transports: program://name runs over streams from the embedding program
-//   proxies.ts            The part that runs the proxies and their pools
 //   queues.ts             The part that watches and operates the queues: their metrics
-//   rules.ts              The part that runs the rules, wired to the broker, NNG bridges and the webhook
 //   running.ts            A running gateway's configuration, and where the next one comes from: the files
-//   sparkplug.ts          The part that follows Sparkplug B nodes
-//   store-view.ts         Store status for REST and the console: size, free disk space, whether it accepts writes
 //   tidy.ts               Releases memory after a load peak
-//   tracing.ts            The part that sends traces and metrics to an OpenTelemetry collector
 //   transports.ts         Adapts the transports for the listeners, sp/, bridge/ and proxy/
-//   watched-files.ts      Server list files of the proxy: change detection, reading and parsing
-//   web-hash.ts           Verifies hashed http_server passwords for admin/, which knows no hash formats
-//   webhook.ts            The part that runs the webhook
-// changes/
+// features/changes/
 //   changes.ts       The way of every request that changes the configuration, after the model of A/B updates
 //   desk-way.ts      A trial proves that the desk reaches the configuration that runs
 //   fallback.ts      A start that goes back
@@ -60,7 +38,7 @@
 //   saved.ts         The disk of machine.ts: 50-console.conf, and the record in tidegate.d/.previous.json
 //   trial.ts         One trial, as a part of the state of machine.ts: whose it is, and whether it has passed
 //   trials.ts        Runs machine.ts in a gateway: turns requests
-// cluster/
+// features/cluster/
 //   comparison.ts  What the gateways of a broker must agree on
 //   files.ts       The files that move with the owner: kept changes, run-time accounts
 //   member.ts      A process that shares a broker with others through PostgreSQL: a standby until it wins the lease
@@ -69,7 +47,7 @@
 //   rehearsal.ts   A standby's proof that it can take over: the prepare() of every part
 //   role.ts        What a gateway needs to know of its place in a cluster
 //   settings.ts    The settings of a broker in PostgreSQL, from the `persistence` block
-// cuts/
+// features/cuts/
 //   compare.ts   What a change would cut: the recent traffic
 //   list.ts      The cuts of a change as a list for people
 //   lockouts.ts  The first step of a comparison: which clients
@@ -81,28 +59,54 @@
 //   sides.ts     What the steps of a comparison share: the running gateway, and the two configurations
 //   store.ts     What would stay behind in the store if the next start used another store, or none
 //   traffic.ts   The traffic of the last day
-// plugins/
+// features/plugins/
 //   extensions.ts  Third-party code: merges the hooks of plugins and an embedding program
 //   hooks.ts       Hooks of an embedding program: validates them and dispatches events
 //   own-error.ts   Attributes an uncaught error to a file by its top stack frame
 //   plugins.ts     Plugins (`plugins = ["./mine.mjs"]`): modules that export hooks
 //   trust.ts       Verifies that only root and the process user can modify a plugin's code
 //   try-out.ts     Finds out whether a start could load the plugins of a configuration, without running their hooks
-// probe/
+// features/probe/
 //   nng.ts    "Test connection" for an NNG bridge: connect, TLS and peer greeting for each URL
 //   probe.ts  "Test connection" for a bridge: name lookup, connect, TLS and the remote's responses
 //   texts.ts  Texts for connection test results: certificate errors, CONNACK, SUBACK and PUBACK codes
-// sites/
+// features/sites/
 //   agent.ts   A gateway as a site: joins its reporter and its responder to the side channel of its uplink
 //   digest.ts  The digest by which a desk sees whether sites have the same settings
 //   facts.ts   Gathers the report of a site from the running gateway
 //   health.ts  How a site normally works: which clients it admits, and what it drops
 //   part.ts    The part that runs `site` and `sites`
 //   watch.ts   Whether a site still works during a trial
-// stalls/
+// features/stalls/
 //   part.ts     The one rule for a stall
 //   samples.ts  What "waits" and "moves" mean for each kind of part, in terms of its public counters
 //   uplink.ts   How long an MQTT bridge may rightly deliver nothing
+// manage/
+//   bridges.ts       Bridge management for REST, console and `ctl`: validates documents, returns masked views
+//   console.ts       Wires up the HTTP servers: console and REST API (http_server), Prometheus (metrics)
+//   dry-start.ts     A start that is aborted before anything is served or stored: the prepare() of every part
+//   edits.ts         Edits of the running configuration: a bridge or rule that REST, the console or `ctl` has added
+//   explain.ts       Explains why a client's action is allowed or denied, for `ctl explain` and the console
+//   installation.ts  What only the machine at hand can tell about a configuration
+//   kept.ts          The files that the gateway writes to tidegate.d, next to the main file
+//   key-schema.ts    JSON Schemas of bridge and rule documents, for the OpenAPI description
+//   keys.ts          The configuration schema as a flat list of keys, for the console
+//   log-tail.ts      Keeps recent log lines in memory for the console and the event stream
+//   packages.ts      Finds the optional npm packages that a configuration needs and this installation lacks
+//   store-view.ts    Store status for REST and the console: size, free disk space, whether it accepts writes
+//   web-hash.ts      Verifies hashed http_server passwords for admin/, which knows no hash formats
+// optional/
+//   account-commands.ts  Takes commands for run-time users, groups and roles over MQTT
+//   accounts.ts          Wires run-time users, groups and roles into the gateway, and enforces revocations immediately
+//   archive.ts           Wires up the history: recorded messages, metrics and events
+//   fetch-keys.ts        Fetches token keys for auth/: one bounded GET by the one HTTP client
+//   history.ts           The part that keeps the history: recorded messages, metrics and events
+//   proxies.ts           The part that runs the proxies and their pools
+//   rules.ts             The part that runs the rules, wired to the broker, NNG bridges and the webhook
+//   sparkplug.ts         The part that follows Sparkplug B nodes
+//   tracing.ts           The part that sends traces and metrics to an OpenTelemetry collector
+//   watched-files.ts     Server list files of the proxy: change detection, reading and parsing
+//   webhook.ts           The part that runs the webhook
 import { Happenings } from '../addons/archive/happenings.ts';
 import type { Caution, ChangeResult } from '../admin/admin.ts';
 import type { AccessControl } from '../auth/chain.ts';
@@ -124,20 +128,20 @@ import { nativeDriver } from '../sp/native.ts';
 import type { SpDriver } from '../sp/sp.ts';
 import { MemoryNetwork } from '../transport/memory.ts';
 import type { Bound, Connection } from '../transport/transport.ts';
-import type { AccountsService } from './accounts.ts';
 import { Addresses } from './addresses.ts';
 import { namesByType } from './bridging.ts';
-import type { ChangesParts } from './changes/trials.ts';
-import type { ClusterRole, MovingState } from './cluster/role.ts';
-import type { LoadKept } from './kept.ts';
+import type { ChangesParts } from './features/changes/trials.ts';
+import type { ClusterRole, MovingState } from './features/cluster/role.ts';
+import { Extensions } from './features/plugins/extensions.ts';
+import type { GatewayHooks } from './features/plugins/hooks.ts';
 import { type Common, type Degradation, faultOf, Lifecycle, type Part, started } from './lifecycle.ts';
-import { LogTail } from './log-tail.ts';
+import type { LoadKept } from './manage/kept.ts';
+import { LogTail } from './manage/log-tail.ts';
+import type { AccountsService } from './optional/accounts.ts';
+import type { RulesControl } from './optional/rules.ts';
 import { sessionLimits } from './options.ts';
 import { PartList } from './parts.ts';
-import { Extensions } from './plugins/extensions.ts';
-import type { GatewayHooks } from './plugins/hooks.ts';
 import type { ProgramTransports } from './program-transport.ts';
-import type { RulesControl } from './rules.ts';
 import { RunningConfig } from './running.ts';
 import { spTransports } from './transports.ts';
 
@@ -160,7 +164,7 @@ export interface GatewayParts extends Pick<ChangesParts, 'fallback' | 'host'> {
   readonly controlFolder?: string | null;
   /** For broker.coalesce; absent in an embedding program, whose event loop is never paused. */
   readonly loop?: PausableLoop;
-  /** Set by cluster/member.ts. */
+  /** Set by features/cluster/member.ts. */
   readonly cluster?: ClusterRole;
 }
 

@@ -15,7 +15,7 @@ import type { Log } from '../base/log/log.ts';
 import type { Metrics } from '../base/metrics.ts';
 import type { Config, Loaded } from '../config/config.ts';
 import { type Change, diffConfig } from '../config/reload.ts';
-import type { ClusterRole } from './cluster/role.ts';
+import type { ClusterRole } from './features/cluster/role.ts';
 
 /** What every part may use. */
 export interface Common {

@@ -14,31 +14,31 @@ import type { Engine } from '../broker/broker.ts';
 import type { Config, Loaded, LogConfig } from '../config/config.ts';
 import type { SpDriver } from '../sp/sp.ts';
 import { AccessPart, sessionsPart } from './access.ts';
-import { AccountsPart } from './accounts.ts';
 import type { Addresses } from './addresses.ts';
-import { BridgesControl } from './bridges.ts';
 import { BridgesPart, bridgeValues } from './bridging.ts';
 import { CertificatesPart } from './certificates.ts';
-import type { Web } from './console.ts';
-import { CutsPart } from './cuts/part.ts';
 import { EnginePart } from './engine.ts';
-import { HistoryPart } from './history.ts';
+import { CutsPart } from './features/cuts/part.ts';
+import type { Extensions } from './features/plugins/extensions.ts';
+import type { ProgramHooks } from './features/plugins/hooks.ts';
+import { SitesPart } from './features/sites/part.ts';
+import { StallsPart } from './features/stalls/part.ts';
 import { type Common, type Degradation, faultOf, type Part, started } from './lifecycle.ts';
 import { Listeners } from './listeners.ts';
 import { LoadPart, loopTimes } from './load.ts';
-import type { LogTail } from './log-tail.ts';
-import type { Extensions } from './plugins/extensions.ts';
-import type { ProgramHooks } from './plugins/hooks.ts';
-import { ProxiesPart } from './proxies.ts';
+import { BridgesControl } from './manage/bridges.ts';
+import type { Web } from './manage/console.ts';
+import type { LogTail } from './manage/log-tail.ts';
+import { AccountsPart } from './optional/accounts.ts';
+import { HistoryPart } from './optional/history.ts';
+import { ProxiesPart } from './optional/proxies.ts';
+import { RulesControl } from './optional/rules.ts';
+import { SparkplugPart } from './optional/sparkplug.ts';
+import { TracingPart } from './optional/tracing.ts';
+import { WebhookPart } from './optional/webhook.ts';
 import { QueuesPart } from './queues.ts';
-import { RulesControl } from './rules.ts';
 import type { RunningConfig } from './running.ts';
-import { SitesPart } from './sites/part.ts';
-import { SparkplugPart } from './sparkplug.ts';
-import { StallsPart } from './stalls/part.ts';
-import { TracingPart } from './tracing.ts';
 import { checkDescriptors } from './transports.ts';
-import { WebhookPart } from './webhook.ts';
 
 /** The shares of the time that a stop has left, for open jobs and then for clients. Bridges go on sending meanwhile. */
 const JOBS_SHARE = 0.5;
@@ -238,7 +238,7 @@ export class PartList {
     ];
   }
 
-  /** Stands for console.ts, which is loaded only for a server that is configured at the start, or for a site. */
+  /** Stands for manage/console.ts, which is loaded only for a server that is configured at the start, or for a site. */
   private webPart(): Part {
     return {
       name: 'http_server',
@@ -290,7 +290,7 @@ export class PartList {
   }
 
   private async makeWeb(config: Config): Promise<Web> {
-    const { Web } = await import('./console.ts');
+    const { Web } = await import('./manage/console.ts');
     const { common, current, addresses, tail, ready, faults, controlFolder } = this.around;
     return new Web(config, {
       ...common,

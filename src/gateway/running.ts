@@ -15,10 +15,8 @@ import { same, valueAt } from '../config/keep.ts';
 import { formatProblem } from '../config/problem.ts';
 import { type Change, diffConfig } from '../config/reload.ts';
 import type { BlockNode } from '../config/text/node.ts';
-import type { ConfigChanges } from './changes/changes.ts';
-import type { ChangesParts } from './changes/trials.ts';
-import { type Editor, type EditRequester, edited, overridesOf, type Revision } from './edits.ts';
-import { invalid, keptPath, NotKept, reasonOf, savedPath, unavailable } from './kept.ts';
+import type { ConfigChanges } from './features/changes/changes.ts';
+import type { ChangesParts } from './features/changes/trials.ts';
 import {
   type ChangeOptions,
   CommitError,
@@ -27,6 +25,8 @@ import {
   type Effects,
   type Lifecycle,
 } from './lifecycle.ts';
+import { type Editor, type EditRequester, edited, overridesOf, type Revision } from './manage/edits.ts';
+import { invalid, keptPath, NotKept, reasonOf, savedPath, unavailable } from './manage/kept.ts';
 
 export interface RunningConfigParts extends ChangesParts {
   readonly lifecycle: () => Lifecycle;
@@ -263,7 +263,7 @@ export class RunningConfig implements Editor {
   }
 
   private async load(): Promise<ConfigChanges> {
-    const { ConfigChanges } = await import('./changes/changes.ts');
+    const { ConfigChanges } = await import('./features/changes/changes.ts');
     this.changes ??= new ConfigChanges(this, this.parts);
     return this.changes;
   }

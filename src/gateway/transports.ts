@@ -19,8 +19,8 @@ import type { listenTls } from '../transport/tls/tls.ts';
 import type { Bound, Listener, ListenerOptions, TlsServerOptions } from '../transport/transport.ts';
 import { listenUnix } from '../transport/unix.ts';
 import type { listenWs } from '../transport/ws/listener.ts';
+import { watchedFiles } from './optional/watched-files.ts';
 import { dialProgram, ProgramListener, type ProgramTransports } from './program-transport.ts';
-import { watchedFiles } from './watched-files.ts';
 
 /** A listener whose code is loaded when it starts. */
 class LazyListener implements Listener {

@@ -6,7 +6,7 @@ import { runCli } from '../../src/cli/cli.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { BookError } from '../../src/formats/accounts-file.ts';
 import { HASH_FORMATS } from '../../src/formats/hash-formats.ts';
-import { matchesHash, requireHashes } from '../../src/gateway/web-hash.ts';
+import { matchesHash, requireHashes } from '../../src/gateway/manage/web-hash.ts';
 import { fakeIo } from '../harness/io.ts';
 import { build, credentials, Folder, word } from './support.ts';
 

@@ -7,7 +7,7 @@ import { type AuthHooks, HOOK_LIMIT_MS, Hooks } from '../../src/auth/hooks.ts';
 import type { AuthOptions } from '../../src/auth/options.ts';
 import { nullLog } from '../../src/base/log/log.ts';
 import { Metrics } from '../../src/base/metrics.ts';
-import { checkHooks } from '../../src/gateway/plugins/hooks.ts';
+import { checkHooks } from '../../src/gateway/features/plugins/hooks.ts';
 import { reloadAuth } from '../harness/auth-reload.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { build, credentials, Folder, identity, line7, OFF, word } from './support.ts';

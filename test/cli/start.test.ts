@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { GatewayError } from '../../src/base/errors.ts';
 import type { Fields, Level } from '../../src/base/log/log.ts';
 import { type RunnableGateway, type StartParts, start } from '../../src/cli/start.ts';
-import { digestOfText } from '../../src/gateway/changes/machine.ts';
+import { digestOfText } from '../../src/gateway/features/changes/machine.ts';
 import type { GatewayParts } from '../../src/gateway/gateway.ts';
 import { fakeIo } from '../harness/io.ts';
 

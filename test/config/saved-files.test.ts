@@ -13,7 +13,7 @@ import { readKey } from '../../src/base/net/tls-files.ts';
 import { passwd } from '../../src/cli/passwd.ts';
 import { parseBook } from '../../src/formats/accounts-file.ts';
 import { PBKDF2 } from '../../src/formats/hash-formats.ts';
-import { watchedFiles } from '../../src/gateway/watched-files.ts';
+import { watchedFiles } from '../../src/gateway/optional/watched-files.ts';
 import { readPskFile } from '../../src/transport/tls/psk.ts';
 import { folder, load, problems, warnings } from '../harness/config-files.ts';
 import { converted } from '../harness/converting.ts';

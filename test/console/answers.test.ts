@@ -12,7 +12,7 @@ import { loadConfig } from '../../src/config/load.ts';
 import { REFUSALS, SYSTEM_ERRORS } from '../../src/console/web/chinese/errors.ts';
 import { CHINESE_PHRASES } from '../../src/console/web/chinese/phrases.ts';
 import { inChinese } from '../../src/console/web/lib/answers.ts';
-import { connackText } from '../../src/gateway/probe/texts.ts';
+import { connackText } from '../../src/gateway/features/probe/texts.ts';
 import { reasonText } from '../../src/mqtt/reason.ts';
 import { caught } from '../harness/thrown.ts';
 

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { documentOf, readMqttBridge, readNng } from '../../src/config/documents.ts';
 import { BlockSchema, problemsAt, problemsBeside } from '../../src/console/web/lib/block.ts';
-import { configKeys } from '../../src/gateway/keys.ts';
+import { configKeys } from '../../src/gateway/manage/keys.ts';
 
 const MQTT = new BlockSchema(configKeys(), 'bridges.mqtt.*.');
 const nng = (type: string): BlockSchema => new BlockSchema(configKeys(), `bridges.nng.${type}.*.`);

@@ -24,7 +24,7 @@ import {
 } from '../../src/console/web/lib/topic-tree.ts';
 import { directionOf, tracksOf } from '../../src/console/web/lib/tracks.ts';
 import type { BridgeActivity, Traffic } from '../../src/console/web/lib/types.ts';
-import { configKeys } from '../../src/gateway/keys.ts';
+import { configKeys } from '../../src/gateway/manage/keys.ts';
 import { isTopicFilter as isFilter } from '../../src/mqtt/topic.ts';
 
 const text = (value: string): Uint8Array => Buffer.from(value);

@@ -9,7 +9,7 @@ import { afterAll, expect, test } from 'vitest';
 import { renderMetrics } from '../../src/admin/metrics/prometheus.ts';
 import { SITE_METRICS } from '../../src/admin/sites/collector.ts';
 import { CERTIFICATE_METRICS } from '../../src/gateway/certificates.ts';
-import { CLUSTER_METRICS } from '../../src/gateway/cluster/metrics.ts';
+import { CLUSTER_METRICS } from '../../src/gateway/features/cluster/metrics.ts';
 import { testGateway } from '../harness/gateway.ts';
 
 const etc = path.join(import.meta.dirname, '../../etc');

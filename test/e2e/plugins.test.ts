@@ -5,7 +5,7 @@ import path from 'node:path';
 import { Duplex, duplexPair } from 'node:stream';
 import mqtt, { type MqttClient } from 'mqtt';
 import { afterEach, describe, expect, test } from 'vitest';
-import { isOfFile } from '../../src/gateway/plugins/own-error.ts';
+import { isOfFile } from '../../src/gateway/features/plugins/own-error.ts';
 import { createGateway, type EmbeddedGateway, GatewayError, type GatewayHooks } from '../../src/library/library.ts';
 
 const cleanups: (() => unknown)[] = [];

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { BridgeStatus } from '../../src/bridge/bridge.ts';
-import { probeMqttBridge } from '../../src/gateway/probe/probe.ts';
+import { probeMqttBridge } from '../../src/gateway/features/probe/probe.ts';
 import { AWS_IOT, CloudStandIn, EVENT_GRID, iotHub, type Service } from '../harness/cloud-stand-in.ts';
 import { FlappyLink } from '../harness/flappy-link.ts';
 import { testGateway } from '../harness/gateway.ts';

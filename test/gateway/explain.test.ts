@@ -1,6 +1,6 @@
 // `ctl explain` for client ids and offline clients.
 import { afterEach, expect, it } from 'vitest';
-import { explainer } from '../../src/gateway/explain.ts';
+import { explainer } from '../../src/gateway/manage/explain.ts';
 import { build, Folder, line7 } from '../auth/support.ts';
 import { openRoom, type Room } from '../broker/room.ts';
 

@@ -3,7 +3,7 @@
 
 import type { ConfigKey } from '../../src/admin/admin.ts';
 import { loadConfig } from '../../src/config/load.ts';
-import { configKeys } from '../../src/gateway/keys.ts';
+import { configKeys } from '../../src/gateway/manage/keys.ts';
 import { Random } from '../harness/random.ts';
 import { HELLO, RawSp } from '../harness/raw-sp.ts';
 import { Site } from './site.ts';

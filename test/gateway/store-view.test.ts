@@ -2,7 +2,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import type { PersistenceConfig } from '../../src/config/config.ts';
-import { storeView } from '../../src/gateway/store-view.ts';
+import { storeView } from '../../src/gateway/manage/store-view.ts';
 import { SQLITE_IOERR } from '../../src/store/sqlite/driver.ts';
 import type { Journal } from '../../src/store/store.ts';
 import { faultyWriter, message, settled, storePath, testJournal } from '../harness/journal.ts';

@@ -1,7 +1,7 @@
 // Boxes with one file stay alike, whatever their names, after a roll-out and after a card is cloned.
 import { cpSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
-import { configDigest } from '../../src/gateway/sites/digest.ts';
+import { configDigest } from '../../src/gateway/features/sites/digest.ts';
 import { load } from '../harness/config-files.ts';
 import { hubFor, ROLLOUT, running, SLOW, valueAt } from './given.ts';
 

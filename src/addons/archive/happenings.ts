@@ -1,6 +1,6 @@
 // Event history: starts, reloads, changes and their authors, bridges, alarms, client totals. Clients are totalled per
-// minute; the other events come from the gateway's log calls, regardless of log level. Built by gateway/archive.ts.
-// Bounded in memory and in rows per minute, so a flapping peer cannot crowd out the rest.
+// minute; the other events come from the gateway's log calls, regardless of log level. Built by
+// gateway/optional/archive.ts. Bounded in memory and in rows per minute, so a flapping peer cannot crowd out the rest.
 
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Fields, Log } from '../../base/log/log.ts';

@@ -1,6 +1,6 @@
-// Republishes recorded messages under a prefix, at their original pace or faster. Called by gateway/archive.ts for the
-// REST API; each replay runs until its last message, stop() or shutdown. Messages are read page by page, so memory use
-// does not grow with the recording.
+// Republishes recorded messages under a prefix, at their original pace or faster. Called by gateway/optional/archive.ts
+// for the REST API; each replay runs until its last message, stop() or shutdown. Messages are read page by page, so
+// memory use does not grow with the recording.
 import type { Clock } from '../../base/clock.ts';
 import { PHRASES } from '../../base/text/phrases.ts';
 import type { Broker, LocalClient } from '../../broker/broker.ts';

@@ -1,6 +1,6 @@
 // The Sparkplug service: an in-process broker client subscribed to the namespace. Other topics never reach it. Loaded
-// by gateway/sparkplug.ts. It publishes only as configured or requested: its STATE, rebirth requests and copies of
-// births.
+// by gateway/optional/sparkplug.ts. It publishes only as configured or requested: its STATE, rebirth requests and
+// copies of births.
 import type { Clock } from '../../base/clock.ts';
 import type { Ledger } from '../../base/flow/ledger.ts';
 import type { Turn } from '../../base/flow/turn.ts';

@@ -1,7 +1,7 @@
-// SEAM of tracing/: exports message traces and metrics to an OpenTelemetry collector. Built by gateway/tracing.ts,
-// loaded only when `tracing` is configured. Never blocks the broker: the span queue is bounded, and overflow is dropped
-// and counted. Exports topics and client ids, but never payloads. Sources: OTLP 1.x over HTTP with JSON;
-// OpenTelemetry's messaging conventions; docs/guides/tracing.md.
+// SEAM of tracing/: exports message traces and metrics to an OpenTelemetry collector. Built by
+// gateway/optional/tracing.ts, loaded only when `tracing` is configured. Never blocks the broker: the span queue is
+// bounded, and overflow is dropped and counted. Exports topics and client ids, but never payloads. Sources: OTLP 1.x
+// over HTTP with JSON; OpenTelemetry's messaging conventions; docs/guides/tracing.md.
 //
 // Map (made by `make docs`):
 //   exporter.ts  Exports spans and metrics to the collector

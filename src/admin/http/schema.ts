@@ -109,7 +109,7 @@ export function checkedElsewhere<S extends Schema>(schema: S): Schema<v.InferInp
   return v.pipe(v.custom<JsonObject>(isObject, 'an object'), v.metadata({ schema }));
 }
 
-/** A block of the configuration, described by the components of these names (gateway/key-schema.ts). */
+/** A block of the configuration, described by the components of these names (gateway/manage/key-schema.ts). */
 export function configBlock(...names: string[]): Schema<object, JsonObject> {
   const refs = names.map((name) => ({ $ref: `#/components/schemas/${name}` }));
   return annotated(

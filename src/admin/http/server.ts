@@ -1,7 +1,6 @@
-// The HTTP server of `http_server`: REST API, events, console pages. Built and started by gateway/console.ts only when
-// the block is present. Limits: header and body size, connections, concurrent
-// requests, time for each phase of a request. Without credentials it binds only to loopback, regardless of the
-// configuration.
+// The HTTP server of `http_server`: REST API, events, console pages. Built and started by gateway/manage/console.ts
+// only when the block is present. Limits: header and body size, connections, concurrent requests, time for each phase
+// of a request. Without credentials it binds only to loopback, regardless of the configuration.
 import { createServer, type RequestListener, type Server } from 'node:http';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:https';
 import type { Socket } from 'node:net';

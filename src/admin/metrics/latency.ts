@@ -1,5 +1,6 @@
 // Gateway latency: the histogram of turn durations and its recent percentiles. Percentiles cover the last one to two
-// minutes. Declared by gateway/console.ts if it can be viewed; read by api/events.ts. Costs nothing between reads.
+// minutes. Declared by gateway/manage/console.ts if it can be viewed; read by api/events.ts. Costs nothing between
+// reads.
 import type { Clock } from '../../base/clock.ts';
 import type { Histogram, Metrics } from '../../base/metrics.ts';
 

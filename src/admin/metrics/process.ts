@@ -1,6 +1,6 @@
-// Process metrics: memory, CPU time, event-loop lag, file descriptors, uptime. Declared once by gateway/console.ts.
-// Values are read at scrape time; only Node's event-loop histogram runs in between. Names follow Prometheus client
-// conventions. Never negative: clocks are monotonic and values are clamped at 0.
+// Process metrics: memory, CPU time, event-loop lag, file descriptors, uptime. Declared once by
+// gateway/manage/console.ts. Values are read at scrape time; only Node's event-loop histogram runs in between. Names
+// follow Prometheus client conventions. Never negative: clocks are monotonic and values are clamped at 0.
 import { readdirSync, readFileSync } from 'node:fs';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';

@@ -57,7 +57,7 @@ export class RetainedReplays {
     if (replay === this.waiting) this.waiting = null;
     this.list.delete(filter);
     this.order.end(filter);
-    this.weigh(-BACKLOG_BYTES);
+    this.weigh(-REPLAY_BYTES);
     return true;
   }
 
@@ -73,7 +73,7 @@ export class RetainedReplays {
   }
 
   clear(): void {
-    this.weigh(-BACKLOG_BYTES * this.list.size);
+    this.weigh(-REPLAY_BYTES * this.list.size);
     this.list.clear();
     this.order.giveUp();
     this.waiting = null;

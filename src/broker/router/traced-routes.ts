@@ -1,6 +1,6 @@
 // A router that traces sampled messages. These are delivered individually and timed; all others take the normal path.
-// Made by gateway/tracing.ts instead of Routes when tracing is configured, which keeps tracing out of the normal
-// router.
+// Made by gateway/optional/tracing.ts instead of Routes when tracing is configured, which keeps tracing out of the
+// normal router.
 import type { Clock } from '../../base/clock.ts';
 import type { Ledger } from '../../base/flow/ledger.ts';
 import type { Publication } from '../../mqtt/message.ts';

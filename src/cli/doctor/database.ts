@@ -4,7 +4,7 @@
 import { systemClock } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Config } from '../../config/config.ts';
-import { clusterSettings } from '../../gateway/cluster/settings.ts';
+import { clusterSettings } from '../../gateway/features/cluster/settings.ts';
 import { PostgresConnection } from '../../store/postgres/connection.ts';
 import { findBroker, readStatus } from '../../store/postgres/lease.ts';
 import { readFormat } from '../../store/postgres/schema.ts';

@@ -4,7 +4,7 @@
 import type { Command } from 'commander';
 import { loadConfig } from '../../config/load.ts';
 import { formatProblem } from '../../config/problem.ts';
-import { installationWarnings } from '../../gateway/installation.ts';
+import { installationWarnings } from '../../gateway/manage/installation.ts';
 import { type CheckPlace, thisProcess } from '../check.ts';
 import type { Context, Io } from '../command.ts';
 import { localGateways } from '../ctl/local.ts';

@@ -4,9 +4,9 @@
 import type { ProbeStep } from '../../admin/admin.ts';
 import type { Config, Loaded } from '../../config/config.ts';
 import { certificatesOf, daysLeft, SOON_MS } from '../../gateway/certificates.ts';
+import { probeNngBridge } from '../../gateway/features/probe/nng.ts';
+import { probeMqttBridge } from '../../gateway/features/probe/probe.ts';
 import { bridgeOptions } from '../../gateway/options.ts';
-import { probeNngBridge } from '../../gateway/probe/nng.ts';
-import { probeMqttBridge } from '../../gateway/probe/probe.ts';
 import { type Finding, Findings } from './finding.ts';
 
 /** Concurrent tests. */

@@ -1,5 +1,5 @@
 // The keys of record (message recording), with type, default and description. Data for schema.ts; to add a key, add a
-// row here, use it in gateway/archive.ts and run `make docs`.
+// row here, use it in gateway/optional/archive.ts and run `make docs`.
 import { checkTopicFilter } from '../values.ts';
 import { block, list } from './blocks.ts';
 import { duration, size, text } from './keys.ts';

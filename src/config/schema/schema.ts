@@ -1,6 +1,6 @@
 // The whole schema: every key with its type, default, unit, description and restart flag. Read by config/load.ts and
-// config/converting.ts (checking), gateway/keys.ts and scripts/docs/reference.ts (etc/ and docs/). Each section is in
-// the file of the same name.
+// config/converting.ts (checking), gateway/manage/keys.ts and scripts/docs/reference.ts (etc/ and docs/). Each section
+// is in the file of the same name.
 
 import { AUTH } from './auth.ts';
 import { block, list } from './blocks.ts';

@@ -1,5 +1,5 @@
 // TLS for the console's HTTPS server, with the same rules as listeners. Validates files, checks chains against
-// revocation lists and staples OCSP. Loaded by gateway/console.ts when http_server has a tls block.
+// revocation lists and staples OCSP. Loaded by gateway/manage/console.ts when http_server has a tls block.
 import type { TLSSocket } from 'node:tls';
 import { TlsSource } from '../../base/net/tls-source.ts';
 import type { HttpsContext, TlsServerOptions } from '../transport.ts';

@@ -11,7 +11,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { AccessControl } from '../../../src/auth/chain.ts';
 import type { JwtOptions } from '../../../src/auth/jwt/jwt.ts';
 import type { RemoteKeyOptions } from '../../../src/auth/jwt/remote-keys.ts';
-import { fetchKeys } from '../../../src/gateway/fetch-keys.ts';
+import { fetchKeys } from '../../../src/gateway/optional/fetch-keys.ts';
 import { SERVER_UNAVAILABLE } from '../../../src/mqtt/reason.ts';
 import { reloadAuth } from '../../harness/auth-reload.ts';
 import { Authority, hasOpenssl } from '../../harness/certificates.ts';

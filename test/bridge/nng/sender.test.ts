@@ -29,7 +29,7 @@ test('a frame that goes alone is not given to a peer that has only just come', (
       sent: () => {},
       delivered: () => {},
       sending() {},
-      state: { active: false, holds: false, send: () => 0 },
+      retained: { active: false, holds: false, send: () => 0 },
     },
   );
   sender.attach(socket as unknown as SpSocket);

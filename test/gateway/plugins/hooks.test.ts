@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import { nullLog } from '../../../src/base/log/log.ts';
 import { Metrics } from '../../../src/base/metrics.ts';
-import { type GatewayHooks, ProgramHooks } from '../../../src/gateway/plugins/hooks.ts';
-import { together } from '../../../src/gateway/plugins/plugins.ts';
+import { type GatewayHooks, ProgramHooks } from '../../../src/gateway/features/plugins/hooks.ts';
+import { together } from '../../../src/gateway/features/plugins/plugins.ts';
 import { Publication } from '../../../src/mqtt/message.ts';
 import { FakeClock } from '../../harness/clock.ts';
 

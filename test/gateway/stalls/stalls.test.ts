@@ -6,7 +6,7 @@ import { networkInterfaces } from 'node:os';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { parse } from 'yaml';
 import { runCli } from '../../../src/cli/cli.ts';
-import { UplinkTimeout } from '../../../src/gateway/stalls/uplink.ts';
+import { UplinkTimeout } from '../../../src/gateway/features/stalls/uplink.ts';
 import type { QueueTotals } from '../../../src/queue/queue.ts';
 import { formatHostPort } from '../../../src/transport/address.ts';
 import { descriptorOf } from '../../../src/transport/socket.ts';

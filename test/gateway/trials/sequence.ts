@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict';
 import type { Loaded, Tree } from '../../../src/config/config.ts';
 import { same } from '../../../src/config/keep.ts';
-import type { KeptDisk } from '../../../src/gateway/changes/machine.ts';
+import type { KeptDisk } from '../../../src/gateway/features/changes/machine.ts';
 import { Random } from '../../harness/random.ts';
 import {
   type Asking,

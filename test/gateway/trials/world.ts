@@ -8,15 +8,15 @@ import { keptText, leavesOf, readKept, valueAt, withValue } from '../../../src/c
 import { covers, type KeptLeaf, lockedOut, lockPath } from '../../../src/config/locks.ts';
 import { parsePath } from '../../../src/config/text/hocon.ts';
 import { isNull, type ScalarNode, textNode, withNode } from '../../../src/config/text/node.ts';
-import { checkDeskWay } from '../../../src/gateway/changes/desk-way.ts';
-import { startLastGood } from '../../../src/gateway/changes/fallback.ts';
-import type { Fallback, KeptDisk } from '../../../src/gateway/changes/machine.ts';
-import { checkRevocations } from '../../../src/gateway/changes/patch.ts';
-import { digestOf, type KeptStorage } from '../../../src/gateway/changes/saved.ts';
-import { type ChangesParts, type Current, Trials, trialRequest } from '../../../src/gateway/changes/trials.ts';
-import { overridesOf, type Revision } from '../../../src/gateway/edits.ts';
-import { invalid, reasonOf } from '../../../src/gateway/kept.ts';
-import { PluginsFailed } from '../../../src/gateway/plugins/own-error.ts';
+import { checkDeskWay } from '../../../src/gateway/features/changes/desk-way.ts';
+import { startLastGood } from '../../../src/gateway/features/changes/fallback.ts';
+import type { Fallback, KeptDisk } from '../../../src/gateway/features/changes/machine.ts';
+import { checkRevocations } from '../../../src/gateway/features/changes/patch.ts';
+import { digestOf, type KeptStorage } from '../../../src/gateway/features/changes/saved.ts';
+import { type ChangesParts, type Current, Trials, trialRequest } from '../../../src/gateway/features/changes/trials.ts';
+import { PluginsFailed } from '../../../src/gateway/features/plugins/own-error.ts';
+import { overridesOf, type Revision } from '../../../src/gateway/manage/edits.ts';
+import { invalid, reasonOf } from '../../../src/gateway/manage/kept.ts';
 import { FakeClock } from '../../harness/clock.ts';
 
 /** By key; null removes a block. */

@@ -1,7 +1,7 @@
 // One gateway of a chain, with the store that outlives it: the disk of disk.ts, or a real PostgreSQL.
 import { randomUUID } from 'node:crypto';
 import type { Clock } from '../../../src/base/clock.ts';
-import type { ClusterRole } from '../../../src/gateway/cluster/role.ts';
+import type { ClusterRole } from '../../../src/gateway/features/cluster/role.ts';
 import type { Gateway } from '../../../src/gateway/gateway.ts';
 import { PostgresConnection } from '../../../src/store/postgres/connection.ts';
 import { Lease, type Tenure } from '../../../src/store/postgres/lease.ts';

@@ -2,7 +2,7 @@
 // something. Addresses are ports of the box on loopback, and files lie in its folder.
 import { readFileSync } from 'node:fs';
 import { loadConfig } from '../../../src/config/load.ts';
-import { configKeys } from '../../../src/gateway/keys.ts';
+import { configKeys } from '../../../src/gateway/manage/keys.ts';
 import type { Random } from '../../harness/random.ts';
 import type { Box } from '../../sites/boxes.ts';
 

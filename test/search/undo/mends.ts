@@ -159,7 +159,7 @@ export const MENDS: readonly Mend[] = [
   },
   {
     fault: 'one socket is read 32 times in a row',
-    folder: 'transport',
+    folder: 'base/flow',
     now: 'this.usedMs < SHARE_MS',
     before: 'true',
     tests: ['test/search/limits/floods.test.ts', '-t', 'frames without payload'],
@@ -167,7 +167,7 @@ export const MENDS: readonly Mend[] = [
   {
     fault: 'TLS handshakes do not take turns',
     folder: 'transport',
-    now: 'this.turns.enter(socket)',
+    now: 'this.pacer.enter(socket)',
     before: 'socket',
     tests: ['test/search/limits/floods.test.ts', '-t', '400 tls'],
     timed: true,
@@ -272,7 +272,7 @@ export const MENDS: readonly Mend[] = [
   },
   {
     fault: 'a change from afar writes to any file',
-    folder: 'gateway/changes',
+    folder: 'gateway/features/changes',
     now: 'checkFileAccess(before, after, () => withoutChanges(before, load));',
     before: '',
     tests: ['test/sites/limits.test.ts', '-t', 'writes outside the folders'],
@@ -316,7 +316,7 @@ export const MENDS: readonly Mend[] = [
   {
     fault: 'a batched backlog overruns a quick reader',
     folder: 'broker/admission',
-    now: 'if (this.repeatable && crowded.size > 0) yield backpressure.relieved(crowded);',
+    now: 'if (this.repeatable && congested.size > 0) yield backpressure.relieved(congested);',
     before: '',
     tests: ['test/bridge/mqtt/batches.test.ts', '-t', 'a quick reader loses nothing'],
   },
@@ -389,28 +389,28 @@ export const MENDS: readonly Mend[] = [
   },
   {
     fault: 'a start that fails takes back a revocation',
-    folder: 'gateway/changes',
+    folder: 'gateway/features/changes',
     now: 'await withoutFailing(variantsOf(fallback?.kept ?? text, record, parts))',
     before: "load([], '')",
     tests: TRIALS,
   },
   {
     fault: 'a mistyped ACL file opens the box',
-    folder: 'gateway/changes',
+    folder: 'gateway/features/changes',
     now: 'units.some(closesAll) || ',
     before: '',
     tests: TRIALS,
   },
   {
     fault: 'a key that was not kept locks the desk out',
-    folder: 'gateway/changes',
+    folder: 'gateway/features/changes',
     now: 'differs(operators, before, after) &&',
     before: 'false &&',
     tests: TRIALS,
   },
   {
     fault: 'a password that was not kept outlives a start',
-    folder: 'gateway/changes',
+    folder: 'gateway/features/changes',
     now: 'text: keeps ? next.kept : undefined',
     before:
       "text: keeps ? next.kept + [...next.set].map(([k, v]) => k + '=' + JSON.stringify(v) + '\\n').join('') : undefined",

@@ -1,0 +1,317 @@
+// The way of every request that changes the configuration, after the model of A/B updates: the new configuration runs
+// on trial, and the last good one is kept until the new one has proved itself.
+//
+//   1. The request becomes a revision (proposals.ts). It must be allowed (limits.ts) and able to start (preflight.ts).
+//   2. It is applied. That begins a trial (trials.ts) if it asks for one, and always if it came over a site's uplink.
+//   3. The trial passes when the site is healthy (sites/health.ts) and the request is confirmed: by its author, or else
+//      by the author's answer over the uplink. Only then is a change written to 50-console.conf (machine.ts).
+//   4. Otherwise the previous revision returns.
+//
+// A trial can span a restart, and the first start with a key that has waited for it is a trial too. From there, the way
+// back is another start (fallback.ts). There is one trial at a time, and it takes no changes of other users.
+import type { Caution, ChangeResult, JsonObject } from '../../../admin/admin.ts';
+import type { TrialStatus } from '../../../admin/sites/report.ts';
+import { within } from '../../../base/clock.ts';
+import { PHRASES } from '../../../base/text/phrases.ts';
+import type { Tree } from '../../../config/config.ts';
+import { formatDuration, parseDuration } from '../../../config/values.ts';
+import { type Degradation, faultOf } from '../../lifecycle.ts';
+import type { EditRequester, Revision } from '../../manage/edits.ts';
+import { checkWritable, invalid, NotKept, unavailable } from '../../manage/kept.ts';
+import type { Review } from '../cuts/part.ts';
+import { checkDeskWay } from './desk-way.ts';
+import { checkLimits } from './limits.ts';
+import { checkStart } from './preflight.ts';
+import { differencesOf } from './preview.ts';
+import { type Proposal, proposeEdit, proposeKeys, proposePatch, type Values } from './proposals.ts';
+import { KeptFiles } from './saved.ts';
+import { belongsTo, type ConfigTrial, type TrialRequest, takes } from './trial.ts';
+import { type ChangesParts, type Current, type TrialRun, Trials, trialRequest, UNCONFIRMED } from './trials.ts';
+
+const LONGEST_TRIAL_MS = 86_400_000;
+/** How long a request waits for another's trial, and a confirmation for the site's health. `ctl` waits 15 s. */
+const PATIENCE_MS = 10_000;
+/** How long the answer to a request waits for the end of its own trial. A desk waits two minutes. */
+const ANSWER_MS = 90_000;
+const NO_TRIAL = 'no change is waiting for a confirmation';
+const UNSUPERVISED =
+  'nothing would start the gateway again; if a service manager would, set TIDEGATE_SUPERVISED=1 in its environment';
+
+interface Request {
+  readonly caution: Caution;
+  readonly propose: () => Promise<Proposal | ChangeResult> | Proposal | ChangeResult;
+  /** If the files cannot be loaded for it, that counts as a failed reload. */
+  readonly isReload?: boolean;
+  readonly isRestart?: boolean;
+  /** Somebody asks for the files as they are, unlike a signal, which log rotation sends too. */
+  readonly isAct?: boolean;
+}
+
+export class ConfigChanges {
+  private readonly current: Current;
+  private readonly parts: ChangesParts;
+  private readonly trials: Trials;
+
+  constructor(current: Current, parts: ChangesParts) {
+    this.current = current;
+    this.parts = parts;
+    this.trials = new Trials(current, parts, new KeptFiles(current.keptFile));
+  }
+
+  /** Whether the running configuration is the one that a start would run. */
+  get isConfirmed(): boolean {
+    const { kept, loaded } = this.current.revision;
+    return this.trials.asked === null && !this.trials.hasStandIn && kept === undefined && loaded.leftOut === undefined;
+  }
+
+  start(startParts: () => Promise<unknown>): Promise<void> {
+    return this.trials.start(startParts);
+  }
+
+  stop(): void {
+    this.trials.stop();
+  }
+
+  faults(): Degradation[] {
+    const { trials } = this;
+    const problem = trials.asked && trials.problem();
+    return [
+      ...faultOf('configuration', trials.faults().join('; ') || null),
+      ...faultOf('trial', problem?.text ?? null),
+    ];
+  }
+
+  status(): TrialStatus {
+    return this.trials.status();
+  }
+
+  /** @param isSignal files that were not confirmed are left alone */
+  reload(caution: Caution, isSignal = false): Promise<ChangeResult> {
+    const { current } = this;
+    const read = (): Revision =>
+      isSignal && this.trials.isUnconfirmed() ? current.revision : current.read(current.revision.set, []);
+    return this.submit({ caution, isReload: true, isAct: !isSignal, propose: () => ({ next: read(), reread: true }) });
+  }
+
+  set(values: Values, keep: boolean, caution: Caution): Promise<ChangeResult> {
+    const propose = () => this.refusalOfFiles() ?? proposeKeys(this.current, this.parts.load, values, keep);
+    return this.submit({ caution, isReload: !keep, propose });
+  }
+
+  edit(what: string, keep: boolean, caution: Caution, request: EditRequester): Promise<ChangeResult> {
+    const propose = (): Proposal | ChangeResult => {
+      const asked = request(this.current.revision.loaded);
+      if ('ok' in asked) return asked;
+      // A stand-in would not get the edit.
+      if (keep && this.trials.hasStandIn) return invalid(UNCONFIRMED);
+      return proposeEdit(this.current, this.parts.load, asked, keep ? what : null);
+    };
+    return this.submit({ caution, propose });
+  }
+
+  async patch(patch: Tree, unset: readonly string[], caution: Caution): Promise<ChangeResult> {
+    const { current, parts } = this;
+    // Only one of the twins would get it, and a roll-out would take that for done.
+    if (caution.by?.via === 'uplink' && parts.health()?.hasTwin) return unavailable(PHRASES.twin);
+    const propose = () => this.refusalOfFiles() ?? proposePatch(current, parts.load, patch, unset, caution);
+    return this.submit({ caution, propose });
+  }
+
+  restart(caution: Caution): Promise<ChangeResult> {
+    const { current, parts } = this;
+    const propose = (): Proposal | ChangeResult => {
+      if (parts.cluster !== undefined)
+        return unavailable('with a standby, hand the broker over and restart the service');
+      if (parts.host?.isSupervised !== true) return unavailable(UNSUPERVISED);
+      const { set, edits } = current.revision;
+      const unkept = [...set.keys(), ...edits.map(({ path }) => path.join('.'))];
+      const warnings = unkept.length === 0 ? [] : [`the changes that were not kept end: ${unkept.join(' ')}`];
+      return this.refusalOfFiles() ?? { next: current.read(new Map(), []), reread: true, warnings };
+    };
+    return this.submit({ caution, isRestart: true, propose });
+  }
+
+  /** Waits a moment for devices that are still on their way back. */
+  async confirm(caution: Caution): Promise<ChangeResult> {
+    const { trials } = this;
+    await this.current.mutex.idle();
+    const trial = trials.asked;
+    if (trial === null) return this.noTrial(caution);
+    if (!belongsTo(trial, caution) || trial.phase === 'restarting') return this.busy(trial);
+    const { run } = trials;
+    trials.setConfirming(true);
+    await trials.look();
+    await within(this.parts.clock, PATIENCE_MS, run.ended);
+    await this.current.mutex.idle();
+    if (run.outcome !== null) return run.outcome;
+    trials.setConfirming(false);
+    return unavailable(`it is not confirmed: ${trials.problem()?.text ?? 'the site is still settling'}`);
+  }
+
+  /** Any admin may take any trial back. */
+  revert(caution: Caution): Promise<ChangeResult> {
+    return this.current.mutex.run(async () => {
+      const trial = this.trials.asked;
+      if (trial === null) return this.noTrial({});
+      if ((caution.trial !== undefined && !belongsTo(trial, caution)) || trial.phase === 'restarting')
+        return this.busy(trial);
+      return this.trials.fail(this.trials.problem()?.text ?? PHRASES.takenBack);
+    });
+  }
+
+  // ---- inside
+
+  private async submit(request: Request): Promise<ChangeResult> {
+    const { clock } = this.parts;
+    const { mutex } = this.current;
+    const { caution } = request;
+    const confirmMs =
+      caution.confirmWithin === undefined ? undefined : (parseDuration(caution.confirmWithin, 's') ?? 0);
+    if (confirmMs !== undefined && (confirmMs <= 0 || confirmMs > LONGEST_TRIAL_MS))
+      return invalid('confirm_within: a duration such as 2m expected, at most 24h');
+    const endMs = clock.mono() + PATIENCE_MS;
+    for (;;) {
+      const [result, trial, run] = await mutex.run(async () => {
+        const { asked } = this.trials;
+        const isFree = caution.dryRun === true || asked === null || takes(asked, caution);
+        return [isFree ? await this.perform(request, confirmMs) : null, this.trials.asked, this.trials.run] as const;
+      });
+      if (result !== null)
+        return caution.dryRun === true || trial === null ? result : this.answer(result, trial, run, caution);
+      if (trial === null) continue;
+      if (trial.request.needsConfirmation || clock.mono() >= endMs) return this.busy(trial);
+      await within(clock, endMs - clock.mono(), run.ended);
+    }
+  }
+
+  /** A trial that confirms itself is waited for, so that the answer says what has become of the change. */
+  private async answer(
+    result: ChangeResult,
+    trial: ConfigTrial,
+    run: TrialRun,
+    { by }: Caution,
+  ): Promise<ChangeResult> {
+    if (!result.ok) return result;
+    if (!trial.request.needsConfirmation && trial.phase !== 'restarting' && by !== undefined)
+      await within(this.parts.clock, ANSWER_MS, run.ended);
+    if (run.outcome !== null) return run.outcome.ok ? result : run.outcome;
+    const confirmInMs = this.trials.leftMs;
+    return { ok: true, report: { warnings: [], ...result.report, confirmInMs, trial: trial.request.id } };
+  }
+
+  private async perform(request: Request, confirmMs: number | undefined): Promise<ChangeResult> {
+    const { current } = this;
+    const { caution, isReload = false, isRestart = false } = request;
+    let proposal: Proposal | ChangeResult;
+    try {
+      proposal = await request.propose();
+    } catch (error) {
+      return current.refuse(error, isReload && caution.dryRun !== true);
+    }
+    if ('ok' in proposal) return proposal;
+    let review: Review;
+    try {
+      await this.check(proposal, request);
+      const { loaded, lasting } = proposal.next;
+      const starts = proposal.keeps === undefined ? undefined : ([current.revision.lasting, lasting] as const);
+      review = await this.parts.review(loaded, caution, isRestart, starts);
+    } catch (error) {
+      return current.refuse(error, false);
+    }
+    const warnings = [...(proposal.warnings ?? []), ...review.warnings];
+    proposal = { ...proposal, warnings, report: { ...proposal.report, ...review.report } };
+    const asked = trialRequest(caution, confirmMs, current.revision.loaded.config.remoteChanges.confirmWithinMs);
+    if (caution.dryRun !== true && !isRestart) return this.apply(proposal, asked, request.isAct === true);
+    const result = await this.dryRun(proposal);
+    if (caution.dryRun === true || !result.ok) return result;
+    return this.trials.restart(proposal.next, asked).then(
+      () => ({ ok: true, report: { ...result.report, dryRun: false } }),
+      (error: unknown) => current.refuse(error, false),
+    );
+  }
+
+  private async check(
+    { next, reread, paths, keeps }: Proposal,
+    { caution: { by }, isRestart }: Request,
+  ): Promise<void> {
+    const { current } = this;
+    const { revision, started, keptFile } = current;
+    const { load } = this.parts;
+    if (isRestart) return checkStart(started, started, next.loaded);
+    this.trials.checkAddition(next);
+    if (paths === undefined) return;
+    // What a person has changed in the files meanwhile is not the request's doing.
+    const sides = [[reread ? this.reread().loaded : revision.loaded, next.loaded]];
+    if (keeps !== undefined) sides.push([this.reread(true).loaded, load([], next.kept)]);
+    if (by !== undefined && by.via !== 'socket')
+      for (const [before, after] of sides) checkLimits(before, after, paths, load);
+    if (keeps === undefined || keptFile === null) return;
+    if (by?.via === 'uplink') checkDeskWay(sides[1][0].tree, sides[1][1].tree, next.loaded.tree, by);
+    await checkWritable(keptFile).catch((error: unknown) => Promise.reject(new NotKept(error)));
+    await checkStart(started, sides[1][0], sides[1][1]);
+  }
+
+  /** The running revision over the files as they are now, if they are valid. */
+  private reread(asAfterRestart = false): Revision {
+    const { current } = this;
+    const { set, edits } = asAfterRestart ? { set: new Map(), edits: [] } : current.revision;
+    try {
+      return current.read(set, edits);
+    } catch {
+      return current.revision;
+    }
+  }
+
+  private async dryRun({ next, reread, report, warnings: own = [] }: Proposal): Promise<ChangeResult> {
+    const before = this.current.revision.loaded;
+    const result = await this.current.apply(next, { reread, dryRun: true });
+    if (!result.ok) return result;
+    const warnings = [...warningsOf(result.report), ...own];
+    return {
+      ok: true,
+      report: { ...result.report, ...report, warnings, differences: differencesOf(before, next.loaded) },
+    };
+  }
+
+  private async apply(proposal: Proposal, asked: TrialRequest, isAct: boolean): Promise<ChangeResult> {
+    const { current, trials } = this;
+    const { reread, keeps } = proposal;
+    const warnings: string[] = [];
+    const result = await trials.apply(proposal, asked, isAct, warnings);
+    if (!result.ok) return result;
+    // An edit reports only what it has to.
+    const own = reread || trials.asked?.request.needsConfirmation ? result.report : {};
+    const report: JsonObject = {
+      ...own,
+      ...(own?.warnings ? { warnings: [...warnings, ...warningsOf(own)] } : {}),
+      ...(keeps === undefined ? {} : { kept: current.keptFile }),
+      ...proposal.report,
+    };
+    return Object.keys(report).length === 0 ? { ok: true } : { ok: true, report };
+  }
+
+  private noTrial({ trial }: Caution): ChangeResult {
+    const { reverted } = this.trials.status();
+    if (reverted !== undefined && reverted.id === trial)
+      return { ok: false, why: 'reverted', message: reverted.reason };
+    return invalid(reverted === undefined ? NO_TRIAL : `${NO_TRIAL}; the last one was taken back: ${reverted.reason}`);
+  }
+
+  /** A change on top of files that were taken back would apply them, or make them pass for corrected. */
+  private refusalOfFiles(): ChangeResult | null {
+    return this.trials.isUnconfirmed() ? invalid(UNCONFIRMED) : null;
+  }
+
+  private busy({ request: { id, by }, phase }: ConfigTrial): ChangeResult {
+    if (phase === 'restarting') return unavailable('the gateway is restarting');
+    const left = formatDuration(Math.ceil(this.trials.leftMs / 1000) * 1000);
+    return unavailable(
+      `the change of another request${by?.name ? ` by ${by.name}` : ''} is on trial for up to ${left}; ` +
+        `wait for it, or end it with "ctl revert" or "ctl confirm --trial ${id}"`,
+    );
+  }
+}
+
+function warningsOf(report: JsonObject | undefined): readonly string[] {
+  return (report?.warnings as string[] | undefined) ?? [];
+}

@@ -1,0 +1,112 @@
+// The one rule for a stall: something waits for a part, and nothing has moved for half a minute, or for the part's own
+// timeout if that is longer. It only reads counters (samples.ts), so it costs a message nothing, and it sees a part
+// that does not know that it is stuck. It reports, and changes nothing.
+import type { Timer } from '../../../base/clock.ts';
+import { PHRASES } from '../../../base/text/phrases.ts';
+import type { BridgeStatus } from '../../../bridge/bridge.ts';
+import { oldestAgeMs } from '../../../queue/forecast.ts';
+import type { Common, Degradation, Part, Prepared } from '../../lifecycle.ts';
+import { type ProgressSample, ProgressSampler, partOf, type SampledParts } from './samples.ts';
+
+const STALL_MS = 30_000;
+const LOOK_MS = 1000;
+
+const STALLED = {
+  name: 'tidegate_stalled',
+  text: '1 while messages wait for a bridge, the webhook or the store, and nothing has moved for 30 s or its timeout',
+  type: 'gauge',
+  unit: 'none',
+} as const;
+
+export interface StallParts extends SampledParts, Pick<Common, 'clock' | 'log'> {
+  /** What the parts report themselves. That names a cause, so a stall adds nothing to it. */
+  readonly ownFaults: () => readonly Degradation[];
+}
+
+export interface BridgeProgress {
+  readonly stalled: boolean;
+  /** 0 if nothing waits. Outside the queue of the bridge, it is the time for which nothing has moved. */
+  readonly oldestAgeMs: number;
+}
+
+interface Standstill extends ProgressSample {
+  /** Counted in looks, so that the time for which the process was suspended is left out. */
+  readonly stillMs: number;
+}
+
+export class StallsPart implements Part {
+  readonly name = 'stalls';
+  private readonly parts: StallParts;
+  private readonly sampler: ProgressSampler;
+  /** By part and lane. */
+  private lanes = new Map<string, Standstill>();
+  /** For every part that is watched. */
+  private stalled = new Map<string, boolean>();
+  private timer: Timer | null = null;
+
+  constructor(parts: StallParts) {
+    this.parts = parts;
+    this.sampler = new ProgressSampler(parts);
+  }
+
+  prepare(): Prepared {
+    return {
+      commit: () => {
+        this.look(0);
+        if (this.lanes.size > 0) this.timer ??= this.parts.clock.every(LOOK_MS, () => this.look(LOOK_MS));
+      },
+    };
+  }
+
+  stop(): void {
+    this.timer?.cancel();
+    this.timer = null;
+    for (const part of this.stalled.keys()) this.parts.metrics.drop({ component: part });
+    this.stalled.clear();
+    this.lanes.clear();
+  }
+
+  faults(): Degradation[] {
+    const stalled = [...this.stalled.keys()].filter((part) => this.stalled.get(part));
+    const known = stalled.length === 0 ? [] : this.parts.ownFaults().map(({ part }) => part);
+    return stalled.flatMap((part) => (known.includes(part) ? [] : { part, problem: PHRASES.stalled }));
+  }
+
+  progressOf(bridge: BridgeStatus): BridgeProgress {
+    const [part, queue] = [partOf(bridge), this.sampler.queueOf(bridge)];
+    let ageMs = queue === null ? 0 : oldestAgeMs(queue, this.parts.clock);
+    for (const one of this.lanes.values())
+      if (one.part === part && one.lane !== 'queue') ageMs = Math.max(ageMs, one.stillMs);
+    return { stalled: this.stalled.get(part) === true, oldestAgeMs: ageMs };
+  }
+
+  private look(elapsedMs: number): void {
+    const { log, metrics } = this.parts;
+    const { lanes, stalled } = this;
+    this.lanes = new Map();
+    this.stalled = new Map();
+    for (const sample of this.sampler.samples()) {
+      const { part, lane, isWaiting, moved } = sample;
+      const last = lanes.get(`${part} ${lane}`);
+      const isStill = isWaiting && last?.isWaiting === true && moved === last.moved;
+      // A new connection may bring a longer timeout, but only progress ends a stall.
+      const timeoutMs = isStill && isStall(last) ? 0 : sample.timeoutMs;
+      const now = { ...sample, timeoutMs, stillMs: isStill ? last.stillMs + elapsedMs : 0 };
+      this.lanes.set(`${part} ${lane}`, now);
+      if (this.stalled.get(part) === true) continue;
+      this.stalled.set(part, isStall(now));
+      if (isStall(now) && !stalled.get(part))
+        log('warn', 'GW-STALLED', { part, at: lane, seconds: now.stillMs / 1000 });
+    }
+    for (const part of this.stalled.keys())
+      if (!stalled.has(part)) metrics.read(STALLED, () => Number(this.stalled.get(part)), { component: part });
+    for (const [part, was] of stalled) {
+      if (was && !this.stalled.get(part)) log('warn', 'GW-MOVING', { part });
+      if (!this.stalled.has(part)) metrics.drop({ component: part });
+    }
+  }
+}
+
+function isStall({ stillMs, timeoutMs }: Standstill): boolean {
+  return stillMs >= Math.max(STALL_MS, timeoutMs);
+}

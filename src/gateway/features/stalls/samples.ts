@@ -1,0 +1,97 @@
+// What "waits" and "moves" mean for each kind of part, in terms of its public counters. A message that is dropped or
+// sent again has not moved. Sessions are left out, since a device may be away.
+import type { Metrics } from '../../../base/metrics.ts';
+import type { BridgeStatus } from '../../../bridge/bridge.ts';
+import { BRIDGE_METRICS } from '../../../bridge/counters.ts';
+import type { Engine } from '../../../broker/broker.ts';
+import type { Config } from '../../../config/config.ts';
+import type { Queue } from '../../../queue/queue.ts';
+import type { PipeView } from '../../../sp/sp.ts';
+import { bridgePath } from '../../bridging.ts';
+import { UplinkTimeout } from './uplink.ts';
+
+export interface SampledParts {
+  readonly metrics: Metrics;
+  readonly current: { readonly config: Config };
+  readonly broker: () => Engine;
+  readonly bridges: () => readonly BridgeStatus[];
+}
+
+export interface ProgressSample {
+  /** Named as in a Degradation. */
+  readonly part: string;
+  /** Where in the part messages wait. One lane that moves must not hide another. */
+  readonly lane: string;
+  readonly isWaiting: boolean;
+  /** Changes whenever there is progress. */
+  readonly moved: number;
+  /** How long the part may rightly show none. Infinite if a slow receiver cannot be told from one that hangs. */
+  readonly timeoutMs: number;
+}
+
+export function partOf({ type, name }: BridgeStatus): string {
+  return bridgePath(type, name).join('.');
+}
+
+export class ProgressSampler {
+  private readonly parts: SampledParts;
+  private readonly uplinks = new WeakMap<Queue, UplinkTimeout>();
+
+  constructor(parts: SampledParts) {
+    this.parts = parts;
+  }
+
+  queueOf({ type, name }: BridgeStatus): Queue | null {
+    return this.parts.broker().queues.find(type === 'mqtt' ? `mqtt:${name}` : `nng:${type}:${name}`) ?? null;
+  }
+
+  *samples(): Generator<ProgressSample> {
+    const { bridges, broker, current, metrics } = this.parts;
+    for (const bridge of bridges()) if (bridge.enabled) yield* this.ofBridge(bridge);
+    const { webhook } = current.config;
+    if (webhook !== null)
+      yield ofQueue('webhook', broker().queues.find('webhook'), webhook.cancelTimeoutMs + webhook.batch.intervalMs);
+    const underway = metrics.value('tidegate_store_batches_underway');
+    if (underway === undefined) return;
+    const moved = (metrics.value('tidegate_store_batches_total') ?? 0) - underway;
+    yield { part: 'store', lane: 'commit', isWaiting: underway > 0, moved, timeoutMs: 0 };
+  }
+
+  private *ofBridge(bridge: BridgeStatus): Generator<ProgressSample> {
+    const { options, peers, rules, name, type } = bridge;
+    const [part, queue] = [partOf(bridge), this.queueOf(bridge)];
+    const queued = ofQueue(part, queue, 0);
+    if (options.type === 'mqtt' && queue !== null) {
+      const uplink = this.uplinks.get(queue) ?? new UplinkTimeout();
+      this.uplinks.set(queue, uplink);
+      yield { ...queued, timeoutMs: uplink.next(queue, options) };
+    } else if (options.type === 'req') {
+      const { requests, workTimeoutMs } = options;
+      yield { ...queued, timeoutMs: peers.length > 0 ? workTimeoutMs || Number.POSITIVE_INFINITY : 0 };
+      yield {
+        part,
+        lane: 'requests',
+        isWaiting: (this.parts.metrics.value(BRIDGE_METRICS.openRequests.name, { bridge: name, type }) ?? 0) > 0,
+        moved: rules.slice(0, requests.length).reduce((sum, { forwarded }) => sum + forwarded, 0),
+        timeoutMs: Math.max(0, ...requests.map(({ timeoutMs }) => timeoutMs)),
+      };
+    } else {
+      const lanes = peers.map((peer) => ofPeer(part, peer));
+      // The nanomsg library does not show its peers.
+      const isHidden =
+        ('driver' in options && options.driver === 'nanomsg') || lanes.some(({ timeoutMs }) => timeoutMs > 0);
+      const moved = lanes.reduce((sum, lane) => sum + lane.moved, queued.moved);
+      yield { ...queued, moved, timeoutMs: isHidden ? Number.POSITIVE_INFINITY : 0 };
+      yield* lanes;
+    }
+  }
+}
+
+function ofPeer(part: string, { id, remote, queuedBytes, wireBytes = 0, unreadBytes }: PipeView): ProgressSample {
+  const [moved, timeoutMs] = [wireBytes - (unreadBytes ?? 0), unreadBytes === null ? Number.POSITIVE_INFINITY : 0];
+  return { part, lane: `peer ${id} (${remote})`, isWaiting: queuedBytes > 0, moved, timeoutMs };
+}
+
+function ofQueue(part: string, queue: Queue | null | undefined, timeoutMs: number): ProgressSample {
+  return { part, lane: 'queue', isWaiting: (queue?.depth ?? 0) > 0, moved: queue?.totals.delivered ?? 0, timeoutMs };
+}

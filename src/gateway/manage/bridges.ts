@@ -1,0 +1,290 @@
+// Bridge management for REST, console and `ctl`: validates documents, returns masked views. A change becomes an edit of
+// the running configuration (running.ts), and has no effect if it is invalid or cannot be applied. A change to be kept
+// is also written to tidegate.d.
+
+import type {
+  BridgeControl,
+  BridgeRef,
+  BridgeView,
+  Caution,
+  ChangeResult,
+  JsonObject,
+  ProbeRequest,
+  ProbeResult,
+  ProbeStep,
+  Trial,
+  TrialResult,
+} from '../../admin/admin.ts';
+import { snakeKeys } from '../../base/text/snake-keys.ts';
+import type { BridgeOptions, BridgeStatus, BridgeType } from '../../bridge/bridge.ts';
+import { publishOf } from '../../bridge/nng/incoming.ts';
+import { buildFrame } from '../../bridge/nng/outgoing.ts';
+import { FALLBACK_TOPIC } from '../../bridge/nng/rules.ts';
+import type { Supervisor } from '../../bridge/supervisor.ts';
+import type { MqttBridgeConfig, NngBridgeConfig, NngCompat } from '../../config/bridges.ts';
+import type { Config, Loaded, Tree } from '../../config/config.ts';
+import {
+  documentOf,
+  type Read,
+  readForward,
+  readMqttBridge,
+  readNng,
+  readSubscription,
+} from '../../config/documents.ts';
+import { difference, flagNode, same, valueAt, withoutNode } from '../../config/keep.ts';
+import { type BlockNode, blockNode, withNode } from '../../config/text/node.ts';
+import { isTree } from '../../config/tree.ts';
+import { matches } from '../../mqtt/topic.ts';
+import { bridgePath } from '../bridging.ts';
+import type { StallsPart } from '../features/stalls/part.ts';
+import { mqttBridgeOptions } from '../options.ts';
+import { type Edit, type EditedBlock, type Editor, type EditPlan, withNamed } from './edits.ts';
+
+type BridgeConfig = NngBridgeConfig | MqttBridgeConfig;
+
+/** Limit on concurrent connection tests. */
+const MOST_PROBES = 4;
+
+const REMAINS = 'other files define this bridge, so it cannot be removed: it is kept disabled';
+
+const MISSING = { ok: false, why: 'missing' } as const;
+
+/** The bridge type of a reference; null = none. */
+function typeOf(ref: BridgeRef): BridgeType | null {
+  return ref.kind === 'mqtt' ? 'mqtt' : ref.direction;
+}
+
+export class BridgesControl implements BridgeControl {
+  /** null until the bridges have started. */
+  private readonly supervisor: () => Supervisor | null;
+  private readonly editor: Editor;
+  private readonly stalls: StallsPart;
+  private probing = 0;
+
+  constructor(supervisor: () => Supervisor | null, editor: Editor, stalls: StallsPart) {
+    this.stalls = stalls;
+    this.supervisor = supervisor;
+    this.editor = editor;
+  }
+
+  private get compat(): NngCompat {
+    return this.editor.loaded.config.bridges.nng.compat;
+  }
+
+  *list(): Iterable<BridgeView> {
+    for (const status of this.supervisor()?.list() ?? []) yield this.view(status);
+  }
+
+  get(ref: BridgeRef): BridgeView | undefined {
+    const type = typeOf(ref);
+    const status = type === null ? undefined : this.supervisor()?.get(type, ref.name);
+    return status === undefined ? undefined : this.view(status);
+  }
+
+  add(ref: BridgeRef, document: JsonObject, keep = false, caution: Caution = {}): Promise<ChangeResult> {
+    return this.put(ref, document, true, keep, caution);
+  }
+
+  change(ref: BridgeRef, document: JsonObject, keep = false, caution: Caution = {}): Promise<ChangeResult> {
+    return this.put(ref, document, false, keep, caution);
+  }
+
+  async remove(ref: BridgeRef, keep = false, caution: Caution = {}): Promise<ChangeResult> {
+    const type = typeOf(ref);
+    if (type === null) return MISSING;
+    const { name } = ref;
+    const path = bridgePath(type, name);
+    return this.editor.edit(`${type} ${name} removed`, keep, caution, (running) => {
+      if (blockOf(running, type, name) === null) return MISSING;
+      const edit = editOf(type, name, null);
+      return {
+        edit,
+        finish: () => this.supervisor()?.deleteQueue(type, name),
+        plan: (kept, load) => {
+          const before = valueAt(load([], '').tree, path);
+          const tree = withoutNode(kept, path);
+          if (!isTree(before)) return { tree, holds: (next) => valueAt(next.tree, path) === undefined };
+          return {
+            tree: withNode(tree, [...path, 'enable'], flagNode(false)),
+            holds: (next) => same(valueAt(next.tree, path), { ...before, enable: false }),
+            edit: (next) => editOf(type, name, blockOf(next, type, name)),
+            note: REMAINS,
+          };
+        },
+      };
+    });
+  }
+
+  async switch(ref: BridgeRef, enable: boolean, keep = false, caution: Caution = {}): Promise<ChangeResult> {
+    const type = typeOf(ref);
+    if (type === null) return MISSING;
+    const { name } = ref;
+    const path = bridgePath(type, name);
+    return this.editor.edit(`${type} ${name} ${enable ? 'enabled' : 'disabled'}`, keep, caution, (running) => {
+      const block = blockOf(running, type, name);
+      if (block === null) return MISSING;
+      const document = this.editor.documentAt(path);
+      const node = document === null ? null : withNode(document, ['enable'], flagNode(enable));
+      const wanted = { ...block.tree, enable };
+      const switched = { value: { ...block.value, enable }, tree: wanted, masked: { ...block.masked, enable }, node };
+      return {
+        edit: editOf(type, name, switched),
+        plan: (kept, load) => {
+          const now = valueAt(load([]).tree, path);
+          const inFiles = isTree(now) && same({ ...now, enable }, wanted);
+          // If the running bridge differs from the files, persist its whole block.
+          if (!inFiles && node !== null) return planBlock(path, node, wanted, kept, load([], '').tree);
+          const tree = withNode(kept, [...path, 'enable'], flagNode(enable));
+          return { tree, holds: (next) => same(valueAt(next.tree, path), wanted) };
+        },
+      };
+    });
+  }
+
+  test(trial: Trial): TrialResult {
+    if (trial.direction === 'pub') {
+      const read = readForward(trial.rule as Tree, this.compat);
+      if (!read.ok) return { ok: false, problems: read.problems };
+      const rule = read.value;
+      if (!rule.enable) return { ok: true, matched: false, reason: 'the rule is not enabled' };
+      if (!matches(rule.localTopic, trial.topic))
+        return { ok: true, matched: false, reason: 'the topic does not match local_topic' };
+      if (rule.retain === 'live' && trial.retain)
+        return { ok: true, matched: false, reason: 'the rule takes live messages only' };
+      return {
+        ok: true,
+        matched: true,
+        direction: 'pub',
+        frame: buildFrame(rule, this.compat, {
+          ...trial,
+          qos: trial.qos < rule.qos ? trial.qos : rule.qos,
+          timeMs: Date.now(),
+        }),
+      };
+    }
+    const read = readSubscription(trial.rule as Tree, this.compat);
+    if (!read.ok) return { ok: false, problems: read.problems };
+    if (!read.value.enable) return { ok: true, matched: false, reason: 'the rule is not enabled' };
+    const made = publishOf(read.value, this.compat, trial.frame, trial.type === 'sub');
+    if (typeof made === 'string') return { ok: true, matched: false, reason: made };
+    const payload = made.bytes.subarray(made.start, made.end);
+    const isFallback =
+      this.compat === '0.25.5' && made.topic === FALLBACK_TOPIC && payload.length === trial.frame.length;
+    const own = isFallback ? { qos: 0, retain: false } : read.value;
+    const [qos, retain] = [made.described?.qos ?? own.qos, made.described?.retain ?? own.retain];
+    const traceparent = made.properties?.userProperties?.find(([name]) => name === 'traceparent')?.[1];
+    const trace = traceparent === undefined ? {} : { traceparent };
+    return { ok: true, matched: true, direction: 'sub', topic: made.topic, payload, qos, retain, ...trace };
+  }
+
+  async probe({ ref, document, publishTo }: ProbeRequest): Promise<ProbeResult> {
+    const type = typeOf(ref);
+    if (type === null) return { ok: false, why: 'missing' };
+    const running = this.supervisor()?.get(type, ref.name) ?? null;
+    let options = running?.options ?? null;
+    if (document !== null) {
+      const current = blockOf(this.editor.loaded, type, ref.name)?.tree ?? null;
+      const read = this.read(type, ref.name, document as Tree, current);
+      if (!read.ok) return { ok: false, why: 'invalid', problems: read.problems };
+      options = 'protoVer' in read.value ? mqttBridgeOptions(read.value) : read.value;
+    }
+    if (options === null) return { ok: false, why: 'missing' };
+    if (this.probing >= MOST_PROBES) return { ok: false, why: 'busy' };
+    this.probing++;
+    try {
+      return { ok: true, steps: await probeBridge(options, running, publishTo) };
+    } finally {
+      this.probing--;
+    }
+  }
+
+  private async put(
+    ref: BridgeRef,
+    document: JsonObject,
+    isNew: boolean,
+    keep: boolean,
+    caution: Caution,
+  ): Promise<ChangeResult> {
+    const type = typeOf(ref);
+    if (type === null) return MISSING;
+    const { name } = ref;
+    return this.editor.edit(`${type} ${name} ${isNew ? 'added' : 'changed'}`, keep, caution, (running) => {
+      const current = blockOf(running, type, name)?.tree ?? null;
+      const read = this.read(type, name, document as Tree, isNew ? null : current);
+      if (!read.ok) return { ok: false, why: 'invalid', problems: read.problems };
+      if (isNew !== (current === null)) return isNew ? { ok: false, why: 'exists' } : MISSING;
+      const node = read.node.kind === 'block' ? read.node : blockNode(read.node.at);
+      return {
+        edit: editOf(type, name, { ...read, node }),
+        plan: (kept, load) => planBlock(bridgePath(type, name), node, read.tree, kept, load([], '').tree),
+      };
+    });
+  }
+
+  private read(type: BridgeType, name: string, document: Tree, current: Tree | null): Read<BridgeConfig> {
+    if (type === 'mqtt') return readMqttBridge(name, document, current);
+    return readNng(type, name, document, this.compat, current);
+  }
+
+  private view(status: BridgeStatus): BridgeView {
+    const { options: _, type, name, enabled, state, lastError, clientId, ...rest } = status;
+    const config = blockOf(this.editor.loaded, type, name)?.masked ?? {};
+    return {
+      kind: type === 'mqtt' ? 'mqtt' : 'nng',
+      direction: type === 'mqtt' ? null : type,
+      name,
+      enabled,
+      state,
+      lastError,
+      config: config as JsonObject,
+      document: documentOf(type, config) as JsonObject,
+      status: snakeKeys({ ...rest, ...this.stalls.progressOf(status), effectiveClientid: clientId }) as JsonObject,
+    };
+  }
+}
+
+/** Loads the probe code on first use. */
+async function probeBridge(
+  options: BridgeOptions,
+  running: BridgeStatus | null,
+  publishTo: string | null,
+): Promise<readonly ProbeStep[]> {
+  if (options.type === 'mqtt') return (await import('../features/probe/probe.ts')).probeMqttBridge(options, publishTo);
+  return (await import('../features/probe/nng.ts')).probeNngBridge(options, running);
+}
+
+/** @param base the configuration without the file being written */
+function planBlock(path: readonly string[], node: BlockNode, wanted: Tree, kept: BlockNode, base: Tree): EditPlan {
+  const before = valueAt(base, path);
+  const block = isTree(before) ? difference(node, wanted, before) : node;
+  return {
+    tree: block.fields.size === 0 ? withoutNode(kept, path) : withNode(kept, path, block),
+    holds: (next) => same(valueAt(next.tree, path), wanted),
+  };
+}
+
+function bridgesOf({ bridges }: Config, type: BridgeType): readonly BridgeConfig[] {
+  return type === 'mqtt' ? bridges.mqtt : bridges.nng[type];
+}
+
+/** A bridge as a configuration has it; null if it has none of this name. */
+function blockOf(loaded: Loaded, type: BridgeType, name: string): EditedBlock<BridgeConfig> | null {
+  const value = bridgesOf(loaded.config, type).find((bridge) => bridge.name === name);
+  const [tree, masked] = [loaded.tree, loaded.masked].map((whole) => valueAt(whole, bridgePath(type, name)));
+  if (value === undefined) return null;
+  return { value, tree: isTree(tree) ? tree : {}, masked: isTree(masked) ? masked : {}, node: null };
+}
+
+/** Adds or replaces a bridge; null removes it. */
+function editOf(type: BridgeType, name: string, block: EditedBlock<BridgeConfig> | null): Edit {
+  return {
+    path: bridgePath(type, name),
+    block,
+    config: (config) => {
+      const { bridges } = config;
+      const list = withNamed(bridgesOf(config, type), name, block?.value ?? null);
+      const own = type === 'mqtt' ? { [type]: list } : { nng: { ...bridges.nng, [type]: list } };
+      return { ...config, bridges: { ...bridges, ...own } as Config['bridges'] };
+    },
+  };
+}

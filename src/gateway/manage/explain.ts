@@ -1,0 +1,43 @@
+// Explains why a client's action is allowed or denied, for `ctl explain` and the console. A client with a session,
+// online or not, is evaluated with its real identity and token claims. Read-only.
+
+import type { Explain, ExplainQuery } from '../../admin/admin.ts';
+import type { Identity } from '../../auth/auth.ts';
+import type { AccessControl } from '../../auth/chain.ts';
+import type { Engine } from '../../broker/broker.ts';
+
+type Explanation = ReturnType<Explain>;
+
+/** @param owner returns the current auth.session_owner */
+export function explainer(broker: Engine, access: AccessControl, owner: () => 'user' | 'client_id'): Explain {
+  return (query) => {
+    const { action, topic, ...asked } = query;
+    const { listener, username } = asked;
+    const known = broker.identity(query.clientId);
+    if (action === 'connect') return connecting(query, known, access, owner());
+    const same = known?.username === username && known.listener === listener;
+    if (same) return access.absentees.access(known).authorizer.explain(known, action, topic);
+    return access.access(listener).authorizer.explain({ ...asked, claims: null, internal: false }, action, topic);
+  };
+}
+
+/** Whether this user may use the client id; does not check passwords. */
+function connecting(
+  { username, listener }: ExplainQuery,
+  known: Identity | undefined,
+  access: AccessControl,
+  owner: 'user' | 'client_id',
+): Explanation {
+  if (known === undefined) return { allowed: true, rule: 'no session has this client id' };
+  const whose = `the session of this client id belongs to ${nameOf(known)}`;
+  if (owner === 'client_id') return { allowed: true, rule: `${whose}; auth.session_owner lets any user continue it` };
+  const client = { ...known, username, listener, realm: access.access(listener).realm, partial: false };
+  const allowed = access.absentees.isSameUser(known, client);
+  return { allowed, rule: allowed ? whose : `${whose} (auth.session_owner)` };
+}
+
+function nameOf({ username, listener, realm }: Identity): string {
+  const name = username === null ? 'a client without a user name' : `the user ${username}`;
+  const users = realm ? ` of ${realm}` : '';
+  return listener === '' ? `${name}${users}` : `${name}${users}, last connected through ${listener}`;
+}

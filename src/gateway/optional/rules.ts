@@ -1,0 +1,191 @@
+// The part that runs the rules, wired to the broker, NNG bridges and the webhook. The engine is loaded with the first
+// rule. REST and console list, edit and test rules through it.
+
+import type { RuleProblem } from '../../addons/rules/compiler.ts';
+import type { Rules } from '../../addons/rules/engine.ts';
+import type { PayloadDecoder, RuleOptions } from '../../addons/rules/rules.ts';
+import type { Webhook } from '../../addons/webhook/webhook.ts';
+import type {
+  Caution,
+  ChangeResult,
+  JsonObject,
+  RuleControl,
+  RuleSampleTrial,
+  RunningRuleView,
+} from '../../admin/admin.ts';
+import type { Taps } from '../../bridge/nng/taps.ts';
+import type { Supervisor } from '../../bridge/supervisor.ts';
+import type { Engine } from '../../broker/broker.ts';
+import type { Config } from '../../config/config.ts';
+import { type DocumentProblem, readRule, ruleDocument } from '../../config/documents.ts';
+import { same, valueAt, withoutNode } from '../../config/keep.ts';
+import { ConfigError, type Problem } from '../../config/problem.ts';
+import type { RuleConfig } from '../../config/rules.ts';
+import { withNode } from '../../config/text/node.ts';
+import { isTree, type Tree } from '../../config/tree.ts';
+import type { Common, Part, Prepared, Transition } from '../lifecycle.ts';
+import { type Edit, type EditedBlock, type Editor, withNamed } from '../manage/edits.ts';
+
+export interface RuleWiringParts extends Common {
+  readonly broker: () => Engine;
+  readonly bridges: () => Supervisor | null;
+  readonly taps: Taps;
+  readonly decoder: () => PayloadDecoder | null;
+  readonly webhook: () => Webhook | null;
+  readonly editor: Editor;
+}
+
+/** A rule without its source positions. */
+function optionsOf({ places: _places, source: _source, ...rule }: RuleConfig): RuleOptions {
+  return rule;
+}
+
+/** Expression errors with their source positions. `engine` may be a running one. */
+export function problemsOf(engine: Pick<Rules, 'check'>, rules: readonly RuleConfig[]): Problem[] {
+  return engine.check(rules.map(optionsOf)).map(({ rule, key, text }) => {
+    const found = rules.find((one) => one.name === rule);
+    const at = found?.places[key.split('.', 1)[0]] ?? found?.source ?? { file: 'rules', line: 0, column: 0 };
+    return { at, key: `rules.${rule}.${key}`, message: text };
+  });
+}
+
+/** Throws ConfigError listing all expression errors in a configuration. For `check`, and before anything runs. */
+export async function checkRules(config: Config): Promise<void> {
+  if (config.rules.length === 0) return;
+  const { RuleChecker } = await import('../../addons/rules/engine.ts');
+  const problems = problemsOf(new RuleChecker(), config.rules);
+  if (problems.length > 0) throw new ConfigError(problems);
+}
+
+export class RulesControl implements RuleControl, Part {
+  readonly name = 'rules';
+  readonly reads = ['rules'] as const;
+  private readonly parts: RuleWiringParts;
+  private engine: Rules | null = null;
+
+  constructor(parts: RuleWiringParts) {
+    this.parts = parts;
+  }
+
+  async prepare({ next: { config } }: Transition): Promise<Prepared> {
+    if (config.rules.length === 0 && this.engine === null) return {};
+    await checkRules(config);
+    const engine = await this.load();
+    return { commit: () => engine.apply(config.rules.map(optionsOf)) };
+  }
+
+  /** Call before the bridges stop, so that they still forward these messages. */
+  releaseThrottled(): void {
+    this.engine?.releaseThrottled();
+  }
+
+  stop(): void {
+    this.engine?.stop();
+    this.engine = null;
+  }
+
+  list(): RunningRuleView[] {
+    return (this.engine?.list() ?? []).map((status) => {
+      const document = valueAt(this.parts.editor.loaded.tree, ['rules', status.name]);
+      return { ...status, config: isTree(document) ? (ruleDocument(document) as JsonObject) : {} };
+    });
+  }
+
+  async put(name: string, document: JsonObject, keep = false, caution: Caution = {}): Promise<ChangeResult> {
+    const read = readRule(name, document as Tree);
+    if (!read.ok) return { ok: false, why: 'invalid', problems: read.problems };
+    const problems = (await this.load()).check([optionsOf(read.value)]);
+    if (problems.length > 0) return { ...wrong(problems), why: 'invalid' };
+    const path = ['rules', name];
+    return this.parts.editor.edit(`rule ${name} changed`, keep, caution, () => ({
+      edit: editOf(name, { ...read, node: null }),
+      plan: (kept) => ({
+        tree: withNode(kept, path, read.node),
+        holds: (next) => same(valueAt(next.tree, path), read.tree),
+      }),
+    }));
+  }
+
+  remove(name: string, keep = false, caution: Caution = {}): Promise<ChangeResult> {
+    const path = ['rules', name];
+    return this.parts.editor.edit(`rule ${name} removed`, keep, caution, ({ config }) => {
+      if (!config.rules.some((rule) => rule.name === name)) return { ok: false, why: 'missing' };
+      return {
+        edit: editOf(name, null),
+        plan: (kept) => ({ tree: withoutNode(kept, path), holds: (next) => valueAt(next.tree, path) === undefined }),
+      };
+    });
+  }
+
+  /** Dry-runs a rule on a message with the real engine; nothing is published. */
+  async test({ rule, sample }: RuleSampleTrial): ReturnType<RuleControl['test']> {
+    const read = this.readTrial(rule);
+    if (!read.ok) return read;
+    const result = (await this.load()).test(read.options, sample);
+    return 'outcome' in result ? { ok: true, result } : wrong(result);
+  }
+
+  async watch(rule: string | JsonObject, ms: number, most: number): ReturnType<RuleControl['watch']> {
+    const read = this.readTrial(rule);
+    if (!read.ok) return read;
+    const engine = await this.load();
+    const problems = engine.check([read.options]);
+    if (problems.length > 0) return wrong(problems);
+    return { ok: true, results: await engine.watch(read.options, ms, most) };
+  }
+
+  private readTrial(
+    rule: string | JsonObject,
+  ):
+    | { readonly ok: true; readonly options: RuleOptions }
+    | { readonly ok: false; readonly problems: DocumentProblem[] } {
+    const running = typeof rule === 'string' ? this.engine?.options(rule) : undefined;
+    if (running !== undefined) return { ok: true, options: running };
+    if (typeof rule === 'string') return { ok: false, problems: [{ pointer: '', message: 'there is no such rule' }] };
+    const read = readRule('trial', rule as Tree);
+    return read.ok ? { ok: true, options: optionsOf(read.value) } : { ok: false, problems: [...read.problems] };
+  }
+
+  private async load(): Promise<Rules> {
+    if (this.engine !== null) return this.engine;
+    const { Rules: RuleEngine } = await import('../../addons/rules/engine.ts');
+    const { clock, turn, log, metrics, ledger, bridges, taps, webhook } = this.parts;
+    const [broker, decoder] = [this.parts.broker(), this.parts.decoder()];
+    const targets: ConstructorParameters<typeof RuleEngine>[0]['targets'] = {
+      nng: (name, output) => bridges()?.inject(name, output, output.qos) ?? false,
+      webhook: (output) => {
+        const hook = webhook();
+        hook?.receive(output);
+        return hook !== null;
+      },
+      lackStore: (nng, toWebhook) =>
+        bridges()?.lacksStore(nng) === true || (toWebhook && Boolean(webhook()?.refusal())),
+      barrier: (hold) => broker.journal.barrier(hold),
+      tap: (name, taker) => taps.add(name, taker),
+    };
+    this.engine ??= new RuleEngine({ broker, clock, turn, log, metrics, ledger, targets, decoder });
+    return this.engine;
+  }
+}
+
+/** Adds or replaces a rule; null removes it. */
+function editOf(name: string, block: EditedBlock<RuleConfig> | null): Edit {
+  return {
+    path: ['rules', name],
+    block,
+    config: (config) => ({ ...config, rules: withNamed(config.rules, name, block?.value ?? null) }),
+  };
+}
+
+function wrong(found: readonly RuleProblem[]): { readonly ok: false; readonly problems: DocumentProblem[] } {
+  return {
+    ok: false,
+    problems: found.map(({ key, text }) => ({ pointer: pointerOf(key), message: `${key}: ${text}` })),
+  };
+}
+
+/** set.temp -> /set/temp */
+function pointerOf(key: string): string {
+  const [first, ...rest] = key.split('.');
+  return rest.length === 0 ? `/${first}` : `/${first}/${rest.join('.').replace(/~/g, '~0').replace(/\//g, '~1')}`;
+}
