@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests the amd64 package as a real service: scripts/release/tryboot.sh release/tidegate_0.7.0_amd64.deb
+# Tests the amd64 package as a real service: scripts/release/tryboot.sh release/tidegate_0.8.0_amd64.deb
 # Boots a fresh Debian 12 with systemd in an emulated machine of 256 MB without network, and runs tryboot-steps.sh in
 # it. The system is kept in TRYDEB_DIR for the next run. Needs root on amd64, debootstrap, e2fsprogs and
 # qemu-system-x86.
