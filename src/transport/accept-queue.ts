@@ -170,9 +170,10 @@ export class AcceptQueue {
       const arrival = unsorted.peek();
       if (arrival === undefined || nowMs - arrival.sinceMs < AT_ONCE_MS) return;
       unsorted.shift();
-      const sent = wholeInput(arrival);
-      if (sent === null || (tcpInfo(arrival)?.lingeredMs ?? 0) >= AT_ONCE_MS) line.push(arrival);
-      else if (this.user?.isWanted?.(sent, false)) this.departed.push(arrival);
+      const [sent, info] = [wholeInput(arrival), tcpInfo(arrival)];
+      // The kernel knows of an end before a Socket does.
+      if (info === null ? sent === null : info.isOpen || info.lingeredMs >= AT_ONCE_MS) line.push(arrival);
+      else if (sent === null || this.user?.isWanted?.(sent, false)) this.departed.push(arrival);
       else this.drop(arrival);
     }
   }

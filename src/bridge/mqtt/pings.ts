@@ -91,7 +91,7 @@ export class OpenPings {
     const { count } = this;
     count.read = read;
     count.missing = Math.min(count.missing, count.sent - read);
-    this.recounting &&= read < count.sent;
+    this.recounting &&= read + count.missing < count.sent;
     this.silentSinceMs = nowMs;
     this.awaited = false;
     this.missed = 0;

@@ -138,7 +138,7 @@ export const GUESSES: readonly Guess[] = [
   guess('a waiting peer is about to give up', '«(queue.peek()?.sinceMs ?? 0) < lateMs»', 'time', []),
   guess(
     'a peer that hung up will try again',
-    '«(tcpInfo(arrival)?.lingeredMs ?? 0) >= AT_ONCE_MS»',
+    '«info.lingeredMs >= AT_ONCE_MS»',
     'time, or unacknowledged messages',
     [],
   ),
