@@ -63,7 +63,7 @@ export const GUESSES: readonly Guess[] = [
     '«nowMs - silentSinceMs >= PATIENCE_MS + slowLineMs(oldest.position - this.confirmed)»',
     'time',
   ),
-  guess('the line has room', '«connection.written - connection.confirmed < this.bytes»', 'time'),
+  guess('the line holds this much', 'connection.confirmed < «this.bytes»', 'time', [1, 1 << 30]),
   guess('the round trip has changed', 'this.drainTo === null && «this.clock.mono() >= dueMs»', 'time'),
   guess('the line is idle', '«nowMs - Math.min(this.spokeMs, this.heardMs) >= dueMs»', 'pings'),
   guess('the line is dead', "if («verdict === 'dead'») this.abandon", 'a connection'),
