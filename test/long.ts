@@ -26,7 +26,7 @@ export const GATES: readonly string[] = [
   'test/bridge/mqtt/batches.test.ts',
   'test/faults/libsql.test.ts',
   'test/gateway/{books,pairs,reloads,stored-state}.test.ts',
-  'test/search/releases/bursts.test.ts',
+  'test/search/releases/{bursts,storms}.test.ts',
   // Rights.
   'test/gateway/identity.test.ts',
   'test/config/import-safe.test.ts',

@@ -540,7 +540,7 @@ describe('while a client is being authenticated', () => {
     return client;
   }
 
-  it('of two clients with the same id, the one accepted last stays', async () => {
+  it('of two clients with the same id, the one that connected last stays', async () => {
     const door = new Door();
     await begin({ authenticator: door });
     const a = await knocking('c');
@@ -548,9 +548,8 @@ describe('while a client is being authenticated', () => {
     door.waiting[1].let(true);
     await b.packet(CONNACK);
     door.waiting[0].let(true);
-    await a.packet(CONNACK);
-    expect(await b.packet(DISCONNECT)).toMatchObject({ reasonCode: 0x8e });
-    expect(await a.messages()).toEqual([]);
+    expect(await a.packet(CONNACK)).toMatchObject({ reasonCode: 0x88 });
+    expect(await b.messages()).toEqual([]);
   });
 
   it('one that is refused leaves the client with that id alone, and its will is not kept', async () => {
