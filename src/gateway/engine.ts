@@ -114,6 +114,7 @@ async function startEngine(
 ): Promise<Engine> {
   const { clock, turn, pool, ledger, log, metrics } = parts;
   const [access, hooks] = [parts.access(), parts.hooks()];
+  const localAccess = access.access('');
   const common = {
     clock,
     turn,
@@ -123,7 +124,7 @@ async function startEngine(
     log,
     metrics,
     limits: sessionLimits(config),
-    localAccess: () => access.access(''),
+    localAccess: () => localAccess,
     absentees: access.absentees,
     sys: { version, intervalMs: config.mqtt.sysIntervalMs, more: parts.sysValues },
   };

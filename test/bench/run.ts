@@ -1,6 +1,6 @@
 // `make bench`: the built gateway, the bare loop (bare.ts) and mosquitto side by side on this machine, the same load
 // for all, interleaved, several rounds, medians.
-//   npx tsx test/bench/run.ts [--only NAME[,NAME]] [--rounds N] [--seconds N] [--gateway-only] [--node "ARGS"]
+//   npx tsx test/bench/run.ts [--only NAME[,NAME]] [--rounds N] [--seconds N] [--gateway-only] [--node="ARGS"]
 //   [--broker "NAME=COMMAND {port}"]... [--write]
 // --only fleet runs all fleet loads (fleet.ts), to which --broker adds other brokers.
 // --node passes options to the gateway's node (--cpu-prof); --write puts the tables into docs/benchmarks.md. The load

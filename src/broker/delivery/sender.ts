@@ -7,7 +7,7 @@ import type { Writer } from '../../base/bytes/writer.ts';
 import type { Clock } from '../../base/clock.ts';
 import { ACK_BYTES, encodeAck, writeAck } from '../../mqtt/codec/ack.ts';
 import { encodedPropertiesBytes } from '../../mqtt/codec/property.ts';
-import { newParts, type PublishParts, publishBytes, writePublish, writePublishHead } from '../../mqtt/codec/publish.ts';
+import { newParts, type PublishParts, publishBytes, writePublishHead } from '../../mqtt/codec/publish.ts';
 import { type Message, Publication } from '../../mqtt/message.ts';
 import type { Qos, Version } from '../../mqtt/packet.ts';
 import { PUBLISH, PUBREL } from '../../mqtt/packet-type.ts';
@@ -16,8 +16,6 @@ import { SUCCESS } from '../../mqtt/reason.ts';
 import { AliasTable } from './alias.ts';
 import type { Peer, Target } from './delivery.ts';
 import type { Tally } from './tally.ts';
-
-const NO_BYTES = new Uint8Array(0);
 
 export class Sender {
   readonly writer: Writer;
@@ -181,15 +179,12 @@ export class Sender {
     if (alias > 0 && parts.topicBytes > 0) this.aliases?.assign(publication.topic, alias);
     const writer = this.writer;
     const shared = publication.large;
-    const copied = shared === null ? bytes : bytes - payloadBytes;
-    writer.reserve(copied);
-    parts.payload = publication.buffer;
-    if (shared === null) writePublish(writer.block, writer.at, parts);
-    else writePublishHead(writer.block, writer.at, parts);
-    parts.payload = NO_BYTES;
+    writer.reserve(shared === null ? bytes : bytes - payloadBytes);
+    writePublishHead(writer.block, writer.at, parts);
     parts.properties = null;
-    writer.advance(copied);
-    if (shared !== null) writer.refer(shared, parts.payloadStart, parts.payloadEnd);
+    writer.advance(bytes - payloadBytes);
+    if (shared === null) writer.append(publication.buffer, parts.payloadStart, parts.payloadEnd);
+    else writer.refer(shared, parts.payloadStart, parts.payloadEnd);
     this.tally.wrote(1, bytes);
     return true;
   }
