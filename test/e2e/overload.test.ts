@@ -179,8 +179,11 @@ test.each(CASES)('$name, conflate $conflate, priority $priority', async (one) =>
   }
   for (let left = 3; left > 0; left--) {
     await playRound(ROUNDS);
-    // The bound is for the stalled receiver, so a quick peer must first have read its share.
-    if (name.includes('quick')) await expect.poll(() => made.gateway.bridges.list()[0].peers[1].queuedBytes).toBe(0);
+    // The bound is for the stalled receiver, so a quick peer's share must first have been read and confirmed.
+    if (name.includes('quick'))
+      await expect
+        .poll(() => made.gateway.bridges.list()[0])
+        .toMatchObject({ peers: [{}, { queuedBytes: 0 }], waiting: { frames: 0, spooled: 0 } });
     expect(heldBytes('unsent') + heldBytes('queued')).toBeLessThan(16 * MB);
   }
   if (name !== 'session')
