@@ -26,7 +26,7 @@ export const FLEET_LOADS: readonly FleetLoad[] = [
   { name: 'fleet-flat', text: '1,000 devices, flat out', ...FLEET, rate: 0 },
   { name: 'fleet-nng', text: '1,000 devices, 2,000/s, to NNG', ...FLEET, reader: 'nng' },
   { name: 'fleet-stored', text: '1,000 devices, 2,000/s, to a stored session', ...FLEET, reader: 'stored' },
-  { name: 'fleet-backlog', text: '1,000 devices, 2,000/s, into a backlog', ...FLEET, reader: 'away' },
+  { name: 'fleet-backlog', text: '1,000 devices, 2,000/s, into a queue', ...FLEET, reader: 'away' },
   { name: 'fleet-tls', text: '1,000 devices, 2,000/s, TLS', ...FLEET, tls: true },
   {
     name: 'fleet-storm',

@@ -28,7 +28,7 @@ async function bareRate(workers: NngPeers, count: number): Promise<number> {
   return Number(asker.lines[0]);
 }
 
-/** Results a second: of a stored backlog, then of messages as they are published. */
+/** Results a second: of a stored queue, then of messages as they are published. */
 async function gatewayRates(root: string, workers: NngPeers, count: number): Promise<[number, number]> {
   const gateway = new KillGateway({ main: path.join(root, 'dist/main.js'), remove: () => {} }, CONF);
   try {
@@ -67,7 +67,7 @@ export async function workLines(root: string, rounds: number, seconds: number): 
     return [
       `| acknowledged work: ipc, sync = ack, window ${WINDOW} | tidegate | bare libnng req/rep | of it |`,
       '|---|---|---|---|',
-      row('from a stored backlog to results', backlog),
+      row('from a stored queue to results', backlog),
       row('from QoS 1 publishes to results', live),
     ];
   } finally {

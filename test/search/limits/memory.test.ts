@@ -324,7 +324,7 @@ test('SP frames that never end', async () => {
 
 test('a payload of 9 MB that is encoded for a webhook', async () => {
   // A gateway whose memory is full would refuse the packet.
-  if (FULL) await gateway.stop().then(start);
+  await gateway.stop().then(start);
   // The empty queue takes the first, whatever its size.
   (await publishAll(2, () => bytesOf.publish('hook', Buffer.alloc(9 * MB, 0xff)))).drop();
   expect((await gateway.report()).numbers['tidegate_webhook_dropped_total/queue-full']).toBe(1);
