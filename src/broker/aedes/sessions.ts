@@ -104,6 +104,7 @@ export class AedesSessions {
       const overtaken = this.core.attempts.admit(front, result.identity, connect.clientId !== '');
       if (overtaken !== null) {
         this.refused(front, credentials, overtaken.why, overtaken.reasonCode);
+        front.connection.destroy();
         done(refusal(SERVER_UNAVAILABLE, ''), false);
         return;
       }

@@ -548,7 +548,8 @@ describe('while a client is being authenticated', () => {
     door.waiting[1].let(true);
     await b.packet(CONNACK);
     door.waiting[0].let(true);
-    expect(await a.packet(CONNACK)).toMatchObject({ reasonCode: 0x88 });
+    expect(await packets(a)).toEqual([]);
+    expect(a.closed).toBe(true);
     expect(await b.messages()).toEqual([]);
   });
 

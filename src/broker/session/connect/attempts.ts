@@ -1,6 +1,7 @@
 // Keeps the connections of one client in their order. A storm, a slow login or a second listener can let a later one
-// overtake an earlier one. The earlier one is then refused: its messages, its will and its takeover would undo what the
-// client has done since. Nothing on it has been acknowledged.
+// overtake an earlier one. The earlier one is then closed, as in a takeover: its messages and its will would undo what
+// the client has done since. Nothing on it has been acknowledged. It gets no CONNACK, since clients may take a refusal
+// as final.
 import type { Identity } from '../../../auth/auth.ts';
 import { boundedKey } from '../../../base/text/brief.ts';
 import { SERVER_UNAVAILABLE } from '../../../mqtt/reason.ts';
@@ -31,7 +32,7 @@ export class ConnectAttempts {
     this.arrivals.delete(connection);
     if (arrivedMs < (this.newer.clients.get(key) ?? this.older.clients.get(key) ?? this.older.sinceMs))
       return isNamed || departure === 'gave-up'
-        ? { reasonCode: SERVER_UNAVAILABLE, why: 'overtaken by a later connection' }
+        ? { reasonCode: SERVER_UNAVAILABLE, why: 'overtaken by a later connection', silent: true }
         : null;
     if (this.newer.clients.set(key, arrivedMs).size === REMEMBERED)
       [this.older, this.newer] = [this.newer, { sinceMs: performance.now(), clients: new Map() }];
