@@ -55,7 +55,7 @@ describe('documentation of the library', () => {
   });
 
   it('has an example of a plugin that the gateway loads', async () => {
-    const folder = mkdtempSync(path.join(os.homedir(), '.tidegate-plugin-'));
+    const folder = mkdtempSync(path.join(os.tmpdir(), 'tidegate-plugin-'));
     writeFileSync(path.join(folder, 'my-plugin.mjs'), exampleOf('// my-plugin.mjs'), { mode: 0o644 });
     const file = path.join(folder, 'gateway.conf');
     writeFileSync(file, 'listeners.tcp.bind = "127.0.0.1:0"\nplugins = ["./my-plugin.mjs"]\n');

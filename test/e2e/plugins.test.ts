@@ -53,7 +53,7 @@ describe('a plugin', () => {
     files: Readonly<Record<string, string>>,
     plugins: readonly string[],
   ): { folder: string; file: string } {
-    const folder = mkdtempSync(path.join(os.homedir(), '.tidegate-plugin-'));
+    const folder = mkdtempSync(path.join(os.tmpdir(), 'tidegate-plugin-'));
     cleanups.push(() => rmSync(folder, { recursive: true, force: true }));
     for (const [name, text] of Object.entries(files)) writeFileSync(path.join(folder, name), text, { mode: 0o644 });
     const file = path.join(folder, 'gateway.conf');
