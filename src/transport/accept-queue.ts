@@ -14,6 +14,7 @@ import { Fifo } from '../base/collections/fifo.ts';
 import { AT_ONCE_MS, LATE_MS, WaitingLine } from '../base/flow/waiting-line.ts';
 import { optionalLibc } from '../base/system/libc.ts';
 import { ACCEPT_RESERVE, Descriptors } from './descriptors.ts';
+import { tcpInfo } from './liveness.ts';
 import { descriptorOf, errorName } from './socket.ts';
 
 export const SOCKET_OPTIONS = {
@@ -34,8 +35,6 @@ const GATHER_ROUNDS = 8;
 const MOST_WAITING = 16_384;
 /** How much of its input a peer is judged by. */
 const PEEK_BYTES = 4096;
-/** tcp(7). */
-const [IPPROTO_TCP, TCP_INFO, TCP_ESTABLISHED] = [6, 11, 1];
 const NOTHING = Buffer.alloc(0);
 
 /** Serves the connections of a port. */
@@ -170,7 +169,8 @@ export class AcceptQueue {
       const arrival = unsorted.peek();
       if (arrival === undefined || nowMs - arrival.sinceMs < AT_ONCE_MS) return;
       unsorted.shift();
-      const [sent, info] = [wholeInput(arrival), tcpInfo(arrival)];
+      const { socket } = arrival;
+      const [sent, info] = [wholeInput(arrival), tcpInfo(typeof socket === 'number' ? socket : descriptorOf(socket))];
       // The kernel knows of an end before a Socket does.
       if (info === null ? sent === null : info.isOpen || info.lingeredMs >= AT_ONCE_MS) line.push(arrival);
       else if (sent === null || this.user?.isWanted?.(sent, false)) this.departed.push(arrival);
@@ -223,7 +223,7 @@ function wholeInput(arrival: Arrival): Buffer | null {
     socket.unshift(sent);
     return sent;
   }
-  const info = tcpInfo(arrival);
+  const info = tcpInfo(socket);
   if (info?.isOpen) return null;
   // On a Unix socket, only a second read shows the end of the input.
   return readAhead(arrival, socket) || info !== null || readAhead(arrival, socket) ? arrival.sent : null;
@@ -240,16 +240,6 @@ function readAhead(arrival: Arrival, descriptor: number): boolean {
   } catch (error) {
     return errorName(error as Error) !== 'EAGAIN';
   }
-}
-
-/** null for a Unix socket. `lingeredMs` is the time from the peer's last data to its last packet, such as FIN. */
-function tcpInfo({ socket }: Arrival): { isOpen: boolean; lingeredMs: number } | null {
-  // struct tcp_info begins with the state. Its words 13 and 14 are tcpi_last_data_recv and tcpi_last_ack_recv.
-  const words = new Uint32Array(15);
-  const info = Buffer.from(words.buffer);
-  const descriptor = typeof socket === 'number' ? socket : descriptorOf(socket);
-  const code = optionalLibc()?.getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, info, Uint32Array.of(info.length));
-  return code === 0 ? { isOpen: info[0] === TCP_ESTABLISHED, lingeredMs: words[13] - words[14] } : null;
 }
 
 function ignore(): void {}

@@ -3,12 +3,11 @@
 // package and also shows the peer's end of a local connection. Sources: proc(5), net/tcp; tcp(7); socket(7).
 import { readFile } from 'node:fs/promises';
 import { optionalLibc } from '../base/system/libc.ts';
-import type { Connection } from './transport.ts';
 
 const SIOCOUTQ = 0x5411;
 const [SOL_SOCKET, SO_LINGER] = [1, 13];
-const [IPPROTO_TCP, TCP_INFO] = [6, 11];
-/** Retransmissions or probes in a row. A single one is common on a line that works. */
+const [IPPROTO_TCP, TCP_INFO, TCP_ESTABLISHED] = [6, 11, 1];
+/** A single retransmission or probe is common on a line that works. */
 const MISSES = 2;
 
 /** Over TCP, the bytes that are not acknowledged; on a Unix socket, 0 once the peer has read all. null = unknown. */
@@ -17,14 +16,31 @@ export function pendingOutput(descriptor: number): number | null {
   return optionalLibc('unsentLimit')?.ioctl(descriptor, SIOCOUTQ, bytes) === 0 ? bytes[0] : null;
 }
 
+interface TcpInfo {
+  readonly isOpen: boolean;
+  /** Retransmissions or probes in a row that are unanswered. */
+  readonly misses: number;
+  /** The time from the peer's last data to its last packet, such as FIN. */
+  readonly lingeredMs: number;
+}
+
+/** null for a Unix socket, and where the system does not tell. */
+export function tcpInfo(descriptor: number): TcpInfo | null {
+  // The words 13 and 14 of struct tcp_info are tcpi_last_data_recv and tcpi_last_ack_recv.
+  const words = new Uint32Array(15);
+  const info = new Uint8Array(words.buffer);
+  if (optionalLibc()?.getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, info, Uint32Array.of(info.length)) !== 0)
+    return null;
+  const [state, , retransmissions, probes] = info;
+  const misses = Math.max(retransmissions, probes);
+  return { isOpen: state === TCP_ESTABLISHED, misses, lingeredMs: words[13] - words[14] };
+}
+
 /** See Connection.checkReachable(). */
 export function checkReachable(descriptor: number): boolean {
-  const [libc, info] = [optionalLibc(), new Uint8Array(4)];
-  libc?.getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, info, Uint32Array.of(info.length));
-  const [, , retransmissions, probes] = info;
-  const reachable = Math.max(retransmissions, probes) < MISSES;
+  const reachable = (tcpInfo(descriptor)?.misses ?? 0) < MISSES;
   const linger = new Uint8Array(Int32Array.of(reachable ? 0 : 1, 0).buffer);
-  libc?.setsockopt(descriptor, SOL_SOCKET, SO_LINGER, linger, linger.length);
+  optionalLibc()?.setsockopt(descriptor, SOL_SOCKET, SO_LINGER, linger, linger.length);
   return reachable;
 }
 
@@ -60,7 +76,7 @@ async function readRows(): Promise<Map<string, TcpRow[]>> {
 }
 
 /** Whether a retransmission or probe to the peer is unanswered right now. False where the system does not tell. */
-export async function isUnanswered({ local, remote }: Pick<Connection, 'local' | 'remote'>): Promise<boolean> {
+export async function isUnanswered({ local, remote }: { local: string; remote: string }): Promise<boolean> {
   const [from, to] = [local, remote].map((address) => Number(address.split(':').at(-1)));
   const rows = await tcpRows(from, to);
   return rows.length > 0 && rows.every((row) => row.unanswered);

@@ -306,9 +306,10 @@ export class LoopGuard implements TrialUser {
     const { topic } = publication;
     if (trial.running) {
       if (!trial.concerns(topic, rule)) return false;
-      if (this.mayHold(publication)) trial.take(heldOf(publication, rule));
+      const isHeld = this.mayHold(publication);
+      if (isHeld) trial.take(heldOf(publication, rule));
       else trial.end();
-      return this.mayHold(publication);
+      return isHeld;
     }
     if (!this.repeats.passes(topic, publication.buffer, publication.payloadStart, publication.payloadEnd)) return false;
     this.user.suspected(topic);
