@@ -48,6 +48,8 @@ packages() {
   prefix=$(node -p 'require("node:path").dirname(require("node:path").dirname(fs.realpathSync(process.execPath)))')
   if [ -f "$prefix/include/node/node.h" ]; then export npm_config_nodedir="$prefix"; fi
   # Under `npm install --global`, `--omit=dev` or `--dry-run`, npm passes these options on in the environment.
+  # So it does with --allow-scripts, which it refuses in a project: there, the list in package.json applies.
+  unset npm_config_allow_scripts
   TIDEGATE_SETUP=1 npm ci --global=false --location=project --prefix=. --include=dev --dry-run=false --loglevel=error \
     </dev/null >&2 || { say "npm ci failed"; exit 1; }
 }
