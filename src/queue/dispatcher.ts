@@ -297,10 +297,11 @@ export class Dispatcher implements QueueConsumer {
   /** The oldest deferred message without a strike. One that is likely to be bad waits for a witness. */
   private dueUndecided(): DeferredItem | null {
     const { evidence } = this;
-    for (const item of this.deliveries.deferred.undecided.slice(0, MOST_SKIPPED))
+    const oldest = this.deliveries.deferred.undecided.slice(0, MOST_SKIPPED);
+    for (const item of oldest)
       if (item.history.step < evidence.deliveredStep || !evidence.isLikelyBad(item.history)) return item;
-    this.wakeUp.waitsUntil(evidence.selectiveMs);
-    return null;
+    // That time may have passed during the search, and then no wake-up would come.
+    return this.wakeUp.waitsUntil(evidence.selectiveMs) ? null : (oldest[0] ?? null);
   }
 
   /** A message whose own backoff is over, and for which there is budget. Fewer strikes go first. */

@@ -290,7 +290,7 @@ export class BatchSender extends BridgeSender {
   }
 
   private wakeAfter(delayMs: number): void {
-    if (Number.isFinite(delayMs)) this.wakeUp.waitsUntil(this.clock.mono() + Math.max(1, delayMs));
+    if (Number.isFinite(delayMs)) this.wakeUp.after(Math.max(1, delayMs));
   }
 
   private woken(): void {

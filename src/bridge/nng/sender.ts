@@ -209,7 +209,7 @@ export class FrameSender implements DispatchTarget {
     const most = this.allowance();
     const sent = retained.active ? retained.send(socket, most, queue.length === 0) : 0;
     this.replay?.bucket.take(sent);
-    if (sent > 0 && this.replay !== null) this.wakeUp.waitsUntil(this.parts.clock.mono() + PACE_MS);
+    if (sent > 0 && this.replay !== null) this.wakeUp.after(PACE_MS);
     else if (most >= 1 && !quiet && queue.length === 0) this.replay = null;
   }
 
@@ -233,7 +233,7 @@ export class FrameSender implements DispatchTarget {
     if (replay === null) return Number.POSITIVE_INFINITY;
     const nowMs = this.parts.clock.mono();
     const count = Math.max(0, replay.bucket.available(nowMs)) + replay.newCount;
-    if (count < 1) this.wakeUp.waitsUntil(nowMs + Math.max(PACE_MS, replay.bucket.waitMs(nowMs)));
+    if (count < 1) this.wakeUp.after(Math.max(PACE_MS, replay.bucket.waitMs(nowMs)));
     return count;
   }
 
