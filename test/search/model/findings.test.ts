@@ -144,6 +144,16 @@ const SCRIPTS: Record<string, Script> = {
       b({ do: 'publish', qos: 0, topic: 'a/c' }, { do: 'publish', qos: 0, topic: 'a/b' }),
     ],
   },
+  'the packet identifier of a message that was too large may be used again after a kill': {
+    clients: { b: { slow: true } },
+    steps: [
+      { do: 'send and leave', actions: [{ do: 'publish', retain: true, size: 'large' }] },
+      b(subscribe()),
+      loginB({ small: true }),
+      { do: 'send and kill', action: subscribe() },
+      { do: 'send and leave', client: 'b', actions: [publish] },
+    ],
+  },
 };
 
 test.each(Object.entries(SCRIPTS))('%s', async (_, script) => {

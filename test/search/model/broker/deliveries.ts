@@ -97,7 +97,9 @@ export function receivePublish(model: Model, link: Link, session: Session, raw: 
     ({ due, awaits, copy }) => due && awaits !== 'pubcomp' && !copy.optional && !copy.passedQueue,
   );
   const flight = session.flights.find((one) => one.packetId === packetId);
-  if (flight !== undefined && (packet.dup || !flight.copy.optional)) {
+  // The identifier of a discarded message is free, also for one whose first delivery the client never saw.
+  const isRepeat = packet.dup && flight?.copy.message.payload === String(packet.payload);
+  if (flight !== undefined && (isRepeat || !flight.copy.optional)) {
     demand(flight.due && flight.awaits !== 'pubcomp', '2.2.1-4', 'a packet identifier that is in use');
     demand(packet.dup, '3.3.1-1', 'sent again without DUP');
     demand(flight === next || flight.copy.optional || flight.copy.passedQueue, '4.6.0-1', 'sent again out of order');
