@@ -25,15 +25,16 @@ const build = await (values.build === undefined ? gatewayProgram() : checkOut(va
 const releases = new Map<string, Program>();
 for (const commit of RELEASES.slice(-2)) if (commit !== values.build) releases.set(commit, await checkOut(commit));
 
+const isStorm = (seed: number): boolean => seed % 20 === 0;
+
 function compare(seed: number): [drawn: object, found: Promise<string[]>] {
-  if (seed % 20 === 0) return [stormOf(seed), stormRegressions(stormOf(seed), build, releases)];
+  if (isStorm(seed)) return [stormOf(seed), stormRegressions(stormOf(seed), build, releases)];
   if (seed % 20 === 10) return [sourceOf(seed), sourceRegressions(sourceOf(seed), build, releases)];
   return [sceneOf(seed), regressions(sceneOf(seed), build, releases)];
 }
 
 let [played, failed] = [0, 0];
-const left = seeds.values();
-async function work(): Promise<void> {
+async function work(left: Iterable<number>): Promise<void> {
   for (const seed of left) {
     const [scene, comparison] = compare(seed);
     const found = await comparison.catch((error) => [String(error).slice(0, 2000)]);
@@ -43,6 +44,9 @@ async function work(): Promise<void> {
       console.log(`${played} draws from seed ${seeds[0]}: ${failed} failed`);
   }
 }
-await Promise.all(Array.from({ length: Number(values.jobs) }, work));
+const others = seeds.filter((seed) => !isStorm(seed)).values();
+await Promise.all(Array.from({ length: Number(values.jobs) }, () => work(others)));
+// A storm needs this event loop to itself. Behind another job's burst, a client would not leave at once.
+await work(seeds.filter(isStorm));
 for (const program of [build, ...releases.values()]) program.remove();
 process.exitCode = Math.sign(failed);
