@@ -54,7 +54,7 @@ dist/main.js: $(sources) | setup
 setup: ## install npm packages that are missing or outdated
 	@scripts/setup.sh packages
 
-peers: ## install what larger tests, searches and benchmarks talk to: over 50 Debian packages (as root) and a Python, about 1 GB
+peers: ## install what larger tests, searches and benchmarks talk to: about 100 Debian packages (as root) and a Python, 1.5 GB
 	@scripts/setup.sh peers
 
 clean: ## remove build output
