@@ -111,7 +111,7 @@ newcomer: ## a newcomer's first ten minutes: a fresh clone, make start, the sess
 	scripts/test/newcomer.sh
 
 searches := $(notdir $(wildcard test/search/*))
-# Together, the searches take about an hour at these sizes. With NAME, a search has its full size.
+# Together, the searches take one to two hours at these sizes. With NAME, a search has its full size.
 size-chains := --rounds 300
 size-chaos := --rounds 30
 size-churn := --minutes 5 --rate 20 --topics 1000
@@ -125,7 +125,7 @@ size-strand := --runs 40
 size-undo := --draws 4
 size-workers := --messages 30000 --worker-kills 15 --gateway-kills 3
 
-search: ## all searches for faults within about an hour, or one at full size: NAME=chains OPTIONS="--seed 7"
+search: ## all searches for faults, one to two hours on a quiet machine, or one at full size: NAME=chains OPTIONS="--seed 7"
 	$(if $(filter-out $(searches),$(NAME)),$(error NAME must be one of: $(searches)))
 	$(if $(NAME),,$(if $(OPTIONS),$(error OPTIONS needs a NAME, because each search has its own)))
 	@code=0; report=; $(foreach name,$(or $(NAME),$(searches)), \
