@@ -55,10 +55,18 @@ test.each([
   ['-9223372036854775808', -(2n ** 63n)],
   ['-9223372036854775809', -(2 ** 63)],
   ['9007199254740992.0', 2 ** 53],
+  ['10000000000000000.5', 1e16],
+  ['10000000000000000e1', 1e17],
+  ['10000000000000000E1', 1e17],
+  ['100000000000000000000', 1e20],
   ['"9007199254740993"', '9007199254740993'],
 ])('%s is a bigint only if it is an integer between 53 and 64 bits', (text, wanted) => {
   expect(parseJson(text)).toBe(wanted);
   expect(readJson(text, false)).toBe(JSON.parse(text));
+});
+
+test.each(['09007199254740993', '9007199254740993.', '9007199254740993e'])('%s is no JSON', (text) => {
+  expect(parseJson(text)).toBeUndefined();
 });
 
 test('a long integer is found at any position, also behind other digits', () => {

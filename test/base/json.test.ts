@@ -1,6 +1,7 @@
 // The bound on JSON that bridges parse lies above series of samples and below documents made to be slow.
+import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { isTooCostly } from '../../src/base/text/json.ts';
+import { hasMoreValues, isTooCostly } from '../../src/base/text/json.ts';
 
 const list = (count: number, item: string): string => `[${Array(count).fill(item).join()}]`;
 
@@ -22,4 +23,21 @@ test('a bridge takes 25,000 samples with the same names, but not as many differe
   expect(isTooCostly(Buffer.from(JSON.stringify(samples)))).toBe(false);
   const wide = Object.fromEntries(samples.map(({ time }) => [`tag${time}`, 1]));
   expect(isTooCostly(Buffer.from(JSON.stringify(wide)))).toBe(true);
+});
+
+function valuesIn(value: unknown): number {
+  if (typeof value !== 'object' || value === null) return 0;
+  const perItem = Array.isArray(value) ? 1 : 2;
+  return Object.values(value).reduce((sum, item) => sum + perItem + valuesIn(item), 0) || 1;
+}
+
+test('values are counted exactly, whatever the strings and the bytes around the document hold', () => {
+  const values = fc.jsonValue({ stringUnit: fc.constantFrom(...'[{,:"\\aé') });
+  const property = fc.property(values, fc.constantFrom('', ' \r\n\t'), (value, indent) => {
+    const bytes = Uint8Array.from(Buffer.from(`........${indent}${JSON.stringify(value)},`)).subarray(8, -1);
+    const count = valuesIn(value);
+    expect(hasMoreValues(bytes, count)).toBe(false);
+    if (count > 0) expect(hasMoreValues(bytes, count - 1)).toBe(true);
+  });
+  fc.assert(property, { numRuns: 2000 });
 });

@@ -5,7 +5,7 @@
 const [QUOTE, COMMA, COLON, BACKSLASH] = [0x22, 0x2c, 0x3a, 0x5c];
 const [BEGIN_ARRAY, END_ARRAY, BEGIN_OBJECT, END_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
 const NUMBER = /-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?/y;
-const LONG_INTEGER = /^-?[0-9]{16,20}$/;
+const LONG_INTEGER = /-?[1-9][0-9]{15,19}(?![0-9.eE])/y;
 const LITERALS = Object.entries({ true: true, false: false, null: null });
 const MOST = 2n ** 64n;
 const LEAST = -(2n ** 63n);
@@ -137,14 +137,22 @@ class Reader {
   }
 
   private number(): number | bigint | null {
-    NUMBER.lastIndex = this.at;
-    if (!NUMBER.test(this.text)) return null;
-    const token = this.text.slice(this.at, NUMBER.lastIndex);
-    this.at = NUMBER.lastIndex;
-    if (!this.exact || !LONG_INTEGER.test(token)) return Number(token);
+    const token = this.exact ? this.token(LONG_INTEGER) : null;
+    if (token === null) {
+      const plain = this.token(NUMBER);
+      return plain === null ? null : Number(plain);
+    }
     const integer = BigInt(token);
     const isLong = integer > MOST_SAFE ? integer < MOST : integer < LEAST_SAFE && integer >= LEAST;
     return isLong ? integer : Number(token);
+  }
+
+  private token(pattern: RegExp): string | null {
+    const { text, at: start } = this;
+    pattern.lastIndex = start;
+    if (!pattern.test(text)) return null;
+    this.at = pattern.lastIndex;
+    return text.slice(start, this.at);
   }
 
   private literal(): boolean | null {

@@ -14,14 +14,24 @@ export const MOST_VALUES = 20_000;
  */
 export function hasMoreValues(bytes: Uint8Array, most = MOST_VALUES): boolean {
   if (bytes.length <= most) return false;
+  let i = 0;
+  while (i < bytes.length && bytes[i] <= 0x20) i++;
+  if ((bytes[i] !== 0x5b && bytes[i] !== 0x7b) || !hasMoreMarks(bytes, most)) return false;
   let count = 0;
-  for (let i = 0; i < bytes.length && count <= most; i++) {
+  for (; i < bytes.length && count <= most; i++) {
     const byte = bytes[i];
-    if (byte === 0x5b || byte === 0x7b) count++;
-    else if (count === 0 && byte > 0x20) return false;
-    else if (byte === 0x2c || byte === 0x3a) count++;
+    if (byte === 0x2c || byte === 0x3a || byte === 0x5b || byte === 0x7b) count++;
     else if (byte === 0x22) for (i++; i < bytes.length && bytes[i] !== 0x22; i++) if (bytes[i] === 0x5c) i++;
   }
+  return count > most;
+}
+
+/** Counts the marks that begin a value, also within strings. This fast search spares most texts the exact count. */
+function hasMoreMarks({ buffer, byteOffset, length }: Uint8Array, most: number): boolean {
+  const bytes = Buffer.from(buffer, byteOffset, length);
+  let count = 0;
+  for (const mark of [0x2c, 0x3a, 0x5b, 0x7b])
+    for (let at = bytes.indexOf(mark); at >= 0 && count <= most; at = bytes.indexOf(mark, at + 1)) count++;
   return count > most;
 }
 
