@@ -17,13 +17,11 @@ import { ACCEPT_RESERVE, Descriptors } from './descriptors.ts';
 import { tcpInfo } from './liveness.ts';
 import { descriptorOf, errorName } from './socket.ts';
 
-export const SOCKET_OPTIONS = {
-  allowHalfOpen: true,
-  noDelay: true,
-  keepAlive: true,
-  /** A dead peer without MQTT keep alive is detected within minutes. */
-  keepAliveInitialDelay: 60_000,
-} as const;
+/**
+ * Without TCP keep-alive, since a connection must not be probed while it waits. A peer that left at once would answer,
+ * and so seem to have lingered, or would reset the connection before its address is known.
+ */
+export const SOCKET_OPTIONS = { allowHalfOpen: true, noDelay: true } as const;
 
 /** This many connections without a pause of the event loop are a storm. */
 const STORM_COUNT = 8;
@@ -203,8 +201,8 @@ function start(arrival: Arrival, user: PortUser): void {
 }
 
 function socketOf(fd: number): Socket {
-  const { allowHalfOpen, noDelay, keepAlive, keepAliveInitialDelay } = SOCKET_OPTIONS;
-  return new Socket({ fd, allowHalfOpen }).setNoDelay(noDelay).setKeepAlive(keepAlive, keepAliveInitialDelay);
+  const { allowHalfOpen, noDelay } = SOCKET_OPTIONS;
+  return new Socket({ fd, allowHalfOpen }).setNoDelay(noDelay);
 }
 
 function discard(arrival: Arrival | undefined): void {

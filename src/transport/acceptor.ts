@@ -24,6 +24,8 @@ export interface AcceptorOptions extends Omit<ListenerOptions, 'accept'> {
 
 /** Connections without a handshake that are begun in one round. A handshake costs about as much as all of them. */
 const PLAIN_PER_ROUND = 8;
+/** A dead peer without MQTT keep alive is detected within minutes. */
+const PROBE_AFTER_MS = 60_000;
 
 export class Acceptor {
   private readonly options: AcceptorOptions;
@@ -83,7 +85,7 @@ export class Acceptor {
       return;
     }
     this.occupancy.open++;
-    socket.on('close', this.left);
+    socket.setKeepAlive(true, PROBE_AFTER_MS).on('close', this.left);
     if (onHandshake === undefined && !proxyProtocol) onSocket(socket, peer, arrivedMs);
     else this.shakeHands(socket, peer, arrivedMs);
   }

@@ -1,10 +1,12 @@
 // A storm at a port, with real sockets. The clock moves only when a connection is served.
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { optionalLibc } from '../../src/base/system/libc.ts';
 import { onlyConnects } from '../../src/mqtt/codec/hint.ts';
 import { AcceptQueue, type PortUser, SOCKET_OPTIONS } from '../../src/transport/accept-queue.ts';
+import { Acceptor } from '../../src/transport/acceptor.ts';
+import { descriptorOf } from '../../src/transport/socket.ts';
 
 const COUNT = 60;
 const ALL = Array.from({ length: COUNT }, (_, n) => n);
@@ -81,6 +83,29 @@ test('no later connection overtakes a peer that has left at once, however long t
   const { served, lost } = await storm({ serveMs: 10_000, hangsUp, isWanted: (_, overtaken) => !overtaken });
   expect(lost).toEqual([]);
   expect(served.filter((n, i) => hangsUp(n) && Math.max(...served.slice(0, i)) > n)).toEqual([]);
+});
+
+test('the kernel probes a connection only once it is served', async ({ skip }) => {
+  const libc = optionalLibc() ?? skip('needs koffi');
+  const limits = { maxConnections: 0, handshakeTimeoutMs: 1000, proxyProtocol: false };
+  const acceptor = new Acceptor({ ...limits, reject: () => {}, onSocket: () => {} });
+  const { arrivals, bound, user } = await acceptor.bind({ host: '127.0.0.1', port: 0 });
+  const added = vi.spyOn(arrivals, 'add').mock.calls;
+  arrivals.serve(null);
+  const peer = connect(bound[0].port, '127.0.0.1');
+  onTestFinished(() => {
+    for (const socket of [peer, added[0]?.[0]]) socket?.destroy();
+    return acceptor.close();
+  });
+  await expect.poll(() => added.length).toBe(1);
+  const isProbed = (): boolean => {
+    const [SOL_SOCKET, SO_KEEPALIVE, value] = [1, 9, new Uint8Array(4)];
+    libc.getsockopt(descriptorOf(added[0][0]), SOL_SOCKET, SO_KEEPALIVE, value, Uint32Array.of(value.length));
+    return value.includes(1);
+  };
+  expect(isProbed()).toBe(false);
+  arrivals.serve(user);
+  await expect.poll(isProbed).toBe(true);
 });
 
 const CONNECT = '100d00044d5154540402003c000163';

@@ -20,6 +20,10 @@ export interface ConnectStorm {
   readonly named: boolean;
   readonly slowMs: number;
   readonly descriptors?: number;
+  /** How long the gateway gets no time at all. After a minute, the timers of TCP come into play. */
+  readonly frozenMs?: number;
+  /** Leavers close their socket, and not only its output. */
+  readonly closes?: boolean;
 }
 
 export function stormOf(seed: number): ConnectStorm {
@@ -30,7 +34,8 @@ export function stormOf(seed: number): ConnectStorm {
     { devices: 0, leavers: 2000, descriptors: random.pick([256, 1024]) },
   ]);
   const [patienceMs, slowMs] = [random.pick([1500, 2000, 3000]), random.pick([4000, 8000])];
-  return { ...crowd, patienceMs, slowMs, qos: random.pick([0, 1, 2] as const), named: random.below(4) > 0 };
+  const storm = { ...crowd, patienceMs, slowMs, qos: random.pick([0, 1, 2] as const), named: random.below(4) > 0 };
+  return { ...storm, frozenMs: crowd.devices === 0 ? random.pick([0, 70_000]) : 0, closes: random.below(2) > 0 };
 }
 
 async function play(gateway: KillGateway, storm: ConnectStorm): Promise<Map<string, string>> {
@@ -65,7 +70,9 @@ async function play(gateway: KillGateway, storm: ConnectStorm): Promise<Map<stri
     const [{ socket }, number] = attempt(`leaver${n >> 2}`);
     owed.push(number);
     await once(socket.end(), 'finish');
+    if (storm.closes) socket.destroy();
   }
+  await pause(storm.frozenMs ?? 0);
   for (const endMs = performance.now() + storm.slowMs; performance.now() < endMs; await pause(5))
     await gateway.stall(95);
   gateway.signal('SIGCONT');
