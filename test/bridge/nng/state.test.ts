@@ -1,5 +1,5 @@
 // Retained messages for a subscriber that subscribes only after it has dialled: src/bridge/nng/retained.ts.
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { PROBATION_MS } from '../../../src/bridge/nng/link.ts';
 import { HOLD_MS } from '../../../src/bridge/nng/retained.ts';
 import type { Protocol } from '../../../src/sp/sp.ts';
@@ -51,6 +51,20 @@ async function withState(count: number, more = {}) {
   };
   return { pass, join: async (kind: Protocol = 'sub0') => (await bench.peer(kind, 'inproc://p-pub')).watch.bodies };
 }
+
+test('the state arrives whole although the process is paused between readings of the clock', async () => {
+  const { pass, join } = await withState(TOPICS, { spool: 1 << 20, replayRate: 1000 });
+  const { mono } = FakeClock.prototype;
+  let pausedMs = 0;
+  const paused = vi.spyOn(FakeClock.prototype, 'mono').mockImplementation(function (this: FakeClock) {
+    pausedMs += 10;
+    return mono.call(this) + pausedMs;
+  });
+  onTestFinished(() => paused.mockRestore());
+  const bodies = await join();
+  await pass(10_000);
+  expect(bodies.length).toBe(TOPICS);
+});
 
 test.each([0, 1 << 20])(
   'live frames follow the state at its pace, and only for the new peer; spool %i',
