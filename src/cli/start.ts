@@ -313,7 +313,8 @@ async function begin(gateway: RunnableGateway): Promise<void> {
 async function runUntil(ended: Promise<Ending>, gateway: RunnableGateway, { tidy }: StartParts): Promise<Ending> {
   // Keep the process alive: all other timers and listeners may be unreferenced.
   const alive = setInterval(() => {}, 0x7fffffff);
-  tidy?.start(() => gateway.ledger?.total ?? 0);
+  // Caches fill and empty under steady traffic too, so they tell nothing of a peak.
+  tidy?.start(() => (gateway.ledger?.total ?? 0) - (gateway.ledger?.of('caches') ?? 0));
   const how = await ended;
   tidy?.stop();
   clearInterval(alive);

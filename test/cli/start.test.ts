@@ -3,8 +3,9 @@ import { EventEmitter, once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { GatewayError } from '../../src/base/errors.ts';
+import { Ledger } from '../../src/base/flow/ledger.ts';
 import type { Fields, Level } from '../../src/base/log/log.ts';
 import { type RunnableGateway, type StartParts, start } from '../../src/cli/start.ts';
 import { digestOfText } from '../../src/gateway/features/changes/machine.ts';
@@ -102,6 +103,21 @@ it('keeps the watchdog of systemd quiet while a start goes back', async () => {
   signals.emit('SIGTERM');
   expect(await ended).toBe(0);
   await expect.poll(() => messages().filter((one) => one !== 'WATCHDOG=1')).toEqual(['READY=1', 'STOPPING=1']);
+});
+
+it('does not take the sweep of a cache for memory that peers have released', async () => {
+  const [ledger, file] = [new Ledger(), path.join(folder, 'a.conf')];
+  writeFileSync(file, '');
+  const { parts, signals } = bench(Object.assign(new StandIn(), { ledger }));
+  const tidy = { start: vi.fn(), stop: () => {} };
+  const ended = start({ config: file }, fakeIo(), { ...parts, tidy });
+  await vi.waitUntil(() => tidy.start.mock.calls.length > 0, 20_000);
+  signals.emit('SIGTERM');
+  await ended;
+  const [[counted]] = tidy.start.mock.calls;
+  ledger.add('connections', 1000);
+  ledger.add('caches', 16_000_000);
+  expect(counted()).toBe(1000);
 });
 
 describe('the speed of the engine', () => {
