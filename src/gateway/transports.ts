@@ -85,7 +85,7 @@ function spListener(
     case 'ws':
     case 'wss': {
       const { host, port, ipv6Only, path, subprotocol, maxMessage: maxMessageBytes, origins, tls } = target;
-      const web = { path, origins, maxMessageBytes, framed: true };
+      const web = { path, origins, maxMessageBytes, framed: true, subprotocolHint: target.subprotocolHint };
       return lazyWs({ ...options, host, port, ipv6Only, tls, ...web }, [subprotocol]);
     }
   }

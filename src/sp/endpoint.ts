@@ -12,6 +12,7 @@ import { urlHost } from '../base/net/url.ts';
 import { lookupHost } from '../outbound/lookup.ts';
 import type { Connection, DialTarget, Listener } from '../transport/transport.ts';
 import type { ProtocolRow } from './pattern.ts';
+import { subprotocol, wrongSubprotocolHint } from './socket-types.ts';
 import type { EndpointState, EndpointView, SpOptions } from './sp.ts';
 import type { ListenTarget, ProgramTarget, Transports } from './transports.ts';
 
@@ -207,6 +208,7 @@ function listenTarget(url: SpUrl, context: EndpointContext): ListenTarget {
         ...listenAddress(url),
         path: url.path,
         subprotocol: subprotocol(row.word),
+        subprotocolHint: (offered) => wrongSubprotocolHint(row, offered),
         origins: options.origins,
         maxMessage: options.recvMaxSize > 0 ? options.recvMaxSize + row.headerBytes : 0,
         ...(url.scheme === 'wss' ? { tls: required(options.tlsServer, 'certfile and keyfile') } : {}),
@@ -224,11 +226,6 @@ function listenTarget(url: SpUrl, context: EndpointContext): ListenTarget {
 
 export function listenAddress({ host, port, family }: NetworkUrl): { host: string; port: number; ipv6Only: boolean } {
   return { host, port, ipv6Only: family === 6 };
-}
-
-/** The WebSocket subprotocol, named after the listening side (sp-websocket-mapping). */
-function subprotocol(word: string): string {
-  return `${word}.sp.nanomsg.org`;
 }
 
 function required<T>(value: T | null, what: string): T {

@@ -349,8 +349,8 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     if (this.all.size === 0) this.emptied?.();
   }
 
-  pipeRefused(pipe: Pipe, reason: string, size?: number): void {
-    this.refused(pipe.url, pipe.remote, reason, size);
+  pipeRefused(pipe: Pipe, reason: string, size?: number, hint?: string): void {
+    this.refused(pipe.url, pipe.remote, reason, size, hint);
   }
 
   pipeOversize(pipe: Pipe, word: number | null): void {

@@ -24,7 +24,7 @@ export interface PipeOwner {
   pipeLeft(pipe: Pipe, reason: string): void;
   /** Called exactly once, from any state. */
   pipeDown(pipe: Pipe, reason: string): void;
-  pipeRefused(pipe: Pipe, reason: string, size?: number): void;
+  pipeRefused(pipe: Pipe, reason: string, size?: number, hint?: string): void;
   /** Whether messages above the size limit are skipped and reported to pipeOversize(); if not, they close the pipe. */
   readonly skipsOversize: boolean;
   pipeOversize(pipe: Pipe, word: number | null): void;

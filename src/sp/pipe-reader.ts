@@ -4,6 +4,7 @@ import type { Timer } from '../base/clock.ts';
 import type { Connection } from '../transport/transport.ts';
 import type { Pipe } from './pipe.ts';
 import type { Framing, PipeContext } from './pipe-owner.ts';
+import { wrongTypeHint } from './socket-types.ts';
 import { encodeGreeting, type FrameFault, GreetingReader, SpFrameReader } from './wire.ts';
 
 /** Timeout for the peer's greeting; the same as nng's. */
@@ -89,7 +90,8 @@ export class PipeReader {
       const result = this.greeting.push(buffer.subarray(0, bytes), 0);
       if (result === 'more') return;
       if (result !== 'ok') {
-        this.pipe.refuse(result);
+        const hint = result === 'wrong-protocol' ? wrongTypeHint(this.context.row, this.greeting.announced) : undefined;
+        this.pipe.refuse(result, undefined, hint);
         return;
       }
       at = this.greeting.have - had;

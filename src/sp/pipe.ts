@@ -298,11 +298,13 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   }
 
   /** Closes the peer for invalid input. */
-  refuse(reason: string, size?: number): void {
+  refuse(reason: string, size?: number, hint?: string): void {
     if (this.state === 'closed' || this.closing !== '') return;
-    this.closing = reason;
-    this.context.owner.pipeRefused(this, reason, size);
-    this.destroy(reason);
+    this.closing = hint === undefined ? reason : `${reason}: ${hint}`;
+    this.context.owner.pipeRefused(this, reason, size, hint);
+    // Our own greeting may not have left yet, and the peer needs it to name the mistake too.
+    if (reason === 'wrong-protocol') this.connection.end(RESET_MS);
+    else this.destroy(reason);
   }
 
   /** Closes the peer because the handler of its message has thrown. */

@@ -20,6 +20,7 @@
 //   protocol.ts        The table of Scalability Protocols by name
 //   receipts.ts        Decides which messages sent on one pipe count as delivered (Receipt in pattern.ts)
 //   remote-output.ts   Follows a pipe's output to another machine
+//   socket-types.ts    Says what is wrong when the socket types of two peers do not fit
 //   transports.ts      The transport interface that SP sockets depend on
 //   wire.ts            Wire format of the Scalability Protocols: the greeting, and tcp and ipc frames
 // protocols/
@@ -106,6 +107,7 @@ export type SpEvent =
       readonly reason: string;
       readonly size?: number;
       readonly limit?: number;
+      /** A sentence for people. For wrong-protocol and ws-subprotocol it names the peer's type and the right one. */
       readonly hint?: string;
       /** For internal-error: what the handler of its message has thrown. */
       readonly error?: string;

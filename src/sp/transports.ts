@@ -18,6 +18,7 @@ export type ListenTarget =
       readonly kind: 'ws' | 'wss';
       readonly path: string;
       readonly subprotocol: string;
+      readonly subprotocolHint?: (offered: readonly string[]) => string | undefined;
       readonly origins?: readonly string[] | null;
       /** Largest message accepted, in bytes; 0 = no limit. */
       readonly maxMessage: number;

@@ -22,27 +22,29 @@ export function encodeGreeting(protocol: number): Uint8Array {
 /** Result of reading a greeting. `wrong-protocol`: valid SP, but an incompatible socket type. */
 export type GreetingResult = 'more' | 'ok' | 'bad-greeting' | 'wrong-protocol';
 
-/** Reads a peer's greeting incrementally and fails at the first invalid byte. */
+/** Reads a peer's greeting incrementally and fails at the first invalid field. */
 export class GreetingReader {
   /** Bytes seen so far, at most GREETING_BYTES. */
   have = 0;
+  /** The peer's protocol number; valid after 'ok' and 'wrong-protocol'. */
+  announced = 0;
+  private readonly protocol: number;
   private readonly wanted: Uint8Array;
 
   /** @param protocol the protocol number the peer must announce */
   constructor(protocol: number) {
+    this.protocol = protocol;
     this.wanted = encodeGreeting(protocol);
   }
 
   /** Consumes bytes from `at` and updates `have`. */
   push(chunk: Uint8Array, at: number): GreetingResult {
-    let wrongProtocol = false;
     for (let i = at; i < chunk.length && this.have < GREETING_BYTES; i++) {
       const position = this.have++;
-      if (chunk[i] === this.wanted[position]) continue;
-      if (position !== 4 && position !== 5) return 'bad-greeting';
-      wrongProtocol = true;
+      if (position === 4 || position === 5) this.announced = (this.announced << 8) | chunk[i];
+      else if (chunk[i] !== this.wanted[position]) return 'bad-greeting';
     }
-    if (wrongProtocol) return 'wrong-protocol';
+    if (this.have > 5 && this.announced !== this.protocol) return 'wrong-protocol';
     return this.have < GREETING_BYTES ? 'more' : 'ok';
   }
 }

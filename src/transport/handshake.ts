@@ -108,10 +108,10 @@ export class Handshake {
   }
 
   /** Reports the reason, once, and leaves closing to the caller, which still has a response to send. */
-  refuse(reason: string): void {
+  refuse(reason: string, hint?: string): void {
     if (this.state !== 'waiting') return;
     this.settle('failed');
-    this.reject(reason, this.peer.remote);
+    this.reject(reason, this.peer.remote, undefined, hint);
   }
 
   /** Closes the connection because the listener is stopping. Not counted as a failure. */

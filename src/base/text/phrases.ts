@@ -81,6 +81,8 @@ export const PHRASES = {
   timedOut: 'no answer in time',
   closed: 'the connection was closed',
   closedWith: 'the connection was closed ({code})',
+  // Mistakes of SP peers
+  wrongSocketType: "the peer's socket type is {peer}, but {own} works only with {wanted}",
   // Steps of a connection test
   badServer: 'not a valid server address',
   connected: 'connected',

@@ -23,7 +23,6 @@ const MOST_TOLD = 20;
 
 /** Descriptions of the refusal reasons in sp.ts. */
 const REFUSALS: ReadonlyMap<string, string> = new Map([
-  ['wrong-protocol', 'the peer uses an incompatible SP protocol'],
   ['bad-greeting', 'the peer does not speak SP'],
   ['greeting-timeout', 'the peer has sent no SP greeting'],
   ['too-large', 'the peer has sent a message that is too large'],
@@ -52,7 +51,7 @@ export class Station {
       }
       if (event.kind === 'pipe-down') this.peers--;
       if (event.kind === 'refused')
-        this.note(`${event.remote}: ${event.error ?? REFUSALS.get(event.reason) ?? event.reason}`);
+        this.note(`${event.remote}: ${event.error ?? event.hint ?? REFUSALS.get(event.reason) ?? event.reason}`);
       if (event.kind === 'endpoint') this.noteEndpoint(event.endpoint.lastError);
       this.wake();
     });
@@ -80,7 +79,7 @@ export class Station {
 
   /** Skips refusals, which their own event has already reported. */
   private noteEndpoint(error: string | null): void {
-    if (error !== null && !REFUSALS.has(error)) this.note(error);
+    if (error !== null && !REFUSALS.has(error) && !error.startsWith('wrong-protocol')) this.note(error);
   }
 
   /** Prints one line on standard error, without repeating it on each retry. */

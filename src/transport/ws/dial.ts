@@ -33,7 +33,11 @@ export function openWebSocket(
     };
     const asked = request({ createConnection: () => socket, path: pathname + search, headers });
     asked.on('error', reject);
-    asked.on('response', ({ statusCode }) => reject(new Error(`the server answered with HTTP status ${statusCode}`)));
+    asked.on('response', ({ statusCode }) => {
+      // This is how nng and Tidegate answer a dialer of the wrong socket type. Neither tells its own type.
+      const hint = statusCode === 400 ? `; it may not speak ${options.subprotocol}` : '';
+      reject(new Error(`the server answered with HTTP status ${statusCode}${hint}`));
+    });
     asked.on('upgrade', (answer, _, head) => {
       if (head.length > 0) socket.unshift(head);
       const below = new StreamConnection(tls === null ? 'tcp' : 'tls', socket, peer, tls, carrier);

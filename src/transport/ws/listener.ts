@@ -20,6 +20,8 @@ export interface WsListenerOptions extends TcpListenerOptions, WebSocketOptions 
   readonly paths?: readonly string[] | null;
   /** Supported subprotocols; the client's first match is chosen. */
   readonly subprotocols: readonly string[];
+  /** Explains the refusal of a client that offers none of them. */
+  readonly subprotocolHint?: (offered: readonly string[]) => string | undefined;
   /**
    * Allowed Origin values; "*": any; null: pages from the same host. Non-browser clients send no Origin and are not
    * checked.
@@ -120,9 +122,10 @@ class WsListener implements Listener {
     const subprotocol = offeredBy(request).find((name) => this.options.subprotocols.includes(name));
     const key = keyOf(request);
     if (pending === undefined || pending.handshake.over || !socket.readable || !socket.writable) socket.destroy();
-    else if (!this.isPath(request)) this.answer(socket, 404, 'ws-path');
+    else if (!this.isPath(request)) this.answer(socket, 404, 'ws-path', this.pathHint());
     else if (!this.isOrigin(request)) this.answer(socket, 403, 'ws-origin');
-    else if (subprotocol === undefined) this.answer(socket, 400, 'ws-subprotocol');
+    else if (subprotocol === undefined)
+      this.answer(socket, 400, 'ws-subprotocol', this.options.subprotocolHint?.(offeredBy(request)));
     else if (key === null) this.answer(socket, 400, 'ws-upgrade');
     else {
       if (head.length > 0) socket.unshift(head);
@@ -147,6 +150,11 @@ class WsListener implements Listener {
     return paths === null || paths.includes(asked);
   }
 
+  private pathHint(): string {
+    const { path, paths } = this.options;
+    return `the path in the peer's URL must be ${(paths ?? [path]).join(' or ')}`;
+  }
+
   private isOrigin(request: IncomingMessage): boolean {
     const { origins = null } = this.options;
     const { origin, host = '' } = request.headers;
@@ -156,8 +164,8 @@ class WsListener implements Listener {
   }
 
   /** Sends an HTTP error, counts it, and closes the socket even if the peer does not. */
-  private answer(socket: Socket, status: Refusal, reason: string): void {
-    this.pending.get(socket)?.handshake.refuse(reason);
+  private answer(socket: Socket, status: Refusal, reason: string, hint?: string): void {
+    this.pending.get(socket)?.handshake.refuse(reason, hint);
     socket.on('error', ignore);
     const timer = systemClock.after(LINGER_MS, () => socket.destroy());
     socket.once('close', () => timer.cancel());

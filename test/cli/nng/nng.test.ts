@@ -81,7 +81,7 @@ describe('nng pub', () => {
     await watch.until(() => watch.refused().length > 1);
     expect(await code).toBe(1);
     const lines = io.stderr.text().trim().split('\n');
-    expect(lines).toEqual([expect.stringContaining('incompatible SP protocol'), 'tidegate: timed out']);
+    expect(lines).toEqual([expect.stringContaining('pub0 works only with sub0'), 'tidegate: timed out']);
   });
   test('exits with 1 when no peer connects in time', async () => {
     const { io, code } = run(['pub', '--listen', 'tcp://127.0.0.1:0', '--data', 'x', '--timeout', '1ms']);

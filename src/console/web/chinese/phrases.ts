@@ -77,6 +77,7 @@ export const CHINESE_PHRASES: Readonly<Record<PhraseId, string>> = {
   timedOut: '未及时应答',
   closed: '连接已关闭',
   closedWith: '连接已关闭（{code}）',
+  wrongSocketType: '对端的套接字类型是 {peer}，但 {own} 只能与 {wanted} 通信',
   badServer: '不是有效的服务器地址',
   connected: '已连接',
   trusted: '受信任',

@@ -15,6 +15,7 @@ import type { Destination } from '../../../outbound/outbound.ts';
 import { openSocket } from '../../../outbound/socket.ts';
 import { listenAddress } from '../../../sp/endpoint.ts';
 import { PROTOCOLS } from '../../../sp/protocol.ts';
+import { socketTypeOf } from '../../../sp/socket-types.ts';
 import { GREETING_BYTES } from '../../../sp/wire.ts';
 import { Port } from '../../../transport/ports.ts';
 import { closeAfterGreeting } from '../../../transport/socket-file.ts';
@@ -132,16 +133,11 @@ async function greetingStep(socket: Socket, options: NngBridgeOptions, steps: Pr
     steps.push({ step: 'sp', outcome: 'failed', text: PHRASES.notSp, pointer });
   } else {
     const number = bytes.readUInt16BE(4);
-    const about = nameOf(number);
+    const about = socketTypeOf(number);
     const fits = number === wanted;
-    const text = fits ? PHRASES.compatible : phrase('incompatible', { own, wanted: nameOf(wanted) });
+    const text = fits ? PHRASES.compatible : phrase('incompatible', { own, wanted: socketTypeOf(wanted) });
     steps.push({ step: 'sp', outcome: fits ? 'ok' : 'failed', about, text, ...(fits ? {} : { pointer }) });
   }
-}
-
-function nameOf(number: number): string {
-  const found = Object.entries(PROTOCOLS).find(([, row]) => row.number === number);
-  return found?.[0] ?? `protocol ${number}`;
 }
 
 function greeting(socket: Socket): Promise<Buffer> {
