@@ -1,15 +1,17 @@
 // Bundles src/ into dist/: main.js (the command), index.js (the library), one file for each worker, and chunks for lazy
-// imports. Run by `make build`. Writes next to the old files first, so that a running gateway never sees a partial
-// build. Sources: esbuild's documentation of code splitting; package.json `bin` and `exports`.
-import { chmodSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
+// imports. Run by `make build`, and with --no-types by `make start`, which must fit into 512 MB. Writes next to the old
+// files first, so that a running gateway never sees a partial build. Sources: esbuild's documentation of code
+// splitting; package.json `bin` and `exports`.
+import { chmodSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { build, type Plugin } from 'esbuild';
+import { build, type Plugin, stop } from 'esbuild';
 import { OPTIONAL_FEATURES } from '../src/base/system/packages.ts';
 import { lazyBuiltins } from './build/builtins.ts';
 import { CORE, coreApart, oneCore } from './build/core.ts';
 import { writeDeclarations } from './build/declarations.ts';
 import { bundledPackages, writeNotices } from './build/notices.ts';
+import { LIST, listText } from './build/shipped.ts';
 import { buildPages } from './build/web.ts';
 import { buildSite } from './site/site.ts';
 
@@ -56,12 +58,12 @@ function entryPoints(): Record<string, string> {
 
 /** Returns the input files of the bundles. */
 async function bundle(): Promise<string[]> {
-  const { main, index, ...workers } = entryPoints();
+  const { main, index, aedes, ...workers } = entryPoints();
   // Each worker is one self-contained file, so that it loads no code that only the gateway needs.
   const inputs: string[] = [];
   for (const [name, file] of Object.entries(workers)) inputs.push(...(await bundled({ [name]: file }, [lazyBuiltins])));
   inputs.push(...(await bundled({ run: CORE }, [lazyBuiltins, oneCore])));
-  inputs.push(...(await bundled({ main, index }, [lazyBuiltins, coreApart('./run.js')])));
+  inputs.push(...(await bundled({ main, index, aedes }, [lazyBuiltins, coreApart('./run.js')])));
   return [...new Set(inputs)];
 }
 
@@ -82,6 +84,8 @@ async function bundled(entryPoints: Record<string, string>, plugins: Plugin[]): 
     // Minify whitespace and syntax only, so that names stay readable in stack traces.
     minifyWhitespace: true,
     minifySyntax: true,
+    // Node.js prints the line of an uncaught error before its message.
+    lineLimit: 120,
     keepNames: false,
     legalComments: 'none',
     logLevel: 'warning',
@@ -111,14 +115,24 @@ function swap(): void {
   }
 }
 
+function listFiles(): void {
+  const files = sourcesOf(out).filter((file) => statSync(file).isFile());
+  const names = files.map((file) => path.relative(out, file));
+  writeFileSync(path.join(out, LIST), listText(names, 'build'));
+}
+
+const isWhole = !process.argv.includes('--no-types');
 try {
+  if (isWhole) writeDeclarations(root, path.join(fresh, 'types'));
   const inputs = await bundle();
-  writeDeclarations(root, path.join(fresh, 'types'));
   chmodSync(path.join(fresh, 'main.js'), 0o755);
   inputs.push(...(await buildPages(path.join(out, 'web'))));
+  // Ending esbuild's process frees its memory for the site.
+  await stop();
   inputs.push(...(await buildSite(path.join(out, 'docs'))));
   writeNotices(fresh, version, bundledPackages(inputs, root));
   swap();
+  if (isWhole) listFiles();
 } finally {
   rmSync(fresh, { recursive: true, force: true });
 }

@@ -1,11 +1,14 @@
 #!/usr/bin/env bash
 # Installs the missing prerequisites of a target. Called by the Makefile:
 #   setup.sh packages   the npm packages of package-lock.json; fails if they are unavailable
+#   setup.sh start      only those that `make start` needs, in little time and memory
+#   setup.sh driver F   compiles the package nanomsg, which `start` leaves for later, if the configuration F uses it
 #   setup.sh prepare    the packages and a build, for `npm pack` and for an install from a git URL; called by npm
 #   setup.sh peers      Debian packages of programs that tests and benchmarks talk to. Also a Python with the
 #                       libraries of the samples, if micromamba is there. Never fails: without root, apt or network,
 #                       the tests that need them are skipped
 # Must not stop or start any service, leave one enabled that it has brought, or reinstall anything that is up to date.
+# Must run in bash 3.2, which macOS has.
 set -u
 cd "$(dirname "$0")/.."
 
@@ -21,28 +24,16 @@ policy=${DPKG_ROOT:-}/usr/sbin/policy-rc.d
 
 say() { echo "setup: $*" >&2; }
 
-# Whether node_modules has every package of package-lock.json in the right version; optional ones may be missing. Uses
-# npm's own list of installed packages.
-fits() {
-  [ -f node_modules/.package-lock.json ] || return 1
-  node -e '
-    const read = (file) => JSON.parse(require("node:fs").readFileSync(file, "utf8")).packages;
-    const [wanted, have] = [read("package-lock.json"), read("node_modules/.package-lock.json")];
-    const missing = Object.keys(wanted).filter((name) => {
-      if (name === "" || wanted[name].link) return false;
-      return have[name] ? have[name].version !== wanted[name].version : !(wanted[name].optional || wanted[name].devOptional);
-    });
-    process.exit(missing.length === 0 ? 0 : 1);
-  '
-}
+has() { node scripts/build/packages.mjs has "$1"; }
 
-packages() {
+need_node() {
   local major minor
   if ! command -v node >/dev/null; then say "Node.js 20.19 or newer is needed"; exit 1; fi
   IFS=. read -r major minor _ <<<"$(node -p process.versions.node)"
   if ((major < 20 || (major == 20 && minor < 19))); then say "Node.js 20.19 or newer is needed, this is $(node -v)"; exit 1; fi
-  if fits; then return 0; fi
-  say "npm ci"
+}
+
+run_npm() {
   # Compile addons against the headers shipped with this Node.js, if any, to avoid a download.
   local prefix
   prefix=$(node -p 'require("node:path").dirname(require("node:path").dirname(fs.realpathSync(process.execPath)))')
@@ -50,8 +41,47 @@ packages() {
   # Under `npm install --global`, `--omit=dev` or `--dry-run`, npm passes these options on in the environment.
   # So it does with --allow-scripts, which it refuses in a project: there, the list in package.json applies.
   unset npm_config_allow_scripts
-  TIDEGATE_SETUP=1 npm ci --global=false --location=project --prefix=. --include=dev --dry-run=false --loglevel=error \
-    </dev/null >&2 || { say "npm ci failed"; exit 1; }
+  TIDEGATE_SETUP=1 npm "$@" --global=false --location=project --prefix=. --include=dev --dry-run=false --loglevel=error \
+    </dev/null >&2
+}
+
+nanomsg_waits() { [ -d node_modules/nanomsg ] && [ ! -e node_modules/nanomsg/build/Release/node_nanomsg.node ]; }
+
+compile_nanomsg() {
+  say "compiling the package nanomsg (nanomsg.log)"
+  run_npm rebuild nanomsg 2>nanomsg.log || say "nanomsg does not compile here; only driver = nanomsg needs it"
+}
+
+# Compiling takes as long as all the rest of a first start.
+driver() {
+  if nanomsg_waits && node dist/main.js check -c "$1" 2>&1 | grep -q 'npm package nanomsg'; then compile_nanomsg; fi
+}
+
+packages() {
+  need_node
+  if has all; then return 0; fi
+  # `npm ci` would first delete the packages of a gateway that `make start` is running.
+  if has start; then
+    if nanomsg_waits; then compile_nanomsg; fi
+    say "npm install, for the tools"
+    run_npm install --no-save && has all && return 0
+  fi
+  say "npm ci"
+  run_npm ci || { say "npm ci failed"; exit 1; }
+}
+
+start_packages() {
+  need_node
+  if has start; then return 0; fi
+  say "npm ci, without the tools for tests"
+  stage=$PWD/node_modules.$$
+  trap 'rm -rf "$stage"' EXIT
+  node scripts/build/packages.mjs stage "$stage" && cd "$stage" || exit 1
+  run_npm ci --ignore-scripts || { say "npm ci failed"; exit 1; }
+  cd ..
+  # The folder itself stays, since it may be a mounted volume.
+  mkdir -p node_modules && find node_modules/ -mindepth 1 -maxdepth 1 -exec rm -rf {} + &&
+    mv "$stage"/node_modules/{*,.bin,.package-lock.json} node_modules/
 }
 
 # To prepare a git URL, npm runs `npm install` in a temporary clone. Under --global that inner npm is global too: it
@@ -68,12 +98,20 @@ undo_global_link() {
   if [ -d node_modules ]; then cp -R node_modules "$installed/" && rm -r node_modules; fi
 }
 
+# npm packs every file with such a name, whatever package.json says.
+refuse_forced_files() {
+  local forced
+  forced=$(ls | grep -iE '^(readme|copying|licen[cs]e)(\..*[^~$])?$' | grep -vxE 'README\.md|LICENSE')
+  [ -z "$forced" ] || { say "npm would also pack $forced: move it away, or use make dist"; exit 1; }
+}
+
 # npm runs `prepare` at the end of every `npm ci`, and twice for a git URL. Standard output belongs to `npm pack`.
 prepare() {
   [ -z "${TIDEGATE_SETUP:-}" ] || return 0
+  case ${npm_command:-} in pack | publish) refuse_forced_files ;; esac
   undo_global_link
   packages
-  [ -f dist/main.js ] && [ -z "$(find src docs scripts README.md package.json -newer dist/main.js | head -1)" ] && return 0
+  [ -f dist/.npmignore ] && [ -z "$(find src docs scripts README.md package.json -newer dist/.npmignore | head -1)" ] && return 0
   node --import tsx scripts/build.ts >&2
 }
 
@@ -138,13 +176,15 @@ python_libraries() {
   fi
   say "installing Python with pynng, numpy and paho-mqtt in .python/, about 280 MB (micromamba.log)"
   rm -rf .python
-  timeout 600 micromamba create -y -q -p "$PWD/.python" -c conda-forge python pynng numpy 'paho-mqtt>=2' </dev/null >micromamba.log 2>&1 ||
+  node scripts/test/time-limit.mjs 600 micromamba create -y -q -p "$PWD/.python" -c conda-forge python pynng numpy 'paho-mqtt>=2' </dev/null >micromamba.log 2>&1 ||
     say "pynng could not be installed (micromamba.log); tests that need it are skipped"
 }
 
 case "${1:-}" in
   packages) packages ;;
+  start) start_packages ;;
+  driver) driver "$2" ;;
   prepare) prepare ;;
   peers) (peers); python_libraries ;;
-  *) say "usage: setup.sh packages|prepare|peers"; exit 64 ;;
+  *) say "usage: setup.sh packages|start|driver FILE|prepare|peers"; exit 64 ;;
 esac

@@ -1,56 +1,49 @@
-// Builds the pages of the console (src/console/web) with vite, and lists the output in pages.json with a compressed
+// Builds the pages of the console (src/console/web) with esbuild, and lists the output in pages.json with a compressed
 // copy of each file. Run by scripts/build.ts and by `npx tsx scripts/build/web.ts`; writes dist/web. The pages load
 // nothing from other hosts.
-import { mkdirSync, renameSync, rmSync } from 'node:fs';
+import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { build } from 'vite';
+import { build } from 'esbuild';
 import { writeList } from './page-list.ts';
 
 const root = path.join(import.meta.dirname, '../..');
+const web = path.join(root, 'src/console/web');
 
-/**
- * Returns the input files, relative to the project root. Overrides NODE_ENV: under a test runner, vite would make a
- * development build with local paths in the pages.
- */
+/** Returns the input files, relative to the project root. */
 async function buildInto(folder: string): Promise<string[]> {
-  const before = process.env.NODE_ENV;
-  process.env.NODE_ENV = 'production';
-  try {
-    return await bundleInto(folder);
-  } finally {
-    if (before === undefined) delete process.env.NODE_ENV;
-    else process.env.NODE_ENV = before;
-  }
-}
-
-async function bundleInto(folder: string): Promise<string[]> {
-  const result = await build({
-    root: path.join(root, 'src/console/web'),
-    configFile: false,
-    mode: 'production',
-    base: './',
-    publicDir: false,
-    logLevel: 'warn',
-    oxc: { jsx: { runtime: 'automatic', importSource: 'preact' } },
-    build: {
-      outDir: folder,
-      emptyOutDir: false,
-      target: ['chrome123', 'firefox121', 'safari17.5'],
-      // Do not inline small images, so that the content security policy can stay strict.
-      assetsInlineLimit: 0,
-      modulePreload: false,
-      sourcemap: false,
-      // Otherwise a slow machine prints a table of the bundler's own times.
-      rolldownOptions: { checks: { bundlerTimings: false } },
-    },
+  const { metafile } = await build({
+    entryPoints: { index: path.join(web, 'main.tsx'), icon: path.join(web, 'icon.svg') },
+    outdir: path.join(folder, 'assets'),
+    entryNames: '[name]-[hash]',
+    chunkNames: '[name]-[hash]',
+    loader: { '.svg': 'copy' },
+    bundle: true,
+    splitting: true,
+    minify: true,
+    format: 'esm',
+    charset: 'utf8',
+    target: ['chrome123', 'firefox121', 'safari17.5'],
+    jsx: 'automatic',
+    jsxImportSource: 'preact',
+    legalComments: 'none',
+    logLevel: 'warning',
+    metafile: true,
+    absWorkingDir: root,
   });
+  const names = Object.keys(metafile.outputs).map((file) => path.basename(file));
+  const built = (form: RegExp): string => {
+    const found = names.filter((name) => form.test(name));
+    if (found.length !== 1) throw new Error(`scripts/build/web.ts: ${found.length} files match ${form}`);
+    return `./assets/${found[0]}`;
+  };
+  const html = readFileSync(path.join(web, 'index.html'), 'utf8')
+    .replace('./icon.svg', built(/^icon-.*\.svg$/))
+    .replace('./main.tsx', built(/^index-.*\.js$/))
+    .replace('</head>', `  <link rel="stylesheet" href="${built(/\.css$/)}">\n  </head>`);
+  writeFileSync(path.join(folder, 'index.html'), html);
   writeList(folder, '/');
-  if (!('output' in result)) throw new Error('scripts/build/web.ts: vite did not return a single build');
-  const chunks = result.output.filter((part) => part.type === 'chunk');
-  return chunks
-    .flatMap((chunk) => chunk.moduleIds)
-    .map((id) => path.relative(root, id.replace(/^\0/, '').split('?')[0]));
+  return Object.keys(metafile.inputs);
 }
 
 /** Builds next to `folder` and replaces it only when complete. Returns the input files. */

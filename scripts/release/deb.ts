@@ -21,10 +21,11 @@ import path from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { wholeProgram } from '../../src/cli/cli.ts';
 import { completionScript, type Shell } from '../../src/cli/completion.ts';
+import { copyShipped, shippedFiles } from '../build/shipped.ts';
 import { manualPages } from '../docs/manual.ts';
 import { installAddons } from './addons.ts';
 import { type Architecture, checkNode } from './bundled-node.ts';
-import { evenRights, installedManifest } from './dist.ts';
+import { evenRights, installedManifest, warnOfEdits } from './dist.ts';
 
 const root = path.join(import.meta.dirname, '../..');
 const release = path.join(root, 'release');
@@ -107,10 +108,7 @@ function put(folder: string, name: string, content: string | Buffer, mode = 0o64
 
 async function fill(tree: string, target: Target): Promise<void> {
   const lib = 'usr/lib/tidegate';
-  cpSync(path.join(root, 'dist'), path.join(tree, lib, 'dist'), {
-    recursive: true,
-    filter: (file) => !file.startsWith(path.join(root, 'dist/types')),
-  });
+  copyShipped(path.join(root, 'dist'), path.join(tree, lib, 'dist'), (name) => !name.startsWith('types/'));
   const main = path.join(tree, lib, 'dist/main.js');
   writeFileSync(main, readFileSync(main, 'utf8').replace(/^#!.*\n/, ''));
   chmodSync(main, 0o644);
@@ -157,9 +155,9 @@ async function fillDocuments(tree: string, target: Target): Promise<void> {
   put(tree, `${doc}/changelog.gz`, packed(debianChangelog(name)));
   put(tree, `${doc}/NEWS.gz`, packed(readFileSync(path.join(root, 'CHANGELOG.md'), 'utf8')));
   put(tree, `usr/share/lintian/overrides/${name}`, overrides(target));
-  cpSync(path.join(root, 'etc/examples'), path.join(tree, doc, 'examples'), { recursive: true });
+  copyShipped(path.join(root, 'etc'), path.join(tree, doc), (name) => name.startsWith('examples/'));
   evenRights(path.join(tree, doc));
-  for (const file of readdirSync(path.join(root, 'etc')).filter((one) => one.startsWith('tidegate.reference')))
+  for (const file of shippedFiles(path.join(root, 'etc')).filter((one) => /^tidegate\.(?:reference|schema)/.test(one)))
     put(tree, `${doc}/examples/${file}`, readFileSync(path.join(root, 'etc', file)));
 }
 
@@ -285,6 +283,7 @@ const wanted = process.argv.slice(2);
 const targets = TARGETS.filter(({ arch }) => wanted.length === 0 || wanted.includes(arch));
 if (targets.length === 0) throw new Error(`choose from: ${TARGETS.map(({ arch }) => arch).join(', ')}`);
 mkdirSync(release, { recursive: true });
+warnOfEdits();
 const seconds = epoch();
 for (const target of targets) {
   const name = await build(target, seconds);

@@ -2,10 +2,11 @@
 // Run by `make dist`, after `make build`. Without the development packages in it, `npm install PACKAGE` inside the
 // unpacked folder installs that one package and nothing else. For each processor among the arguments, also packs
 // release/tidegate-<version>-linux-<processor>.tar.gz, which contains the optional packages and so needs no npm.
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { copyShipped } from '../build/shipped.ts';
 import { installAddons } from './addons.ts';
 import type { Architecture } from './bundled-node.ts';
 
@@ -27,6 +28,15 @@ export function evenRights(folder: string): void {
   }
 }
 
+/** The lists keep other files out, but a password may also have been typed into a file that is shipped. */
+export function warnOfEdits(): void {
+  const words = ['diff', '--name-only', '--relative', 'HEAD', '--', 'etc'];
+  const { status, stdout } = spawnSync('git', words, { cwd: root, encoding: 'utf8' });
+  if (status !== 0) return;
+  for (const name of stdout.match(/.+/g) ?? [])
+    console.error(`warning: ${name} has local changes, which may be packed`);
+}
+
 /** The time that npm gives to every file, so that an archive is reproducible. */
 const FILE_TIME = '1985-10-26T08:15:00Z';
 
@@ -46,7 +56,11 @@ if (process.argv[1] !== undefined && import.meta.url === pathToFileURL(process.a
   rmSync(stage, { recursive: true, force: true });
   mkdirSync(stage, { recursive: true });
   const { files, version } = JSON.parse(installedManifest()) as { files: string[]; version: string };
-  for (const name of files) cpSync(path.join(root, name), path.join(stage, name), { recursive: true });
+  warnOfEdits();
+  for (const name of files) {
+    const copy = statSync(path.join(root, name)).isDirectory() ? copyShipped : cpSync;
+    copy(path.join(root, name), path.join(stage, name));
+  }
   writeFileSync(path.join(stage, 'package.json'), installedManifest());
   evenRights(stage);
   execFileSync('npm', ['pack', '--silent', '--pack-destination', release], { cwd: stage, stdio: 'inherit' });

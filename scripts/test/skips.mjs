@@ -3,7 +3,7 @@
 // machine. Put the reason in parentheses in the title of the test or of an enclosing group. Plain JavaScript: it must
 // work without node_modules.
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 
 /** Keyword in a reason, the program it refers to, and the Debian package that provides it. */
 const PROGRAMS = [
@@ -52,6 +52,10 @@ function judge(names) {
 }
 
 const [file, mode] = process.argv.slice(2);
+if (!existsSync(file)) {
+  console.error('The tests did not run to their end; the reason is above.');
+  process.exit(1);
+}
 const report = JSON.parse(readFileSync(file, 'utf8'));
 const rows = new Map();
 for (const suite of report.testResults) {

@@ -47,7 +47,8 @@ export async function loadLibrary(): Promise<Library> {
     const why = errorText(error).split('\n', 1)[0];
     throw new GatewayError(
       'SP-DRIVER',
-      `driver = nanomsg needs the npm package nanomsg, built for this Node (${why}); driver = native needs nothing`,
+      `driver = nanomsg needs the npm package nanomsg, built for this Node (${why}); ` +
+        '`npm rebuild nanomsg` builds it, and driver = native needs nothing',
       error,
     );
   }

@@ -94,3 +94,16 @@ it('the package has no dependencies and includes the licences of all bundled cod
     expect.arrayContaining(['@iarna/toml', 'hono', 'mqtt', 'pino', 'preact', 'ws']),
   );
 });
+
+it.each([
+  "createGateway({ hocon: 'mqtt.max_qos = many' })",
+  "createGateway({ hocon: 'a {' })",
+  "await createGateway({ tree: {} }).publish('a/#', 'x')",
+])('the uncaught error of %s fits on a screen', (call) => {
+  writeFileSync(path.join(folder, 'program.js'), `import { createGateway } from 'tidegate';\n${call};\n`);
+  const { status, stderr } = spawnSync(process.execPath, ['program.js'], { cwd: folder, encoding: 'utf8' });
+  expect(status).toBe(1);
+  expect(stderr).toMatch(/^(?:\w+ \[)?(?:Gateway|Config)Error\b/m);
+  const rows = stderr.split('\n').reduce((sum, line) => sum + (Math.ceil(line.length / 120) || 1), 0);
+  expect(rows, stderr).toBeLessThan(50);
+});

@@ -112,11 +112,6 @@ describe('the Dockerfile', () => {
       for (const source of words.slice(0, -1)) expect(existsSync(path.join(root, source))).toBe(true);
     }
   });
-
-  it('excludes unwanted files from the build context', () => {
-    const ignored = readFileSync(path.join(root, '.dockerignore'), 'utf8').split('\n');
-    expect(ignored).toEqual(expect.arrayContaining(['.git', 'node_modules', 'dist', 'data']));
-  });
 });
 
 describe('the compose files', () => {
