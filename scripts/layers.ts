@@ -82,7 +82,7 @@ const COMMENTED = /\.(?:tsx?|[cm]?js|c|py|sh)$/;
 const TYPE_CYCLE_FILES = 3;
 
 /** May keep state that all gateways of a process share: the helper for name lookups, libc, and a read of /proc. */
-const PROCESS_WIDE: readonly string[] = ['outbound/lookup.ts', 'base/system/libc.ts', 'transport/liveness.ts'];
+const PROCESS_WIDE: readonly string[] = ['outbound/lookup.ts', 'base/system/libc.ts', 'transport/peer/tcp-table.ts'];
 
 /** Files that run at import time by design: the command, and worker threads. */
 function isEntry(file: string): boolean {

@@ -228,8 +228,16 @@ export interface BridgeInstance {
   change(options: BridgeOptions): boolean;
   /** Undoes take(). Until then it queues messages, even after stop(). */
   leave(): void;
-  /** Takes nothing more from its peers and starts no job. Waits up to `deadlineMs` for the replies that are due. */
-  stopInput(deadlineMs: number): Promise<void> | void;
+  /** Takes nothing more from its peers but replies, and starts no job that a store keeps. */
+  stopInput(): void;
+  /** Whether replies are due, or jobs wait that would end with the process. */
+  readonly busy?: boolean;
+  /** Whether its jobs wait only in memory. */
+  readonly hasUnstoredWork?: boolean;
+  /** Call when the time for replies is over. Gives up those that are still due. */
+  endReplies?(): Promise<void>;
+  /** Whether a stop that does not wait for its peers would repeat or lose messages. */
+  readonly waitsForPeers?: boolean;
   /** Drains the queue for up to `deadlineMs`, and closes. `replaced`: another instance takes over the queue. */
   stop(deadlineMs: number, replaced: boolean): Promise<void>;
   status(): BridgeStatus;

@@ -1,5 +1,6 @@
 // Owns all NNG and MQTT bridges: starts, stops, adds, changes and removes them at run time. Changes to a bridge are
 // serialized and never affect another bridge. Failures are reported as state, not thrown.
+import { waitWhile } from '../base/clock.ts';
 import type { Drops } from '../base/drops.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
 import type { Service } from '../base/service.ts';
@@ -14,6 +15,8 @@ import { type BridgeParts, queueName } from './nng/link.ts';
 const CHANGE_DEADLINE_MS = 1000;
 /** Drain time for a bridge that is removed or disabled: its last chance to deliver. */
 const REMOVE_DEADLINE_MS = 3000;
+/** For both, if it waits for its peers: as long as at a stop. */
+const PEERS_DEADLINE_MS = 5000;
 /** A disabled bridge does not have these series, as after a start: their zeros would keep its alerts firing. */
 const LINK_GAUGES = [BRIDGE_METRICS.connected, BRIDGE_METRICS.stalled, BRIDGE_METRICS.peers];
 
@@ -54,13 +57,29 @@ export class Supervisor implements Service {
 
   /** The first step of a stop. Open jobs finish while all receivers of their results are still there. */
   async stopInput(deadlineMs: number): Promise<void> {
-    await this.withEach((instance) => instance.stopInput(deadlineMs));
+    await this.withEach((instance) => instance.stopInput());
+    // One worker's result may be another's job, so none ends before all are idle.
+    await this.untilIdle(deadlineMs);
+    await this.withEach((instance) => instance.endReplies?.());
+  }
+
+  get hasUnstoredWork(): boolean {
+    return [...this.entries.values()].some(({ instance }) => instance?.hasUnstoredWork);
+  }
+
+  private untilIdle(deadlineMs: number): Promise<void> {
+    const entries = [...this.entries.values()];
+    return waitWhile(this.parts.clock, deadlineMs, () => entries.some(({ instance }) => instance?.busy));
   }
 
   async stop(deadlineMs: number): Promise<void> {
     if (this.state === 'stopped') return;
     this.state = 'stopped';
-    await this.withEach((instance) => instance.stop(deadlineMs, false));
+    const { clock } = this.parts;
+    const endMs = clock.mono() + deadlineMs;
+    // Wills have come since stopInput(), and the results of their jobs need the other bridges.
+    await this.untilIdle(deadlineMs / 2);
+    await this.withEach((instance) => instance.stop(Math.max(0, endMs - clock.mono()), false));
     // Last, so that whatever was published meanwhile waits in the queues, as it would after a kill.
     for (const entry of this.entries.values()) {
       entry.instance?.leave();
@@ -154,7 +173,7 @@ export class Supervisor implements Service {
       const { instance } = entry;
       entry.instance = null;
       instance?.leave();
-      await instance?.stop(REMOVE_DEADLINE_MS, false);
+      await drain(instance, false);
       // A bridge of the same name may have been added meanwhile; keep its metrics.
       if (this.entries.has(key)) return;
       if (type === 'mqtt') this.parts.mqtt?.forget(name, false);
@@ -195,7 +214,7 @@ export class Supervisor implements Service {
     instance?.leave();
     next?.take();
     entry.successor = next;
-    await instance?.stop(next === null ? REMOVE_DEADLINE_MS : CHANGE_DEADLINE_MS, next !== null);
+    await drain(instance, next !== null);
     entry.instance = next;
     entry.successor = null;
     if (next === null)
@@ -239,6 +258,11 @@ export class Supervisor implements Service {
     });
     return entry.busy;
   }
+}
+
+async function drain(instance: BridgeInstance | null, replaced: boolean): Promise<void> {
+  const usualMs = replaced ? CHANGE_DEADLINE_MS : REMOVE_DEADLINE_MS;
+  await instance?.stop(instance.waitsForPeers ? PEERS_DEADLINE_MS : usualMs, replaced);
 }
 
 function newEntry(options: BridgeOptions): Entry {

@@ -340,8 +340,11 @@ export interface Engine extends Broker {
   bridgeStatus(client: ClientStatus, online: boolean, retain: boolean): void;
   /** The retained messages that may leave the gateway now; those whose check is pending are left out. */
   releasedRetained(topicFilter: string, receiver: string): Iterable<Message>;
-  /** Stops reading the clients that have no subscription, and so need not acknowledge anything; native engine only. */
-  stopPublishers?(): void;
+  /**
+   * Stops reading the clients that have no subscription, and so need not acknowledge anything; native engine only.
+   * @param all the messages of the others are no longer acknowledged either, so they stay with their publishers
+   */
+  stopPublishers?(all: boolean): void;
   /** Applies new limits to future connections and checks. */
   setLimits(limits: SessionLimits): void;
   /** Replaces the topic and payload policies; native engine only. */

@@ -81,6 +81,8 @@ export interface Part {
   stop?(deadlineMs: number): Promise<void> | void;
   /** How long past the deadline a stop waits for it, if not GRACE_MS. */
   readonly graceMs?: number;
+  /** However long its stop takes, the parts after it get at least this share of the deadline. */
+  readonly leavesShare?: number;
   /** What it could not set up yet. While there is any, the part is prepared again from time to time. */
   pending?(): readonly Degradation[];
   /** Other faults, which end without a change. */
@@ -133,12 +135,14 @@ export class Lifecycle {
 
   async stop(deadlineMs: number): Promise<void> {
     const { clock } = this.common;
-    const endMs = clock.mono() + deadlineMs;
+    let endMs = clock.mono() + deadlineMs;
     this.stopping = true;
     // A change under way would open things behind the stop's back.
     await within(clock, deadlineMs + GRACE_MS, this.changing);
-    for (const part of this.parts.toReversed())
+    for (const part of this.parts.toReversed()) {
       if (this.running.delete(part)) await this.stopPart(part, Math.max(0, endMs - clock.mono()));
+      endMs = Math.max(endMs, clock.mono() + deadlineMs * (part.leavesShare ?? 0));
+    }
   }
 
   private async transact(whole: Loaded, options: ChangeOptions, decided: Decided): Promise<Effects> {

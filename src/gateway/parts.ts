@@ -40,9 +40,10 @@ import { QueuesPart } from './queues.ts';
 import type { RunningConfig } from './running.ts';
 import { checkDescriptors } from './transports.ts';
 
-/** The shares of the time that a stop has left, for open jobs and then for clients. Bridges go on sending meanwhile. */
-const JOBS_SHARE = 0.5;
+/** The share of the time that a stop has left after the open jobs. Bridges go on sending meanwhile. */
 const CLIENTS_SHARE = 0.6;
+/** Open jobs may take the whole time of a stop. Their results then get this share of it on top. */
+const OUTPUTS_SHARE = 0.5;
 
 /** What the gateway gives its parts. */
 export interface Surroundings {
@@ -150,8 +151,8 @@ export class PartList {
 
   /** Takes no new input, and lets what is under way finish while all its receivers still listen. */
   async stopInput(deadlineMs: number): Promise<void> {
-    this.engine.broker.stopPublishers?.();
-    await this.bridges.supervisor?.stopInput(deadlineMs * JOBS_SHARE);
+    this.engine.broker.stopPublishers?.(this.bridges.supervisor?.hasUnstoredWork === true);
+    await this.bridges.supervisor?.stopInput(deadlineMs);
     this.rules.releaseThrottled();
   }
 
@@ -214,11 +215,14 @@ export class PartList {
         () => {},
         (deadlineMs) => broker().stopClients(deadlineMs * CLIENTS_SHARE),
       ),
-      startStop(
-        'input',
-        () => {},
-        (deadlineMs) => this.stopInput(deadlineMs),
-      ),
+      {
+        ...startStop(
+          'input',
+          () => {},
+          (deadlineMs) => this.stopInput(deadlineMs),
+        ),
+        leavesShare: OUTPUTS_SHARE,
+      },
       this.load,
       this.listeners,
       this.proxies,

@@ -62,7 +62,6 @@ export function spTransports(network: MemoryNetwork, own: ProgramTransports = {}
       if (target.kind === 'program') return dialProgram(own, target.name, timeoutMs);
       return dial(target, { timeoutMs, network, maxMessageBytes: maxMessage, framed: true });
     },
-    isUnanswered: async (connection) => (await import('../transport/liveness.ts')).isUnanswered(connection),
   };
 }
 

@@ -155,8 +155,8 @@ export class EmbeddedGateway {
   async stop(deadlineMs = STOP_MS): Promise<void> {
     const sockets = [...this.sockets];
     const stopAll = (some: SpSocket[]): Promise<unknown> => Promise.all(some.map((one) => one.stop(deadlineMs)));
-    // The program's receivers stay until the open jobs have published their results.
-    await stopAll(sockets.filter(({ protocol }) => protocol !== 'sub0' && protocol !== 'pull0'));
+    // The program's workers and receivers stay until the open jobs have published their results.
+    await stopAll(sockets.filter(({ protocol }) => !['sub0', 'pull0', 'rep0'].includes(protocol)));
     await this.gateway.stopInput(deadlineMs);
     this.client?.close();
     this.client = null;

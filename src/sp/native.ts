@@ -19,6 +19,7 @@ import type { Host, Pattern, ProtocolRow, SpPeer } from './pattern.ts';
 import { Pipe } from './pipe.ts';
 import type { Framing, PipeContext, PipeOwner } from './pipe-owner.ts';
 import { PROTOCOLS } from './protocol.ts';
+import { SilentPeers } from './silent-peers.ts';
 import type {
   EndpointView,
   OnDisplaced,
@@ -50,10 +51,6 @@ export interface NativeParts {
 const READ_BYTES = 65_536;
 /** NNG_OPT_REQ_RESENDTIME. */
 const RESEND_MS = 60_000;
-/** When a second peer asks for a pair, the first is checked this often, and closed after some misses in a row. */
-const CHECK_MS = 1000;
-const CHECKS = 8;
-const MISSES = 4;
 
 /** Reserves memory for partial frames; refuses once the total exceeds the limit. */
 function claimOn({ ledger, frameBytes }: NativeParts, largest: number): Claim {
@@ -105,8 +102,8 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
   readonly clock: Clock;
   readonly overflow: Overflow;
   readonly sendBuffer: number;
-  readonly resendMs: number;
-  readonly window: number;
+  resendMs: number;
+  window: number;
   readonly skipsOversize: boolean;
   readonly row: ProtocolRow;
   private readonly pattern: Pattern;
@@ -121,8 +118,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
   readonly peers: Pipe[] = [];
   private lastId = 0;
   private paused = false;
-  /** The peer of a pair that is being checked for signs of life. */
-  private doubted: Pipe | null = null;
+  private readonly silent: SilentPeers;
   private displacedHandler: OnDisplaced | null = null;
   private emptied: (() => void) | null = null;
 
@@ -144,6 +140,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     const claim = claimOn(parts, options.recvMaxSize);
     const limits = (kernelBytes: number): BacklogLimits => queueLimits(options, parts, kernelBytes);
     this.pipeContext = { row, options, limits, clock, turn, pool, owner: this, claim, source: new WordView(), common };
+    this.silent = new SilentPeers(this.pipeContext);
     this.endpointContext = {
       row,
       options,
@@ -251,6 +248,10 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     return this.peers.reduce((sum, { connection }) => sum + kernelBytesOf(connection.kind), 0);
   }
 
+  get waitsForPeers(): boolean {
+    return this.peers.some((pipe) => pipe.dependsOnReading);
+  }
+
   liftSendLimits(): void {
     for (const { connection } of this.peers) connection.liftSendLimit?.();
   }
@@ -267,6 +268,12 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
   requestFrom(pipe: PipeView, body: Uint8Array, asking: ReplyHandler): (() => void) | null {
     if (!this.takes(pipe, body.length + this.row.headerBytes)) return null;
     return this.pattern.requestFrom?.(pipe, body, asking) ?? null;
+  }
+
+  limitRequests(window: number, resendMs: number): void {
+    this.window = window;
+    this.resendMs = resendMs;
+    this.pattern.peerReady?.();
   }
 
   onRequest(handler: OnRequest): void {
@@ -297,9 +304,10 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     this.pattern.stop?.();
     const endpoints = [...this.byUrl.values()];
     const stopped = Promise.all(endpoints.map((endpoint) => endpoint.stop()));
-    for (const pipe of [...this.all.keys()]) pipe.finish();
+    for (const pipe of [...this.all.keys()]) pipe.finish(deadlineMs);
     if (this.all.size > 0) await this.untilEmpty(deadlineMs);
     for (const pipe of [...this.all.keys()]) pipe.destroy('stopped');
+    this.silent.closeSetAside();
     await stopped;
     this.state = 'stopped';
     this.byUrl.clear();
@@ -315,15 +323,13 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
 
   pipeUp(pipe: Pipe): void {
     const endpoint = this.all.get(pipe);
+    this.silent.doubtBecauseOf(pipe);
     if (this.row.single && this.peers.length > 0) {
       // As in nng, a pair keeps its first peer and refuses others.
       pipe.refuse('second-peer');
-      this.doubt(this.peers[0]);
       return;
     }
-    // The old pipe of a peer that has restarted would take its turns, and those messages would arrive late.
-    if (this.protocol === 'push0' && !pipe.isLocal)
-      for (const old of this.peers) if (old.connection.remoteAddress === pipe.connection.remoteAddress) old.probe();
+    this.silent.add(pipe);
     this.peers.push(pipe);
     if (this.paused) pipe.pause();
     if (endpoint instanceof DialEndpoint) endpoint.pipeUp();
@@ -336,7 +342,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     const at = this.peers.indexOf(pipe);
     if (at < 0) return;
     this.peers.splice(at, 1);
-    this.tell({ kind: 'pipe-down', pipe, reason });
+    this.tell({ kind: 'pipe-down', pipe, reason, ...(pipe.awaitsClose ? { closedFirst: true } : {}) });
     if (this.state === 'open') this.pattern.peerGone?.(pipe);
     // Its full queue may have been blocking sends to the others.
     this.pipeRoom();
@@ -345,6 +351,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
   pipeDown(pipe: Pipe, reason: string): void {
     const endpoint = this.all.get(pipe);
     this.all.delete(pipe);
+    this.silent.remove(pipe);
     if (endpoint instanceof DialEndpoint) endpoint.pipeDown(reason);
     if (this.all.size === 0) this.emptied?.();
   }
@@ -394,22 +401,6 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     return false;
   }
 
-  /** A second peer may be the first one, back from another address. */
-  private doubt(pipe: Pipe): void {
-    if (this.doubted === pipe || pipe.isLocal) return;
-    this.doubted = pipe;
-    void this.check(pipe, CHECKS, 0);
-  }
-
-  private async check(pipe: Pipe, left: number, missed: number): Promise<void> {
-    const unanswered = await this.parts.transports.isUnanswered?.(pipe.connection).catch(() => false);
-    const misses = unanswered === true ? missed + 1 : 0;
-    if (misses >= MISSES) pipe.vanished();
-    else if (pipe.receiving && (left > 0 || misses > 0))
-      this.clock.after(CHECK_MS, () => void this.check(pipe, left - 1, misses));
-    else if (this.doubted === pipe) this.doubted = null;
-  }
-
   private add(url: string, make: (parsed: SpUrl) => Endpoint): void {
     if (this.state !== 'open' || this.byUrl.has(url)) return;
     const endpoint = make(parseSpUrl(url));
@@ -425,13 +416,14 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     const { scheme } = endpoint.parsed;
     const framing: Framing =
       scheme === 'ws' || scheme === 'wss' ? 'message' : scheme === 'ipc' || scheme === 'abstract' ? 'ipc' : 'tcp';
-    const pipe = new Pipe(++this.lastId, endpoint.url, connection, framing, this.pipeContext);
+    const pipe = new Pipe(++this.lastId, endpoint, connection, framing, this.pipeContext);
     this.all.set(pipe, endpoint);
-    pipe.start(endpoint.mode === 'dial');
+    pipe.start();
   }
 
   private refused(url: string, remote: string, reason: string, size?: number, hint?: string): void {
     this.stats.refused++;
+    if (reason === 'full' || reason === 'descriptors') this.silent.makeRoom();
     const limit = size === undefined ? {} : { size, limit: this.options.recvMaxSize };
     this.tell({ kind: 'refused', url, remote, reason, ...limit, hint });
   }

@@ -24,7 +24,7 @@ export interface PipeView {
   readonly queuedBytes: number;
   /** Bytes that the operating system has taken, or with receipts the peer's machine; absent without a socket. */
   readonly wireBytes?: number;
-  /** While output waits for a peer whose machine answers: how many of those it has not read. null = unknown. */
+  /** While output waits for a peer whose machine answers: the most of those that it has not read. null = unknown. */
   readonly unreadBytes?: number | null;
   readonly messagesSent: number;
   readonly messagesReceived: number;

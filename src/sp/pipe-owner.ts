@@ -22,7 +22,7 @@ export interface PipeOwner {
   pipeUp(pipe: Pipe): void;
   /** The pipe takes no more messages, although its connection may take a while to close. May be called again. */
   pipeLeft(pipe: Pipe, reason: string): void;
-  /** Called exactly once, from any state. */
+  /** The pipe has closed, from any state, or has been set aside. In that case it is called again at the close. */
   pipeDown(pipe: Pipe, reason: string): void;
   pipeRefused(pipe: Pipe, reason: string, size?: number, hint?: string): void;
   /** Whether messages above the size limit are skipped and reported to pipeOversize(); if not, they close the pipe. */

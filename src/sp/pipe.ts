@@ -20,20 +20,19 @@ import { CountingSink } from './counting-sink.ts';
 import { FrameQueue, type FrameQueueUser, LOST } from './frame-queue.ts';
 import { MessageWriter } from './message-writer.ts';
 import { type PipeView, type Receipt, type SpPeer, UNLABELLED } from './pattern.ts';
+import { PendingOutput } from './pending-output.ts';
 import type { Framing, PipeContext } from './pipe-owner.ts';
 import { PipeReader } from './pipe-reader.ts';
 import { Receipts } from './receipts.ts';
-import { RemoteOutput } from './remote-output.ts';
+import type { EndpointView } from './sp.ts';
 import { IPC_HEADER_BYTES, TCP_HEADER_BYTES, writeFrameHeader } from './wire.ts';
 
 /** Extra allowance per turn for a caught-up peer whose transport reports progress only after the turn. */
 const TURN_BYTES = 1_048_576;
 /** How long after a peer's end of output its reset may follow, which tells that it left data unread. */
 const RESET_MS = 100;
-/** Idle time before TCP keep-alive probes on a pair, where a vanished peer blocks its successor. */
-const PAIR_KEEP_ALIVE_MS = 3000;
-/** The shortest idle time that can be set, and the usual one. */
-const [PROBE_MS, KEEP_ALIVE_MS] = [1000, 60_000];
+/** Where the kernel shows only whole writes, this many frames in each tell a slow peer from one that hangs. */
+const FRAMES_PER_WRITE = 8;
 /**
  * A dialer of nanomsg 1.1 that refuses a frame keeps what it had read ahead of the body, and takes that for the
  * greeting of its next connections. So the first frame above its default limit is announced: the body follows the
@@ -48,6 +47,14 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   readonly since: number;
   /** Whether the peer is on this machine, and so cannot vanish unnoticed. */
   readonly isLocal: boolean;
+  readonly dialed: boolean;
+  /**
+   * Whether a message is safe only once the peer's program has read it. A pair's peer answers, and its library gives up
+   * all unread frames when a write fails. A listening pull0 would mix them with those of our next connection.
+   */
+  readonly dependsOnReading: boolean;
+  /** False while the peer's machine is known not to answer. */
+  reachable = true;
   dirty = false;
   state: 'greeting' | 'up' | 'ending' | 'closed' = 'greeting';
   messagesSent = 0;
@@ -81,11 +88,16 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   private overTurn = -1;
   private overBytes = 0;
   private closing = '';
+  /** Set while a pair's peer works through our last frames. */
+  private hearsLastAnswers = false;
+  private graceMs: number | undefined;
+  /** Whether writes are limited to FRAMES_PER_WRITE; null until one has more than a single frame. */
+  private writesSmall: boolean | null = null;
   /** A longer frame is announced. 0 while a body is withheld, so that send() needs only this one check. */
   private plainBytes = Number.POSITIVE_INFINITY;
   private withheld: { readonly body: Buffer; readonly timer: Timer } | null = null;
 
-  constructor(id: number, url: string, connection: Connection, framing: Framing, context: PipeContext) {
+  constructor(id: number, { url, mode }: EndpointView, connection: Connection, framing: Framing, context: PipeContext) {
     this.id = id;
     this.url = url;
     this.connection = connection;
@@ -96,6 +108,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     // Inside the process nothing is lost unseen.
     this.receipts = new Receipts(context.clock, connection.kind !== 'memory');
     const { row } = context;
+    this.dialed = mode === 'dial';
+    this.dependsOnReading = row.single || (this.dialed && row.word === 'push');
     this.hopBytes = row.hops ? 4 : 0;
     this.overhead = (framing === 'ipc' ? IPC_HEADER_BYTES : TCP_HEADER_BYTES) + this.hopBytes;
     this.window = Math.min(WINDOW_BYTES, context.options.sendBuffer);
@@ -114,7 +128,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
 
   /** Whether incoming messages are still delivered. */
   get receiving(): boolean {
-    return this.state === 'up' && this.closing === '';
+    return (this.state === 'up' && this.closing === '') || this.hearsLastAnswers;
   }
 
   /** Bytes pending for this peer, excluding those the kernel has taken. */
@@ -122,8 +136,21 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     return this.queue.bytes + this.unconfirmed() + (this.withheld?.body.length ?? 0);
   }
 
-  get reachable(): boolean {
-    return this.receipts.remote?.reachable !== false;
+  /** Whether a close that is lost on the line would cut the peer off for good: see silent-peers.ts. */
+  get mustHearClose(): boolean {
+    return !this.isLocal && (!this.dialed || this.context.row.single);
+  }
+
+  /** Whether the machine of another peer answers. */
+  get hasStandIn(): boolean {
+    return this.context.owner.peers.some((peer) => peer !== this && peer.reachable);
+  }
+
+  /** Whether an orderly end is waiting for the peer to show, by its own close, that it has read everything. */
+  get awaitsClose(): boolean {
+    const peer = this.graceMs !== undefined && this.dependsOnReading ? this.connection.peerState : undefined;
+    // What the library of a pair has read is not safe yet.
+    return this.messagesSent > 0 && peer?.hasClosed === false && (this.context.row.single || peer.unreadBytes() !== 0);
   }
 
   get keepsUp(): boolean {
@@ -141,9 +168,11 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   /** A plain snapshot, with no references to the pipe. */
   view(): PipeView {
     const { id, url, remote, since, queuedBytes, messagesSent, messagesReceived, dropped } = this;
-    const { sentBytes } = this.connection;
-    const pending = (this.receipts.remote && this.connection.unacknowledgedBytes?.()) ?? 0;
-    const unread = queuedBytes + pending > 0 && this.reachable ? (this.connection.unreadBytes?.() ?? null) : 0;
+    const { sentBytes, peerState: peer, tls } = this.connection;
+    const isFollowed = this.receipts.pending !== null;
+    const pending = isFollowed && !this.isLocal ? (peer?.unacknowledgedBytes() ?? 0) : 0;
+    const isWaiting = queuedBytes + pending > 0 || (isFollowed && this.isLocal);
+    const unread = !isWaiting || !this.reachable ? 0 : tls === null ? (peer?.unreadBytes() ?? null) : null;
     return {
       id,
       url,
@@ -154,14 +183,13 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
       messagesReceived,
       dropped,
       wireBytes: sentBytes && Math.max(0, sentBytes - pending),
-      unreadBytes: unread,
+      unreadBytes: unread && Math.max(0, unread - pending),
     };
   }
 
   /** Sends the greeting and starts reading. */
-  start(dialed: boolean): void {
-    const { connection } = this;
-    if (this.context.row.single) connection.probeAfter?.(PAIR_KEEP_ALIVE_MS);
+  start(): void {
+    const { connection, dialed } = this;
     if (!dialed && (connection.kind === 'tcp' || connection.kind === 'unix'))
       this.plainBytes = STOCK_LIMIT_BYTES + this.overhead - this.hopBytes;
     connection.onClose((reason) => this.closed(reason));
@@ -169,16 +197,17 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.reader.start(connection, dialed);
   }
 
-  /** Has TCP probe an idle peer now. If its machine has restarted, the answer is a reset. */
-  probe(): void {
-    this.connection.probeAfter?.(PROBE_MS);
-    this.context.clock.after(PROBE_MS, () => this.connection.probeAfter?.(KEEP_ALIVE_MS));
+  checkReachable(): void {
+    const reachable = this.connection.peerState?.answers() !== false;
+    if (reachable === this.reachable) return;
+    this.reachable = reachable;
+    this.context.owner.pipeRoom();
   }
 
   receipt(): Receipt {
-    const { last, context } = this;
-    if (!this.isLocal && this.receipts.remote === null)
-      this.receipts.follow(new RemoteOutput(this.connection, context.clock, context.owner));
+    const { last, receipts, connection } = this;
+    if (receipts.pending === null && (!this.isLocal || this.dependsOnReading) && connection.peerState !== undefined)
+      receipts.follow(new PendingOutput(this, connection.peerState, this.context.clock));
     if (typeof last === 'number') return this.receipts.issue(this.sentBytes, last);
     return last === null ? LOST : this.queue.track();
   }
@@ -189,7 +218,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
 
   /** Whether a body of `bytes` would be sent immediately: the queue is empty and the window has room. */
   takes(bytes: number): boolean {
-    return !this.held && this.reachable && this.takesAhead(bytes);
+    return this.state === 'up' && !this.held && this.reachable && this.takesAhead(bytes);
   }
 
   /** The same for sendAhead(). */
@@ -269,12 +298,15 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.context.turn.touch(this);
   }
 
-  /** Drains the queue, then ends the connection. The socket destroys it on timeout. */
-  finish(): void {
+  /** Drains the queue, then ends the connection. The socket destroys it after `graceMs`. */
+  finish(graceMs: number): void {
     if (this.state === 'greeting') this.destroy('stopped');
     if (this.state !== 'up') return;
     this.hurry(Number.POSITIVE_INFINITY);
-    this.connection.liftSendLimit?.(this.context.row.receives && this.messagesSent > 0 ? 'messages' : 'nothing');
+    this.graceMs = graceMs;
+    this.hearsLastAnswers = this.awaitsClose && this.context.row.single && !this.paused;
+    const answers = this.context.row.receives && this.messagesSent > 0;
+    this.connection.liftSendLimit?.(this.awaitsClose ? 'close' : answers ? 'messages' : 'nothing');
     this.held = false;
     this.state = 'ending';
     this.closing = 'stopped';
@@ -291,15 +323,17 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.leave(this.closing);
   }
 
-  /** Closes a peer whose machine no longer answers. */
-  vanished(): void {
+  /** Gives up a peer whose machine no longer answers, but leaves its connection open. */
+  setAside(): void {
+    this.closing ||= 'the peer no longer answers';
     this.receipts.close(false);
-    this.destroy('the peer no longer answers');
+    this.leave(this.closing);
+    this.context.owner.pipeDown(this, this.closing);
   }
 
   /** Closes the peer for invalid input. */
   refuse(reason: string, size?: number, hint?: string): void {
-    if (this.state === 'closed' || this.closing !== '') return;
+    if (this.state === 'closed' || (this.closing !== '' && !this.hearsLastAnswers)) return;
     this.closing = hint === undefined ? reason : `${reason}: ${hint}`;
     this.context.owner.pipeRefused(this, reason, size, hint);
     // Our own greeting may not have left yet, and the peer needs it to name the mistake too.
@@ -331,7 +365,9 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     if (this.state === 'up') this.context.owner.pipeRoom();
     else if (this.state === 'ending' && queue.frames === 0) {
       writer?.flush();
-      this.connection.end();
+      // A WebSocket has no half close.
+      if (this.hearsLastAnswers && writer !== null) this.connection.shutdown();
+      else this.connection.end(this.graceMs);
     }
   }
 
@@ -349,7 +385,12 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   /** Moves up to `most` queued frames to the transport, as far as the window allows. */
   private drain(most: number): void {
     const { queue, writer, messages } = this;
-    if (writer !== null) queue.moveTo(writer, this.keepsUp ? this.window : 0, most);
+    if (writer !== null && most > 1 && this.needsSmallWrites())
+      do {
+        queue.moveTo(writer, this.keepsUp ? this.window : 0, FRAMES_PER_WRITE);
+        writer.flush();
+      } while (queue.frames > 0 && writer.queuedBytes === 0);
+    else if (writer !== null) queue.moveTo(writer, this.keepsUp ? this.window : 0, most);
     else if (messages !== null)
       for (let left = most; left > 0 && queue.frames > 0 && messages.pendingBytes < this.window; left--)
         messages.write(queue.takeBody());
@@ -373,6 +414,19 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
       if (shared !== null) writer.refer(shared, start, end);
     }
     this.wrote(total);
+    if (
+      this.messagesSent % FRAMES_PER_WRITE === 0 &&
+      (this.writesSmall ?? (this.unconfirmed() > total && this.needsSmallWrites()))
+    )
+      writer?.flush();
+  }
+
+  private needsSmallWrites(): boolean {
+    if (this.writesSmall === null) {
+      this.writesSmall = this.connection.peerState?.showsOnlyWholeWrites() === true;
+      if (this.writesSmall) this.connection.keepWritesApart?.();
+    }
+    return this.writesSmall;
   }
 
   /** @param error set if the bytes were lost with the connection */
@@ -483,7 +537,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   private peerEnded(): void {
     if (this.closing === '') this.closing = 'closed by peer';
     this.writer?.flush();
-    if (this.receipts.peerEnded()) this.resetTimer = this.context.clock.after(RESET_MS, () => this.end());
+    if (this.receipts.peerEnded() && this.state !== 'ending')
+      this.resetTimer = this.context.clock.after(RESET_MS, () => this.end());
     else this.end();
     this.leave(this.closing);
   }
@@ -496,6 +551,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   /** Stops being a peer as soon as writes would be lost, so that messages wait or go to others. */
   private leave(reason: string): void {
     const lost = this.queue.frames;
+    this.hearsLastAnswers = false;
     this.withheld?.timer.cancel();
     this.withheld = null;
     this.queue.clear();

@@ -4,7 +4,7 @@
 // settled as soon as the peer's machine has it, so a peer that has accepted messages of some size costs no delay.
 import type { Clock } from '../base/clock.ts';
 import type { Receipt } from './pattern.ts';
-import type { RemoteOutput } from './remote-output.ts';
+import type { PendingOutput } from './pending-output.ts';
 
 /** A peer that refuses a message closes within this time of its arrival. */
 export const TRIAL_MS = 500;
@@ -20,9 +20,9 @@ interface Trial {
 export class Receipts {
   state: 'open' | 'closing' | 'closed' = 'open';
   private readonly clock: Clock;
-  /** null if the peer is on this machine. */
-  remote: RemoteOutput | null = null;
-  /** What the transport has accepted, and how much of that the peer's machine has. */
+  /** null if nothing that our kernel has taken can be lost. */
+  pending: PendingOutput | null = null;
+  /** What the transport has accepted, and how much of that is no longer pending. */
   private written = 0;
   private taken = 0;
   private askedMs = -1;
@@ -36,8 +36,8 @@ export class Receipts {
   }
 
   /** Call before the first issue(). */
-  follow(remote: RemoteOutput): void {
-    this.remote = remote;
+  follow(pending: PendingOutput): void {
+    this.pending = pending;
     this.taken = 0;
     this.advance();
   }
@@ -56,11 +56,11 @@ export class Receipts {
   took(bytes: number): void {
     if (this.state !== 'open') return;
     this.written += bytes;
-    if (this.remote === null) this.advance();
+    if (this.pending === null) this.advance();
   }
 
-  private advance(): void {
-    this.taken = Math.max(this.taken, this.written - (this.remote?.pending() ?? 0));
+  private advance(isOrderly = false): void {
+    this.taken = Math.max(this.taken, this.written - (this.pending?.bytes(isOrderly) ?? 0));
     const { trials } = this;
     for (let i = trials.length - 1; i >= 0 && trials[i].untilMs === Number.POSITIVE_INFINITY; i--)
       if (trials[i].end <= this.taken) trials[i].untilMs = this.clock.mono() + TRIAL_MS;
@@ -92,7 +92,7 @@ export class Receipts {
   /** The first call decides. @param read whether the peer has read all that its machine had taken */
   close(read: boolean): void {
     if (this.state === 'closed') return;
-    this.advance();
+    this.advance(read);
     if (!read) this.taken = this.settled();
     this.written = this.taken;
     this.trials.length = 0;
@@ -111,7 +111,7 @@ class PipeReceipt implements Receipt {
 
   state(): 'waiting' | 'taken' | 'lost' {
     if (this.end <= this.receipts.settled()) return 'taken';
-    return this.receipts.state === 'closed' || this.receipts.remote?.abandoned ? 'lost' : 'waiting';
+    return this.receipts.state === 'closed' || this.receipts.pending?.abandoned ? 'lost' : 'waiting';
   }
 
   closing(): boolean {

@@ -13,13 +13,14 @@
 //   nanomsg.ts         The SP driver `nanomsg`: the C library, through the optional npm package of that name
 //   native.ts          The native SP driver: TypeScript sockets over the gateway's own transports
 //   pattern.ts         The interface of a Scalability Protocol: a row of constants and a pattern
+//   pending-output.ts  How much of a pipe's output could still be lost, although our kernel has taken it
 //   pipe-owner.ts      The interface between a pipe and its socket: context and callbacks
 //   pipe-reader.ts     The receiving half of a pipe: reads the greeting, then turns frames into messages
 //   pipe.ts            One peer of a native socket: reads frames (pipe-reader.ts), sends with a bounded queue
 //   prefixes.ts        The subscribed prefixes of a sub0 socket; an empty set matches nothing
 //   protocol.ts        The table of Scalability Protocols by name
 //   receipts.ts        Decides which messages sent on one pipe count as delivered (Receipt in pattern.ts)
-//   remote-output.ts   Follows a pipe's output to another machine
+//   silent-peers.ts    Watches the peers of a socket that must hear our close (Pipe.mustHearClose)
 //   socket-types.ts    Says what is wrong when the socket types of two peers do not fit
 //   transports.ts      The transport interface that SP sockets depend on
 //   wire.ts            Wire format of the Scalability Protocols: the greeting, and tcp and ipc frames
@@ -98,7 +99,13 @@ export interface EndpointView {
 /** Socket events for state, log and metrics; never emitted per message. */
 export type SpEvent =
   | { readonly kind: 'endpoint'; readonly endpoint: EndpointView }
-  | { readonly kind: 'pipe-up' | 'pipe-down'; readonly pipe: PipeView; readonly reason?: string }
+  | {
+      readonly kind: 'pipe-up' | 'pipe-down';
+      readonly pipe: PipeView;
+      readonly reason?: string;
+      /** A stop has run out of time before the peer showed that it had read everything. */
+      readonly closedFirst?: boolean;
+    }
   /** A peer was refused: bad-greeting, wrong-protocol, greeting-timeout, too-large (size, limit), bad-frame ... */
   | {
       readonly kind: 'refused';
@@ -159,6 +166,8 @@ export interface SpSocket {
   readonly stats: SpStats;
   /** False if the driver does not report peers: pipes() is then empty, and there are no pipe events. */
   readonly knowsPeers: boolean;
+  /** Whether stop() waits for a peer to show, by its own close, that it has read everything. */
+  readonly waitsForPeers?: boolean;
   onMessage(handler: OnMessage): void;
   /** @deprecated The handler is never called: every message goes to onMessage. */
   onRun?(handler: (...run: [Uint8Array, number, number, number, number, PipeView]) => void): void;
@@ -229,6 +238,8 @@ export interface SpSocket {
    * the peer does not take it now; onRoom is then called later.
    */
   requestFrom?(pipe: PipeView, body: Uint8Array, asking: ReplyHandler): (() => void) | null;
+  /** req0: changes the options of these names. */
+  limitRequests?(window: number, resendMs: number): void;
   /** rep0, respondent0: requests go here instead of onMessage; each may be answered later, in any order. */
   onRequest?(handler: OnRequest): void;
   /** Stops reading from every peer soon, for a receiver that is behind; peers then wait or drop by their own policy. */

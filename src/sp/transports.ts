@@ -39,6 +39,4 @@ export interface Transports {
   listen(target: ListenTarget, options: ListenerOptions): Listener;
   /** Connects once; rejects on failure or after `timeoutMs`. `maxMessage`: bytes, for ws and wss; 0 = no limit. */
   dial(target: DialTarget | ProgramTarget, timeoutMs: number, maxMessage: number): Promise<Connection>;
-  /** Whether the system is waiting in vain for the peer of a TCP connection to acknowledge. */
-  isUnanswered?(connection: Connection): Promise<boolean>;
 }

@@ -14,7 +14,7 @@ import { Fifo } from '../base/collections/fifo.ts';
 import { AT_ONCE_MS, LATE_MS, WaitingLine } from '../base/flow/waiting-line.ts';
 import { optionalLibc } from '../base/system/libc.ts';
 import { ACCEPT_RESERVE, Descriptors } from './descriptors.ts';
-import { tcpInfo } from './liveness.ts';
+import { tcpInfo } from './peer/own-socket.ts';
 import { descriptorOf, errorName } from './socket.ts';
 
 /**

@@ -1,6 +1,6 @@
 // The base of a connection that runs on top of another: it has the same peer and shares its output queue.
 import type { Pace } from '../base/flow/pace.ts';
-import type { Connection, LateInput, TlsInfo } from './transport.ts';
+import type { Connection, LateInput, PeerState, TlsInfo } from './transport.ts';
 
 export class ConnectionLayer<Below extends Connection> {
   readonly remote: string;
@@ -38,12 +38,8 @@ export class ConnectionLayer<Below extends Connection> {
     this.below.liftSendLimit?.(input);
   }
 
-  unacknowledgedBytes(): number {
-    return this.below.unacknowledgedBytes?.() ?? 0;
-  }
-
-  checkReachable(): boolean {
-    return this.below.checkReachable?.() !== false;
+  get peerState(): PeerState | undefined {
+    return this.below.peerState;
   }
 
   cork(): void {

@@ -12,8 +12,7 @@ import type { Pace } from '../base/flow/pace.ts';
 import { PacedInput } from '../base/flow/paced-input.ts';
 import { FULL_READ_BYTES, ReadShare } from '../base/flow/read-share.ts';
 import { formatHostPort, plainAddress } from './address.ts';
-import { checkReachable, pendingOutput, tcpRows } from './liveness.ts';
-import { unreadByPeer } from './peer-input.ts';
+import { SocketPeerState } from './peer/state.ts';
 import { ReadBuffer, readInto } from './read-buffers.ts';
 import { FIRST_LIMIT_BYTES, limitSendBuffer, type SendBuffer } from './send-buffer.ts';
 import { sliceWrites } from './sliced-writes.ts';
@@ -24,6 +23,7 @@ import type {
   Intake,
   LateInput,
   LentReader,
+  PeerState,
   ReadBuffers,
   TlsInfo,
   TransportKind,
@@ -92,8 +92,7 @@ export class StreamConnection implements Connection {
   private paused = false;
   /** Set if the last output is worth more than one LINGER_MS. */
   private lateInput: LateInput | null = null;
-  /** What unacknowledgedBytes() says once the socket is closed; null until the kernel has answered it. */
-  private lastUnacknowledged: number | null = null;
+  private knownPeer: SocketPeerState | null = null;
   private lastSentBytes = 0;
   private by: CloseReason['by'] | null = null;
   private failure: string | undefined;
@@ -181,28 +180,28 @@ export class StreamConnection implements Connection {
   }
 
   probeAfter(idleMs: number): void {
-    if (this.kind !== 'unix') this.carrier.setKeepAlive(true, idleMs);
+    if (this.kind !== 'unix') this.carrier.setKeepAlive(idleMs > 0, idleMs);
   }
 
   widenFor(bytes: number): void {
     this.sendBuffer?.widenFor(bytes);
   }
 
-  unacknowledgedBytes(): number {
-    const bytes = pendingOutput(descriptorOf(this.carrier));
-    if (bytes === null) return this.lastUnacknowledged ?? 0;
-    // The FIN counts as one byte, and no output follows it.
-    this.lastUnacknowledged = this.socket.writableFinished ? Math.max(0, bytes - 1) : Number.POSITIVE_INFINITY;
-    return Math.min(bytes, this.lastUnacknowledged);
+  get peerState(): PeerState {
+    this.knownPeer ??= new SocketPeerState(this.carrier, this);
+    return this.knownPeer;
   }
 
-  unreadBytes(): number | null {
-    // TLS reads a whole record at a time, which may hold minutes of work.
-    return this.kind === 'tls' ? null : unreadByPeer(this.carrier);
+  get inputEnded(): boolean {
+    return this.socket.readableEnded;
   }
 
-  checkReachable(): boolean {
-    return checkReachable(descriptorOf(this.carrier));
+  get outputEnded(): boolean {
+    return this.socket.writableFinished;
+  }
+
+  keepWritesApart(): void {
+    this.socket._writev = undefined;
   }
 
   liftSendLimit(input: LateInput = 'messages'): void {
@@ -447,29 +446,27 @@ export class StreamConnection implements Connection {
     if (this.state !== 'ending' || this.socket.destroyed) return;
     const { receivedBytes } = this;
     this.timer?.cancel();
-    this.timer = systemClock.after(Math.min(leftMs, LINGER_MS), async () => {
-      if (leftMs > LINGER_MS && (await this.isOutputAtRisk(receivedBytes))) this.linger(leftMs - LINGER_MS);
+    // Some answers take a moment, so the question is put in advance.
+    this.isOutputAtRisk(receivedBytes);
+    this.timer = systemClock.after(Math.min(leftMs, LINGER_MS), () => {
+      if (leftMs > LINGER_MS && this.isOutputAtRisk(receivedBytes)) this.linger(leftMs - LINGER_MS);
       else this.socket.destroy();
     });
   }
 
   /** A reset discards what is not acknowledged, and a peer whose write fails gives up on what it has not read. */
-  private async isOutputAtRisk(receivedBefore: number): Promise<boolean> {
-    const { lateInput, carrier } = this;
+  private isOutputAtRisk(receivedBefore: number): boolean {
+    const { lateInput } = this;
     if (lateInput === null) return false;
-    const writes = lateInput !== 'nothing';
-    if (lateInput === 'acknowledgements' && this.receivedBytes > receivedBefore) return true;
-    if (this.kind === 'unix') return writes && pendingOutput(descriptorOf(carrier)) !== 0;
-    const { localPort, remotePort } = carrier;
-    const [ours, theirs] = await Promise.all([tcpRows(localPort, remotePort), tcpRows(remotePort, localPort)]);
-    return (
-      ours.some((row) => row.unacknowledged) || (writes && (ours.length === 0 || theirs.some((row) => row.unread)))
-    );
+    if (lateInput === 'nothing') return this.peerState.unacknowledgedBytes() !== 0;
+    if (lateInput === 'close' || (lateInput === 'acknowledgements' && this.receivedBytes > receivedBefore)) return true;
+    // TLS and a proxy read ahead of the program.
+    const readsAhead = this.tls !== null || (this.kind !== 'unix' && this.remote !== peerOf(this.carrier).remote);
+    return readsAhead || this.peerState.unreadBytes() !== 0;
   }
 
   private peerEnded(): void {
-    // The descriptor may close next.
-    if (this.lastUnacknowledged !== null) this.unacknowledgedBytes();
+    this.knownPeer?.ended();
     this.paced?.flush();
     this.by ??= 'peer';
     if (this.state === 'ending' || this.state === 'closed') return;

@@ -20,9 +20,7 @@
 //   duplex.ts         A Connection over any Node.js Duplex from an embedding program: tunnel, serial line, worker
 //   handshake.ts      A socket between accept and becoming a Connection: PROXY protocol header, TLS, WebSocket
 //   layer.ts          The base of a connection that runs on top of another
-//   liveness.ts       Asks the kernel what has become of a socket's output
 //   memory.ts         In-process connections: a pair for tests, and named endpoints for inproc:// and memory
-//   peer-input.ts     Asks the kernel how much a program on this machine has yet to read from our connection
 //   ports.ts          Listening sockets, held apart from the listeners that serve them
 //   proxy-line.ts     The PROXY protocol header, versions 1 and 2: read from clients, written to upstreams
 //   pushback.ts       Wraps a partly read connection so that a new reader sees it from the start
@@ -35,6 +33,11 @@
 //   tcp.ts            The TCP listener
 //   udp.ts            Datagram sockets for the proxy's `protocol = udp`
 //   unix.ts           Unix socket listeners: files and, on Linux, abstract names
+// peer/
+//   own-socket.ts  What the kernel tells about our own end of a connection, through koffi
+//   sock-diag.ts   Asks the kernel how much a program on this machine has yet to read from our connection
+//   state.ts       Answers what a peer's machine has, what its program has read, and whether the machine still answers
+//   tcp-table.ts   The kernel's table of TCP sockets, which needs neither koffi nor sock_diag
 // tls/
 //   certificate.ts      TLS contexts and peer certificates
 //   der.ts              A minimal ASN.1 DER reader for revocation lists: one-byte tags and definite lengths
@@ -115,8 +118,29 @@ export interface Intake {
   isOneMessage?(buffer: Buffer): boolean;
 }
 
-/** What a peer may send while it reads our last output. If that meets a closed socket, the connection is reset. */
-export type LateInput = 'nothing' | 'messages' | 'acknowledgements';
+/**
+ * What a peer may send while it reads our last output. If that meets a closed socket, the connection is reset.
+ * `close`: only its own close shows that it has finished.
+ */
+export type LateInput = 'nothing' | 'messages' | 'acknowledgements' | 'close';
+
+/** What the kernel tells about a peer (peer/state.ts). A number is an upper bound, and null means "unknown". */
+export interface PeerState {
+  /** Whether the peer has ended its output. */
+  readonly hasClosed: boolean;
+  /** How many of `sentBytes` its machine lacks. */
+  unacknowledgedBytes(): number | null;
+  /** How many of `sentBytes` its program has not read. TLS reads a whole record, which may hold minutes of work. */
+  unreadBytes(): number | null;
+  /** Whether unreadBytes() falls only when the peer has read the whole of a write. */
+  showsOnlyWholeWrites(): boolean;
+  /** Whether its machine answers TCP. One whose program has stopped reading does. */
+  answers(): boolean | null;
+  /** Like Connection.probeAfter(), but TCP gives up only after a week. Returns false where that cannot be set. */
+  probePatiently(idleMs: number): boolean;
+  /** Whether a close, or the end of this process, resets the connection and discards its output. */
+  discardOnClose(discards: boolean): void;
+}
 
 export interface Connection extends ByteSink {
   readonly kind: TransportKind;
@@ -153,7 +177,7 @@ export interface Connection extends ByteSink {
   onEnd(handler: () => void): void;
   /** After the peer's last byte and before end(): whether it has closed without reading all that it was sent. */
   discarded?(): boolean;
-  /** Starts TCP keep-alive probes after this much silence; ten follow, a second apart. */
+  /** Starts TCP keep-alive probes after this much silence; ten follow, a second apart. 0 = no probes. */
   probeAfter?(idleMs: number): void;
   /** Lets the kernel's send buffer grow while the peer keeps up, if messages of this size do not fit in it. */
   widenFor?(bytes: number): void;
@@ -162,15 +186,10 @@ export interface Connection extends ByteSink {
    * then waits for as long as a close could lose some of that.
    */
   liftSendLimit?(input?: LateInput): void;
-  /** How many of `sentBytes` the peer's machine may lack: 0 where the kernel cannot tell, infinite after a failure. */
-  unacknowledgedBytes?(): number;
-  /** How many of them its machine has and its program has not read; null = unknown. */
-  unreadBytes?(): number | null;
-  /**
-   * Whether the peer's machine answers TCP. If not, a close or a kill before the next check discards the output, which
-   * could otherwise arrive after the newer messages of another connection.
-   */
-  checkReachable?(): boolean;
+  /** Absent without a socket. */
+  readonly peerState?: PeerState;
+  /** From now on, writes that have to wait are not joined into one. */
+  keepWritesApart?(): void;
   pause(): void;
   resume(): void;
   /**

@@ -13,6 +13,7 @@ export const MESSAGES = {
   'GW-REVERTED': 'the configuration has failed its trial or was not confirmed; the previous one is in force',
   'GW-RESTART': 'the gateway ends, so that its supervisor starts it again',
   'GW-STALLED': 'messages wait for a part, and none has moved for 30 seconds or its own timeout',
+  'GW-CLOSED-FIRST': 'closed before the peer did, so it may not have read everything: the time for the stop ran out',
   'GW-MOVING': 'a part is no longer stalled',
   'GW-SIGNAL': 'signal received; it needs no action',
   'GW-NOTIFY': 'systemd cannot be notified',

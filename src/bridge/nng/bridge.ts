@@ -23,6 +23,9 @@ import { type BridgeParts, SpLink, sameSocket } from './link.ts';
 import { NngOut } from './out.ts';
 import { NngWork } from './work.ts';
 
+/** How long a stop goes on sending messages that could as well stay in their queue, if it waits for the peers. */
+const KEPT_SEND_MS = 500;
+
 export class NngBridge implements BridgeInstance {
   options: NngBridgeOptions;
   readonly clientId: string;
@@ -100,21 +103,49 @@ export class NngBridge implements BridgeInstance {
     this.work?.leave();
   }
 
-  async stopInput(deadlineMs: number): Promise<void> {
-    const { asks, work, link } = this;
-    for (const half of [this.in, this.answers, asks, work]) half?.quiet();
-    await waitWhile(this.parts.clock, deadlineMs, () => !link.away && (work?.busy === true || asks?.busy === true));
-    if (asks === null) return;
-    // A later reply might find its receivers gone. Its job stays in the queue, and a request gets its error now.
-    work?.stop();
-    await link.stop(0);
+  stopInput(): void {
+    for (const half of [this.in, this.answers, this.asks]) half?.quiet();
+    this.work?.queue.releasePublishers();
+    if (!this.hasUnstoredWork) this.work?.quiet();
+  }
+
+  get busy(): boolean {
+    return !this.link.away && (this.work?.busy === true || this.asks?.busy === true);
+  }
+
+  get hasUnstoredWork(): boolean {
+    return this.work?.stores === false;
+  }
+
+  get waitsForPeers(): boolean {
+    return this.work !== null || this.link.socket?.waitsForPeers === true;
+  }
+
+  async endReplies(): Promise<void> {
+    // Without a store, workers that keep up stay for the jobs that the rest of the stop brings, such as wills.
+    if (this.asks !== null && (this.busy || !this.hasUnstoredWork)) await this.closeRequests();
+  }
+
+  /** A later reply might find its receivers gone. Its job stays in the queue, and a request gets its error now. */
+  private closeRequests(): Promise<void> {
+    this.work?.stop();
+    return this.link.stop(0);
   }
 
   async stop(deadlineMs: number, replaced: boolean): Promise<void> {
     const { clock } = this.parts;
     const endMs = clock.mono() + deadlineMs;
-    // Half the time for the queue, the rest for the peers' send queues.
-    await (this.asks === null ? this.out?.finish(deadlineMs / 2) : this.stopInput(deadlineMs / 2));
+    if (this.asks !== null) {
+      this.stopInput();
+      if (replaced) this.work?.quiet();
+      await waitWhile(clock, deadlineMs, () => this.busy);
+      await this.closeRequests();
+    }
+    // A pair's peer answers the frames that it still gets, and queues can keep those answers.
+    if (this.out !== null) this.in?.quiet(false);
+    // Half the time is for the queue, and the rest for what is on its way to the peers.
+    const isKept = this.waitsForPeers && (replaced || this.out?.isStored === true);
+    await this.out?.finish(Math.min(deadlineMs / 2, isKept ? KEPT_SEND_MS : deadlineMs));
     await this.link.stop(Math.max(0, endMs - clock.mono()));
     this.out?.stop(replaced);
     this.in?.stop();

@@ -88,9 +88,9 @@ export class NngIn {
     socket.onMessage((bytes, start, end, pipe) => this.received(bytes, start, end, pipe));
   }
 
-  /** Stops reading. */
-  quiet(): void {
-    this.throttle.quiet();
+  /** Stops reading, or reads again. */
+  quiet(on = true): void {
+    this.throttle.quiet(on);
   }
 
   change(options: ReceivingBridgeOptions): void {

@@ -124,6 +124,7 @@ export class SpLink {
   change(before: BridgeOptions, after: BridgeOptions): void {
     const { socket } = this;
     if (socket === null) return;
+    if (after.type === 'req') socket.limitRequests?.(after.window ?? 0, after.resendAfterMs ?? 0);
     const sameMode = before.mode === after.mode;
     for (const url of before.urls) {
       if (sameMode && after.urls.includes(url)) continue;
@@ -217,6 +218,7 @@ export class SpLink {
           reason: event.reason,
           dropped,
         });
+        if (event.closedFirst) this.warn('warn', 'GW-CLOSED-FIRST', { ...this.labels, peer: remote });
         this.watcher?.peerDown(event.pipe, event.reason);
         if (event.reason !== 'stopped') this.disconnects.value++;
         this.parts.peersChanged?.();
@@ -316,5 +318,6 @@ const PROTOCOL = { pub: 'pub0', sub: 'sub0', push: 'push0', pull: 'pull0', req: 
 /** Whether the running socket can be reused with the new options. */
 export function sameSocket(a: BridgeOptions, b: BridgeOptions): boolean {
   if (a.driver !== b.driver || a.clientId !== b.clientId || protocolOf(a) !== protocolOf(b)) return false;
-  return JSON.stringify(spOptions(a)) === JSON.stringify(spOptions(b));
+  const [first, second] = [a, b].map((one) => JSON.stringify({ ...spOptions(one), window: 0, resendMs: 0 }));
+  return first === second;
 }

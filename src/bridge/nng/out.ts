@@ -90,6 +90,11 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     return this.spools && this.queue.durable && this.queue.limits.overflow !== 'block';
   }
 
+  /** Whether all that waits would outlast the process. */
+  get isStored(): boolean {
+    return this.queue.durable && this.transients.count === 0;
+  }
+
   get accepting(): boolean {
     return this.queue.accepting;
   }
@@ -178,7 +183,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     this.queue.releasePublishers();
     if (this.socket !== null) this.retained.stop(this.socket);
     // What a durable spool keeps is safer there than in the kernel.
-    if (this.transients.count > 0 || !this.queue.durable) this.socket?.liftSendLimits?.();
+    if (!this.isStored) this.socket?.liftSendLimits?.();
     return this.sender.finish(deadlineMs);
   }
 

@@ -42,10 +42,11 @@ export class SocketThrottle implements Source {
     else this.resume();
   }
 
-  /** Stops reading for good. */
-  quiet(): void {
-    this.state = 'ended';
-    this.pause();
+  /** Stops reading during a stop, or ends that pause. */
+  quiet(on = true): void {
+    this.state = on ? 'ended' : 'reading';
+    if (on) this.pause();
+    else this.resume();
   }
 
   /** The socket has been stopped. */

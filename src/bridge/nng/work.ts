@@ -124,11 +124,10 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
   /** Starts no more jobs. */
   quiet(): void {
     this.socket = null;
-    this.queue.releasePublishers();
   }
 
   get busy(): boolean {
-    return this.workers.busy;
+    return this.workers.busy || (!this.stores && this.socket !== null && this.queue.depth > 0);
   }
 
   /** Unfinished jobs go back to the queue. */

@@ -107,11 +107,13 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     this.sessions.stop();
     this.core.handovers.stop();
     this.queues.stop();
-    await Promise.all([this.core.journal.close(), finishWriting(this.ended.splice(0), this.core.clock, deadlineMs)]);
+    await Promise.all([this.core.journal.close(), finishWriting(this.ended.splice(0), this.core, deadlineMs)]);
   }
 
-  stopPublishers(): void {
-    for (const client of this.connections) if (client.onlyPublishes) void client.lastAnswers();
+  stopPublishers(all: boolean): void {
+    for (const client of this.connections)
+      if (client.onlyPublishes) void client.lastAnswers();
+      else if (all) client.ignorePublishes();
   }
 
   /**

@@ -105,6 +105,11 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     return this.served?.acks.emptied() ?? Promise.resolve();
   }
 
+  /** Goes on reading its other packets, such as acknowledgements. */
+  ignorePublishes(): void {
+    this.reader.ignoresPublishes = true;
+  }
+
   get onlyPublishes(): boolean {
     return this.served?.session.subscriptions.size === 0 && !this.behind;
   }

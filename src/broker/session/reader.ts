@@ -67,6 +67,8 @@ export class Reader implements Intake {
   fresh = true;
   /** Handles PUBLISH packets after admission; until then they go to packet(). */
   inbound: PublishTaker | null = null;
+  /** During a stop: PUBLISH packets are skipped without an acknowledgement. */
+  ignoresPublishes = false;
   private readonly core: Core;
   private readonly connection: Connection;
   private readonly handler: PacketHandler;
@@ -281,7 +283,8 @@ export class Reader implements Intake {
     while (at < end) {
       if (this.fresh && !mayBeConnect(buffer, at, end)) handler.notMqtt(buffer, at, end);
       if (readFrame(buffer, at, end, frame, maxBytes) === 0) return at;
-      if (frame.type === PUBLISH && this.inbound !== null) {
+      if (frame.type === PUBLISH && this.ignoresPublishes && this.inbound !== null) at = frame.end;
+      else if (frame.type === PUBLISH && this.inbound !== null) {
         const next = this.inbound.publish(buffer, frame, Math.min(end, frame.end + this.runBytes), shared);
         if (next === WAIT) {
           this.suspend(this.inbound.waiting ?? Promise.resolve(false), () => {});

@@ -5,6 +5,7 @@
 import { type Clock, waitWhile, within } from '../../base/clock.ts';
 import type { Connection } from '../../transport/transport.ts';
 import type { Client } from './client.ts';
+import type { Core } from './session.ts';
 
 /** The rest of the time is for acknowledging what the clients that were behind have published meanwhile. */
 const CATCH_UP_SHARE = 0.9;
@@ -36,10 +37,19 @@ export function lastOutputOf({ connection, owesAcknowledgements }: Client): Last
 }
 
 /** Resolves when this output no longer depends on the process, or after `deadlineMs`. */
-export async function finishWriting(outputs: readonly LastOutput[], clock: Clock, deadlineMs: number): Promise<void> {
+export async function finishWriting(
+  outputs: readonly LastOutput[],
+  { clock, log }: Pick<Core, 'clock' | 'log'>,
+  deadlineMs: number,
+): Promise<void> {
   const closes = outputs.flatMap(({ closed }) => closed ?? []);
   await Promise.all([
     waitWhile(clock, deadlineMs, () => outputs.some(({ connection }) => connection.queuedBytes > 0)),
     closes.length > 0 && deadlineMs > 0 ? within(clock, deadlineMs, Promise.all(closes)) : null,
   ]);
+  const unsure = outputs.filter(
+    ({ closed, connection }) =>
+      closed !== null && connection.peerState?.hasClosed === false && connection.peerState.unreadBytes() !== 0,
+  );
+  if (unsure.length > 0) log('warn', 'GW-CLOSED-FIRST', { peer: unsure[0].connection.remote, clients: unsure.length });
 }

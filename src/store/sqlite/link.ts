@@ -68,6 +68,8 @@ export class Link {
     if (message.kind === 'done' && message.buffer.byteLength <= KEPT_BYTES && this.frames.length < KEPT_FRAMES) {
       this.frames.push(message.buffer);
     }
+    // The thread ends by itself after this message, which may be before stop() is called.
+    if (message.kind === 'closed') this.expected = true;
     this.events.onMessage(message);
   }
 }

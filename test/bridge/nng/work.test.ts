@@ -237,7 +237,7 @@ test('open jobs outlive a restart of the bridge, in the frame format that they w
   await worker();
   const changed = bench.supervisor.change({ ...options, sendBuffer: 1000, work: [{ ...RULE, frame: 'topic' }] });
   await settle();
-  await pass(1000);
+  await pass(5000);
   await pass(1000);
   await changed;
   await queue('b');

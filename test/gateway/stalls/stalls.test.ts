@@ -5,12 +5,13 @@ import { type AddressInfo, createServer, type ListenOptions } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { parse } from 'yaml';
+import { PHRASES } from '../../../src/base/text/phrases.ts';
 import { runCli } from '../../../src/cli/cli.ts';
 import { UplinkTimeout } from '../../../src/gateway/features/stalls/uplink.ts';
 import type { QueueTotals } from '../../../src/queue/queue.ts';
 import { formatHostPort } from '../../../src/transport/address.ts';
+import { SocketPeerState } from '../../../src/transport/peer/state.ts';
 import { descriptorOf } from '../../../src/transport/socket.ts';
-import { StreamConnection } from '../../../src/transport/stream.ts';
 import { testGateway } from '../../harness/gateway.ts';
 import { fakeIo } from '../../harness/io.ts';
 import { HELLO } from '../../harness/raw-sp.ts';
@@ -120,13 +121,13 @@ describe('a process that works slowly through its spool', SLOW, () => {
     },
   );
 
-  test('is not stalled if the kernel does not say what it has read', async () => {
-    const asking = vi.spyOn(StreamConnection.prototype, 'unreadBytes').mockReturnValue(null);
+  test('is reported as taking nothing if the kernel does not say what it has read', async () => {
+    const asking = vi.spyOn(SocketPeerState.prototype, 'unreadBytes').mockReturnValue(null);
     onTestFinished(() => asking.mockRestore());
     const rig = new StallRig();
     await slowPeer(rig, { path: `${rig.site.folder}/b` });
     await rig.pass(100);
-    expect(logged(rig)).toEqual([]);
+    expect(rig.site.gateway.faults()).toEqual([{ part: 'bridges.nng.push.b', problem: PHRASES.nothingTaken }]);
   });
 });
 

@@ -27,6 +27,8 @@ export interface CrashChain {
   readonly priorities?: Readonly<Record<'a' | 'b' | typeof PICTURE, number>>;
   /** Some messages are retained, and the spool is that of a `pub` bridge that sends them to each new peer. */
   readonly someRetained?: boolean;
+  /** The peer of the spool is behind, and what it lacks is lost in a kill. On `ipc` it is the peer of a pair. */
+  readonly place?: 'ipc' | 'machine';
 }
 
 /** What an operator has changed in the configuration of one gateway. No message takes another way because of it. */
@@ -209,7 +211,7 @@ export function configurationOf(
   if (ends.includes('uplink')) mqtt.up = { ...bridgeTo(places.up, edit), forwards: [...copies, ...forwards] };
   const webhook = { url: 'http://127.0.0.1:1/', events: [{ event: 'on_message_publish', topic: last }] };
   const spooled = forwards.map((rule) => ({ ...rule, retain: chain.someRetained ? 'retained' : undefined }));
-  const type = chain.someRetained ? 'pub' : 'push';
+  const type = chain.someRetained ? 'pub' : chain.place === 'ipc' ? 'pair' : 'push';
   const spool = { ...socket, [`${type}_url`]: 'inproc://spool', spool: '1MB', forwards: spooled };
   return JSON.stringify({
     listeners: { tcp: { bind: '127.0.0.1:0' } },

@@ -60,7 +60,7 @@ export class ChainNode {
     return this.life.gateway.metrics.value('tidegate_store_ok') === 0;
   }
 
-  async start(): Promise<void> {
+  async start(prepare: (life: Life) => void): Promise<void> {
     const { clock, load } = this;
     const log = (...line: unknown[]): unknown =>
       process.env.CHAIN_LOG && console.log(clock.mono(), JSON.stringify(line));
@@ -68,6 +68,7 @@ export class ChainNode {
     const gateway = this.build.createGateway(load(), parts);
     const life: Life = { gateway, hangUps: [], state: 'starting' };
     this.life = life;
+    prepare(life);
     const { drops } = gateway.metrics;
     const report = drops.report.bind(drops);
     drops.report = (reason, topic, source, receiver, count = 1) => {

@@ -22,7 +22,10 @@ export function playChain(seed: number, world?: ChainWorld): Promise<string | nu
   // Earlier builds do not know the key.
   const affinity = world?.builds === undefined && new Random(seed + 2).below(3) === 0;
   const drawn = drawPriorities(drawChain(random), new Random(seed + 1));
-  const chain = { ...drawn, affinity, someRetained: drawn.ends.includes('spool') && random.below(2) === 0 };
+  const someRetained = drawn.ends.includes('spool') && random.below(2) === 0;
+  const hasPlaces = world?.builds === undefined && !someRetained;
+  const place = hasPlaces ? new Random(seed + 3).pick([undefined, 'ipc', 'machine'] as const) : undefined;
+  const chain = { ...drawn, affinity, someRetained, place };
   const play = async (site: ChainSite): Promise<string | null> => {
     const player = new Player(site, random);
     for (let round = 0; round < ROUNDS; round++) {

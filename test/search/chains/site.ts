@@ -16,6 +16,7 @@ import type { HttpCall, HttpResult } from '../../../src/outbound/http.ts';
 import type { Entry } from '../../../src/queue/queue.ts';
 import { memoryPair } from '../../../src/transport/memory.ts';
 import { FakeClock } from '../../harness/clock.ts';
+import { placePeers } from '../../harness/placed-connection.ts';
 import { SP_DEFAULTS } from '../../harness/sp-sockets.ts';
 import { type Copy, Device, type Outgoing } from '../model/flows/device.ts';
 import { type Build, loadBuild } from './build.ts';
@@ -297,7 +298,7 @@ export class ChainSite {
 
   private async start(node: ChainNode): Promise<void> {
     const { chain, nodes } = this;
-    await node.start();
+    await node.start((life) => this.placePuller(life));
     for (const [i, link] of chain.links.entries())
       if (link === 'work' && nodes[gatewayAfter(chain, i)] === node)
         for (let left = chain.affinity ? 3 : 1; left > 0; left--) this.startWorker(node.life, `inproc://w${i}`);
@@ -459,9 +460,18 @@ export class ChainSite {
     life.hangUps.push(() => socket.stop(0));
   }
 
+  private placePuller(life: Life): void {
+    if (this.chain.place === undefined) return;
+    const address = this.chain.place === 'ipc' ? '' : '10.0.0.2';
+    placePeers(life.gateway.network, 'spool', () => ({ address, carry: this.delayLine(life, () => this.answerMs) }));
+  }
+
   private startPuller(life: Life): void {
     if (!this.chain.ends.includes('spool') || this.away.has('spool')) return;
-    const socket = life.gateway.native.open(this.chain.someRetained ? 'sub0' : 'pull0', SP_DEFAULTS);
+    const socket = life.gateway.native.open(
+      this.chain.someRetained ? 'sub0' : this.chain.place === 'ipc' ? 'pair0' : 'pull0',
+      SP_DEFAULTS,
+    );
     if (this.chain.someRetained) socket.subscribe(Buffer.alloc(0));
     const lastPipes = new Map<string, unknown>();
     socket.onMessage((bytes, start, end, pipe) => {

@@ -67,6 +67,7 @@ export const CHINESE_PHRASES: Readonly<Record<PhraseId, string>> = {
   queueClaimed: '它的接收方仍然存在，请改用清空',
   queueUnclaimed: '队列中有消息，但配置中没有它的接收方',
   stalled: '已停滞：有消息在等待，但至少 30 秒没有任何进展',
+  nothingTaken: '对端至少 30 秒没有取走任何消息：它已挂起或处理极慢',
   queueFull: '队列已满：请查看 {key}',
   noCertificate: '其中没有证书',
   holdsNo: '其中没有{what}',

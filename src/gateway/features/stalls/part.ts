@@ -69,7 +69,12 @@ export class StallsPart implements Part {
   faults(): Degradation[] {
     const stalled = [...this.stalled.keys()].filter((part) => this.stalled.get(part));
     const known = stalled.length === 0 ? [] : this.parts.ownFaults().map(({ part }) => part);
-    return stalled.flatMap((part) => (known.includes(part) ? [] : { part, problem: PHRASES.stalled }));
+    return stalled.flatMap((part) => (known.includes(part) ? [] : { part, problem: this.problemOf(part) }));
+  }
+
+  private problemOf(part: string): string {
+    const isCertain = [...this.lanes.values()].some((lane) => lane.part === part && isStall(lane) && !lane.isHidden);
+    return isCertain ? PHRASES.stalled : PHRASES.nothingTaken;
   }
 
   progressOf(bridge: BridgeStatus): BridgeProgress {

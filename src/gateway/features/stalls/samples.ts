@@ -25,8 +25,10 @@ export interface ProgressSample {
   readonly isWaiting: boolean;
   /** Changes whenever there is progress. */
   readonly moved: number;
-  /** How long the part may rightly show none. Infinite if a slow receiver cannot be told from one that hangs. */
+  /** How long the part may rightly show none. */
   readonly timeoutMs: number;
+  /** The receiver's reading cannot be seen, so a very slow one looks like one that hangs. */
+  readonly isHidden?: boolean;
 }
 
 export function partOf({ type, name }: BridgeStatus): string {
@@ -78,18 +80,17 @@ export class ProgressSampler {
     } else {
       const lanes = peers.map((peer) => ofPeer(part, peer));
       // The nanomsg library does not show its peers.
-      const isHidden =
-        ('driver' in options && options.driver === 'nanomsg') || lanes.some(({ timeoutMs }) => timeoutMs > 0);
+      const isHidden = ('driver' in options && options.driver === 'nanomsg') || lanes.some((lane) => lane.isHidden);
       const moved = lanes.reduce((sum, lane) => sum + lane.moved, queued.moved);
-      yield { ...queued, moved, timeoutMs: isHidden ? Number.POSITIVE_INFINITY : 0 };
+      yield { ...queued, moved, isHidden };
       yield* lanes;
     }
   }
 }
 
 function ofPeer(part: string, { id, remote, queuedBytes, wireBytes = 0, unreadBytes }: PipeView): ProgressSample {
-  const [moved, timeoutMs] = [wireBytes - (unreadBytes ?? 0), unreadBytes === null ? Number.POSITIVE_INFINITY : 0];
-  return { part, lane: `peer ${id} (${remote})`, isWaiting: queuedBytes > 0, moved, timeoutMs };
+  const [moved, isHidden] = [wireBytes - (unreadBytes ?? 0), unreadBytes === null];
+  return { part, lane: `peer ${id} (${remote})`, isWaiting: queuedBytes > 0, moved, timeoutMs: 0, isHidden };
 }
 
 function ofQueue(part: string, queue: Queue | null | undefined, timeoutMs: number): ProgressSample {

@@ -2,11 +2,13 @@
 // gets room again only after the peer has read most of a buffer, which takes a slow one minutes. Source: sock_diag(7).
 import { closeSync, fstatSync, readSync, writeSync } from 'node:fs';
 import type { Socket } from 'node:net';
-import { optionalLibc } from '../base/system/libc.ts';
-import { plainAddress } from './address.ts';
-import { descriptorOf } from './socket.ts';
+import { optionalLibc } from '../../base/system/libc.ts';
+import { plainAddress } from '../address.ts';
+import { descriptorOf } from '../socket.ts';
 
-const [AF_UNIX, AF_INET, AF_INET6, IPPROTO_TCP, TCP_ESTABLISHED] = [1, 2, 10, 6, 1];
+const [AF_UNIX, AF_INET, AF_INET6, IPPROTO_TCP] = [1, 2, 10, 6];
+/** ESTABLISHED and CLOSE_WAIT, in which a program still reads. */
+const OPEN_STATES = [1, 8];
 const [SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST, UDIAG_SHOW_PEER, UDIAG_SHOW_RQLEN] = [20, 1, 4, 16];
 
 /** null if the peer is in another network namespace or on another machine, or if the system does not tell. */
@@ -38,7 +40,7 @@ function unreadOverTcp({
   );
   const ports = word([remotePort >> 8, remotePort, localPort >> 8, localPort]);
   const reply = ask([word([isSix ? AF_INET6 : AF_INET, IPPROTO_TCP, 0, 0]), -1, ports, ...addresses, 0, -1, -1]);
-  return reply[1] === TCP_ESTABLISHED ? reply.readUInt32LE(56) : null;
+  return OPEN_STATES.includes(reply[1]) ? reply.readUInt32LE(56) : null;
 }
 
 /** Adds and removes the netlink header of 16 bytes. Throws unless the kernel has found the socket. */

@@ -1,0 +1,45 @@
+// A connection in memory that behaves like a socket to a peer in another place: the kernel takes every write at once,
+// and the peer gets it later.
+import type { MemoryNetwork } from '../../src/transport/memory.ts';
+import type { Connection, PeerState } from '../../src/transport/transport.ts';
+
+export interface PeerPlace {
+  /** "" for a Unix socket. */
+  readonly address: string;
+  /** Calls `arrive` when the peer gets a write, or never. */
+  carry(arrive: () => void): void;
+  answers?(): boolean;
+}
+
+/** Puts each peer that dials `name` from now on into the place that `placeOf` returns. */
+export function placePeers(network: MemoryNetwork, name: string, placeOf: () => PeerPlace): void {
+  const open = network.open.bind(network);
+  network.open = (opened, options) =>
+    open(opened, opened === name ? { ...options, accept: (one) => options.accept(placed(one, placeOf())) } : options);
+}
+
+function placed(connection: Connection, place: PeerPlace): Connection {
+  const [write, end] = [connection.write.bind(connection), connection.end.bind(connection)];
+  let pending = 0;
+  const peerState: PeerState = {
+    hasClosed: false,
+    unacknowledgedBytes: () => (place.address === '' ? 0 : pending),
+    unreadBytes: () => (place.address === '' ? pending : null),
+    showsOnlyWholeWrites: () => false,
+    answers: () => place.answers?.() ?? true,
+    probePatiently: () => true,
+    discardOnClose: () => {},
+  };
+  const changes: Partial<Connection> = {
+    remoteAddress: place.address,
+    peerState,
+    write: (bytes, done) => {
+      const copy = Buffer.from(bytes);
+      pending += copy.length;
+      process.nextTick(done);
+      place.carry(() => write(copy, (error) => (pending -= error ? 0 : copy.length)));
+    },
+    end: (graceMs) => place.carry(() => end(graceMs)),
+  };
+  return Object.assign(connection, changes);
+}

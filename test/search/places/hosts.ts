@@ -1,0 +1,60 @@
+// Two network namespaces with a line between them, and the programs that run there.
+import { type ChildProcessWithoutNullStreams, execFile, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { promisify } from 'node:util';
+
+export const [NEAR, FAR] = ['10.9.0.1', '10.9.0.2'];
+
+export function hasVeth(): boolean {
+  return spawnSync('unshare', ['-rn', 'ip', 'link', 'add', 'near', 'type', 'veth']).status === 0;
+}
+
+export class Hosts {
+  /** The words that run a command on each host. */
+  near: string[] = [];
+  far: string[] = [];
+  private readonly children: ChildProcessWithoutNullStreams[] = [];
+
+  async open(): Promise<void> {
+    this.near = await this.hold(['unshare', '-rn']);
+    this.far = await this.hold([...this.near, 'unshare', '-n']);
+    await ip(
+      this.near,
+      'link set lo up',
+      `link add near type veth peer name far netns ${this.children[1].pid}`,
+      `address add ${NEAR}/24 dev near`,
+      'link set near up',
+    );
+    await this.plugIn();
+  }
+
+  plugIn(): Promise<unknown> {
+    return ip(this.far, `address replace ${FAR}/24 dev far`, 'link set far up');
+  }
+
+  unplug(): Promise<unknown> {
+    return ip(this.far, 'address flush dev far');
+  }
+
+  run([command, ...args]: readonly string[]): ChildProcessWithoutNullStreams {
+    const child = spawn(command, args);
+    this.children.push(child);
+    return child;
+  }
+
+  close(): void {
+    for (const child of this.children) child.kill('SIGKILL');
+  }
+
+  private async hold(unshare: string[]): Promise<string[]> {
+    const holder = this.run([...unshare, 'sh', '-c', 'echo; read end']);
+    await once(holder.stdout, 'data');
+    return ['nsenter', `--target=${holder.pid}`, '--user', '--net', '--preserve-credentials'];
+  }
+}
+
+function ip([command, ...args]: string[], ...lines: string[]): Promise<unknown> {
+  const done = promisify(execFile)(command, [...args, 'ip', '-batch', '-']);
+  done.child.stdin?.end(lines.join('\n'));
+  return done;
+}

@@ -1,0 +1,110 @@
+// Peers whose machine does not answer, over times that the tests with real lines cannot wait: src/sp/silent-peers.ts.
+import { expect, onTestFinished, test } from 'vitest';
+import { BlockPool } from '../../src/base/bytes/writer.ts';
+import { Turn } from '../../src/base/flow/turn.ts';
+import { spTransports } from '../../src/gateway/transports.ts';
+import { nativeDriver } from '../../src/sp/native.ts';
+import { PROTOCOLS } from '../../src/sp/protocol.ts';
+import type { Overflow, Protocol } from '../../src/sp/sp.ts';
+import { encodeGreeting } from '../../src/sp/wire.ts';
+import { MemoryNetwork } from '../../src/transport/memory.ts';
+import type { ListenerOptions } from '../../src/transport/transport.ts';
+import { FakeClock } from '../harness/clock.ts';
+import { placePeers } from '../harness/placed-connection.ts';
+import { SP_DEFAULTS, sendText, Watch } from '../harness/sp-sockets.ts';
+
+async function listening(protocol: Protocol, overflow: Overflow) {
+  const [network, clock] = [new MemoryNetwork(), new FakeClock()];
+  const peers: { answers: boolean; isClosed: boolean; got: string }[] = [];
+  placePeers(network, 'a', () => {
+    const peer = peers[peers.length - 1];
+    return { address: `10.0.0.${peers.length}`, carry: (arrive) => arrive(), answers: () => peer.answers };
+  });
+  const { listen, dial } = spTransports(network);
+  const listeners: ListenerOptions[] = [];
+  const noted: typeof listen = (target, options) => listen(target, listeners[listeners.push(options) - 1]);
+  const driver = nativeDriver({ transports: { listen: noted, dial }, clock, turn: new Turn(), pool: new BlockPool() });
+  const socket = driver.open(protocol, { ...SP_DEFAULTS, overflow });
+  const watch = new Watch(socket);
+  const pass = async (seconds: number) => {
+    clock.advance(seconds * 1000);
+    for (let i = 0; i < 8; i++) await new Promise(setImmediate);
+  };
+  const join = async (answers: boolean) => {
+    const peer = { answers, isClosed: false, got: '' };
+    peers.push(peer);
+    const connection = network.dial('a');
+    connection.onData((bytes) => (peer.got += bytes.toString('latin1').replace(/[^a-z]/g, '')));
+    connection.onClose(() => (peer.isClosed = true));
+    connection.write(encodeGreeting(PROTOCOLS[protocol].peer), () => {});
+    await pass(0);
+    return peer;
+  };
+  const stop = () => Promise.all([socket.stop(0), pass(1)]).then(() => pass(0));
+  onTestFinished(stop);
+  socket.listen('inproc://a');
+  await watch.state('inproc://a', 'listening');
+  return { socket, peers, pass, join, stop, listener: listeners[0] };
+}
+
+test.for([
+  ['pub0', 'drop_oldest', 1, 900],
+  ['pub0', 'block', 0, 900],
+  ['pub0', 'block', 1, 60],
+  ['req0', 'drop_newest', 1, 60],
+  ['pair0', 'block', 0, 900],
+] as const)(
+  '%s with %s and %i other peers sets a silent one aside after %i s, and closes it only when it can hear that',
+  async ([protocol, overflow, others, seconds]) => {
+    const { socket, pass, join } = await listening(protocol, overflow);
+    const silent = await join(false);
+    if (others > 0) await join(true);
+    await pass(seconds);
+    expect(socket.pipes()).toHaveLength(others + 1);
+    await pass(10);
+    expect(socket.pipes()).toHaveLength(others);
+    await pass(3600);
+    expect(silent.isClosed).toBe(false);
+    silent.answers = true;
+    await pass(5);
+    expect(silent.isClosed).toBe(true);
+  },
+);
+
+test('push0 passes a silent peer over until it answers again', async () => {
+  const { socket, pass, join } = await listening('push0', 'block');
+  const [silent, other] = [await join(false), await join(true)];
+  await pass(5);
+  for (const text of 'ab') sendText(socket, text);
+  silent.answers = true;
+  await pass(1);
+  for (const text of 'cd') sendText(socket, text);
+  await pass(0);
+  expect([silent.got, other.got]).toEqual(['c', 'abd']);
+});
+
+test.for([true, false])('a rival gets a pair only if its peer is silent (answers: %s)', async (answers) => {
+  const { pass, join } = await listening('pair0', 'block');
+  await join(answers);
+  expect((await join(true)).isClosed).toBe(true);
+  await pass(5);
+  expect((await join(true)).isClosed).toBe(answers);
+});
+
+test('dead peers keep at most 64 connections, and none after a stop', async () => {
+  const { peers, pass, join, stop } = await listening('pub0', 'drop_oldest');
+  for (let i = 0; i < 70; i++) await join(false);
+  await pass(910);
+  expect(peers.map(({ isClosed }) => isClosed)).toEqual(peers.map((_, i) => i < 6));
+  await stop();
+  expect(peers.every(({ isClosed }) => isClosed)).toBe(true);
+});
+
+test.for(['full', 'descriptors'])('a listener that refuses with "%s" closes its silent peers', async (reason) => {
+  const { peers, pass, join, listener } = await listening('pub0', 'drop_oldest');
+  for (const answers of [false, true]) await join(answers);
+  await pass(5);
+  listener.reject(reason, '');
+  await pass(0);
+  expect(peers.map(({ isClosed }) => isClosed)).toEqual([true, false]);
+});
