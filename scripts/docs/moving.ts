@@ -29,7 +29,9 @@ const WORDS: Readonly<Record<OptionVerdict, string>> = {
 function row(option: Option): string {
   const names = [option.key, ...(option.aliases ?? [])].map((name) => `\`${name}\``).join(', ');
   const since = option.since === undefined ? '' : ` (${option.since})`;
-  const to = option.to === undefined ? '' : `becomes \`${option.to}\``;
+  const keys = option.to?.split(', ').map((key) => `\`${key}\``) ?? [];
+  if (keys.some((key) => key.includes(' '))) throw new Error(`${option.key}: "to" takes only keys`);
+  const to = keys.length === 0 ? '' : `becomes ${keys.join(', ')}`;
   const harmless = option.harmless === undefined ? '' : `no difference with \`${option.harmless}\``;
   const text = [to, option.text, harmless].filter((part) => part !== '').join('; ');
   return `| ${names}${since} | ${WORDS[option.verdict]} | ${text} |`;

@@ -2,6 +2,7 @@
 // mosquitto.conf(5) of 2.0.11, the option list of 2.1.
 import { type Option, rows } from './option.ts';
 
+const PER_LISTENER = "with `per_listener_settings`, the listener's key";
 const global = rows('global');
 const security = rows('security');
 const plugin = rows('plugin');
@@ -10,17 +11,19 @@ const structure = rows('structure');
 const MAX_PAYLOAD = 268_435_455;
 
 export const GENERAL: readonly Option[] = [
-  security.carried('acl_file', 'text', '', { to: 'auth.acl_file, with per_listener_settings listeners.*.acl_file' }),
-  security.carried('allow_anonymous', 'flag', '', { to: 'auth.allow_anonymous, or that of the listener' }),
+  security.carried('acl_file', 'text', PER_LISTENER, { to: 'auth.acl_file' }),
+  security.carried('allow_anonymous', 'flag', PER_LISTENER, { to: 'auth.allow_anonymous' }),
   security.carried('allow_zero_length_clientid', 'flag', '', { to: 'listeners.*.allow_empty_clientid' }),
   security.carried('auto_id_prefix', 'text', '', { to: 'listeners.*.auto_clientid_prefix' }),
-  security.carried('password_file', 'text', '', {
-    to: 'auth.password_file, with per_listener_settings listeners.*.password_file',
+  security.carried('password_file', 'text', PER_LISTENER, {
+    to: 'auth.password_file',
   }),
-  security.carried('psk_file', 'text', 'of listeners with psk_hint', { to: 'listeners.*.psk_file' }),
-  structure.carried('per_listener_settings', 'flag', '', {
-    to: 'selects where security is configured: auth or the listeners',
-  }),
+  security.carried('psk_file', 'text', 'applies to listeners with psk_hint', { to: 'listeners.*.psk_file' }),
+  structure.carried(
+    'per_listener_settings',
+    'flag',
+    'decides whether security settings go to `auth` or to each listener',
+  ),
   structure.carried('include_dir', 'text', 'every *.conf of the folder, in the order of mosquitto 2.0.11'),
   global.lost(
     'allow_duplicate_messages',
@@ -55,17 +58,17 @@ export const GENERAL: readonly Option[] = [
   }),
   global.lost('max_inflight_bytes', 'int', 'messages in flight are limited by number only', { harmless: '0' }),
   global.carried('max_inflight_messages', 'int', '', {
-    to: 'mqtt.max_inflight_window and mqtt.max_awaiting_rel (Receive Maximum)',
+    to: 'mqtt.max_inflight_window, mqtt.max_awaiting_rel',
     min: 0,
     max: 65535,
   }),
   global.carried('max_keepalive', 'int', '', { to: 'mqtt.max_keepalive', min: 0, max: 65535 }),
   global.carried('max_packet_size', 'int', '', { to: 'mqtt.max_packet_size', min: 20, max: 2 ** 31 - 1 }),
   global.changed('max_queued_bytes', 'int', 'counts topics and overhead too', {
-    to: 'mqtt.max_mqueue_bytes, queue.max_size of bridges',
+    to: 'mqtt.max_mqueue_bytes, bridges.mqtt.*.queue.max_size',
     harmless: '0',
   }),
-  global.carried('max_queued_messages', 'int', '', { to: 'mqtt.max_mqueue_len, max_send_queue_len of bridges' }),
+  global.carried('max_queued_messages', 'int', '', { to: 'mqtt.max_mqueue_len, bridges.mqtt.*.max_send_queue_len' }),
   global.changed('memory_limit', 'int', 'limits the data queued for clients, not the whole process', {
     to: 'mqtt.memory_budget',
     harmless: '0',
@@ -80,7 +83,7 @@ export const GENERAL: readonly Option[] = [
   global.carried('persistent_client_expiration', 'words', '', { to: 'mqtt.max_session_expiry' }),
   global.cosmetic('pid_file', 'text', 'the service manager tracks the process'),
   global.changed('queue_qos0_messages', 'flag', 'they count against the limits, and a restart loses them', {
-    to: 'mqtt.queue_qos0, retry_qos_0 of bridges',
+    to: 'mqtt.queue_qos0, bridges.mqtt.*.retry_qos_0',
     harmless: 'false',
   }),
   global.carried('retain_available', 'flag', '', { to: 'mqtt.retain_available' }),

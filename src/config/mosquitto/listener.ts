@@ -8,11 +8,11 @@ const structure = rows('structure');
 const TLS_ENGINE = 'keys in an OpenSSL engine cannot be used, so the listener cannot speak TLS';
 
 export const LISTENER: readonly Option[] = [
-  structure.carried('listener', 'words', 'without an address on IPv4 and IPv6; port 0 = a Unix socket', {
-    to: 'listeners.<kind>.<name>.bind or .path',
+  structure.carried('listener', 'words', 'no address = IPv4 and IPv6; port 0 = a Unix socket at `path`', {
+    to: 'listeners.<kind>.<name>.bind',
   }),
-  structure.carried('port', 'int', 'of the default listener', { to: 'bind', min: 1, max: 65535 }),
-  structure.carried('bind_address', 'text', 'of the default listener', { to: 'bind' }),
+  structure.carried('port', 'int', 'applies to the default listener', { to: 'bind', min: 1, max: 65535 }),
+  structure.carried('bind_address', 'text', 'applies to the default listener', { to: 'bind' }),
   listener.lost('accept_protocol_versions', 'words', 'MQTT 3.1, 3.1.1 and 5.0 are all accepted', { since: '2.1' }),
   listener.refused('bind_interface', 'text', 'the listener would be open on every interface; name the address instead'),
   listener.carried('cafile', 'text', '', { to: 'cacertfile' }),
@@ -49,7 +49,7 @@ export const LISTENER: readonly Option[] = [
   listener.carried('mount_point', 'text', 'stripped from outgoing topics, as in 2.0.12 and later', {
     to: 'mount_point',
   }),
-  listener.carried('protocol', 'words', 'mqtt and websockets; http_api is left out', { to: 'the kind of listener' }),
+  listener.carried('protocol', 'words', 'mqtt and websockets select the kind of listener; http_api is left out'),
   listener.refused(
     'proxy_protocol_v2_require_tls',
     'flag',

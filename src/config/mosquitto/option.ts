@@ -19,7 +19,7 @@ export interface Option {
   /** text: the rest of the line; words: parsed by the code that uses it. */
   readonly kind: 'flag' | 'int' | 'text' | 'words';
   readonly verdict: OptionVerdict;
-  /** The corresponding setting here. */
+  /** The corresponding keys here, with commas between them. Any other words belong in `text`. */
   readonly to?: string;
   /** changed: the difference. lost, refused: the behaviour without it. Otherwise a remark, or ''. */
   readonly text: string;
