@@ -3,6 +3,7 @@
 // alignment uses a class.
 import MarkdownIt from 'markdown-it';
 import anchors from 'markdown-it-anchor';
+import { bothDialects } from './dialects.ts';
 
 type Token = ReturnType<ReturnType<typeof MarkdownIt>['parse']>[number];
 
@@ -27,15 +28,6 @@ export function anchorOf(heading: string): string {
     .replaceAll(' ', '-');
 }
 
-interface Env {
-  readonly page?: { readonly url?: string };
-}
-
-/** "zh/tls" for "/zh/tls.html". Eleventy gives an index the address of its folder. */
-export function nameOf(url: string): string {
-  return url.endsWith('/') ? `${url.slice(1)}index` : url.slice(1, -'.html'.length);
-}
-
 /** Resolves a link within the site; null if the target is outside it. `names` are the pages. */
 export function siteLink(from: string, href: string, names: ReadonlySet<string>): string | null {
   if (/^(?:https?:|mailto:|#)/.test(href)) return href;
@@ -48,12 +40,13 @@ export function siteLink(from: string, href: string, names: ReadonlySet<string>)
   return `${up}${page}.html${anchor === undefined ? '' : `#${anchor}`}`;
 }
 
-/** The Markdown library for Eleventy; `headings` collects the entries of the search index. */
+/** Call its render() with the page's `{ name }`; `headings` collects the entries of the search index. */
 export function markdownOf(
   names: ReadonlySet<string>,
   headings: Map<string, Heading[]>,
 ): ReturnType<typeof MarkdownIt> {
   const md = new MarkdownIt({ html: true });
+  md.use(bothDialects);
   md.use(anchors, { slugify: anchorOf, tabIndex: false });
   const relink = (token: Token, name: string): void => {
     if (token.type !== 'link_open') return;
@@ -63,7 +56,7 @@ export function markdownOf(
     else token.attrSet('href', there);
   };
   md.core.ruler.push('site', (state) => {
-    const name = nameOf((state.env as Env).page?.url ?? '/');
+    const name = String(state.env.name);
     const found: Heading[] = [];
     headings.set(name, found);
     for (const [i, token] of state.tokens.entries()) {

@@ -44,7 +44,9 @@ export function pageHtml(all: readonly Place[], at: number, body: string): strin
 <title>${escaped(here.title)} - Tidegate</title>
 <link rel="icon" type="image/svg+xml" href="${up}icon.svg">
 <link rel="stylesheet" href="${up}site.css">
+<link rel="stylesheet" href="${up}dialects.css">
 <script src="${up}search.js" defer></script>
+<script src="${up}dialects.js" defer></script>
 </head>
 <body>
 <a class="skip" href="#text">${skip}</a>

@@ -1,27 +1,26 @@
 // The documentation as a site: docs/ and README.md become dist/docs, which the console serves at /docs without any
 // other host: pages, styles, search and its index. Run by `make site` and by scripts/build.ts. The output is
 // reproducible. Pages have no inline scripts or styles, which the console's content security policy forbids. Sources:
-// https://www.11ty.dev/docs/programmatic/ (Markdown to HTML), https://lucaong.github.io/minisearch/ (index).
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+// https://markdown-it.github.io/markdown-it/ (Markdown to HTML), https://lucaong.github.io/minisearch/ (index).
+import { cpSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { Eleventy } from '@11ty/eleventy';
 import { build } from 'esbuild';
 import MiniSearch from 'minisearch';
 import { INDEX_OPTIONS, type Section } from '../../src/console/web/site/words.ts';
 import { writeList } from '../build/page-list.ts';
+import { copyShipped, shippedFiles } from '../build/shipped.ts';
 import { CHAPTERS, formerNames } from './contents.ts';
-import { type Heading, markdownOf, nameOf, titleOf } from './markdown.ts';
+import { type Heading, markdownOf, titleOf } from './markdown.ts';
 import { type Place, pageHtml } from './shell.ts';
 
 const root = path.join(import.meta.dirname, '../..');
 const docs = path.join(root, 'docs');
 const web = path.join(root, 'src/console/web/site');
 
-/** Every page of docs/ by its name, in the order of the chapters. */
+/** Every shipped page of docs/ by its name, in the order of the chapters. */
 function places(): Place[] {
-  const files = readdirSync(docs, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.md'));
+  const files = shippedFiles(docs).filter((name) => name.endsWith('.md'));
   const unlisted = new Set(files.map((name) => name.slice(0, -'.md'.length)).sort());
   const found: Place[] = [];
   for (const { title: chapter, pages } of CHAPTERS)
@@ -38,30 +37,6 @@ function places(): Place[] {
       }
   if (unlisted.size > 0) throw new Error(`scripts/site/contents.ts lacks ${[...unlisted].join(', ')}`);
   return found;
-}
-
-/** The HTML of each page's Markdown, by name. */
-async function bodies(all: readonly Place[], headings: Map<string, Heading[]>): Promise<Map<string, string>> {
-  // All templates are passed in; the input folder has none.
-  const empty = mkdtempSync(path.join(tmpdir(), 'site-'));
-  const eleventy = new Eleventy(empty, path.join(empty, 'out'), {
-    quietMode: true,
-    config: (config) => {
-      for (const { name, markdown } of all) {
-        const data = { permalink: `/${name}.html`, eleventyExcludeFromCollections: true };
-        config.addTemplate(`${name}.md`, markdown, data);
-      }
-      config.setLibrary('md', markdownOf(new Set(all.map(({ name }) => name)), headings));
-      return { markdownTemplateEngine: false };
-    },
-  });
-  const made = new Map<string, string>();
-  try {
-    for (const { url, content } of await eleventy.toJSON()) made.set(nameOf(url), content);
-  } finally {
-    rmSync(empty, { recursive: true });
-  }
-  return made;
 }
 
 /** Returns the input files. */
@@ -103,21 +78,17 @@ export async function buildSite(folder: string): Promise<string[]> {
     mkdirSync(fresh, { recursive: true });
     const all = places();
     const headings = new Map<string, Heading[]>();
-    const html = await bodies(all, headings);
+    const markdown = markdownOf(new Set(all.map(({ name }) => name)), headings);
     for (const [at, place] of all.entries()) {
       const file = path.join(fresh, `${place.name}.html`);
       mkdirSync(path.dirname(file), { recursive: true });
-      const body = html.get(place.name);
-      if (body === undefined) throw new Error(`${place.name} was not rendered`);
-      writeFileSync(file, pageHtml(all, at, body));
+      writeFileSync(file, pageHtml(all, at, markdown.render(place.markdown, { name: place.name })));
     }
-    for (const pictures of ['console', 'drawings'])
-      cpSync(path.join(docs, pictures), path.join(fresh, pictures), {
-        recursive: true,
-        filter: (file) => !file.endsWith('.dot'),
-      });
+    copyShipped(docs, fresh, (name) => /\.(?:svg|webp)$/.test(name));
     cpSync(path.join(web, '../icon.svg'), path.join(fresh, 'icon.svg'));
     cpSync(path.join(web, 'site.css'), path.join(fresh, 'site.css'));
+    for (const name of ['dialects.css', 'dialects.js'])
+      cpSync(path.join(import.meta.dirname, name), path.join(fresh, name));
     writeFileSync(path.join(fresh, 'search.json'), searchIndex(all, headings));
     const inputs = await searchScript(fresh);
     const moved = [...formerNames(all.map(({ name }) => name))].map(([from, to]) => [`${from}.html`, `${to}.html`]);

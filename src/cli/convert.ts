@@ -8,7 +8,7 @@ import { type Command, Option } from 'commander';
 import { GatewayError } from '../base/errors.ts';
 import { systemErrorText } from '../base/system/system-error.ts';
 import { type ConvertedTree, effective, parseText, readForConvert, type SourceForm } from '../config/converting.ts';
-import { formatProblem } from '../config/problem.ts';
+import { formatProblem, isToml } from '../config/problem.ts';
 import { writeHocon, writeToml } from '../config/text/write.ts';
 import type { CheckPlace } from './check.ts';
 import type { Context, Io } from './command.ts';
@@ -58,12 +58,16 @@ export function convert(options: ConvertOptions, io: Pick<Io, 'stdout' | 'stderr
   const text = `${headOf(read)}${to === 'toml' ? writeToml(read.tree) : writeHocon(read.tree)}`;
   prove(text, to, read);
   give(text, read.files, options, io, place);
+  if (options.output !== undefined && isToml(options.output) !== (to === 'toml'))
+    io.stderr.write(
+      `${options.output}: rename it to *.${to === 'toml' ? to : 'conf'}, since its ending decides how it is read\n`,
+    );
   return 0;
 }
 
 function dialectOf({ to, output }: ConvertOptions, form: SourceForm): Dialect {
   if (to !== undefined) return to;
-  if (output !== undefined && /\.toml$/i.test(output)) return 'toml';
+  if (output !== undefined && isToml(output)) return 'toml';
   if (output !== undefined && /\.(?:conf|hocon|json)$/i.test(output)) return 'hocon';
   return form === 'hocon' ? 'toml' : 'hocon';
 }

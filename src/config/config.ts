@@ -6,39 +6,41 @@
 // from them.
 //
 // Map (made by `make docs`):
-//   auth.ts         Types of the effective auth configuration, as exported by config.ts
-//   bridges.ts      Types of the effective bridges.nng (SP peers) and bridges.mqtt (remote brokers) settings
-//   converting.ts   The part of config/ behind `tidegate convert`
-//   counts.ts       Expands counted repetitions in a regular expression: `a{2,3}` becomes `a?aa`
-//   documents.ts    Reads bridges given as JSON documents at run time (REST, `ctl bridge add`)
-//   drop-ins.ts     tidegate.d: drop-in files next to the main file, read after it in name order
-//   effects.ts      Reports every written key that does not do what it says where it stands: its `when` does not hold
-//   engine.ts       Refuses settings that the aedes engine does not support, at their position
-//   foreign.ts      Detects formats that only `tidegate convert` reads: mosquitto.conf, NanoMQ's old key=value
-//   guards.ts       Which keys decide who gets in, for locks.ts and revocations.ts
-//   keep.ts         tidegate.d/50-console.conf as a tree: computes what to write to persist a change
-//   kept-digest.ts  The digest by which a desk sees whether the kept changes of a site are those of a file
-//   listeners.ts    Types of the effective listener and TLS configuration, as exported by config.ts
-//   load.ts         Loads a configuration: finds, parses and checks the files and builds the frozen Config
-//   locks.ts        The patterns of remote_changes.locked, and the kept changes that they void
-//   loops.ts        Loop detection for NNG bridges
-//   named-files.ts  The files that a configuration names, found by the `file` of their keys in the schema
-//   nng-bridges.ts  All NNG bridges of a configuration as one list, in the order in which they start
-//   overrides.ts    Overrides from the environment and the command line
-//   pattern.ts      Compiles user-supplied regular expressions for V8's linear engine
-//   problem.ts      Configuration problems, their positions, and the error that config/ throws
-//   proxy.ts        Types of the effective proxy configuration: proxy.<name>, routes, filters, upstreams.<name>
-//   reload.ts       Diffs two configurations and determines what applying each change requires
-//   report.ts       The report of an import: settings changed, omitted, refused as less secure, or invalid
-//   revocations.ts  Whether a change of a key could let somebody in again
-//   rules.ts        Types of the effective rule configuration, as exported by config.ts
-//   sink.ts         Collects configuration problems and tracks the source position of checked blocks
-//   site-name.ts    The name of a site inside its configuration
-//   snapshot.ts     What one load of the configuration has found on the disk
-//   topics.ts       Types of the effective configuration of topics, payload checks and quotas
-//   tree.ts         The effective configuration as a tree of plain values, shown by `check --print` and REST
-//   values.ts       Parsers for value syntax: sizes, durations, addresses, URLs, topic filters
-//   web-users.ts    Console and REST API users: http_server.username and http_server.users as one list
+//   auth.ts          Types of the effective auth configuration, as exported by config.ts
+//   bridges.ts       Types of the effective bridges.nng (SP peers) and bridges.mqtt (remote brokers) settings
+//   converting.ts    The part of config/ behind `tidegate convert`
+//   counts.ts        Expands counted repetitions in a regular expression: `a{2,3}` becomes `a?aa`
+//   documents.ts     Reads bridges given as JSON documents at run time (REST, `ctl bridge add`)
+//   drop-ins.ts      tidegate.d: drop-in files next to the main file, read after it in name order
+//   effects.ts       Reports every written key that does not do what it says where it stands: its `when` does not hold
+//   engine.ts        Refuses settings that the aedes engine does not support, at their position
+//   foreign.ts       Detects formats that only `tidegate convert` reads: mosquitto.conf, NanoMQ's old key=value
+//   guards.ts        Finds the part that a key plays in who gets in (schema/access.ts), and compares its parsed values
+//   keep.ts          tidegate.d/50-console.conf as a tree: computes what to write to persist a change
+//   kept-digest.ts   The digest by which a desk sees whether the kept changes of a site are those of a file
+//   listeners.ts     Types of the effective listener and TLS configuration, as exported by config.ts
+//   load.ts          Loads a configuration: finds, parses and checks the files and builds the frozen Config
+//   lock-outcome.ts  Applies the rulings of locks.ts, which judges each key alone, to the whole configuration
+//   locks.ts         The patterns of remote_changes.locked, and what a lock does to a change that was kept before it
+//   loops.ts         Loop detection for NNG bridges
+//   named-files.ts   The files that a configuration names, found by the `file` of their keys in the schema
+//   nng-bridges.ts   All NNG bridges of a configuration as one list, in the order in which they start
+//   overridden.ts    Finds the values in people's files that have no effect, because a kept change overrides them
+//   overrides.ts     Overrides from the environment and the command line
+//   pattern.ts       Compiles user-supplied regular expressions for V8's linear engine
+//   problem.ts       Configuration problems, their positions, and the error that config/ throws
+//   proxy.ts         Types of the effective proxy configuration: proxy.<name>, routes, filters, upstreams.<name>
+//   reload.ts        Diffs two configurations and determines what applying each change requires
+//   report.ts        The report of an import: settings changed, omitted, refused as less secure, or invalid
+//   revocations.ts   Whether a change of a key could let somebody in again
+//   rules.ts         Types of the effective rule configuration, as exported by config.ts
+//   sink.ts          Collects configuration problems and tracks the source position of checked blocks
+//   site-name.ts     The name of a site inside its configuration
+//   snapshot.ts      What one load of the configuration has found on the disk
+//   topics.ts        Types of the effective configuration of topics, payload checks and quotas
+//   tree.ts          The effective configuration as a tree of plain values, shown by `check --print` and REST
+//   values.ts        Parsers for value syntax: sizes, durations, addresses, URLs, topic filters
+//   web-users.ts     Console and REST API users: http_server.username and http_server.users as one list
 // build/
 //   auth.ts           Builds AuthConfig from the checked tree: users, rights, tokens, limits, anonymous access
 //   bridges.ts        Builds NngConfig and MqttBridgeConfig from the checked tree, with cross-key checks
@@ -83,6 +85,7 @@
 //   tidy.ts         Normalises NanoMQ's notations for "not set" and its alternative names
 //   v014.ts         Adapts the first HOCON format of nanomq.conf (0.14)
 // schema/
+//   access.ts        The part that a key plays in who gets in
 //   auth.ts          The keys of auth, with type, default and description
 //   blocks.ts        Schema builders for container keys: lists, blocks, named blocks, string maps
 //   bridge-rule.ts   Keys shared by the rules of NNG and MQTT bridges: filters, QoS, frames, trace headers
@@ -123,16 +126,18 @@
 //   webhook.ts       The keys of webhook, with type, default and description
 //   when.ts          The conditions under which a key has an effect
 // text/
-//   grow.ts      Helpers for building a tree: intermediate blocks, values as nodes
-//   hocon.ts     Parses HOCON text into an unresolved tree; resolve.ts does the rest
-//   node.ts      The parse tree shared by all dialects: scalars, lists and blocks with source positions
-//   pasted.ts    Names the cause of a syntax error in text that was copied from a web page, a chat or a word processor
-//   raw.ts       Unresolved HOCON values, and how repeated assignments to a key are merged
-//   resolve.ts   Resolves references (${a.b}, ${?a.b}), concatenates values and merges blocks
-//   rule-sql.ts  Translates NanoMQ's rule SQL into a rule
-//   scanner.ts   The HOCON scanner: position, whitespace, comments, quoted strings, located errors
-//   toml.ts      Parses TOML with @iarna/toml and adds source positions, which that package lacks
-//   write.ts     Writes a tree as HOCON or TOML text that reads back to the same tree
+//   commented-toml.ts  Rewrites a commented HOCON text of our own as TOML, with each comment at its key
+//   grow.ts            Helpers for building a tree: intermediate blocks, values as nodes
+//   hocon.ts           Parses HOCON text into an unresolved tree; resolve.ts does the rest
+//   node.ts            The parse tree shared by all dialects: scalars, lists and blocks with source positions
+//   pasted.ts          Names the cause of a syntax error in text that was copied from a web page
+//   raw.ts             Unresolved HOCON values, and how repeated assignments to a key are merged
+//   resolve.ts         Resolves references (${a.b}, ${?a.b}), concatenates values and merges blocks
+//   rule-sql.ts        Translates NanoMQ's rule SQL into a rule
+//   scanner.ts         The HOCON scanner: position, whitespace, comments, quoted strings, located errors
+//   toml-advice.ts     Says how to write in TOML what somebody has written as in HOCON, YAML or a shell
+//   toml.ts            Parses TOML with @iarna/toml and adds source positions, which that package lacks
+//   write.ts           Writes a tree as HOCON or TOML text that reads back to the same tree
 
 import type { AuthConfig } from './auth.ts';
 import type { BridgesConfig } from './bridges.ts';

@@ -2,7 +2,8 @@
 // the differences, and compares trees. Only input that passes every check of `tidegate check` is converted.
 import { readdirSync } from 'node:fs';
 import { hostname } from 'node:os';
-import { resolve } from 'node:path';
+import { basename, dirname, resolve } from 'node:path';
+import { FOLDER } from './drop-ins.ts';
 import { foreignForm } from './foreign.ts';
 import { checkTree, readText, treeOf } from './load.ts';
 import { MOSQUITTO_CHOICES } from './mosquitto/choices.ts';
@@ -63,16 +64,20 @@ export function readForConvert(options: ConvertFrom): ConvertedTree {
   const lookup = (name: string) => {
     const value = Object.hasOwn(env, name) ? env[name] : undefined;
     const at = { file, line: 0, column: 0 };
-    if (value !== undefined) dropped.push({ at, key: `\${${name}}`, message: 'replaced by its current value' });
+    const fate = value === undefined ? 'not set, so it is left out' : 'replaced by its current value';
+    if (name !== '') dropped.push({ at, key: `\${${name}}`, message: fate });
     return value;
   };
   const sink = new Sink();
-  const tree = adaptNanomq(treeOf(file, cwd, lookup, [], dropped), sink, nanomqDefaults);
-  dropped.push(...checked(tree, sink));
+  const written = treeOf(file, cwd, lookup, [], dropped);
+  // A drop-in is only a part of a configuration, so it is checked when the gateway reads it.
+  const isPart = isToml && basename(dirname(resolve(cwd, file))) === FOLDER;
+  const tree = isPart ? written : adaptNanomq(written, sink, nanomqDefaults);
+  if (!isPart) dropped.push(...checked(tree, sink));
   if (/(?:^|\s)(?:#|\/\/)/m.test(text)) {
     dropped.push({ at: { file, line: 0, column: 0 }, key: 'comments', message: 'not carried over' });
   }
-  return { ...NO_EXTRAS, tree: prune(tree, ROOT), form: isToml ? 'toml' : 'hocon', dropped };
+  return { ...NO_EXTRAS, tree: isPart ? tree : prune(tree, ROOT), form: isToml ? 'toml' : 'hocon', dropped };
 }
 
 function fromMosquitto(text: string, file: string, cwd: string, output: string | null): ConvertedTree {

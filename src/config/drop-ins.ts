@@ -1,10 +1,11 @@
 // tidegate.d: drop-in files next to the main file, read after it in name order. Reads names only, not contents. Bounds:
 // MAX_FILES; the files share the main file's size limit.
-import { readdirSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
 import { GatewayError } from '../base/errors.ts';
 import type { KeptLeaf } from './locks.ts';
 import { change } from './nanomq/tidy.ts';
-import { fileError, type Problem } from './problem.ts';
+import { fileError, isToml, type Problem } from './problem.ts';
 import type { DiskSnapshot } from './snapshot.ts';
 import { type BlockNode, blockNode, type Node } from './text/node.ts';
 import { put, type Raw, type RawBlock } from './text/raw.ts';
@@ -15,6 +16,8 @@ export const FOLDER = 'tidegate.d';
 export const KEPT_NAME = '50-console.conf';
 /** A folder with more files was probably meant for something else. */
 const MAX_FILES = 100;
+/** Not JSON: the gateway keeps its accounts in this folder. */
+const OTHER_DIALECT = /^[^.].*\.(?:toml|hocon)$/i;
 
 /**
  * Sorted names of the files to read; empty if the folder does not exist. With `kept`, KEPT_NAME is always included.
@@ -26,6 +29,28 @@ export function dropInNames(folder: string, kept: string | undefined, snapshot: 
   if (kept !== undefined) names.add(KEPT_NAME);
   if (names.size > MAX_FILES) throw new GatewayError('CFG-READ', `${folder}: more than ${MAX_FILES} files`);
   return [...names].sort();
+}
+
+/** Names the files that look like configuration and are not read. To read them now would bring them to life unseen. */
+export function unreadFiles(main: string, snapshot: DiskSnapshot): Problem[] {
+  const folder = join(dirname(main), FOLDER);
+  const unread = (file: string, message: string): Problem => ({
+    at: { file, line: 0, column: 0 },
+    key: 'not read',
+    message,
+  });
+  const names = snapshot.once(`list ${folder}`, () => listed(folder)).filter((name) => OTHER_DIALECT.test(name));
+  const warnings = names.slice(0, MAX_FILES).map((name) => {
+    const conf = name.replace(/\.\w+$/, '.conf');
+    const mend = isToml(name)
+      ? `move its keys to the main file, or replace it: tidegate convert ${join(folder, name)} -o ${join(folder, conf)}`
+      : `rename it to ${conf}`;
+    return unread(join(folder, name), `${FOLDER} takes only *.conf files, in HOCON; ${mend}`);
+  });
+  const twin = join(dirname(main), 'tidegate.toml');
+  if (basename(main) === 'tidegate.conf' && snapshot.once(`exists ${twin}`, () => existsSync(twin)))
+    warnings.push(unread(twin, `tidegate.conf is in force; to use this file, start with -c ${twin}`));
+  return warnings;
 }
 
 function listed(folder: string): string[] {

@@ -1,85 +1,68 @@
-// Which keys decide who gets in, for locks.ts and revocations.ts. The rule fails safe: a key is guarded unless this
-// file declares it harmless, so a new key or section is guarded from the start. Pure.
+// Finds the part that a key plays in who gets in (schema/access.ts), and compares its parsed values. For locks.ts and
+// revocations.ts. Pure.
+import { isDeepStrictEqual } from 'node:util';
 import { memberKey } from './reload.ts';
+import { type KeyAccess, RESTRICTION } from './schema/access.ts';
 import type { Key } from './schema/key.ts';
 import { ROOT } from './schema/schema.ts';
+import { Sink } from './sink.ts';
+import { type BlockNode, isNull, nodeAt, textAt } from './text/node.ts';
+import { isTree, type TreeValue } from './tree.ts';
 
 type Path = readonly string[];
 
-/** Matches a name that is, or lies inside, one of these patterns, which spaces separate. */
-const anyOf = (...lines: string[]): RegExp => new RegExp(`^(?:${lines.join(' ').replaceAll(' ', '|')})(?:/|$)`);
-
-/** Blocks that neither listen nor decide who gets in. */
-const HARMLESS_BLOCKS = anyOf(
-  'log tracing webhook record sparkplug rules topics validation quotas broker persistence sqlite upstreams sites',
-  'system preset remote_changes bridges/mqtt site/(?:name|bridge|topic_prefix) mqtt/(?!clientid_prefix)\\w+',
-);
-/** Harmless in any other block. */
-const TUNING = anyOf(
-  'max_connections max_qos delay_acks auto_clientid_prefix trusted_network max_record_size ocsp_file psk_hint',
-  'timeout (?:connect|idle|udp|preread|work|jwks)_timeout pool_size limit_conn max_body last_values',
-  'half_close next_upstream reject topic_routing access_log preread_max_bytes max_message_size',
-  'driver recv_max_size reconnect_max send_buffer overflow spool queue replay_rate forwards subscription',
-  'requests work resend_after window order affinity max_attempts',
-);
-/** What a server or bridge presents itself with. */
-const OWN_CERTIFICATE = /^(?!auth).*\/(?:ssl|wss|tls)\/(?:keyfile|certfile|key_password|certificates|key|cert)$/;
-export const LOGIN = anyOf('site/operators auth/password http_server/users');
-/** Servers and logins: nobody gets in through one that is removed or switched off. */
-const ENTRANCE = anyOf(
-  'listeners/\\w+$ proxy$ bridges/nng/(?:pub|sub|push|pull|pair|req|rep)$ metrics$ http_server$',
-  'site/operators$ auth/password$ http_server/users$',
-);
-/** Values by how many they admit, the fewest first. */
-const ORDERS: readonly (readonly [name: RegExp, values: readonly string[]])[] = [
-  [anyOf('allow_anonymous allow_empty_clientid publish'), ['false', 'true']],
-  [anyOf('verify_peer fail_if_no_peer_cert require_expiry check_retain_source'), ['true', 'false']],
-  [anyOf('no_match'), ['deny', 'allow']],
-  [anyOf('session_owner'), ['user', 'client_id']],
-  [anyOf('auth_type'), ['basic', 'no_auth']],
-  [anyOf('role'), ['viewer', 'operator', 'admin']],
-];
-
-export interface Guard {
-  readonly kind: 'guarded' | 'certificate' | 'harmless';
-  /** The path without the names that users give, as in listeners/ssl/verify_peer. */
-  readonly name: string;
+export interface Guard extends KeyAccess {
+  /** undefined for an unknown key, and for an entry of a map. */
+  readonly key: Key<unknown> | undefined;
   /** The innermost server or login that the key is or belongs to. */
   readonly entrance: Path | null;
-  /** The key's values by how many they admit, the fewest first; empty if they have no such order. */
-  readonly order: readonly string[];
 }
 
 export function guardOf(path: Path): Guard {
-  const fields: string[] = [];
   let key: Key<unknown> | undefined = ROOT;
+  let part = RESTRICTION;
   let entrance: Path | null = null;
   for (const [i, step] of path.entries()) {
     const inner: Key<unknown> | undefined = key && memberKey(key, step);
-    const isGiven = key?.doc.type === 'map of texts' || (key?.inside?.kind === 'named' && inner === key.inside.item);
-    if (!isGiven) fields.push(step);
-    if (ENTRANCE.test(fields.join('/'))) entrance = path.slice(0, i + 1);
+    const isName = key?.doc.type === 'map of texts' || (key?.inside?.kind === 'named' && inner === key.inside.item);
+    part = inner?.doc.access ?? (isName || part.kind === 'harmless' ? part : RESTRICTION);
+    if (part.kind === 'server' || part.kind === 'login') entrance = path.slice(0, i + 1);
     key = inner;
   }
-  const [name, last = ''] = [fields.join('/'), fields.at(-1)];
-  const isTuning = !name.startsWith('auth/limits') && fields.some((field) => TUNING.test(field));
-  const kind =
-    HARMLESS_BLOCKS.test(name) || isTuning ? 'harmless' : OWN_CERTIFICATE.test(name) ? 'certificate' : 'guarded';
-  const isSwitch = last === 'enable' && entrance?.length === path.length - 1;
-  return {
-    kind,
-    name,
-    entrance,
-    order: isSwitch ? ['false', 'true'] : (ORDERS.find(([one]) => one.test(last))?.[1] ?? []),
-  };
+  return { ...part, key, entrance };
+}
+
+export function decidesAccess({ kind }: KeyAccess): boolean {
+  return kind !== 'harmless' && kind !== 'store' && kind !== 'certificate';
+}
+
+/** Whether the tree gives the key a value. */
+export function isWritten(tree: BlockNode, path: Path): boolean {
+  const node = nodeAt(tree, path);
+  return node !== undefined && !isNull(node);
 }
 
 /**
- * Whether a configuration says who may log in. If it does not, everyone on this machine may.
- * @param has whether it sets a key, to something other than an empty block
+ * The value as the gateway reads it, or its default, so `on` is `true` and `1KB` is 1024. The rest of the tree need not
+ * be valid. null for a named block that is not there; undefined for an invalid value or an unknown key.
  */
-export function decidesLogins(section: string, has: (path: Path) => boolean): boolean {
-  const keys =
-    section === 'auth' ? ['allow_anonymous', 'password', 'password_file', 'scram_file'] : ['password', 'users'];
-  return section === 'site' || keys.some((key) => has([section, key]));
+export function parsedAt(tree: BlockNode, path: Path): TreeValue | undefined {
+  const [{ key }, { key: parent }] = [guardOf(path), guardOf(path.slice(0, -1))];
+  if (parent?.doc.type === 'map of texts') return isWritten(tree, path) ? textAt(tree, ...path) : null;
+  if (key === undefined) return undefined;
+  if (parent?.inside?.kind === 'named' && key === parent.inside.item && !isWritten(tree, path)) return null;
+  const [node, sink] = [nodeAt(tree, path), new Sink()];
+  const value = node === undefined ? key.missing(tree.at, '', sink) : key.read(node, '', sink);
+  return sink.problems.length > 0 ? undefined : (key.show(value, false) ?? null);
+}
+
+/** Whether `a` is certain to admit nobody whom `b` bars, all other keys being equal. undefined = not known. */
+export function admitsNoMore(path: Path, a: TreeValue | undefined, b: TreeValue | undefined): boolean {
+  const guard = guardOf(path);
+  if (!decidesAccess(guard)) return true;
+  if (guard.entrance?.length === path.length && a === null) return true;
+  if (a === undefined || b === undefined) return false;
+  if (isDeepStrictEqual(a, b)) return true;
+  if (!isTree(a) || !isTree(b)) return guard.within?.(a, b) ?? false;
+  return Object.keys({ ...a, ...b }).every((name) => admitsNoMore([...path, name], a[name] ?? null, b[name] ?? null));
 }

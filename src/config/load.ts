@@ -10,13 +10,25 @@ import { readBounded } from '../base/system/regular-file.ts';
 import { decodeText, hasByteOrderMark, plainLines } from '../base/text/user-text.ts';
 import { buildConfig } from './build/build.ts';
 import type { Config, Loaded, LoadOptions, Tree } from './config.ts';
-import { dropInNames, FOLDER, KEPT_NAME, layOver, rawLeaves, rawOf, removeRaw, withoutOrphans } from './drop-ins.ts';
+import {
+  dropInNames,
+  FOLDER,
+  KEPT_NAME,
+  layOver,
+  rawLeaves,
+  rawOf,
+  removeRaw,
+  unreadFiles,
+  withoutOrphans,
+} from './drop-ins.ts';
 import { checkEffects } from './effects.ts';
 import { refuseForeign } from './foreign.ts';
-import { covers, type KeptLeaf, lockedOut, lockPath } from './locks.ts';
+import { bypassWarnings, lockOutcome } from './lock-outcome.ts';
+import { type KeptLeaf, type KeptSides, lockPath, meets, rulingsOn } from './locks.ts';
 import { type Pass, withOrWithoutCommas } from './nanomq/commas.ts';
 import { applyNanomqEnvironment, nanomqFile, type Variables } from './nanomq/environment.ts';
 import { adaptNanomq } from './nanomq/nanomq.ts';
+import { overriddenWarnings } from './overridden.ts';
 import { applyOverrides } from './overrides.ts';
 import { ConfigError, fileError, type Position, type Problem, syntaxError } from './problem.ts';
 import { type CheckedRoot, ROOT } from './schema/schema.ts';
@@ -24,17 +36,7 @@ import { DEFAULTS, Sink } from './sink.ts';
 import { ANY_SITE, asAnySite, withNameLeftOpen, withSiteName } from './site-name.ts';
 import { DiskSnapshot } from './snapshot.ts';
 import { type IncludeSource, parseHocon } from './text/hocon.ts';
-import {
-  type BlockNode,
-  blockAt,
-  blockNode,
-  formatPath,
-  isNull,
-  MAX_FILE_BYTES,
-  nodeAt,
-  textAt,
-  withNode,
-} from './text/node.ts';
+import { type BlockNode, blockAt, blockNode, MAX_FILE_BYTES, nodeAt, textAt, textNode, withNode } from './text/node.ts';
 import type { RawBlock } from './text/raw.ts';
 import { type EnvLookup, resolveTree } from './text/resolve.ts';
 import { parseToml } from './text/toml.ts';
@@ -73,11 +75,19 @@ export function loadWithSource(options: LoadOptions): { loaded: Loaded; source: 
     (nanomqDefaults ? nanomqFile(env) : undefined) ??
     snapshot.once('main', () => findFile(cwd));
   const main = typeof source === 'string' ? source : null;
-  const how = { ...options, cwd, env, snapshot, nanomqDefaults };
-  const { tree: written, ...locked } =
-    source === null ? { tree: blockNode(DEFAULTS) } : readMain(source, how, { files, warnings: sink.warnings });
-  const withVariables = applyNanomqEnvironment(written, env, nanomqDefaults, sink);
-  const tree = adaptNanomq(applyOverrides(withVariables, env, set, cwd, sink.problems, snapshot), sink, nanomqDefaults);
+  const complete: Completion = (written, notes) => {
+    const withVariables = applyNanomqEnvironment(written, env, nanomqDefaults, notes);
+    return adaptNanomq(applyOverrides(withVariables, env, set, cwd, notes.problems, snapshot), notes, nanomqDefaults);
+  };
+  const how = { ...options, cwd, env, snapshot, nanomqDefaults, complete };
+  const {
+    tree: written,
+    shut = [],
+    ...locked
+  }: WrittenTree = source === null
+    ? { tree: blockNode(DEFAULTS) }
+    : readMain(source, how, { files, warnings: sink.warnings });
+  const tree = shut.reduce((all, path) => withNode(all, path, textNode('false', DEFAULTS)), complete(written, sink));
   const { root, config } = checkTree(tree, env, sink);
   const loaded = {
     config,
@@ -107,10 +117,18 @@ export function checkTree(tree: BlockNode, env: Variables, sink: Sink): { root: 
 
 type Source = string | { readonly text: string; readonly dialect: 'hocon' | 'toml' };
 
-type ReadOptions = LoadOptions & Required<Pick<LoadOptions, 'cwd' | 'env' | 'snapshot' | 'nanomqDefaults'>>;
+type Path = readonly string[];
+
+/** Adds the environment and `--set` to what the files say, and rewrites NanoMQ's notation. */
+type Completion = (written: BlockNode, sink: Sink) => BlockNode;
+
+type ReadOptions = LoadOptions &
+  Required<Pick<LoadOptions, 'cwd' | 'env' | 'snapshot' | 'nanomqDefaults'>> & { readonly complete: Completion };
 
 interface WrittenTree extends Pick<Loaded, 'lockedOut'> {
   readonly tree: BlockNode;
+  /** The flags that a lock switches off. */
+  readonly shut?: readonly Path[];
 }
 
 /** Earlier warnings are reported with the first error: a value cut short by a comment is often the cause. */
@@ -125,7 +143,6 @@ function readMain(main: Source, options: ReadOptions, into: Omit<Pass, 'commas'>
           : oneTree(main, cwd, lookup, pass),
       );
     let leaves: KeptLeaf[] = [];
-    let files: BlockNode | undefined;
     const tree = read(
       kept,
       (raw) => {
@@ -133,21 +150,54 @@ function readMain(main: Source, options: ReadOptions, into: Omit<Pass, 'commas'>
       },
       into,
     );
-    const ignored = lockedOut(leaves, locksIn(tree), () => (files ??= read('', () => {}, { files: [], warnings: [] })));
-    for (const { path, node } of leaves) {
-      const isIgnored = ignored.some((one) => covers(one, path));
-      const fate = isIgnored ? 'is ignored, because' : 'stays in force, although';
-      const message = `this kept change ${fate} the key is locked; "ctl unset" removes it`;
-      if (isIgnored || (!isNull(node) && locksIn(tree).some((lock) => covers(lock, path))))
-        into.warnings.push({ at: node.at, key: formatPath(path), message });
-    }
-    if (ignored.length === 0) return { tree };
-    const leaveOut = (raw: RawBlock): void => {
-      for (const path of ignored) removeRaw(raw, path);
+    if (leaves.length === 0) return { tree };
+    const without = (paths: readonly Path[] | 'all'): BlockNode => {
+      const leaveOut = (raw: RawBlock): void => {
+        if (paths !== 'all') for (const path of paths) removeRaw(raw, path);
+      };
+      return paths.length === 0 ? tree : read(paths === 'all' ? '' : kept, leaveOut, { files: [], warnings: [] });
     };
-    return { tree: read(kept, leaveOut, { files: [], warnings: [] }), lockedOut: ignored };
+    return settleKept(leaves, without, options, into.warnings);
   } catch (error) {
     if (error instanceof ConfigError) throw new ConfigError([...error.problems, ...into.warnings]);
+    throw error;
+  }
+}
+
+/**
+ * Applies the locks to the kept changes, and warns where those and the files disagree.
+ * @param without reads the files again, without some of the kept keys
+ */
+function settleKept(
+  leaves: readonly KeptLeaf[],
+  without: (paths: readonly Path[] | 'all') => BlockNode,
+  { complete, env }: ReadOptions,
+  warnings: Problem[],
+): WrittenTree {
+  const whole = without([]);
+  const locks = locksIn(whole);
+  const completed = (tree: BlockNode): BlockNode => withListeners(withSiteName(complete(tree, new Sink())));
+  // A file may refer to a kept value. That is an error only if a lock needs to know what the files say alone.
+  const isLocked = leaves.some(({ path }) => locks.some((lock) => meets(lock, path)));
+  const files = isLocked ? without('all') : (unlessInvalid(() => without('all')) ?? whole);
+  const sides: KeptSides = { files: completed(files), kept: completed(whole) };
+  const rulings = rulingsOn(leaves, locks, sides);
+  const judged = new Set(rulings.flatMap((ruling) => ruling.leaves));
+  const unlocked = leaves.filter((leaf) => !judged.has(leaf));
+  warnings.push(...overriddenWarnings(unlocked, sides), ...bypassWarnings(unlocked, locks));
+  if (rulings.length === 0) return { tree: whole };
+  const build = (paths: readonly Path[]): Config | null =>
+    unlessInvalid(() => checkTree(complete(without(paths), new Sink()), env, new Sink()).config);
+  const { ignored, shut, warnings: found } = lockOutcome(rulings, build);
+  warnings.push(...found);
+  return { tree: without(ignored), shut, lockedOut: ignored };
+}
+
+function unlessInvalid<T>(load: () => T): T | null {
+  try {
+    return load();
+  } catch (error) {
+    if (error instanceof ConfigError) return null;
     throw error;
   }
 }
@@ -159,7 +209,9 @@ function locksIn(tree: BlockNode): (readonly string[])[] {
 }
 
 function nameOf(source: Source): string {
-  return typeof source === 'string' ? source : 'text';
+  if (typeof source === 'string') return source;
+  // Advice goes by the ending of the name.
+  return source.dialect === 'toml' ? 'text.toml' : 'text';
 }
 
 /**
@@ -201,6 +253,7 @@ function wholeTree(
   if (!isToml) refuseForeign(text, file);
   const folder = join(dirname(path), FOLDER);
   const names = dropInNames(folder, kept, snapshot);
+  warnings.push(...unreadFiles(path, snapshot));
   if (isToml && names.length === 0) return parseToml(text, file);
   const root = isToml ? rawOf(parseToml(text, file)) : parseHocon(text, path, reader, warnings, commas);
   for (const name of names) {

@@ -1,7 +1,14 @@
-// The patterns of remote_changes.locked, and the kept changes that they void. The files decide a locked key, with two
-// exceptions, since a lock must not let anybody in or leave a store behind: a removed login or server stays removed,
-// and a default does not take the place of a guarded key (guards.ts) or of the store's location. Pure.
-import { decidesLogins, guardOf, LOGIN } from './guards.ts';
+// The patterns of remote_changes.locked, and what a lock does to a change that was kept before it. The files decide a
+// locked key, but a lock must not let anybody in or leave a store behind. So the two parsed values are compared:
+//
+//   the files' value admits no more        the kept change ends
+//   the kept value admits fewer            it stays
+//   unknown, and the files set the key     the files' value replaces it: a desk's password must not outlast the lock
+//   unknown, and they do not               it stays, unless it only says who the users are
+//
+// lock-outcome.ts checks these rulings against the whole configuration. Pure.
+import { isDeepStrictEqual } from 'node:util';
+import { admitsNoMore, decidesAccess, guardOf, isWritten, parsedAt } from './guards.ts';
 import { memberKey } from './reload.ts';
 import type { Key } from './schema/key.ts';
 import { ROOT } from './schema/schema.ts';
@@ -10,16 +17,23 @@ import { type BlockNode, formatPath, isNull, type Node, nodeAt } from './text/no
 
 type Path = readonly string[];
 
-const STORE = /^persistence\/(?:path|url)$/;
-/** Their defaults are on loopback. */
-const ADDRESS = /\/(?:bind|ip_addr|port)$/;
-/** These only add users. */
-const USER_SOURCE = /^auth\/(?:password_file|scram_file|jwt|ldap)/;
-
 /** A kept value, list or empty block. */
 export interface KeptLeaf {
   readonly path: Path;
   readonly node: Node;
+}
+
+/** The written configuration without the kept changes, and with them. */
+export interface KeptSides {
+  readonly files: BlockNode;
+  readonly kept: BlockNode;
+}
+
+/** What becomes of a kept key under a lock, or of a block that only the kept changes have. */
+export interface Ruling {
+  readonly path: Path;
+  readonly leaves: readonly KeptLeaf[];
+  readonly fate: 'ends' | 'replaced' | 'stays';
 }
 
 /** The names in a pattern; `*` stands for any. */
@@ -37,45 +51,78 @@ export function lockedText(path: Path): string {
   return `${formatPath(path)} is locked (remote_changes.locked); change it in the configuration file`;
 }
 
-/** The kept keys and blocks that do not count. @param files the tree without the kept changes */
-export function lockedOut(kept: readonly KeptLeaf[], locks: readonly Path[], files: () => BlockNode): Path[] {
-  return kept.flatMap(({ path, node }) => {
-    const removes = (lock: Path): boolean =>
-      isNull(node) && meets(lock, path) && holds(nodeAt(files(), path), lock.slice(path.length));
-    const lock = locks.find((one) => (path.length < one.length ? removes(one) : meets(one, path)));
-    const voided = lock && voidedBy(lock, { path, node }, kept, files());
-    return voided ? [voided] : [];
+/** The command that removes kept changes, as it can be pasted into a shell. */
+export function unsetCommand(paths: readonly Path[]): string {
+  const keys = paths.map(formatPath).map((key) => (key.includes('"') ? `'${key.replaceAll("'", "'\\''")}'` : key));
+  return `\`tidegate ctl unset ${keys.join(' ')}\``;
+}
+
+export function rulingsOn(leaves: readonly KeptLeaf[], locks: readonly Path[], sides: KeptSides): Ruling[] {
+  const { files } = sides;
+  const rulings: Ruling[] = [];
+  const judged = new Set<KeptLeaf>();
+  const locked = leaves.flatMap((leaf) => {
+    const { path, node } = leaf;
+    const removes = (lock: Path): boolean => isNull(node) && holds(nodeAt(files, path), lock.slice(path.length));
+    const own = locks.filter((lock) => meets(lock, path) && (path.length >= lock.length || removes(lock)));
+    const removesEntrance = isNull(node) && guardOf(path).entrance?.length === path.length;
+    // The record of a revoked login that the files never had is no conflict with them.
+    if (removesEntrance && !isWritten(files, path)) return [];
+    return own.map((lock) => ({ leaf, block: removesEntrance ? null : addedBlock(lock, path, files) }));
   });
-}
-
-/** The locked key or the block around it; null if the kept value stays in force. */
-function voidedBy(lock: Path, { path, node }: KeptLeaf, kept: readonly KeptLeaf[], files: BlockNode): Path | null {
-  const { kind, name, entrance, order } = guardOf(path);
-  const isAdded = (block: Path): boolean => nodeAt(files, block) === undefined;
-  if (isNull(node) && entrance?.length === path.length) return null;
-  // A pre-shared key has taken the certificate's place.
-  if (isNull(node) && kind === 'certificate' && name.endsWith('file')) return null;
-  const login = LOGIN.test(name) ? entrance : USER_SOURCE.test(name) ? path.slice(0, 2) : null;
-  if (login !== null && isAdded(login) && kind === 'guarded') {
-    const barsAnonymous = (one: KeptLeaf): boolean =>
-      one.path.join() === `${path[0]},allow_anonymous` && one.node.kind === 'scalar' && one.node.text === 'false';
-    const has = (key: Path): boolean =>
-      nodeAt(files, key)?.kind === 'scalar' ? !isNull(nodeAt(files, key) as Node) : holds(nodeAt(files, key), ['*']);
-    return kept.some(barsAnonymous) || decidesLogins(path[0], has) ? login : null;
+  const depthOf = ({ leaf, block }: (typeof locked)[number]): number => (block ?? leaf.path).length;
+  for (const { leaf, block } of locked.sort((a, b) => depthOf(a) - depthOf(b))) {
+    if (judged.has(leaf)) continue;
+    const path = block ?? leaf.path;
+    const members = path.length < leaf.path.length ? leaves.filter((one) => belongsTo(path, one.path)) : [leaf];
+    const isEntrance = block !== null && guardOf(block).entrance?.length === block.length;
+    rulings.push({ path, leaves: members, fate: isEntrance ? 'ends' : fateOf(path, sides) });
+    for (const member of members) judged.add(member);
   }
-  // A block that only the kept changes have is of no use without the locked key. Files without listeners imply one.
-  const named = path.slice(0, lock.lastIndexOf('*') + 1);
-  const isImplied = entrance?.join() === 'listeners,tcp' && isAdded(['listeners']);
-  if (entrance !== null && isAdded(entrance) && !isImplied && (kind !== 'harmless' || lock.length <= entrance.length))
-    return entrance;
-  if (named.length > 1 && isAdded(named) && guardOf(named).kind === 'harmless' && !STORE.test(name)) return named;
-  const value = node.kind === 'scalar' ? node.text : '';
-  if ((kind === 'harmless' && !STORE.test(name)) || ADDRESS.test(name) || value === order.at(-1)) return path;
-  // A file has to enable each NNG bridge, so its `enable = true` does not show that the owner wants it back.
-  return isAdded(path) || /^bridges\/nng\/\w+\/enable$/.test(name) ? null : path;
+  return rulings;
 }
 
-function meets(lock: Path, path: Path): boolean {
+function fateOf(path: Path, { files, kept }: KeptSides): Ruling['fate'] {
+  const guard = guardOf(path);
+  if (guard.kind === 'harmless') return 'ends';
+  const [own, changed] = [parsedAt(files, path), parsedAt(kept, path)];
+  if (!decidesAccess(guard)) return isWritten(files, path) || isDeepStrictEqual(own, changed) ? 'ends' : 'stays';
+  if (admitsNoMore(path, own, changed)) return 'ends';
+  if (admitsNoMore(path, changed, own)) return 'stays';
+  const onlyNamesUsers = guard.kind === 'credentials' && guard.key?.inside === null;
+  return isWritten(files, path) || onlyNamesUsers ? 'replaced' : 'stays';
+}
+
+/** The block around a locked key that only the kept changes have, if it stands or falls with that key. */
+function addedBlock(lock: Path, path: Path, files: BlockNode): Path | null {
+  const { kind, entrance } = guardOf(path);
+  if (entrance !== null && !hasEntrance(files, entrance) && (kind !== 'harmless' || lock.length <= entrance.length))
+    return entrance;
+  if (kind === 'harmless') {
+    const named = path.slice(0, lock.lastIndexOf('*') + 1);
+    return named.length > 1 && !isWritten(files, named) && guardOf(named).kind === 'harmless' ? named : null;
+  }
+  const isAdded = (block: Path): boolean => {
+    const inside = guardOf(block).key?.inside;
+    return inside?.kind === 'fields' && inside.optional && !isWritten(files, block);
+  };
+  return path.map((_, i) => path.slice(0, i + 1)).find(isAdded) ?? null;
+}
+
+/** The keys of an unnamed listener lie beside the named ones, which do not belong to it. */
+function belongsTo(block: Path, path: Path): boolean {
+  const isInside = block.every((name, i) => name === path[i]);
+  return isInside && (path.length === block.length || guardOf(path.slice(0, block.length + 1)).kind !== 'server');
+}
+
+function hasEntrance(tree: BlockNode, path: Path): boolean {
+  const node = nodeAt(tree, path);
+  if (node?.kind !== 'block' || node.fields.size === 0) return isWritten(tree, path);
+  return [...node.fields.keys()].some((name) => belongsTo(path, [...path, name]));
+}
+
+/** Whether the key is locked, or is a block that could have a locked key. */
+export function meets(lock: Path, path: Path): boolean {
   return lock.every((name, i) => i >= path.length || name === '*' || name === path[i]);
 }
 

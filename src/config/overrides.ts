@@ -20,6 +20,11 @@ interface Override {
   readonly at: Position;
 }
 
+/** The variable of the environment that sets a key. */
+export function variableFor(path: readonly string[]): string {
+  return PREFIX + path.join('__');
+}
+
 /** Applies the environment, then `--set`. Errors go to `problems`. */
 export function applyOverrides(
   tree: BlockNode,

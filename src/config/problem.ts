@@ -17,6 +17,21 @@ export interface Problem {
   readonly message: string;
   /** A warning about who gets in, or what they may do. */
   readonly access?: true;
+  /** A warning about a kept change: it overrides a value of the files, or a lock has not settled it. */
+  readonly kept?: 'overridden' | 'unsettled';
+}
+
+export function isToml(file: string): boolean {
+  return /\.toml$/i.test(file);
+}
+
+/** A quoted text, or the word of a setting such as `mode = dial`. */
+const BARE_WORD = /"(?:[^"\\]|\\.)*"|(?<=[a-z] = )(?!true\b|false\b|text\b)[a-z][\w-]*/g;
+
+/** Messages quote settings as in HOCON. In TOML their words need quotes, or the advice would be the next mistake. */
+function inDialect({ at, key, message }: Problem): string {
+  if (!isToml(at.file) || key === 'syntax') return message;
+  return message.replace(BARE_WORD, (found) => (found.startsWith('"') ? found : `"${found}"`));
 }
 
 /** `file:line:column: key: message`; without line and column for the environment and `--set`. */
@@ -24,7 +39,7 @@ export function formatProblem(problem: Problem): string {
   const { file, line, column } = problem.at;
   const place = line > 0 ? `${file}:${line}:${column}` : file;
   // Names come from the file: escape them so that no control sequence reaches a terminal, and nothing is invisible.
-  return `${place}: ${problem.key}: ${problem.message}`.replace(
+  return `${place}: ${problem.key}: ${inDialect(problem)}`.replace(
     /[\p{Cc}\u00a0\u00ad\u200b\u200e\u200f\u2028-\u202e\u2060\u2066-\u2069\ufeff]/gu,
     (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );

@@ -12,11 +12,12 @@ import type { Cell } from '../base/metrics.ts';
 import { Mutex } from '../base/mutex.ts';
 import type { Config, Loaded } from '../config/config.ts';
 import { same, valueAt } from '../config/keep.ts';
-import { formatProblem } from '../config/problem.ts';
+import { unsetCommand } from '../config/locks.ts';
+import { formatProblem, type Problem } from '../config/problem.ts';
 import { type Change, diffConfig } from '../config/reload.ts';
 import type { BlockNode } from '../config/text/node.ts';
 import type { ConfigChanges } from './features/changes/changes.ts';
-import type { ChangesParts } from './features/changes/trials.ts';
+import type { ApplyOptions, ChangesParts } from './features/changes/trials.ts';
 import {
   type ChangeOptions,
   CommitError,
@@ -137,7 +138,7 @@ export class RunningConfig implements Editor {
     if (this.changes !== null) return this.changes.reload({}, true);
     return this.mutex.run(async () => {
       try {
-        return await this.apply(this.read(this.revision.set, []), { reread: true });
+        return await this.apply(this.read(this.revision.set, []), { reread: true, isReload: true });
       } catch (error) {
         return this.refuse(error, true);
       }
@@ -184,7 +185,7 @@ export class RunningConfig implements Editor {
   }
 
   /** Applies a revision and reports what that has done. A reload is also logged and counted. Never rejects. */
-  async apply(next: Revision, options: ChangeOptions, decided?: Decided): Promise<ChangeResult> {
+  async apply(next: Revision, options: ApplyOptions, decided?: Decided): Promise<ChangeResult> {
     const { log, lifecycle } = this.parts;
     const { reread, dryRun = false } = options;
     const before = this.loaded;
@@ -197,7 +198,7 @@ export class RunningConfig implements Editor {
     const { usersAdded, usersRemoved, usersChanged, restarts } = effects;
     const isDry: JsonObject = dryRun ? { dryRun } : {};
     if (!reread) return { ok: true, report: { restarts, warnings: effects.warnings, ...isDry } };
-    const warnings = [...next.loaded.warnings.map((warning) => formatProblem(warning)), ...effects.warnings];
+    const warnings = [...warningsOf(next, options).map(formatProblem), ...effects.warnings];
     const report = {
       changed: diffConfig(before, next.loaded).map(nameOf),
       restarts,
@@ -282,6 +283,18 @@ export class RunningConfig implements Editor {
     this.parts.metrics.cell(RELOADS, { outcome }).value++;
     this.ok.value = outcome === 'applied' ? 1 : 0;
   }
+}
+
+/** Only a reload says which values of the files are overridden: a request that sets a key means to override it. */
+function warningsOf({ loaded, files, lasting, set }: Revision, { isReload }: ApplyOptions): Problem[] {
+  if (!isReload) return loaded.warnings.filter(({ kept }) => kept !== 'overridden');
+  const unkept = [...set.keys()].flatMap((key) => {
+    const path = key.split('.');
+    if (same(valueAt(files.tree, path), valueAt(lasting.tree, path))) return [];
+    const message = `a value that was set at run time overrides this file until a restart or ${unsetCommand([path])}`;
+    return { at: { file: files.file ?? 'configuration', line: 0, column: 0 }, key, message };
+  });
+  return [...loaded.warnings, ...unkept];
 }
 
 function nameOf({ part, name }: Change): string {

@@ -175,7 +175,7 @@ describe('bridges.nng', () => {
       sub('{ remote_topic = a, local_topic = x }, { remote_topic = "a/", local_topic = y }'),
       /an earlier rule takes the same frames/,
     ],
-    ['a topic that cannot become one', sub('{ remote_topic = "a/#", nng_delimiter = ":" }'), /which cannot contain/],
+    ['a topic that cannot become one', sub('{ remote_topic = "a#b", nng_delimiter = ":" }'), /which cannot contain/],
     ['match with the delimiter "/"', sub('{ remote_topic = a, match = exact }'), /match: has no effect/],
     [
       'an empty remote_topic with compat 0.25.6',

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { expect, onTestFinished, test } from 'vitest';
 import { leavesOf as keptLeaves, readKept, valueAt } from '../../src/config/keep.ts';
 import { loadConfig } from '../../src/config/load.ts';
-import { lockedOut } from '../../src/config/locks.ts';
+import { rulingsOn } from '../../src/config/locks.ts';
 import { mayReadmit } from '../../src/config/revocations.ts';
 import { ROOT } from '../../src/config/schema/schema.ts';
 import { leavesOf, withValue } from '../search/keys/changes.ts';
@@ -56,9 +56,9 @@ test.each([
   expect(keptLeaves(readKept('', kept)).filter(({ path }) => mayReadmit(path, before, after))).toEqual([]);
 });
 
-test('the owner opens a locked listener by setting the key', () => {
+test('a lock does not open a listener whose file sets the wider value', () => {
   const conf = `${SSL}, listeners.ssl.fail_if_no_peer_cert = false, remote_changes.locked = [listeners]`;
-  expect(valueAt(load(conf, `listeners.ssl { ${DEMAND} }`), ['listeners', 'ssl', 'fail_if_no_peer_cert'])).toBe(false);
+  expect(valueAt(load(conf, `listeners.ssl { ${DEMAND} }`), ['listeners', 'ssl', 'fail_if_no_peer_cert'])).toBe(true);
 });
 
 test('of all keys of blocks that listen or admit, and of future ones, only these are undone unasked', () => {
@@ -70,16 +70,25 @@ test('of all keys of blocks that listen or admit, and of future ones, only these
       for (const path of [known, [...parent, 'future']]) {
         const [before, after] = ['a', 'b'].map((value) => withValue({}, path, value));
         const files = readKept('', JSON.stringify(withValue({}, parent, {})));
-        const kept = keptLeaves(readKept('', JSON.stringify(before)));
+        const kept = readKept('', JSON.stringify(before));
         const name = path
           .join('.')
           .replace(/^.*\.x\./, '')
           .replace(/^(queue|limit_conn|access_log|topic_routing|next_upstream)\..*/, '$1');
         if (!mayReadmit(path, before, after)) byExact.add(name);
-        else if (lockedOut(kept, [[path[0]]], () => files).length > 0) byLock.add(name);
+        else if (rulingsOn(keptLeaves(kept), [[path[0]]], { files, kept })[0].fate !== 'stays') byLock.add(name);
       }
     }
-  expect([...byLock].sort()).toEqual(['bind', 'http_server.ip_addr', 'http_server.port', 'metrics.bind']);
+  expect(
+    [...byLock]
+      .sort()
+      .join(' ')
+      .replace(/(.{80,}?) /g, '$1\n'),
+  ).toMatchInlineSnapshot(`
+    "auth.jwt.enable auth.jwt.issuer_discovery auth.jwt.jwks_url auth.jwt.keyfile auth.jwt.secret
+    auth.ldap.enable auth.password auth.password_file auth.scram_file http_server.ip_addr
+    http_server.password http_server.username password password_file public_key"
+  `);
   expect(
     [...byExact]
       .sort()

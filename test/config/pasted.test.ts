@@ -44,8 +44,8 @@ describe.each(Object.entries(SAMPLES))('a pasted .%s', (ext, clean) => {
 });
 
 test('an error of TOML shows the character, not its number', () => {
-  expect(problems('// note\n', { ext: 'toml' })[0]).toContain('unexpected character "/"');
-  expect(problems('[log]\nlevel: "info"\n', { ext: 'toml' })[0]).toContain('found ":"');
+  expect(problems('/ note\n', { ext: 'toml' })[0]).toContain('unexpected character "/"');
+  expect(problems('[log]\nlevel ~ "info"\n', { ext: 'toml' })[0]).toContain('found "~"');
   expect(problems('[log]\nlevel =\u00a0"info"\n', { ext: 'toml' })[0]).toContain('U+00A0 (a no-break space)');
 });
 

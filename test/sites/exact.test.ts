@@ -105,6 +105,9 @@ test('a lock ends what a desk has added, and no revocation', SLOW, async () => {
   expect(JSON.stringify(result)).toMatch(/site.operators.new.public_key: this kept change is ignored/);
   expect([await codes(), site.gateway.bridges.list().length]).toEqual([[0, 1, 1], 1]);
   expect(await site.wire().connect('anonymous', null)).not.toMatch(/^0 /);
+  await expect
+    .poll(async () => (await fleet.run('sites')).text, { timeout: 30_000 })
+    .toMatch(/^a +warning [\s\S]*stays in force.*`tidegate ctl unset auth.allow_anonymous`/m);
   expect((await fleet.run('ctl --site a unset site.operators')).text).toContain('is locked');
   await fleet.run('ctl --site a unset site.operators.new');
   expect(keptBy(site)).not.toContain('public_key');

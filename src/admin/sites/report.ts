@@ -41,6 +41,8 @@ export const SITE_REPORT = component(
     /** The bridge that carries the report. */
     bridge: TEXT,
     degraded: arrayOf(v.object({ part: TEXT, problem: TEXT })),
+    /** Kept changes that a lock has not settled, each with the command that does; absent if there are none. */
+    lock_conflicts: v.optional(arrayOf(v.object({ key: TEXT, message: TEXT }))),
     /** Since the start, without intended drops. */
     dropped: COUNT,
     /** The totals of all queues. */

@@ -66,6 +66,7 @@ function stateOf(report: SiteReport): string {
     report.confirm_in_ms === null,
     report.duplicate,
     report.degraded.map(({ part }) => part),
+    report.lock_conflicts?.map(({ key }) => key),
     magnitude(report.dropped),
     magnitude(report.dead_letters),
     report.oldest_age_ms >= BACKLOG_MS ? magnitude(report.queued) : 0,
@@ -76,13 +77,18 @@ function stateOf(report: SiteReport): string {
 
 /** Shortens the lists, which have their worst entries first, until the report fits. */
 function encodeReport(report: SiteReport, mostBytes: number): Buffer {
-  const lengths = [report.degraded.length, report.queues.length, report.certificates.length];
+  const lengths = [report.degraded, report.lock_conflicts ?? [], report.queues, report.certificates].map(
+    ({ length }) => length,
+  );
   for (let most = Math.max(...lengths); ; most = Math.floor(most * 0.8)) {
     const shortened: SiteReport = {
       ...report,
       degraded: report.degraded
         .slice(0, most)
         .map((one) => ({ ...one, problem: brief(one.problem, PROBLEM_CHARACTERS) })),
+      lock_conflicts: report.lock_conflicts
+        ?.slice(0, most)
+        .map((one) => ({ ...one, message: brief(one.message, 2 * PROBLEM_CHARACTERS) })),
       queues: report.queues.slice(0, most),
       certificates: report.certificates.slice(0, most),
       omitted: lengths.reduce((sum, length) => sum + Math.max(0, length - most), 0),

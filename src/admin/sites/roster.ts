@@ -100,7 +100,8 @@ export class SiteRoster {
     const report = { ...entry.report, certificates };
     const warnings = warningsOf(report);
     const ageMs = Math.round((entry.ageMs ?? 0) + this.clock.mono() - entry.readMs);
-    const health = report.degraded.length > 0 ? 'degraded' : warnings.length > 0 ? 'warning' : 'ok';
+    const isWarned = warnings.length > 0 || (report.lock_conflicts ?? []).length > 0;
+    const health = report.degraded.length > 0 ? 'degraded' : isWarned ? 'warning' : 'ok';
     return {
       name,
       state: isOffline ? 'offline' : ageMs > SILENT_MS ? 'silent' : health,

@@ -1,17 +1,22 @@
 // `tidegate init KIND [-o FILE]`: writes a commented starter configuration. Overwrites an existing file only with
 // --force. The templates pass `tidegate check`. Starts nothing. Exit codes: 0 written, 1 failed.
+
 import { writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
 import { errorCode, GatewayError } from '../../base/errors.ts';
 import { systemErrorText } from '../../base/system/system-error.ts';
+import { isToml } from '../../config/problem.ts';
+import { commentedToml } from '../../config/text/commented-toml.ts';
 import type { Context, Io } from '../command.ts';
 import { usage } from '../usage.ts';
-import { DRAFTS, type DraftKind, KINDS } from './drafts.ts';
+import { DRAFTS, type DraftKind, KINDS, type StarterConfig } from './drafts.ts';
 
 export interface InitOptions {
   readonly kind: string;
   readonly output?: string;
+  /** Default: by the output's ending, or else HOCON. */
+  readonly to?: 'toml' | 'hocon';
   readonly force?: boolean;
   /** The remote broker, for the kinds that have one. */
   readonly server?: string;
@@ -26,8 +31,11 @@ export function init(options: InitOptions, io: Pick<Io, 'stdout' | 'stderr'>, cw
   if (kind === undefined) throw usage(`${options.kind}: one of ${KINDS.join(', ')} expected`);
   if (options.server !== undefined && DRAFTS[kind].server === undefined)
     throw usage('--server is for central and the other kinds with a remote broker');
-  const { text, next } = draft(kind, options.server);
-  const { output } = options;
+  const { output, to = isToml(output ?? '') ? 'toml' : 'hocon' } = options;
+  if (output !== undefined && isToml(output) !== (to === 'toml'))
+    throw usage(`--to ${to} does not fit ${output}: only a file named *.toml is read as TOML`);
+  const hocon = draft(kind, options.server);
+  const { text, next } = to === 'toml' ? inToml(hocon) : hocon;
   if (output === undefined) {
     io.stdout.write(text);
     return 0;
@@ -44,14 +52,33 @@ export function init(options: InitOptions, io: Pick<Io, 'stdout' | 'stderr'>, cw
   return 0;
 }
 
+type DraftText = Pick<StarterConfig, 'text' | 'next'>;
+
 const SERVER = 'tls+mqtt-tcp://broker.example.org:8883';
 
-function draft(kind: DraftKind, server: string | undefined): { text: string; next: readonly string[] } {
+function draft(kind: DraftKind, server: string | undefined): DraftText {
   const { text, next, server: example = SERVER } = DRAFTS[kind];
   if (server === undefined) return { text, next };
   if (!/^[a-z0-9+-]{2,20}:\/\/[^\s"\\]{1,300}$/.test(server))
     throw usage(`--server expects a URL such as ${SERVER}, not "${server}"`);
   return { text: text.replace(example, () => server), next: next.map((step) => step.replace('server, ', '')) };
+}
+
+/** The schema lies beside the bundles, wherever those are installed. As a URL, its path may have spaces. */
+function schemaUrl(): URL {
+  return new URL(`${import.meta.url.endsWith('.ts') ? '../../../dist' : '.'}/tidegate.schema.json`, import.meta.url);
+}
+
+/** TOML has no references, so the variables of a draft give way to those that set its keys directly. */
+function inToml({ text, next }: DraftText): DraftText {
+  const toml = commentedToml(text)
+    .replace('reference.conf', 'reference.toml')
+    .replace(/: CENTRAL_USER and CENTRAL_PASSWORD| Remove the # once it is set\./, '');
+  const variables = toml.match(/TIDEGATE__\w+/g)?.join(' and ');
+  return {
+    text: `#:schema ${schemaUrl()}\n${toml}`,
+    next: next.map((step) => step.replace(/(?:, sas)?; .* in the environment$/, `; ${variables} in the environment`)),
+  };
 }
 
 export function registerInit(program: Command, context: Context): void {
@@ -60,7 +87,8 @@ export function registerInit(program: Command, context: Context): void {
     .command('init')
     .description(`write a commented configuration to start from\n\nKinds:\n${kinds}`)
     .argument('<kind>', KINDS.join(', '))
-    .option('-o, --output <file>', 'output file (default: standard output)')
+    .option('-o, --output <file>', 'output file (default: standard output); .toml selects TOML')
+    .addOption(new Option('--to <dialect>', 'output format').choices(['toml', 'hocon']))
     .option('--force', 'overwrite an existing file')
     .addOption(
       new Option('--server <url>', 'the remote broker, for the kinds that have one').default(undefined, SERVER),

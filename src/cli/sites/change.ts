@@ -13,7 +13,7 @@ import { keptText, readKept } from '../../config/keep.ts';
 import { keptDigest } from '../../config/kept-digest.ts';
 import { treeOf } from '../../config/load.ts';
 import { applyOverrides } from '../../config/overrides.ts';
-import { ConfigError, type Problem } from '../../config/problem.ts';
+import { ConfigError, isToml, type Problem } from '../../config/problem.ts';
 import { DEFAULTS, Sink } from '../../config/sink.ts';
 import { type BlockNode, blockNode, formatPath, type Node } from '../../config/text/node.ts';
 import { SITE_NAME } from '../../mqtt/site-topics.ts';
@@ -110,7 +110,7 @@ function readPatch(file: string, warnings: Problem[]): BlockNode {
   const files: string[] = [];
   const tree = treeOf(file, process.cwd(), lookup, files, warnings);
   const appends = (one: string): boolean => decodeText(bytesIn(one)).replaceAll(TEXTS_AND_COMMENTS, '').includes('+=');
-  if (path.extname(file) !== '.toml' && files.some(appends))
+  if (!isToml(file) && files.some(appends))
     throw new GatewayError('CFG-INVALID', `${file}: a roll-out replaces a list, so write it in full, without +=`);
   return tree;
 }

@@ -9,7 +9,7 @@ import { formatProblem, type Problem } from '../../config/problem.ts';
 import { parseDuration } from '../../config/values.ts';
 import type { Context, Io } from '../command.ts';
 import type { Env } from '../ctl/local.ts';
-import { type Column, column, durationText, sizeText, table } from '../ctl/table.ts';
+import { type Column, column, durationText, printable, sizeText, table } from '../ctl/table.ts';
 import { whole } from '../mqtt/options.ts';
 import { collect, usage } from '../usage.ts';
 import { type ChangeSources, SiteChange } from './change.ts';
@@ -44,7 +44,13 @@ function cut(text: string | undefined, most: number): string | undefined {
 
 function problemsOf({ report, warnings }: SiteRow): string | undefined {
   const faults = (report?.degraded ?? []).map(({ part, problem }) => `${part}: ${problem}`);
-  return cut([...warnings, ...faults].join('; '), 120);
+  const conflicts = (report?.lock_conflicts ?? []).map(({ key }) => `lock conflict: ${key}`);
+  return cut([...warnings, ...faults, ...conflicts].join('; '), 120);
+}
+
+/** The table has no room for the commands that settle them. */
+function conflictLines({ name, report }: SiteRow): string[] {
+  return (report?.lock_conflicts ?? []).map(({ key, message }) => `${printable(`${name}: ${key}: ${message}`)}\n`);
 }
 
 const COLUMNS: readonly Column<SiteRow>[] = [
@@ -94,9 +100,10 @@ function list(options: SitesOptions, env: Env, io: Io): Promise<void> {
       const { length } = rows.filter((row) => row.state === state);
       return length === 0 ? [] : `${length} ${state}`;
     });
+    const conflicts = rows.flatMap(conflictLines).join('');
     if (options.json === true) printJson(io, rows);
     else if (all.length > 0)
-      io.stdout.write(`${table(COLUMNS, rows)}${[sitesText(rows.length), ...counts].join(', ')}\n`);
+      io.stdout.write(`${table(COLUMNS, rows)}${conflicts}${[sitesText(rows.length), ...counts].join(', ')}\n`);
     else
       io.stdout.write(
         `no site has reported below ${topicPrefixOf(options, env)}, or the broker hides them: try --only NAME\n`,

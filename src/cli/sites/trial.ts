@@ -211,7 +211,7 @@ class TakenBack extends Error {}
 function checkReturns(differences: readonly DifferenceJson[], patch: Tree): void {
   const returning = differences.filter(({ key, after }) => {
     const path = parsePath(key) ?? [];
-    const isLogin = path.length === 3 && ['site/operators', 'auth/password'].includes(guardOf(path).name);
+    const isLogin = path.length === 3 && guardOf(path).kind === 'login';
     return isLogin && after !== null && valueAt(patch, path) === undefined;
   });
   if (returning.length > 0) throw new Error(readmissionText(returning.map(({ key }) => key)));

@@ -38,6 +38,7 @@ import {
   SUBSCRIPTION,
   WORK,
 } from '../schema/nng.ts';
+import { filterAsPrefix } from '../schema/notation.ts';
 import { MQTT_BRIDGE } from '../schema/remote.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
 import type { Sink } from '../sink.ts';
@@ -293,7 +294,7 @@ function subscriptionRule(rule: SubscriptionKeys, compat: NngCompat, sink: Sink)
     else if (delimiter === '/' && rule.local_topic === '') {
       sink.refuse(rule, 'local_topic', 'is required when remote_topic is empty and the delimiter is "/"');
     }
-  } else if (rule.local_topic === '' && /[#+\0]/.test(prefix)) {
+  } else if (rule.local_topic === '' && /[#+\0]/.test(prefix) && filterAsPrefix(prefix) === null) {
     sink.doubt(rule, 'remote_topic', 'without local_topic this becomes a topic, which cannot contain "#" or "+"');
   }
   return { ...effective(SUBSCRIPTION, rule), nngDelimiter: delimiter, source: sink.at(rule) };

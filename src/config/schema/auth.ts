@@ -4,8 +4,25 @@
 // this gateway does not need are `ignored`.
 
 import { maskUrl } from '../../base/net/url.ts';
+import { isTree, type TreeValue } from '../tree.ts';
 import { checkNetwork, urlHostProblem } from '../values.ts';
-import { block, ignored, list, type NamedBlocks, needless, only, optional, pairs } from './blocks.ts';
+import {
+  ALLOW_LIST,
+  CLOSES,
+  CREDENTIALS,
+  GRANT_LIST,
+  HARMLESS,
+  LOGINS,
+  OPENS,
+  OPTIONAL_CHECK,
+  ordered,
+  RESTRICTION,
+  RULE_LIST,
+  restriction,
+  UPPER_LIMIT,
+  USER_SOURCE,
+} from './access.ts';
+import { block, ignored, list, type NamedBlocks, needless, only, optional, pairs, withAccess } from './blocks.ts';
 import { duration, flag, int, masked, text, word } from './keys.ts';
 import { LDAP } from './ldap.ts';
 import { LISTENER_KINDS, SECRET_HEADER } from './listeners.ts';
@@ -93,6 +110,12 @@ const HTTP_REQUEST = {
   }),
   ssl: ignored('TLS settings of this request have no effect', 'block'),
 };
+
+/** Whether the service is asked only about clients that nothing else admits. */
+function onlyAddsUsers(service: TreeValue): boolean {
+  return isTree(service) && service.ask !== 'all' && service.acl_req === null;
+}
+
 export const HTTP_AUTH = optional(
   {
     enable: flag({ default: true, text: 'Whether the service is used.', when: ALWAYS }),
@@ -103,15 +126,30 @@ export const HTTP_AUTH = optional(
         'Which clients auth_req decides on. unknown: those that no other source of users and no allow_anonymous ' +
         'admits. all: every client, after those checks, as in NanoMQ. Absent = unknown; in a nanomq.conf, all.',
       when: isSet('auth_req'),
+      access: ordered('all', null, 'unknown'),
     }),
     timeout: duration({
       default: '5s',
       min: 1,
       text: 'Time allowed for an answer; without one the client is refused.',
       when: ALWAYS,
+      access: HARMLESS,
     }),
-    connect_timeout: duration({ default: '5s', min: 1, text: 'Time allowed to connect to the service.', when: ALWAYS }),
-    pool_size: int({ default: 32, min: 1, max: 1024, text: 'Maximum number of concurrent requests.', when: ALWAYS }),
+    connect_timeout: duration({
+      default: '5s',
+      min: 1,
+      text: 'Time allowed to connect to the service.',
+      when: ALWAYS,
+      access: HARMLESS,
+    }),
+    pool_size: int({
+      default: 32,
+      min: 1,
+      max: 1024,
+      text: 'Maximum number of concurrent requests.',
+      when: ALWAYS,
+      access: HARMLESS,
+    }),
     cache_ttl: duration({ default: '0s', text: 'How long permission answers are cached. 0 = no cache.', when: ALWAYS }),
     proxy_url: PROXY_URL,
     auth_req: optional(HTTP_REQUEST, {
@@ -125,13 +163,19 @@ export const HTTP_AUTH = optional(
         isSet('acl_req'),
         'every client may publish and subscribe; NanoMQ would allow it only to superusers',
       ),
+      access: restriction((a) => a === null),
     }),
     acl_req: optional(HTTP_REQUEST, {
       unknown: 'error',
       text: 'Request sent for a publish or subscribe; status 200 allows it.',
+      access: OPTIONAL_CHECK,
     }),
   },
-  { unknown: 'error', text: 'Authentication and permissions from an HTTP service.' },
+  {
+    unknown: 'error',
+    text: 'Authentication and permissions from an HTTP service.',
+    access: { ...USER_SOURCE, within: (a, b) => a === null && onlyAddsUsers(b) },
+  },
 );
 
 const FETCHED = isSet('jwks_url', 'issuer_discovery');
@@ -142,20 +186,24 @@ const FETCHED_SECURELY = [
 
 /** Settings for fetching token keys. */
 export const REMOTE_KEYS = {
-  jwks_url: masked(
-    maskUrl,
-    text({
-      default: null,
-      text: 'URL of the JWK set with the public keys.',
-      example: 'https://login.example/keys',
-      doubt: urlHostProblem,
-      when: ALWAYS,
-    }),
+  jwks_url: withAccess(
+    CREDENTIALS,
+    masked(
+      maskUrl,
+      text({
+        default: null,
+        text: 'URL of the JWK set with the public keys.',
+        example: 'https://login.example/keys',
+        doubt: urlHostProblem,
+        when: ALWAYS,
+      }),
+    ),
   ),
   issuer_discovery: flag({
     default: false,
     text: 'Discover the JWK set through /.well-known/openid-configuration below issuer.',
     when: ALWAYS,
+    access: CREDENTIALS,
   }),
   jwks_refresh: duration({
     default: '10m',
@@ -168,7 +216,14 @@ export const REMOTE_KEYS = {
     text: 'How long after jwks_refresh the old keys remain valid if fetching fails; then tokens are refused.',
     when: FETCHED,
   }),
-  jwks_timeout: duration({ default: '5s', min: 1, max: 60_000, text: 'Timeout of each key request.', when: FETCHED }),
+  jwks_timeout: duration({
+    default: '5s',
+    min: 1,
+    max: 60_000,
+    text: 'Timeout of each key request.',
+    when: FETCHED,
+    access: HARMLESS,
+  }),
   jwks_proxy_url: only(FETCHED, PROXY_URL),
   jwks_cacertfile: text({
     file: 'read',
@@ -194,7 +249,7 @@ export const REMOTE_KEYS = {
 };
 
 export const JWT = {
-  enable: flag({ default: true, text: 'Whether tokens are accepted.', when: ALWAYS }),
+  enable: flag({ default: true, text: 'Whether tokens are accepted.', when: ALWAYS, access: USER_SOURCE }),
   secret: text({
     default: null,
     secret: true,
@@ -203,6 +258,7 @@ export const JWT = {
       'Set exactly one of secret, keyfile, jwks_url and issuer_discovery.',
     example: 'change-me-to-a-long-random-text-',
     when: ALWAYS,
+    access: CREDENTIALS,
   }),
   keyfile: text({
     file: 'read',
@@ -210,26 +266,42 @@ export const JWT = {
     text: 'Public key or certificate (PEM), or keys (JWK or JWK set, JSON).',
     example: '/etc/tidegate/jwt.pem',
     when: ALWAYS,
+    access: CREDENTIALS,
   }),
   ...REMOTE_KEYS,
   algorithms: list(text({ text: 'An algorithm, e.g. ES256.' }), {
     text: 'Accepted algorithms; empty = all that suit the key.',
     example: ['ES256'],
     when: ALWAYS,
+    access: ALLOW_LIST,
   }),
   issuer: text({
     default: null,
     text: 'Required value of the claim iss.',
     example: 'https://login.example',
     when: ALWAYS,
+    access: RESTRICTION,
   }),
-  audience: text({ default: null, text: 'Value that the claim aud must contain.', example: 'tidegate', when: ALWAYS }),
+  audience: text({
+    default: null,
+    text: 'Value that the claim aud must contain.',
+    example: 'tidegate',
+    when: ALWAYS,
+    access: OPTIONAL_CHECK,
+  }),
   require_expiry: flag({
     default: true,
     text: 'Refuse tokens without the claim exp, because they never expire.',
     when: ALWAYS,
+    access: CLOSES,
   }),
-  clock_tolerance: duration({ default: '5s', max: 3_600_000, text: 'Maximum clock skew.', when: ALWAYS }),
+  clock_tolerance: duration({
+    default: '5s',
+    max: 3_600_000,
+    text: 'Maximum clock skew.',
+    when: ALWAYS,
+    access: restriction((a, b) => Number(a) <= Number(b)),
+  }),
   username_claims: list(text({ text: 'A claim.' }), {
     default: ['username', 'sub'],
     text: 'The first of these claims found in the token is the username.',
@@ -256,11 +328,13 @@ const AUTH_LIMITS = block(
         'Failed logins of one user from one address before further logins are refused without a check. ' +
         '0 = no limit.',
       when: ALWAYS,
+      access: UPPER_LIMIT,
     }),
     per_address: int({
       default: 0,
       text: 'Failed logins from one address, all users together. 0 = no limit.',
       when: ALWAYS,
+      access: UPPER_LIMIT,
     }),
     per_user: int({
       default: 0,
@@ -268,6 +342,7 @@ const AUTH_LIMITS = block(
         'Failed logins of one user from all addresses, except those the user has logged in from before. ' +
         '0 = no limit.',
       when: ALWAYS,
+      access: UPPER_LIMIT,
     }),
     window: duration({ default: '1m', min: 1, text: 'Failures older than this do not count.', when: ALWAYS }),
     lock: duration({
@@ -281,6 +356,7 @@ const AUTH_LIMITS = block(
       default: ['127.0.0.0/8', '::1'],
       text: 'Addresses and networks that are never locked; per_user still applies to them.',
       when: ALWAYS,
+      access: GRANT_LIST,
     }),
   },
   { unknown: 'error', text: 'Protection against password guessing.' },
@@ -305,6 +381,7 @@ export const AUTH = block(
         'Absent = only while all listeners are on loopback or a Unix socket and no password source is configured.',
       example: false,
       when: ALWAYS,
+      access: OPENS,
     }),
     password_file: text({
       file: 'secret',
@@ -312,6 +389,7 @@ export const AUTH = block(
       text: 'Users and hashed passwords: a file in the format of mosquitto_passwd.',
       example: '/etc/tidegate/passwd',
       when: ALWAYS,
+      access: USER_SOURCE,
     }),
     acl_file: text({
       file: 'read',
@@ -319,6 +397,7 @@ export const AUTH = block(
       text: "Permissions: a file in the format of mosquitto's acl_file.",
       example: '/etc/tidegate/acl',
       when: ALWAYS,
+      access: OPTIONAL_CHECK,
     }),
     acl_subscribe: word(['mosquitto', 'truthful'], {
       default: 'mosquitto',
@@ -331,6 +410,7 @@ export const AUTH = block(
       default: true,
       text: 'Deliver a retained message only while its publisher still has permission to write the topic.',
       when: ALWAYS,
+      access: CLOSES,
     }),
     session_owner: word(['user', 'client_id'], {
       default: 'user',
@@ -338,24 +418,27 @@ export const AUTH = block(
         'Who may take over a session. user: only the user that created it. ' +
         'client_id: any accepted client with the same client id, as in mosquitto.',
       when: ALWAYS,
+      access: ordered('user', 'client_id'),
     }),
     password: pairs({
       secret: true,
       text: 'Users and their plain-text passwords.',
       example: { alice: 'change-me' },
       when: ALWAYS,
+      access: LOGINS,
     }),
     acl: optional(
       {
-        enable: flag({ default: true, text: 'Whether the rules are applied.', when: ALWAYS }),
-        rules: list(ACL_RULE, { text: 'Rules in order.' }),
+        enable: flag({ default: true, text: 'Whether the rules are applied.', when: ALWAYS, access: CLOSES }),
+        rules: list(ACL_RULE, { text: 'Rules in order.', access: RULE_LIST }),
       },
-      { unknown: 'error', text: 'Permissions as a list of rules.' },
+      { unknown: 'error', text: 'Permissions as a list of rules.', access: OPTIONAL_CHECK },
     ),
     no_match: word(['allow', 'deny'], {
       default: 'allow',
       text: 'Result when no rule of auth.acl matches.',
       when: guarding(where('acl.enable', 'without auth.acl', Boolean)),
+      access: ordered('deny', 'allow'),
     }),
     deny_action: word(['ignore', 'disconnect'], {
       default: 'ignore',
@@ -368,6 +451,7 @@ export const AUTH = block(
       text: 'Users for SCRAM-SHA-256; one line per user: username:SCRAM-SHA-256$iterations:salt$StoredKey:ServerKey.',
       example: '/etc/tidegate/scram',
       when: { ...isNot('http_auth.ask', 'all'), advice: 'SCRAM gives the gateway no password for the service' },
+      access: USER_SOURCE,
     }),
     dynamic_security: optional(
       {
@@ -385,12 +469,21 @@ export const AUTH = block(
           default: true,
           text: 'Whether clients with the right to publish $CONTROL/dynamic-security/v1 may manage users over MQTT.',
           when: ALWAYS,
+          access: OPENS,
         }),
       },
-      { unknown: 'error', text: 'Users, groups and roles that are managed while the gateway runs.' },
+      {
+        unknown: 'error',
+        text: 'Users, groups and roles that are managed while the gateway runs.',
+        access: RESTRICTION,
+      },
     ),
-    jwt: optional(JWT, { unknown: 'error', text: 'Authentication with a token sent as the password.' }),
-    ldap: LDAP,
+    jwt: optional(JWT, {
+      unknown: 'error',
+      text: 'Authentication with a token sent as the password.',
+      access: USER_SOURCE,
+    }),
+    ldap: withAccess(USER_SOURCE, LDAP),
     limits: AUTH_LIMITS,
     http_auth: HTTP_AUTH,
     cache: needless('verdicts are cached while they are valid; no effect', 'block'),

@@ -2,14 +2,37 @@
 // so that no name in a file can reach one.
 
 import { PHRASES, phrase } from '../../base/text/phrases.ts';
+import { isToml } from '../problem.ts';
 import type { Sink } from '../sink.ts';
 import { type BlockNode, isNull, joinPath, type Member, type Node } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
 import { nearest } from '../values.ts';
+import type { KeyAccess } from './access.ts';
 import { type BlockKeys, type Checked, type Ignored, type Key, type KeyDoc, kindOf, required } from './key.ts';
 import { literalSubstitution } from './substitution.ts';
 import { TEMPLATE } from './template.ts';
 import { conditionsOf, type When } from './when.ts';
+
+/** The name of a key's table in TOML, which has no indexes. */
+function tableOf(path: string): string {
+  return path.replace(/\[\d+\]/g, '');
+}
+
+function listExpected(node: Node, path: string): string {
+  const message = phrase('expectedNotKind', { what: PHRASES.list, kind: kindOf(node) });
+  if (!isToml(node.at.file) || node.kind !== 'block') return message;
+  return `${message}; write [[${tableOf(path)}]], with double brackets, above each entry`;
+}
+
+function blockExpected(node: Node, path: string): string {
+  if (!isToml(node.at.file)) return `a block { ... } expected, not ${kindOf(node)}`;
+  const header = path.endsWith(']') ? `[[${tableOf(path)}]]` : `[${tableOf(path)}]`;
+  return `a table ${header} expected, not ${kindOf(node)}${node.kind === 'list' ? '; write single brackets' : ''}`;
+}
+
+export function namedExpected(node: Node, path: string): string {
+  return `named blocks expected, not ${kindOf(node)}${isToml(node.at.file) ? `; write [${path}.NAME]` : ''}`;
+}
 
 /** A list; with `single`, a lone value is accepted as a list of one. */
 export function list<T>(
@@ -22,6 +45,7 @@ export function list<T>(
     readonly example?: TreeValue;
     readonly restart?: boolean;
     readonly when?: When;
+    readonly access?: KeyAccess;
   },
 ): Key<readonly T[]> {
   const { min = 0, single = false, default: fallback = [] } = options;
@@ -33,6 +57,7 @@ export function list<T>(
       example: options.example,
       restart: options.restart,
       when: options.when,
+      access: options.access,
     },
     inside: { kind: 'list', item },
     read(node, path, sink) {
@@ -41,8 +66,7 @@ export function list<T>(
         const one = item.read(node, path, sink);
         return one === undefined ? undefined : [one];
       }
-      if (node.kind !== 'list')
-        return sink.problem(node.at, path, phrase('expectedNotKind', { what: PHRASES.list, kind: kindOf(node) }));
+      if (node.kind !== 'list') return sink.problem(node.at, path, listExpected(node, path));
       if (node.items.length < min) return sink.problem(node.at, path, PHRASES.emptyList);
       return node.items.map((entry, i) => item.read(entry, `${path}[${i}]`, sink) as T);
     },
@@ -55,6 +79,11 @@ export function list<T>(
 export function needRestart<F extends BlockKeys>(fields: F): F {
   const marked = Object.entries(fields).map(([name, key]) => [name, { ...key, doc: { ...key.doc, restart: true } }]);
   return Object.fromEntries(marked) as F;
+}
+
+/** The key, with its part in who gets in. */
+export function withAccess<K extends Key<unknown>>(access: KeyAccess, key: K): K {
+  return { ...key, doc: { ...key.doc, access } };
 }
 
 /** The key, with one more condition for its effect. */
@@ -73,6 +102,7 @@ export function allOnly<F extends BlockKeys>(when: When, fields: F): F {
 interface BlockOptions {
   readonly text: string;
   readonly when?: When;
+  readonly access?: KeyAccess;
   /** How to treat unknown keys. */
   readonly unknown: Unknown;
 }
@@ -118,7 +148,9 @@ function reportUnknown(
   const isTypo = close !== null && !LATER_SECTIONS.includes(close);
   const stops =
     unknown === 'error' || (unknown === 'foreign' && (isTypo || value.kind !== 'block' || GUARDS.test(key)));
-  const message = close === null ? PHRASES.unknownKey : phrase('misspelledKey', { name: close });
+  // The only key that belongs to no table is easily appended to the last one.
+  const place = key === 'plugins' && isToml(at.file) ? ' in this table; move it above the first [table]' : '';
+  const message = close === null ? PHRASES.unknownKey + place : phrase('misspelledKey', { name: close });
   if (stops) sink.problem(at, joinPath(path, key), message);
   else sink.warn(at, joinPath(path, key), `${message}${close === null ? '; it has no effect' : ' It has no effect'}`);
 }
@@ -135,11 +167,11 @@ function showFields(fields: BlockKeys, value: Readonly<Record<string, unknown>>,
 /** A block that always has a value: absent means all defaults. */
 export function block<F extends BlockKeys>(fields: F, options: BlockOptions): Key<Checked<F>> {
   return {
-    doc: { type: 'block', default: null, text: options.text, when: options.when },
+    doc: { type: 'block', default: null, text: options.text, when: options.when, access: options.access },
     inside: { kind: 'fields', fields, optional: false },
     read(node, path, sink) {
       if (isNull(node)) return this.missing(node.at, path, sink);
-      if (node.kind !== 'block') return sink.problem(node.at, path, `a block { ... } expected, not ${kindOf(node)}`);
+      if (node.kind !== 'block') return sink.problem(node.at, path, blockExpected(node, path));
       return readFields(fields, node, path, sink, options.unknown);
     },
     missing: (at, path, sink) =>
@@ -168,18 +200,22 @@ export interface Named<T> extends Key<ReadonlyMap<string, T>> {
 /** Blocks with user-chosen names, in file order. */
 export function named<T>(
   item: Key<T>,
-  options: Pick<KeyDoc, 'text' | 'when'> & { readonly example: string },
+  options: Pick<KeyDoc, 'text' | 'when' | 'access'> & { readonly example: string },
 ): Named<T> {
   return {
     item,
-    doc: { type: 'named blocks', default: null, text: options.text, when: options.when },
+    doc: { type: 'named blocks', default: null, text: options.text, when: options.when, access: options.access },
     inside: { kind: 'named', item, example: options.example, group: false },
     read(node, path, sink) {
       if (isNull(node)) return new Map();
-      if (node.kind !== 'block') return sink.problem(node.at, path, `named blocks expected, not ${kindOf(node)}`);
+      if (node.kind !== 'block') return sink.problem(node.at, path, namedExpected(node, path));
       const values = new Map<string, T>();
       for (const [key, member] of node.fields) {
-        if (!isNull(member.value)) values.set(key, item.read(member.value, joinPath(path, key), sink) as T);
+        const isUnnamed = item.inside?.kind === 'fields' && Object.hasOwn(item.inside.fields, key);
+        if (isNull(member.value)) continue;
+        if (isUnnamed && member.value.kind !== 'block' && isToml(member.at.file))
+          sink.problem(member.at, joinPath(path, key), `its table needs a name; write [${path}.NAME]`);
+        else values.set(key, item.read(member.value, joinPath(path, key), sink) as T);
       }
       return values;
     },
@@ -201,11 +237,11 @@ export function group<F extends BlockKeys>(
   // `name = null` removes a named block.
   const isName = (key: string, value: Node) => (value.kind === 'block' || isNull(value)) && !Object.hasOwn(fields, key);
   return {
-    doc: { type: 'block', default: null, text: options.text },
+    doc: { type: 'block', default: null, text: options.text, access: options.access },
     inside: { kind: 'named', item, example: options.example, group: true },
     read(node, path, sink) {
       if (isNull(node)) return this.missing(node.at, path, sink);
-      if (node.kind !== 'block') return sink.problem(node.at, path, `a block { ... } expected, not ${kindOf(node)}`);
+      if (node.kind !== 'block') return sink.problem(node.at, path, blockExpected(node, path));
       const values = new Map<string, Checked<F>>();
       for (const [key, member] of node.fields) {
         if (isName(key, member.value) && !isNull(member.value))
@@ -230,7 +266,7 @@ export function group<F extends BlockKeys>(
 
 /** A free-form string map: headers, user properties, users with passwords. */
 export function pairs(
-  options: Pick<KeyDoc, 'text' | 'when' | 'notation'> & {
+  options: Pick<KeyDoc, 'text' | 'when' | 'access' | 'notation'> & {
     /** Which values are secret: all, none, or those whose name matches. */
     readonly secret?: boolean | RegExp;
     readonly example?: TreeValue;
@@ -246,6 +282,7 @@ export function pairs(
       text: options.text,
       secret: secret === true,
       when: options.when,
+      access: options.access,
       notation: options.notation,
       example: options.example,
     },
@@ -258,7 +295,10 @@ export function pairs(
       for (const [key, { value }] of node.fields) {
         if (isNull(value)) continue;
         if (value.kind === 'scalar') {
-          const literal = literalSubstitution(value, { secret: true, variables: isTemplate || undefined });
+          const literal = literalSubstitution(value, joinPath(path, key), {
+            secret: true,
+            variables: isTemplate || undefined,
+          });
           if (literal !== null) sink.warn(value.at, joinPath(path, key), literal);
           values.push([key, value.text]);
         } else

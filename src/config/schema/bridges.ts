@@ -1,14 +1,15 @@
 // The bridges section and its kinds. Data for schema.ts. The keys are in nng.ts (SP peers) and remote.ts (MQTT
 // brokers).
-import { block, ignored, named } from './blocks.ts';
+import { HARMLESS } from './access.ts';
+import { block, ignored, named, withAccess } from './blocks.ts';
 import { NNG } from './nng.ts';
 import { MQTT_BRIDGE } from './remote.ts';
 
 export const BRIDGES = block(
   {
     nng: NNG,
-    mqtt: named(MQTT_BRIDGE, { example: 'name', text: 'Bridges to remote MQTT brokers.' }),
-    aws: ignored('is read as bridges.mqtt with preset = aws-iot', 'block'),
+    mqtt: named(MQTT_BRIDGE, { example: 'name', text: 'Bridges to remote MQTT brokers.', access: HARMLESS }),
+    aws: withAccess(HARMLESS, ignored('is read as bridges.mqtt with preset = aws-iot', 'block')),
   },
   { unknown: 'error', text: 'Bridges.' },
 );

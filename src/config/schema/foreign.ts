@@ -1,7 +1,9 @@
 // NanoMQ sections that this gateway lacks. Some map to other keys (sqlite, preset); the rest have no effect and are
 // reported. Data for schema.ts.
+
 import { checkTopicFilter } from '../values.ts';
-import { block, ignored, list, named, needless, optional } from './blocks.ts';
+import { HARMLESS } from './access.ts';
+import { block, ignored, list, named, needless, optional, withAccess } from './blocks.ts';
 import { digit, flag, int, text } from './keys.ts';
 import { ALWAYS, isUnset } from './when.ts';
 
@@ -42,7 +44,7 @@ const WITHOUT_PERSISTENCE = ['path', 'url', 'enable'].map((key) => ({
 
 /** NanoMQ's blocks, both supported and ignored. */
 export const FOREIGN = {
-  system: needless('threads and processes are not configured; no effect', 'block'),
+  system: withAccess(HARMLESS, needless('threads and processes are not configured; no effect', 'block')),
   sqlite: optional(
     {
       enable: flag({ default: true, text: 'Whether persistence is on.', when: ALWAYS }),
@@ -61,13 +63,14 @@ export const FOREIGN = {
       unknown: 'warn',
       text: "NanoMQ's block for persistence: the same as persistence.path = <mounted_file_path>/tidegate.db.",
       when: WITHOUT_PERSISTENCE,
+      access: HARMLESS,
     },
   ),
   preset: optional(
     {
       session: named(PRESET_SESSION, { example: 'name', text: 'Sessions that exist before their clients connect.' }),
     },
-    { unknown: 'warn', text: "NanoMQ's preset sessions." },
+    { unknown: 'warn', text: "NanoMQ's preset sessions.", access: HARMLESS },
   ),
   plugin: ignored('plugins are not supported', 'block'),
   exchange_client: ignored('exchanges are not supported', 'block'),

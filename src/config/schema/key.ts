@@ -6,6 +6,7 @@ import type { Position } from '../problem.ts';
 import type { Sink } from '../sink.ts';
 import type { Node } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
+import type { KeyAccess } from './access.ts';
 import type { Notation, OWN_LANGUAGE } from './notation.ts';
 import type { KeyScope, When } from './when.ts';
 
@@ -30,6 +31,8 @@ export interface KeyDoc {
   readonly text: string;
   /** When the key has an effect. Every key with a value declares it; a block may. */
   readonly when?: When;
+  /** Its part in who gets in. */
+  readonly access?: KeyAccess;
   /** The placeholders that are filled into the text; absent = none. */
   readonly notation?: Notation | typeof OWN_LANGUAGE;
   /** The text names a file, unless it is PEM text. `false` for a path that the gateway does not open. */

@@ -11,7 +11,7 @@ import { formatDuration, formatSize, parseDuration, parseSize } from '../values.
 import { type Key, type KeyDoc, kindOf, type Quantity, required } from './key.ts';
 import { literalSubstitution, type TextUse } from './substitution.ts';
 
-interface Common<T> extends TextUse, Pick<KeyDoc, 'when' | 'notation' | 'file' | 'fileOf'> {
+interface Common<T> extends TextUse, Pick<KeyDoc, 'when' | 'access' | 'notation' | 'file' | 'fileOf'> {
   readonly text: string;
   readonly restart?: boolean;
   readonly trim?: boolean;
@@ -45,6 +45,7 @@ function scalar<T, D>(
       example,
       unit,
       when,
+      access: options.access,
       notation,
       ...(file === undefined ? {} : { file, fileOf }),
     },
@@ -54,7 +55,7 @@ function scalar<T, D>(
       if (node.kind !== 'scalar')
         return sink.problem(node.at, path, phrase('expectedNotKind', { what, kind: kindOf(node) }));
       const value = parse(node);
-      const doubts = [oddText(node.text), literalSubstitution(node, options)].filter((doubt) => doubt !== null);
+      const doubts = [oddText(node.text), literalSubstitution(node, path, options)].filter((doubt) => doubt !== null);
       const refuse = (why: string): undefined => sink.problem(node.at, path, [why, ...doubts].join(': '));
       if (value === undefined) return refuse(expectedInstead(what, node, secret));
       const wrong = check?.(value) ?? null;

@@ -1,6 +1,8 @@
 // The keys of auth.ldap, with type, default and description. Data for auth.ts; to add a key, add a row here and its
 // code name to auth/ldap/options.ts, then run `make docs`.
+
 import { urlHostProblem } from '../values.ts';
+import { ALLOW_LIST, CLOSES, HARMLESS, USER_SOURCE } from './access.ts';
 import { list, optional } from './blocks.ts';
 import { duration, flag, int, text } from './keys.ts';
 import { OWN_LANGUAGE } from './notation.ts';
@@ -28,7 +30,7 @@ const SECURED = anyOf('without start_tls or an ldaps:// URL', [
 
 export const LDAP = optional(
   {
-    enable: flag({ default: true, text: 'Whether the directory is used.', when: ALWAYS }),
+    enable: flag({ default: true, text: 'Whether the directory is used.', when: ALWAYS, access: USER_SOURCE }),
     url: list(text({ text: 'Address of an LDAP server.', doubt: urlHostProblem, check: checkUrl }), {
       min: 1,
       single: true,
@@ -41,6 +43,7 @@ export const LDAP = optional(
       default: true,
       text: 'Require StartTLS on ldap://. With false, passwords are sent unencrypted.',
       when: where<readonly string[]>('url', 'without an ldap:// URL', (urls) => urls.some(isPlain)),
+      access: CLOSES,
     }),
     cacertfile: text({
       file: 'read',
@@ -121,6 +124,7 @@ export const LDAP = optional(
       text: 'Only members of one of these groups may connect. Empty = all users.',
       example: ['mqtt'],
       when: ALWAYS,
+      access: ALLOW_LIST,
     }),
     timeout: duration({
       default: '5s',
@@ -128,8 +132,16 @@ export const LDAP = optional(
       max: 60_000,
       text: 'Time allowed for an answer; without one the client is refused.',
       when: ALWAYS,
+      access: HARMLESS,
     }),
-    pool_size: int({ default: 8, min: 1, max: 256, text: 'Maximum number of concurrent requests.', when: ALWAYS }),
+    pool_size: int({
+      default: 8,
+      min: 1,
+      max: 256,
+      text: 'Maximum number of concurrent requests.',
+      when: ALWAYS,
+      access: HARMLESS,
+    }),
     recheck: duration({
       default: '5m',
       text: 'How often users with a session, and their groups, are looked up again. 0 = only at login.',

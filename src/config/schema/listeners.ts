@@ -6,7 +6,22 @@
 import { isPemText } from '../../base/net/pem.ts';
 import { PHRASES } from '../../base/text/phrases.ts';
 import { bindHostProblem, checkNetwork, checkTopicName, parseAddress } from '../values.ts';
-import { block, group, ignored, list } from './blocks.ts';
+import {
+  ADDRESS,
+  ALLOW_LIST,
+  CLOSES,
+  CREDENTIALS,
+  FILE_MODE,
+  HARMLESS,
+  OPENS,
+  OPTIONAL_CHECK,
+  ORIGIN_LIST,
+  OWN_CERTIFICATE,
+  ordered,
+  RESTRICTION,
+  SERVERS,
+} from './access.ts';
+import { block, group, ignored, list, withAccess } from './blocks.ts';
 import type { FileUse } from './key.ts';
 import { digit, duration, flag, int, size, text, word } from './keys.ts';
 import {
@@ -104,7 +119,12 @@ const BY_LOGIN: Condition = {
 
 /** Minimum TLS strength, for both client and server. */
 const TLS_STRENGTH = {
-  min_version: word(['tlsv1.2', 'tlsv1.3'], { default: 'tlsv1.2', text: 'Lowest TLS version accepted.', when: ALWAYS }),
+  min_version: word(['tlsv1.2', 'tlsv1.3'], {
+    default: 'tlsv1.2',
+    text: 'Lowest TLS version accepted.',
+    when: ALWAYS,
+    access: ordered('tlsv1.3', 'tlsv1.2'),
+  }),
   ciphers: text({
     default: null,
     text:
@@ -113,6 +133,7 @@ const TLS_STRENGTH = {
       'for clients, the defaults of Node.js.',
     example: 'TLS_AES_256_GCM_SHA384:ECDHE-ECDSA-AES256-GCM-SHA384',
     when: ALWAYS,
+    access: RESTRICTION,
   }),
 };
 
@@ -125,6 +146,7 @@ export const TLS_SERVER = {
     text: 'Private key, PEM.',
     example: '/etc/tidegate/certs/server.key',
     when: ALWAYS,
+    access: OWN_CERTIFICATE,
   }),
   certfile: text({
     file: 'read',
@@ -133,6 +155,7 @@ export const TLS_SERVER = {
     text: 'Certificate with its chain, PEM.',
     example: '/etc/tidegate/certs/server.pem',
     when: ALWAYS,
+    access: OWN_CERTIFICATE,
   }),
   cacertfile: text({
     file: 'read',
@@ -143,6 +166,7 @@ export const TLS_SERVER = {
       'They verify client certificates, and complete the chain of a certfile that has none.',
     example: '/etc/tidegate/certs/ca.pem',
     when: ALWAYS,
+    access: RESTRICTION,
   }),
   ocsp_file: text({
     file: 'read',
@@ -151,6 +175,7 @@ export const TLS_SERVER = {
     text: 'OCSP response for certfile, DER; stapled until it expires, read again when it changes.',
     example: '/etc/tidegate/certs/server.ocsp',
     when: ALWAYS,
+    access: HARMLESS,
   }),
   crlfile: text({
     file: 'read',
@@ -159,6 +184,7 @@ export const TLS_SERVER = {
     text: 'Certificate revocation lists, PEM; the issuer of each client certificate needs a current one.',
     example: '/etc/tidegate/certs/ca.crl',
     when: ASKS_PEER,
+    access: OPTIONAL_CHECK,
   }),
   key_password: text({
     default: null,
@@ -166,16 +192,19 @@ export const TLS_SERVER = {
     text: 'Password of the private key.',
     example: 'change-me',
     when: isUnset('psk_file'),
+    access: OWN_CERTIFICATE,
   }),
   verify_peer: flag({
     default: false,
     text: 'Request a client certificate and verify it against cacertfile.',
     when: ALWAYS,
+    access: CLOSES,
   }),
   fail_if_no_peer_cert: flag({
     default: false,
     text: 'Refuse clients that send no certificate.',
     when: ALWAYS,
+    access: CLOSES,
   }),
   alpn: list(text({ text: 'Protocol name.' }), {
     single: true,
@@ -190,6 +219,7 @@ export const TLS_SERVER = {
     max: 16_384,
     text: 'Most data in one TLS record sent after the handshake. For devices with small TLS buffers. Absent = 16KB.',
     when: ALWAYS,
+    access: HARMLESS,
   }),
   ...TLS_STRENGTH,
 };
@@ -246,7 +276,7 @@ export const CERTIFICATES = {
       },
       { unknown: 'error', text: 'One certificate.' },
     ),
-    { text: 'Further certificates, selected by the server name that clients request (SNI).' },
+    { text: 'Further certificates, selected by the server name that clients request (SNI).', access: OWN_CERTIFICATE },
   ),
 };
 
@@ -263,23 +293,29 @@ export const TLS_CLIENT = {
     },
     guarding(is('verify', true)),
   ),
-  cert: pem(
-    {
-      file: 'read',
-      default: null,
-      text: 'Client certificate, PEM: a file, or the text itself.',
-      example: '/etc/tidegate/certs/client.pem',
-    },
-    ALWAYS,
+  cert: withAccess(
+    OWN_CERTIFICATE,
+    pem(
+      {
+        file: 'read',
+        default: null,
+        text: 'Client certificate, PEM: a file, or the text itself.',
+        example: '/etc/tidegate/certs/client.pem',
+      },
+      ALWAYS,
+    ),
   ),
-  key: pem(
-    {
-      file: 'secret',
-      default: null,
-      text: 'Private key of the client certificate, PEM: a file, or the text itself, which is then shown as "***".',
-      example: '/etc/tidegate/certs/client.key',
-    },
-    ALWAYS,
+  key: withAccess(
+    OWN_CERTIFICATE,
+    pem(
+      {
+        file: 'secret',
+        default: null,
+        text: 'Private key of the client certificate, PEM: a file, or the text itself, which is then shown as "***".',
+        example: '/etc/tidegate/certs/client.key',
+      },
+      ALWAYS,
+    ),
   ),
   key_password: text({
     default: null,
@@ -287,8 +323,9 @@ export const TLS_CLIENT = {
     text: 'Password of the private key.',
     example: 'change-me',
     when: isSet('key'),
+    access: OWN_CERTIFICATE,
   }),
-  verify: flag({ default: true, text: 'Verify the certificate and name of the server.', when: ALWAYS }),
+  verify: flag({ default: true, text: 'Verify the certificate and name of the server.', when: ALWAYS, access: CLOSES }),
   servername: text({
     default: null,
     trim: true,
@@ -302,28 +339,32 @@ export const TLS_CLIENT = {
       'With verify: whether the certificate must match that name. ' +
       'false = any certificate from a trusted authority is accepted.',
     when: is('verify', true),
+    access: CLOSES,
   }),
   ...TLS_STRENGTH,
 };
 
 /** On every kind of listener. */
 export const LISTENER = {
-  enable: flag({ default: true, text: 'Whether the listener is opened.', when: ALWAYS }),
+  enable: flag({ default: true, text: 'Whether the listener is opened.', when: ALWAYS, access: OPENS }),
   max_connections: int({
     default: 0,
     text: 'Maximum number of connections on this listener; further ones are closed. 0 = no limit.',
     when: ALWAYS,
+    access: HARMLESS,
   }),
   connect_timeout: duration({
     default: '10s',
     min: 100,
     text: 'Time allowed for TLS, WebSocket handshake and CONNECT together.',
     when: ALWAYS,
+    access: HARMLESS,
   }),
   max_qos: digit([0, 1, 2], {
     default: 2,
     text: 'Highest QoS of publishes and subscriptions on this listener; mqtt.max_qos also applies.',
     when: ALWAYS,
+    access: HARMLESS,
   }),
   delay_acks: word(['auto', 'always'], {
     default: 'auto',
@@ -331,33 +372,39 @@ export const LISTENER = {
       'Which publishers may have their acknowledgements delayed by persistence.ack_delay. auto: those that do not ' +
       'wait for them. always: all, which spares flash memory and slows down a publisher that waits for each.',
     when: [WITH_STORE, is('persistence.sync', 'ack'), isSet('persistence.ack_delay')],
+    access: HARMLESS,
   }),
   allow_empty_clientid: flag({
     default: true,
     text: 'Accept clients without a client id and assign one.',
     when: ALWAYS,
+    access: OPENS,
   }),
   auto_clientid_prefix: text({
     default: 'auto-',
     text: 'Prefix of assigned client ids.',
     check: (value) => (Buffer.byteLength(value) <= 50 ? null : 'at most 50 bytes expected'),
     when: [is('allow_empty_clientid', true), isNot('use_username_as_clientid', true)],
+    access: HARMLESS,
   }),
   use_username_as_clientid: flag({
     default: false,
     text: 'Use the username as client id and ignore the one sent. Clients without a username are refused.',
     when: ALWAYS,
+    access: CLOSES,
   }),
   proxy_protocol: flag({
     default: false,
     text: 'Expect a PROXY protocol header (version 1 or 2) on every connection.',
     when: ALWAYS,
+    access: RESTRICTION,
   }),
   allow_anonymous: flag({
     default: null,
     text: 'Replaces auth.allow_anonymous on this listener.',
     example: false,
     when: anyOf(BY_LOGIN.unmet, [BY_LOGIN, is('allow_anonymous', false)]),
+    access: { ...OPENS, replaces: ['allow_anonymous'] },
   }),
   password_file: text({
     file: 'secret',
@@ -365,6 +412,7 @@ export const LISTENER = {
     text: 'Replaces auth.password_file and auth.password on this listener.',
     example: '/etc/tidegate/passwd',
     when: guarding(BY_LOGIN),
+    access: { ...CREDENTIALS, replaces: ['password_file', 'password'] },
   }),
   acl_file: text({
     file: 'read',
@@ -372,6 +420,7 @@ export const LISTENER = {
     text: 'Replaces auth.acl_file and auth.acl on this listener.',
     example: '/etc/tidegate/acl',
     when: ALWAYS,
+    access: { ...RESTRICTION, replaces: ['acl_file', 'acl'] },
   }),
   mount_point: text({
     default: '',
@@ -382,6 +431,7 @@ export const LISTENER = {
     check: checkMountPoint,
     notation: { fills: ['%c'] },
     when: ALWAYS,
+    access: OPTIONAL_CHECK,
   }),
 };
 /** Peers that may identify the client with a PROXY header. Not for Unix sockets, whose peers have no address. */
@@ -393,6 +443,7 @@ export const PROXY_FROM = {
       'other connections are closed before anything is read. Empty = any.',
     example: ['10.0.0.0/8'],
     when: guarding(is('proxy_protocol', true)),
+    access: ALLOW_LIST,
   }),
 };
 /** For listeners that do not terminate TLS. */
@@ -404,6 +455,7 @@ const WITHOUT_TLS = {
       'required = connections whose header does not report a verified one are closed; ' +
       'username = required, its common name is the username, and passwords are not checked.',
     when: ALWAYS,
+    access: ordered('required', 'off'),
   }),
   trusted_network: flag({
     default: false,
@@ -411,6 +463,7 @@ const WITHOUT_TLS = {
       'Do not warn that passwords cross the network in clear. ' +
       'Set it if no stranger can listen in, as in a VPN or behind a proxy that terminates TLS.',
     when: ALWAYS,
+    access: HARMLESS,
   }),
 };
 const IDENTITY = {
@@ -418,11 +471,13 @@ const IDENTITY = {
     default: false,
     text: 'Use the common name of the verified client certificate as username; passwords are not checked.',
     when: ALWAYS,
+    access: RESTRICTION,
   }),
   use_subject_as_username: flag({
     default: false,
     text: 'Use the whole subject of the verified client certificate as username, as in "CN=sensor-1,O=Plant".',
     when: ALWAYS,
+    access: RESTRICTION,
   }),
 };
 const PSK = {
@@ -434,12 +489,14 @@ const PSK = {
       'With use_identity_as_username the identity is the username.',
     example: '/etc/tidegate/psk',
     when: ALWAYS,
+    access: RESTRICTION,
   }),
   psk_hint: text({
     default: null,
     text: 'With psk_file: hint sent to clients in TLS 1.2.',
     example: 'plant',
     when: ownOrShared('psk_file', 'without psk_file'),
+    access: HARMLESS,
   }),
 };
 export const ORIGINS = {
@@ -450,6 +507,7 @@ export const ORIGINS = {
       'a bare host = http and https on any port. Non-browser clients send no Origin header and are not checked.',
     example: ['https://panel.example'],
     when: ALWAYS,
+    access: ORIGIN_LIST,
   }),
 };
 export const WS_PATH = {
@@ -470,6 +528,7 @@ const IPV6_ONLY = {
     default: false,
     text: 'With an IPv6 address such as [::]: accept no IPv4 connections.',
     when: where<string>('bind', 'without an IPv6 address such as [::] in bind', (bind) => /^(?:\*|\[)/.test(bind)),
+    access: CLOSES,
   }),
 };
 function bind(fallback: string, path: boolean) {
@@ -482,6 +541,7 @@ function bind(fallback: string, path: boolean) {
       check: path ? checkBindPath : checkBind,
       doubt: bindHostProblem,
       when: ALWAYS,
+      access: ADDRESS,
     }),
   };
 }
@@ -526,20 +586,38 @@ export const UNIX = {
     example: '/run/tidegate/mqtt.sock',
     when: ALWAYS,
   }),
-  mode: text({ default: '0660', text: 'Permissions of the socket, octal.', check: checkMode, when: ALWAYS }),
-  group: text({ default: null, text: 'Group of the socket, a name or number.', example: 'tidegate', when: ALWAYS }),
+  mode: text({
+    default: '0660',
+    text: 'Permissions of the socket, octal.',
+    check: checkMode,
+    when: ALWAYS,
+    access: FILE_MODE,
+  }),
+  group: text({
+    default: null,
+    text: 'Group of the socket, a name or number.',
+    example: 'tidegate',
+    when: ALWAYS,
+    access: RESTRICTION,
+  }),
   ...LISTENER,
 };
 const KINDS = {
-  tcp: group(TCP, { unknown: 'warn', example: 'second', text: 'MQTT over TCP.' }),
-  ssl: group(SSL, { unknown: 'warn', example: 'second', text: 'MQTT over TLS; requires keyfile and certfile.' }),
-  ws: group(WS, { unknown: 'warn', example: 'second', text: 'MQTT over WebSocket.' }),
+  tcp: group(TCP, { unknown: 'warn', example: 'second', text: 'MQTT over TCP.', access: SERVERS }),
+  ssl: group(SSL, {
+    unknown: 'warn',
+    example: 'second',
+    text: 'MQTT over TLS; requires keyfile and certfile.',
+    access: SERVERS,
+  }),
+  ws: group(WS, { unknown: 'warn', example: 'second', text: 'MQTT over WebSocket.', access: SERVERS }),
   wss: group(WSS, {
     unknown: 'warn',
     example: 'second',
     text: 'MQTT over WebSocket and TLS; without keyfile and certfile, those of listeners.ssl are used.',
+    access: SERVERS,
   }),
-  unix: group(UNIX, { unknown: 'warn', example: 'second', text: 'MQTT over a Unix socket.' }),
+  unix: group(UNIX, { unknown: 'warn', example: 'second', text: 'MQTT over a Unix socket.', access: SERVERS }),
 };
 export const LISTENER_KINDS = Object.freeze(Object.keys(KINDS)) as readonly (keyof typeof KINDS)[];
 

@@ -1,5 +1,7 @@
 // The keys of metrics (Prometheus on a separate port), with type, default and description. Data for schema.ts.
+
 import { bindHostProblem } from '../values.ts';
+import { ADDRESS, ordered, SERVERS } from './access.ts';
 import { optional } from './blocks.ts';
 import { text, word } from './keys.ts';
 import { checkBind } from './listeners.ts';
@@ -14,13 +16,19 @@ export const METRICS = optional(
       check: checkBind,
       doubt: bindHostProblem,
       when: ALWAYS,
+      access: ADDRESS,
     }),
     auth: word(['none', 'basic'], {
       default: 'none',
       restart: true,
       text: 'Authentication. basic: the credentials of http_server.',
       when: ALWAYS,
+      access: ordered('basic', 'none'),
     }),
   },
-  { unknown: 'error', text: 'Prometheus endpoint /metrics on a separate port. Off without this block.' },
+  {
+    unknown: 'error',
+    text: 'Prometheus endpoint /metrics on a separate port. Off without this block.',
+    access: SERVERS,
+  },
 );

@@ -1,6 +1,7 @@
 // The keys of mqtt (limits and features), with type, default and description. Data for schema.ts; to add a key, add a
 // row here, use it by its code name (max_keepalive: maxKeepaliveSeconds) and run `make docs`. Keys shared with NanoMQ
 // keep its names, units and meanings.
+import { OPTIONAL_CHECK } from './access.ts';
 import { block, needless } from './blocks.ts';
 import { digit, duration, flag, int, real, seconds, size, text } from './keys.ts';
 import { QUEUE_LIMITS } from './queue.ts';
@@ -109,6 +110,7 @@ export const MQTT = block(
       default: '',
       text: 'Required prefix of client ids; others are refused. Empty = no prefix.',
       when: ALWAYS,
+      access: OPTIONAL_CHECK,
     }),
     max_sessions: int({
       default: 100_000,

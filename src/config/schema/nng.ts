@@ -1,9 +1,11 @@
 // The keys of bridges.nng (Scalability Protocols peers), with type, default and description. Data for bridges.ts; to
 // add a key, add a row here, use it by its code name in bridge/nng/ (max_frame_rate: maxFrameRate) and run `make docs`.
 // Sources: NanoMQ's bridge documentation, whose names, units and defaults are kept.
+
 import { spScheme } from '../../base/net/sp-url.ts';
 import { bindHostProblem, checkNngUrl, checkTopicName } from '../values.ts';
-import { allOnly, block, list, named, only, optional } from './blocks.ts';
+import { ADDRESS, FILE_MODE, GRANT_LIST, HARMLESS, OPENS, RESTRICTION, SERVERS } from './access.ts';
+import { allOnly, block, list, named, only, optional, withAccess } from './blocks.ts';
 import { checkRuleFilter, DELIMITER, FALLBACK, FRAME, HAS_TOPIC, QOS, TAG, TRACE } from './bridge-rule.ts';
 import type { Key } from './key.ts';
 import { digit, duration, flag, int, size, text, word } from './keys.ts';
@@ -108,7 +110,7 @@ export const SUBSCRIPTION = block(
     remote_topic: text({
       default: '',
       text: 'Required start of a frame.',
-      notation: { fills: [], filter: 'remote_topic' },
+      notation: { fills: [], filter: 'remote_topic', isPrefix: true },
       when: HAS_TOPIC.map((condition) => ({ ...condition, advice: SORT_BY_TAG })),
     }),
     nng_delimiter: DELIMITER,
@@ -221,6 +223,7 @@ const NNG_COMMON = {
     text: 'Whether the bridge runs. Absent = off (with compat 0.25.5 or 0.25.6: on).',
     example: true,
     when: ALWAYS,
+    access: OPENS,
   }),
   preset: word(['none', 'ekuiper', 'neuron', 'nngproxy'], {
     default: 'none',
@@ -237,22 +240,26 @@ const NNG_COMMON = {
     text: 'Client id used for permissions and loop detection. Absent = a random one.',
     example: 'nng-bridge',
     when: ALWAYS,
+    access: RESTRICTION,
   }),
   driver: word(['native', 'nanomsg'], {
     default: 'native',
     text: 'SP implementation: native, or the C library of the package nanomsg.',
     when: ALWAYS,
+    access: HARMLESS,
   }),
   recv_max_size: size({
     default: '16MB',
     text: 'Largest frame accepted; a peer that announces a larger one is disconnected. 0 = no limit.',
     when: RECEIVES,
+    access: HARMLESS,
   }),
   reconnect_max: duration({
     default: '30s',
     min: 10,
     text: 'Longest delay between two attempts to connect or listen.',
     when: ALWAYS,
+    access: HARMLESS,
   }),
   proxy_url: only([isNot('mode', 'listen'), hasScheme('tcp', 'tls+tcp', 'ws', 'wss')], PROXY_URL),
   ipc_mode: text({
@@ -261,12 +268,14 @@ const NNG_COMMON = {
     check: checkMode,
     example: '0660',
     when: LISTENS_ON_IPC,
+    access: FILE_MODE,
   }),
   ipc_group: text({
     default: null,
     text: 'Group of ipc sockets, a name or number. Its members may connect, unless ipc_mode says otherwise.',
     example: 'tidegate',
     when: LISTENS_ON_IPC,
+    access: RESTRICTION,
   }),
   origins: only([isNot('mode', 'dial'), hasScheme('ws', 'wss')], ORIGINS.origins),
   tls: optional(TLS, {
@@ -290,6 +299,7 @@ function urls(direction: string) {
       text: `URLs on which the ${direction} socket listens or which it dials: one or several.`,
       example: 'tcp://127.0.0.1:9900',
       when: ALWAYS,
+      access: ADDRESS,
     },
   );
 }
@@ -323,11 +333,13 @@ function sending(overflow: 'drop_oldest' | 'block') {
       min: 1,
       text: 'Maximum size of the send queue of one peer, in bytes.',
       when: ALWAYS,
+      access: HARMLESS,
     }),
     overflow: word(['drop_oldest', 'drop_newest', 'block'], {
       default: overflow,
       text: 'When the queue of a peer is full: drop messages for that peer, or slow down publishers of QoS 1 and 2.',
       when: ALWAYS,
+      access: HARMLESS,
     }),
     spool: size({
       default: '0',
@@ -335,14 +347,16 @@ function sending(overflow: 'drop_oldest' | 'block') {
         'Bytes of frames kept while no peer is connected (rules with qos 1 or 2); ' +
         'with persistence also across restarts. 0 = none.',
       when: SPOOLED_RULE,
+      access: HARMLESS,
     }),
-    queue: SPOOL_QUEUE,
-    forwards: list(FORWARD, { text: 'Rules MQTT to NNG. Every rule that matches sends.' }),
+    queue: withAccess(HARMLESS, SPOOL_QUEUE),
+    forwards: list(FORWARD, { text: 'Rules MQTT to NNG. Every rule that matches sends.', access: HARMLESS }),
   };
 }
 const RECEIVING = {
   subscription: list(SUBSCRIPTION, {
     text: 'Rules NNG to MQTT. Of the rules that match, the one with the longest remote_topic or tag publishes.',
+    access: HARMLESS,
   }),
 };
 
@@ -360,6 +374,7 @@ export const NNG_PUB = withPreset(
           'Messages per second at which a new subscriber gets the spool and retained messages. 0 = no limit. ' +
           'Absent = 1000, or as many as it takes to send the spool in a minute.',
         when: REPLAYS,
+        access: HARMLESS,
       }),
     },
     { unknown: 'error', text: 'MQTT to NNG: an SP publisher (pub0).' },
@@ -500,12 +515,14 @@ export const NNG_REQ = block(
       min: 1,
       text: 'Maximum size of the requests awaiting a reply, in bytes.',
       when: ALWAYS,
+      access: HARMLESS,
     }),
-    requests: list(REQUEST, { text: 'Rules for MQTT requests answered by a peer.' }),
+    requests: list(REQUEST, { text: 'Rules for MQTT requests answered by a peer.', access: HARMLESS }),
     resend_after: duration({
       default: '0s',
       text: 'Send an unanswered request of `requests` again after this time. 0 = only if its peer disconnects.',
       when: isSet('requests'),
+      access: HARMLESS,
     }),
     window: int({
       default: null,
@@ -514,29 +531,34 @@ export const NNG_REQ = block(
       example: 16,
       text: 'Requests that one peer may have open; further ones wait. Absent = 16 for work, no limit for requests.',
       when: ALWAYS,
+      access: HARMLESS,
     }),
-    work: list(WORK, { text: 'Rules for messages that stay in the queue until a peer has replied.' }),
+    work: list(WORK, { text: 'Rules for messages that stay in the queue until a peer has replied.', access: HARMLESS }),
     order: word(['none', 'topic'], {
       default: 'none',
       text: 'topic: the messages of one topic are worked on one at a time, in order.',
       when: isSet('work'),
+      access: HARMLESS,
     }),
     affinity: word(['none', 'topic'], {
       default: 'none',
       text: 'topic: each topic stays with one worker while the workers are the same. Implies order = topic.',
       when: isSet('work'),
+      access: HARMLESS,
     }),
     work_timeout: duration({
       default: '60s',
       text: 'Time that a peer may take for one message before it is given to another. 0 = no limit.',
       when: isSet('work'),
+      access: HARMLESS,
     }),
     max_attempts: int({
       default: 3,
       text: 'Crashes or timeouts of peers over one message until it becomes a dead letter. 0 = no limit.',
       when: isSet('work'),
+      access: HARMLESS,
     }),
-    queue: only(isSet('work'), QUEUE),
+    queue: withAccess(HARMLESS, only(isSet('work'), QUEUE)),
   },
   { unknown: 'error', text: 'Requests from MQTT clients, answered by a local process (req0).' },
 );
@@ -550,8 +572,9 @@ export const NNG_REP = block(
       text: 'Topics that requests may read or publish to.',
       example: ['state/#'],
       when: ALWAYS,
+      access: GRANT_LIST,
     }),
-    publish: flag({ default: false, text: 'Whether requests may publish.', when: ALWAYS }),
+    publish: flag({ default: false, text: 'Whether requests may publish.', when: ALWAYS, access: OPENS }),
   },
   { unknown: 'error', text: 'Requests from local processes (rep0): read retained messages, or publish.' },
 );
@@ -563,13 +586,17 @@ export const NNG = block(
       text: "Which behaviour to follow where they differ: NanoMQ's documentation, or one of its releases.",
       when: ALWAYS,
     }),
-    pub: named(NNG_PUB, { example: 'name', text: 'MQTT to NNG.' }),
-    sub: named(NNG_SUB, { example: 'name', text: 'NNG to MQTT.' }),
-    push: named(NNG_PUSH, { example: 'name', text: 'MQTT to NNG. Each frame goes to one peer.' }),
-    pull: named(NNG_PULL, { example: 'name', text: 'NNG to MQTT, from a pipeline.' }),
-    pair: named(NNG_PAIR, { example: 'name', text: 'Both directions with one peer.' }),
-    req: named(NNG_REQ, { example: 'name', text: 'Requests from MQTT clients, answered by a local process.' }),
-    rep: named(NNG_REP, { example: 'name', text: 'Requests from local processes.' }),
+    pub: named(NNG_PUB, { example: 'name', text: 'MQTT to NNG.', access: SERVERS }),
+    sub: named(NNG_SUB, { example: 'name', text: 'NNG to MQTT.', access: SERVERS }),
+    push: named(NNG_PUSH, { example: 'name', text: 'MQTT to NNG. Each frame goes to one peer.', access: SERVERS }),
+    pull: named(NNG_PULL, { example: 'name', text: 'NNG to MQTT, from a pipeline.', access: SERVERS }),
+    pair: named(NNG_PAIR, { example: 'name', text: 'Both directions with one peer.', access: SERVERS }),
+    req: named(NNG_REQ, {
+      example: 'name',
+      text: 'Requests from MQTT clients, answered by a local process.',
+      access: SERVERS,
+    }),
+    rep: named(NNG_REP, { example: 'name', text: 'Requests from local processes.', access: SERVERS }),
   },
   { unknown: 'error', text: 'Bridges between MQTT and NNG (Scalability Protocols).' },
 );

@@ -11,6 +11,8 @@ export interface Notation {
   readonly fills: readonly Form[];
   /** For a target topic: the key of the filter or filters whose wildcards it may use. */
   readonly filter?: string;
+  /** The text is compared with the start of a frame. */
+  readonly isPrefix?: true;
   /** Unless this holds, only {json:} is filled. */
   readonly when?: Condition;
 }
@@ -35,6 +37,8 @@ const WILDCARD = /(?<=^|\/)[+#](?=\/|$)/;
 
 /** Why `text` does not do what it looks like; null if it does. */
 export function foreignNotation(text: string, notation: Notation | undefined, scope: KeyScope): string | null {
+  const asFilter = notation?.isPrefix ? filterAsPrefix(text) : null;
+  if (asFilter !== null) return asFilter;
   const { fills: all = [], filter, when } = notation ?? {};
   const fills = when === undefined || when.holds(scope) ? all : all.filter((form) => form === '{json:}');
   const filters = [scope.value<string | readonly string[]>(filter ?? '') ?? []].flat();
@@ -49,6 +53,15 @@ export function foreignNotation(text: string, notation: Notation | undefined, sc
   const wanted = Math.max(0, ...[...text.matchAll(/\{([1-9]\d{0,2})\}/g)].map(([, index]) => Number(index)));
   const short = filters.find((one) => wildcardCount(one) < wanted);
   return short === undefined ? null : `{${wanted}} stays as it is: ${filter} has ${wildcardCount(short)} wildcards`;
+}
+
+/** The warning about a prefix that is written as a pattern, with the prefix that takes those frames; else null. */
+export function filterAsPrefix(text: string): string | null {
+  const found = /(?<=^|\/)[+#](?=\/|$)|\*+(?=\/|$)/.exec(text);
+  if (found === null) return null;
+  const prefix = text.slice(0, found.index);
+  const mend = prefix === '' ? 'leave it out to take every frame' : `write ${JSON.stringify(prefix)}`;
+  return `this is a prefix, not an MQTT filter, so ${found[0]} is no wildcard; ${mend}`;
 }
 
 function listOf(fills: readonly Form[]): string {

@@ -1,8 +1,10 @@
 // The keys of persistence, with type, default and description. Data for schema.ts; to add a key, add a row here and its
 // code name to the options of store/journal/options.ts, then run `make docs`.
+
 import { parsePostgresUrl } from '../../base/net/postgres-url.ts';
 import { maskUrl } from '../../base/net/url.ts';
-import { block } from './blocks.ts';
+import { STORE_LOCATION } from './access.ts';
+import { block, withAccess } from './blocks.ts';
 import { duration, flag, masked, size, text, word } from './keys.ts';
 import { ALWAYS, is, isSet, isUnset, WITH_STORE } from './when.ts';
 
@@ -32,18 +34,22 @@ export const PERSISTENCE = block(
       restart: true,
       text: 'Database file; its folder is created. Setting it turns persistence on.',
       when: ALWAYS,
+      access: STORE_LOCATION,
     }),
-    url: masked(
-      maskUrl,
-      text({
-        default: '',
-        restart: true,
-        check: checkUrl,
-        text:
-          'PostgreSQL instead of a file, for a standby: postgres://user@host1,host2/database?sslmode=verify-full. ' +
-          'Setting it turns persistence on; path then only places the files of this machine.',
-        when: ALWAYS,
-      }),
+    url: withAccess(
+      STORE_LOCATION,
+      masked(
+        maskUrl,
+        text({
+          default: '',
+          restart: true,
+          check: checkUrl,
+          text:
+            'PostgreSQL instead of a file, for a standby: postgres://user@host1,host2/database?sslmode=verify-full. ' +
+            'Setting it turns persistence on; path then only places the files of this machine.',
+          when: ALWAYS,
+        }),
+      ),
     ),
     password_file: text({
       file: 'sent',

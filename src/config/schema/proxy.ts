@@ -6,7 +6,8 @@ import { PHRASES } from '../../base/text/phrases.ts';
 import { isTopicFilter } from '../../mqtt/topic.ts';
 import { isNull, type ScalarNode } from '../text/node.ts';
 import { bindHostProblem } from '../values.ts';
-import { block, list, named, optional, pairs } from './blocks.ts';
+import { ADDRESS, ALLOW_LIST, CLOSES, DENY_LIST, HARMLESS, OPENS, ordered, SERVERS } from './access.ts';
+import { block, list, named, optional, pairs, withAccess } from './blocks.ts';
 import type { Key, Quantity } from './key.ts';
 import { duration, flag, int, size, special, text, word } from './keys.ts';
 import { CERTIFICATES, checkBind, ORIGINS, PROXY_FROM, TLS_SERVER, TLS_SESSIONS, WS_PATH } from './listeners.ts';
@@ -187,15 +188,15 @@ const FILTER = block(
     }),
     publish: block(
       {
-        allow: TOPICS('Topics that may be published; empty = all.'),
-        deny: TOPICS('Topics that may not be published.'),
+        allow: withAccess(ALLOW_LIST, TOPICS('Topics that may be published; empty = all.')),
+        deny: withAccess(DENY_LIST, TOPICS('Topics that may not be published.')),
       },
       { unknown: 'error', text: 'Topics as sent by the client. deny is checked first.' },
     ),
     subscribe: block(
       {
-        allow: TOPICS('Subscriptions must stay within these; empty = all.'),
-        deny: TOPICS('Subscriptions must not overlap these.'),
+        allow: withAccess(ALLOW_LIST, TOPICS('Subscriptions must stay within these; empty = all.')),
+        deny: withAccess(DENY_LIST, TOPICS('Subscriptions must not overlap these.')),
       },
       { unknown: 'error', text: 'Topic filters as sent by the client. deny is checked first.' },
     ),
@@ -286,13 +287,14 @@ const TOPIC_ROUTING = block(
 export const PROXY = named(
   block(
     {
-      enable: flag({ default: true, text: 'Whether the proxy runs.', when: ALWAYS }),
+      enable: flag({ default: true, text: 'Whether the proxy runs.', when: ALWAYS, access: OPENS }),
       bind: list(text({ text: 'An address and port.', doubt: bindHostProblem, check: checkBind }), {
         single: true,
         min: 1,
         text: 'Address and port to listen on, or a list of them.',
         example: '0.0.0.0:11883',
         when: ALWAYS,
+        access: ADDRESS,
       }),
       protocol: word(['tcp', 'udp', 'ws', 'wss'], {
         default: 'tcp',
@@ -311,6 +313,7 @@ export const PROXY = named(
             max: 268_435_460,
             text: 'Largest WebSocket message.',
             when: ALWAYS,
+            access: HARMLESS,
           }),
         },
         { unknown: 'error', text: 'Settings for protocol ws and wss.', when: strictly(is('protocol', 'ws', 'wss')) },
@@ -320,6 +323,7 @@ export const PROXY = named(
         min: 10,
         text: 'Idle time after which a UDP session ends.',
         when: is('protocol', 'udp'),
+        access: HARMLESS,
       }),
       tls: optional(
         {
@@ -351,25 +355,49 @@ export const PROXY = named(
           'Handling of connections that do not start with a CONNECT. ' +
           'pass = route without client id and forward unchanged.',
         when: PREREAD,
+        access: ordered('close', 'pass'),
       }),
-      preread_max_bytes: size({ default: '64KB', min: 16, max: 268_435_460, text: 'Largest CONNECT.', when: PREREAD }),
-      preread_timeout: duration({ default: '10s', min: 10, text: 'Time allowed for TLS and CONNECT.', when: STREAMS }),
-      connect_timeout: duration({ default: '5s', min: 10, text: 'Time allowed to connect to a server.', when: RELAYS }),
-      idle_timeout: special(
-        'auto',
-        duration({
-          default: '0s',
-          text: 'Idle time after which a session ends. auto = 1.5 times its keep alive plus 10 s. 0 = never.',
-          when: RELAYS,
-        }),
-        (node) => (node.text === 'auto' ? null : undefined),
-        null,
-        () => 'auto',
+      preread_max_bytes: size({
+        default: '64KB',
+        min: 16,
+        max: 268_435_460,
+        text: 'Largest CONNECT.',
+        when: PREREAD,
+        access: HARMLESS,
+      }),
+      preread_timeout: duration({
+        default: '10s',
+        min: 10,
+        text: 'Time allowed for TLS and CONNECT.',
+        when: STREAMS,
+        access: HARMLESS,
+      }),
+      connect_timeout: duration({
+        default: '5s',
+        min: 10,
+        text: 'Time allowed to connect to a server.',
+        when: RELAYS,
+        access: HARMLESS,
+      }),
+      idle_timeout: withAccess(
+        HARMLESS,
+        special(
+          'auto',
+          duration({
+            default: '0s',
+            text: 'Idle time after which a session ends. auto = 1.5 times its keep alive plus 10 s. 0 = never.',
+            when: RELAYS,
+          }),
+          (node) => (node.text === 'auto' ? null : undefined),
+          null,
+          () => 'auto',
+        ),
       ),
       half_close: flag({
         default: false,
         text: 'A side that has closed its sending direction may still receive. off = the session ends.',
         when: [...RELAYS, where('topics', 'with topics', (topics) => !isOn(topics))],
+        access: HARMLESS,
       }),
       next_upstream: block(
         {
@@ -380,12 +408,18 @@ export const PROXY = named(
             when: ALWAYS,
           }),
         },
-        { unknown: 'error', text: 'Retry with another server when a server cannot be reached.', when: RELAYS },
+        {
+          unknown: 'error',
+          text: 'Retry with another server when a server cannot be reached.',
+          when: RELAYS,
+          access: HARMLESS,
+        },
       ),
       reject: word(['close', 'connack'], {
         default: 'close',
         text: 'Reaction to a refused client. connack: send a CONNACK with the reason, then close.',
         when: PREREAD,
+        access: HARMLESS,
       }),
       set: block(
         {
@@ -420,8 +454,13 @@ export const PROXY = named(
           'Routing by topic: one client has sessions with the servers of several upstreams. ' +
           'The first matching filter decides; other topics follow the route.',
       }),
-      topic_routing: TOPIC_ROUTING,
-      max_connections: int({ default: 0, text: 'Maximum number of connections. 0 = no limit.', when: ALWAYS }),
+      topic_routing: withAccess(HARMLESS, TOPIC_ROUTING),
+      max_connections: int({
+        default: 0,
+        text: 'Maximum number of connections. 0 = no limit.',
+        when: ALWAYS,
+        access: HARMLESS,
+      }),
       limit_conn: block(
         {
           per_ip: int({ default: 0, text: 'Maximum number of connections per address. 0 = no limit.', when: ALWAYS }),
@@ -436,7 +475,7 @@ export const PROXY = named(
             when: ALWAYS,
           }),
         },
-        { unknown: 'error', text: 'Connection limits.' },
+        { unknown: 'error', text: 'Connection limits.', access: HARMLESS },
       ),
       limit_rate: block(
         {
@@ -459,12 +498,17 @@ export const PROXY = named(
         },
         { unknown: 'error', text: 'Rate limits.', when: STREAMS },
       ),
-      deny: list(MATCH, { text: 'Clients that match one of these are refused.', when: ALWAYS }),
-      allow: list(MATCH, { text: 'If not empty, clients that match none of these are refused.', when: ALWAYS }),
+      deny: list(MATCH, { text: 'Clients that match one of these are refused.', when: ALWAYS, access: DENY_LIST }),
+      allow: list(MATCH, {
+        text: 'If not empty, clients that match none of these are refused.',
+        when: ALWAYS,
+        access: ALLOW_LIST,
+      }),
       inspect: flag({
         default: false,
         text: 'Read every packet and apply filter. off = bytes are forwarded unread.',
         when: ALWAYS,
+        access: CLOSES,
       }),
       filter: FILTER,
       access_log: optional(
@@ -483,10 +527,10 @@ export const PROXY = named(
             { unknown: 'error', text: 'Rotation of the file. SIGHUP reopens the file.' },
           ),
         },
-        { unknown: 'error', text: 'Access log: one line per connection.' },
+        { unknown: 'error', text: 'Access log: one line per connection.', access: HARMLESS },
       ),
     },
     { unknown: 'error', text: 'One CONNECT-aware proxy.' },
   ),
-  { example: 'name', text: 'Proxies that read, route and rewrite CONNECT.' },
+  { example: 'name', text: 'Proxies that read, route and rewrite CONNECT.', access: SERVERS },
 );

@@ -2,12 +2,14 @@
 // a key, add a row here and its code name to addons/rules/rules.ts, then run `make docs`. Expressions are CEL:
 // addons/rules/expression.ts parses them when the rules are activated. Source of the repub keys: NanoMQ's
 // documentation.
+
 import { MOST_VALUES } from '../../base/text/json.ts';
 import { isNull, joinPath } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
 import { checkTopicFilter, checkTopicName } from '../values.ts';
-import { block, list, pairs } from './blocks.ts';
-import { type Key, kindOf, type ValueOf } from './key.ts';
+import { HARMLESS } from './access.ts';
+import { block, list, namedExpected, pairs } from './blocks.ts';
+import type { Key, ValueOf } from './key.ts';
 import { decimal, digit, duration, flag, int, text, word } from './keys.ts';
 import { OWN_LANGUAGE } from './notation.ts';
 import { ALWAYS, type Condition, hasFields, isSet, never } from './when.ts';
@@ -170,6 +172,7 @@ const NAME = /^[\w.:-]{1,64}$/;
 export const RULES: Key<CheckedRules> = {
   doc: {
     type: 'named blocks',
+    access: HARMLESS,
     default: null,
     text:
       'Rules that filter, change and route messages. ' +
@@ -178,7 +181,7 @@ export const RULES: Key<CheckedRules> = {
   inside: { kind: 'named', item: RULE, example: 'name', group: false },
   read(node, path, sink) {
     if (isNull(node)) return this.missing(node.at, path, sink);
-    if (node.kind !== 'block') return sink.problem(node.at, path, `named blocks expected, not ${kindOf(node)}`);
+    if (node.kind !== 'block') return sink.problem(node.at, path, namedExpected(node, path));
     const rules = new Map<string, ValueOf<typeof RULE>>();
     let repub: CheckedRules['repub'] = [];
     for (const [name, { value, at }] of node.fields) {

@@ -2,8 +2,9 @@
 // config/converting.ts (checking), gateway/manage/keys.ts and scripts/docs/reference.ts (etc/ and docs/). Each section
 // is in the file of the same name.
 
+import { HARMLESS, RESTRICTION } from './access.ts';
 import { AUTH } from './auth.ts';
-import { block, list } from './blocks.ts';
+import { block, list, withAccess } from './blocks.ts';
 import { BRIDGES } from './bridges.ts';
 import { BROKER } from './broker.ts';
 import { FOREIGN } from './foreign.ts';
@@ -37,34 +38,35 @@ const PLUGINS = list(
       'Loaded only if they and their folders belong to root or the user of the gateway and others cannot change them.',
     example: ['./my-plugin.mjs'],
     when: ALWAYS,
+    access: RESTRICTION,
   },
 );
 
 /** Sections of this gateway, in the order of the reference. */
 export const SECTIONS = {
   listeners: LISTENERS,
-  mqtt: MQTT,
+  mqtt: withAccess(HARMLESS, MQTT),
   auth: AUTH,
-  persistence: PERSISTENCE,
-  record: RECORD,
-  sparkplug: SPARKPLUG,
-  topics: TOPICS,
-  validation: VALIDATION,
-  quotas: QUOTAS,
+  persistence: withAccess(HARMLESS, PERSISTENCE),
+  record: withAccess(HARMLESS, RECORD),
+  sparkplug: withAccess(HARMLESS, SPARKPLUG),
+  topics: withAccess(HARMLESS, TOPICS),
+  validation: withAccess(HARMLESS, VALIDATION),
+  quotas: withAccess(HARMLESS, QUOTAS),
   bridges: BRIDGES,
   rules: RULES,
   plugins: PLUGINS,
   proxy: PROXY,
-  upstreams: UPSTREAMS,
+  upstreams: withAccess(HARMLESS, UPSTREAMS),
   http_server: HTTP_SERVER,
   site: SITE,
-  sites: SITES,
-  remote_changes: REMOTE_CHANGES,
+  sites: withAccess(HARMLESS, SITES),
+  remote_changes: withAccess(HARMLESS, REMOTE_CHANGES),
   metrics: METRICS,
-  webhook: WEBHOOK,
-  tracing: TRACING,
-  log: LOG,
-  broker: BROKER,
+  webhook: withAccess(HARMLESS, WEBHOOK),
+  tracing: withAccess(HARMLESS, TRACING),
+  log: withAccess(HARMLESS, LOG),
+  broker: withAccess(HARMLESS, BROKER),
 };
 
 /** Our sections plus the recognised NanoMQ ones. */

@@ -1,7 +1,9 @@
 // The keys of site (this gateway is managed from afar), of sites (it collects the reports of others) and of
 // remote_changes, with type, default and description. Data for schema.ts; to add a key, add a row here, then run
 // `make docs`.
+
 import { SITE_PREFIX, siteNameProblem, sitePrefixProblem } from '../../mqtt/site-topics.ts';
+import { CREDENTIALS, HARMLESS, LOGINS, ROLE } from './access.ts';
 import { block, list, named, optional } from './blocks.ts';
 import { duration, flag, int, text, word } from './keys.ts';
 import { ALWAYS, is } from './when.ts';
@@ -11,6 +13,7 @@ const TOPIC_PREFIX = text({
   text: 'Reports, requests and replies use the topics below this prefix and the name of the site.',
   check: sitePrefixProblem,
   when: ALWAYS,
+  access: HARMLESS,
 });
 
 const OPERATOR = block(
@@ -20,11 +23,13 @@ const OPERATOR = block(
       text: 'Public key that verifies the requests, as a PEM file or PEM text: Ed25519, P-256 or RSA.',
       example: '/etc/tidegate/anna.pub',
       when: ALWAYS,
+      access: CREDENTIALS,
     }),
     role: word(['viewer', 'operator', 'admin'], {
       default: 'viewer',
       text: 'viewer: read only. operator: also manage clients, messages and switches. admin: everything.',
       when: ALWAYS,
+      access: ROLE,
     }),
   },
   { unknown: 'error', text: 'A person or program that may send requests.' },
@@ -37,10 +42,20 @@ export const SITE = optional(
       example: 'plant-7',
       check: siteNameProblem,
       when: ALWAYS,
+      access: HARMLESS,
     }),
-    bridge: text({ text: 'Name of the MQTT bridge that carries reports and requests.', example: 'name', when: ALWAYS }),
+    bridge: text({
+      text: 'Name of the MQTT bridge that carries reports and requests.',
+      example: 'name',
+      when: ALWAYS,
+      access: HARMLESS,
+    }),
     topic_prefix: TOPIC_PREFIX,
-    operators: named(OPERATOR, { example: 'name', text: 'Who may send requests. Without any, the site only reports.' }),
+    operators: named(OPERATOR, {
+      example: 'name',
+      text: 'Who may send requests. Without any, the site only reports.',
+      access: LOGINS,
+    }),
   },
   {
     unknown: 'error',

@@ -111,7 +111,7 @@ class Parser extends Scanner {
   private parseDocument(): RawBlock {
     this.skipBlank();
     const block: RawBlock = { kind: 'block', fields: new Map(), at: this.here() };
-    if (this.peek() === '[') this.fail('the file must be a block of keys, not a list');
+    if (this.peek() === '[') this.fail(`the file must be a block of keys, not a list${this.keyAdvice()}`);
     if (this.peek() === '{') {
       this.pos++;
       this.parseFields(block, '}');
@@ -161,6 +161,7 @@ class Parser extends Scanner {
     this.depth += path.length - 1;
     if (this.depth > MAX_DEPTH) this.failAt(at, `more than ${MAX_DEPTH} levels`);
     this.keys.push(...path);
+    const isCut = this.atComment() && !/[\s"]/.test(this.text[this.pos - 1]);
     this.skipBlank();
     const c = this.peek();
     let append = false;
@@ -168,8 +169,10 @@ class Parser extends Scanner {
       append = true;
       this.pos += 2;
     } else if (c === '=' || c === ':') this.pos++;
+    else if (c !== '{' && isCut) this.failAt(at, 'a comment begins inside this name; put the name in quotes');
     else if (c !== '{' && this.line > at.line) this.failWithoutValue(at);
-    else if (c !== '{') this.fail(`"=", ":" or "{" expected after ${formatPath(path)}, found ${this.found()}`);
+    else if (c !== '{')
+      this.fail(`"=", ":" or "{" expected after ${formatPath(path)}, found ${this.found()}${this.keyAdvice()}`);
     const value = this.parseAssigned(at);
     put(block, path, append ? this.appendTo(value, at) : value, at);
     this.keys.length -= path.length;
@@ -243,7 +246,7 @@ class Parser extends Scanner {
     if (part === '' && !hasPart) {
       this.failAt(
         path.length > 0 ? at : this.here(),
-        path.length > 0 ? 'a dot without a name after it' : `a key expected, found ${this.found()}`,
+        path.length > 0 ? 'a dot without a name after it' : `a key expected, found ${this.found()}${this.keyAdvice()}`,
       );
     }
     path.push(part);
@@ -290,7 +293,7 @@ class Parser extends Scanner {
       }
       parts.push(part);
     }
-    if (parts.length === 0) this.fail(`a value expected, found ${this.found()}`);
+    if (parts.length === 0) this.fail(`a value expected, found ${this.found()}${this.valueAdvice()}`);
     const value = parts.length === 1 ? parts[0] : joinText(parts, at);
     if (value?.kind === 'scalar' && this.text[from] !== '"') this.warnOfQuotes(value.text, at);
     return value ?? { kind: 'concat', parts, key: formatPath(this.keys), at };

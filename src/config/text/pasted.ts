@@ -10,7 +10,7 @@ const MARKS: readonly (readonly [RegExp, (found: string) => string])[] = [
   [/&(?:quot|amp|lt|gt|nbsp|#\d{2,4});/, (entity) => `this line has the HTML entity ${entity}: write its character`],
 ];
 
-function markIn(line: string): string | null {
+export function markIn(line: string): string | null {
   for (const [pattern, advice] of MARKS) {
     const found = pattern.exec(line);
     if (found !== null) return advice(found[0]);

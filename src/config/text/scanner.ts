@@ -13,6 +13,8 @@ const STRING_PLAIN = /[^"\\\n\r]+/y;
 const CONTROL = /[^\P{Cc}\t\u007f-\u009f]/u;
 // Excludes the characters forbidden by HOCON.md, "Unquoted strings". A run also ends at "//".
 const RUN = /[^$"{}[\]:=,+#`^?!@*&\\\s/]+/y;
+const RESERVED = /[:=+?!@*&^`\\$]/y;
+const TOML_HEADER = /\[\[?[a-z][\w."-]*\]/y;
 const LONE_SURROGATE = /\p{Surrogate}/u;
 const ESCAPES: ReadonlyMap<string, string> = new Map([
   ['"', '"'],
@@ -112,8 +114,19 @@ export class Scanner {
   }
 
   unexpected(): string {
-    const hint = ':=+?!@*&^`\\$'.includes(this.peek()) ? '; a string with this character needs quotes' : '';
-    return `a comma or a new line expected, found ${this.found()}${hint}`;
+    return `a comma or a new line expected, found ${this.found()}${this.valueAdvice()}`;
+  }
+
+  /** The end of a message about the character here, where a value or its end was expected. */
+  valueAdvice(): string {
+    return this.sees(RESERVED) ? '; a string with this character needs quotes' : '';
+  }
+
+  /** Like valueAdvice(), where a key or its end was expected. */
+  keyAdvice(): string {
+    const isFirst = this.text.slice(this.lineStart, this.pos).trim() === '';
+    if (isFirst && this.sees(TOML_HEADER)) return '; this looks like TOML, which only a main file named *.toml may be';
+    return this.sees(RESERVED) ? '; a name with this character needs quotes, as in "ops@example.org"' : '';
   }
 
   fail(message: string): never {

@@ -7,7 +7,8 @@ import { createRequire } from 'node:module';
 import { NOT_UTF8, plainLines, undecodableAt } from '../../base/text/user-text.ts';
 import { ConfigError, type Position, syntaxError } from '../problem.ts';
 import { type BlockNode, FORBIDDEN_KEY, MAX_DEPTH, MAX_KEY, MAX_NODES, type Member, type Node } from './node.ts';
-import { withPastedMark } from './pasted.ts';
+import { markIn, withPastedMark } from './pasted.ts';
+import { tomlAdvice } from './toml-advice.ts';
 
 interface TomlPackage {
   parse(text: string): unknown;
@@ -18,6 +19,8 @@ interface Spot {
   at: Position;
   readonly keys: Map<string, Spot>;
   readonly items: Spot[];
+  /** The value is written as 0o660. */
+  isOctal?: boolean;
 }
 
 /** Throws ConfigError with the position of the first error. */
@@ -59,7 +62,8 @@ function parse(text: string, file: string): unknown {
     const written = text.split('\n')[row] ?? '';
     const column = Math.min(Math.max(0, col ?? 0), written.length) + 1;
     const first = (message ?? 'not TOML').split('\n')[0].replace(/ at row \d+, col \d+, pos \d+:?$/, '');
-    throw syntaxError({ file, line: row + 1, column }, `TOML: ${withCharacter(first, written, column)}`);
+    const advice = markIn(written) === null ? tomlAdvice(written, first) : null;
+    throw syntaxError({ file, line: row + 1, column }, `TOML: ${advice ?? withCharacter(first, written, column)}`);
   }
 }
 
@@ -103,7 +107,9 @@ function table(value: object, spot: Spot, depth: number): BlockNode {
     if (inner === undefined) continue;
     const place = spot.keys.get(name) ?? nowhere(spot.at);
     if (undecodableAt(name) >= 0) throw syntaxError(place.at, NOT_UTF8);
-    fields.set(name, { at: place.at, value: convert(inner, place, depth + 1) });
+    // Permissions are read as octal digits, so the number 0o660 would become the mode 432.
+    const meant = place.isOctal && name.endsWith('mode') ? inner.toString(8).padStart(4, '0') : inner;
+    fields.set(name, { at: place.at, value: convert(meant, place, depth + 1) });
   }
   return { kind: 'block', fields, at: spot.at };
 }
@@ -216,7 +222,7 @@ class Finder {
       });
     } else if (c === '{') this.members('}', () => this.pair(spot, depth + 1));
     else if (c === '"' || c === "'") this.quoted(c, true);
-    else this.match(PLAIN_VALUE);
+    else spot.isOctal = this.match(PLAIN_VALUE).startsWith('0o');
   }
 
   /** Scans members up to `close`; stops at one it cannot parse. */

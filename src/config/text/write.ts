@@ -6,7 +6,7 @@ const PLAIN_KEY = /^[A-Za-z0-9_-]+$/;
 /** Words that are unambiguous in HOCON without quotes. */
 const PLAIN_WORD = /^(?!(?:true|false|null|include)$)[A-Za-z][A-Za-z0-9_]*$/;
 
-function key(name: string): string {
+export function key(name: string): string {
   return PLAIN_KEY.test(name) ? name : quote(name);
 }
 
@@ -61,7 +61,7 @@ export function writeToml(tree: BlockNode): string {
   return tomlTable(tree, []).replace(/^\n/, '');
 }
 
-function isTables(node: Node): node is ListNode {
+export function isTables(node: Node): node is ListNode {
   return node.kind === 'list' && node.items.length > 0 && node.items.every((item) => item.kind === 'block');
 }
 
@@ -88,12 +88,12 @@ function tomlTable(block: BlockNode, path: readonly string[]): string {
 }
 
 /** A table that holds only tables is implied by their headers. */
-function needsHeader(block: BlockNode): boolean {
+export function needsHeader(block: BlockNode): boolean {
   if (block.fields.size === 0) return true;
   return [...block.fields.values()].some(({ value }) => value.kind !== 'block' && !isTables(value));
 }
 
-function tomlValue(node: Node): string {
+export function tomlValue(node: Node): string {
   if (node.kind === 'scalar') return plain(node) ?? quote(node.text);
   if (node.kind === 'list')
     return `[${node.items

@@ -424,6 +424,6 @@ describe('a substitution inside quotes', () => {
 
   test('explains a value that is refused, and is reported in TOML too', () => {
     expect(problems('http_server.port = "${PORT}"')[0]).toContain('write ${PORT}');
-    expect(literal('listeners.tcp.auto_clientid_prefix = "${BOX}"', 'toml')[0]).toContain('--set');
+    expect(literal('listeners.tcp.auto_clientid_prefix = "${BOX}"', 'toml')[0]).toContain('TIDEGATE__listeners');
   });
 });

@@ -62,7 +62,11 @@ describe('TOML', () => {
   });
 
   const cases: [string, string, RegExp][] = [
-    ['a value without quotes', '[listeners.tcp]\nbind = 127.0.0.1:1883\n', /^2:13 syntax: TOML: Unexpected character/],
+    [
+      'a value without quotes',
+      '[listeners.tcp]\nbind = 127.0.0.1:1883\n',
+      /^2:13 syntax: TOML: this value needs quotes/,
+    ],
     ['a key twice', '[metrics]\nauth = "none"\nauth = "basic"\n', /^3:\d+ syntax: TOML: Can't redefine existing key/],
     ['a table twice', '[a]\n[a]\n', /^2:\d+ syntax/],
     ['a text without an end', 'a = "x\n', /^1:\d syntax: TOML: Unterminated string/],

@@ -5,7 +5,7 @@ import type { Author, ChangeResult } from '../../../src/admin/admin.ts';
 import { Mutex } from '../../../src/base/mutex.ts';
 import type { Loaded, Tree } from '../../../src/config/config.ts';
 import { keptText, leavesOf, readKept, valueAt, withValue } from '../../../src/config/keep.ts';
-import { covers, type KeptLeaf, lockedOut, lockPath } from '../../../src/config/locks.ts';
+import { type KeptLeaf, lockPath, rulingsOn } from '../../../src/config/locks.ts';
 import { parsePath } from '../../../src/config/text/hocon.ts';
 import { isNull, type ScalarNode, textNode, withNode } from '../../../src/config/text/node.ts';
 import { checkDeskWay } from '../../../src/gateway/features/changes/desk-way.ts';
@@ -93,10 +93,11 @@ function treeOf(edit: number, text: string, set: readonly string[]): Tree {
 
 function leavesInForce(edit: number, text: string): KeptLeaf[] {
   const leaves = leavesOf(readKept('', text));
-  const ignored = lockedOut(leaves, edit < LOCKING_EDIT ? [] : [lockPath(LOCK)], () =>
-    readKept('', JSON.stringify(BASE)),
-  );
-  return leaves.filter(({ path }) => !ignored.some((one) => covers(one, path)));
+  if (edit < LOCKING_EDIT) return leaves;
+  const files = JSON.stringify(BASE).slice(1, -1);
+  const sides = { files: readKept('', files), kept: readKept('', `${files}\n${text}`) };
+  const ended = rulingsOn(leaves, [lockPath(LOCK)], sides).filter(({ fate }) => fate !== 'stays');
+  return leaves.filter((leaf) => !ended.some((ruling) => ruling.leaves.includes(leaf)));
 }
 
 function over(tree: Tree, set: readonly string[]): Tree {

@@ -262,9 +262,9 @@ export class ConfigChanges {
     }
   }
 
-  private async dryRun({ next, reread, report, warnings: own = [] }: Proposal): Promise<ChangeResult> {
+  private async dryRun({ next, reread, paths, report, warnings: own = [] }: Proposal): Promise<ChangeResult> {
     const before = this.current.revision.loaded;
-    const result = await this.current.apply(next, { reread, dryRun: true });
+    const result = await this.current.apply(next, { reread, dryRun: true, isReload: paths === undefined });
     if (!result.ok) return result;
     const warnings = [...warningsOf(result.report), ...own];
     return {

@@ -42,6 +42,11 @@ export interface GatewayHost {
   fail(reason: string): void;
 }
 
+export interface ApplyOptions extends ChangeOptions {
+  /** The request asks only for the files to be applied, and sets no key itself. */
+  readonly isReload?: boolean;
+}
+
 export interface ChangesParts extends Pick<Common, 'clock' | 'log' | 'metrics' | 'cluster'> {
   readonly load: LoadKept;
   /** Whether the gateway has started and is not stopping. */
@@ -61,7 +66,7 @@ export interface Current extends Proposing {
   started: Loaded;
   readonly mutex: Mutex;
   readonly ok: Cell;
-  apply(next: Revision, options: ChangeOptions, decided?: Decided): Promise<ChangeResult>;
+  apply(next: Revision, options: ApplyOptions, decided?: Decided): Promise<ChangeResult>;
   change(next: Revision, options: ChangeOptions): Promise<unknown>;
   refuse(cause: unknown, isReload: boolean): ChangeResult;
 }
@@ -214,7 +219,7 @@ export class Trials {
     await recorder.refresh();
     const { disk, trial } = recorder.state;
     // The disk is written before the commit, in case the change brings the process down.
-    const result = await current.apply(next, { reread }, async () => {
+    const result = await current.apply(next, { reread, isReload: proposal.paths === undefined }, async () => {
       if (next === before) return;
       if (trial === null) await this.confirm(next, keeps !== undefined, reread, isAct, false);
       else if (reread) warnings.push(...(await this.guard(trial)));

@@ -50,6 +50,7 @@ export class SiteFacts {
     const time = Math.round(clock.now());
     const queues = this.queues();
     const total = sumOf('', queues);
+    const conflicts = current.loaded.warnings.filter(({ kept }) => kept === 'unsettled');
     return {
       version,
       time,
@@ -60,6 +61,7 @@ export class SiteFacts {
       duplicate: this.hasTwin() || undefined,
       bridge: current.config.site?.bridge ?? '',
       degraded: faults().map(({ part, problem }) => ({ part, problem })),
+      lock_conflicts: conflicts.length === 0 ? undefined : conflicts.map(({ key, message }) => ({ key, message })),
       dropped: metrics.drops.lost,
       queued: total.messages,
       oldest_age_ms: total.oldest_age_ms,

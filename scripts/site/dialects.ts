@@ -1,0 +1,28 @@
+// Offers each HOCON example of the manual in TOML too. Radio buttons choose between the two, so it works without
+// scripts; dialects.js only carries the choice to other blocks and pages.
+import type MarkdownIt from 'markdown-it';
+import { errorText } from '../../src/base/errors.ts';
+import { commentedToml } from '../../src/config/text/commented-toml.ts';
+
+/** For an example that TOML cannot say, a comment with the reason. */
+export function exampleInToml(hocon: string): string {
+  try {
+    return commentedToml(hocon).replace(/^# file (\S+)\.conf$/m, '# file $1.toml (use this name in place of $1.conf)');
+  } catch (error) {
+    return `# ${errorText(error)}, so this example needs a .conf file.\n`;
+  }
+}
+
+export function bothDialects(md: ReturnType<typeof MarkdownIt>): void {
+  const { fence } = md.renderer.rules;
+  md.renderer.rules.fence = (tokens, at, ...rest) => {
+    const html = fence?.(tokens, at, ...rest) ?? '';
+    const { info, content } = tokens[at];
+    if (info !== 'hocon') return html;
+    return `<div class="dialects">
+<label><input type="radio" name="dialect-${at}" value="hocon" checked>HOCON</label>
+<label><input type="radio" name="dialect-${at}" value="toml">TOML</label>
+${html}<pre><code class="language-toml">${md.utils.escapeHtml(exampleInToml(content))}</code></pre>
+</div>\n`;
+  };
+}

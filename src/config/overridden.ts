@@ -1,0 +1,21 @@
+// Finds the values in people's files that have no effect, because a kept change overrides them. Pure. No warning
+// repeats a value, which may be a secret.
+import { isDeepStrictEqual } from 'node:util';
+import { FOLDER, KEPT_NAME } from './drop-ins.ts';
+import { parsedAt } from './guards.ts';
+import { type KeptLeaf, type KeptSides, unsetCommand } from './locks.ts';
+import type { Problem } from './problem.ts';
+import { formatPath, isNull, nodeAt } from './text/node.ts';
+
+export function overriddenWarnings(leaves: readonly KeptLeaf[], { files, kept }: KeptSides): Problem[] {
+  return leaves.flatMap(({ path, node }) => {
+    // A block is on without saying so, and to delete it in the console keeps `enable = false`.
+    const own = nodeAt(files, path) ?? (path.at(-1) === 'enable' ? nodeAt(files, path.slice(0, -1)) : undefined);
+    if (own === undefined || own.at.line === 0 || isDeepStrictEqual(parsedAt(files, path), parsedAt(kept, path)))
+      return [];
+    const message =
+      `what this file says has no effect, because a kept change ${isNull(node) ? 'removes' : 'overrides'} it ` +
+      `(${FOLDER}/${KEPT_NAME}:${node.at.line}); ${unsetCommand([path])} hands it back`;
+    return { at: own.at, key: formatPath(path), message, kept: 'overridden' };
+  });
+}
