@@ -454,6 +454,8 @@ export interface ConsoleOptions {
   readonly listening?: () => boolean;
   /** What does not work although the gateway runs, by its key in the configuration; absent = not known. */
   readonly degraded?: () => readonly { readonly part: string; readonly problem: string }[];
+  /** The absolute path of the main configuration file; null without one. */
+  readonly configFile?: string | null;
   /** The signs that the gateway is short of processor time, as sentences. */
   readonly overload?: () => readonly string[];
   /** Absent unless the broker is shared through PostgreSQL. */

@@ -45,7 +45,8 @@
 //   log.ts          The logging interface: level, stable id, fields
 //   logger.ts       The pino-based Log: one JSON line per call, or coloured output on a terminal
 //   messages.ts     All log messages, by stable id
-//   refusals.ts     Names the key that would admit a client which a security default has refused
+//   refusals.ts     Logs a refused connection with what helps against it
+//   repeats.ts      Logs the first of a series of warnings, and then a count
 // net/
 //   broker-url.ts    Parses MQTT broker URLs for configuration, REST and dialling
 //   ciphers.ts       Default cipher suites of the gateway's servers

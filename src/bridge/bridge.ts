@@ -42,6 +42,7 @@
 //   session.ts             Client-side state of a bridge's remote session
 //   size-suspicion.ts      Notices that a remote closes the connection on large messages of QoS 0
 //   stamps.ts              The stamp of a queued message
+//   stored-loop.ts         Finds a loop whose messages LoopTrial (loops.ts) may not hold in memory
 //   subscriptions.ts       Remote to local
 //   topic.ts               Topic mapping for MQTT bridges, from a rule's filter, target, prefix and suffix
 //   transparent.ts         transparent = true: mirrors local clients' subscriptions at the remote broker
@@ -59,11 +60,13 @@
 //   job-line.ts    The jobs that wait for one busy worker, with `affinity = topic`
 //   link.ts        The SP side of a bridge: its socket and endpoints, with their state, logs and metrics
 //   metadata.ts    The time and the properties of a message
+//   mistakes.ts    The latest mistake of a bridge's peers, as a sentence for its status
 //   out.ts         The way from MQTT to the peers of pub, push and pair bridges
 //   outgoing.ts    Builds a frame's head and payload from a message under one `forwards` rule
 //   results.ts     Where the result of a job is published
 //   retained.ts    Sends the retained messages of rules with `retain = retained` to each new peer, and to no other
 //   rules.ts       NNG bridge rule semantics: from message to frame, and from frame to topic and payload
+//   selection.ts   Decides whether a rule takes an MQTT message
 //   sender.ts      Sends what the dispatcher hands it over a socket without acknowledgements
 //   storm.ts       Names a message that circles through a local process
 //   taps.ts        Listeners for incoming NNG messages by bridge name, whether or not the bridge is running
@@ -196,6 +199,8 @@ export interface BridgeStatus {
   readonly refused: number;
   readonly unmatched: number;
   readonly dropped: number;
+  /** Receiving NNG bridges only: how the latest frame that matched no rule begins, escaped. */
+  readonly lastUnmatched?: string | null;
   /** The topics that it is dropping for a slow receiver. The supervisor adds them. */
   readonly dropping?: readonly DroppedTopic[];
   /** MQTT bridges only. */

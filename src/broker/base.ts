@@ -14,6 +14,7 @@ import { Pace } from '../base/flow/pace.ts';
 import type { Turn } from '../base/flow/turn.ts';
 import { Denials } from '../base/log/denials.ts';
 import { type Log, limitLog } from '../base/log/log.ts';
+import { logRefusal } from '../base/log/refusals.ts';
 import type { Metrics } from '../base/metrics.ts';
 import { SharedAckDelay } from '../mqtt/ack-delay.ts';
 import type { Message, Origin, Via } from '../mqtt/message.ts';
@@ -196,7 +197,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     if (why !== null) {
       if (!this.stopping) {
         stats.refused++;
-        this.refusals('warn', 'CON-REFUSED', { reason: why });
+        logRefusal(this.core.log, { reason: why, remote: connection.remote, listener: listener.name });
       }
       connection.destroy();
       return;

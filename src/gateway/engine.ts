@@ -130,7 +130,7 @@ async function startEngine(
   };
   let broker: Engine;
   if (config.broker.engine === 'aedes') {
-    if (hooks?.alterFor) throw new GatewayError('CFG-INVALID', 'hooks: deliver needs broker.engine = native');
+    if (hooks?.alterFor) throw new GatewayError('CFG-INVALID', 'hooks: deliver needs broker.engine = "native"');
     const { AedesBroker } = await import('../broker/aedes/engine.ts');
     broker = new AedesBroker({ ...common, journal: memoryJournal(), redis: config.broker.redis });
   } else {

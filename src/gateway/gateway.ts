@@ -117,7 +117,8 @@ import { Coalescer, type PausableLoop } from '../base/flow/coalescer.ts';
 import { Ledger } from '../base/flow/ledger.ts';
 import { Turn } from '../base/flow/turn.ts';
 import { budgetLog, type Log } from '../base/log/log.ts';
-import { STRANGERS } from '../base/log/messages.ts';
+import { REPEATED, STRANGERS } from '../base/log/messages.ts';
+import { RepeatedWarnings } from '../base/log/repeats.ts';
 import { Metrics } from '../base/metrics.ts';
 import type { Service } from '../base/service.ts';
 import { version } from '../base/version.ts';
@@ -184,6 +185,7 @@ export class Gateway implements Service {
   private readonly list: PartList;
   private readonly lifecycle: Lifecycle;
   private readonly extensions: Extensions;
+  private readonly repeats: RepeatedWarnings;
   private budget: { readonly config: Config; readonly bytes: number } | null = null;
 
   constructor(loaded: Loaded, parts: GatewayParts) {
@@ -192,7 +194,8 @@ export class Gateway implements Service {
     const tail = hasApi ? new LogTail(loaded.config.log.level, () => clock.now()) : null;
     const budgeted = budgetLog(parts.log, () => clock.mono(), STRANGERS);
     const happenings = new Happenings(clock);
-    const log = tail === null ? budgeted : happenings.wrap(tail.wrap(budgeted));
+    this.repeats = new RepeatedWarnings(tail?.wrap(budgeted) ?? budgeted, clock, REPEATED);
+    const log = tail === null ? this.repeats.log : happenings.wrap(this.repeats.log);
     const { metrics, ledger, turn } = this;
     const common = { clock, log, metrics, ledger, turn, pool: new BlockPool(), cluster: parts.cluster };
     turn.fenced = parts.cluster?.fenced ?? null;
@@ -296,6 +299,7 @@ export class Gateway implements Service {
     log('info', 'GW-STOP');
     this.current.stop();
     await this.lifecycle.stop(deadlineMs);
+    this.repeats.stop();
     log('info', 'GW-STOPPED');
   }
 

@@ -2,7 +2,7 @@
 // their certificates by certificates.ts. Connections belong to the broker; closing a listener does not affect them.
 
 import type { AccessControl } from '../auth/chain.ts';
-import { withHint } from '../base/log/refusals.ts';
+import { logRefusal } from '../base/log/refusals.ts';
 import { isLoopback } from '../base/net/networks.ts';
 import type { Broker, ListenerContext } from '../broker/broker.ts';
 import type { ListenerConfig } from '../config/listeners.ts';
@@ -102,13 +102,14 @@ export class Listeners implements Part {
     const reject: Reject = (reason, remote, certificate, hint) => {
       metrics.cell(REJECTED, { listener: name, reason }).value++;
       if (reason === 'descriptors' && this.descriptorsRanOut()) log('error', 'LSN-DESCRIPTORS', { listener: name });
-      const fields = withHint({ listener: name, reason, remote, ...(hint && { hint }) });
-      if (certificate === undefined) log('info', reason === 'full' ? 'LSN-FULL' : 'CON-REFUSED', fields);
-      else {
-        // Unlike a scanner's failed handshake, this is most likely a device that is locked out.
-        const { subject, issuer, validTo } = certificate;
-        log('warn', 'CON-REFUSED', { ...fields, certificate: subject, issuer, expires: new Date(validTo).toJSON() });
-      }
+      const fields = { listener: name, reason, remote };
+      const shown = certificate && {
+        certificate: certificate.subject,
+        issuer: certificate.issuer,
+        expires: new Date(certificate.validTo).toJSON(),
+      };
+      if (reason === 'full') log('warn', 'LSN-FULL', fields);
+      else logRefusal(log, { ...fields, ...shown, hint });
     };
     const accept: Accept = (connection, arrivedMs) => broker.accept(connection, context, arrivedMs);
     const handlers = { accept, reject, ports: addresses.ports, occupancy };

@@ -4,6 +4,7 @@
 import { type Timer, within } from '../base/clock.ts';
 import { Denials } from '../base/log/denials.ts';
 import type { LogFile } from '../base/log/log-file.ts';
+import { refusalHint } from '../base/log/refusals.ts';
 import { hintFor } from '../mqtt/codec/hint.ts';
 import type { Bound, Connection, Listener, Occupancy } from '../transport/transport.ts';
 import { type AccessEntry, clientFields, FAULTS } from './access-log.ts';
@@ -252,7 +253,7 @@ export class Entrance implements ProxyHome {
   }
 
   /** A connection failed its TLS or PROXY protocol handshake, or the listener is full. */
-  private rejected(reason: string, remote: string, hint?: string): void {
+  private rejected(reason: string, remote: string, hint = refusalHint(reason)): void {
     if (hint) this.parts.log('warn', 'PXY-REFUSED', { proxy: this.name, remote, reason, hint });
     this.cells.accepted.value++;
     if (reason === 'descriptors' || reason === 'accept-EMFILE' || reason === 'accept-ENFILE') this.outOfDescriptors();

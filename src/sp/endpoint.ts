@@ -4,11 +4,12 @@
 import { isIP } from 'node:net';
 import { Backoff } from '../base/backoff.ts';
 import type { Clock, Timer } from '../base/clock.ts';
-import { errorText } from '../base/errors.ts';
+import { errorCode, errorText } from '../base/errors.ts';
 import { isLoopback } from '../base/net/networks.ts';
 import { type SpUrl, withPort } from '../base/net/sp-url.ts';
 import { SYSTEM_TLS } from '../base/net/system-tls.ts';
 import { urlHost } from '../base/net/url.ts';
+import { PHRASES } from '../base/text/phrases.ts';
 import { lookupHost } from '../outbound/lookup.ts';
 import type { Connection, DialTarget, Listener } from '../transport/transport.ts';
 import type { ProtocolRow } from './pattern.ts';
@@ -143,7 +144,7 @@ export class DialEndpoint extends Endpoint {
         if (this.state === 'stopped') connection.destroy();
         else context.connected(this, connection);
       })
-      .catch((error: unknown) => this.retryLater(errorText(error)));
+      .catch((error: unknown) => this.retryLater(dialProblem(error, this.parsed)));
   }
 
   stop(): Promise<void> {
@@ -181,6 +182,12 @@ export class DialEndpoint extends Endpoint {
     const target = dialTarget(parsed, needsLookup(parsed) ? await addressOf(parsed) : null, context);
     return context.transports.dial(target, CONNECT_TIMEOUT_MS, context.options.recvMaxSize);
   }
+}
+
+/** The listener never learns of a peer that may not open its socket file, so only the dialer can name the cause. */
+function dialProblem(error: unknown, { scheme }: SpUrl): string {
+  const isDenied = scheme === 'ipc' && error instanceof Error && errorCode(error.cause) === 'EACCES';
+  return isDenied ? `${errorText(error)}: ${PHRASES.ipcRights}` : errorText(error);
 }
 
 type NetworkUrl = Extract<SpUrl, { port: number }>;

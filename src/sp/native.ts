@@ -342,7 +342,8 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     const at = this.peers.indexOf(pipe);
     if (at < 0) return;
     this.peers.splice(at, 1);
-    this.tell({ kind: 'pipe-down', pipe, reason, ...(pipe.awaitsClose ? { closedFirst: true } : {}) });
+    const refusedBytes = reason === 'stopped' ? undefined : pipe.refusedBytes;
+    this.tell({ kind: 'pipe-down', pipe, reason, refusedBytes, ...(pipe.awaitsClose ? { closedFirst: true } : {}) });
     if (this.state === 'open') this.pattern.peerGone?.(pipe);
     // Its full queue may have been blocking sends to the others.
     this.pipeRoom();

@@ -40,6 +40,8 @@ const FRAMES_PER_WRITE = 8;
  */
 const STOCK_LIMIT_BYTES = 1 << 20;
 const ANNOUNCE_MS = 100;
+/** A peer that leaves within this time of its largest frame has probably refused it. */
+const REFUSAL_MS = 3000;
 
 export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   readonly id: number;
@@ -93,6 +95,9 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   private graceMs: number | undefined;
   /** Whether writes are limited to FRAMES_PER_WRITE; null until one has more than a single frame. */
   private writesSmall: boolean | null = null;
+  /** The largest message above the usual limit of peers, and when it was written. */
+  private largestBytes = STOCK_LIMIT_BYTES;
+  private largestMs = Number.NEGATIVE_INFINITY;
   /** A longer frame is announced. 0 while a body is withheld, so that send() needs only this one check. */
   private plainBytes = Number.POSITIVE_INFINITY;
   private withheld: { readonly body: Buffer; readonly timer: Timer } | null = null;
@@ -151,6 +156,11 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     const peer = this.graceMs !== undefined && this.dependsOnReading ? this.connection.peerState : undefined;
     // What the library of a pair has read is not safe yet.
     return this.messagesSent > 0 && peer?.hasClosed === false && (this.context.row.single || peer.unreadBytes() !== 0);
+  }
+
+  /** For a peer that has just left: the size of the message that it seems to have refused. SP has no way to say so. */
+  get refusedBytes(): number | undefined {
+    return this.context.clock.mono() - this.largestMs < REFUSAL_MS ? this.largestBytes : undefined;
   }
 
   get keepsUp(): boolean {
@@ -372,6 +382,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   }
 
   moved(bytes: number, tracked: boolean): Receipt | null {
+    this.noteSize(bytes);
     this.sentBytes += bytes;
     this.messagesSent++;
     return tracked ? this.receipts.issue(this.sentBytes, bytes) : null;
@@ -522,7 +533,14 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.last = queue.push(block, copied, shared, start, end, label, this.limits) ? 'queued' : null;
   }
 
+  private noteSize(frameBytes: number): void {
+    if (frameBytes - this.overhead <= this.largestBytes) return;
+    this.largestBytes = frameBytes - this.overhead;
+    this.largestMs = this.context.clock.mono();
+  }
+
   private wrote(bytes: number): void {
+    this.noteSize(bytes);
     this.sentBytes += bytes;
     this.last = bytes;
     this.messagesSent++;

@@ -105,6 +105,8 @@ export type SpEvent =
       readonly reason?: string;
       /** A stop has run out of time before the peer showed that it had read everything. */
       readonly closedFirst?: boolean;
+      /** The peer has left right after a frame of this size, which may be above its limit. */
+      readonly refusedBytes?: number;
     }
   /** A peer was refused: bad-greeting, wrong-protocol, greeting-timeout, too-large (size, limit), bad-frame ... */
   | {

@@ -58,7 +58,7 @@ it('a token without exp is admitted by require_expiry', () => {
 
 it('a device with another user name is admitted by session_owner', () => {
   const devices = ['ann', 'bob'].map((username) => ({ username, clientId: 'dev', clean: false }));
-  return expectRestoredBy('', 'auth.session_owner = client_id', TCP, ...devices);
+  return expectRestoredBy('', 'auth.session_owner = "client_id"', TCP, ...devices);
 });
 
 describe.skipIf(!hasOpenssl())('a TLS 1.2 device that knows only CBC (openssl)', () => {

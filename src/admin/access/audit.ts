@@ -56,6 +56,12 @@ export class Audit {
     });
   }
 
+  /** A dry run counts as routine use, so that it cannot push real changes out of the trail. */
+  noteDryRun(user: string, remote: string, method: string, path: string, status: number): void {
+    const entry = this.keep('use', user, remote, method, `${path}?dry_run=true`, status);
+    this.log('info', 'WEB-DRY-RUN', { user, remote, method, path: entry.path, status });
+  }
+
   /** Records a login, which has its own log message. */
   loggedIn(user: string, remote: string): void {
     this.keep('use', user, remote, 'POST', '/api/v4/login', 200);

@@ -90,6 +90,8 @@ const BRIDGE_STATUS = component(
     taking: v.optional(arrayOf(RULE_COUNTERS)),
     refused: INT,
     unmatched: INT,
+    /** How the latest frame that matched no rule begins. */
+    last_unmatched: v.optional(v.nullable(TEXT)),
     dropped: INT,
     waiting: v.optional(v.object({ frames: INT, bytes: INT, spooled: INT })),
     /** Messages wait for it, and none has moved for 30 s or its own timeout. `state` does not show that. */

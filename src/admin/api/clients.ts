@@ -18,6 +18,7 @@ import {
   TEXT,
   TOPIC_NAME,
   type TypeOf,
+  whole,
 } from '../http/schema.ts';
 import { collect, collectSorted, PAGE_QUERY, type PageJson, paged, searchIn, sortedBy } from './paging.ts';
 import { payloadFields } from './text.ts';
@@ -46,7 +47,7 @@ export type ClientSortKey = keyof typeof ORDERS;
 const CLIENT_QUERY = {
   clientid: parameter('this client id only', TEXT),
   username: parameter('this user name only', TEXT),
-  conn_state: parameter('in this state only', v.picklist(['connected', 'disconnected'])),
+  conn_state: parameter('in this state only; no client is idle', v.picklist(['connected', 'idle', 'disconnected'])),
   clean_start: parameter('with or without Clean Start only', FLAG),
   proto_name: parameter('MQTT or MQIsdp', TEXT),
   proto_ver: parameter('3, 4 or 5', v.fallback(INT, 0)),
@@ -219,14 +220,18 @@ export const CLIENT_ROUTES = [
     query: {
       clientid: parameter('of this client only', TEXT),
       topic: parameter('this topic filter only', TEXT),
+      qos: parameter('with this QoS only', whole(0, 2)),
+      share: parameter('of this shared group only', TEXT),
       search: searchIn('the topic filter'),
       matches: parameter('filters that match this topic, shared ones too', TOPIC_NAME),
       ...PAGE_QUERY,
     },
     reply: paged(SUBSCRIPTION),
     handle: ({ query }, { broker }) => {
-      const keep = ({ topicFilter, exclusiveFilter }: SubscriptionView): boolean =>
+      const keep = ({ topicFilter, exclusiveFilter, qos }: SubscriptionView): boolean =>
         fits(query.topic, topicFilter) &&
+        fits(query.qos, qos) &&
+        fits(query.share, parseShare(topicFilter)?.shareName ?? null) &&
         query.search(topicFilter) &&
         (query.matches === undefined ||
           matches(exclusiveFilter ?? parseShare(topicFilter)?.topicFilter ?? topicFilter, query.matches));

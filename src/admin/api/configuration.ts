@@ -200,11 +200,13 @@ const LIMITS = given(
 /** Our keys and values for NanoMQ's limits. */
 function keysOf(limits: TypeOf<typeof LIMITS>): Map<string, string | number | boolean> {
   const kilobytes = limits.max_packet_size ?? limits.client_max_packet_size;
+  const { keepalive_backoff: backoff } = limits;
   const values = Object.entries({
     'mqtt.max_packet_size': kilobytes && kilobytes * 1024,
     'mqtt.max_mqueue_len': limits.msq_len,
     'mqtt.retry_interval': limits.qos_duration && `${limits.qos_duration}s`,
-    'mqtt.keepalive_multiplier': limits.keepalive_backoff,
+    // NanoMQ's documents write 1250 for 1.25.
+    'mqtt.keepalive_multiplier': backoff !== undefined && backoff >= 1000 ? backoff / 1000 : backoff,
     'auth.allow_anonymous': limits.allow_anonymous,
   });
   return new Map(values.flatMap(([key, value]) => (value === undefined ? [] : [[key, value]])));

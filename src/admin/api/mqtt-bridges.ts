@@ -154,28 +154,35 @@ export const MQTT_BRIDGE_ROUTES = [
         'bridge',
       ),
   }),
-  route('POST /bridges/sub/{name}', {
-    text: 'adds subscriptions at the remote broker',
-    ...ON_BRIDGE,
-    ...ofBridge('mqtt'),
-    body: v.object({ data: v.object({ subscription: v.array(checkedElsewhere(REMOTE_RULE)) }) }),
-    pointer: () => '/data/subscription',
-    handle: async ({ query, caller, body, found: view }, { bridges }) =>
-      changed(
-        await bridges.change(view, resubscribed(view, body.data.subscription, true), ...caution({ query, caller })),
-        'bridge',
-      ),
-  }),
-  route('POST /bridges/unsub/{name}', {
-    text: 'ends subscriptions at the remote broker',
-    ...ON_BRIDGE,
-    ...ofBridge('mqtt'),
-    body: v.object({ data: v.object({ unsubscription: v.array(checkedElsewhere(v.object({ topic: TEXT }))) }) }),
-    pointer: () => '/data/unsubscription',
-    handle: async ({ query, caller, body, found: view }, { bridges }) =>
-      changed(
-        await bridges.change(view, resubscribed(view, body.data.unsubscription, false), ...caution({ query, caller })),
-        'bridge',
-      ),
-  }),
+  // NanoMQ documents these two with PUT, and its examples use POST.
+  ...(['POST', 'PUT'] as const).flatMap((method) => [
+    route(`${method} /bridges/sub/{name}`, {
+      text: 'adds subscriptions at the remote broker',
+      ...ON_BRIDGE,
+      ...ofBridge('mqtt'),
+      body: v.object({ data: v.object({ subscription: v.array(checkedElsewhere(REMOTE_RULE)) }) }),
+      pointer: () => '/data/subscription',
+      handle: async ({ query, caller, body, found: view }, { bridges }) =>
+        changed(
+          await bridges.change(view, resubscribed(view, body.data.subscription, true), ...caution({ query, caller })),
+          'bridge',
+        ),
+    }),
+    route(`${method} /bridges/unsub/{name}`, {
+      text: 'ends subscriptions at the remote broker',
+      ...ON_BRIDGE,
+      ...ofBridge('mqtt'),
+      body: v.object({ data: v.object({ unsubscription: v.array(checkedElsewhere(v.object({ topic: TEXT }))) }) }),
+      pointer: () => '/data/unsubscription',
+      handle: async ({ query, caller, body, found: view }, { bridges }) =>
+        changed(
+          await bridges.change(
+            view,
+            resubscribed(view, body.data.unsubscription, false),
+            ...caution({ query, caller }),
+          ),
+          'bridge',
+        ),
+    }),
+  ]),
 ];

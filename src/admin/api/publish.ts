@@ -85,9 +85,15 @@ function payloadOf({ payload, encoding, decoding }: PublishRequest): Uint8Array 
   return encoding === 'base64' ? Buffer.from(bytes.toString('base64')) : bytes;
 }
 
+/** NanoMQ's own example has a number as a user property. One that JSON may have rounded stays an error. */
+function asText(value: Json): Json {
+  const isExact = typeof value === 'number' && Math.abs(value) <= Number.MAX_SAFE_INTEGER;
+  return isExact || typeof value === 'boolean' ? String(value) : value;
+}
+
 /** JSON has text for binary data and an object for user properties. */
 function fromJson({ type }: PropertyRow, value: Json): unknown {
-  if (type === 'pair') return isObject(value) ? Object.entries(value) : null;
+  if (type === 'pair') return isObject(value) ? Object.entries(value).map(([name, one]) => [name, asText(one)]) : null;
   return type === 'binary' && typeof value === 'string' ? Buffer.from(value) : value;
 }
 

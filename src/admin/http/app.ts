@@ -225,8 +225,9 @@ export class App {
     }
     const isChange = route.method !== 'GET' && route.quiet !== true;
     if (isChange) {
-      const kind = route.role === 'admin' ? 'setup' : 'use';
-      this.parts.audit.note(kind, caller.username, asking.remote, route.method, target.path, answer.status);
+      const call = [caller.username, asking.remote, route.method, target.path, answer.status] as const;
+      if (isDryRun(route, target)) this.parts.audit.noteDryRun(...call);
+      else this.parts.audit.note(route.role === 'admin' ? 'setup' : 'use', ...call);
     }
     if (answer.stream !== undefined) this.streams.watch(outgoing, this.parts.access.ticket(asking, caller));
     this.finish(answer, incoming, outgoing, isChange);
@@ -349,4 +350,8 @@ export class App {
     this.parts.log('error', 'WEB-FAILED', { error: errorText(error) });
     return fail('internal');
   }
+}
+
+function isDryRun({ query = {} }: ApiRoute, target: RequestTarget): boolean {
+  return 'dry_run' in query && new URLSearchParams(target.query).get('dry_run') === 'true';
 }

@@ -35,17 +35,19 @@ const WINDOW_MS = 10_000;
  * Suppression is logged once per window; the next line carries the count.
  */
 export function budgetLog(log: Log, mono: () => number, ids: ReadonlySet<MsgId>): Log {
-  const windows = new Map<MsgId, { untilMs: number; lines: number; suppressed: number }>();
+  const windows = new Map<string, { untilMs: number; lines: number; suppressed: number }>();
   return (level, id, fields) => {
     if (!ids.has(id)) {
       log(level, id, fields);
       return;
     }
     const nowMs = mono();
-    let window = windows.get(id);
+    // Lines below the level of the log must not use up the budget of those that are written.
+    const key = `${level} ${id}`;
+    let window = windows.get(key);
     if (window === undefined) {
       window = { untilMs: nowMs + WINDOW_MS, lines: 0, suppressed: 0 };
-      windows.set(id, window);
+      windows.set(key, window);
     } else if (nowMs >= window.untilMs) {
       window.untilMs = nowMs + WINDOW_MS;
       window.lines = 0;

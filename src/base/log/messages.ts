@@ -83,6 +83,7 @@ export const MESSAGES = {
   'WEB-LOCKED': 'too many failed logins from one address; it must wait',
   'WEB-BUSY': 'HTTP request refused: too many others are in progress',
   'WEB-CHANGE': 'change made through the HTTP API',
+  'WEB-DRY-RUN': 'dry run through the HTTP API; nothing was changed',
   'WEB-LOGIN': 'login at the console',
   'WEB-NOT-KEPT': 'console logins cannot be saved; users must log in again after a restart',
   'WEB-FAILED': 'HTTP request failed with an internal error',
@@ -95,7 +96,8 @@ export const MESSAGES = {
   'NNG-RULES': 'rules of an NNG bridge',
   'NNG-STATE': 'state of an NNG bridge changed',
   'NNG-PEER': 'SP peer connected or disconnected',
-  'NNG-REFUSED': 'SP peer disconnected for invalid input',
+  'NNG-REFUSED': 'SP peer refused',
+  'NNG-PEER-LIMIT': 'SP peer seems to refuse large frames; it also misses others until it has reconnected',
   'NNG-UNMATCHED': 'SP message matches no rule',
   'NNG-IGNORED': 'JSON from an SP peer has members that have no effect: check their spelling',
   'NNG-RESPONSE-TOPIC': 'request dropped: its Response Topic is not allowed, see response_filter',
@@ -202,6 +204,25 @@ export const STRANGERS: ReadonlySet<MsgId> = new Set<MsgId>([
   'PXY-REACHABLE',
   'SES-QUEUE-FULL',
   'CLI-SLOW',
+]);
+
+/** Warnings that a mistaken peer repeats without end. RepeatedWarnings logs the first ones, and then a count. */
+export const REPEATED: ReadonlySet<MsgId> = new Set<MsgId>([
+  'CON-REFUSED',
+  'CON-NOT-MQTT',
+  'LSN-FULL',
+  'CLI-PROTOCOL',
+  'AUTH-LOCKED',
+  'WEB-DENIED',
+  'WEB-LOCKED',
+  'WEB-BUSY',
+  'SITE-REFUSED',
+  'NNG-REFUSED',
+  'NNG-UNMATCHED',
+  'NNG-PEER-LIMIT',
+  'MQB-UNMATCHED',
+  'MQB-LOOP',
+  'PXY-REFUSED',
 ]);
 
 /** Logged regardless of level, because scripts and supervisors wait for them. */

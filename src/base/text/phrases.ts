@@ -82,8 +82,15 @@ export const PHRASES = {
   timedOut: 'no answer in time',
   closed: 'the connection was closed',
   closedWith: 'the connection was closed ({code})',
-  // Mistakes of SP peers
+  // Mistakes around a bridge
   wrongSocketType: "the peer's socket type is {peer}, but {own} works only with {wanted}",
+  peerNotSp: 'a peer does not speak SP, or only one side uses TLS or WebSocket',
+  secondPeer: 'a second peer was refused, because a pair has only one',
+  frameTooLarge: 'a peer has sent a frame above recv_max_size, which is {n} bytes',
+  peerLimit: 'a peer has left right after a frame of {n} bytes; raise its NNG_OPT_RECVMAXSZ or NN_RCVMAXSIZE',
+  ipcRights: 'ipc_mode and ipc_group of the listener, and the rights on its folder, decide who may connect',
+  nngLoop: 'one message on {topic} keeps coming from the bridge {name}; check for a process that sends it back',
+  mqttLoop: 'messages on {topic} circle in a loop; check the rules and bridges that publish to this topic',
   // Steps of a connection test
   badServer: 'not a valid server address',
   connected: 'connected',

@@ -37,6 +37,8 @@ export interface Obstacle {
 export interface SenderEvents {
   /** Fills `out` with the entry as the current rules and options send it. */
   shape(entry: Entry, out: RemoteMessage): Obstacle | null;
+  /** Whether the entry has to wait during a test for a loop. Batches carry marks, and need no such test. */
+  withholds?(entry: Entry): boolean;
   /** Called for every PUBLISH. */
   sent(message: RemoteMessage): void;
   forwarded(entry: Entry, payloadBytes: number): void;

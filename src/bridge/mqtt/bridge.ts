@@ -179,6 +179,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.subscriptions = subscriptions;
     const events: SenderEvents = {
       shape: (entry, out) => forwards.shape(entry, out),
+      withholds: (entry) => forwards.withholds(entry.message.topic),
       sent: (message) => subscriptions.sent(message),
       forwarded: (entry, payloadBytes) => forwards.forwarded(entry, payloadBytes),
       dropped: (entry, reason, reported) => forwards.gaveUp(entry, reason, reported),

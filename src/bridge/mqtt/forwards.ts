@@ -174,7 +174,7 @@ function parseLabel(label: string): { count: number; place: number; rule: MqttFo
 export class Forwards implements GuardUser, ReturnPath {
   rules: readonly ForwardRule[] = [];
   /** Set while a rule is paused because of a loop. */
-  loopError: string | null = null;
+  private pauseError: string | null = null;
   readonly queue: Queue;
   readonly overload: Overload;
   private options: MqttBridgeOptions;
@@ -290,12 +290,12 @@ export class Forwards implements GuardUser, ReturnPath {
     if (guard.holds(publication, rule.index)) return;
     rule.counters.matched.value++;
     const qos = rule.qos(publication.qos);
-    if (qos === 0 && host.direct?.passable === true) {
+    if (qos === 0 && host.direct?.passable === true && !this.withholds(topic)) {
       this.pass(rule, publication);
       return;
     }
     const conflate = rule.options.conflate === true;
-    if (qos === 1 && !conflate && host.direct?.ready === true) {
+    if (qos === 1 && !conflate && host.direct?.ready === true && !this.withholds(topic)) {
       if (queue.durable) publication.stored = true;
       publication.trail?.note('queued');
       host.direct.sendNow(publication.message(), this.envelopeOf(rule, qos, publication));
@@ -551,6 +551,20 @@ export class Forwards implements GuardUser, ReturnPath {
 
   // ---- loops
 
+  get loopError(): string | null {
+    return this.pauseError ?? this.guard.stored.problem;
+  }
+
+  withholds(topic: string): boolean {
+    return this.guard.stored.withholds(topic);
+  }
+
+  released(): void {
+    this.parts.turn.enter();
+    this.host.sender.pump();
+    this.parts.turn.leave();
+  }
+
   suspected(topic: string): void {
     this.loops.value++;
     this.warn('warn', 'MQB-LOOP', { ...this.labels, topic });
@@ -583,7 +597,7 @@ export class Forwards implements GuardUser, ReturnPath {
   }
 
   paused(rule: number, topic: string, left: readonly HeldForward[]): void {
-    this.loopError = `loop: what forwards[${rule}] sends comes back; the rule is paused`;
+    this.pauseError = `loop: what forwards[${rule}] sends comes back; the rule is paused`;
     this.parts.log('error', 'MQB-LOOP-PAUSED', { ...this.labels, rule, topic, again_ms: LOOP_PAUSE_MS });
     for (const { message, hold } of left) {
       this.drop(this.rules[rule], 'loop', message.topic, message.origin);
@@ -592,6 +606,6 @@ export class Forwards implements GuardUser, ReturnPath {
   }
 
   resumed(): void {
-    this.loopError = null;
+    this.pauseError = null;
   }
 }

@@ -9,6 +9,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import type { Hold, Message, Publication } from '../../mqtt/message.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { RepeatDetector } from '../repeats.ts';
+import { StoredLoopTest, type StoredLoopUser } from './stored-loop.ts';
 
 // ---- marks
 
@@ -262,8 +263,8 @@ export const LOOP_PAUSE_MS = 60_000;
 /** After a trial finds no loop, wait this long before the next one. */
 const INNOCENT_MS = 60_000;
 
-export interface GuardUser {
-  readonly queue: { readonly durable: boolean };
+export interface GuardUser extends StoredLoopUser {
+  readonly queue: StoredLoopUser['queue'] & { readonly durable: boolean };
   /** A message has repeated suspiciously often. */
   suspected(topic: string): void;
   /** Forwards a held message. */
@@ -275,6 +276,7 @@ export interface GuardUser {
 }
 
 export class LoopGuard implements TrialUser {
+  readonly stored: StoredLoopTest;
   private readonly clock: Clock;
   private readonly user: GuardUser;
   /** Whether to run trials; not needed if messages carry marks and cannot loop. */
@@ -292,6 +294,7 @@ export class LoopGuard implements TrialUser {
     this.user = user;
     this.asks = asks;
     this.repeats = new RepeatDetector(clock);
+    this.stored = new StoredLoopTest(clock, user);
     this.trial = new LoopTrial(clock, this);
   }
 
@@ -304,6 +307,7 @@ export class LoopGuard implements TrialUser {
   holds(publication: Publication, rule: number): boolean {
     const { trial } = this;
     const { topic } = publication;
+    this.stored.see(publication);
     if (trial.running) {
       if (!trial.concerns(topic, rule)) return false;
       const isHeld = this.mayHold(publication);
@@ -313,14 +317,17 @@ export class LoopGuard implements TrialUser {
     }
     if (!this.repeats.passes(topic, publication.buffer, publication.payloadStart, publication.payloadEnd)) return false;
     this.user.suspected(topic);
-    if (!this.asks() || !this.mayHold(publication) || this.clock.mono() - this.innocentMs < INNOCENT_MS) return false;
-    trial.start(heldOf(publication, rule));
-    return true;
+    if (!this.asks() || this.clock.mono() - this.innocentMs < INNOCENT_MS) return false;
+    const isHeld = this.mayHold(publication);
+    if (isHeld) trial.start(heldOf(publication, rule));
+    else this.stored.start(publication);
+    return isHeld;
   }
 
   /** Called when the rules are removed: forwards held messages and clears all pauses. */
   end(): void {
     this.trial.end();
+    this.stored.end();
     this.unpause();
   }
 

@@ -272,7 +272,7 @@ export class RemoteSender extends BridgeSender {
 
   accepts(entry: Entry, together: number): boolean {
     const { connection, pending, window, inflight } = this;
-    if (connection === null || !this.open || !this.hasRoom) return false;
+    if (connection === null || !this.open || !this.hasRoom || this.events.withholds?.(entry) === true) return false;
     if (together === 1) return this.exchanges.size === 0 && connection.fence();
     if ((connection.lower(entry.qos) === 0 || entry.flow !== null) && this.limit?.hasRoom === false) {
       this.limit.wait();

@@ -19,6 +19,7 @@ import { DelimiterCheck } from './delimiter.ts';
 import type { BridgeParts } from './link.ts';
 import { Outgoing } from './outgoing.ts';
 import { joinFrame } from './rules.ts';
+import { whySkipped } from './selection.ts';
 
 /** Objects, closures and timers of a pending request. */
 const REQUEST_BYTES = 1024;
@@ -131,7 +132,7 @@ export class NngAsk {
   }
 
   private ask({ rule, counters, outgoing }: Running, publication: Publication): void {
-    if (publication.origin.bridge === `nng:${this.options.name}`) return;
+    if (whySkipped(rule, `nng:${this.options.name}`, publication, true) !== null) return;
     counters.matched.value++;
     this.open.value++;
     const topic = publication.properties?.responseTopic || ruleTopic(rule, publication);

@@ -166,7 +166,7 @@ export class NngBridge implements BridgeInstance {
       enabled: options.enable,
       // denied: the peers are healthy, but their messages are not authorized.
       state: denied !== null && link.state() !== 'error' ? 'denied' : link.state(),
-      lastError: link.lastError() ?? deniedText(denied),
+      lastError: link.lastError() ?? deniedText(denied) ?? link.mistake.text,
       options,
       clientId: this.clientId,
       endpoints: link.endpoints(),
@@ -177,6 +177,7 @@ export class NngBridge implements BridgeInstance {
       disconnects: link.disconnects.value,
       refused: link.socket?.stats.refused ?? 0,
       unmatched: this.in?.unmatched.value ?? 0,
+      ...(this.in === null ? {} : { lastUnmatched: this.in.lastUnmatched }),
       dropped: this.out === null ? 0 : (link.socket?.stats.dropped ?? 0),
     };
   }

@@ -1,5 +1,5 @@
-// The rules of a bridge that send MQTT messages to NNG, as receivers of the broker: each decides by loop, rate, retain
-// flag and origin whether a message is sent.
+// The rules of a bridge that send MQTT messages to NNG, as receivers of the broker. Each sends what selection.ts
+// lets it take, within its rate.
 import type { DropCause } from '../../base/drops.ts';
 import type { FlowLabel } from '../../base/flow/fair-backlog.ts';
 import { TokenBucket } from '../../base/flow/token-bucket.ts';
@@ -22,8 +22,9 @@ import type { ForwardOptions, NngBridgeOptions, RuleView } from '../bridge.ts';
 import { DROPS, type DropReason, RuleCounters } from '../counters.ts';
 import { stampOf, withoutStamp } from '../mqtt/stamps.ts';
 import { DelimiterCheck } from './delimiter.ts';
-import type { BridgeParts } from './link.ts';
+import type { BridgeParts, SpLink } from './link.ts';
 import { labelOf, Outgoing } from './outgoing.ts';
+import { type OfferedMessage, whySkipped } from './selection.ts';
 import { StormWatch } from './storm.ts';
 
 /** The tag of a queue entry that a gateway rule sent to a bridge without `forwards`. Others have their rule's index. */
@@ -36,6 +37,7 @@ type NotedRule = ForwardOptions & { readonly note?: readonly unknown[] };
 /** Where rules pass their messages. */
 export interface Forwarding extends Pick<QueueUser, 'promoted'> {
   readonly options: NngBridgeOptions;
+  readonly link: Pick<SpLink, 'mistake'>;
   readonly queue: Pick<Queue, 'prioritize'>;
   /** As in LocalReceiver. */
   readonly stores: boolean;
@@ -54,6 +56,7 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
   readonly options: ForwardOptions;
   readonly counters: RuleCounters;
   readonly outgoing: Outgoing;
+  readonly storm: StormWatch;
   readonly delimiter: DelimiterCheck | null;
   /** For its entries in the queue. They are stored whatever their QoS, as the rule asks for it. */
   readonly envelope: EnvelopeDraft;
@@ -65,9 +68,6 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
   private readonly parts: BridgeParts;
   private readonly rate: TokenBucket | null;
   private readonly bridge: string;
-  private readonly mqttOnly: boolean;
-  private readonly liveOnly: boolean;
-  private readonly storm: StormWatch;
 
   constructor(index: number, options: NotedRule, out: Forwarding, parts: BridgeParts, counters: RuleCounters) {
     this.index = index;
@@ -92,10 +92,8 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
     this.outgoing = new Outgoing(options, compat, parts);
     this.rate = (options.rateLimit ?? 0) > 0 ? new TokenBucket(options.rateLimit ?? 0, parts.clock.mono()) : null;
     this.bridge = `nng:${name}`;
-    this.mqttOnly = options.from === 'mqtt';
-    this.liveOnly = options.retain === 'live';
     this.delimiter = DelimiterCheck.of(options, out.options, parts.log);
-    this.storm = new StormWatch(out.options, parts);
+    this.storm = new StormWatch(out.options, parts, out.link.mistake);
   }
 
   get stores(): boolean {
@@ -123,16 +121,12 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
 
   receive(publication: Publication, qos: Qos): void {
     const { counters } = this;
-    const { origin } = publication;
-    if (origin.bridge !== null) {
-      if (this.mqttOnly) return;
-      if (origin.bridge === this.bridge) {
-        this.drop('loop', publication);
-        return;
-      }
-      this.storm.see(publication, origin.bridge);
+    const skipped = whySkipped(this.options, this.bridge, publication, true);
+    if (skipped !== null) {
+      if (skipped === 'loop') this.drop('loop', publication);
+      return;
     }
-    if (this.liveOnly && publication.retain) return;
+    if (publication.origin.kind !== 'client') this.storm.see(publication);
     this.delimiter?.see(publication.topic);
     counters.matched.value++;
     if (this.rate !== null && !this.rate.tryTake(this.parts.clock.mono())) {
@@ -155,8 +149,8 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
   }
 
   /** Whether a stored retained message is one that the rule would send. */
-  wants({ origin }: Pick<Publication, 'origin'>): boolean {
-    return origin.bridge === null || (!this.mqttOnly && origin.bridge !== this.bridge);
+  wants(message: OfferedMessage): boolean {
+    return whySkipped(this.options, this.bridge, message, true) === null;
   }
 
   drop(reason: DropReason, { topic, origin }: Pick<Publication, 'topic' | 'origin'>): void {

@@ -48,12 +48,15 @@ interface Unpublished {
 export class NngIn {
   options: ReceivingBridgeOptions;
   readonly unmatched: Cell;
+  lastUnmatched: string | null = null;
   private readonly parts: BridgeParts;
   private readonly warn: Log;
   private client: LocalClient | null = null;
   private extractor: Extractor;
   private readonly incoming = new Incoming();
   private rules: SubRule[] = [];
+  /** What the rules need a frame to begin with, for the log. */
+  private expected = '';
   /** 0.25.5: counts frames sent to the fallback topic `nng`. */
   private readonly fallback: RuleCounters | null;
   private readonly takers: readonly Taker[];
@@ -119,6 +122,7 @@ export class NngIn {
   private takeRules(): void {
     const { options, parts } = this;
     const { type } = options;
+    this.expected = options.subscription.flatMap((rule) => (rule.enable ? expectation(rule) : [])).join(', or ');
     this.extractor = new Extractor(options.subscription, options.compat, type === 'sub');
     this.extractor.onNewHead = (bytes, start, headEnd, end) => this.client?.noteFrame?.(bytes, start, headEnd, end);
     this.rules = options.subscription.map((rule, index) => ({
@@ -136,6 +140,7 @@ export class NngIn {
   /** One frame; called within the turn of its chunk. */
   private received(bytes: Uint8Array, start: number, end: number, pipe: PipeView): void {
     this.throttle.count(end - start);
+    this.parts.taps?.noteInput(this.party, this.parts.turn.number);
     const { extractor } = this;
     const outcome = extractor.extract(bytes, start, end);
     if (outcome === 'match') {
@@ -287,6 +292,7 @@ export class NngIn {
   private lost(bytes: Uint8Array, start: number, end: number, pipe: PipeView): void {
     this.unmatched.value++;
     const begins = escapeBytes(bytes, start, Math.min(end, start + SHOWN_BYTES));
+    this.lastUnmatched = begins;
     this.parts.metrics.drops.report('unmatched', begins, this.party, '');
     this.warn('warn', 'NNG-UNMATCHED', {
       bridge: this.options.name,
@@ -294,6 +300,7 @@ export class NngIn {
       peer: pipe.remote,
       bytes: end - start,
       begins,
+      expected: this.expected,
     });
   }
 }
@@ -318,6 +325,11 @@ export function escapeBytes(bytes: Uint8Array, start: number, end: number): stri
     else text += `\\x${byte.toString(16).padStart(2, '0')}`;
   }
   return text;
+}
+
+function expectation({ frame, tag, remoteTopic, nngDelimiter }: SubscriptionOptions): string {
+  if (frame === 'tag') return `the tag ${JSON.stringify(tag)}`;
+  return `the prefix ${JSON.stringify(remoteTopic)} and the delimiter ${JSON.stringify(nngDelimiter)}`;
 }
 
 function describe(rule: SubscriptionOptions): string {

@@ -5,6 +5,7 @@ import { errorText } from '../../base/errors.ts';
 import type { Turn } from '../../base/flow/turn.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
+import { phrase } from '../../base/text/phrases.ts';
 import type { Broker, Engine } from '../../broker/broker.ts';
 import type { QueueSet } from '../../queue/queue.ts';
 import type { PipeView, Protocol, SpDriver, SpEvent, SpOptions, SpSocket } from '../../sp/sp.ts';
@@ -18,6 +19,7 @@ import type {
   NngType,
 } from '../bridge.ts';
 import { BRIDGE_METRICS } from '../counters.ts';
+import { explainRefusal, LatestMistake } from './mistakes.ts';
 import type { Taps } from './taps.ts';
 
 /** Worker dependencies, shared by all bridges of a gateway. */
@@ -84,6 +86,7 @@ export class SpLink {
   watcher: PeerWatcher | null = null;
   /** Peers that have gone, except those that the bridge closed when it stopped or changed its URLs. */
   readonly disconnects: Cell;
+  readonly mistake: LatestMistake;
   private readonly parts: BridgeParts;
   private readonly labels: { readonly bridge: string; readonly type: NngType };
   private readonly warn: Log;
@@ -98,6 +101,7 @@ export class SpLink {
 
   constructor(options: BridgeOptions, parts: BridgeParts, outboxBytes: () => number) {
     this.parts = parts;
+    this.mistake = new LatestMistake(parts.clock);
     this.labels = { bridge: options.name, type: options.type };
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
     this.disconnects = parts.metrics.cell(BRIDGE_METRICS.disconnects, this.labels);
@@ -203,11 +207,13 @@ export class SpLink {
       case 'pipe-up':
         this.peers.set(event.pipe, this.parts.clock.mono());
         this.parts.log('info', 'NNG-PEER', { ...this.labels, peer: event.pipe.remote, url: event.pipe.url, up: true });
+        this.mistake.peerConnected();
         this.watcher?.peerUp(event.pipe);
         this.parts.peersChanged?.();
         break;
       case 'pipe-down': {
         this.noteHangUp(event.pipe, event.reason);
+        if (event.refusedBytes !== undefined) this.notePeerLimit(event.pipe, event.refusedBytes);
         this.peers.delete(event.pipe);
         const { remote, url, dropped } = event.pipe;
         this.parts.log('info', 'NNG-PEER', {
@@ -225,7 +231,9 @@ export class SpLink {
         break;
       }
       case 'refused': {
-        const { url, remote, reason, size, limit, error, hint } = event;
+        const { url, remote, reason, size, limit, error } = event;
+        const hint = explainRefusal(event);
+        if (hint !== undefined) this.mistake.note(hint, reason !== 'too-large');
         this.parts.metrics.cell(BRIDGE_METRICS.refused, { ...this.labels, reason }).value++;
         if (reason === 'too-large' || reason === 'bad-frame')
           this.parts.metrics.drops.report(
@@ -238,7 +246,7 @@ export class SpLink {
         const bytes =
           size === undefined ? {} : { size: Number.isFinite(size) ? size : '2^53 or more', recv_max_size: limit };
         if (error !== undefined) this.warn('error', 'GW-INTERNAL', { ...this.labels, peer: remote, error });
-        else this.warn('warn', 'NNG-REFUSED', { ...this.labels, peer: remote, url, reason, ...bytes, hint });
+        else this.parts.log('warn', 'NNG-REFUSED', { ...this.labels, peer: remote, url, reason, ...bytes, hint });
         break;
       }
       case 'endpoint':
@@ -246,6 +254,12 @@ export class SpLink {
     }
     this.stateChanged();
     this.triedAll?.();
+  }
+
+  private notePeerLimit({ remote: peer, url }: PipeView, bytes: number): void {
+    const hint = phrase('peerLimit', { n: bytes });
+    this.mistake.note(hint);
+    this.parts.log('warn', 'NNG-PEER-LIMIT', { ...this.labels, peer, url, hint });
   }
 
   /** Logs the first of a series of refusals by a pair. */

@@ -47,7 +47,7 @@ const WARN_EVERY_MS = 1000;
 export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   options: SendingBridgeOptions;
   private readonly parts: BridgeParts;
-  private readonly link: SpLink;
+  readonly link: SpLink;
   private readonly warn: Log;
   readonly queue: Queue;
   private readonly sender: FrameSender;
@@ -222,6 +222,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
       const format = this.options.forwards[first] ?? PAYLOAD_ALONE;
       this.injected = this.rules.make(first, { ...format, qos: 2, conflate: false });
     }
+    this.injected.storm.see(publication);
     this.injected.counters.matched.value++;
     this.injected.forward(publication, qos);
   }

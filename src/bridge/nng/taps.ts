@@ -4,6 +4,18 @@ import type { Taker } from '../../mqtt/message.ts';
 
 export class Taps {
   private readonly byName = new Map<string, Taker[]>();
+  private inputBridge = '';
+  private inputTurn = -1;
+
+  noteInput(bridge: string, turn: number): void {
+    this.inputBridge = bridge;
+    this.inputTurn = turn;
+  }
+
+  /** The bridge whose frames this turn handles. The output of a rule does not show where its input came from. */
+  inputOf(turn: number): string | null {
+    return turn === this.inputTurn ? this.inputBridge : null;
+  }
 
   /** A bridge's takers: a live array that lasts as long as the gateway. */
   of(name: string): readonly Taker[] {

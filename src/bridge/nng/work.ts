@@ -49,7 +49,7 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
   options: ReqBridgeOptions;
   dirty = false;
   private readonly parts: BridgeParts;
-  private readonly link: SpLink;
+  readonly link: SpLink;
   private readonly warn: Log;
   readonly queue: Queue;
   private readonly dispatcher: Dispatcher;

@@ -169,7 +169,7 @@ function missing(packages: string, error: unknown): GatewayError {
   const why = errorText(error).split('\n')[0];
   return new GatewayError(
     'BROKER-ENGINE',
-    `engine = aedes needs the npm packages ${packages} (${why}); engine = native needs nothing`,
+    `engine = aedes needs the npm packages ${packages} (${why}); engine = "native" needs nothing`,
     error,
   );
 }

@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import type { Access, Credentials, Identity } from '../../auth/auth.ts';
 import { errorText } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
-import { withHint } from '../../base/log/refusals.ts';
+import { logRefusal } from '../../base/log/refusals.ts';
 import type { ConnectPacket } from '../../mqtt/packet.ts';
 import { CLIENT_IDENTIFIER_NOT_VALID, NOT_AUTHORIZED, UNSPECIFIED_ERROR } from '../../mqtt/reason.ts';
 import { aedesView } from '../client-views.ts';
@@ -134,7 +134,7 @@ export class AedesSessions {
     const { remote } = front.connection;
     front.why = reason;
     this.core.stats.refused++;
-    this.refusals('warn', 'CON-REFUSED', withHint({ reason, clientId, username, remote }));
+    logRefusal(this.core.log, { reason, clientId, username, remote });
     this.core.emit({ kind: 'refused', clientId, username, remote, reason, reasonCode });
   }
 
@@ -227,7 +227,7 @@ export class AedesSessions {
     if (session === null || session.front !== front) {
       if (session === null && why !== '' && !this.parts.stopping() && front.connect === null) {
         stats.refused++;
-        this.refusals('warn', 'CON-REFUSED', { reason: why, remote: front.connection.remote });
+        logRefusal(this.core.log, { reason: why, remote: front.connection.remote });
       }
       return;
     }

@@ -4,6 +4,7 @@
 
 import { Writer } from '../../base/bytes/writer.ts';
 import { errorText, ProtocolError } from '../../base/errors.ts';
+import { logRefusal } from '../../base/log/refusals.ts';
 import { brief } from '../../base/text/brief.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
 import { ConnectError, encodeRefusal } from '../../mqtt/codec/connect.ts';
@@ -290,7 +291,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
   /** Closes a connection that has not been admitted. */
   private refuse(why: string): void {
     this.core.stats.refused++;
-    this.core.log('info', 'CON-REFUSED', { remote: this.connection.remote, listener: this.listener.name, reason: why });
+    logRefusal(this.core.log, { remote: this.connection.remote, listener: this.listener.name, reason: why });
     this.finish();
   }
 

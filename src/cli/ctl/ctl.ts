@@ -56,6 +56,11 @@ import {
   wholeNumber,
 } from './work.ts';
 
+/** The last error of such a bridge is the mistake of a peer. */
+function isUp({ state }: TableRow): boolean {
+  return state === 'listening' || state === 'connected';
+}
+
 async function status(work: Work): Promise<void> {
   const node = (await work.call('GET /nodes')).data[0];
   const { data: nng } = await work.call('GET /nng/bridges');
@@ -71,6 +76,10 @@ async function status(work: Work): Promise<void> {
     ...(node.overload ?? []).map((problem) => ['overloaded', problem] as const),
     ['NNG bridges', `${nng.length}, with errors: ${broken.length === 0 ? 'none' : broken.join(' ')}`],
     ...(node.degraded ?? []).map(({ part, problem }) => ['degraded', `${part}: ${problem}`] as const),
+    ...nng
+      .filter((bridge) => isUp(bridge) && bridge.last_error)
+      .map(({ type, name, last_error }) => ['warning', `bridges.nng.${type}.${name}: ${last_error}`] as const),
+    ...(node.access_warnings ?? []).map(({ key, message }) => ['access', `${key}: ${message}`] as const),
     ...confirmFacts(node.confirm_in_ms, node.trial?.id),
     ...(node.reverted === undefined ? [] : [['taken back', node.reverted.reason] as const]),
   ]);
@@ -130,10 +139,19 @@ function oldestText(row: TableRow): string | undefined {
   return ms < 1000 ? undefined : durationText(ms / 1000);
 }
 
+function unmatchedText(row: TableRow): string | undefined {
+  const { unmatched, last_unmatched: begins } = statusOf(row);
+  if (!unmatched) return undefined;
+  return begins ? `${unmatched}, the last begins "${begins}"` : String(unmatched);
+}
+
 const BRIDGE_COLUMNS: readonly Column[] = [
   column('NAME', 'name'),
   column('KIND', 'kind'),
-  { title: 'STATE', value: (row) => (statusOf(row).stalled && row.last_error === null ? 'stalled' : row.state) },
+  {
+    title: 'STATE',
+    value: (row) => (statusOf(row).stalled && (isUp(row) || row.last_error === null) ? 'stalled' : row.state),
+  },
   { title: 'ADDRESS', value: (row) => row[`${String(row.type)}_url`] ?? Object(row.connector).server },
   column('ERROR', 'last_error'),
 ];
@@ -147,7 +165,8 @@ async function bridges(work: Work): Promise<void> {
   ];
   const dropping = rows.some(droppingText) ? [{ title: 'DROPPING', value: droppingText }] : [];
   const oldest = rows.some(oldestText) ? [{ title: 'OLDEST', right: true, value: oldestText }] : [];
-  show(work, rows, [...BRIDGE_COLUMNS, ...oldest, ...dropping]);
+  const unmatched = rows.some(unmatchedText) ? [{ title: 'UNMATCHED', value: unmatchedText }] : [];
+  show(work, rows, [...BRIDGE_COLUMNS, ...oldest, ...dropping, ...unmatched]);
 }
 
 const RETAINED_COLUMNS: readonly Column<RetainedJson>[] = [

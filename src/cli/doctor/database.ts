@@ -54,7 +54,7 @@ export async function checkDatabase(config: Config): Promise<Finding[]> {
     db.close();
   }
   if (config.persistence.sync !== 'ack')
-    found.warn('a take-over loses the messages of the last interval', 'set persistence.sync = ack');
+    found.warn('a take-over loses the messages of the last interval', 'set persistence.sync = "ack"');
   return found.list;
 }
 

@@ -15,7 +15,7 @@ import { checkInterfaces } from './interfaces.ts';
 import { checkClock, checkLimits, checkMemory, checkService } from './machine.ts';
 import { checkCertificates, checkPeers } from './peers.ts';
 import { checkPorts } from './ports.ts';
-import { checkRunning } from './running.ts';
+import { checkRunning, runningOtherFiles } from './running.ts';
 
 export interface DoctorOptions extends StartOptions {
   readonly json?: boolean;
@@ -33,6 +33,7 @@ export async function doctor(options: DoctorOptions, io: Pick<Io, 'stdout'>, pla
   const { config } = loaded;
   const gateways = await localGateways(env);
   const pids = gateways.map(({ pid }) => pid);
+  const others = file === undefined ? [] : await runningOtherFiles(gateways, loaded.files[0]);
   const [configuration, access] = [new Findings('configuration'), new Findings('access')];
   const warnings = [...loaded.warnings, ...(await installationWarnings(config))];
   for (const warning of warnings)
@@ -46,8 +47,8 @@ export async function doctor(options: DoctorOptions, io: Pick<Io, 'stdout'>, pla
   const findings: Finding[] = [
     ...access.list,
     ...configuration.list,
-    ...(await checkRunning(gateways)),
-    ...(await checkPorts(config, pids)),
+    ...(await checkRunning(gateways.filter(({ pid }) => !others.includes(pid)))),
+    ...(await checkPorts(config, pids, others)),
     ...files,
     ...(config.persistence.url === ''
       ? checkDisk(config, cwd)

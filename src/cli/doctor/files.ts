@@ -115,7 +115,7 @@ function speed(folder: string, sync: string, found: Findings): void {
     if (median < SLOW_MS || sync !== 'ack') found.ok(text);
     else {
       const advice =
-        'each QoS 1 acknowledgement waits for it: a faster disk, or persistence.sync = interval, ' +
+        'each QoS 1 acknowledgement waits for it: a faster disk, or persistence.sync = "interval", ' +
         'which may lose the last interval in a power cut';
       found.warn(text, advice);
     }

@@ -2,6 +2,7 @@
 // tools, if installed, with a short timeout. Sources: getrlimit(2), systemctl(1), timedatectl(1),
 // systemd.resource-control(5).
 import { execFile } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import type { Config } from '../../config/config.ts';
 import { sessionLimits } from '../../gateway/options.ts';
@@ -65,7 +66,7 @@ export function checkMemory(
   const text = `up to ${sizeWords(need)} of ${sizeWords(have)} may be used`;
   if (need <= have) found.ok(text);
   else {
-    const advice = 'lower mqtt.memory_budget and mqtt.kept_budget, or set broker.profile = small';
+    const advice = 'lower mqtt.memory_budget and mqtt.kept_budget, or set broker.profile = "small"';
     found.warn(text, advice);
   }
   return found.list;
@@ -92,7 +93,15 @@ export async function checkClock(ask: Ask = askSystem, nowMs: number = Date.now(
 
 const PROPERTIES = ['LoadState', 'ActiveState', 'LimitNOFILE', 'MemoryMax', 'TasksMax', 'User'];
 
-export async function checkService(config: Config, ask: Ask = askSystem): Promise<Finding[]> {
+const UNIT_FILES = ['/etc', '/run', '/usr/local/lib', '/usr/lib', '/lib'].map(
+  (root) => `${root}/systemd/system/tidegate.service`,
+);
+
+export async function checkService(
+  config: Config,
+  ask: Ask = askSystem,
+  unitFiles: readonly string[] = UNIT_FILES,
+): Promise<Finding[]> {
   const found = new Findings('service');
   const answer = await ask('systemctl', ['show', 'tidegate.service', `--property=${PROPERTIES.join(',')}`]);
   const values = new Map(
@@ -101,8 +110,14 @@ export async function checkService(config: Config, ask: Ask = askSystem): Promis
       return [line.slice(0, at), line.slice(at + 1)];
     }),
   );
-  if (values.get('LoadState') !== 'loaded') {
-    found.skip('tidegate is not installed as a systemd service');
+  const state = values.get('LoadState');
+  if (state !== 'loaded') {
+    // Without D-Bus, as on a minimal Debian, systemd answers only root.
+    const unit = unitFiles.find((file) => existsSync(file));
+    if (state === undefined && unit !== undefined)
+      found.skip(`${unit} is installed, but systemctl gives no answer: run doctor as root to check the service`);
+    else if (state === undefined || state === 'not-found') found.skip('tidegate is not installed as a systemd service');
+    else found.warn(`systemd cannot start tidegate.service: ${state}`, '`systemctl status tidegate` says why');
     return found.list;
   }
   found.ok(`tidegate.service is ${values.get('ActiveState')}, as user ${values.get('User') || 'root'}`);

@@ -28,8 +28,15 @@ function wantedPorts(config: Config): WantedPort[] {
   return [...wanted, ...others].filter((one) => 'path' in one || one.port !== 0);
 }
 
-/** @param pids running gateways, whose ports do not count as conflicts */
-export async function checkPorts(config: Config, pids: readonly number[]): Promise<Finding[]> {
+/**
+ * @param pids running gateways, whose ports do not count as conflicts
+ * @param others those of them that run another file, which this one may be meant to replace
+ */
+export async function checkPorts(
+  config: Config,
+  pids: readonly number[],
+  others: readonly number[] = [],
+): Promise<Finding[]> {
   const found = new Findings('ports');
   for (const { key, ...address } of wantedPorts(config)) {
     const about = `${key}: ${portText(address)}`;
@@ -43,7 +50,12 @@ export async function checkPorts(config: Config, pids: readonly number[]): Promi
       const code = errorCode((error as Error).cause);
       const problem = `${key}: ${(error as Error).message}`;
       const owner = isInUse(error) ? listenerOf(address) : null;
-      if (owner !== null && (pids.includes(owner.pid) || isGateway(owner.pid)))
+      if (owner !== null && others.includes(owner.pid))
+        found.warn(
+          `${about} is in use by a gateway that runs another file (${owner.pid})`,
+          'stop that gateway before you start this one, or choose another address',
+        );
+      else if (owner !== null && (pids.includes(owner.pid) || isGateway(owner.pid)))
         found.ok(`${about} is open, by the running gateway (${owner.pid})`);
       else if ('port' in address) found.fail(problem, adviceFor(code, address.port, owner));
       else if (code === 'ENOENT') found.warn(problem, 'create the folder, unless the service does that at its start');

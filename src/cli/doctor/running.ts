@@ -1,11 +1,31 @@
 // `tidegate doctor`, gateway: asks the gateways that run on this machine what is degraded, and whether they run the
 // files as they are now. Changes nothing: the reload is a dry run.
 
+import { dirname } from 'node:path';
 import { ApiError } from '../../admin/client.ts';
 import { errorText } from '../../base/errors.ts';
+import { markOf } from '../../base/system/run-folder.ts';
 import { CtlClient, refusalOf } from '../ctl/client.ts';
 import type { LocalGateway } from '../ctl/local.ts';
 import { type Finding, Findings } from './finding.ts';
+
+/** The process ids of the gateways that are known to run another main file than this one. */
+export async function runningOtherFiles(gateways: readonly LocalGateway[], file: string): Promise<number[]> {
+  // checkRunning() reports a gateway that does not answer.
+  const differs = await Promise.all(gateways.map((gateway) => runsOtherFile(gateway, file).catch(() => false)));
+  return gateways.filter((_, i) => differs[i]).map(({ pid }) => pid);
+}
+
+async function runsOtherFile({ mark, path, open, trusted }: LocalGateway, file: string): Promise<boolean> {
+  if (mark !== undefined) return mark !== markOf(file);
+  if (!open || !trusted) return false;
+  const client = CtlClient.local(path);
+  const [{ config_file: running }] = (await client.call('GET /nodes')).data;
+  if (running !== undefined) return markOf(running ?? undefined) !== markOf(file);
+  // Before 0.9.0 a gateway reveals only the folder of its file.
+  const { file: kept } = (await client.call('GET /config/kept')).data;
+  return kept === null || markOf(dirname(dirname(kept))) !== markOf(dirname(file));
+}
 
 export async function checkRunning(gateways: readonly LocalGateway[]): Promise<Finding[]> {
   const found = new Findings('gateway');

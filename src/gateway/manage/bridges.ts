@@ -20,6 +20,7 @@ import type { BridgeOptions, BridgeStatus, BridgeType } from '../../bridge/bridg
 import { publishOf } from '../../bridge/nng/incoming.ts';
 import { buildFrame } from '../../bridge/nng/outgoing.ts';
 import { FALLBACK_TOPIC } from '../../bridge/nng/rules.ts';
+import { SKIP_TEXTS, whySkipped } from '../../bridge/nng/selection.ts';
 import type { Supervisor } from '../../bridge/supervisor.ts';
 import type { MqttBridgeConfig, NngBridgeConfig, NngCompat } from '../../config/bridges.ts';
 import type { Config, Loaded, Tree } from '../../config/config.ts';
@@ -34,7 +35,6 @@ import {
 import { difference, flagNode, same, valueAt, withoutNode } from '../../config/keep.ts';
 import { type BlockNode, blockNode, withNode } from '../../config/text/node.ts';
 import { isTree } from '../../config/tree.ts';
-import { matches } from '../../mqtt/topic.ts';
 import { bridgePath } from '../bridging.ts';
 import type { StallsPart } from '../features/stalls/part.ts';
 import { mqttBridgeOptions } from '../options.ts';
@@ -146,11 +146,8 @@ export class BridgesControl implements BridgeControl {
       const read = readForward(trial.rule as Tree, this.compat);
       if (!read.ok) return { ok: false, problems: read.problems };
       const rule = read.value;
-      if (!rule.enable) return { ok: true, matched: false, reason: 'the rule is not enabled' };
-      if (!matches(rule.localTopic, trial.topic))
-        return { ok: true, matched: false, reason: 'the topic does not match local_topic' };
-      if (rule.retain === 'live' && trial.retain)
-        return { ok: true, matched: false, reason: 'the rule takes live messages only' };
+      const skipped = whySkipped(rule, '', { ...trial, origin: { bridge: null } });
+      if (skipped !== null) return { ok: true, matched: false, reason: SKIP_TEXTS[skipped] };
       return {
         ok: true,
         matched: true,
@@ -164,7 +161,7 @@ export class BridgesControl implements BridgeControl {
     }
     const read = readSubscription(trial.rule as Tree, this.compat);
     if (!read.ok) return { ok: false, problems: read.problems };
-    if (!read.value.enable) return { ok: true, matched: false, reason: 'the rule is not enabled' };
+    if (!read.value.enable) return { ok: true, matched: false, reason: SKIP_TEXTS.disabled };
     const made = publishOf(read.value, this.compat, trial.frame, trial.type === 'sub');
     if (typeof made === 'string') return { ok: true, matched: false, reason: made };
     const payload = made.bytes.subarray(made.start, made.end);

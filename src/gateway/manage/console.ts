@@ -277,6 +277,7 @@ export class Web {
         past: () => this.parts.past()?.control() ?? null,
         documents: documentSchemas,
         listening,
+        configFile: current.loaded.files[0] ?? null,
         overload: this.parts.overload,
         degraded: this.parts.faults,
         cluster: this.parts.cluster,

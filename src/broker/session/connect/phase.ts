@@ -3,7 +3,7 @@
 // section 3.1.4.
 import type { Credentials, Identity } from '../../../auth/auth.ts';
 import { ProtocolError } from '../../../base/errors.ts';
-import { withHint } from '../../../base/log/refusals.ts';
+import { logRefusal } from '../../../base/log/refusals.ts';
 import type { Frame } from '../../../mqtt/codec/codec.ts';
 import { decodePacket } from '../../../mqtt/codec/packet.ts';
 import type { ConnectPacket } from '../../../mqtt/packet.ts';
@@ -153,6 +153,6 @@ export class ConnectPhase {
   private log(fields: Record<string, unknown>): void {
     this.core.stats.refused++;
     const remote = this.client.connection.remote;
-    this.core.log('info', 'CON-REFUSED', withHint({ ...fields, remote, listener: this.listener.name }));
+    logRefusal(this.core.log, { ...fields, remote, listener: this.listener.name });
   }
 }

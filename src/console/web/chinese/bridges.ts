@@ -25,6 +25,8 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   'the same topic': '相同主题',
   unchanged: '保持原样',
   'The oldest message has waited {time}.': '最早的消息已等待 {time}。',
+  'Unmatched by any rule: {n}.': '未匹配任何规则：{n} 条。',
+  'Compare the prefix and the delimiter with the last such frame:': '请对照最近一个未匹配的帧，检查前缀和分隔符：',
   'The receiver is too slow. Dropped in the last minute: {topics}': '接收方太慢。最近一分钟被丢弃的主题：{topics}',
   'Replaced by newer messages in the last minute: {topics}': '最近一分钟被更新的消息取代的主题：{topics}',
   '{n} waiting': '{n} 等待中',

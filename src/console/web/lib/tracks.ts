@@ -43,5 +43,7 @@ export function directionOf({ kind, type }: Pick<BridgeActivity, 'kind' | 'type'
 
 /** An error says more than the stall that follows from it. */
 export function shownState({ state, stalled, last_error }: BridgeActivity): string {
-  return stalled === true && last_error === null ? 'stalled' : state;
+  // The last error of a bridge that is up is the mistake of a peer, which does not explain a stall.
+  const isUp = state === 'listening' || state === 'connected';
+  return stalled === true && (isUp || last_error === null) ? 'stalled' : state;
 }

@@ -39,7 +39,8 @@ function problemsOf({ report, warnings }: SiteRow): string[] {
     wear: t('The store wears out flash memory'),
   };
   const faults = (report?.degraded ?? []).map(({ part, problem }) => `${part}: ${answerText(problem)}`);
-  return [...faults, ...warnings.map((warning) => texts[warning])];
+  const conflicts = (report?.lock_conflicts ?? []).map(({ key, message }) => `${key}: ${message}`);
+  return [...faults, ...conflicts, ...warnings.map((warning) => texts[warning])];
 }
 
 function known(value: number | null | undefined, format: (value: number) => string): string {

@@ -6,6 +6,7 @@ import { escapeBytes } from '../../../bridge/nng/in.ts';
 import { Outgoing } from '../../../bridge/nng/outgoing.ts';
 import { ResultTopic } from '../../../bridge/nng/results.ts';
 import { Extractor } from '../../../bridge/nng/rules.ts';
+import { whySkipped } from '../../../bridge/nng/selection.ts';
 import type { NngBridgeConfig } from '../../../config/bridges.ts';
 import type { Config, MqttBridgeConfig, NngReqConfig } from '../../../config/config.ts';
 import { nngBridges } from '../../../config/nng-bridges.ts';
@@ -78,17 +79,16 @@ function frameHeads(bridge: NngBridgeConfig): (message: Routed) => string[] {
     return ({ topic, retain }) => (retain && bridge.topics.some((filter) => matches(filter, topic)) ? [topic] : []);
   const written =
     'forwards' in bridge ? bridge.forwards : 'requests' in bridge ? [...bridge.requests, ...bridge.work] : [];
-  const rules = written
-    .filter(({ enable }) => enable)
-    .map((rule) => [rule, new Outgoing(rule, bridge.compat)] as const);
-  return ({ topic, retain, source }) =>
-    rules.flatMap(([rule, outgoing]) => {
-      if (!matches(rule.localTopic, topic)) return [];
-      if ('from' in rule && rule.from === 'mqtt' && /^(?:nng|mqtt):/.test(source)) return [];
-      if ('retain' in rule && rule.retain === 'live' && retain) return [];
+  const rules = written.map((rule) => [rule, new Outgoing(rule, bridge.compat)] as const);
+  const party = bridgeParty(bridge);
+  return ({ topic, retain, source }) => {
+    const message = { topic, retain, origin: { bridge: /^(?:nng|mqtt):/.test(source) ? source : null } };
+    return rules.flatMap(([rule, outgoing]) => {
+      if (whySkipped(rule, party, message) !== null) return [];
       const head = outgoing.headOf(topic);
       return escapeBytes(head, 0, head.length);
     });
+  };
 }
 
 /** Rules and the webhook. */

@@ -6,7 +6,7 @@ import type { InputOf } from '../../../../admin/client.ts';
 import { call, can } from '../../lib/api.ts';
 import { BlockSchema } from '../../lib/block.ts';
 import { bindForm, literalOptions } from '../../lib/form.ts';
-import { duration } from '../../lib/format.ts';
+import { count, duration } from '../../lib/format.ts';
 import { keeping, kept } from '../../lib/keep.ts';
 import { adoptBridges, bridges as liveBridges, useData, useLoaded } from '../../lib/live.ts';
 import { useStore } from '../../lib/store.ts';
@@ -111,6 +111,7 @@ function BridgeCard({ bridge, live, onEdit, onRemove, onChanged }: CardProps) {
         subscription={bridge.subscription ?? []}
       />
       <Dropping bridge={live} />
+      <Unmatched bridge={live} />
     </Panel>
   );
 }
@@ -119,6 +120,20 @@ function Oldest({ bridge: { oldest_age_ms: ms = 0, stalled } }: { readonly bridg
   if (ms < 1000) return null;
   return (
     <p class={stalled ? 'failed' : 'note'}>{t('The oldest message has waited {time}.', { time: duration(ms) })}</p>
+  );
+}
+
+function Unmatched({ bridge: { unmatched = 0, last_unmatched: begins } }: { readonly bridge: BridgeActivity }) {
+  if (unmatched === 0) return null;
+  return (
+    <p class="small warn-text">
+      {t('Unmatched by any rule: {n}.', { n: count(unmatched) })}{' '}
+      {begins && (
+        <>
+          {t('Compare the prefix and the delimiter with the last such frame:')} <code>{begins}</code>
+        </>
+      )}
+    </p>
   );
 }
 

@@ -71,7 +71,8 @@ function ruleList(type: Direction, bridge: NngDirection): RuleListLook {
     key: out ? 'forwards' : 'subscription',
     words: out ? t('Add a rule MQTT → NNG') : t('Add a rule NNG → MQTT'),
     direction: out ? 'MQTT → NNG' : 'NNG → MQTT',
-    starter: { nng_delimiter: ':' },
+    // The frames of a new rule carry the topic of their message, which may contain a colon but never a "#".
+    starter: { nng_delimiter: '#' },
     fields: (rule) => ruleFields(type, rule),
     tester: (rule) => <RuleTester type={type} bridge={bridge} rule={rule} />,
   };
