@@ -33,18 +33,28 @@ export function failureReason(code: string): string {
  * Why a peer shares no suite with a certificate's kind of key. Node.js shows the signatures that the peer accepts, but
  * not its suites, so weaker ones are advised only if the key is of the kind that it most likely speaks.
  */
-export function cipherHint(
-  code: string,
-  keyType: string | undefined,
-  signatures: readonly string[],
-): string | undefined {
-  if (keyType === undefined || !/NO_SHARED_CIPHER|NO_SUITABLE_SIGNATURE/.test(code)) return undefined;
+export function cipherHint(code: string, keyType: string, signatures: readonly string[]): string | undefined {
+  if (!/NO_SHARED_CIPHER|NO_SUITABLE_SIGNATURE/.test(code)) return undefined;
   const [rsa, ecdsa] = ['RSA', 'ECDSA'].map((kind) => signatures.some((one) => one.startsWith(kind)));
   if (code.endsWith('CIPHER') && keyType === (ecdsa && !rsa ? 'ec' : 'rsa'))
     return 'ciphers = "DEFAULT" on the listener also offers CBC and RSA key exchange';
   const other = keyType === 'rsa' ? 'ECDSA' : 'RSA';
   const cause = `the device offers none of the listener's ciphers for its ${keyType.toUpperCase()} certificate`;
   return `${cause}; if it speaks only ${other}, it needs an ${other} certificate`;
+}
+
+/** Keeps every default suite, so that no other device is shut out. */
+const WITH_CCM8 = 'TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256:PSK:!eNULL:@SECLEVEL=0';
+
+/** The same for a listener with pre-shared keys. OpenSSL 3.5, in Node.js 24, allows CCM8 only at security level 0. */
+export function pskHint(code: string): string | undefined {
+  // In TLS 1.3 an unknown identity makes OpenSSL look for a certificate instead.
+  if (/PSK_IDENTITY_NOT_FOUND|NO_SUITABLE_SIGNATURE/.test(code)) return "psk_file does not have the device's identity";
+  if (/BAD_RECORD_MAC|CIPHER_OPERATION_FAILED|BINDER_DOES_NOT_VERIFY/.test(code))
+    return "the device's key differs from the one in psk_file";
+  if (!code.includes('NO_SHARED_CIPHER')) return undefined;
+  const cause = "the device offers none of the listener's ciphers for pre-shared keys";
+  return `${cause}; on Node.js 24, PSK-AES128-CCM8 needs ciphers = "${WITH_CCM8}"`;
 }
 
 const VERIFY: ReadonlyMap<string, string> = new Map([

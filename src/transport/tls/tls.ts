@@ -18,7 +18,7 @@ import { revocationsOf, serverMaterial, sessionContextOf, tlsInfo, verifiesPeers
 import { certificateFacts } from './examine.ts';
 import { HandshakePacer } from './handshake-pacer.ts';
 import { readPskFile } from './psk.ts';
-import { cipherHint, failureReason, verifyReason } from './reason.ts';
+import { cipherHint, failureReason, pskHint, verifyReason } from './reason.ts';
 import type { Revocations } from './revocations.ts';
 import { staplerOf } from './staple.ts';
 
@@ -185,8 +185,9 @@ export class TlsDoor {
     else if (errorName(error) === 'ECONNRESET' && 'syscall' in error) handshake.fail('reset');
     else if (errorName(error) === 'ECONNRESET') handshake.fail(handshake.reasonOfClose());
     else {
-      const hint = cipherHint(errorName(error), keyType, socket.getSharedSigalgs() ?? []);
-      handshake.fail(failureReason(errorName(error)), undefined, hint);
+      const code = errorName(error);
+      const hint = keyType === undefined ? pskHint(code) : cipherHint(code, keyType, socket.getSharedSigalgs() ?? []);
+      handshake.fail(failureReason(code), undefined, hint);
     }
   }
 

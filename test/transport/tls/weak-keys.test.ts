@@ -71,7 +71,14 @@ describe.skipIf(!hasOpenssl())('keys of certificates (needs openssl)', { timeout
     expect((await visit(`${keys}, ${setting}`, 'ec', shows('weak-leaf'))).outcome).toBe('in');
   });
 
-  test('so does the refusal of a server', async () => {
+  test("with the default ciphers, Node.js 24 refuses a device's own weak key", async () => {
+    const { outcome, logged } = await visit(`${own('ec')}, ${trusts('ec')}`, 'ec', shows('weak-leaf'));
+    const isStrict = Number.parseInt(process.versions.node, 10) >= 24;
+    expect([outcome === 'in', logged('TLS-WEAK-KEY')]).toEqual([!isStrict, undefined]);
+    if (isStrict) await expect.poll(() => logged('CON-REFUSED')?.hint).toMatch(/1024 bits.*@SECLEVEL=1/);
+  });
+
+  test('the refusal of a server names both too', async () => {
     const { outcome } = await visit(own('weak-leaf'), 'ec', { ciphers: STRICT });
     const [, ciphers] = /1024 bits.*ciphers = "(.*)"/.exec(String(outcome)) ?? [];
     expect((await visit(own('weak-leaf'), 'ec', { ciphers: ciphers ?? STRICT })).outcome).toBe('in');
