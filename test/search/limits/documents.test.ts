@@ -99,7 +99,7 @@ async function call(path: string, body: string, user = 'admin'): Promise<number>
 /** An attack that closes its own connections. */
 const bears = (work: () => Promise<unknown>): Promise<void> => withstands(gateway, () => work().then(() => []));
 
-describe.each(Object.entries(SHAPES))('JSON, %s:', { timeout: 120_000 }, (_, shape) => {
+describe.each(Object.entries(SHAPES))('JSON, %s:', (_, shape) => {
   const inEachSize = (send: (text: () => string) => Promise<unknown>): Promise<void> =>
     bears(async () => {
       for (const count of [440, MOST_VALUES, 100_000, 500_000]) await send(() => shape(count));
@@ -131,7 +131,7 @@ test('JSON at the limit is read; one value more is refused and counted', async (
   expect(await errors()).toBe(before + 1);
 });
 
-test.each([...PATTERNS.entries()])('pattern %i, %s, on texts of every length', { timeout: 120_000 }, (n) =>
+test.each([...PATTERNS.entries()])('pattern %i, %s, on texts of every length', (n) =>
   bears(async () => {
     for (let length = 1; length < 1e6; length *= 4) {
       const texts = `[${many(Math.min(MOST_VALUES, 1e6 / (length + 4)), () => `"${'a'.repeat(length)}!"`)}]`;
@@ -140,9 +140,7 @@ test.each([...PATTERNS.entries()])('pattern %i, %s, on texts of every length', {
   }),
 );
 
-test('HOCON bombs in REST calls stay plain text, also when they are kept and read again', {
-  timeout: 120_000,
-}, async () => {
+test('HOCON bombs in REST calls stay plain text, also when they are kept and read again', async () => {
   await gateway.stop();
   await start('validation.unique { topics = [t], content = utf8 }');
   const doubling = Array.from({ length: 40 }, (_, n) => `a${n + 1} = \${a${n}}\${a${n}}`).join(', ');
@@ -159,7 +157,7 @@ test('HOCON bombs in REST calls stay plain text, also when they are kept and rea
   });
 });
 
-test('a batch of 1,000 publishes to 100 topics each', { timeout: 120_000 }, () => {
+test('a batch of 1,000 publishes to 100 topics each', () => {
   const entry = () => JSON.stringify({ topics: many(100, () => (names++).toString(36)), payload: 'x' });
   return bears(async () => expect(await call('mqtt/publish_batch', `[${many(1000, entry)}]`)).toBe(200));
 });

@@ -74,7 +74,7 @@ const FLOODS = [
   repeated(publish({ retain: true }), 2 * MB),
 ];
 
-describe.skipIf(!hasOpenssl())('floods (needs openssl)', { timeout: 180_000 }, () => {
+describe.skipIf(!hasOpenssl())('floods (needs openssl)', () => {
   beforeAll(async () => {
     authority = new Authority();
     gateway = await startTarget(await configuration());

@@ -5,7 +5,7 @@ import { connect, type Socket } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePort } from '../../harness/port.ts';
 import { benchLimit } from '../../harness/timing.ts';
-import { PING_MS } from './attack.ts';
+import { PING_ROUNDS, roundBoundMs } from './attack.ts';
 import { bytesOf, overlapping, type Report, total, WatchedGateway, Wire } from './watch.ts';
 
 const HEAP_MB = Number(process.env.HEAP_MB ?? 256);
@@ -68,7 +68,7 @@ async function filled(
   while ((await gateway.report(false)).numbers.tidegate_clients_connected > 1)
     await new Promise((resolve) => setTimeout(resolve, 10));
   expect(gateway.ended, gateway.errors).toBeNull();
-  benchLimit(slowest, PING_MS);
+  benchLimit(slowest, PING_ROUNDS * roundBoundMs());
   const grown = after.usedBytes - before.usedBytes;
   const counted = total(after) - total(before);
   if (process.env.FIGURES !== undefined)
@@ -141,7 +141,7 @@ test('failed logins with names of 64 KB', async () => {
     return [];
   });
   expect(after.counted.failures).toBeLessThan(MB);
-}, 60_000);
+});
 
 test('retained messages on topics of 128 levels', async () => {
   await filled(async () => [
@@ -150,7 +150,7 @@ test('retained messages on topics of 128 levels', async () => {
     ),
   ]);
   await forget(deepTopic, 5000);
-}, 120_000);
+});
 
 test('retained messages with properties', async () => {
   const properties = pairs(1000);
@@ -161,7 +161,7 @@ test('retained messages with properties', async () => {
     ),
   ]);
   await forget(topicOf, 1000);
-}, 120_000);
+});
 
 test('retained messages with 4 MB of properties', async () => {
   const text = Buffer.concat([Buffer.of(0x08, 0), Buffer.alloc(2046, 'a'), Buffer.from('ā')]);
@@ -173,12 +173,12 @@ test('retained messages with 4 MB of properties', async () => {
     return [wire];
   });
   await forget(topicOf, 20);
-}, 120_000);
+});
 
 test('8,192 overlapping filters for each client', async () => {
   const filters = overlapping(8192);
   await filled(() => subscribeUntilRefused('overlap', (n) => `${n >> 13}/${filters[n % 8192]}`, 8192));
-}, 120_000);
+});
 
 test('messages that rules keep for later, and values that they compare', async () => {
   const long = 'x'.repeat(60_000);
@@ -186,7 +186,7 @@ test('messages that rules keep for later, and values that they compare', async (
     bytesOf.publish(`${n % 3 === 0 ? 'changed' : 'throttled'}/${Math.floor(n / 3)}${long}`, Buffer.from(long));
   const { after } = await filled(async () => [await publishAll(3000, publishOf)]);
   expect(after.counted.rules).toBeGreaterThan(16 * MB);
-}, 120_000);
+});
 
 test('HTTP bodies that never end', async () => {
   await (await fetch(`http://127.0.0.1:${httpPort}/healthz`)).text();
@@ -197,7 +197,7 @@ test('HTTP bodies that never end', async () => {
     return wires;
   });
   if (!FULL) expect(after.counted.http).toBeGreaterThan(16 * MB);
-}, 120_000);
+});
 
 test('events with names of 60 KB, for replay and for stalled readers', async () => {
   const { grown } = await filled(async () => {
@@ -207,15 +207,15 @@ test('events with names of 60 KB, for replay and for stalled readers', async () 
     return wires;
   });
   expect(grown).toBeLessThan(16 * MB);
-}, 120_000);
+});
 
 test('filters of 128 levels', async () => {
   await filled(() => subscribeUntilRefused('deep', (n) => `${n}/${'+/'.repeat(3)}${'a/'.repeat(120)}b`, 200));
-}, 120_000);
+});
 
 test('filters of 64 KB', async () => {
   await filled(() => subscribeUntilRefused('long', (n) => `${n}/${n}${'x'.repeat(60_000)}`, 10));
-}, 120_000);
+});
 
 test('queues of offline sessions', async () => {
   await filled(async () => {
@@ -237,7 +237,7 @@ test('queues of offline sessions', async () => {
     }
     return [wire];
   });
-}, 120_000);
+});
 
 test('sessions with names and wills of 60 KB', async () => {
   await filled(async () => {
@@ -257,7 +257,7 @@ test('sessions with names and wills of 60 KB', async () => {
   const again = await Wire.client(gateway.port, `3${'i'.repeat(59_000)}`, { ...PERSON, expiry: 1 });
   expect(again.codes.get(0)).toBeGreaterThan(0);
   again.drop();
-}, 120_000);
+});
 
 test('partial packets, from clients and from unauthenticated peers', async () => {
   const { after } = await filled(async () => {
@@ -283,7 +283,7 @@ test('partial packets, from clients and from unauthenticated peers', async () =>
     return [...wires, { drop: () => sockets.map((socket) => socket.destroy()) }];
   });
   expect(after.counted.input).toBeLessThan((HEAP_MB / 4) * MB);
-}, 120_000);
+});
 
 test('topic aliases of 64 KB', async () => {
   await filled(async () => {
@@ -298,7 +298,7 @@ test('topic aliases of 64 KB', async () => {
     }
     return wires;
   });
-}, 120_000);
+});
 
 test('SP frames that never end', async () => {
   const { after } = await filled(async () => {
@@ -320,7 +320,7 @@ test('SP frames that never end', async () => {
     return [{ drop: () => sockets.map((socket) => socket.destroy()) }];
   });
   expect(after.counted.sp).toBeLessThan(64 * MB);
-}, 120_000);
+});
 
 test('a payload of 9 MB that is encoded for a webhook', async () => {
   // A gateway whose memory is full would refuse the packet.
@@ -328,4 +328,4 @@ test('a payload of 9 MB that is encoded for a webhook', async () => {
   // The empty queue takes the first, whatever its size.
   (await publishAll(2, () => bytesOf.publish('hook', Buffer.alloc(9 * MB, 0xff)))).drop();
   expect((await gateway.report()).numbers['tidegate_webhook_dropped_total/queue-full']).toBe(1);
-}, 120_000);
+});

@@ -42,7 +42,7 @@ test('thousands of overlapping filters, and publishes to fresh topics that all o
     await handled(publisher);
     return [wire, publisher];
   });
-}, 60_000);
+});
 
 test('wildcard filters that find nothing', async () => {
   await attack(async () => {
@@ -60,7 +60,7 @@ test('wildcard filters that find nothing', async () => {
     await handled(publisher);
     return [wire, publisher];
   });
-}, 60_000);
+});
 
 test('one SUBSCRIBE of 16,000 filters, and one UNSUBSCRIBE of them', async () => {
   await attack(async () => {
@@ -72,7 +72,7 @@ test('one SUBSCRIBE of 16,000 filters, and one UNSUBSCRIBE of them', async () =>
     await wire.until(() => wire.came[11] > 0);
     return [wire];
   });
-}, 60_000);
+});
 
 test('deep filters by the hundred, from many clients', async () => {
   await attack(async () => {
@@ -85,7 +85,7 @@ test('deep filters by the hundred, from many clients', async () => {
     for (const wire of wires) await wire.until(() => wire.came[9] > 0);
     return wires;
   });
-}, 60_000);
+});
 
 test.each(['', '$share/g/'])(
   'the end of a session with 10,000 deep filters that begin with "%s"',
@@ -105,7 +105,6 @@ test.each(['', '$share/g/'])(
       return [wire, next];
     });
   },
-  120_000,
 );
 
 test('one SUBSCRIBE of 9 MB', async () => {
@@ -115,7 +114,7 @@ test('one SUBSCRIBE of 9 MB', async () => {
     await wire.ping();
     return [wire];
   });
-}, 120_000);
+});
 
 test('retained messages in deep trees, asked for with wildcards on every level', async () => {
   await attack(async () => {
@@ -136,7 +135,7 @@ test('retained messages in deep trees, asked for with wildcards on every level',
     await handled(wire);
     return [wire, ...readers];
   });
-}, 60_000);
+});
 
 test('a storm of retained messages to many new subscribers', async () => {
   await attack(async () => {
@@ -157,7 +156,7 @@ test('a storm of retained messages to many new subscribers', async () => {
     await handled(wire);
     return [wire, ...readers];
   });
-}, 60_000);
+});
 
 test('a stream of topics that never repeat, over several sweeps of their routes', async () => {
   const packet = bytesOf.publish('00000000', Buffer.of(1));
@@ -172,7 +171,7 @@ test('a stream of topics that never repeat, over several sweeps of their routes'
     await wire.ping();
     return [wire];
   });
-}, 120_000);
+});
 
 test('compressed Sparkplug payloads, hundreds in one read', async () => {
   await gateway.stop();
@@ -189,4 +188,4 @@ test('compressed Sparkplug payloads, hundreds in one read', async () => {
     await handled(wire);
     return [wire];
   });
-}, 120_000);
+});
