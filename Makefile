@@ -10,7 +10,7 @@ MAKEFLAGS += --no-builtin-rules
 .SUFFIXES:
 
 CONF ?= etc/tidegate.conf
-# One search for faults, and its options. They are not taken from the environment, where such names are common.
+# One search for faults, and its options or those of tryboot. They are not taken from the environment, where such names are common.
 NAME =
 OPTIONS =
 # Options for the benchmark, e.g. BENCH="--only topics --rounds 3".
@@ -156,7 +156,7 @@ search-standby: setup peers
 search-strand: build
 	unshare -rnm node --import tsx test/search/strand/run.ts $(OPTIONS)
 search-limits: setup
-	FULL=1 FIGURES=1 VITEST_MAX_WORKERS=1 npx vitest run test/search/limits $(OPTIONS)
+	FULL=1 FIGURES=1 VITEST_MAX_WORKERS=1 npx vitest run test/search/limits --testTimeout=1800000 $(OPTIONS)
 search-main-job: setup
 	ALL_ROUNDS=1 npx vitest run test/search/main-job $(OPTIONS)
 
@@ -235,8 +235,8 @@ tryinstall: setup peers ## install from a clone, an archive and a git URL; build
 trydeb: ## test the output of make deb in a fresh Debian (root, debootstrap, lintian, qemu-user-static): ARCHS=...
 	@failed=0; for arch in $(or $(ARCHS),amd64 arm64 armhf); do scripts/release/trydeb.sh release/tidegate_*_$$arch.deb || failed=1; done; exit $$failed
 
-tryboot: ## test the amd64 package of make deb under systemd in a 256 MB VM (root, debootstrap, qemu-system-x86)
-	scripts/release/tryboot.sh release/tidegate_*_amd64.deb
+tryboot: setup ## boot the output of make deb in 256 MB, with power cuts (root, debootstrap, qemu-system, qemu-user-static): ARCHS=...
+	@failed=0; for arch in $(or $(ARCHS),amd64 arm64 armhf); do scripts/release/tryboot.sh release/tidegate_*_$$arch.deb $(OPTIONS) || failed=1; done; exit $$failed
 
 tryimage: ## build and test the container image (root, buildah, debootstrap)
 	scripts/release/tryimage.sh

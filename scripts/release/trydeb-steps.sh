@@ -33,19 +33,7 @@ start() {
 stop() { kill "$gateway"; wait "$gateway" || failed "exit code $? after SIGTERM"; }
 
 ip link set lo up
-# Since Linux 6.7 a user namespace has its own table of interpreters. Before that, the machine's table must have qemu.
-if [ "$arch" != "$(dpkg --print-architecture)" ] && mount -t binfmt_misc none /proc/sys/fs/binfmt_misc; then
-  declare -A qemu=([amd64]=x86_64 [arm64]=aarch64 [armhf]=arm)
-  cat "/usr/lib/binfmt.d/qemu-${qemu[$arch]}.conf" >/proc/sys/fs/binfmt_misc/register
-fi
 chroot "$seed" true || failed "programs for $arch do not run here: install qemu-user-static"
-if [ -d "$seed/debootstrap" ]; then
-  rm "$seed.fetched"
-  container=lxc unshare --mount chroot "$seed" /debootstrap/debootstrap --second-stage >>"$seed.log" 2>&1 ||
-    failed "debootstrap, see $seed.log"
-  echo '127.0.0.1 localhost' >"$seed/etc/hosts"
-  touch "$seed.fetched"
-fi
 mkdir -p "$root/dev"
 tar -C "$seed" --exclude=./dev -c . | tar -C "$root" --numeric-owner -x
 mount --bind "$seed/dev" "$root/dev"

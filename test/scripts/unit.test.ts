@@ -46,6 +46,11 @@ it('the unit waits for readiness, watches the gateway, and keeps /run/tidegate o
     expect(unit).toMatch(line);
 });
 
+it('the unit does not wait for a cable, and is among the last that a lack of memory ends', () => {
+  expect(unit).not.toMatch(/^\w+=.*network-online/m);
+  expect(unit).toMatch(/^OOMScoreAdjust=-9\d\d$/m);
+});
+
 const canTrace = hasSystemd && hasStrace && spawnSync('strace', ['-f', '-o', '/dev/null', 'true']).status === 0;
 describe.skipIf(!canTrace)(`the filter of system calls${canTrace ? '' : ' (needs strace and systemd-analyze)'}`, () => {
   it('allows the calls of a gateway with store, console, TLS, bridges and a name to look up', async () => {

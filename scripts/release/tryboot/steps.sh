@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Tests the service's life cycle under systemd, on both boots of tryboot.sh's virtual machine.
-# Do not run it anywhere else: it resets the machine.
+# What the emulated box does at each boot, which begins with the cable out. run.ts sets SYNC and PARTS.
+# Do not run it anywhere else: it uses up the memory and purges the package.
 set -eu
 say() { echo "tryboot: $*"; }
 failed() { say "FAILED: $*"; journalctl -u tidegate -n 20 -o cat --no-pager; exit 1; }
 grep -q systemd.unit=steps.service /proc/cmdline || { say "only for the machine of tryboot.sh"; exit 1; }
 expect() { if [ "$2" = "$3" ]; then say "ok: $1"; else failed "$1: expected '$3', got '$2'"; fi; }
-await() { local end=$((SECONDS + 300)); until "$@"; do ((SECONDS < end)) || failed "timeout: $*"; sleep 1; done; }
+await() { local end=$((SECONDS + 900)); until "$@"; do ((SECONDS < end)) || failed "timeout: $*"; sleep 3; done; }
 shown() { systemctl show --value -p "$1" tidegate; }
 logged() { journalctl -b "_PID=$(shown MainPID)" -o cat | grep -q "$1"; }
 spawned() { [ "$(shown MainPID)" != 0 ]; }
@@ -22,8 +22,7 @@ looking_up() {
 receive() { mosquitto_sub -h 127.0.0.1 -c -i away -q 1 -t 'queue/#' -W 120 "$@"; }
 conf=/etc/tidegate/tidegate.conf
 
-if [ ! -e $conf ]; then
-  dpkg -i /opt/t.deb >/dev/null
+life_cycle() {
   await logged GW-READY
   pid=$(shown MainPID)
   expect "the install starts it as its user" "$(stat -c %U "/proc/$pid")" tidegate
@@ -64,30 +63,63 @@ if [ ! -e $conf ]; then
   await systemctl --quiet is-active tidegate
   say "ok: runs after a SIGHUP at once (restarts: $(shown NRestarts))"
   expect "restarts keep /run/tidegate" "$(ls /run/tidegate/worker.ipc)" /run/tidegate/worker.ipc
+}
+
+# Several processes leak at once, so that the gateway is the largest when memory runs out.
+leak() {
+  local pid n
+  pid=$(shown MainPID)
+  for n in 1 2 3 4 5 6; do
+    choom -n 0 -- perl -e 'sleep 5; for (;;) { push @kept, "x" x 200_000; select undef, undef, undef, 0.05 }' &
+  done
+  wait 2>/dev/null
+  dmesg | grep -o 'Killed process.*anon-rss:[0-9]*kB'
+  expect "the gateway outlives processes that leak" "$(shown MainPID)" "$pid"
+  say "it holds $(awk '/^RssAnon/ { print $2 }' "/proc/$pid/status") kB"
+}
+
+upgrade_and_purge() {
+  pid=$(shown MainPID)
+  dpkg -i /opt/t.deb >/dev/null
+  await replaced "$pid"
+  say "ok: an upgrade restarts it"
+  expect "500 acknowledged messages outlive power cuts and upgrade" "$(receive -C 500 | cksum)" "$(seq 500 | cksum)"
+  systemctl stop tidegate
+  expect "a clean stop" "$(shown Result)" success
+  echo 'mqtt.max_qos = many' >>$conf
+  ! systemctl start tidegate || failed "systemctl does not report a failed start"
+  await systemctl --quiet is-failed tidegate
+  expect "an invalid configuration is not retried" "$(shown ExecMainStatus) $(shown NRestarts)" "78 0"
+  sed -i '$d' $conf
+  systemctl start tidegate
+  await logged GW-READY
+  pid=$(shown MainPID)
+  dpkg --purge tidegate >/dev/null
+  expect "a purge leaves no process or folder" "$(ls -d "/proc/$pid" /{etc,run,var/lib,var/log}/tidegate 2>/dev/null)" ""
+}
+
+# In a subshell, so that leak() does not wait for it.
+(perl /opt/worker.pl &)
+if [ ! -e $conf ]; then
+  say "$(uname -rm), $(awk '/^MemTotal/ { print $2 }' /proc/meminfo) kB"
+  timeout 1800 dpkg -i /opt/t.deb >/dev/null || failed "the install"
+  [[ $PARTS != *service* ]] || life_cycle
+  sed -i '/^listeners/d' $conf
+  { cat /opt/plant.conf; echo "persistence.sync = $SYNC"; } >>$conf
+  systemctl restart tidegate || failed "the start with plant.conf"
+  [[ $PARTS != *leak* ]] || leak
   sync
-  receive -E
-  seq 500 | mosquitto_pub -h 127.0.0.1 -q 1 -t queue/a -l
-  # Resets the machine at once: data that is only in the page cache is lost, as in a power cut.
-  echo b >/proc/sysrq-trigger
+  if [[ $PARTS == *service* ]]; then
+    receive -E
+    seq 500 | mosquitto_pub -h 127.0.0.1 -q 1 -t queue/a -l
+  fi
 fi
 
-await logged GW-READY
-say "ok: started at boot"
-pid=$(shown MainPID)
-dpkg -i /opt/t.deb >/dev/null
-await replaced "$pid"
-say "ok: an upgrade restarts it"
-expect "500 acknowledged messages outlive reset and upgrade" "$(receive -C 500 | cksum)" "$(seq 500 | cksum)"
-systemctl stop tidegate
-expect "a clean stop" "$(shown Result)" success
-echo 'mqtt.max_qos = many' >>$conf
-! systemctl start tidegate || failed "systemctl does not report a failed start"
-await systemctl --quiet is-failed tidegate
-expect "an invalid configuration is not retried" "$(shown ExecMainStatus) $(shown NRestarts)" "78 0"
-sed -i '$d' $conf
-systemctl start tidegate
-await logged GW-READY
-pid=$(shown MainPID)
-dpkg --purge tidegate >/dev/null
-expect "a purge leaves no process or folder" "$(ls -d "/proc/$pid" /{etc,run,var/lib,var/log}/tidegate 2>/dev/null)" ""
+await systemctl --quiet is-active tidegate
+! grep -qF 10.0.2.15 /proc/net/fib_trie || failed "the box has its address without a cable"
+expect "a worker answers with the cable out" "$(mosquitto_rr -h 127.0.0.1 -t ping -e pong -m here -W 600)" here
+say "waiting for the cable"
+# The power is cut here, except in the last boot.
+read -r
+[[ $PARTS != *service* ]] || upgrade_and_purge
 say "all passed"

@@ -1,0 +1,83 @@
+// One boot of the emulated box, with 256 MB and its cable out. Its console is shown, and is how steps.sh talks to run.ts.
+import { type ChildProcessByStdio, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { createInterface } from 'node:readline';
+import type { Readable, Writable } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+/** Leads to the box's listener with the fixed address (plant.conf). */
+export const DEVICE_PORT = 1884;
+const KERNEL = 'root=/dev/vda rw loglevel=1 quiet TERM=dumb systemd.firstboot=off systemd.unit=steps.service';
+/** Only ends a run that hangs. */
+const PATIENCE_MS = 3_600_000;
+
+export class EmulatedBox {
+  private readonly qemu: ChildProcessByStdio<Writable, Readable, null>;
+  private readonly lines: string[] = [];
+  private monitor: Socket | null = null;
+  private isOff = false;
+
+  private constructor(qemu: ChildProcessByStdio<Writable, Readable, null>) {
+    this.qemu = qemu;
+  }
+
+  /** @param variables NAME=value, for steps.sh */
+  static async boot([program, ...words]: readonly string[], variables: readonly string[]): Promise<EmulatedBox> {
+    const server = createServer().listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    const serial = program.endsWith('x86_64') ? 'ttyS0' : 'ttyAMA0';
+    words.push(
+      ...['-m', '256', '-S', '-no-reboot', '-nodefaults', '-display', 'none', '-serial', 'stdio'],
+      ...['-monitor', `tcp:127.0.0.1:${(server.address() as AddressInfo).port}`],
+      ...['-netdev', `user,id=cable,hostfwd=tcp:127.0.0.1:${DEVICE_PORT}-:${DEVICE_PORT}`],
+      ...['-device', 'virtio-net-pci,netdev=cable,romfile='],
+      ...['-append', [KERNEL, `console=${serial}`, ...variables.map((one) => `systemd.setenv=${one}`)].join(' ')],
+    );
+    const box = new EmulatedBox(spawn(program, words, { stdio: ['pipe', 'pipe', 'inherit'] }));
+    box.follow();
+    server.once('connection', (monitor) => {
+      box.monitor = monitor.resume().on('error', () => {});
+      monitor.write('set_link cable off\ncont\n');
+      server.close();
+    });
+    return box;
+  }
+
+  /** Throws if the box goes off first. */
+  async until(what: string, isDone: () => boolean): Promise<void> {
+    for (const endMs = Date.now() + PATIENCE_MS; !isDone(); await sleep(50))
+      if (this.isOff || Date.now() > endMs) throw new Error(`waited in vain for ${what}`);
+  }
+
+  says(text: string): Promise<void> {
+    return this.until(`"${text}"`, () => this.lines.some((line) => line.endsWith(`tryboot: ${text}`)));
+  }
+
+  pressEnter(): void {
+    this.qemu.stdin.write('\n');
+  }
+
+  plugIn(): void {
+    this.monitor?.write('set_link cable on\n');
+  }
+
+  /** Whatever the box has only in its page cache is lost. */
+  cutPower(): Promise<void> {
+    this.qemu.kill('SIGKILL');
+    return this.until('the end of the emulator', () => this.isOff);
+  }
+
+  private follow(): void {
+    const kill = (): boolean => this.qemu.kill('SIGKILL');
+    process.once('exit', kill);
+    this.qemu.once('close', () => {
+      this.isOff = true;
+      process.off('exit', kill);
+    });
+    createInterface(this.qemu.stdout).on('line', (line) => {
+      this.lines.push(line);
+      if (line !== '') console.log(line);
+    });
+  }
+}
