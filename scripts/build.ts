@@ -13,6 +13,7 @@ import { writeDeclarations } from './build/declarations.ts';
 import { bundledPackages, writeNotices } from './build/notices.ts';
 import { LIST, listText } from './build/shipped.ts';
 import { buildPages } from './build/web.ts';
+import { writeEditorFiles } from './docs/editors.ts';
 import { buildSite } from './site/site.ts';
 
 const root = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
@@ -130,6 +131,7 @@ try {
   // Ending esbuild's process frees its memory for the site.
   await stop();
   inputs.push(...(await buildSite(path.join(out, 'docs'))));
+  writeEditorFiles(fresh);
   writeNotices(fresh, version, bundledPackages(inputs, root));
   swap();
   if (isWhole) listFiles();

@@ -23,13 +23,22 @@ export function coreApart(name: string): Plugin {
   };
 }
 
+function lazyImports(file: string): string[] {
+  const found = readFileSync(file, 'utf8').matchAll(/(?<!typeof )\bimport\(\s*'(\.[^']+\.ts)'\s*\)/g);
+  return Array.from(found, ([, wanted]) => wanted);
+}
+
+function anyOf(texts: readonly string[]): RegExp {
+  return new RegExp(`^(?:${texts.map((text) => text.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')).join('|')})$`);
+}
+
 /** Found before the build: esbuild loads files in no fixed order, and a module may be imported in both ways. */
 function lazyModules(): Set<string> {
   const lazy = new Set<string>();
   for (const name of readdirSync(src, { recursive: true, encoding: 'utf8' })) {
     const file = path.join(src, name);
     if (!file.endsWith('.ts')) continue;
-    for (const [, wanted] of readFileSync(file, 'utf8').matchAll(/(?<!typeof )\bimport\(\s*'(\.[^']+)'\s*\)/g))
+    for (const wanted of lazyImports(file))
       if (!isOtherCommand(file, wanted)) lazy.add(path.join(path.dirname(file), wanted));
   }
   lazy.delete(CORE);
@@ -44,14 +53,13 @@ function isOtherCommand(importer: string, wanted: string): boolean {
 export const oneCore: Plugin = {
   name: 'one-core',
   setup(build) {
-    const lazy = lazyModules();
-    build.onResolve({ filter: /^\./ }, ({ path: wanted, kind, importer }) =>
+    // Each match of a filter is a call from esbuild's process to this one, so the filters are narrow.
+    build.onResolve({ filter: anyOf(lazyImports(COMMANDS)) }, ({ path: wanted, kind, importer }) =>
       kind === 'dynamic-import' && isOtherCommand(importer, wanted) ? { path: './main.js', external: true } : null,
     );
-    build.onLoad({ filter: /\.ts$/ }, ({ path: file }) =>
-      lazy.has(file)
-        ? { contents: `import ${JSON.stringify(CORE)};${readFileSync(file, 'utf8')}`, loader: 'ts' }
-        : null,
-    );
+    build.onLoad({ filter: anyOf([...lazyModules()]) }, ({ path: file }) => ({
+      contents: `import ${JSON.stringify(CORE)};${readFileSync(file, 'utf8')}`,
+      loader: 'ts',
+    }));
   },
 };

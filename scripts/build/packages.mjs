@@ -5,7 +5,7 @@ import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from
 
 /** Only checks, tests and type declarations need these. They take most of the time and memory of an installation. */
 const TOOLS = [
-  /^@(?:biomejs|types|vitest)\//,
+  /^@(?:11ty|biomejs|types|vitest)\//,
   /^(?:typescript|rolldown|vite|vitest|fast-check|playwright-core|axe-core)$/,
   /^(?:@hono\/node-server|sparkplug-payload|swagger-typescript-api|yaml)$/,
 ];

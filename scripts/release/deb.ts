@@ -157,7 +157,7 @@ async function fillDocuments(tree: string, target: Target): Promise<void> {
   put(tree, `usr/share/lintian/overrides/${name}`, overrides(target));
   copyShipped(path.join(root, 'etc'), path.join(tree, doc), (name) => name.startsWith('examples/'));
   evenRights(path.join(tree, doc));
-  for (const file of shippedFiles(path.join(root, 'etc')).filter((one) => /^tidegate\.(?:reference|schema)/.test(one)))
+  for (const file of shippedFiles(path.join(root, 'etc')).filter((one) => one.startsWith('tidegate.reference')))
     put(tree, `${doc}/examples/${file}`, readFileSync(path.join(root, 'etc', file)));
 }
 

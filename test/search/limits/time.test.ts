@@ -87,25 +87,22 @@ test('deep filters by the hundred, from many clients', async () => {
   });
 });
 
-test.each(['', '$share/g/'])(
-  'the end of a session with 10,000 deep filters that begin with "%s"',
-  async (share) => {
-    const subscribed = async (): Promise<number> => (await gateway.report(false)).counted.subscriptions;
-    await attack(async () => {
-      const wire = await Wire.client(gateway.port, 'ending');
-      const topicOf = (n: number): string => `${'a/'.repeat(120)}${n}`;
-      for (let n = 0; n < 10_000; n++) wire.send(bytesOf.subscribe([share + topicOf(n)]));
-      await wire.ping();
-      // Its successor's message finds no subscriber (0x10), although the subscriptions are still being removed.
-      const next = await Wire.open(gateway.port);
-      next.send(Buffer.concat([bytesOf.connect('ending'), bytesOf.publish(topicOf(9999), Buffer.of(1), { qos: 1 })]));
-      await next.until(() => next.came[4] > 0);
-      expect([wire.codes.get(1), next.codes.get(0x10)]).toEqual([10_000, 1]);
-      await expect.poll(subscribed).toBe(0);
-      return [wire, next];
-    });
-  },
-);
+test.each(['', '$share/g/'])('the end of a session with 10,000 deep filters that begin with "%s"', async (share) => {
+  const subscribed = async (): Promise<number> => (await gateway.report(false)).counted.subscriptions;
+  await attack(async () => {
+    const wire = await Wire.client(gateway.port, 'ending');
+    const topicOf = (n: number): string => `${'a/'.repeat(120)}${n}`;
+    for (let n = 0; n < 10_000; n++) wire.send(bytesOf.subscribe([share + topicOf(n)]));
+    await wire.ping();
+    // Its successor's message finds no subscriber (0x10), although the subscriptions are still being removed.
+    const next = await Wire.open(gateway.port);
+    next.send(Buffer.concat([bytesOf.connect('ending'), bytesOf.publish(topicOf(9999), Buffer.of(1), { qos: 1 })]));
+    await next.until(() => next.came[4] > 0);
+    expect([wire.codes.get(1), next.codes.get(0x10)]).toEqual([10_000, 1]);
+    await expect.poll(subscribed).toBe(0);
+    return [wire, next];
+  });
+});
 
 test('one SUBSCRIBE of 9 MB', async () => {
   await attack(async () => {
