@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Tests a package as a real service: scripts/release/tryboot.sh FILE.deb [options of tryboot/run.ts]
-# Makes a disk with Debian 12, or 13 if the package needs Debian's Node.js, and hands it to tryboot/run.ts. The system is
+# Makes a disk with Debian 12, or 13 if the package needs Debian's Node.js, for tryboot/run.ts. The system is
 # kept in TRYDEB_DIR for the next run. Needs root, debootstrap, e2fsprogs, iproute2, and qemu-system-x86 or
 # qemu-system-arm; for another processor also qemu-user-static.
 set -euo pipefail
@@ -42,6 +42,7 @@ FailureAction=poweroff-force
 Type=oneshot
 ExecStart=/opt/steps.sh
 OOMScoreAdjust=-1000
+OOMPolicy=continue
 StandardInput=tty
 StandardOutput=tty
 UNIT

@@ -1,4 +1,4 @@
-// One boot of the emulated box, with 256 MB and its cable out. Its console is shown, and is how steps.sh talks to run.ts.
+// One boot of the emulated box, with 256 MB and its cable out. steps.sh talks to run.ts through its console.
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';

@@ -73,7 +73,6 @@ leak() {
     choom -n 0 -- perl -e 'sleep 5; for (;;) { push @kept, "x" x 200_000; select undef, undef, undef, 0.05 }' &
   done
   wait 2>/dev/null
-  dmesg | grep -o 'Killed process.*anon-rss:[0-9]*kB'
   expect "the gateway outlives processes that leak" "$(shown MainPID)" "$pid"
   say "it holds $(awk '/^RssAnon/ { print $2 }' "/proc/$pid/status") kB"
 }
