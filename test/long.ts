@@ -30,6 +30,7 @@ export const GATES: readonly string[] = [
   // Rights.
   'test/gateway/identity.test.ts',
   'test/config/import-safe.test.ts',
+  'test/config/lock-logins.test.ts',
   'test/sites/{back,limits}.test.ts',
   // A box that answers.
   'test/sites/trials.test.ts',

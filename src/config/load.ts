@@ -36,7 +36,17 @@ import { DEFAULTS, Sink } from './sink.ts';
 import { ANY_SITE, asAnySite, withNameLeftOpen, withSiteName } from './site-name.ts';
 import { DiskSnapshot } from './snapshot.ts';
 import { type IncludeSource, parseHocon } from './text/hocon.ts';
-import { type BlockNode, blockAt, blockNode, MAX_FILE_BYTES, nodeAt, textAt, textNode, withNode } from './text/node.ts';
+import {
+  type BlockNode,
+  blockAt,
+  blockNode,
+  isNull,
+  MAX_FILE_BYTES,
+  nodeAt,
+  textAt,
+  textNode,
+  withNode,
+} from './text/node.ts';
 import type { RawBlock } from './text/raw.ts';
 import { type EnvLookup, resolveTree } from './text/resolve.ts';
 import { parseToml } from './text/toml.ts';
@@ -125,7 +135,7 @@ type Completion = (written: BlockNode, sink: Sink) => BlockNode;
 type ReadOptions = LoadOptions &
   Required<Pick<LoadOptions, 'cwd' | 'env' | 'snapshot' | 'nanomqDefaults'>> & { readonly complete: Completion };
 
-interface WrittenTree extends Pick<Loaded, 'lockedOut'> {
+interface WrittenTree extends Pick<Loaded, 'lockedOut' | 'keptKeys'> {
   readonly tree: BlockNode;
   /** The flags that a lock switches off. */
   readonly shut?: readonly Path[];
@@ -185,12 +195,15 @@ function settleKept(
   const judged = new Set(rulings.flatMap((ruling) => ruling.leaves));
   const unlocked = leaves.filter((leaf) => !judged.has(leaf));
   warnings.push(...overriddenWarnings(unlocked, sides), ...bypassWarnings(unlocked, locks));
-  if (rulings.length === 0) return { tree: whole };
+  const keptKeys = unlocked.flatMap(({ path, node }) =>
+    isNull(node) ? [] : { path, isInFiles: nodeAt(files, path) !== undefined },
+  );
+  if (rulings.length === 0) return { tree: whole, keptKeys };
   const build = (paths: readonly Path[]): Config | null =>
     unlessInvalid(() => checkTree(complete(without(paths), new Sink()), env, new Sink()).config);
   const { ignored, shut, warnings: found } = lockOutcome(rulings, build);
   warnings.push(...found);
-  return { tree: without(ignored), shut, lockedOut: ignored };
+  return { tree: without(ignored), shut, lockedOut: ignored, keptKeys };
 }
 
 function unlessInvalid<T>(load: () => T): T | null {

@@ -1,6 +1,8 @@
 // Finds the values in people's files that have no effect, because a kept change overrides them. Pure. No warning
 // repeats a value, which may be a secret.
+
 import { isDeepStrictEqual } from 'node:util';
+import type { Loaded } from './config.ts';
 import { FOLDER, KEPT_NAME } from './drop-ins.ts';
 import { parsedAt } from './guards.ts';
 import { type KeptLeaf, type KeptSides, unsetCommand } from './locks.ts';
@@ -17,5 +19,15 @@ export function overriddenWarnings(leaves: readonly KeptLeaf[], { files, kept }:
       `what this file says has no effect, because a kept change ${isNull(node) ? 'removes' : 'overrides'} it ` +
       `(${FOLDER}/${KEPT_NAME}:${node.at.line}); ${unsetCommand([path])} hands it back`;
     return { at: own.at, key: formatPath(path), message, kept: 'overridden' };
+  });
+}
+
+/** A deleted line leaves no trace in the files, so only a reload can tell that a kept value outlives it. */
+export function outlivedWarnings({ keptKeys: before = [] }: Loaded, { keptKeys = [], file }: Loaded): Problem[] {
+  const wereInFiles = new Set(before.flatMap(({ path, isInFiles }) => (isInFiles ? formatPath(path) : [])));
+  return keptKeys.flatMap(({ path, isInFiles }) => {
+    const key = formatPath(path);
+    const message = `is gone from your files, but a kept change still sets it; ${unsetCommand([path])} removes that`;
+    return !isInFiles && wereInFiles.has(key) ? { at: { file: file ?? '', line: 0, column: 0 }, key, message } : [];
   });
 }

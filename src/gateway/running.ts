@@ -13,6 +13,7 @@ import { Mutex } from '../base/mutex.ts';
 import type { Config, Loaded } from '../config/config.ts';
 import { same, valueAt } from '../config/keep.ts';
 import { unsetCommand } from '../config/locks.ts';
+import { outlivedWarnings } from '../config/overridden.ts';
 import { formatProblem, type Problem } from '../config/problem.ts';
 import { type Change, diffConfig } from '../config/reload.ts';
 import type { BlockNode } from '../config/text/node.ts';
@@ -188,7 +189,7 @@ export class RunningConfig implements Editor {
   async apply(next: Revision, options: ApplyOptions, decided?: Decided): Promise<ChangeResult> {
     const { log, lifecycle } = this.parts;
     const { reread, dryRun = false } = options;
-    const before = this.loaded;
+    const { loaded: before, files: filesBefore } = this.revision;
     let effects: Effects;
     try {
       effects = await this.change(next, options, decided);
@@ -198,7 +199,7 @@ export class RunningConfig implements Editor {
     const { usersAdded, usersRemoved, usersChanged, restarts } = effects;
     const isDry: JsonObject = dryRun ? { dryRun } : {};
     if (!reread) return { ok: true, report: { restarts, warnings: effects.warnings, ...isDry } };
-    const warnings = [...warningsOf(next, options).map(formatProblem), ...effects.warnings];
+    const warnings = [...warningsOf(filesBefore, next, options).map(formatProblem), ...effects.warnings];
     const report = {
       changed: diffConfig(before, next.loaded).map(nameOf),
       restarts,
@@ -286,7 +287,7 @@ export class RunningConfig implements Editor {
 }
 
 /** Only a reload says which values of the files are overridden: a request that sets a key means to override it. */
-function warningsOf({ loaded, files, lasting, set }: Revision, { isReload }: ApplyOptions): Problem[] {
+function warningsOf(before: Loaded, { loaded, files, lasting, set }: Revision, { isReload }: ApplyOptions): Problem[] {
   if (!isReload) return loaded.warnings.filter(({ kept }) => kept !== 'overridden');
   const unkept = [...set.keys()].flatMap((key) => {
     const path = key.split('.');
@@ -294,7 +295,7 @@ function warningsOf({ loaded, files, lasting, set }: Revision, { isReload }: App
     const message = `a value that was set at run time overrides this file until a restart or ${unsetCommand([path])}`;
     return { at: { file: files.file ?? 'configuration', line: 0, column: 0 }, key, message };
   });
-  return [...loaded.warnings, ...unkept];
+  return [...loaded.warnings, ...outlivedWarnings(before, files), ...unkept];
 }
 
 function nameOf({ part, name }: Change): string {

@@ -56,6 +56,33 @@ test.each([
   expect(keptLeaves(readKept('', kept)).filter(({ path }) => mayReadmit(path, before, after))).toEqual([]);
 });
 
+const PROXY = 'proxy.p { bind = "127.0.0.1:1", default = local }, auth.password.a = p';
+const REP = 'bridges.nng.rep.r { enable = true, rep_url = "ipc:///a", topics = a }';
+
+test.each([
+  [`${SSL}, auth.password.a = p`, 'listeners.ssl.bind', '"127.0.0.1:1"', '"*:1"'],
+  [HTTP, 'http_server.ip_addr', '"::1"', '"10.0.0.1"'],
+  [HTTP, 'metrics.auth', 'BASIC', 'none'],
+  ['listeners.unix.path = /a', 'listeners.unix.mode', '600', '"0660"'],
+  ['', 'listeners.ws.origins', 'a.example', '["*"]'],
+  ['listeners.tcp.proxy_protocol = on', 'listeners.tcp.proxy_protocol_from', '"10.0.0.1"', '[]'],
+  ['listeners.tcp.proxy_protocol = on', 'listeners.tcp.proxy_protocol_certificate', 'required', 'off'],
+  ['', 'auth.session_owner', 'USER', 'Client_Id'],
+  ['', 'auth.limits.per_user', '5', '0'],
+  ['', 'auth.limits.exempt', '[]', '["::1"]'],
+  [PROXY, 'proxy.p.allow', '["clientid == a"]', '["clientid == b", "clientid == a"]'],
+  [PROXY, 'proxy.p.deny', '["clientid == a"]', '[]'],
+  [PROXY, 'proxy.p.enable', 'no', 'yes'],
+  [REP, 'bridges.nng.rep.r.rep_url', '"ipc:///a"', '"tcp://0.0.0.0:1"'],
+  [REP, 'bridges.nng.rep.r.ipc_mode', '"0600"', '"0666"'],
+  [REP, 'bridges.nng.rep.r.topics', 'a', '[a, b]'],
+  [REP, 'bridges.nng.rep.r.publish', 'off', 'on'],
+])('over "%s", a locked %s is %s rather than %s, whichever was kept', (conf, key, narrow, wide) => {
+  const withValues = (own: string, kept: string) =>
+    load(`${conf}\n${key} = ${own}\nremote_changes.locked = ${key}`, kept && `${key} = ${kept}`);
+  for (const tree of [withValues(narrow, wide), withValues(wide, narrow)]) expect(tree).toEqual(withValues(narrow, ''));
+});
+
 test('a lock does not open a listener whose file sets the wider value', () => {
   const conf = `${SSL}, listeners.ssl.fail_if_no_peer_cert = false, remote_changes.locked = [listeners]`;
   expect(valueAt(load(conf, `listeners.ssl { ${DEMAND} }`), ['listeners', 'ssl', 'fail_if_no_peer_cert'])).toBe(true);

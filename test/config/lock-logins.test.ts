@@ -1,14 +1,19 @@
 // Who gets in under a lock, by real logins: src/config/{locks,lock-outcome}.ts. Each row gives one key every pair of
 // its values, one in the owner's file and one as a kept change.
+
 import { pbkdf2Sync } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdirSync, readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import fc from 'fast-check';
 import { SignJWT } from 'jose';
 import { connectAsync, type IClientOptions } from 'mqtt';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { loadConfig } from '../../src/config/load.ts';
 import { Site } from '../gateway/site.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
-import { sampled } from '../harness/rounds.ts';
+import { rounds, sampled } from '../harness/rounds.ts';
 
 const site = new Site();
 const [SECRET, OTHER_SECRET] = ['a', 'b'].map((letter) => letter.repeat(48));
@@ -174,6 +179,38 @@ describe('under a lock', { timeout: 120_000 }, () => {
   });
 
   test.for(sampled(ROWS, 10))('%s admits nobody unnoticed (%#)', (row) => sweep(...row));
+
+  test('a service that checks logins admits nobody unnoticed', async () => {
+    const service = createServer(({ url = '' }, reply) => reply.writeHead(url.includes('pw-guest') ? 200 : 403).end());
+    await once(service.listen(0, '127.0.0.1'), 'listening');
+    onTestFinished(() => void service.close());
+    const { port } = service.address() as AddressInfo;
+    const asking = `{ auth_req { url = "http://127.0.0.1:${port}", method = get, params.p = "%P" } }`;
+    const rows: readonly Row[] = [
+      ['auth.http_auth', USERS, [asking, 'null']],
+      ['auth.http_auth.ask', `${USERS}, auth.http_auth ${asking}`, ['ALL', 'unknown']],
+      ['auth.http_auth.enable', `${USERS}, auth.http_auth ${asking}`, FLAGS, 'swaps'],
+    ];
+    for (const row of sampled(rows, 3)) await sweep(...row);
+  });
+
+  test('several keys together admit nobody unnoticed', { timeout: 600_000 }, async () => {
+    const lines = ROWS.filter(([key]) => /^(?:auth|listeners).*(?:anonymous|password|more|no_match|rules)/.test(key));
+    const some = fc.array(
+      fc.constantFrom(...lines.flatMap(([key, , values]) => values.map((one) => `${key} = ${one}`))),
+      { minLength: 1, maxLength: 4 },
+    );
+    for (const [own, changes] of fc.sample(fc.tuple(some, some), { seed: 1, numRuns: rounds(4, 200) })) {
+      const [conf, change] = [[OPEN, ...own].join('\n'), changes.join('\n')];
+      const [files, kept] = [await run(conf, ''), await run(conf, change)];
+      const { admitted, named } = await run(`${conf}\n${LOCKS}`, change);
+      for (const who of admitted) {
+        const scene = `${who}:\n${conf}\nkept:\n${change}`;
+        if (!kept.admitted.includes(who)) expect(named, scene).toContain('may admit');
+        if (!files.admitted.includes(who)) expect(named, scene).toContain('stays');
+      }
+    }
+  });
 
   describe.skipIf(!hasOpenssl())('with TLS (needs openssl)', () => {
     const TLS = `listeners.ssl { bind = "127.0.0.1:0", keyfile = ${file('key')}, certfile = ${file('cert')} }

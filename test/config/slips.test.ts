@@ -81,3 +81,12 @@ test.each(['[log]\nlevel = "info"', 'plugins = []\n[[auth.acl.rules]]'])(
     expect(problems(text).join()).toContain('looks like TOML');
   },
 );
+
+test('a reload names a user who is deleted from the file, but has a kept password', { timeout: 60_000 }, async () => {
+  const site = new Site();
+  onTestFinished(() => site.remove());
+  const conf = 'listeners.tcp.bind = "127.0.0.1:0", http_server.port = 0';
+  await site.start(`${conf}, auth.password.ann = a`);
+  await site.call('POST', '/config?keep=true', { values: { 'auth.password.ann': 'b' } });
+  expect(JSON.stringify(await site.reload(conf))).toMatch(/still sets it.*ctl unset auth.password.ann/);
+});

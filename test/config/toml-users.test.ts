@@ -6,7 +6,7 @@ import { parse } from '@iarna/toml';
 import { Ajv } from 'ajv';
 import { describe, expect, test } from 'vitest';
 import { configDeclaration, configSchema } from '../../scripts/docs/editors.ts';
-import { exampleInToml } from '../../scripts/site/dialects.ts';
+import { exampleInToml, inItsBlock } from '../../scripts/site/dialects.ts';
 import { convert } from '../../src/cli/convert.ts';
 import { DRAFTS, KINDS } from '../../src/cli/init/drafts.ts';
 import { init } from '../../src/cli/init/init.ts';
@@ -23,7 +23,8 @@ const PUB = '[bridges.nng.pub.o]\nenable = true\npub_url = "inproc://a"\n';
 const validate = new Ajv({ allowUnionTypes: true, code: { optimize: false } }).compile(configSchema());
 const marksOf = (toml: string) => (validate(parse(toml)) ? [] : validate.errors);
 const plainOf = (toml: string): unknown => JSON.parse(JSON.stringify(parse(toml)));
-const converted = (text: string): string => writeToml(treeOf({ text, dialect: 'hocon' }, '', () => 'x', [], []));
+const converted = (text: string): string =>
+  writeToml(treeOf({ text, dialect: 'hocon' }, '', (name) => `\${${name}}`, [], []));
 
 function filesIn(name: string, ending: RegExp): string[] {
   const names = readdirSync(path.join(ROOT, name), { recursive: true, encoding: 'utf8' });
@@ -64,12 +65,8 @@ test('each example of the manual is the same in TOML, and fits the schema', () =
   expect(blocks.length).toBeGreaterThan(50);
   for (const [, hocon] of blocks) {
     const toml = exampleInToml(hocon);
-    if (!toml.includes('TIDEGATE__'))
-      expect(plainOf(toml), hocon).toEqual(plainOf(converted(hocon.replaceAll(`"\${site.name}"`, `\${site.name}`))));
-    // Some show only the inside of a bridge or of a proxy.
-    const [whole, inner] = [marksOf(toml), parse(toml)];
-    const isPart = validate({ proxy: { a: inner } }) || validate({ bridges: { mqtt: { a: inner } } });
-    expect(isPart ? [] : whole, toml).toEqual([]);
+    if (!toml.includes('TIDEGATE__')) expect(plainOf(toml), hocon).toEqual(plainOf(converted(inItsBlock(hocon))));
+    expect(marksOf(toml), toml).toEqual([]);
   }
 });
 

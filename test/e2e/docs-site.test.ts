@@ -8,7 +8,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { loadPages } from '../../src/admin/http/pages.ts';
 import { ask } from '../admin/request.ts';
 import { ConsoleStage } from '../admin/stand-ins.ts';
-import { launch, missing, type Opened, open } from '../harness/browser.ts';
+import { launch, missing, type Opened, open, picture } from '../harness/browser.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
 const DOCS = path.join(ROOT, 'dist/docs');
@@ -78,9 +78,10 @@ describe('pages of the documentation', () => {
   test('have no inline scripts or styles, and load nothing from other hosts', () => {
     for (const { file } of listed.filter(({ file }) => file.endsWith('.html'))) {
       const text = readFileSync(path.join(DOCS, file), 'utf8');
-      expect(text.match(/<script(?! src="(?:\.\.\/)?search\.js" defer><)[^>]*>|<style|\son\w+=|\sstyle=/), file).toBe(
-        null,
-      );
+      expect(
+        text.match(/<script(?! src="(?:\.\.\/)?(?:search|dialects)\.js" defer><)[^>]*>|<style|\son\w+=|\sstyle=/),
+        file,
+      ).toBe(null);
       expect(text.match(/<(?:script|link|img)[^>]*(?:src|href)="(?:https?:)?\/\//), file).toBe(null);
     }
   });
@@ -147,6 +148,17 @@ describe.skipIf(missing !== null)(`in a browser${missing === null ? '' : ` (${mi
     await link.click();
     await page.waitForURL(/\/docs\/zh\/[\w-]+\.html/);
     expect(await page.evaluate('document.documentElement.lang')).toBe('zh-CN');
+  });
+
+  test('the choice of TOML holds for every example, also on the next page', async () => {
+    const page = await openDocs('/docs/start/getting-started.html');
+    const shown = (dialect: string) => page.locator(`.dialects .language-${dialect}:visible`).count();
+    expect([await shown('hocon'), await shown('toml')]).toEqual([2, 0]);
+    await page.getByLabel('TOML').first().check();
+    expect([await shown('hocon'), await shown('toml')]).toEqual([0, 2]);
+    await picture(page, 'docs-toml');
+    await page.goto(new URL('../guides/tls.html', page.url()).href);
+    expect(await shown('hocon')).toBe(0);
   });
 
   test('pictures are shown', async () => {
