@@ -166,7 +166,7 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
     await form.getByLabel('Addresses, one per line').fill('tcp://127.0.0.1:0');
     await form.getByLabel('NNG prefix').fill('can');
     await form.getByRole('button', { name: 'Test this rule' }).click();
-    await form.getByLabel('Frame from NNG').fill('can/1:hello');
+    await form.getByLabel('Frame from NNG').fill('can/1#hello');
     await form.getByText('and published as').waitFor();
     expect(await faults(page)).toEqual([]);
     await picture(page, 'bridge-form');
@@ -187,7 +187,7 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
     const peer = new RawSp(Number(new URL(bound.replace('tcp:', 'http:')).port));
     peer.write(HELLO.pub);
     await peer.take(8);
-    const body = Buffer.from('can/1:hello');
+    const body = Buffer.from('can/1#hello');
     const head = Buffer.alloc(8);
     head.writeBigUInt64BE(BigInt(body.length));
     peer.write(Buffer.concat([head, body]).toString('hex'));

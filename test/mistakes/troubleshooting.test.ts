@@ -19,6 +19,8 @@ import { sendText } from '../harness/sp-sockets.ts';
 import { METER, PackagedBox, startedBox, USERS } from './box.ts';
 
 const NOBODY = 65_534;
+/** Copies that start a loop: too few to look like one, and enough to keep it fast on a busy machine. */
+const CIRCLING = 30;
 const isRoot = process.getuid?.() === 0;
 const tested: string[] = [];
 
@@ -337,7 +339,7 @@ describe('a bridge does not forward', () => {
     const box = await startedBox(`bridges.nng.sub.in.subscription = [${edit}`);
     const [reader, writer] = [await box.join('sub0', 'out'), await box.join('pub0', 'in')];
     reader.socket.onMessage(() => void sendText(writer.socket, 'sensors:21'));
-    sendText(writer.socket, 'sensors:21');
+    for (let i = 0; i < CIRCLING; i++) sendText(writer.socket, 'sensors:21');
     await box.shows('log', /NNG-LOOP/);
     await box.shows('status', /warning.*sensor\/x keeps coming from the bridge in/);
   });
@@ -349,7 +351,8 @@ describe('a bridge does not forward', () => {
       rules.again { from = back, to = out }`,
     );
     await box.shows('bridges', /(mqtt +connected.*){2}/s);
-    await (await box.device()).publishAsync('out', '21', { qos: 1 });
+    const device = await box.device();
+    await Promise.all(Array.from({ length: CIRCLING }, () => device.publishAsync('out', '21', { qos: 1 })));
     await box.shows('log', /MQB-LOOP/);
     // If a busy machine spoils the bridge's test for a loop, the next one follows a minute later.
     await expect
