@@ -93,6 +93,8 @@ async function bundled(entryPoints: Record<string, string>, plugins: Plugin[]): 
     metafile: true,
     absWorkingDir: root,
   });
+  // Ending esbuild's process frees its memory for the next step.
+  await stop();
   return Object.keys(metafile.inputs);
 }
 
@@ -125,11 +127,11 @@ function listFiles(): void {
 const isWhole = !process.argv.includes('--no-types');
 try {
   if (isWhole) writeDeclarations(root, path.join(fresh, 'types'));
+  // esbuild is written in Go, whose heap otherwise grows to twice its content.
+  process.env.GOGC ??= '50';
   const inputs = await bundle();
   chmodSync(path.join(fresh, 'main.js'), 0o755);
   inputs.push(...(await buildPages(path.join(out, 'web'))));
-  // Ending esbuild's process frees its memory for the site.
-  await stop();
   inputs.push(...(await buildSite(path.join(out, 'docs'))));
   writeEditorFiles(fresh);
   writeNotices(fresh, version, bundledPackages(inputs, root));
