@@ -13,6 +13,8 @@ const SOURCES = [
   ...['scripts/site/*.css', 'scripts/site/*.js'],
   ...['**/*.tsx', '**/*.css', 'icon.svg', 'index.html', 'tsconfig.json'].map((name) => `src/console/web/${name}`),
 ];
+/** buildah does not look for a pattern's files in an excluded folder, so only the files of these are excluded. */
+const FOLDERS = ['!scripts', 'scripts/**/*.*', '!src', 'src/**/*.*'];
 
 function tracked(folder: string): string[] {
   if (!existsSync(path.join(root, '.git'))) return shippedFiles(folder);
@@ -37,4 +39,4 @@ for (const folder of ['docs', 'etc']) {
   context.push(...[LIST, ...names].map((name) => `${folder}/${name}`));
 }
 const head = '# Only these files enter the build of an image. Written by `make docs`.';
-update('.dockerignore', `${[head, '*', ...context.map((name) => `!${name}`)].join('\n')}\n`);
+update('.dockerignore', `${[head, '*', ...FOLDERS, ...context.map((name) => `!${name}`)].join('\n')}\n`);

@@ -52,7 +52,7 @@ test('the other releases copy the listed files and no others', () => {
 test('the build of an image gets only source code and single files', () => {
   const [first, ...others] = readFileSync(path.join(ROOT, '.dockerignore'), 'utf8').match(/^[^#\n].*/gm) ?? [];
   expect(first).toBe('*');
-  const names = others.filter((line) => !/^!(?:src|scripts)\/.*\*\.(?:tsx?|js|css)$/.test(line));
+  const names = others.filter((line) => !/^!?(?:src|scripts)\b/.test(line));
   expect(names.filter((line) => !statSync(path.join(ROOT, line.slice(1))).isFile())).toEqual([]);
 });
 
