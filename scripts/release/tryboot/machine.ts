@@ -54,8 +54,10 @@ export class EmulatedBox {
     return this.until(`"${text}"`, () => this.lines.some((line) => line.endsWith(`tryboot: ${text}`)));
   }
 
-  pressEnter(): void {
-    this.qemu.stdin.write('\n');
+  /** Runs a function of steps.sh. */
+  run(step: string): Promise<void> {
+    this.qemu.stdin.write(`${step}\n`);
+    return this.says(`done: ${step}`);
   }
 
   plugIn(): void {

@@ -1,20 +1,20 @@
 // The world around the emulated box: a device, a hub, the cable and the power. Started by tryboot.sh in a network of
 // its own, with the emulator's command after "--". Every reading that the box has acknowledged must reach the hub.
-//   --cuts 3                 the number of power cuts
-//   --sync ack               persistence.sync of the box; with "off", the run must fail
-//   --parts service,leak     what steps.sh tests besides; "none" for neither
+//   --cuts 3                       the number of power cuts
+//   --parts service,leak,control   what is tested besides, or "none": the life cycle under systemd, processes that
+//                                  leak memory, and one more cut with a store that does not sync, which must lose some
 import { createServer } from 'node:net';
 import { parseArgs } from 'node:util';
 import { Aedes } from 'aedes';
 import { connect, type MqttClient } from 'mqtt';
 import { DEVICE_PORT, EmulatedBox } from './machine.ts';
 
+const PARTS = ['service', 'leak', 'control'];
 const { values, positionals: emulator } = parseArgs({
   allowPositionals: true,
   options: {
     cuts: { type: 'string', default: '3' },
-    sync: { type: 'string', default: 'ack' },
-    parts: { type: 'string', default: 'service,leak' },
+    parts: { type: 'string', default: PARTS.join() },
   },
 });
 /** A cut comes once the hub has this many results of that boot. */
@@ -33,8 +33,13 @@ async function startHub(): Promise<void> {
   createServer((socket) => hub.handle(socket)).listen(1883, '127.0.0.1');
 }
 
-async function boot(): Promise<{ box: EmulatedBox; device: MqttClient }> {
-  const box = await EmulatedBox.boot(emulator, [`SYNC=${values.sync}`, `PARTS=${values.parts}`]);
+interface BootedPlant {
+  readonly box: EmulatedBox;
+  readonly device: MqttClient;
+}
+
+async function boot(): Promise<BootedPlant> {
+  const box = await EmulatedBox.boot(emulator, [`PARTS=${values.parts}`]);
   await box.says('waiting for the cable');
   box.plugIn();
   const device = connect(`mqtt://127.0.0.1:${DEVICE_PORT}`, { keepalive: 0, connectTimeout: 10_000 });
@@ -44,8 +49,7 @@ async function boot(): Promise<{ box: EmulatedBox; device: MqttClient }> {
   return { box, device };
 }
 
-async function feedAndCut(cut: number): Promise<void> {
-  const { box, device } = await boot();
+async function feedAndCut({ box, device }: BootedPlant, cut: number): Promise<void> {
   const sent: string[] = [];
   await box.until('results at the hub', () => {
     const underWay = sent.filter((reading) => !arrived.has(reading));
@@ -61,27 +65,38 @@ async function feedAndCut(cut: number): Promise<void> {
   say(`power cut ${cut}: ${acknowledged.size} readings acknowledged, ${missing().length} of them not yet at the hub`);
 }
 
-async function findAll(): Promise<void> {
-  const { box, device } = await boot();
+async function countLost({ box, device }: BootedPlant): Promise<number> {
   // With one worker, both queues keep their order, so nothing comes after this reading.
-  device.publish('reading', 'last', { qos: 1 });
-  await box.until('the last result', () => arrived.has('last'));
-  const lost = missing();
-  if (lost.length > 0) throw new Error(`${lost.length} of ${acknowledged.size} acknowledged readings are lost`);
-  say(`ok: all ${acknowledged.size} acknowledged readings reached the hub`);
-  device.end(true);
-  box.pressEnter();
-  await box.says('all passed');
+  const last = `after ${acknowledged.size}`;
+  device.publish('reading', last, { qos: 1 });
+  await box.until('the last result', () => arrived.has(last));
+  say(`${missing().length} of ${acknowledged.size} acknowledged readings are lost`);
+  return missing().length;
+}
+
+async function main(): Promise<void> {
+  const [cuts, parts] = [Number(values.cuts), values.parts === 'none' ? [] : values.parts.split(',')];
+  if (!Number.isInteger(cuts) || cuts < 1) throw new Error('--cuts must be 1 or more');
+  if (parts.some((part) => !PARTS.includes(part))) throw new Error(`--parts takes none, or some of ${PARTS}`);
+  await startHub();
+  for (let cut = 1; cut <= cuts; cut++) await feedAndCut(await boot(), cut);
+  let plant = await boot();
+  if ((await countLost(plant)) > 0) throw new Error(`lost: ${missing().join(' ')}`);
+  if (parts.includes('service')) await plant.box.run('upgrade');
+  if (parts.includes('control')) {
+    await plant.box.run('stop_syncing');
+    await feedAndCut(plant, cuts + 1);
+    plant = await boot();
+    if ((await countLost(plant)) === 0) throw new Error('nothing is lost even without syncing, so cuts prove nothing');
+    say('ok: a store that does not sync is found out');
+  }
+  if (parts.includes('service')) await plant.box.run('purge');
 }
 
 process.on('SIGTERM', () => process.exit(1));
 try {
-  if (!/^[1-9]\d*$/.test(values.cuts)) throw new Error('--cuts must be 1 or more');
-  if (!/^(?:none|service|leak)(?:,(?:service|leak))?$/.test(values.parts))
-    throw new Error('--parts must be service, leak, both or none');
-  await startHub();
-  for (let cut = 1; cut <= Number(values.cuts); cut++) await feedAndCut(cut);
-  await findAll();
+  await main();
+  say('all passed');
   process.exit(0);
 } catch (error) {
   say(`FAILED: ${(error as Error).message}`);

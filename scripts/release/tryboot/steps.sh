@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What the emulated box does at each boot, which begins with the cable out. run.ts sets SYNC and PARTS.
+# What the emulated box does at each boot, which begins with the cable out. run.ts sets PARTS.
 # Do not run it anywhere else: it uses up the memory and purges the package.
 set -eu
 say() { echo "tryboot: $*"; }
@@ -77,7 +77,7 @@ leak() {
   say "it holds $(awk '/^RssAnon/ { print $2 }' "/proc/$pid/status") kB"
 }
 
-upgrade_and_purge() {
+upgrade() {
   pid=$(shown MainPID)
   dpkg -i /opt/t.deb >/dev/null
   await replaced "$pid"
@@ -92,6 +92,15 @@ upgrade_and_purge() {
   sed -i '$d' $conf
   systemctl start tidegate
   await logged GW-READY
+}
+
+stop_syncing() {
+  echo 'persistence.sync = off' >>$conf
+  systemctl restart tidegate
+  sync
+}
+
+purge() {
   pid=$(shown MainPID)
   dpkg --purge tidegate >/dev/null
   expect "a purge leaves no process or folder" "$(ls -d "/proc/$pid" /{etc,run,var/lib,var/log}/tidegate 2>/dev/null)" ""
@@ -104,7 +113,7 @@ if [ ! -e $conf ]; then
   timeout 1800 dpkg -i /opt/t.deb >/dev/null || failed "the install"
   [[ $PARTS != *service* ]] || life_cycle
   sed -i '/^listeners/d' $conf
-  { cat /opt/plant.conf; echo "persistence.sync = $SYNC"; } >>$conf
+  cat /opt/plant.conf >>$conf
   systemctl restart tidegate || failed "the start with plant.conf"
   [[ $PARTS != *leak* ]] || leak
   sync
@@ -118,7 +127,7 @@ await systemctl --quiet is-active tidegate
 ! grep -qF 10.0.2.15 /proc/net/fib_trie || failed "the box has its address without a cable"
 expect "a worker answers with the cable out" "$(mosquitto_rr -h 127.0.0.1 -t ping -e pong -m here -W 600)" here
 say "waiting for the cable"
-# The power is cut here, except in the last boot.
-read -r
-[[ $PARTS != *service* ]] || upgrade_and_purge
-say "all passed"
+while read -r step; do
+  "$step"
+  say "done: $step"
+done
