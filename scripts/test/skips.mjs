@@ -62,7 +62,12 @@ for (const suite of report.testResults) {
   for (const test of suite.assertionResults) {
     if (!['skipped', 'pending', 'todo', 'disabled'].includes(test.status)) continue;
     const where = suite.name.replace(`${process.cwd()}/`, '');
-    const verdict = judge([...test.ancestorTitles, test.title]);
+    // test/harness/system.ts has found that the system lacks something. CI's machine must not.
+    const lacks = test.meta?.lacks;
+    const verdict =
+      lacks === undefined
+        ? judge([...test.ancestorTitles, test.title])
+        : { reason: `needs ${lacks}`, holds: mode !== '--strict', brings: '' };
     const key = `${where}\0${verdict.reason}`;
     const row = rows.get(key) ?? { where, count: 0, ...verdict };
     row.count++;

@@ -37,7 +37,7 @@ describe('LineWriter', () => {
     writer.end();
   });
 
-  it.skipIf(!existsSync('/dev/full'))('returns from a flush to a full disk, and says so once', () => {
+  it.skipIf(!existsSync('/dev/full'))('returns from a flush to a full disk, and says so once (needs /dev/full)', () => {
     const told: string[] = [];
     const writer = new LineWriter(openSync('/dev/full', 'w'), 1000, (text) => told.push(text));
     writer.write('one\n');

@@ -71,7 +71,7 @@ describe('a log file', () => {
     log.close();
   });
 
-  it.skipIf(!existsSync('/dev/full'))('counts each line that a full disk refuses', async () => {
+  it.skipIf(!existsSync('/dev/full'))('counts each line that a full disk refuses (needs /dev/full)', async () => {
     const lost = { value: 0 };
     const log = new LogFile('/dev/full', { size: 0, count: 1 }, () => {}, lost);
     log.open();

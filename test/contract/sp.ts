@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Protocol, SpDriver, SpOptions, SpSocket } from '../../src/sp/sp.ts';
 import { SP_DEFAULTS, sendText, Watch } from '../harness/sp-sockets.ts';
+import { needs } from '../harness/system.ts';
 
 export type Ability = 'pair1' | 'abstract' | 'pipes' | 'burst';
 
@@ -105,6 +106,7 @@ export function spContract(contract: SpContract): void {
       });
     }
     able('abstract', 'pub0 sends to sub0 over abstract', async () => {
+      await needs('Linux and koffi');
       const [pub, sub] = await pair('pub0', 'sub0', 'abstract');
       expect(await deliver(pub, sub, ['x'])).toEqual(['x']);
     });

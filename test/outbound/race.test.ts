@@ -7,6 +7,7 @@ import { lastAddresses, lookupHost } from '../../src/outbound/lookup.ts';
 import { dial } from '../../src/transport/dial.ts';
 import { onLoopback } from '../harness/loopback.ts';
 import { freePort } from '../harness/port.ts';
+import { needs } from '../harness/system.ts';
 
 vi.mock('../../src/outbound/lookup.ts');
 vi.mocked(lastAddresses).mockReturnValue([]);
@@ -57,6 +58,7 @@ describe('a dial by name', () => {
   });
 
   it('takes a later address while the first does not answer', async () => {
+    await needs('127.0.0.2');
     const { port } = await slowServer();
     await onLoopback(createServer(), '127.0.0.2', port);
     resolveTo('127.0.0.1', '127.0.0.3', '127.0.0.2');

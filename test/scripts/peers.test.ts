@@ -8,11 +8,12 @@ const WANTS = 'etc/systemd/system/multi-user.target.wants';
 const STAND_INS = {
   id: 'echo 0',
   dpkg: '',
+  timeout: 'shift; exec "$@"',
   'apt-get': `for link in ${WANTS}/epmd.socket etc/rc2.d/S01prometheus; do ln -sf unit $link; done; usr/sbin/policy-rc.d
     echo "policy $?"`,
   'update-rc.d': 'echo "$@"',
 };
-const TOOLS = ['bash', 'chmod', 'comm', 'dirname', 'find', 'ln', 'rm', 'sort', 'timeout'];
+const TOOLS = ['bash', 'chmod', 'comm', 'dirname', 'find', 'ln', 'rm', 'sort'];
 
 test('it names the packages, starts no service, and disables only those that it has brought', () => {
   const root = folder({});

@@ -13,9 +13,14 @@ beforeAll(() => {
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 /** The output and exit code for one skipped test in groups with these titles. */
-function run(names: readonly string[], strict = true, PATH = process.env.PATH): { text: string; code: number | null } {
+function run(
+  names: readonly string[],
+  strict = true,
+  PATH = process.env.PATH,
+  meta = {},
+): { text: string; code: number | null } {
   const file = path.join(folder, 'report.json');
-  const test = { status: 'skipped', title: names.at(-1), ancestorTitles: names.slice(0, -1) };
+  const test = { status: 'skipped', title: names.at(-1), ancestorTitles: names.slice(0, -1), meta };
   writeFileSync(file, JSON.stringify({ testResults: [{ name: 'test/a.test.ts', assertionResults: [test] }] }));
   const words = [SCRIPT, file, ...(strict ? ['--strict'] : [])];
   const { stdout, status } = spawnSync(process.execPath, words, { encoding: 'utf8', env: { ...process.env, PATH } });
@@ -25,6 +30,12 @@ function run(names: readonly string[], strict = true, PATH = process.env.PATH): 
 it('a skip without a reason fails a strict run, and no other', () => {
   expect(run(['a test'])).toMatchObject({ code: 1, text: expect.stringContaining('no reason given') });
   expect(run(['a test'], false).code).toBe(0);
+});
+
+it('what the system lacks is named, and fails a strict run', () => {
+  const lacking = (strict: boolean) => run(['a test (tcp)'], strict, undefined, { lacks: 'sock_diag' });
+  expect(lacking(false)).toEqual({ code: 0, text: expect.stringMatching(/: needs sock_diag$/m) });
+  expect(lacking(true).code).toBe(1);
 });
 
 it('a reason in the title of a group applies to its tests', () => {

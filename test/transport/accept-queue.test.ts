@@ -7,6 +7,7 @@ import { onlyConnects } from '../../src/mqtt/codec/hint.ts';
 import { AcceptQueue, type PortUser, SOCKET_OPTIONS } from '../../src/transport/accept-queue.ts';
 import { Acceptor } from '../../src/transport/acceptor.ts';
 import { descriptorOf } from '../../src/transport/socket.ts';
+import { needs } from '../harness/system.ts';
 
 const COUNT = 60;
 const ALL = Array.from({ length: COUNT }, (_, n) => n);
@@ -85,8 +86,9 @@ test('no later connection overtakes a peer that has left at once, however long t
   expect(served.filter((n, i) => hangsUp(n) && Math.max(...served.slice(0, i)) > n)).toEqual([]);
 });
 
-test('the kernel probes a connection only once it is served', async ({ skip }) => {
-  const libc = optionalLibc() ?? skip('needs koffi');
+test('the kernel probes a connection only once it is served', async () => {
+  await needs('Linux and koffi');
+  const libc = optionalLibc() ?? expect.unreachable();
   const limits = { maxConnections: 0, handshakeTimeoutMs: 1000, proxyProtocol: false };
   const acceptor = new Acceptor({ ...limits, reject: () => {}, onSocket: () => {} });
   const { arrivals, bound, user } = await acceptor.bind({ host: '127.0.0.1', port: 0 });

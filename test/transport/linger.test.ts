@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { LINGER_MS, peerOf, StreamConnection } from '../../src/transport/stream.ts';
+import { needs } from '../harness/system.ts';
 
 const HOUR_MS = 3_600_000;
 
@@ -19,14 +20,16 @@ test.concurrent.for([
 ] as const)(
   'over %s, to a peer that sends %s, %i unread bytes keep the socket open: %s',
   { timeout: 30_000 },
-  async ([kind, input, bytes, waits], { onTestFinished }) => {
+  async ([kind, input, bytes, waits], context) => {
+    if (input !== 'nothing') await needs('sock_diag', context);
+    else if (kind === 'tcp') await needs('Linux and koffi', context);
     const server = createServer({ allowHalfOpen: true, pauseOnConnect: true });
     const path = `${tmpdir()}/${randomUUID()}`;
     await once(kind === 'tcp' ? server.listen(0, '127.0.0.1') : server.listen(path), 'listening');
     const where = kind === 'tcp' ? { host: '127.0.0.1', port: (server.address() as AddressInfo).port } : { path };
     const socket = connect({ ...where, allowHalfOpen: true });
     const [[peer]]: Socket[][] = await Promise.all([once(server, 'connection'), once(socket, 'connect')]);
-    onTestFinished(() => void [peer.destroy(), socket.destroy(), server.close()]);
+    context.onTestFinished(() => void [peer.destroy(), socket.destroy(), server.close()]);
     const connection = new StreamConnection(kind, socket, peerOf(socket));
     const closed = new Promise((resolve) => connection.onClose(resolve));
     connection.liftSendLimit(input);

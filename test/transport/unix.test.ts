@@ -233,7 +233,7 @@ describe('listenUnix', () => {
   });
 });
 
-describe.runIf(process.platform === 'linux')('listenUnix with an abstract name', () => {
+describe.runIf(process.platform === 'linux')('listenUnix with an abstract name (needs Linux)', () => {
   const name = `\0tidegate-unix-${process.pid}`;
 
   it('shows the name with an at sign and leaves no file', async () => {

@@ -4,6 +4,7 @@ import { ProcessMetrics, residentBytes } from '../../../src/admin/metrics/proces
 import { renderMetrics } from '../../../src/admin/metrics/prometheus.ts';
 import { Metrics } from '../../../src/base/metrics.ts';
 import { FakeClock } from '../../harness/clock.ts';
+import { needs } from '../../harness/system.ts';
 
 afterEach(() => {
   vi.restoreAllMocks();
@@ -30,6 +31,7 @@ test('metrics are rendered without a descriptor left', async () => {
 });
 
 test('the metrics say which version runs on which Node.js, and how many descriptors it may open', async () => {
+  await needs('/proc');
   const metrics = new Metrics();
   const shown = new ProcessMetrics(metrics, new FakeClock(), '1.2.3');
   await shown.start();

@@ -16,6 +16,7 @@ import { PUBLISH } from '../../../src/mqtt/packet-type.ts';
 import { timeIn } from '../../../src/mqtt/time-property.ts';
 import * as arbitrary from '../../harness/arbitrary.ts';
 import { Conditions } from '../../harness/conditions.ts';
+import { needs } from '../../harness/system.ts';
 
 const folder = mkdtempSync(path.join(os.tmpdir(), 'json-'));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -276,6 +277,8 @@ test.each([
   ['timestamps', 'timestamps = true'],
   ['batches', 'batch { topic = "batches/a", max_delay = 0 }'],
 ])('a retained value that is sent again keeps its time, or has none: %s', async (name, keys) => {
+  // Elsewhere, uptime has whole seconds, so a restart may shift stored times by up to one.
+  await needs('/proc');
   const bridge = (name: string, { gateway }: Box, rules: string): string =>
     `bridges.mqtt.${name} { server = "mqtt-tcp://127.0.0.1:${gateway.addresses[0].port}", proto_ver = 5, ${rules} }`;
   const remote = await start('');

@@ -7,6 +7,7 @@ import { checkPorts } from '../../../src/cli/doctor/ports.ts';
 import { loadConfig } from '../../../src/config/load.ts';
 import { folder } from '../../harness/config-files.ts';
 import { testGateway } from '../../harness/gateway.ts';
+import { needs } from '../../harness/system.ts';
 
 const NOBODY = 65_534;
 
@@ -34,6 +35,7 @@ describe.each([
   });
 
   test('the socket of the running gateway passes, and that of another program does not', async () => {
+    await needs('/proc');
     const dir = folder({});
     const running = await testGateway(confOf(`${dir}/own`));
     onTestFinished(() => running.stop());

@@ -7,6 +7,7 @@ import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 import { freePort } from '../../harness/port.ts';
 import { Random } from '../../harness/random.ts';
 import { rounds } from '../../harness/rounds.ts';
+import { needs } from '../../harness/system.ts';
 import { CHOICES, type Observed, Plant, type Settings } from './plant.ts';
 
 const FIRST_SEED = Number(process.env.SEED ?? 1);
@@ -69,6 +70,7 @@ test.for([...new Set([SIZES_SEED, ...Array.from({ length: PLANTS }, (_, i) => FI
       const change = Object.fromEntries(parts.map((part) => [part, random.pick(CHOICES[part])]));
       const story = JSON.stringify({ step, settings, change, actors: plant.actors }, null, 1);
       settings = { ...settings, ...change };
+      if (plant.conf(settings).includes('127.0.0.2')) await needs('127.0.0.2');
       const dry = await plant.site.reload(plant.conf(settings), { dryRun: true });
       expect([dry, await plant.site.gateway.reload({})], story).toMatchObject([{ ok: true }, { ok: true }]);
       const cuts = (dry.ok ? dry.report?.cuts : []) as CutJson[];

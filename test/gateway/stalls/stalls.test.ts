@@ -15,6 +15,7 @@ import { descriptorOf } from '../../../src/transport/socket.ts';
 import { testGateway } from '../../harness/gateway.ts';
 import { fakeIo } from '../../harness/io.ts';
 import { HELLO } from '../../harness/raw-sp.ts';
+import { needs } from '../../harness/system.ts';
 import { CASES, PATIENT, StallRig, WORK } from './cases.ts';
 
 const hasIpv6 = Object.values(networkInterfaces()).some((list) => list?.some(({ address }) => address === '::1'));
@@ -32,7 +33,8 @@ function logged({ site }: StallRig): string[] {
   return site.logged.flatMap(({ id, fields }) => (/^GW-(STALLED|MOVING)/.test(id) ? `${id} ${fields?.part}` : []));
 }
 
-test.for(CASES)('$name is reported and then cleared', SLOW, async ({ part, seconds, stall }) => {
+test.for(CASES)('$name is reported and then cleared', SLOW, async ({ name, part, seconds, stall }) => {
+  if (/^a peer of \w+ that does not read$/.test(name)) await needs('sock_diag');
   const rig = new StallRig();
   const mend = await stall(rig);
   const metric = () => rig.site.gateway.metrics.value('tidegate_stalled', { component: part });
@@ -110,6 +112,7 @@ describe('a process that works slowly through its spool', SLOW, () => {
   test.for(['ipc', '127.0.0.1', ...(hasIpv6 ? ['::1'] : [])])(
     'on %s is stalled only if it stops reading',
     async (host) => {
+      await needs('sock_diag');
       const rig = new StallRig();
       const read = await slowPeer(rig, host === 'ipc' ? { path: `${rig.site.folder}/b` } : { host, port: 0 });
       for (let i = 0; i < 5; i++) await rig.pass(25).then(read);
