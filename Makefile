@@ -184,6 +184,9 @@ bench-queue: setup build ## fill, kill and drain stored queues; COMMIT=... measu
 bench-backlog: setup ## what a drop costs a full backlog, with 10 topics and with 10,000
 	npx tsx test/bench/backlog.ts
 
+bench-sockets: setup peers build ## compare tidegate/nng with the package nanomsg and pynng
+	npx tsx test/bench/sockets/run.ts $(BENCH)
+
 bench-check: setup build ## fail if this tree is slower than COMMIT=..., e.g. the last release
 	npx tsx test/bench/check.ts $(COMMIT) $(BENCH)
 

@@ -48,6 +48,7 @@ function entryPoints(): Record<string, string> {
     main: path.join(root, 'src/main.ts'),
     index: path.join(root, 'src/library/library.ts'),
     aedes: path.join(root, 'src/library/aedes/aedes.ts'),
+    nng: path.join(root, 'src/library/nng/nng.ts'),
   };
   for (const file of sourcesOf(path.join(root, 'src'))) {
     if (path.basename(file) !== 'worker.ts') continue;
@@ -59,10 +60,10 @@ function entryPoints(): Record<string, string> {
 
 /** Returns the input files of the bundles. */
 async function bundle(): Promise<string[]> {
-  const { main, index, aedes, ...workers } = entryPoints();
-  // Each worker is one self-contained file, so that it loads no code that only the gateway needs.
+  const { main, index, aedes, ...apart } = entryPoints();
+  // The workers and `tidegate/nng` are bundled apart, so that they load no code that only the gateway needs.
   const inputs: string[] = [];
-  for (const [name, file] of Object.entries(workers)) inputs.push(...(await bundled({ [name]: file }, [lazyBuiltins])));
+  for (const [name, file] of Object.entries(apart)) inputs.push(...(await bundled({ [name]: file }, [lazyBuiltins])));
   inputs.push(...(await bundled({ run: CORE }, [lazyBuiltins, oneCore])));
   inputs.push(...(await bundled({ main, index, aedes }, [lazyBuiltins, coreApart('./run.js')])));
   return [...new Set(inputs)];

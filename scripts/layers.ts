@@ -216,7 +216,7 @@ class Check {
   }
 
   private barrels(module: Module): void {
-    if (module.file === 'library/library.ts') return;
+    if (['library/library.ts', 'library/nng/nng.ts'].includes(module.file)) return;
     const folder = layerOf(module.file);
     for (const node of module.body) {
       if (node.type === 'ExportDefaultDeclaration') this.add(module, node.start, 'has a default export');

@@ -10,6 +10,7 @@ export const HEAVY: readonly string[] = [
   'test/config/text/hocon.test.ts',
   'test/e2e/{conversations,nng-backpressure,orderly-stop,overload}.test.ts',
   'test/gateway/trials/model.test.ts',
+  'test/library/nng/samples.test.ts',
   'test/mqtt/codec/roundtrip.test.ts',
   'test/queue/{dispatcher,shelf}.test.ts',
   'test/scripts/make-options.test.ts',

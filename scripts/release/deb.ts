@@ -108,7 +108,7 @@ function put(folder: string, name: string, content: string | Buffer, mode = 0o64
 
 async function fill(tree: string, target: Target): Promise<void> {
   const lib = 'usr/lib/tidegate';
-  copyShipped(path.join(root, 'dist'), path.join(tree, lib, 'dist'), (name) => !name.startsWith('types/'));
+  copyShipped(path.join(root, 'dist'), path.join(tree, lib, 'dist'));
   const main = path.join(tree, lib, 'dist/main.js');
   writeFileSync(main, readFileSync(main, 'utf8').replace(/^#!.*\n/, ''));
   chmodSync(main, 0o644);

@@ -3,11 +3,22 @@
 // whose examples run as tests.
 //
 // Map (made by `make docs`):
-//   handler-acks.ts  Ties the acknowledgement of a message to the outcome of a subscriber's handler, for a limited time
+//   gateway-socket.ts  What gateway.socket() returns
+//   handler-acks.ts    Ties the acknowledgement of a message to the outcome of a subscriber's handler
+//   inproc.ts          The inproc:// names of the sockets of `tidegate/nng`
 // aedes/
 //   aedes.ts   An aedes-compatible API on top of an in-process gateway
 //   client.ts  The aedes-compatible client object
 //   types.ts   aedes-compatible types and the supported aedes options
+// nng/
+//   frames.ts  Frames as a program sees them: text or bytes going out, and a Buffer of its own coming in
+//   inbox.ts   What has arrived and the program has not taken yet
+//   nng.ts     The entry point `tidegate/nng`: NNG sockets for Node.js programs
+//   outbox.ts  Gives a program's frames to the socket in their order, and keeps those that it does not take yet
+//   peers.ts   Opens the driver's socket for one address, and follows its peers
+//   socket.ts  The one class behind all socket types of types.ts, which documents its calls
+//   types.ts   The public types of `tidegate/nng`
+//   waits.ts   The calls of a program that wait for something, in their order
 
 import { isIP } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -29,7 +40,9 @@ import { isTopicFilter, isTopicName } from '../mqtt/topic.ts';
 import type { Overflow, Protocol, SpSocket } from '../sp/sp.ts';
 import { DuplexConnection } from '../transport/duplex.ts';
 import type { Bound } from '../transport/transport.ts';
+import { forPrograms, type GatewaySocket } from './gateway-socket.ts';
 import { HandlerAcks } from './handler-acks.ts';
+import { processNetwork } from './inproc.ts';
 
 export type { AuthHooks, HookAnswer, HookClient, RefusalCode } from '../auth/hooks.ts';
 export { GatewayError } from '../base/errors.ts';
@@ -135,9 +148,11 @@ export class EmbeddedGateway {
 
   /** Opens listeners and bridges. Rejects with GatewayError when an address is in use or a file cannot be read. */
   async start(): Promise<void> {
+    this.gateway.network.link(processNetwork(), true);
     try {
       await this.gateway.start();
     } catch (error) {
+      this.gateway.network.link(processNetwork(), false);
       await this.gateway.stop(0);
       throw error;
     }
@@ -163,6 +178,7 @@ export class EmbeddedGateway {
     await stopAll(sockets);
     this.sockets.clear();
     await this.gateway.stop(deadlineMs);
+    this.gateway.network.link(processNetwork(), false);
   }
 
   /**
@@ -280,9 +296,9 @@ export class EmbeddedGateway {
 
   /**
    * Opens a Scalability Protocols socket that shares inproc:// names with the bridges. While it listens or dials, it
-   * keeps the process running. Stops with the gateway.
+   * keeps the process running. Stops with the gateway. The sockets of `tidegate/nng` are easier to use.
    */
-  socket(protocol: Protocol, options: SpSocketOptions = {}): SpSocket {
+  socket(protocol: Protocol, options: SpSocketOptions = {}): GatewaySocket {
     const socket = this.gateway.native.open(protocol, {
       sendBuffer: options.sendBuffer ?? SEND_BUFFER,
       overflow: options.overflow ?? 'drop_oldest',
@@ -295,7 +311,7 @@ export class EmbeddedGateway {
       tlsClient: null,
     });
     this.sockets.add(socket);
-    return socket;
+    return forPrograms(socket);
   }
 
   /** Applies the same back-pressure as for network clients. */

@@ -234,7 +234,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   /** The same for sendAhead(). */
   takesAhead(bytes: number): boolean {
     if ((this.queue.frames > 0 && !this.held) || this.withheld !== null) return false;
-    return this.unconfirmed() === 0 || this.hasRoom(bytes + this.overhead, 0);
+    // hasRoom() may empty the writer. No later event would then wake a sender whose frame is larger than the window.
+    return this.unconfirmed() === 0 || this.hasRoom(bytes + this.overhead, 0) || this.unconfirmed() === 0;
   }
 
   hold(held: boolean): void {

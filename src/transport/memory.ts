@@ -245,7 +245,14 @@ interface Place {
 /** The named endpoints of one process or test, for listening and dialing. */
 export class MemoryNetwork {
   private readonly places = new Map<string, Place>();
+  private readonly linked = new Set<MemoryNetwork>();
   private count = 0;
+
+  /** While two networks are linked, each also dials the names of the other. */
+  link(other: MemoryNetwork, isLinked: boolean): void {
+    this.linked[isLinked ? 'add' : 'delete'](other);
+    other.linked[isLinked ? 'add' : 'delete'](this);
+  }
 
   /** Claims the name; false if it is in use. */
   open(name: string, options: ListenerOptions): boolean {
@@ -260,7 +267,7 @@ export class MemoryNetwork {
 
   /** Connects to a name; throws TRANSPORT-DIAL when nothing listens there. */
   dial(name: string): Connection {
-    const place = this.places.get(name);
+    const place = [this, ...this.linked].find(({ places }) => places.has(name))?.places.get(name);
     if (place === undefined) throw new GatewayError('TRANSPORT-DIAL', `memory:${name}: nothing listens there`);
     const near = new MemoryConnection(`memory:${++this.count}`, `memory:${name}`, 0);
     const far = new MemoryConnection(near.remote, near.local, 0);

@@ -8,6 +8,7 @@ import mqtt from 'mqtt';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Aedes } from '../../src/library/aedes/aedes.ts';
 import { createGateway, type EmbeddedGateway, GatewayError } from '../../src/library/library.ts';
+import { dial } from '../../src/library/nng/nng.ts';
 
 const page = readFileSync(new URL('../../docs/guides/embedding.md', import.meta.url), 'utf8');
 const examples = [...page.matchAll(/```js\n([\s\S]*?)```/g)].map((match) => match[1]);
@@ -25,7 +26,7 @@ async function run(example: string): Promise<string[]> {
     servers.push(net.createServer(handle));
     return servers[servers.length - 1];
   };
-  const given = { createGateway, mqtt, console, Buffer, Aedes, net, createServer };
+  const given = { createGateway, dial, mqtt, console, Buffer, Aedes, net, createServer };
   await new AsyncFunction(...Object.keys(given), body)(...Object.values(given));
   for (const server of servers) if (server.listening) await once(server, 'close');
   return printed;

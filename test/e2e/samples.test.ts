@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { PROBATION_MS } from '../../src/bridge/nng/link.ts';
 import { DRAFTS } from '../../src/cli/init/drafts.ts';
-import { LANGUAGES, SampleSite, sampleText } from '../harness/samples.ts';
+import { hasNanomsg, LANGUAGES, SampleSite, sampleText } from '../harness/samples.ts';
 import { benchLimit } from '../harness/timing.ts';
 
 const SOON = { interval: 20 };
@@ -38,6 +38,14 @@ for (const { extension, needs, missing } of LANGUAGES)
       });
     });
   });
+
+test.skipIf(!hasNanomsg())('the subscriber prints a message (needs the package nanomsg)', async () => {
+  const site = await siteOf('pubsub');
+  const subscriber = site.run('pubsub/subscriber-nanomsg.mjs');
+  await expect.poll(() => site.gateway.gateway.bridges.get('pub', 'local')?.peers.length, SOON).toBe(1);
+  await site.client.publishAsync('sensor/a4:c1/t', '#21.5');
+  await expect.poll(() => subscriber.lines, SOON).toEqual(['sensor/a4:c1/t #21.5']);
+});
 
 /** Forks fresh processes until 100 were in time. Each prints how long it took to subscribe, and how much it got. */
 const LATE_STARTERS = `

@@ -1,11 +1,12 @@
 // Runs the programs of etc/examples as they are, but for their addresses: Python with pynng, C with libnng, and
-// Node.js with the package nanomsg. What a test has started ends with that test.
+// TypeScript on `dist/nng.js`. What a test has started ends with that test.
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
+import { transformSync } from 'esbuild';
 import mqtt, { type MqttClient } from 'mqtt';
 import { onTestFinished } from 'vitest';
 import { type TestGateway, testGateway } from './gateway.ts';
@@ -18,7 +19,7 @@ export const PYTHON = [path.join(ROOT, '.python/bin/python'), 'python3'].find(
   (python) => spawnSync(python, ['-c', FINDS_MODULES]).status === 0,
 );
 
-function hasNanomsg(): boolean {
+export function hasNanomsg(): boolean {
   try {
     createRequire(import.meta.url).resolve('nanomsg');
     return true;
@@ -35,10 +36,15 @@ export const LANGUAGES = [
     needs: 'needs libnng and a compiler',
     missing: !existsSync('/usr/include/nng/nng.h') || spawnSync('gcc', ['--version']).status !== 0,
   },
-  { extension: 'mjs', needs: 'needs the package nanomsg', missing: !hasNanomsg() },
+  { extension: 'mts', needs: 'with tidegate/nng', missing: false },
 ] as const;
 
 export const sampleText = (name: string): string => readFileSync(path.join(ROOT, 'etc/examples', name), 'utf8');
+
+/** To be run in the checkout, where the package's name leads to its build. */
+export function typeScriptCommand(source: string): string[] {
+  return [process.execPath, '--input-type=module', '-e', transformSync(source, { loader: 'ts' }).code];
+}
 
 export interface SampleProcess {
   readonly child: ChildProcess;
@@ -100,7 +106,7 @@ export class SampleSite {
 
   private command(extension: string, source: string): string[] {
     if (extension === '.py') return [PYTHON ?? 'python3', '-c', source];
-    if (extension === '.mjs') return [process.execPath, '--input-type=module', '-e', source];
+    if (extension !== '.c') return typeScriptCommand(source);
     const program = path.join(mkdtempSync(`${this.folder}/`), 'sample');
     execFileSync('gcc', ['-Wall', '-Werror', '-o', program, '-x', 'c', '-', '-lnng'], { input: source });
     return [program];

@@ -1,7 +1,7 @@
 // Every way to install, outside the checkout and without a compiler. Each ends with the main job: MQTT to NNG and back,
 // and a message that survives a kill. The tests share one clone, so they run in order.
 import { spawnSync } from 'node:child_process';
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { connectAsync, type MqttClient } from 'mqtt';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
@@ -154,8 +154,17 @@ describe.skipIf(lacking !== '')(`installing${lacking}`, { timeout: PATIENCE_MS }
 
   test('a git URL, into a project', async () => {
     const folder = project('local');
-    await place.run(folder, 'npm', 'install', '--allow-git=root', `git+file://${place.repository}`);
+    await place.run(folder, 'npm', 'install', '--allow-git=root', `git+file://${place.repository}`, '@types/node@20');
     await commandDoesTheMainJob(path.join(folder, 'node_modules/.bin/tidegate'), 'local');
+  });
+
+  test.for(['archive', 'local'])('the TypeScript samples compile strictly in the project "%s"', async (name) => {
+    const folder = path.join(place.folder, name);
+    cpSync(path.join(folder, 'node_modules/tidegate/etc/examples'), `${folder}/examples`, { recursive: true });
+    const files = readdirSync(`${folder}/examples`, { recursive: true }).map((file) => `examples/${file}`);
+    const options = ['--strict', '--module', 'nodenext', ...files.filter((file) => file.endsWith('.mts'))];
+    expect(await place.run(folder, path.join(ROOT, 'node_modules/.bin/tsc'), ...options)).toBe('');
+    expect(await place.run(folder, 'node', 'examples/inproc/inproc.mjs')).toBe('result/kitchen 77\n');
   });
 
   test('a git URL, globally', async () => {

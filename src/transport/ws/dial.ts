@@ -36,7 +36,7 @@ export function openWebSocket(
     asked.on('response', ({ statusCode }) => {
       // This is how nng and Tidegate answer a dialer of the wrong socket type. Neither tells its own type.
       const hint = statusCode === 400 ? `; it may not speak ${options.subprotocol}` : '';
-      reject(new Error(`the server answered with HTTP status ${statusCode}${hint}`));
+      reject(Object.assign(new Error(`the server answered with HTTP status ${statusCode}${hint}`), { statusCode }));
     });
     asked.on('upgrade', (answer, _, head) => {
       if (head.length > 0) socket.unshift(head);

@@ -1,0 +1,37 @@
+// Frames as a program sees them: text or bytes going out, and a Buffer of its own coming in.
+import { copyBytes } from '../../base/bytes/writer.ts';
+
+export const NO_BYTES = new Uint8Array(0);
+/** No topic can contain it. */
+const DELIMITER = '#';
+
+export function bytesOf(data: Uint8Array | string): Uint8Array {
+  if (typeof data === 'string') return Buffer.from(data);
+  if (data instanceof Uint8Array) return data;
+  throw new TypeError(`a string or a Uint8Array expected, not ${data === null ? 'null' : typeof data}`);
+}
+
+export function copyOf(bytes: Uint8Array, start: number, end: number): Buffer {
+  const frame = Buffer.allocUnsafe(end - start);
+  copyBytes(bytes, start, frame, 0, end - start);
+  return frame;
+}
+
+/** Cuts a frame at the first `nng_delimiter`, and throws if there is none. The payload is a view of the frame. */
+export function splitFrame(frame: Uint8Array, delimiter: string = DELIMITER): { topic: string; payload: Buffer } {
+  const bytes = Buffer.from(frame.buffer, frame.byteOffset, frame.length);
+  const at = bytes.indexOf(delimiter);
+  if (at < 0 || delimiter === '') {
+    const [wanted, begins] = [delimiter, bytes.toString('utf8', 0, 40)].map((text) => JSON.stringify(text));
+    throw new RangeError(`the frame that begins with ${begins} has no ${wanted}: pass the rule's nng_delimiter`);
+  }
+  return { topic: bytes.toString('utf8', 0, at), payload: bytes.subarray(at + Buffer.byteLength(delimiter)) };
+}
+
+/** The frame for a rule with this `nng_delimiter`. Throws if the rule would end the topic too early. */
+export function joinFrame(topic: string, payload: Uint8Array | string, delimiter: string = DELIMITER): Buffer {
+  // With "/", a rule cuts behind its remote_topic, so the topic may have levels.
+  if (delimiter !== '/' && (topic + delimiter).indexOf(delimiter) < topic.length)
+    throw new RangeError(`the topic ${JSON.stringify(topic)} contains the delimiter ${JSON.stringify(delimiter)}`);
+  return Buffer.concat([Buffer.from(topic + delimiter), bytesOf(payload)]);
+}

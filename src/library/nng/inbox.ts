@@ -1,0 +1,59 @@
+// What has arrived and the program has not taken yet. While it is full, the socket is not read, so senders wait.
+import { Fifo } from '../../base/collections/fifo.ts';
+import type { SpSocket } from '../../sp/sp.ts';
+import { PendingCalls } from './waits.ts';
+
+/** It is small because the sender takes these frames for delivered. One more read can come on top. */
+const FULL_BYTES = 128 * 1024;
+/** The memory of a Buffer beside its bytes. */
+const ITEM_BYTES = 100;
+const DONE = { done: true, value: undefined } as const;
+
+export class FrameInbox<T extends { readonly length: number }> {
+  private readonly socket: SpSocket;
+  private readonly items = new Fifo<T>();
+  private readonly takers = new PendingCalls<IteratorResult<T, undefined>>();
+  private bytes = 0;
+  private state: 'reading' | 'paused' | 'ended' = 'reading';
+  private failure: Error | null = null;
+
+  constructor(socket: SpSocket) {
+    this.socket = socket;
+  }
+
+  put(value: T): void {
+    if (this.state === 'ended') return;
+    if (this.takers.size > 0) {
+      this.takers.first?.resolve({ done: false, value });
+      return;
+    }
+    this.items.push(value);
+    this.bytes += value.length + ITEM_BYTES;
+    if (this.bytes < FULL_BYTES || this.state === 'paused') return;
+    this.state = 'paused';
+    this.socket.pause();
+  }
+
+  next(signal?: AbortSignal): Promise<IteratorResult<T, undefined>> {
+    if (signal?.aborted) return Promise.reject(signal.reason);
+    const value = this.items.shift();
+    if (value === undefined) {
+      if (this.state !== 'ended') return this.takers.add(signal);
+      return this.failure === null ? Promise.resolve(DONE) : Promise.reject(this.failure);
+    }
+    this.bytes -= value.length + ITEM_BYTES;
+    if (this.state === 'paused' && this.bytes <= FULL_BYTES / 2) {
+      this.state = 'reading';
+      this.socket.resume();
+    }
+    return Promise.resolve({ done: false, value });
+  }
+
+  /** What has arrived can still be taken. */
+  end(failure: Error | null): void {
+    this.state = 'ended';
+    this.failure = failure;
+    if (failure === null) this.takers.resolveAll(DONE);
+    else this.takers.rejectAll(failure);
+  }
+}
