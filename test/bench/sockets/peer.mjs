@@ -38,8 +38,10 @@ if (library === 'tidegate/nng') {
   }
 } else if (library === 'nanomsg') {
   const socket = (await import('nanomsg')).default.socket(role, { rcvmaxsize: -1 });
+  // The package has no back-pressure, so its queue is refilled once in each round of the event loop.
   const flood = () => {
-    while (socket.write(frame));
+    while (socket.queue.length < 256) socket.send(frame);
+    setImmediate(flood);
   };
   socket[listens ? 'bind' : 'connect'](url);
   socket.on('data', (data) => {
@@ -47,8 +49,5 @@ if (library === 'tidegate/nng') {
     if (role !== 'pull') socket.send(data);
   });
   if (role === 'req') socket.send(frame);
-  if (role === 'push') {
-    socket.on('drain', flood);
-    flood();
-  }
+  if (role === 'push') flood();
 } else setInterval(() => {}, 60_000);

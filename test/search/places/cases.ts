@@ -93,7 +93,7 @@ export function nameOf({ kind, dials, place, manner, event, lacks, ...sizes }: P
   return [kind, `${dials} dials`, place, manner, event, `lacks ${lacks}`, ...more].join(', ');
 }
 
-/** What exception 17 of promises.md allows. */
+/** What may break where the gateway cannot see a peer read [exception 17]. */
 export function excused({ kind, dials, place, manner, event, lacks }: PlaceCase): Broken[] {
   const isHidden = place === 'machine' || (lacks === 'koffi' && place !== 'loopback');
   const isLeftBehind = manner === 'hung' ? !['outage', 'wait'].includes(event) : event === 'kill' && manner !== 'quick';
