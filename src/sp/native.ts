@@ -343,7 +343,8 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     if (at < 0) return;
     this.peers.splice(at, 1);
     const refusedBytes = reason === 'stopped' ? undefined : pipe.refusedBytes;
-    this.tell({ kind: 'pipe-down', pipe, reason, refusedBytes, ...(pipe.awaitsClose ? { closedFirst: true } : {}) });
+    const closedFirst = pipe.ending?.awaitsClose() === true;
+    this.tell({ kind: 'pipe-down', pipe, reason, refusedBytes, ...(closedFirst ? { closedFirst } : {}) });
     if (this.state === 'open') this.pattern.peerGone?.(pipe);
     // Its full queue may have been blocking sends to the others.
     this.pipeRoom();

@@ -21,6 +21,7 @@ import { FrameQueue, type FrameQueueUser, LOST } from './frame-queue.ts';
 import { MessageWriter } from './message-writer.ts';
 import { type PipeView, type Receipt, type SpPeer, UNLABELLED } from './pattern.ts';
 import { PendingOutput } from './pending-output.ts';
+import { PipeEnding } from './pipe-ending.ts';
 import type { Framing, PipeContext } from './pipe-owner.ts';
 import { PipeReader } from './pipe-reader.ts';
 import { Receipts } from './receipts.ts';
@@ -90,9 +91,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   private overTurn = -1;
   private overBytes = 0;
   private closing = '';
-  /** Set while a pair's peer works through our last frames. */
-  private hearsLastAnswers = false;
-  private graceMs: number | undefined;
+  /** Set by finish(). */
+  ending: PipeEnding | null = null;
   /** Whether writes are limited to FRAMES_PER_WRITE; null until one has more than a single frame. */
   private writesSmall: boolean | null = null;
   /** The largest message above the usual limit of peers, and when it was written. */
@@ -133,7 +133,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
 
   /** Whether incoming messages are still delivered. */
   get receiving(): boolean {
-    return (this.state === 'up' && this.closing === '') || this.hearsLastAnswers;
+    return (this.state === 'up' && this.closing === '') || this.ending?.hearsAnswers === true;
   }
 
   /** Bytes pending for this peer, excluding those the kernel has taken. */
@@ -149,13 +149,6 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   /** Whether the machine of another peer answers. */
   get hasStandIn(): boolean {
     return this.context.owner.peers.some((peer) => peer !== this && peer.reachable);
-  }
-
-  /** Whether an orderly end is waiting for the peer to show, by its own close, that it has read everything. */
-  get awaitsClose(): boolean {
-    const peer = this.graceMs !== undefined && this.dependsOnReading ? this.connection.peerState : undefined;
-    // What the library of a pair has read is not safe yet.
-    return this.messagesSent > 0 && peer?.hasClosed === false && (this.context.row.single || peer.unreadBytes() !== 0);
   }
 
   /** For a peer that has just left: the size of the message that it seems to have refused. SP has no way to say so. */
@@ -314,10 +307,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     if (this.state === 'greeting') this.destroy('stopped');
     if (this.state !== 'up') return;
     this.hurry(Number.POSITIVE_INFINITY);
-    this.graceMs = graceMs;
-    this.hearsLastAnswers = this.awaitsClose && this.context.row.single && !this.paused;
-    const answers = this.context.row.receives && this.messagesSent > 0;
-    this.connection.liftSendLimit?.(this.awaitsClose ? 'close' : answers ? 'messages' : 'nothing');
+    this.ending = new PipeEnding(this, this.context.row, this.context.clock, graceMs);
     this.held = false;
     this.state = 'ending';
     this.closing = 'stopped';
@@ -344,7 +334,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
 
   /** Closes the peer for invalid input. */
   refuse(reason: string, size?: number, hint?: string): void {
-    if (this.state === 'closed' || (this.closing !== '' && !this.hearsLastAnswers)) return;
+    if (this.state === 'closed' || (this.closing !== '' && !this.receiving)) return;
     this.closing = hint === undefined ? reason : `${reason}: ${hint}`;
     this.context.owner.pipeRefused(this, reason, size, hint);
     // Our own greeting may not have left yet, and the peer needs it to name the mistake too.
@@ -376,9 +366,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     if (this.state === 'up') this.context.owner.pipeRoom();
     else if (this.state === 'ending' && queue.frames === 0) {
       writer?.flush();
-      // A WebSocket has no half close.
-      if (this.hearsLastAnswers && writer !== null) this.connection.shutdown();
-      else this.connection.end(this.graceMs);
+      this.ending?.endOutput(this.receipts.pending !== null);
     }
   }
 
@@ -556,7 +544,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   private peerEnded(): void {
     if (this.closing === '') this.closing = 'closed by peer';
     this.writer?.flush();
-    if (this.receipts.peerEnded() && this.state !== 'ending')
+    if (this.receipts.peerEnded() && this.ending?.hasEndedOutput !== true)
       this.resetTimer = this.context.clock.after(RESET_MS, () => this.end());
     else this.end();
     this.leave(this.closing);
@@ -570,7 +558,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   /** Stops being a peer as soon as writes would be lost, so that messages wait or go to others. */
   private leave(reason: string): void {
     const lost = this.queue.frames;
-    this.hearsLastAnswers = false;
+    this.ending?.cancel();
     this.withheld?.timer.cancel();
     this.withheld = null;
     this.queue.clear();

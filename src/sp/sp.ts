@@ -14,6 +14,7 @@
 //   native.ts          The native SP driver: TypeScript sockets over the gateway's own transports
 //   pattern.ts         The interface of a Scalability Protocol: a row of constants and a pattern
 //   pending-output.ts  How much of a pipe's output could still be lost, although our kernel has taken it
+//   pipe-ending.ts     The orderly end of a pipe, once its queue is empty
 //   pipe-owner.ts      The interface between a pipe and its socket: context and callbacks
 //   pipe-reader.ts     The receiving half of a pipe: reads the greeting, then turns frames into messages
 //   pipe.ts            One peer of a native socket: reads frames (pipe-reader.ts), sends with a bounded queue

@@ -16,6 +16,7 @@ export interface Libc {
   getsockopt(fd: number, level: number, name: number, value: Uint8Array, bytes: Uint32Array): number;
   setsockopt(fd: number, level: number, name: number, value: Uint8Array, bytes: number): number;
   ioctl(fd: number, request: number, value: Int32Array): number;
+  poll(entries: Int32Array, count: number, timeoutMs: number): number;
   /** Gives freed memory back to the system. Does nothing with another libc than GNU's. */
   trim(): void;
   /** After a call has failed: closes `fd` and returns an error whose `code` is the name of errno. */
@@ -83,6 +84,7 @@ function libcOf(koffi: Koffi): Libc {
     getsockopt: call('int getsockopt(int fd, int level, int name, uint8_t *value, uint32_t *bytes)'),
     setsockopt: call('int setsockopt(int fd, int level, int name, const uint8_t *value, uint32_t bytes)'),
     ioctl: call('int ioctl(int fd, unsigned long request, int32_t *value)'),
+    poll: call('int poll(int32_t *entries, unsigned long count, int timeout)'),
     trim: () => {
       try {
         call('int malloc_trim(size_t pad)')(0);

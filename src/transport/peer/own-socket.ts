@@ -1,5 +1,5 @@
 // What the kernel tells about our own end of a connection, through koffi. null always stands for "unknown".
-// Sources: tcp(7), unix(7), socket(7).
+// Sources: tcp(7), unix(7), socket(7), poll(2).
 import { optionalLibc } from '../../base/system/libc.ts';
 
 const SIOCOUTQ = 0x5411;
@@ -16,6 +16,12 @@ const MAX_PROBE_INTERVAL_SECONDS = 10;
 export function pendingOutput(descriptor: number): number | null {
   const bytes = new Int32Array(1);
   return optionalLibc('unsentLimit')?.ioctl(descriptor, SIOCOUTQ, bytes) === 0 ? bytes[0] : null;
+}
+
+/** Whether the connection is over, which Node.js learns only at its next read. */
+export function hasHungUp(descriptor: number): boolean {
+  // A struct pollfd that asks for no event still gets POLLHUP and POLLERR.
+  return optionalLibc()?.poll(Int32Array.of(descriptor, 0), 1, 0) !== 0;
 }
 
 interface TcpInfo {

@@ -13,7 +13,7 @@ import { isLoopback } from '../../base/net/networks.ts';
 import { plainAddress } from '../address.ts';
 import { descriptorOf } from '../socket.ts';
 import type { PeerState } from '../transport.ts';
-import { pendingOutput, setPatientKeepAlive, setResetOnClose, tcpInfo } from './own-socket.ts';
+import { hasHungUp, pendingOutput, setPatientKeepAlive, setResetOnClose, tcpInfo } from './own-socket.ts';
 import { unreadByPeer } from './sock-diag.ts';
 import { type TcpTable, tcpTable } from './tcp-table.ts';
 
@@ -68,7 +68,6 @@ export class SocketPeerState implements PeerState {
 
   unreadBytes(): number | null {
     if (!this.isUnix && !this.isNear) return null;
-    // The kernel discards the input of a closed socket, which would pass for reading.
     if (!this.hasClosed && this.read !== this.output.sentBytes) this.askUnread();
     return this.bytesAfter(this.read);
   }
@@ -108,7 +107,9 @@ export class SocketPeerState implements PeerState {
     // Our end is asked first, so that bytes which move on meanwhile are counted twice and not missed.
     const ours = pendingOutput(descriptorOf(this.socket));
     const theirs = ours === null || (this.isUnix && ours === 0) ? ours : this.askPeersEnd();
-    if (ours !== null && this.isUnix) this.read = this.output.sentBytes - (theirs ?? ours);
+    // The kernel discards the input of a closed socket, which would pass for reading. So this is asked last.
+    if (ours !== null && hasHungUp(descriptorOf(this.socket))) this.read ??= 0;
+    else if (ours !== null && this.isUnix) this.read = this.output.sentBytes - (theirs ?? ours);
     else if (ours !== null && theirs !== null) this.read = this.output.sentBytes - this.withoutFin(ours + theirs);
     else if (!this.isUnix) this.askTable(this.read);
   }

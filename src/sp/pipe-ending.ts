@@ -1,0 +1,73 @@
+// The orderly end of a pipe, once its queue is empty. A close looks the same whether or not the peer had read
+// everything, if our output has ended before. So where reading counts and can be seen, the output stays open until the
+// peer has caught up. Where it cannot be seen, the peer's own close is the only sign, and is awaited.
+import type { Clock, Timer } from '../base/clock.ts';
+import type { Connection } from '../transport/transport.ts';
+import type { ProtocolRow } from './pattern.ts';
+
+const POLL_MS = 10;
+
+/** See Pipe. */
+interface EndingPipe {
+  readonly connection: Connection;
+  readonly dependsOnReading: boolean;
+  readonly messagesSent: number;
+  readonly queuedBytes: number;
+  readonly paused: boolean;
+}
+
+export class PipeEnding {
+  /** Set while a pair's peer works through our last frames. */
+  hearsAnswers: boolean;
+  hasEndedOutput = false;
+  private readonly pipe: EndingPipe;
+  private readonly clock: Clock;
+  private readonly isPair: boolean;
+  private readonly graceMs: number;
+  private timer: Timer | null = null;
+
+  constructor(pipe: EndingPipe, row: ProtocolRow, clock: Clock, graceMs: number) {
+    this.pipe = pipe;
+    this.clock = clock;
+    this.isPair = row.single;
+    this.graceMs = graceMs;
+    const awaitsClose = this.awaitsClose();
+    const mayAnswer = row.receives && pipe.messagesSent > 0;
+    this.hearsAnswers = awaitsClose && this.isPair && !pipe.paused;
+    pipe.connection.liftSendLimit?.(awaitsClose ? 'close' : mayAnswer ? 'messages' : 'nothing');
+  }
+
+  /** Whether the peer has yet to show, by its own close, that it has read everything. */
+  awaitsClose(): boolean {
+    const { dependsOnReading, messagesSent, connection } = this.pipe;
+    const peer = dependsOnReading && messagesSent > 0 ? connection.peerState : undefined;
+    // What the library of a pair has read is not safe yet.
+    return peer?.hasClosed === false && (this.isPair || peer.unreadBytes() !== 0);
+  }
+
+  /** @param hasReceipts whether the sender would repeat what is lost */
+  endOutput(hasReceipts: boolean): void {
+    const { connection, dependsOnReading, queuedBytes } = this.pipe;
+    if (this.timer !== null || this.hasEndedOutput) return;
+    const unread = hasReceipts && dependsOnReading ? (connection.peerState?.unreadBytes() ?? null) : null;
+    if (unread !== null && unread + queuedBytes > 0) {
+      // A peer that cannot get rid of its answers would stop reading.
+      if (!this.hearsAnswers) connection.resume();
+      this.timer = this.clock.after(POLL_MS, () => {
+        this.timer = null;
+        this.endOutput(hasReceipts);
+      });
+      return;
+    }
+    this.hasEndedOutput = true;
+    // A WebSocket has no half close.
+    if (this.hearsAnswers && !connection.kind.startsWith('ws')) connection.shutdown();
+    else connection.end(this.graceMs);
+  }
+
+  /** The peer has left. */
+  cancel(): void {
+    this.hearsAnswers = false;
+    this.timer?.cancel();
+  }
+}
