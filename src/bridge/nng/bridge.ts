@@ -118,7 +118,8 @@ export class NngBridge implements BridgeInstance {
   }
 
   get waitsForPeers(): boolean {
-    return this.work !== null || this.link.socket?.waitsForPeers === true;
+    // If the bridge keeps nothing for an absent peer, its successor would drop messages for as long as it waits.
+    return this.work !== null || (this.out?.keeps === true && this.link.socket?.waitsForPeers === true);
   }
 
   async endReplies(): Promise<void> {

@@ -59,7 +59,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   private socket: SpSocket | null = null;
   private spools = false;
   /** Whether messages wait while no peer is connected. Otherwise they are dropped, as by any SP publisher. */
-  private keeps = false;
+  keeps = false;
   private greeted = false;
   private stopping = false;
   /** The socket's count of drops, as far as it has been reported. */
