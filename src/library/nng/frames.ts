@@ -1,4 +1,5 @@
 // Frames as a program sees them: text or bytes going out, and a Buffer of its own coming in.
+import { SHARE_BYTES, type SpareBuffers } from '../../base/bytes/shared-bytes.ts';
 import { copyBytes } from '../../base/bytes/writer.ts';
 
 export const NO_BYTES = new Uint8Array(0);
@@ -11,7 +12,13 @@ export function bytesOf(data: Uint8Array | string): Uint8Array {
   throw new TypeError(`a string or a Uint8Array expected, not ${data === null ? 'null' : typeof data}`);
 }
 
-export function copyOf(bytes: Uint8Array, start: number, end: number): Buffer {
+/** A large frame was read into a buffer of its own, which the program gets without a copy. */
+export function ownedFrame(spare: SpareBuffers, bytes: Uint8Array, start: number, end: number): Buffer {
+  const lent = end - start < SHARE_BYTES ? null : spare.lent(bytes);
+  if (lent !== null) {
+    lent.keep();
+    return lent.bytes.subarray(start, end);
+  }
   const frame = Buffer.allocUnsafe(end - start);
   copyBytes(bytes, start, frame, 0, end - start);
   return frame;

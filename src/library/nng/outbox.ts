@@ -1,9 +1,16 @@
 // Gives a program's frames to the socket in their order, and keeps those that it does not take yet.
 import { setImmediate as nextRound } from 'node:timers/promises';
+import { SHARE_BYTES, SharedBytes, type SpareBuffers } from '../../base/bytes/shared-bytes.ts';
 import type { Turn } from '../../base/flow/turn.ts';
 
-/** Returns whether the socket has taken the bytes. */
-export type FrameOffer = (bytes: Uint8Array) => boolean;
+/** Returns whether the socket has taken the bytes. With `shared`, it need not copy them. */
+export type FrameOffer = (bytes: Uint8Array, shared?: SharedBytes | null) => boolean;
+
+interface WaitingFrame {
+  readonly bytes: Uint8Array;
+  readonly shared: SharedBytes | null;
+  readonly offer: FrameOffer;
+}
 
 /** Only a program that does not await its calls gets here. */
 const MAX_WAITING_BYTES = 256 * 1024 * 1024;
@@ -15,7 +22,8 @@ const AT_ONCE = Promise.resolve();
 
 export class FrameOutbox {
   private readonly turn: Turn;
-  private readonly waiting = new Set<{ readonly bytes: Uint8Array; readonly offer: FrameOffer }>();
+  private readonly spare: SpareBuffers;
+  private readonly waiting = new Set<WaitingFrame>();
   private waitingBytes = 0;
   private isPumping = false;
   /** When the program began to send without a pause; 0 during a pause. */
@@ -24,8 +32,9 @@ export class FrameOutbox {
     this.burstMs = 0;
   };
 
-  constructor(turn: Turn) {
+  constructor(turn: Turn, spare: SpareBuffers) {
     this.turn = turn;
+    this.spare = spare;
   }
 
   /** The first frame after a pause is written at once. Those that follow share their writes. */
@@ -48,14 +57,13 @@ export class FrameOutbox {
   /** Keeps a copy, and returns the function that withdraws it. Throws if too much waits. */
   keep(bytes: Uint8Array, offer: FrameOffer): () => void {
     if (this.waitingBytes > MAX_WAITING_BYTES) throw new RangeError('too many frames wait for a peer: await each call');
-    const item = { bytes: Buffer.from(bytes), offer };
+    const shared = bytes.length < SHARE_BYTES ? null : this.sharedCopyOf(bytes);
+    const item = { bytes: shared?.bytes ?? Buffer.from(bytes), shared, offer };
     this.waiting.add(item);
     this.waitingBytes += bytes.length + CALL_BYTES;
     return () => {
-      if (!this.waiting.delete(item)) return;
-      this.waitingBytes -= item.bytes.length + CALL_BYTES;
       // A smaller frame behind it may fit.
-      queueMicrotask(() => this.pump());
+      if (this.remove(item)) queueMicrotask(() => this.pump());
     };
   }
 
@@ -63,10 +71,22 @@ export class FrameOutbox {
     if (this.waiting.size === 0 || this.isPumping) return;
     this.isPumping = true;
     for (const item of this.waiting) {
-      if (!item.offer(item.bytes)) break;
-      this.waiting.delete(item);
-      this.waitingBytes -= item.bytes.length + CALL_BYTES;
+      if (!item.offer(item.bytes, item.shared)) break;
+      this.remove(item);
     }
     this.isPumping = false;
+  }
+
+  private sharedCopyOf(bytes: Uint8Array): SharedBytes {
+    const memory = this.spare.take(bytes.length);
+    memory.set(bytes);
+    return new SharedBytes(memory.subarray(0, bytes.length), this.spare, memory);
+  }
+
+  private remove(item: WaitingFrame): boolean {
+    if (!this.waiting.delete(item)) return false;
+    this.waitingBytes -= item.bytes.length + CALL_BYTES;
+    item.shared?.handled();
+    return true;
   }
 }

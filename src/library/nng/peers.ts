@@ -29,6 +29,7 @@ export interface PeersUser {
 export class SocketPeers {
   readonly socket: SpSocket;
   readonly turn = new Turn();
+  readonly pool = new BlockPool();
   readonly pipes = new Set<PipeView>();
   /** The calls that wait for the outcome of the first attempt, and for a peer. */
   readonly opening = new PendingCalls<void>();
@@ -51,7 +52,7 @@ export class SocketPeers {
       return connection;
     };
     const transports = { listen, dial: watched };
-    const driver = nativeDriver({ transports, clock: systemClock, turn: this.turn, pool: new BlockPool() });
+    const driver = nativeDriver({ transports, clock: systemClock, turn: this.turn, pool: this.pool });
     this.mode = mode;
     this.user = user;
     this.socket = driver.open(pattern, spOptionsOf(mode, options));

@@ -5,7 +5,7 @@ import { systemClock, waitWhile } from '../../base/clock.ts';
 import type { SpPeer } from '../../sp/pattern.ts';
 import { PROTOCOLS } from '../../sp/protocol.ts';
 import type { ReplyHandler, RequestEnd, SendReply, SpSocket } from '../../sp/sp.ts';
-import { bytesOf, copyOf, NO_BYTES } from './frames.ts';
+import { bytesOf, NO_BYTES, ownedFrame } from './frames.ts';
 import { FrameInbox } from './inbox.ts';
 import { type FrameOffer, FrameOutbox } from './outbox.ts';
 import { JOB_FAILED, SocketPeers } from './peers.ts';
@@ -66,8 +66,8 @@ export class PromiseSocket {
   private runningJobs = 0;
   private failure: Error | null = null;
   private closing: Promise<void> | null = null;
-  private readonly offer: FrameOffer = (bytes) =>
-    this.hasRoom(bytes) && this.socket.send(NO_BYTES, bytes, 0, bytes.length);
+  private readonly offer: FrameOffer = (bytes, shared) =>
+    this.hasRoom(bytes) && this.socket.send(NO_BYTES, bytes, 0, bytes.length, shared);
 
   static async open(
     pattern: NngPattern,
@@ -101,11 +101,12 @@ export class PromiseSocket {
     this.socket = this.peers.socket;
     this.frames = new FrameInbox(this.socket);
     this.jobs = new FrameInbox(this.socket);
-    this.outbox = new FrameOutbox(this.peers.turn);
+    const { spare } = this.peers.pool;
+    this.outbox = new FrameOutbox(this.peers.turn, spare);
     this.socket.onRoom(() => this.outbox.pump());
-    this.socket.onMessage((bytes, start, end) => this.frames.put(copyOf(bytes, start, end)));
+    this.socket.onMessage((bytes, start, end) => this.frames.put(ownedFrame(spare, bytes, start, end)));
     this.socket.onRequest?.((bytes, start, end, answer, { peer }) =>
-      this.jobs.put({ frame: copyOf(bytes, start, end), length: end - start, answer, peer: peer as SpPeer }),
+      this.jobs.put({ frame: ownedFrame(spare, bytes, start, end), length: end - start, answer, peer: peer as SpPeer }),
     );
   }
 
@@ -179,8 +180,8 @@ export class PromiseSocket {
 
   private async sendLater(bytes: Uint8Array, signal: AbortSignal | undefined): Promise<void> {
     await this.calls.add(signal, (call) =>
-      this.outbox.keep(bytes, (kept) => {
-        const isTaken = this.offer(kept);
+      this.outbox.keep(bytes, (kept, shared) => {
+        const isTaken = this.offer(kept, shared);
         if (isTaken) call.resolve([]);
         return isTaken;
       }),
@@ -192,7 +193,7 @@ export class PromiseSocket {
     return this.calls.add(signal, (call) => {
       const answers: Buffer[] = [];
       const handler: ReplyHandler = {
-        reply: (bytes, start, end) => answers.push(copyOf(bytes, start, end)),
+        reply: (bytes, start, end) => answers.push(ownedFrame(this.peers.pool.spare, bytes, start, end)),
         ended: (how) => {
           if (how === success || how === 'answered') call.resolve(answers);
           else call.reject(new Error(`${this.url}: ${REQUEST_FAILURES[how]}`));

@@ -24,7 +24,9 @@ describe.for(URLS)('over %s', (url) => {
     const random = new Random(1);
     const pull = await listen('pull0', urlOf(url));
     const push = await dial('push0', pull.url);
-    const sizes = Array.from({ length: 300 }, (_, i) => (i === 200 ? 5 << 20 : random.pick([0, 1, 200, 5000, 70_000])));
+    const sizes = Array.from({ length: 300 }, (_, i) =>
+      i === 200 ? 5 << 20 : random.pick([0, 1, 200, 5000, 20_000, 70_000]),
+    );
     const received = Promise.all(sizes.map(() => pull.receive()));
     for (const [i, size] of sizes.entries()) {
       const frame = Buffer.alloc(size, i);
