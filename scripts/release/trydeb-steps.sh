@@ -67,6 +67,18 @@ tidegate sub -t 'result/#' -v -C 1 >"$root/tmp/got" &
 receiver=$!
 await send nngcat --pub0 --dial "ipc://$root/run/tidegate/in.ipc" --delay 1 --data result/average:21.4
 expect "a message from NNG over ipc" "$(cat "$root/tmp/got")" "result/average 21.4"
+# The README's process, set up as in docs/guides/typescript.md. It has no annotations, so Node.js 20 runs it too.
+in_root sh -c 'mkdir -p /tmp/app/node_modules && ln -s /usr/lib/tidegate /tmp/app/node_modules/tidegate'
+sed 's|/tmp/tidegate-|/run/tidegate/|' etc/examples/alarm.mts >"$root/tmp/app/alarm.mjs"
+"${as_user[@]}" PATH=/usr/lib/tidegate/bin:/usr/bin node /tmp/app/alarm.mjs &
+process=$!
+tidegate sub -t result/alarm -C 1 >"$root/tmp/got" &
+receiver=$!
+await send tidegate pub -q 1 -t sensor/a -m 35
+kill $process
+rm -r "$root/tmp/app"
+expect "a process on tidegate/nng" "$(cat "$root/tmp/got")" 35
+[ -s "$root/usr/lib/tidegate/dist/types/library/nng/nng.d.ts" ] || failed "the types are missing"
 expect "console and documentation" "$(status /) $(status /docs/)" "200 200"
 "${as_user[@]}" MAINPID=$gateway sh -c "$(unit ExecReload)" || failed "the unit's reload command"
 await grep -q '"GW-RELOAD' "$root/tmp/log"

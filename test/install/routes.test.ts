@@ -1,8 +1,9 @@
 // Every way to install, outside the checkout and without a compiler. Each ends with the main job: MQTT to NNG and back,
 // and a message that survives a kill. The tests share one clone, so they run in order.
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import Database from 'libsql';
 import { connectAsync, type MqttClient } from 'mqtt';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { createGateway } from '../../src/library/library.ts';
@@ -27,10 +28,10 @@ const PATIENCE_MS = 600_000;
 let place: Place;
 let clone: string;
 
-/** etc/tidegate.conf with free ports and a store of its own. */
-function configuration(name: string): string {
+/** A configuration with free ports and a store of its own. */
+function configuration(name: string, file = 'etc/tidegate.conf'): string {
   const folder = place.made(name);
-  const text = readFileSync(path.join(ROOT, 'etc/tidegate.conf'), 'utf8')
+  const text = readFileSync(path.resolve(ROOT, file), 'utf8')
     .replace(/127\.0\.0\.1:\d+"/g, '127.0.0.1:0"')
     .replace('port = 8081', 'port = 0')
     .replace(/\/tmp\/tidegate-|data\//g, `${folder}/`);
@@ -75,6 +76,33 @@ async function doesTheMainJob(start: () => Promise<Ready>): Promise<void> {
 function commandDoesTheMainJob(command: string, name: string): Promise<void> {
   const file = configuration(name);
   return doesTheMainJob(() => place.start(path.dirname(file), command, 'start', '-c', file));
+}
+
+/** Each sample with its configuration, and what shows that it has done its job with a reading of 35. */
+const SAMPLES = [
+  ['alarm', 'node_modules/tidegate/etc/tidegate.conf', /result\/alarm 35/],
+  ['pubsub/subscriber', 'examples/pubsub/tidegate.conf', /printed sensor\/a 35/],
+  ['pubsub/publisher', 'examples/pubsub/tidegate.conf', /result\/count \d/],
+  ['worker/worker', 'worker.conf', /result\/a 95/],
+  ['database/writer', 'examples/database/tidegate.conf', /stored 35/],
+] as const;
+
+async function runsSample(folder: string, [sample, conf, sign]: (typeof SAMPLES)[number]): Promise<void> {
+  const file = configuration(`${path.basename(folder)}-${path.basename(sample)}`, `${folder}/${conf}`);
+  const [cwd, program] = [path.dirname(file), `${folder}/examples/${sample}.mjs`];
+  writeFileSync(program, readFileSync(program, 'utf8').replaceAll('/tmp/tidegate-', `${cwd}/`));
+  const ready = await place.start(cwd, `${folder}/node_modules/.bin/tidegate`, 'start', '-c', file);
+  const { client, seen } = await subscribed(ready, '#');
+  const child = spawn(process.execPath, [program], { cwd, stdio: ['ignore', 'pipe', 'inherit'] });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  child.stdout.on('data', (text) => seen.push(`printed ${text}`));
+  const effects = async (): Promise<string> => {
+    await client.publishAsync('sensor/a', '35', { qos: 1 });
+    if (sample !== 'database/writer') return seen.join('\n');
+    return `stored ${new Database(`${cwd}/readings.db`).prepare('SELECT payload FROM readings').raw().get()}`;
+  };
+  await expect.poll(effects, { interval: 500 }).toMatch(sign);
+  await place.kill();
 }
 
 function project(name: string): string {
@@ -158,14 +186,19 @@ describe.skipIf(lacking !== '')(`installing${lacking}`, { timeout: PATIENCE_MS }
     await commandDoesTheMainJob(path.join(folder, 'node_modules/.bin/tidegate'), 'local');
   });
 
-  test.for(['archive', 'local'])('the TypeScript samples compile strictly in the project "%s"', async (name) => {
-    const folder = path.join(place.folder, name);
-    cpSync(path.join(folder, 'node_modules/tidegate/etc/examples'), `${folder}/examples`, { recursive: true });
-    const files = readdirSync(`${folder}/examples`, { recursive: true }).map((file) => `examples/${file}`);
-    const options = ['--strict', '--module', 'nodenext', ...files.filter((file) => file.endsWith('.mts'))];
-    expect(await place.run(folder, path.join(ROOT, 'node_modules/.bin/tsc'), ...options)).toBe('');
-    expect(await place.run(folder, 'node', 'examples/inproc/inproc.mjs')).toBe('result/kitchen 77\n');
-  });
+  test.for(['archive', 'local'])(
+    'the TypeScript samples compile strictly and run in the project "%s"',
+    async (name) => {
+      const folder = path.join(place.folder, name);
+      cpSync(path.join(folder, 'node_modules/tidegate/etc/examples'), `${folder}/examples`, { recursive: true });
+      const files = readdirSync(`${folder}/examples`, { recursive: true }).map((file) => `examples/${file}`);
+      const options = ['--strict', '--module', 'nodenext', ...files.filter((file) => file.endsWith('.mts'))];
+      expect(await place.run(folder, path.join(ROOT, 'node_modules/.bin/tsc'), ...options)).toBe('');
+      expect(await place.run(folder, 'node', 'examples/inproc/inproc.mjs')).toBe('result/kitchen 77\n');
+      await place.run(folder, `${folder}/node_modules/.bin/tidegate`, 'init', 'worker', '-o', 'worker.conf');
+      for (const sample of SAMPLES) await runsSample(folder, sample);
+    },
+  );
 
   test('a git URL, globally', async () => {
     const prefix = place.made('global');

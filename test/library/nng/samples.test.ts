@@ -6,7 +6,7 @@ import Database from 'libsql';
 import { connectAsync } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
 import { KillGateway } from '../../harness/kill-gateway.ts';
-import { sampleText, typeScriptCommand } from '../../harness/samples.ts';
+import { SampleSite, sampleText, typeScriptCommand } from '../../harness/samples.ts';
 
 const main = new URL('../../../dist/main.js', import.meta.url).pathname;
 
@@ -47,4 +47,17 @@ test('the database gets each reading once, although its writer and the gateway a
   writer.kill('SIGTERM');
   expect(await once(writer, 'exit')).toEqual([0, null]);
   expect(rows()).toHaveLength(count);
+});
+
+test("the README's process raises an alarm with the configuration of `make start`", async () => {
+  const conf = sampleText('../tidegate.conf').replace(/^http_server \{[^}]*\}/m, '');
+  const site = await SampleSite.start(conf.replace(/:990\d/g, ':0'));
+  const alarms = await site.watch('result/alarm');
+  site.run('alarm.mts');
+  const firstAlarm = async () => {
+    for (const degrees of ['21.5', '35']) await site.client.publishAsync('sensor/a', degrees, { qos: 1 });
+    return alarms[0]?.text;
+  };
+  await expect.poll(firstAlarm).toBe('35');
+  expect(sampleText('../../README.md')).toContain(sampleText('alarm.mts'));
 });

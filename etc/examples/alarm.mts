@@ -1,0 +1,8 @@
+// Run it with: npx tsx etc/examples/alarm.mts
+import { dial, splitFrame } from 'tidegate/nng';
+
+const results = await dial('pub0', 'ipc:///tmp/tidegate-in.ipc');
+for await (const frame of await dial('sub0', 'ipc:///tmp/tidegate-out.ipc')) {
+  const degrees = Number(splitFrame(frame, ':').payload);
+  if (degrees > 30) await results.send(`result/alarm:${degrees}`);
+}
