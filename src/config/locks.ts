@@ -6,6 +6,9 @@
 //   unknown, and the files set the key     the files' value replaces it: a desk's password must not outlast the lock
 //   unknown, and they do not               it stays, unless it only says who the users are
 //
+// The third ruling can admit somebody again, so it is always named. To admit only those whom both values admit would
+// let a desk shut out the owner's devices with a file of its own, even under a lock that ended it releases ago.
+//
 // lock-outcome.ts checks these rulings against the whole configuration. Pure.
 import { isDeepStrictEqual } from 'node:util';
 import { admitsNoMore, decidesAccess, guardOf, isWritten, parsedAt } from './guards.ts';

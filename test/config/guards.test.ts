@@ -35,6 +35,7 @@ test.each([
   ['', 'auth.password.timeout = p', 'auth'],
   ['', 'auth { no_match = deny, acl.rules = [{ permit = allow, username = a }] }', 'auth.*'],
   ['', 'mqtt.clientid_prefix = a', 'mqtt'],
+  ['', 'plugins = [a.mjs]', 'plugins'],
 ])('over "%s", the kept "%s" outlasts --exact and a lock of %s', (conf, kept, lock) => {
   const [before, after] = [load(conf, kept), load(conf, '')];
   const locked = load(`${conf}\nremote_changes.locked = ["${lock}"]`, kept);
@@ -72,8 +73,15 @@ test.each([
   ['', 'auth.limits.exempt', '[]', '["::1"]'],
   [PROXY, 'proxy.p.allow', '["clientid == a"]', '["clientid == b", "clientid == a"]'],
   [PROXY, 'proxy.p.deny', '["clientid == a"]', '[]'],
+  ['', 'auth.check_retain_source', 'on', 'off'],
+  ['', 'auth.dynamic_security.control_topic', 'off', 'on'],
+  ['listeners.tcp.bind = "[::]:1"', 'listeners.tcp.ipv6_only', 'on', 'off'],
+  ['', 'listeners.tcp.bind', '"0.0.0.0:1"', '"[::]:1"'],
+  [PROXY, 'proxy.p.non_mqtt', 'close', 'pass'],
   [PROXY, 'proxy.p.enable', 'no', 'yes'],
   [REP, 'bridges.nng.rep.r.rep_url', '"ipc:///a"', '"tcp://0.0.0.0:1"'],
+  [REP, 'bridges.nng.rep.r.rep_url', '"inproc://a"', '"ipc:///a"'],
+  [REP, 'bridges.nng.rep.r.rep_url', '"tcp://10.0.0.1:1"', '["tcp://10.0.0.1:2", "tcp://10.0.0.2:1"]'],
   [REP, 'bridges.nng.rep.r.ipc_mode', '"0600"', '"0666"'],
   [REP, 'bridges.nng.rep.r.topics', 'a', '[a, b]'],
   [REP, 'bridges.nng.rep.r.publish', 'off', 'on'],

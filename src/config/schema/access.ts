@@ -49,7 +49,11 @@ export const ROLE = ordered('viewer', 'operator', 'admin');
 export const OPTIONAL_CHECK = restriction((_, b) => b === null || b === '');
 /** A number; 0 = no limit. */
 export const UPPER_LIMIT = restriction((a, b) => b === 0 || (a !== 0 && Number(a) <= Number(b)));
-export const FILE_MODE = restriction((a, b) => (Number(`0o${a}`) | Number(`0o${b}`)) === Number(`0o${b}`) && !!a);
+/** Of a socket, which takes write permission to connect. Without a mode the umask decides, and that is not known. */
+export const FILE_MODE = restriction((a, b) => {
+  const [own, other] = [Number(`0o${a ?? 777}`), Number(`0o${b ?? 200}`)];
+  return !Number.isNaN(own) && (own & ~other & 0o222) === 0;
+});
 
 function isSubset(a: TreeValue, b: TreeValue): boolean {
   return isList(a) && isList(b) && a.every((item) => b.some((other) => same(item, other)));
@@ -76,17 +80,38 @@ export const RULE_LIST = restriction((a, b) => {
   return true;
 });
 
-/** From where a host, an address or a URL is reached: 0 = this machine, 1 = one network, 2 = all networks. */
-function reachOf(value: TreeValue): number {
-  if (isList(value)) return Math.max(...value.map(reachOf));
-  if (typeof value !== 'string' || /^(?:ipc|inproc|abstract):/.test(value)) return 0;
-  const address = parseAddress(value.replace(/^.*:\/\//, ''));
-  const host = typeof address === 'string' ? value.replace(/^\[(.*)\]$/, '$1') : address.host;
-  return ['', '*', '0.0.0.0', '::'].includes(host) ? 2 : isLoopback(host) ? 0 : 1;
+/** Who can reach an address, the fewest first. A socket file has permissions, which a port on loopback lacks. */
+const REACH = { process: 0, socketFile: 1, machine: 2, oneAddress: 3, allIpv4: 4, all: 5 } as const;
+
+/** Of a host, an address, a URL or a port. */
+function endpointOf(value: TreeValue): { reach: number; host: string; hasTls: boolean } {
+  const [, scheme = '', rest] = /^(?:([\w+]+):\/\/)?(.*)/.exec(String(value)) ?? [];
+  // For a listener, * includes IPv6.
+  const address = parseAddress(scheme === '' ? rest.replace(/^\*/, '[::]') : rest);
+  const host = typeof address === 'string' ? rest.replace(/^\[(.*)\]$/, '$1') : address.host;
+  const reach = typeof value === 'string' ? reachOf(scheme, host) : REACH.machine;
+  return { reach, host, hasTls: /^(?:tls|wss)/.test(scheme) };
 }
 
-/** Where a server listens. Another port keeps nobody out. */
+function reachOf(scheme: string, host: string): number {
+  if (scheme === 'inproc') return REACH.process;
+  if (scheme === 'ipc' || scheme === 'unix') return REACH.socketFile;
+  if (scheme === 'abstract' || isLoopback(host)) return REACH.machine;
+  if (host === '::') return REACH.all;
+  return ['', '*', '0.0.0.0'].includes(host) ? REACH.allIpv4 : REACH.oneAddress;
+}
+
+function reachesNoFurther(one: TreeValue, other: TreeValue): boolean {
+  const [a, b] = [endpointOf(one), endpointOf(other)];
+  // TLS may demand a certificate.
+  if (a.reach > b.reach || (b.hasTls && !a.hasTls)) return false;
+  if (a.reach !== REACH.oneAddress || b.reach === REACH.all) return true;
+  return b.reach === REACH.allIpv4 ? !a.host.includes(':') : a.host === b.host;
+}
+
+/** Where a server listens, or a list of such places. Another port keeps nobody out. */
 export const ADDRESS: KeyAccess = {
   kind: 'address',
-  within: (a, b) => reachOf(a) === 0 || reachOf(b) === 2,
+  within: (a, b) =>
+    (isList(a) ? a : [a]).every((one) => (isList(b) ? b : [b]).some((other) => reachesNoFurther(one, other))),
 };
