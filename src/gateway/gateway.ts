@@ -71,12 +71,13 @@
 //   probe.ts  "Test connection" for a bridge: name lookup, connect, TLS and the remote's responses
 //   texts.ts  Texts for connection test results: certificate errors, CONNACK, SUBACK and PUBACK codes
 // features/sites/
-//   agent.ts   A gateway as a site: joins its reporter and its responder to the side channel of its uplink
-//   digest.ts  The digest by which a desk sees whether sites have the same settings
-//   facts.ts   Gathers the report of a site from the running gateway
-//   health.ts  How a site normally works: which clients it admits, and what it drops
-//   part.ts    The part that runs `site` and `sites`
-//   watch.ts   Whether a site still works during a trial
+//   agent.ts     A gateway as a site: joins its reporter and its responder to the side channel of its uplink
+//   digest.ts    The digest by which a desk sees whether sites have the same settings
+//   facts.ts     Gathers the report of a site from the running gateway
+//   health.ts    How a site normally works: which clients it admits, and what it drops
+//   part.ts      The part that runs `site` and `sites`
+//   refusals.ts  Whether a change can be the cause of a refused CONNECT
+//   watch.ts     Whether a site still works during a trial
 // features/stalls/
 //   part.ts     The one rule for a stall
 //   samples.ts  What "waits" and "moves" mean for each kind of part, in terms of its public counters

@@ -11,6 +11,7 @@ const SPOOL = 'bridges.nng.push.job';
 test.for([
   { changed: 'log', problem: PHRASES.stalled, result: 'changed' },
   { changed: 'bridges.nng.push.other', problem: PHRASES.stalled, result: 'changed' },
+  { changed: 'log', problem: PHRASES.nothingTaken, result: 'changed' },
   { changed: SPOOL, problem: PHRASES.stalled, result: 'failed' },
   { changed: 'log', problem: 'address already in use', result: 'failed' },
 ])('a change of $changed has $result if $problem', async ({ changed, problem, result }) => {

@@ -1,4 +1,5 @@
 // Changes from the desk that would lock out devices, peers or the desk itself, and whose a trial is.
+import { connectAsync } from 'mqtt';
 import { describe, test } from 'vitest';
 import { canMount, TestDisk } from '../harness/mounts.ts';
 import { comes, Device } from './boxes.ts';
@@ -139,6 +140,27 @@ describe('a trial', SLOW, () => {
     await box.ctl('set --keep mqtt.max_mqueue_len=3 --confirm-within 1h --trial mine');
     expect([(await box.ctl('confirm')).code, (await box.ctl('confirm --trial mine', 'bob')).code]).toEqual([1, 0]);
     expect(keptBy(box)).toMatch(/^mqtt {\n +max_mqueue_len = "3"\n}/m);
+  });
+
+  test("outlasts a stranger at a device's address, also across a restart", async (context) => {
+    const { box, expect } = await given(context, 'auth { allow_anonymous = true, password.u = right }');
+    const known = box.device({ clientId: 'known', username: 'u', password: 'right' });
+    await comes(() => known.client.connected);
+    const will = { topic: 'a/'.repeat(5000), payload: '' };
+    const survivesStranger = async (): Promise<void> => {
+      for (const login of [{ will }, { username: 'u' }, { username: 'u', password: 'wrong' }]) {
+        const options = { ...login, protocolVersion: 5, reconnectPeriod: 0 } as const;
+        await expect(connectAsync(`mqtt://127.0.0.1:${box.ports.mqtt}`, options, false)).rejects.toThrow();
+      }
+      expect((await box.ctl('status')).text).not.toMatch(/is refused|taken back/);
+    };
+    expect((await box.ctl('set --keep auth.password.v=new log.format=json --confirm-within 1h')).code).toBe(0);
+    await survivesStranger();
+    await box.ctl('restart --confirm-within 1h');
+    expect(await comes(() => box.output.includes('"GW-READY"') && known.client.connected)).toBe(true);
+    await box.answers();
+    await survivesStranger();
+    expect(await comes(async () => (await box.ctl('confirm')).code === 0)).toBe(true);
   });
 
   test('that fails cannot be confirmed', async (context) => {

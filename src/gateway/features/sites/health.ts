@@ -7,6 +7,7 @@ import { remember } from '../../../base/collections/bounded.ts';
 import type { BrokerEvent, ClientView } from '../../../broker/broker.ts';
 import type { Loaded } from '../../../config/config.ts';
 import { same } from '../../../config/keep.ts';
+import { connectDigests } from './refusals.ts';
 import {
   type Baseline,
   breaksLimit,
@@ -68,6 +69,7 @@ export class SiteHealth {
     const since = Math.max(this.cleanSince, clock.now() - KNOWN_MS);
     return {
       logins: [...this.admitted].flatMap(([login, one]) => (isKnown(login) || this.isRevoked(one) ? [] : login)),
+      digests: connectDigests(parts.config(), parts.started()),
       drops: [...new Set(metrics.drops.latest().flatMap(({ reason, time }) => (time > since ? reason : [])))],
       forwardedShare: 0,
       clients: connectedClients(parts)
@@ -105,6 +107,10 @@ export class SiteHealth {
         const { expectation } = this;
         this.expectation = null;
         return expectation;
+      },
+      isRevoked: (login) => {
+        const known = this.admitted.get(login);
+        return known !== undefined && this.isRevoked(known);
       },
       ended: (hasPassed, finding, excused) => {
         if (hasPassed) for (const login of excused) this.admitted.delete(login);

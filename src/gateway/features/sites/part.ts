@@ -9,7 +9,7 @@ import type { HealthParts } from './watch.ts';
 
 type Commit = () => Promise<void> | void;
 
-export type SitesParts = AgentParts & Omit<HealthParts, 'config' | 'uplink'>;
+export type SitesParts = AgentParts & Omit<HealthParts, 'config' | 'started' | 'uplink'>;
 
 export class SitesPart implements Part, ChannelUser {
   readonly name = 'sites';
@@ -74,6 +74,7 @@ export class SitesPart implements Part, ChannelUser {
       this.health = new SiteHealth({
         ...this.parts,
         config: () => this.parts.current.config,
+        started: () => this.parts.current.started.config,
         uplink: () => this.agent,
       });
       this.health.start();

@@ -13,6 +13,7 @@ import type { Config, MqttBridgeConfig } from '../../../config/config.ts';
 import * as codes from '../../../mqtt/reason.ts';
 import type { Proxies } from '../../../proxy/proxies.ts';
 import { triedCut } from '../cuts/list.ts';
+import { type ConnectDigests, connectDigests, mayCause } from './refusals.ts';
 
 /** While nobody has connected, a further client is disconnected after this time, up to this many. */
 const PROBE_MS = 2000;
@@ -33,6 +34,8 @@ export interface HealthParts {
   readonly broker: () => Engine;
   readonly access: () => AccessControl;
   readonly config: () => Config;
+  /** The configuration with which this process has started. */
+  readonly started: () => Config;
   readonly bridges: () => readonly BridgeStatus[];
   readonly proxies: () => Proxies | null;
   /** Null while the gateway is not a site. */
@@ -69,6 +72,8 @@ export interface Expectation {
 export interface Baseline extends Partial<Pick<Expectation, 'excused' | 'accepted'>> {
   /** Those that it admits; see loginOf(). */
   readonly logins: readonly string[];
+  /** Absent before 0.9.0. */
+  readonly digests?: ConnectDigests;
   /** The reasons for which it drops messages anyway. */
   readonly drops: readonly string[];
   /** Used only by 0.5.0. */
@@ -95,6 +100,8 @@ interface Probe {
 export interface WatchOwner {
   /** That of the latest change; each is handed out once. */
   takeExpectation(): Expectation | null;
+  /** Whether the user has been removed, or has another password, since this login last succeeded. */
+  isRevoked(login: string): boolean;
   ended(hasPassed: boolean, finding: TrialFinding | null, excused: Iterable<string>): void;
 }
 
@@ -114,6 +121,7 @@ export class HealthWatch {
   /** The latest problem, which outlasts the way back. */
   private finding: TrialFinding | null = null;
   private isWaived = false;
+  private digests: ConnectDigests;
   private since: { readonly ms: number; readonly time: number };
 
   constructor(parts: HealthParts, baseline: Baseline, isStart: boolean, owner: WatchOwner) {
@@ -124,6 +132,7 @@ export class HealthWatch {
     this.clientIds = new Set(isStart ? [] : connectedClients(parts).map(({ clientId }) => clientId));
     this.excused = new Set(baseline.excused);
     this.accepted = new Set(baseline.accepted);
+    this.digests = connectDigests(parts.config(), parts.started());
     this.since = { ms: parts.clock.mono(), time: parts.clock.now() };
   }
 
@@ -146,6 +155,7 @@ export class HealthWatch {
   changed(allowLockout: boolean): void {
     const { parts, past, excused } = this;
     this.since = { ms: parts.clock.mono(), time: parts.clock.now() };
+    this.digests = connectDigests(parts.config(), parts.started());
     this.refusals.clear();
     this.obstacle = null;
     parts.uplink()?.prompt();
@@ -173,6 +183,7 @@ export class HealthWatch {
       this.obstacle ??= this.unlessAccepted({ cause: 'clients are disconnected over a limit', text, isCertain: true });
     } else if (event.kind === 'refused' && this.isKnown(event)) {
       const { clientId, reason, reasonCode } = event;
+      if (!mayCause(reasonCode, this.past.digests, this.digests) && !this.owner.isRevoked(loginOf(event))) return;
       const isCertain = reasonCode !== codes.SERVER_BUSY && reasonCode !== codes.CONNECTION_RATE_EXCEEDED;
       const text = `client ${clientId} is refused (${reason})`;
       const refusal = this.unlessAccepted({ cause: `clients are refused (${reason})`, text, isCertain });
