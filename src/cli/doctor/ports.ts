@@ -12,6 +12,7 @@ import { may } from './files.ts';
 import { type Finding, Findings } from './finding.ts';
 
 const SOCKET_ADVICE = 'remove a file that is left there, let the gateway user write the folder, or choose another path';
+const OTHER_GATEWAY_ADVICE = 'stop that gateway before you start this one, or choose another address';
 
 type WantedPort = PortAddress & { readonly key: string };
 
@@ -50,11 +51,13 @@ export async function checkPorts(
       const code = errorCode((error as Error).cause);
       const problem = `${key}: ${(error as Error).message}`;
       const owner = isInUse(error) ? listenerOf(address) : null;
-      if (owner !== null && others.includes(owner.pid))
-        found.warn(
-          `${about} is in use by a gateway that runs another file (${owner.pid})`,
-          'stop that gateway before you start this one, or choose another address',
-        );
+      if (isInUse(error) && pids.length > 0 && namesOrEmpty('/proc/self/fd').length === 0) {
+        // A gateway that lacks one of its addresses is degraded or differs from its files, which running.ts reports.
+        const guess = (who: string): string => `${about} is in use, probably by ${who}; only /proc could tell`;
+        if (pids.length > others.length) found.skip(guess('the running gateway'));
+        else found.warn(guess('a gateway that runs another file'), OTHER_GATEWAY_ADVICE);
+      } else if (owner !== null && others.includes(owner.pid))
+        found.warn(`${about} is in use by a gateway that runs another file (${owner.pid})`, OTHER_GATEWAY_ADVICE);
       else if (owner !== null && (pids.includes(owner.pid) || isGateway(owner.pid)))
         found.ok(`${about} is open, by the running gateway (${owner.pid})`);
       else if ('port' in address) found.fail(problem, adviceFor(code, address.port, owner));
