@@ -281,6 +281,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.stopped = true;
     this.reconnector.stop();
     this.stopInput();
+    this.forwards.stopWithholding();
     this.queue.releasePublishers();
     await this.drained(deadlineMs, replaced);
     const left = replaced ? 0 : this.sender.length;

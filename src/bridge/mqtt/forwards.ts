@@ -559,6 +559,10 @@ export class Forwards implements GuardUser, ReturnPath {
     return this.guard.stored.withholds(topic);
   }
 
+  stopWithholding(): void {
+    this.guard.stored.stop();
+  }
+
   released(): void {
     this.parts.turn.enter();
     this.host.sender.pump();

@@ -23,6 +23,8 @@ const MAX_WAITING_BYTES = 1 << 20;
 /** A loop is over once its topic has fewer messages than this in a period. */
 const LOOP_MESSAGES = 250;
 const PERIOD_MS = 5000;
+/** A busy device may keep that rate up, so the loop is also over if the tested message stays away for this long. */
+const ABSENCE_MS = 30_000;
 const SHOWN_CHARACTERS = 128;
 
 export interface StoredLoopUser {
@@ -43,6 +45,8 @@ export class StoredLoopTest {
   /** The copies in this state, or once proven, the messages of this period. */
   private count = 0;
   private nextTestMs = 0;
+  /** Once proven: for how long the tested message has not come round. */
+  private absentMs = 0;
   private timer: Timer | null = null;
 
   constructor(clock: Clock, user: StoredLoopUser) {
@@ -65,6 +69,7 @@ export class StoredLoopTest {
     this.topic = publication.topic;
     this.payload = Buffer.from(publication.payload());
     this.rounds = 0;
+    this.absentMs = 0;
     this.nextTestMs = this.clock.mono() + RETEST_MS;
     this.holdBack();
   }
@@ -73,9 +78,12 @@ export class StoredLoopTest {
   see(publication: Publication): void {
     if (this.state === 'idle') return;
     const isTested = publication.topic === this.topic;
-    if (this.state === 'proven') this.count += Number(isTested);
-    else if (!this.isHarmless(publication)) this.end();
-    else if (isTested && this.payload.equals(publication.payload())) this.copyArrived();
+    const isCopy = isTested && this.payload.equals(publication.payload());
+    if (this.state === 'proven') {
+      this.count += Number(isTested);
+      if (isCopy) this.absentMs = 0;
+    } else if (!this.isHarmless(publication)) this.end();
+    else if (isCopy) this.copyArrived();
   }
 
   end(): void {
@@ -83,6 +91,12 @@ export class StoredLoopTest {
     this.timer?.cancel();
     this.state = 'idle';
     if (wasWithheld) this.user.released();
+  }
+
+  /** Call when the bridge begins to stop. QoS 0 messages that are still held back at its deadline would be lost. */
+  stop(): void {
+    this.nextTestMs = Number.POSITIVE_INFINITY;
+    this.end();
   }
 
   private copyArrived(): void {
@@ -127,7 +141,12 @@ export class StoredLoopTest {
     this.state = 'proven';
     this.count = 0;
     this.nextTestMs = 0;
-    this.wait(PERIOD_MS, () => (this.count < LOOP_MESSAGES ? this.end() : this.follow()));
+    this.wait(PERIOD_MS, () => {
+      // In a long queue, the message may still be waiting for its turn.
+      if (this.user.queue.depth < MAX_WAITING_COUNT) this.absentMs += PERIOD_MS;
+      if (this.count < LOOP_MESSAGES || this.absentMs > ABSENCE_MS) this.end();
+      else this.follow();
+    });
   }
 
   /** Whether waiting can cost no message: the queue is far from full, and nothing in it is about to expire. */

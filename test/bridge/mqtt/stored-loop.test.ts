@@ -46,14 +46,14 @@ function bridge(limits: Partial<QueueLimits> = {}, commitMs = 10) {
     });
   loop.start(copy);
   arrive();
-  return { clock, hooks, queue, loop, arrive, reports };
+  return { clock, copy, hooks, queue, loop, arrive, reports };
 }
 
 test('a loop is reported for as long as it lasts', () => {
   const { clock, hooks, loop, arrive, reports } = bridge();
   hooks.sent = () => clock.after(10, arrive);
   expect([loop.withholds('t'), loop.withholds('other'), reports()]).toEqual([true, false, true]);
-  clock.advance(30_000);
+  clock.advance(60_000);
   expect(loop.problem).toContain('messages on t circle');
   hooks.sent = () => {};
   clock.advance(10_000);
@@ -65,6 +65,26 @@ test('so is one that its device keeps feeding with the same value', () => {
   hooks.sent = () => clock.after(10, arrive);
   clock.every(300, arrive);
   expect(reports()).toBe(true);
+});
+
+test('the report of a mended loop ends although a busy device goes on using its topic', () => {
+  const { clock, copy, hooks, loop, arrive, reports } = bridge();
+  hooks.sent = () => clock.after(10, arrive);
+  expect(reports()).toBe(true);
+  hooks.sent = () => {};
+  copy.buffer = Buffer.from('22');
+  clock.every(10, arrive);
+  clock.advance(40_000);
+  expect(loop.problem).toBeNull();
+});
+
+test('a bridge that stops sends what it has held back, and begins no other test', () => {
+  const { clock, copy, queue, loop } = bridge();
+  loop.stop();
+  expect(queue.depth).toBe(0);
+  clock.advance(120_000);
+  loop.start(copy);
+  expect(loop.withholds('t')).toBe(false);
 });
 
 test.each([1, 15, 100, 400, 60_000])('a device that repeats a value every %i ms is no loop, and all is sent', (ms) => {
