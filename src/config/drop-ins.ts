@@ -17,7 +17,7 @@ export const KEPT_NAME = '50-console.conf';
 /** A folder with more files was probably meant for something else. */
 const MAX_FILES = 100;
 /** Not JSON: the gateway keeps its accounts in this folder. */
-const OTHER_DIALECT = /^[^.].*\.(?:toml|hocon)$/i;
+const LOOKS_LIKE_CONFIG = /^[^.].*\.(?:toml|hocon|conf)$/i;
 
 /**
  * Sorted names of the files to read; empty if the folder does not exist. With `kept`, KEPT_NAME is always included.
@@ -39,7 +39,9 @@ export function unreadFiles(main: string, snapshot: DiskSnapshot): Problem[] {
     key: 'not read',
     message,
   });
-  const names = snapshot.once(`list ${folder}`, () => listed(folder)).filter((name) => OTHER_DIALECT.test(name));
+  const names = snapshot
+    .once(`list ${folder}`, () => listed(folder))
+    .filter((name) => LOOKS_LIKE_CONFIG.test(name) && !name.endsWith('.conf'));
   const warnings = names.slice(0, MAX_FILES).map((name) => {
     const conf = name.replace(/\.\w+$/, '.conf');
     const mend = isToml(name)

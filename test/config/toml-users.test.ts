@@ -126,6 +126,8 @@ describe('advice in TOML', () => {
     ['local_topic = sensor/#', 'needs quotes'],
     ['ipc_mode = 0660', 'needs quotes'],
     ['password = hunter2', 'write password = "..."'],
+    ['password = 1234s', 'write password = "..."'],
+    ['[auth.password]\nann = 1234s', 'write ann = "..."'],
     ['locked = [plugins]', 'in a list needs quotes'],
     ['enable = on', 'true or false'],
     ['enable = True', 'true or false'],
@@ -178,6 +180,11 @@ describe('advice in TOML', () => {
     const after = loadConfig({ cwd });
     expect([before, after].map((one) => one.config.bridges.nng.pub[0].enable)).toEqual([true, false]);
     expect(after.warnings).toEqual([]);
+  });
+
+  test('a drop-in whose ending is in capitals is named', () => {
+    const cwd = folder({ 'tidegate.toml': '', 'tidegate.d/a.CONF': '', 'tidegate.d/b.conf': '' });
+    expect(loadConfig({ cwd }).warnings).toMatchObject([{ message: expect.stringContaining('rename it to a.conf') }]);
   });
 
   test('a tidegate.toml beside the tidegate.conf in force is named', () => {

@@ -62,7 +62,8 @@ function parse(text: string, file: string): unknown {
     const written = text.split('\n')[row] ?? '';
     const column = Math.min(Math.max(0, col ?? 0), written.length) + 1;
     const first = (message ?? 'not TOML').split('\n')[0].replace(/ at row \d+, col \d+, pos \d+:?$/, '');
-    const advice = markIn(written) === null ? tomlAdvice(written, first) : null;
+    const table = text.split('\n', row).findLast((line) => line.trimStart().startsWith('[')) ?? '';
+    const advice = markIn(written) === null ? tomlAdvice(written, first, table) : null;
     throw syntaxError({ file, line: row + 1, column }, `TOML: ${advice ?? withCharacter(first, written, column)}`);
   }
 }
