@@ -34,9 +34,9 @@ export interface RunningConfigParts extends ChangesParts {
   readonly lifecycle: () => Lifecycle;
 }
 
-/** How often the parts try again what they could not set up. */
+/** How often a part retries a setup that has failed, such as binding a port that was in use. */
 const RETRY_MS = 1000;
-/** Clients that a report names; it counts all. */
+/** The report of a reload counts all clients that it disconnects, but names only this many. */
 const NAMED_CLIENTS = 1000;
 
 const OK = {
@@ -79,7 +79,7 @@ export class RunningConfig implements Editor {
     return this.revision.loaded;
   }
 
-  /** `loaded`, unless it is on trial or stands in for files that were taken back. */
+  /** The configuration in force. null during a trial, and after a rollback while the files still have the change. */
   get confirmed(): Loaded | null {
     return this.changes?.isConfirmed === false ? null : this.loaded;
   }
@@ -102,14 +102,16 @@ export class RunningConfig implements Editor {
     }
   }
 
-  /** The change from no configuration. Throws what a part throws. */
+  /** Starts all parts, first resuming any trial or rollback of the last process. Throws if a part cannot start. */
   async start(): Promise<void> {
     const { keptFile, parts } = this;
     const startParts = () => parts.lifecycle().change(this.loaded, { reread: true });
-    const hasPast =
+    const needsRecovery =
       (parts.fallback ?? this.loaded.leftOut) !== undefined || (keptFile !== null && existsSync(savedPath(keptFile)));
     try {
-      await this.mutex.run<unknown>(async () => (hasPast ? (await this.load()).start(startParts) : startParts()));
+      await this.mutex.run<unknown>(async () =>
+        needsRecovery ? (await this.loadChanges()).start(startParts) : startParts(),
+      );
     } catch (error) {
       throw error instanceof CommitError ? error.cause : error;
     }
@@ -129,12 +131,12 @@ export class RunningConfig implements Editor {
     return this.changes?.status() ?? { confirm_in_ms: null, trial: null };
   }
 
-  /** Rereads the files and applies the differences; edits end. Never rejects. */
+  /** Rereads the files and applies the differences. Discards edits that were not kept. Never rejects. */
   async reload(caution: Caution = {}): Promise<ChangeResult> {
-    return (await this.load()).reload(caution);
+    return (await this.loadChanges()).reload(caution);
   }
 
-  /** Like reload(), but leaves files that were not confirmed alone: log rotation sends the same signal. */
+  /** Reloads on SIGHUP. Log rotation sends that too, so it must not bring back a change that was rolled back. */
   reloadOnSignal(): Promise<ChangeResult> {
     if (this.changes !== null) return this.changes.reload({}, true);
     return this.mutex.run(async () => {
@@ -147,25 +149,25 @@ export class RunningConfig implements Editor {
   }
 
   async edit(what: string, keep: boolean, caution: Caution, request: EditRequester): Promise<ChangeResult> {
-    return (await this.load()).edit(what, keep, caution, request);
+    return (await this.loadChanges()).edit(what, keep, caution, request);
   }
 
   documentAt(path: readonly string[]): BlockNode | null {
     return this.revision.edits.find((edit) => same(edit.path, path))?.block?.node ?? null;
   }
 
-  /** For REST and console. The caller supplies `keys`, since only it needs to load the schema. */
+  /** The interface for REST and the console. The caller adds `keys`, so that their descriptions load only with it. */
   control(): Omit<ConfigControl, 'keys'> {
     return {
       current: () => this.loaded.config,
       view: () => this.loaded.masked as JsonObject,
       reload: (caution) => this.reload(caution),
-      set: async (values, keep = false, caution = {}) => (await this.load()).set(values, keep, caution),
-      check: async (values, by) => (await this.load()).set(values, false, { dryRun: true, by }),
-      patch: async (patch, unset, caution) => (await this.load()).patch(patch, unset, caution),
-      restart: async (caution) => (await this.load()).restart(caution),
-      confirm: async (caution) => (await this.load()).confirm(caution),
-      revert: async (caution) => (await this.load()).revert(caution),
+      set: async (values, keep = false, caution = {}) => (await this.loadChanges()).set(values, keep, caution),
+      check: async (values, by) => (await this.loadChanges()).set(values, false, { dryRun: true, by }),
+      patch: async (patch, unset, caution) => (await this.loadChanges()).patch(patch, unset, caution),
+      restart: async (caution) => (await this.loadChanges()).restart(caution),
+      confirm: async (caution) => (await this.loadChanges()).confirm(caution),
+      revert: async (caution) => (await this.loadChanges()).revert(caution),
       keptFile: () => this.keptFile,
       trialStatus: () => this.trialStatus(),
       accessWarnings: () =>
@@ -173,13 +175,17 @@ export class RunningConfig implements Editor {
     };
   }
 
-  // ---- for changes/, which holds the mutex
+  // ---- called by features/changes, while it holds the mutex
 
-  /** Throws like loadConfig. An edit ends when the files change its block. */
+  /**
+   * Reads the files, and lays the keys and edits from run time over them. An edit of a bridge or rule is discarded if
+   * that block has changed in the files. Applies nothing. Throws like loadConfig.
+   */
   read(set: Revision['set'], wanted: Revision['edits'], kept = this.revision.kept): Revision {
     const files = this.parts.load(overridesOf(set), kept);
     const edits = wanted.filter(({ path }) => same(valueAt(this.revision.files.tree, path), valueAt(files.tree, path)));
-    const lasting = set.size === 0 ? files : this.lastingOf(files, kept);
+    const lasting = set.size === 0 ? files : this.loadForRestart(files, kept);
+    // A gateway that has started without its plugins must admit nobody, since a plugin may be what checks logins.
     const off = this.started.leftOut?.closing?.(files.tree) ?? [];
     const allowed = off.length === 0 ? files : this.parts.load([...overridesOf(set), ...off], kept, files);
     return { files, lasting, set, edits, kept, loaded: edits.reduce(edited, allowed) };
@@ -221,7 +227,7 @@ export class RunningConfig implements Editor {
     return { ok: true, report: { ...report, disconnects, warnings, ...isDry } };
   }
 
-  /** @param isReload it is logged and counted */
+  /** Turns an error into the result of a refused change. A refused reload is also logged and counted. */
   refuse(cause: unknown, isReload: boolean): ChangeResult {
     const error = reasonOf(cause);
     if (cause instanceof NotKept) return unavailable(error);
@@ -253,9 +259,10 @@ export class RunningConfig implements Editor {
     }
   }
 
-  // ---- inside
+  // ---- private
 
-  private lastingOf(files: Loaded, kept: string | undefined): Loaded {
+  /** The configuration that a restart would load, which lacks the keys that were set at run time. */
+  private loadForRestart(files: Loaded, kept: string | undefined): Loaded {
     try {
       return this.parts.load([], kept, files);
     } catch {
@@ -264,13 +271,13 @@ export class RunningConfig implements Editor {
     }
   }
 
-  private async load(): Promise<ConfigChanges> {
+  private async loadChanges(): Promise<ConfigChanges> {
     const { ConfigChanges } = await import('./features/changes/changes.ts');
     this.changes ??= new ConfigChanges(this, this.parts);
     return this.changes;
   }
 
-  /** Heals what is pending by a change to the same configuration. */
+  /** While the setup of a part has failed, applies the same configuration again, which makes that part retry. */
   private retryLater(): void {
     const { clock, lifecycle } = this.parts;
     this.retry?.cancel();

@@ -1,40 +1,49 @@
-// Keeps the order of a box whose batches were refused because of the disk, and which gets no notice of that: one of
-// release 0.6.0 or earlier, or one behind another gateway. Such a box probes in rounds, first with its oldest message
-// and then with later ones, and whichever comes first after the recovery would overtake the rest. So a message that
-// skips others is refused once more. If it comes again before the oldest, it is the oldest.
+// Keeps the messages of a box (a gateway that sends batches to this one) in order after a full or failing disk.
+//
+// Most boxes learn that the disk is why their batch was refused, and retry the same batch. A box of release 0.6.0 or
+// earlier, or one behind another gateway, does not. It suspects the message, and probes in rounds: it sends its oldest
+// message, then a few later ones, and starts over. If the disk recovers in the middle of a round, a later message would
+// overtake the oldest.
+//
+// So a message whose predecessor has not arrived is refused once. If the box sends it again, and no message in order
+// has come in between, the box has dropped the predecessor, and the message is accepted.
 import { remember } from '../../base/collections/bounded.ts';
 import type { BatchedMessage } from '../../mqtt/codec/batch.ts';
 import type { SeenSerials } from './serials.ts';
 
-const MOST_BOXES = 10_000;
-/** More than a round of probes. A box that has offered this many is dropping its oldest messages as fast. */
-const MOST_OFFERS = 12;
-/** A box that misses the answer to its first batch goes on probing, so one batch in turn is not enough. */
+const MAX_BOXES = 10_000;
+/**
+ * This is more than one round of probes. A box that sends this many different messages out of order drops its oldest
+ * messages as fast as it probes, so it would never send one twice.
+ */
+const MAX_REFUSALS = 12;
+/** The check ends after this many batches in order. One is too few: if its PUBACK is lost, the box keeps probing. */
 const BATCHES_TO_RESUME = 3;
 
 export class Resumption {
   private readonly seen: SeenSerials;
-  /** For each box that has yet to resume: the messages that it has offered out of turn, and its batches in turn. */
-  private readonly boxes = new Map<string, { readonly offers: string[]; inTurn: number }>();
+  /** For each box that has yet to resume: the messages refused as out of order, and the count of batches in order. */
+  private readonly boxes = new Map<string, { readonly refused: string[]; inOrder: number }>();
 
   constructor(seen: SeenSerials) {
     this.seen = seen;
   }
 
+  /** Call when a batch of this box is refused because of the disk. */
   interrupt(box: string): void {
-    remember(this.boxes, box, { offers: [], inTurn: 0 }, MOST_BOXES);
+    remember(this.boxes, box, { refused: [], inOrder: 0 }, MAX_BOXES);
   }
 
-  /** Whether the box may go on with this message. */
+  /** Whether to accept the batch that begins with this message. Call once for each batch, since it is recorded. */
   allows(box: string, { stream, serial }: BatchedMessage): boolean {
     const resuming = this.boxes.get(box);
     if (resuming === undefined) return true;
-    const { offers } = resuming;
-    const skips = serial > 1 && !this.seen.has(box, stream, serial - 1);
-    const waits = skips && !offers.includes(stream + serial) && offers.length < MOST_OFFERS;
-    if (waits) offers.push(stream + serial);
-    else if (skips || ++resuming.inTurn === BATCHES_TO_RESUME) this.boxes.delete(box);
-    else offers.length = 0;
-    return !waits;
+    const { refused } = resuming;
+    const leavesGap = serial > 1 && !this.seen.has(box, stream, serial - 1);
+    const mustWait = leavesGap && !refused.includes(stream + serial) && refused.length < MAX_REFUSALS;
+    if (mustWait) refused.push(stream + serial);
+    else if (leavesGap || ++resuming.inOrder === BATCHES_TO_RESUME) this.boxes.delete(box);
+    else refused.length = 0;
+    return !mustWait;
   }
 }

@@ -9,12 +9,18 @@ import type { Space, WriterOptions } from '../journal/protocol.ts';
 import type { Statement } from './driver.ts';
 import type { OpenDatabase } from './open.ts';
 
-/** After this idle time, a log at least a quarter full is checkpointed for the next burst. Longer than ack_delay. */
+/**
+ * After this long without a write, the write-ahead log is checkpointed if it is at least a quarter full, so that the
+ * next burst does not wait for that. It is longer than ack_delay, so the pause between two batches does not count.
+ */
 const IDLE_MS = 2000;
-/** Free room of this size and a quarter of the file is given back, once it has not changed by as much for a while. */
+/**
+ * Free pages are returned to the file system once they make up VACUUM_BYTES and a quarter of the file, and their total
+ * has changed by no more than VACUUM_BYTES for VACUUM_AFTER_MS.
+ */
 const VACUUM_BYTES = 1024 * 1024;
 const VACUUM_AFTER_MS = 5000;
-/** A step is short, since commits wait for it. */
+/** A vacuum runs in small steps, because it blocks commits. */
 const VACUUM_STEP_BYTES = 1024 * 1024;
 const VACUUM_PAUSE_MS = 50;
 /** How often a full store checks for free space. */
@@ -22,20 +28,20 @@ const FULL_POLL_MS = 500;
 /** Disk space reserved for acknowledgements and deletions: a tenth of the file system, at most 16 MB. */
 const RESERVE_BYTES = 16 * 1024 * 1024;
 
-/** The keeper's callbacks to the writer. */
-export interface KeeperUser {
-  tell(space: Space): void;
-  /** False while the startup writes are outstanding; the store then counts as full. */
-  mayTake(): boolean;
+/** What the maintenance needs from the writer (worker.ts). */
+export interface UpkeepUser {
+  reportSpace(space: Space): void;
+  /** False until the startup writes, such as a migration, are committed. The store counts as full until then. */
+  isPrepared(): boolean;
   /** Retries the startup writes. Throws SqliteError. */
-  makeUp(): void;
+  commitStartupWrites(): void;
 }
 
 export class Upkeep {
   private readonly path: string;
   private readonly options: WriterOptions;
   private readonly opened: OpenDatabase;
-  private readonly user: KeeperUser;
+  private readonly user: UpkeepUser;
   private readonly pages: Statement;
   private readonly freePages: Statement;
   private readonly checkpoint: Statement;
@@ -47,13 +53,13 @@ export class Upkeep {
   private checkpoints = 0;
   private writtenAtCheckpoint = 0;
   private lastWorkMs = 0;
-  /** The free room that has been waiting to be given back, and since when. */
-  private spare: { readonly bytes: number; readonly sinceMs: number } | null = null;
+  /** The size of the free pages that a vacuum would release, and since when it has been steady. */
+  private reclaimable: { readonly bytes: number; readonly sinceMs: number } | null = null;
   private vacuumTimer: NodeJS.Timeout | null = null;
   /** While checkpoints are suspended: the value of wal_autocheckpoint to go back to. */
   private suspended: number | null = null;
 
-  constructor(opened: OpenDatabase, options: WriterOptions, user: KeeperUser) {
+  constructor(opened: OpenDatabase, options: WriterOptions, user: UpkeepUser) {
     this.path = resolve(options.path);
     this.options = options;
     this.opened = opened;
@@ -73,15 +79,15 @@ export class Upkeep {
 
   /** Call after a failed batch. */
   failed(): void {
-    // A checkpointed log is reused from its start, which may be enough on a full disk.
+    // A checkpointed log is reused from its start, so the batch may then fit even on a full disk.
     this.tryCheckpoint();
-    this.watch();
+    this.pollSoon();
   }
 
   space(): Space {
     const databaseBytes = this.read(this.pages) * this.opened.pageBytes;
     const freeBytes = this.read(this.freePages) * this.opened.pageBytes;
-    const disk = this.judge(databaseBytes - freeBytes, freeBytes);
+    const disk = this.updateFullness(databaseBytes - freeBytes, freeBytes);
     return {
       databaseBytes,
       freeBytes,
@@ -94,19 +100,23 @@ export class Upkeep {
     };
   }
 
-  /** Reports if other programs have taken or freed a tenth of the room, and gives back what a drain has freed. */
-  lookAround(): void {
+  /**
+   * Call periodically. Reports the available space if it has changed by a tenth, since other programs use the disk too.
+   * Starts a vacuum if one is due.
+   */
+  checkSpace(): void {
     const before = this.roomBytes;
     const space = this.space();
-    if (Math.abs(space.roomBytes - before) > before / 10) this.user.tell(space);
+    if (Math.abs(space.roomBytes - before) > before / 10) this.user.reportSpace(space);
     else this.roomBytes = before;
     const { freeBytes, databaseBytes } = space;
     const nowMs = performance.now();
-    if (freeBytes < VACUUM_BYTES || freeBytes * 4 < databaseBytes) this.spare = null;
-    // A vacuum moves the pages in use, which a drain that goes on would free anyway and a new queue would need.
-    else if (this.spare === null || Math.abs(freeBytes - this.spare.bytes) > VACUUM_BYTES)
-      this.spare = { bytes: freeBytes, sinceMs: nowMs };
-    else if (nowMs - this.spare.sinceMs >= VACUUM_AFTER_MS && this.vacuumTimer === null) this.vacuum();
+    if (freeBytes < VACUUM_BYTES || freeBytes * 4 < databaseBytes) this.reclaimable = null;
+    // Wait while the free space changes. A vacuum would copy pages that a shrinking queue is about to free, or release
+    // pages that a growing queue is about to need.
+    else if (this.reclaimable === null || Math.abs(freeBytes - this.reclaimable.bytes) > VACUUM_BYTES)
+      this.reclaimable = { bytes: freeBytes, sinceMs: nowMs };
+    else if (nowMs - this.reclaimable.sinceMs >= VACUUM_AFTER_MS && this.vacuumTimer === null) this.vacuum();
   }
 
   /** Moves the whole log into the database file, which then stays unchanged. Throws if it cannot. */
@@ -122,7 +132,7 @@ export class Upkeep {
     if (this.suspended === null) return;
     this.opened.db.prepare(`PRAGMA wal_autocheckpoint = ${this.suspended}`, true).all([]);
     this.suspended = null;
-    this.watch();
+    this.pollSoon();
   }
 
   /** Final checkpoint before closing, so that the database file holds everything. */
@@ -159,22 +169,25 @@ export class Upkeep {
     return this.countedBytes * 2;
   }
 
-  /** With hysteresis: full at the limit, until usage drops to 95 % (disk: until 1.25 times the reserve is free). */
-  private judge(usedBytes: number, freeBytes: number): Pick<Space, 'diskFull' | 'diskLimits'> {
+  /**
+   * The store is full when it reaches max_size, or when the disk has only the reserve left. To avoid flapping, it stays
+   * full until it is below 95 % of max_size and the disk has 1.25 times the reserve free.
+   */
+  private updateFullness(usedBytes: number, freeBytes: number): Pick<Space, 'diskFull' | 'diskLimits'> {
     const limit = this.options.maxSize * (this.full ? 0.95 : 1);
     const disk = roomIn(dirname(this.path));
     const reserve = Math.min(RESERVE_BYTES, disk.totalBytes / 10) * (this.full ? 1.25 : 1);
     const spareBytes = disk.freeBytes - reserve;
     // Free pages inside the file are used first, but the write-ahead log needs the reserve.
     const diskFull = spareBytes < 0 && (freeBytes < reserve || spareBytes < -reserve / 2);
-    this.full = usedBytes >= limit || diskFull || !this.user.mayTake();
+    this.full = usedBytes >= limit || diskFull || !this.user.isPrepared();
     this.roomBytes = Math.max(0, Math.min(this.options.maxSize - usedBytes, spareBytes + freeBytes));
-    if (this.full) this.watch();
+    if (this.full) this.pollSoon();
     return { diskFull, diskLimits: spareBytes + freeBytes < this.options.maxSize - usedBytes };
   }
 
   /** Polls again soon, since nothing else would notice freed space. */
-  private watch(): void {
+  private pollSoon(): void {
     if (this.timer !== null) clearTimeout(this.timer);
     this.timer = after(() => this.idle(), FULL_POLL_MS);
   }
@@ -186,42 +199,42 @@ export class Upkeep {
       this.checkpoints++;
       this.writtenAtCheckpoint = this.written();
     } catch {
-      // A full disk: the log stays as it is, and is valid.
+      // The disk is probably full. The log remains valid without a checkpoint.
     }
   }
 
-  private tryMakeUp(): void {
+  private retryStartupWrites(): void {
     try {
-      this.user.makeUp();
+      this.user.commitStartupWrites();
     } catch {
-      // Still no room.
+      // The disk is still full, so the next poll tries again.
     }
   }
 
   private idle(): void {
     this.timer = null;
-    const restMs = performance.now() - this.lastWorkMs;
+    const idleMs = performance.now() - this.lastWorkMs;
     if (this.full) {
       this.tryCheckpoint();
-      this.tryMakeUp();
-      this.user.tell(this.space());
+      this.retryStartupWrites();
+      this.user.reportSpace(this.space());
       return;
     }
-    if (restMs < IDLE_MS) {
+    if (idleMs < IDLE_MS) {
       this.timer = after(() => this.idle(), IDLE_MS);
       return;
     }
     if (this.written() - this.writtenAtCheckpoint >= this.options.checkpointBytes / 4) {
       this.tryCheckpoint();
-      this.user.tell(this.space());
+      this.user.reportSpace(this.space());
     }
   }
 
-  /** Gives the free pages back in steps; the files shrink with the checkpoint after the last. */
+  /** Releases the free pages in steps. The files shrink only at the checkpoint that follows the last step. */
   private vacuum(): void {
     const { db, pageBytes } = this.opened;
     this.vacuumTimer = null;
-    if (this.suspended !== null || !this.user.mayTake()) return;
+    if (this.suspended !== null || !this.user.isPrepared()) return;
     try {
       const before = this.read(this.freePages);
       db.exec(`PRAGMA incremental_vacuum(${VACUUM_STEP_BYTES / pageBytes})`);
@@ -229,10 +242,10 @@ export class Upkeep {
       if (left > 0 && left < before) this.vacuumTimer = after(() => this.vacuum(), VACUUM_PAUSE_MS);
       else {
         db.prepare('PRAGMA wal_checkpoint(TRUNCATE)', true).all([]);
-        this.user.tell(this.space());
+        this.user.reportSpace(this.space());
       }
     } catch {
-      // The next look tries again.
+      // The next call of checkSpace() tries again.
     }
   }
 }

@@ -28,7 +28,7 @@ class Writer {
   private readonly send: (message: FromWriter, transfer?: ArrayBuffer[]) => void;
   private opened: OpenDatabase | null = null;
   private applier: Applier | null = null;
-  private keeper: Upkeep | null = null;
+  private upkeep: Upkeep | null = null;
   private place: Place | null = null;
   private backups: BackupSource | null = null;
   /** The startup writes, each step through `run`; null once they are committed. */
@@ -59,14 +59,14 @@ class Writer {
       if (this.options.load && opened.readOnly === undefined) checkPages(opened);
       const steadyMs = this.load(opened, this.applier);
       setInterval(() => this.look(), LOOK_MS).unref();
-      this.keeper = new Upkeep(opened, this.options, {
-        tell: (space) => this.send({ kind: 'space', space }),
-        mayTake: () => this.preparation === null,
-        makeUp: () => this.makeUp(),
+      this.upkeep = new Upkeep(opened, this.options, {
+        reportSpace: (space) => this.send({ kind: 'space', space }),
+        isPrepared: () => this.preparation === null,
+        commitStartupWrites: () => this.commitStartupWrites(),
       });
       const migrated = opened.version > 0 && opened.version < FORMAT_VERSION && this.preparation === null;
       this.send({ kind: 'opened', driver: opened.db.driver, migratedFrom: migrated ? opened.version : undefined });
-      this.send({ kind: 'space', space: this.keeper.space() });
+      this.send({ kind: 'space', space: this.upkeep.space() });
       if (this.options.load) this.send({ kind: 'loaded', steadyMs, skipped: this.skipped });
     } catch (error) {
       this.send(this.unopened(error));
@@ -112,7 +112,7 @@ class Writer {
       });
     };
     try {
-      this.makeUp();
+      this.commitStartupWrites();
     } catch (error) {
       const code = codeOf(error);
       if (code !== SQLITE_FULL && code !== SQLITE_IOERR) throw error;
@@ -123,7 +123,7 @@ class Writer {
   }
 
   /** Commits the startup writes that are left. Throws SqliteError if they fail. */
-  private makeUp(): void {
+  private commitStartupWrites(): void {
     const { preparation, applier } = this;
     if (preparation === null || applier === null) return;
     this.endRehearsal();
@@ -180,21 +180,21 @@ class Writer {
   }
 
   private batch({ serial, buffer, bytes, note }: Extract<ToWriter, { kind: 'batch' }>): void {
-    const { applier, keeper } = this;
-    if (applier === null || keeper === null || this.state === 'failed') {
+    const { applier, upkeep } = this;
+    if (applier === null || upkeep === null || this.state === 'failed') {
       this.send({ kind: 'failed', serial, code: 0, text: 'an earlier batch failed' });
       return;
     }
     try {
       if (this.opened?.readOnly !== undefined) this.refuseWrite();
-      this.makeUp();
+      this.commitStartupWrites();
       const start = performance.now();
       const commitMs = applier.apply(buffer, bytes, note);
       const applyMs = performance.now() - start - commitMs;
       this.putBack();
-      keeper.worked(bytes);
+      upkeep.worked(bytes);
       this.suspect = false;
-      this.send({ kind: 'done', serial, buffer, applyMs, commitMs, space: keeper.space() }, [buffer]);
+      this.send({ kind: 'done', serial, buffer, applyMs, commitMs, space: upkeep.space() }, [buffer]);
     } catch (error) {
       // Exit, so that a new writer opens the restored files.
       if (this.ended) throw error;
@@ -202,7 +202,7 @@ class Writer {
       // The store may need a checkpoint to recover.
       this.backups?.end('the store cannot write');
       this.mendDamage(error);
-      keeper.failed();
+      upkeep.failed();
       this.send({ kind: 'failed', serial, code: codeOf(error), text: (error as Error).message });
     }
   }
@@ -216,7 +216,7 @@ class Writer {
 
   private read({ serial, slot, from, maxBytes }: Extract<ToWriter, { kind: 'read' }>): void {
     const { applier } = this;
-    if (applier === null || this.keeper === null) return;
+    if (applier === null || this.upkeep === null) return;
     for (let attempt = 1; ; attempt++) {
       try {
         this.rehearse();
@@ -235,12 +235,12 @@ class Writer {
   }
 
   private backup(port: MessagePort): void {
-    const { keeper, place } = this;
-    if (keeper === null || place === null || place.lost || this.state === 'failed') {
+    const { upkeep, place } = this;
+    if (upkeep === null || place === null || place.lost || this.state === 'failed') {
       refuseBackup(port, 'the store cannot write');
       return;
     }
-    this.backups ??= new BackupSource(resolve(this.options.path), keeper);
+    this.backups ??= new BackupSource(resolve(this.options.path), upkeep);
     this.backups.serve(port);
   }
 
@@ -298,7 +298,7 @@ class Writer {
     if (this.state === 'failed') return;
     try {
       this.putBack();
-      this.keeper?.lookAround();
+      this.upkeep?.checkSpace();
     } catch (error) {
       if (this.ended) throw error;
       // The next batch will detect it again and fail.
@@ -314,7 +314,7 @@ class Writer {
     }
     try {
       this.endRehearsal();
-      if (!this.ended) this.keeper?.finish();
+      if (!this.ended) this.upkeep?.finish();
       this.opened?.db.close();
     } catch {
       // What is committed is safe in the write-ahead log; the next start reads it from there.
