@@ -1,4 +1,4 @@
-// docs/reference/metrics.md: every metric with its type, unit, labels and meaning. Called by docs.ts. A gateway with
+// docs/reference/metrics.md: every metric with its type, labels and meaning. Called by docs.ts. A gateway with
 // all features is started on loopback ports; the page lists its registry. Series that only appear with traffic or with
 // a lazily loaded engine are added from their tables.
 
@@ -90,7 +90,7 @@ function collect(gateway: Gateway): Row[] {
 
 function line({ spec, labels }: Row): string {
   const names = labels.map((label) => `\`${label}\``).join(', ');
-  return `| \`${spec.name}\` | ${spec.type} | ${spec.unit} | ${names} | ${spec.text.replace(/\.$/, '')} |`;
+  return `| \`${spec.name}\` | ${spec.type} | ${names} | ${spec.text.replace(/\.$/, '')} |`;
 }
 
 export async function metricsMarkdown(): Promise<string> {
@@ -100,8 +100,8 @@ export async function metricsMarkdown(): Promise<string> {
 Made from the registry in the code by \`make docs\`. \`/metrics\` of \`http_server\` and of \`metrics\` serves them for Prometheus; REST and
 the console show the same figures. Metrics of parts that are not configured (bridges, rules, proxies, webhook, store, Redis) are absent.
 
-| name | type | unit | labels | |
-|---|---|---|---|---|
+| name | type | labels | |
+|---|---|---|---|
 ${rows.map(line).join('\n')}
 `;
 }

@@ -18,8 +18,7 @@ const SCOPES: readonly (readonly [string, (option: Option) => boolean])[] = [
   ['Bridges', ({ scope, key }) => scope === 'bridge' || key === 'connection'],
 ];
 
-const WORDS: Readonly<Record<OptionVerdict, string>> = {
-  carried: 'carried',
+const WORDS: Readonly<Record<Exclude<OptionVerdict, 'carried'>, string>> = {
   changed: 'changed',
   lost: 'left out',
   cosmetic: 'not needed',
@@ -34,7 +33,8 @@ function row(option: Option): string {
   const to = keys.length === 0 ? '' : `becomes ${keys.join(', ')}`;
   const harmless = option.harmless === undefined ? '' : `no difference with \`${option.harmless}\``;
   const text = [to, option.text, harmless].filter((part) => part !== '').join('; ');
-  return `| ${names}${since} | ${WORDS[option.verdict]} | ${text} |`;
+  const verdict = option.verdict === 'carried' ? '' : `**${WORDS[option.verdict]}**`;
+  return `| ${names}${since} | ${[verdict, text].filter((part) => part !== '').join(': ')} |`;
 }
 
 function keepsName({ key, to, verdict, text, aliases, since, harmless }: Option): boolean {
@@ -50,7 +50,7 @@ function table(title: string, fits: (option: Option) => boolean): string {
   const same = options.filter(keepsName).map(({ to }) => `\`${to}\``);
   const list = same.length > 0 ? [`These options are carried and keep their names: ${same.join(', ')}.`, ''] : [];
   const rows = options.filter((option) => !keepsName(option)).map(row);
-  return [`### ${title}`, '', ...list, '| option | | |', '|---|---|---|', ...rows].join('\n');
+  return [`### ${title}`, '', ...list, '| option | in Tidegate |', '|---|---|', ...rows].join('\n');
 }
 
 const INTRO = `# From mosquitto
@@ -63,8 +63,7 @@ The output has passed every check of \`tidegate check\`.
 
 Where mosquitto 2.0 and 2.1 differ, the import does what 2.0.11 does and says so, except where 2.1 is the safer one. Options before the
 first \`listener\` open port 1883 on every address, as there. The order of \`include_dir\` is that of 2.0.11, without regard to case.
-Import the database separately, with both brokers stopped: \`tidegate store import tidegate.db /var/lib/mosquitto/mosquitto.db\` takes
-retained messages, sessions, subscriptions and queued messages over (see below).
+Import [the database](#the-database) separately, with both brokers stopped: \`tidegate store import tidegate.db /var/lib/mosquitto/mosquitto.db\`.
 
 \`tidegate check\` and \`tidegate start\` recognise a mosquitto.conf and name the command.`;
 
@@ -112,7 +111,7 @@ alone on its name; \`password_file\` and \`acl_file\` are asked about what it le
 export function fromMosquitto(): string {
   const choices = MOSQUITTO_CHOICES.map((line) => `- ${line}`).join('\n');
   const legend =
-    '**carried** means the same here. **changed** means something else, and is reported. **left out** has the consequence beside it, and is reported. **not needed** makes no difference to any client. **refused** would leave security weaker.';
+    'An option without a mark is carried, and means the same here. **changed** means something else, and is reported. **left out** has the consequence beside it, and is reported. **not needed** makes no difference to any client. **refused** would leave security weaker.';
   return [
     INTRO,
     '## Differences by choice',
@@ -137,9 +136,8 @@ supported cause a warning with their line number; keys that are not needed share
 \`retain = 2\` keeps the flag. The first HOCON form (0.14: \`mqtt.session\`, \`bridges.mqtt.nodes\`, \`authorization\`) is read as well. The
 older \`key=value\` form is recognised: \`tidegate convert nanomq.conf -o tidegate.conf\` converts it line by line.
 
-Where NanoMQ is open by default, Tidegate listens on loopback: MQTT without \`listeners\`, \`http_server\` without \`ip_addr\`. Without
-\`allow_anonymous\`, anonymous clients get in only while all listeners are on loopback and there is no source of users. One warning at start and in \`check\` lists these restrictions. \`--nanomq-defaults\` (start,
-check, convert) takes NanoMQ's defaults instead. The warning appears if the file has "nanomq" in its name or a key that only NanoMQ has.
+Tidegate's defaults are [less open](#differences-by-choice), unless you give \`--nanomq-defaults\` to \`start\`, \`check\` or \`convert\`. A warning
+lists the restrictions if the file has "nanomq" in its name or a key that only NanoMQ has.
 
 \`start\`, \`check\` and \`doctor\` take the options of \`nanomq start\`: \`--conf\`, \`--url\` (without a \`listeners\` block, only these URLs are
 opened), \`--http\`, \`--port\`, \`--msq_len\`, \`--log_level\`, \`--log_file\` and those for TLS. Options for threads have no effect. There is no
@@ -174,7 +172,10 @@ function lookUp(path: string): Found {
     else return { verdict: 'left out', text: 'not known here' };
   }
   if (key.doc.ignored !== true) return { verdict: 'carried', text: '' };
-  return { verdict: key.doc.quiet === true ? 'not needed' : 'left out', text: key.doc.text };
+  return {
+    verdict: key.doc.quiet === true ? 'not needed' : 'left out',
+    text: key.doc.text.replace(/; no effect$/, ''),
+  };
 }
 
 export function fromNanomq(): string {

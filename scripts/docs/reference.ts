@@ -188,7 +188,7 @@ export function referenceToml(): string {
 // ---- Markdown
 
 /** A description of up to this length is quicker to read again than to look up. */
-const SHORT_WORDS = 4;
+const SHORT_WORDS = 3;
 
 function cell(text: string): string {
   return text.replace(/\|/g, '\\|').replace(/</g, '&lt;');
@@ -248,7 +248,7 @@ function rowPrinter(all: readonly KeyRow[]): (row: KeyRow) => string {
 function ignoredRows(fields: BlockKeys, path: string): string[] {
   return Object.entries(fields).flatMap(([name, key]) => {
     const inner = `${path}${name}`;
-    if (key.doc.ignored) return [`| ${code(inner)} | ${cell(key.doc.text)} |`];
+    if (key.doc.ignored) return [`| ${code(inner)} | ${cell(key.doc.text.replace(/; no effect$/, ''))} |`];
     const below = listOfBlocks(key);
     if (below !== null) return ignoredRows(fieldsOf(below), `${inner}[].`);
     return isBlock(key) ? ignoredRows(fieldsOf(key), `${inner}${key.inside?.kind === 'named' ? '.<name>' : ''}.`) : [];

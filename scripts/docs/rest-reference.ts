@@ -125,10 +125,31 @@ function callSection(call: string, operation: Operation, shared: ReadonlyMap<str
   ].join('\n');
 }
 
+/** A call whose long list of details is that of the call before it refers to that one. */
+function withoutRepeats(sections: readonly string[]): string[] {
+  const parts = sections.map((section) => section.split('\n\n'));
+  return parts.map(([head, details], i) => {
+    const [role, ...rest] = details.split('\n');
+    const isRepeat = details === parts[i - 1]?.[1] && rest.length > 3;
+    return isRepeat ? `${head}\n\n${role}\n- The rest is as for the previous call.` : sections[i];
+  });
+}
+
 /** The block of the configuration whose keys are the fields of this type, if there is one. */
 function blockOf(type: string): string | undefined {
   if (type.startsWith('NngBridge_')) return `bridges.nng.${type.slice('NngBridge_'.length)}`;
   return { MqttBridge: 'bridges.mqtt', Rule: 'rules' }[type];
+}
+
+/** Neighbouring fields with the same type and description share a row. */
+function merged(fields: readonly string[][]): string[][] {
+  const rows: string[][] = [];
+  for (const [name, type, text] of fields) {
+    const last = rows.at(-1);
+    if (last?.[1] === type && last[2] === text) last[0] += `, ${name}`;
+    else rows.push([name, type, text]);
+  }
+  return rows;
 }
 
 function typeSection(name: string, schema: Schema): string {
@@ -138,7 +159,7 @@ function typeSection(name: string, schema: Schema): string {
     const keys = `[\`${block}.<name>\`](config.md#${block.split('.')[0]})`;
     return `### ${name}\nThe keys of ${keys}, and ${own.map(([field, type]) => `${field}: ${type}`).join(', ')}.`;
   }
-  const fields = fieldsOf(schema);
+  const fields = merged(fieldsOf(schema));
   if (fields.length === 0) return `### ${name}\n${typeOf(schema)}`;
   const heads = fields.some(([, , text]) => text !== '') ? ['field', 'type', 'description'] : ['field', 'type'];
   return `### ${name}\n${table(
@@ -173,7 +194,7 @@ export async function restMarkdown(): Promise<string> {
     '## Shared parameters\nThese query parameters mean the same in all calls that link here.',
     [...shared].map(([name, text]) => `- ${name} ${text}`).join('\n'),
     '## Calls',
-    ...calls,
+    ...withoutRepeats(calls),
     '## Types\nIn a bridge or a rule, a secret reads `"***"` and keeps its value when you send that back.',
     ...Object.entries(api.components.schemas).map(([name, schema]) => typeSection(name, schema)),
     `## Error codes\nThe fields \`code\` and \`error\` of an ${link('Error')}.`,

@@ -47,7 +47,9 @@ function* commands(root: string): Iterable<string> {
 }
 
 function* names(root: string): Iterable<string> {
-  for (const [name, type, , labels] of rows(root, 'metrics.md')) {
+  for (const [name, type, ...rest] of rows(root, 'metrics.md')) {
+    // Before 0.9.0, a column for the unit came first.
+    const [labels] = rest.slice(-2);
     yield `metric ${name} ${type}`;
     for (const label of labels.match(/\w+/g) ?? []) yield `label ${name} ${label}`;
   }
