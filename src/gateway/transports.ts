@@ -177,7 +177,7 @@ function proxyListener(at: ListenAt, options: ListenerOptions): Listener {
     !onlyConnects(sent) && !(overtaken && mayBeConnect(sent, 0, sent.length));
   const plain = { ...options, host, port, isWanted };
   const secure = tls === null ? null : { ...plain, tls, names: namesOf(tls, tlsNames) };
-  if (web !== null) return lazyWs({ ...(secure ?? plain), path: '/mqtt', ...web });
+  if (web !== null) return lazyWs({ ...(secure ?? plain), path: web.paths?.[0] ?? '/mqtt', ...web });
   return secure === null ? listenTcp(plain) : lazyTls(secure);
 }
 

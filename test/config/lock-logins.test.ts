@@ -275,7 +275,7 @@ const ROWS: readonly Row[] = [
       ['enable', '', FLAGS],
       ['bind', 'auth.password.ann = pw-ann', BINDS],
       ['proxy_protocol_from', 'proxy.x.proxy_protocol = on', BALANCERS],
-      ['websocket.origins', 'proxy.x.protocol = ws', ORIGINS, 'swaps'],
+      ['websocket.origins', 'proxy.x { protocol = ws, websocket.path = "/own" }', ORIGINS, 'swaps'],
       ['inspect', '', ['on, proxy.x.filter.publish.deny = [a]', 'off, proxy.x.filter = null']],
       ...['allow', 'deny'].flatMap((list): Row[] => [
         [list, '', ['["clientid == ann"]', '["clientid == guest", "clientid == ann"]', '[]']],
