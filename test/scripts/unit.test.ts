@@ -49,6 +49,7 @@ it('the unit waits for readiness, watches the gateway, and keeps /run/tidegate o
 it('the unit does not wait for a cable, and is among the last that a lack of memory ends', () => {
   expect(unit).not.toMatch(/^\w+=.*network-online/m);
   expect(unit).toMatch(/^OOMScoreAdjust=-9\d\d$/m);
+  expect(unit).toMatch(/^MemoryMin=\d+M\nSlice=-\.slice$/m);
 });
 
 const canTrace = hasSystemd && hasStrace && spawnSync('strace', ['-f', '-o', '/dev/null', 'true']).status === 0;

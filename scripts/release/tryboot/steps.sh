@@ -14,7 +14,7 @@ replaced() { [ "$(shown MainPID)" != "$1" ] && logged GW-READY; }
 pinged() { [ "$(shown ActiveState)" = active ] && [ "$(shown WatchdogTimestampMonotonic)" -gt $(($1 + 5000000)) ]; }
 looking_up() {
   local helper
-  for helper in $(cat /sys/fs/cgroup/system.slice/tidegate.service/cgroup.procs); do
+  for helper in $(cat "/sys/fs/cgroup$(shown ControlGroup)/cgroup.procs"); do
     grep -qs dns/promises "/proc/$helper/cmdline" && sleep 10 && [ -d "/proc/$helper" ] && return
   done
   return 1
