@@ -32,7 +32,7 @@ export class Budget {
     this.throttled.add(source);
     if (this.timer !== null) return;
     this.log('warn', 'GW-BUDGET', { usedBytes: this.used(), limitBytes: this.limit });
-    this.arm();
+    this.timer = this.clock.after(DRIP_MS, () => this.resumeAll());
   }
 
   /** The source has ended. */
@@ -40,14 +40,11 @@ export class Budget {
     this.throttled.delete(source);
   }
 
-  private arm(): void {
-    this.timer = this.clock.after(DRIP_MS, () => {
-      this.timer = null;
-      const paused = [...this.throttled];
-      this.throttled.clear();
-      for (const source of paused) source.resume();
-      // If still over budget, a source calls throttle() again after its next chunk.
-      if (this.throttled.size > 0 && this.timer === null) this.arm();
-    });
+  /** If still over budget, a source calls throttle() again after its next chunk. */
+  private resumeAll(): void {
+    this.timer = null;
+    const paused = [...this.throttled];
+    this.throttled.clear();
+    for (const source of paused) source.resume();
   }
 }

@@ -264,8 +264,3 @@ function fatal(type: AckPacket['type'], reasonCode: number, version: Version): b
   if (reasonCode < 0x80 || (type === PUBCOMP && reasonCode === PACKET_IDENTIFIER_NOT_FOUND)) return false;
   return type === PUBCOMP || version < 5;
 }
-
-/** Whether this acknowledgement frees a Receive Maximum slot (MQTT 5.0 section 4.9). */
-export function frees(type: AckPacket['type'], reasonCode: number): boolean {
-  return type !== PUBREC || reasonCode >= 0x80;
-}

@@ -9,7 +9,7 @@ import { PACKET_IDENTIFIER_NOT_FOUND, SUCCESS } from '../../../mqtt/reason.ts';
 import type { Core } from '../session.ts';
 import type { Session } from '../state.ts';
 import { EXCHANGE_BYTES } from '../weight.ts';
-import { type Acks, type AckUser, frees } from './acks.ts';
+import type { Acks, AckUser } from './acks.ts';
 
 export class Exchanges implements AckUser {
   /** Open exchanges of this connection; only these count towards Receive Maximum (MQTT 5.0 section 4.9). */
@@ -101,7 +101,7 @@ export class Exchanges implements AckUser {
 
   /** PUBREC with a failure ends the exchange: the packet id is free again. */
   answered(type: AckPacket['type'], packetId: number, reasonCode: number): void {
-    if (type === PUBREC && frees(type, reasonCode) && this.has(packetId)) this.forget(packetId);
+    if (type === PUBREC && reasonCode >= 0x80 && this.has(packetId)) this.forget(packetId);
   }
 
   private forget(packetId: number): void {

@@ -26,7 +26,6 @@ import {
   SUCCESS,
   TOPIC_ALIAS_INVALID,
 } from '../../../mqtt/reason.ts';
-import { isTopicName } from '../../../mqtt/topic.ts';
 import type { Recourse } from '../../admission/admission.ts';
 import type { KnownTopic } from '../../router/router.ts';
 import type { SessionLimits } from '../limits.ts';
@@ -386,7 +385,7 @@ export class Inbound {
   private readAlias(): number {
     const alias = this.decoded?.topicAlias;
     if (alias === undefined) return 0;
-    if (alias === 0 || alias > Math.max(this.core.limits.maxTopicAlias, this.granted?.maxTopicAlias ?? 0)) {
+    if (alias > Math.max(this.core.limits.maxTopicAlias, this.granted?.maxTopicAlias ?? 0)) {
       throw new ProtocolError(TOPIC_ALIAS_INVALID, `topic alias ${alias}`); // [MQTT-3.3.2-9]
     }
     return alias;
@@ -396,9 +395,6 @@ export class Inbound {
     const publication = this.publication;
     if (properties.subscriptionIdentifiers !== undefined) {
       throw new ProtocolError(PROTOCOL_ERROR, 'PUBLISH from a client with a Subscription Identifier'); // [MQTT-3.3.4-6]
-    }
-    if (properties.responseTopic !== undefined && !isTopicName(properties.responseTopic)) {
-      throw new ProtocolError(PROTOCOL_ERROR, 'Response Topic with wildcard'); // [MQTT-3.3.2-14]
     }
     if (properties.topicAlias !== undefined) {
       // An alias belongs to this connection only; the receivers get the topic [MQTT-3.3.2-7].
