@@ -7,6 +7,7 @@ export class Diary implements Journal {
   readonly durable = true;
   accepting = true;
   writing = true;
+  diskFault: Journal['diskFault'] = null;
   freeBytes = Number.POSITIVE_INFINITY;
   readonly pendingBytes = 0;
   readonly steadyMs = null;
@@ -58,13 +59,13 @@ export class Diary implements Journal {
     return null;
   }
 
-  whenDurable(then: () => void): void {
+  whenDurable(then: () => void, _shared?: boolean, orFailed = false): void {
     const hold = new Hold();
     if (this.mode !== 'at once') {
       hold.add();
       this.holds.push(hold);
     }
-    hold.whenDone((reasonCode) => (reasonCode === 0 ? then() : this.whenDurable(then)));
+    hold.whenDone((reasonCode) => (reasonCode === 0 || orFailed ? then() : this.whenDurable(then)));
   }
 
   /** Puts entries into a queue as an earlier run would have, and returns its cursor. */

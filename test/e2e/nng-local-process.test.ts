@@ -9,6 +9,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { DRAFTS } from '../../src/cli/init/drafts.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
+import { otherGroup } from '../harness/groups.ts';
 import { boundOf, HEAD, type Peer, peerOf } from '../harness/nng-gateway.ts';
 import { sendText } from '../harness/sp-sockets.ts';
 
@@ -94,13 +95,13 @@ test('$SYS and a metric count the crashes of a process, without waiting for the 
   expect(gateway.gateway.metrics.value('tidegate_bridge_peer_disconnects_total', { bridge: 'b', type: 'pub' })).toBe(5);
 });
 
-test.each([
+test.for([
   ['', 0o060],
   [', ipc_mode = "0600"', 0],
-])('the group of ipc_group may connect, unless ipc_mode says otherwise%s', async (mode, bits) => {
+])('the group of ipc_group may connect, unless ipc_mode says otherwise%s', async ([mode, bits], context) => {
   const folder = mkdtempSync(path.join(tmpdir(), 'group-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
-  const gid = process.getgid?.();
+  const { gid } = otherGroup(context);
   await start(
     `${HEAD}bridges.nng.rep.b { enable = true, rep_url = "ipc://${folder}/s", topics = a, ipc_group = "${gid}"${mode} }`,
   );

@@ -24,6 +24,7 @@ import type { Listener } from '../../src/transport/transport.ts';
 import { listenUnix, type UnixListenerOptions } from '../../src/transport/unix.ts';
 import { Catch } from '../contract/transport.ts';
 import { Door } from '../harness/carrier.ts';
+import { otherGroup } from '../harness/groups.ts';
 
 let folder: string;
 let path: string;
@@ -93,16 +94,12 @@ describe('listenUnix', () => {
     expect(statSync(path).mode & 0o777).toBe(0o750);
   });
 
-  it('gives the file its group, by number and by name', async () => {
-    const gid = process.getgid?.() ?? 0;
-    const line = readFileSync('/etc/group', 'utf8')
-      .split('\n')
-      .find((text) => text.split(':')[2] === String(gid));
-    const names = [String(gid), ...(line === undefined ? [] : [line.split(':')[0]])];
-    for (const group of names) {
+  it('gives the file its group, by number and by name', async (context) => {
+    const { name, gid } = otherGroup(context);
+    for (const group of [String(gid), name]) {
       const made = listener(new Door(), { group });
       await made.start();
-      expect(statSync(path).gid).toBe(gid);
+      expect(statSync(path)).toMatchObject({ gid, uid: process.geteuid?.() });
       await made.stop();
     }
   });
@@ -245,6 +242,11 @@ describe.runIf(process.platform === 'linux')('listenUnix with an abstract name (
       .map((line) => line.split(' ').at(-1));
     expect(names).toContain(address);
     expect(readdirSync(folder)).toEqual([]);
+  });
+
+  it('binds the longest possible name, and no longer one', async () => {
+    await listener(new Door(), { path: name.padEnd(108, 'x') }).start();
+    await expect(listener(new Door(), { path: name.padEnd(109, 'y') }).start()).rejects.toThrow('longer than');
   });
 
   it('fails for a name in use and can take it after stop', async () => {

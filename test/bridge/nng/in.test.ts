@@ -142,3 +142,47 @@ test.each(['tcp', 'ipc'])('consecutive frames are handled like single ones, over
     await bench.stop();
   }
 });
+test.each<[Partial<SubscriptionOptions>, string]>([
+  [{}, 'r ":" -> l qos 0'],
+  [{ localTopic: '', retain: true, match: 'exact' }, 'r ":" -> (topic) qos 0, retain, match exact'],
+  [{ frame: 'payload', trace: 'add' }, '(payload) -> l qos 0, trace add'],
+  [{ frame: 'tag', tag: 'T' }, 'tag "T" -> l qos 0'],
+  [{ frame: 'tag', tag: 'T', keepTag: true }, 'tag "T" (kept) -> l qos 0'],
+])('sub bridge describes the rule %j as %s', async (more, text) => {
+  await start([taking('off', 'l', ':', { enable: false }), taking('r', 'l', ':', more)]);
+  expect(bench.lines.find(({ id }) => id === 'NNG-RULES')?.fields.rules).toEqual([text, expect.any(String)]);
+});
+test.each([
+  ['{"payload":"x"}', 'missing-field'],
+  ['{"topic":"a","payload":"x","qos":7}', 'payload-form'],
+])('sub bridge with metadata drops %s as %s', async (json, reason) => {
+  const peer = await start([taking('', 'l/{topic}', ':', { frame: 'tag', tag: 'J', payload: 'json', metadata: true })]);
+  expect(await through(peer, `J${json}`, 'J{"topic":"a","payload":"x"}')).toEqual(['l/a x']);
+  expect(rule()?.dropped).toEqual({ [reason]: 1 });
+});
+test('sub bridge takes the first of two equal rules, and no topic that is not UTF-8', async () => {
+  const peer = await start([taking('a', 'l/{json:id}/{suffix}'), taking('a', 'second')]);
+  expect(await through(peer, 'a\xff:{"id":1}', 'ab:{"id":2}')).toEqual(['l/2/b {"id":2}']);
+  expect(rule()).toMatchObject({ matched: 2, dropped: { 'invalid-topic': 1 } });
+});
+test('sub bridge says what its enabled rules expect when a frame matches none', async () => {
+  const peer = await start([
+    taking('', 'l', ':', { frame: 'tag', tag: 'T' }),
+    taking('off', 'l', ':', { enable: false }),
+  ]);
+  await through(peer, 'z'.repeat(40));
+  expect(bench.lines.find(({ id }) => id === 'NNG-UNMATCHED')).toMatchObject({
+    level: 'warn',
+    fields: { bytes: 40, begins: 'z'.repeat(32), expected: 'the tag "T", or the prefix "end" and the delimiter ":"' },
+  });
+});
+test.each([
+  ['raw', true, 'x'],
+  ['json', false, '{"topic":"t","payload":"x"}'],
+] as const)(
+  'sub bridge with payload %s and metadata %s takes no topic from the payload',
+  async (payload, metadata, body) => {
+    const peer = await start([taking('', 'l/{topic}', ':', { frame: 'tag', tag: 'T', payload, metadata })]);
+    expect(await through(peer, `T${body}`)).toEqual(['l/ x']);
+  },
+);

@@ -1,7 +1,7 @@
 // MQTT to NNG: src/bridge/nng/out.ts over a stub broker and in-process SP peers.
 import { afterEach, expect, test } from 'vitest';
 import type { ForwardOptions, PubBridgeOptions } from '../../../src/bridge/bridge.ts';
-import type { Origin } from '../../../src/mqtt/message.ts';
+import { Message, type Origin, Publication } from '../../../src/mqtt/message.ts';
 import { BridgeBench, forward, type Peer, pubBridge } from '../../harness/bridges.ts';
 
 let bench: BridgeBench;
@@ -17,6 +17,12 @@ async function got(peer: Peer, count: number): Promise<string[]> {
   return peer.watch.bodies;
 }
 const fromBridge = (bridge: string): Origin => ({ kind: 'bridge', clientId: 'b', username: null, bridge });
+/** Sends the output of a gateway rule, on a topic that no rule of the bridge matches. */
+function inject(payload: string): void {
+  const output = new Publication(fromBridge('rule:r'));
+  output.load(new Message('t', Buffer.from(payload), 0, false, null, 0, output.origin));
+  bench.supervisor.inject('p', output, 0);
+}
 const drops = (reason: string, rule = 0): number | undefined =>
   bench.supervisor.get('pub', 'p')?.rules[rule].dropped[reason];
 
@@ -152,4 +158,104 @@ test('a stopped bridge refuses the messages of waiting publishers', async () => 
   const settled = new Promise<number>((resolve) => held?.whenDone(resolve));
   await bench.supervisor.remove('pub', 'p');
   expect(await settled).toBe(0x80);
+});
+test.each<[Partial<ForwardOptions>, string]>([
+  [{}, 'a -> r ":" qos 0'],
+  [{ remoteTopic: '', priority: 2, conflate: true }, 'a -> (topic) ":" qos 0, priority 2, conflate'],
+  [{ frame: 'payload', from: 'mqtt', retain: 'live' }, 'a -> (payload) qos 0, from mqtt, retain live'],
+  [{ frame: 'tag', tag: 'T', trace: 'add' }, 'a -> tag "T" qos 0, trace add'],
+])('pub bridge describes the rule %j as %s', async (more, text) => {
+  await start([forward('a', 'r', ':', more)]);
+  expect(bench.lines.find(({ id }) => id === 'NNG-RULES')?.fields.rules).toEqual([text]);
+});
+test.each([
+  [true, 'r:x', '1'],
+  [false, 'x', 'rules'],
+])('pub bridge with a rule (%s) sends the output of a gateway rule as %s', async (enable, frame, rule) => {
+  const peer = await start([forward('a', 'off', ':', { enable: false }), forward('a', 'r', ':', { enable })]);
+  inject('x');
+  expect(await got(peer, 1)).toEqual([frame]);
+  expect(bench.metrics.value('tidegate_bridge_matched_total', { bridge: 'p', type: 'pub', rule })).toBe(1);
+});
+test('pub bridge reports each frame that a slow peer loses, by overflow or by leaving', async () => {
+  const { socket } = await start([forward('a', 'r')], { sendBuffer: 1000, overflow: 'drop_newest' });
+  socket.pause();
+  for (const bytes of [2_000_000, 600, 600, 600]) bench.broker.publish('a', 'x'.repeat(bytes));
+  await socket.close('inproc://p-pub');
+  await expect
+    .poll(() => bench.metrics.drops.latest().toSorted((a, b) => a.count - b.count))
+    .toMatchObject([
+      { reason: 'no-peer', topic: '', source: '', receiver: 'nng:p', count: 1 },
+      { reason: 'overflow', topic: 'a', receiver: 'nng:p', count: 2 },
+    ]);
+});
+test('push bridge gives the retained messages to another worker if the first leaves too early', async () => {
+  bench = new BridgeBench(pubBridge('p', [forward('s/+', '', ':', { retain: 'retained' })], { type: 'push' }));
+  for (let i = 0; i < 10; i++) bench.broker.store(`s/${i}`, 'x'.repeat(200_000));
+  await bench.supervisor.start();
+  const first = await bench.peer('pull0', 'inproc://p-pub', {}, (socket) => socket.pause());
+  const second = await bench.peer('pull0', 'inproc://p-pub');
+  expect(second.watch.bodies).toEqual([]);
+  await first.socket.close('inproc://p-pub');
+  expect(new Set(await got(second, 10)).size).toBe(10);
+});
+test('push bridge gives the retained messages to the next worker if its only one leaves too early', async () => {
+  bench = new BridgeBench(pubBridge('p', [forward('s/+', '', ':', { retain: 'retained' })], { type: 'push' }));
+  for (let i = 0; i < 10; i++) bench.broker.store(`s/${i}`, 'x'.repeat(200_000));
+  await bench.supervisor.start();
+  const first = await bench.peer('pull0', 'inproc://p-pub', {}, (socket) => socket.pause());
+  await first.socket.close('inproc://p-pub');
+  await expect.poll(() => bench.supervisor.get('push', 'p')?.peers).toEqual([]);
+  expect(new Set(await got(await bench.peer('pull0', 'inproc://p-pub'), 10)).size).toBe(10);
+});
+test.each([
+  ['pub', false, false, 0],
+  ['pub', true, false, 1],
+  ['pub', false, true, 0],
+  ['push', false, true, 1],
+] as const)(
+  '%s bridge with a slow peer, expiry %s and conflation %s keeps %i frames itself',
+  async (type, expires, conflate, frames) => {
+    bench = new BridgeBench(pubBridge('p', [forward('fill', 'f'), forward('a', 'r', ':', { conflate })], { type }));
+    await bench.supervisor.start();
+    const peer = await bench.peer(type === 'pub' ? 'sub0' : 'pull0', 'inproc://p-pub');
+    bench.broker.publish('fill', 'x'.repeat(2_000_000));
+    if (expires) bench.broker.expiresAt = bench.parts.clock.steady() + 3_600_000;
+    bench.broker.publish('a', 'x');
+    expect(bench.supervisor.get(type, 'p')?.waiting).toMatchObject({ frames, spooled: 0 });
+    expect((await got(peer, 2))[1]).toBe('r:x');
+  },
+);
+test('waiting frames follow a raised priority of their rule, and their publishers are acknowledged', async () => {
+  const withPriority = (priority: number): PubBridgeOptions =>
+    pubBridge('p', [forward('a', 'a', ':', { qos: 1 }), forward('b', 'b', ':', { qos: 1, priority })], {
+      type: 'push',
+      overflow: 'block',
+    });
+  bench = new BridgeBench(withPriority(0));
+  await bench.supervisor.start();
+  const holds = [bench.broker.publish('a', '1', 1), bench.broker.publish('b', '2', 1)];
+  await bench.supervisor.change(withPriority(2));
+  holds.push(bench.broker.publish('b', '3', 1));
+  expect(await got(await bench.peer('pull0', 'inproc://p-pub'), 3)).toEqual(['b:2', 'b:3', 'a:1']);
+  await expect.poll(() => holds.map((hold) => [hold?.open, hold?.outcome])).toEqual(Array(3).fill([false, 0]));
+});
+test('waiting frames do not get the priority of a new rule that takes the place of theirs', async () => {
+  const rules = [forward('a', 'a', ':', { qos: 1 }), forward('b', 'b', ':', { qos: 1 })];
+  const more = { type: 'push', overflow: 'block' } as const;
+  bench = new BridgeBench(pubBridge('p', rules, more));
+  await bench.supervisor.start();
+  for (const topic of ['b', 'a']) bench.broker.publish(topic, 'x', 1);
+  await bench.supervisor.change(pubBridge('p', [forward('a', 'new', ':', { qos: 1, priority: 2 }), ...rules], more));
+  expect(await got(await bench.peer('pull0', 'inproc://p-pub'), 2)).toEqual(['b:x', 'a:x']);
+});
+test('the output of a gateway rule keeps its order for a slow peer when its priority is raised', async () => {
+  const peer = await start([forward('a', 'r')]);
+  peer.socket.pause();
+  inject('x'.repeat(2_000_000));
+  inject('1');
+  await bench.supervisor.change(pubBridge('p', [forward('a', 'r', ':', { priority: 2 })]));
+  inject('2');
+  peer.socket.resume();
+  expect((await got(peer, 3)).slice(1)).toEqual(['r:1', 'r:2']);
 });

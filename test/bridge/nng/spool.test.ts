@@ -202,6 +202,16 @@ describe('with overflow = block and a durable spool', () => {
     return start({ spool: 100, overflow: 'block' });
   }
 
+  test('a frame that the store cannot take is acknowledged when its peer has it, not when it is sent', async () => {
+    const b = await durable(false);
+    const { socket } = await b.peer('sub0', 'inproc://p-pub');
+    socket.pause();
+    const hold = b.broker.publish('a', 'x', 1);
+    await expect.poll(() => b.supervisor.get('pub', 'p')?.peers[0].messagesSent).toBe(1);
+    expect(hold?.open).toBe(true);
+    socket.resume();
+    await expect.poll(() => [hold?.open, hold?.outcome]).toEqual([false, 0]);
+  });
   test.each([true, false])('a frame too large for it goes to an idle peer (store accepts: %s)', async (accepting) => {
     const b = await durable(accepting);
     const peer = await b.peer('sub0', 'inproc://p-pub');
@@ -232,4 +242,11 @@ test('frames that a stalled peer holds do not keep those behind them in the spoo
   for (let i = 0; i < 100; i++) b.broker.publish('a', 'x'.repeat(200_000), 1);
   await expect.poll(() => watch.bodies.length).toBeGreaterThan(95);
   await expect.poll(() => b.supervisor.get('push', 'p')?.waiting?.spooled).toBeLessThanOrEqual(2);
+});
+
+test('purged frames are counted for their rule, without a warning', async () => {
+  const b = await start();
+  b.broker.publish('a', 'x', 1);
+  b.queues.find('nng:pub:p')?.purge();
+  expect([drops(), b.lines.filter(({ id }) => id === 'NNG-DROPPED')]).toEqual([{ stopped: 1 }, []]);
 });

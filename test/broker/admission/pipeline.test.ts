@@ -4,6 +4,7 @@ import type { DropCause } from '../../../src/base/drops.ts';
 import { AedesBroker } from '../../../src/broker/aedes/engine.ts';
 import type { LocalOptions } from '../../../src/broker/broker.ts';
 import type { NativeBroker } from '../../../src/broker/native/engine.ts';
+import { Diary } from '../diary.ts';
 import { openRoom, type Room, type RoomOptions, settled } from '../room.ts';
 
 const BRIDGE: LocalOptions = { clientId: 'b', username: 'u', kind: 'bridge', bridge: 'nng:in', trusted: false };
@@ -115,4 +116,70 @@ test('a run of denied QoS 0 messages is counted whole', async () => {
   writer.raw(Buffer.concat(Array(7).fill(writer.publishBytes('no', 'x', 0))));
   await writer.messages();
   expect(room.metrics.drops.latest()).toMatchObject([{ reason: 'denied', topic: 'no', count: 7 }]);
+});
+
+test('a local source can ask whether a message would be refused for a full store', async () => {
+  const journal = new Diary();
+  room = await openRoom({ journal, authorizer: { publish: (_, topic) => topic !== 'kept/denied' } });
+  await (await room.client('s', { expiry: 60 })).subscribe('kept/#', 1);
+  const local = room.broker.attach(BRIDGE);
+  const lacks = (topic: string, qos: 0 | 1, retain = false) => local.lacksStore?.(topic, X, qos, retain, null);
+  expect(lacks('kept/a', 1)).toBe(false);
+  journal.accepting = false;
+  expect([lacks('kept/a', 1), lacks('other', 1, true)]).toEqual([true, true]);
+  expect([lacks('kept/a', 0), lacks('other', 1), lacks('kept/denied', 1)]).toEqual([false, false, false]);
+});
+
+test.each([
+  [{ stores: true }, 'accepted'],
+  [{ accepting: false }, 'accepted'],
+  [{ stores: true, accepting: false }, 'later'],
+  [{ stores: true, accepting: false, passes: () => true }, 'accepted'],
+])('a message for the local receiver %o is %s', async (traits, kind) => {
+  room = await openRoom({ journal: new Diary() });
+  const local = room.broker.attach(BRIDGE);
+  local.subscribe({ topicFilter: 't', qos: 1, retainHandling: 2, receiver: { receive: () => {}, ...traits } });
+  expect(local.publish('t', X, 0, 1, 1, false).kind).toBe(kind);
+});
+
+test('a local source is bound by the highest QoS and, except below $SYS, by the topic levels', async () => {
+  room = await openRoom({ limits: { maxQos: 1, maxTopicLevels: 2 } });
+  const local = room.broker.attach(BRIDGE);
+  const kinds = ['a/b', 'a/b/c', '$SYS/b/c'].map((topic) => local.publish(topic, X, 0, 1, 2, true).kind);
+  expect(kinds).toEqual(['accepted', 'rejected', 'accepted']);
+  expect([...room.broker.retained('a/#')]).toMatchObject([{ qos: 1 }]);
+  expect(room.log.at(-1)).toMatchObject({
+    level: 'warn',
+    id: 'MSG-REJECTED',
+    fields: { source: 'nng:in', topic: 'a/b/c', reason: 'invalid-topic' },
+  });
+});
+
+test('only a local receiver of commands gets them', async () => {
+  room = await openRoom();
+  const local = room.broker.attach(BRIDGE);
+  const got: boolean[] = [];
+  for (const control of [true, false])
+    local.subscribe({
+      topicFilter: '$CONTROL/#',
+      qos: 0,
+      retainHandling: 2,
+      receiver: { control, receive: () => got.push(control) },
+    });
+  local.publish('$CONTROL/x', X, 0, 1, 0, false);
+  expect(got).toEqual([true]);
+});
+
+test('a permission that arrives after the rights have changed is not remembered', async () => {
+  room = await openRoom({ authorizer: { publish: async () => true } });
+  const local = room.broker.attach(BRIDGE);
+  const publish = (): string => local.publish('t', X, 0, 1, 0, false).kind;
+  expect(publish()).toBe('later');
+  room.authorizer.publish = () => false;
+  room.authorizer.version++;
+  expect(publish()).toBe('rejected');
+  await settled();
+  expect([publish(), local.deniedTopic()]).toEqual(['rejected', 't']);
+  await room.advance(60_000);
+  expect(local.deniedTopic()).toBeNull();
 });

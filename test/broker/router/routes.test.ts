@@ -151,3 +151,17 @@ it('a search for retained messages that finds nothing pauses now and then', () =
   expect(new Set(pauses)).toEqual(new Set([null]));
   expect(routes.retained('t/+/y').next().done).toBe(true);
 });
+
+it.each(['t', '$share/g/t'])('%s is counted once, however often it is subscribed or unsubscribed', (filter) => {
+  const { routes, subscribe } = place();
+  const ear = new Ear('a');
+  const state = (): unknown[] => [
+    routes.subscriptionCount + routes.sharedCount,
+    routes.isSubscribed('t'),
+    routes.subscribers('t'),
+  ];
+  expect([subscribe(ear, filter), subscribe(ear, filter)]).toEqual([false, true]);
+  expect(state()).toEqual([1, true, [ear]]);
+  expect([routes.unsubscribe(ear, filter), routes.unsubscribe(ear, filter)]).toEqual([true, false]);
+  expect(state()).toEqual([0, false, []]);
+});

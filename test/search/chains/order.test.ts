@@ -1,5 +1,6 @@
 // Batches keep their order when the hub's disk refuses some of them, and when the line breaks.
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { SeenSerials } from '../../../src/broker/admission/serials.ts';
 import { NOTICE_PACKET_ID } from '../../../src/mqtt/codec/batch.ts';
 import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
 import { batched, batchOf } from '../../harness/batches.ts';
@@ -65,5 +66,20 @@ test.each([
     const packets = packetIds.map((packetId) => encodePublish(5, { ...content, dup: false, packetId }));
     const got = await site.intrude(packets, null);
     expect(got.map(({ topic }) => topic)).toEqual(topics);
+  });
+});
+
+test('a box also gets that notice if the disk fails only after its batch has been accepted', async () => {
+  await ChainSite.with({ ...CHAIN, links: [] }, async (site) => {
+    const payload = await batchOf([batched(1, { topic: 'batches/x/y' })]);
+    const add = vi.spyOn(SeenSerials.prototype, 'add');
+    onTestFinished(() => add.mockRestore());
+    add.mockImplementationOnce(function (this: SeenSerials, ...serials) {
+      site.last.disk.set('failing');
+      return this.add(...serials);
+    });
+    const content = { topic: 'batches/x', payload, qos: 1, retain: false, properties: null, dup: false } as const;
+    const got = await site.intrude([encodePublish(5, { ...content, packetId: NOTICE_PACKET_ID })], null);
+    expect(got.map(({ topic }) => topic)).toEqual(['$tidegate/away']);
   });
 });

@@ -1,0 +1,118 @@
+// When a client's acknowledgements are written, what a failure becomes, and when its input is paused for them.
+import { expect, test, vi } from 'vitest';
+import { BlockPool, Writer } from '../../../../src/base/bytes/writer.ts';
+import { CLIENT_HELD_BYTES } from '../../../../src/base/flow/held.ts';
+import { Turn } from '../../../../src/base/flow/turn.ts';
+import { Acks } from '../../../../src/broker/session/publish/acks.ts';
+import { AWAY_TOPIC } from '../../../../src/mqtt/codec/batch.ts';
+import { Hold } from '../../../../src/mqtt/message.ts';
+import type { AckPacket, Version } from '../../../../src/mqtt/packet.ts';
+import { PUBACK, PUBCOMP, PUBREC } from '../../../../src/mqtt/packet-type.ts';
+import { memoryPair } from '../../../../src/transport/memory.ts';
+import { FakeClock } from '../../../harness/clock.ts';
+import { Diary } from '../../diary.ts';
+import { type Came, RoomClient, settled } from '../../room.ts';
+
+function connected(version: Version = 5, resumable = false, diskFault: string | null = null) {
+  const [near, far] = memoryPair();
+  const client = new RoomClient(near, version);
+  const writer = new Writer(new Turn(), new BlockPool(), far);
+  const user = { resumable, settled: vi.fn(), answered: vi.fn(), failed: vi.fn() };
+  const journal = Object.assign(new Diary(), { diskFault, hurry: vi.fn() });
+  journal.mode = 'held';
+  const parts = { journal, clock: new FakeClock(), held: { bytes: 0, exceeded: false } };
+  const acks = new Acks(writer, version, user, true, parts as unknown as ConstructorParameters<typeof Acks>[4]);
+  const pending = (type: AckPacket['type'], bytes = 10, notifies = false): Hold => {
+    const hold = new Hold();
+    hold.add();
+    acks.answer(type, 7, 0, hold, bytes, notifies);
+    return hold;
+  };
+  const written = async (): Promise<Came[]> => {
+    writer.flush();
+    far.end();
+    return await client.untilClosed();
+  };
+  return { ...parts, acks, user, pending, written };
+}
+
+test.each([
+  [5, PUBACK, 'unstored', false],
+  [5, PUBREC, 'done', false],
+  [5, PUBREC, 'unstored', true],
+  [5, PUBCOMP, 'done', true],
+  [4, PUBACK, 'done', true],
+] as const)(
+  'in version %i, packet type %i whose hold fails as %s closes the connection: %s',
+  async (version, type, how, closes) => {
+    const { pending, written, user } = connected(version, true);
+    pending(type)[how](0x80);
+    expect(user.failed.mock.calls).toEqual(closes ? [[7, 0x80]] : []);
+    expect(await written()).toMatchObject(
+      closes ? [] : [{ type, reasonCode: 0x80, properties: { reasonString: expect.any(String) } }],
+    );
+  },
+);
+
+test.each([
+  [29_999, 0],
+  [30_000, 0x80],
+])('without a session, PUBREC waits for a store that recovers after %i ms, and says %i', async (ms, reasonCode) => {
+  const { pending, written, clock, journal, held } = connected();
+  pending(PUBREC).unstored(0x80);
+  clock.advance(ms);
+  journal.commit();
+  expect(await written()).toMatchObject([{ type: PUBREC, reasonCode }]);
+  expect([held.bytes, clock.waiting]).toEqual([0, 0]);
+});
+
+test.each([
+  ['unstored', 0x80, null, true],
+  ['done', 0x80, 'EIO', true],
+  ['done', 0x80, null, false],
+  ['done', 0, 'EIO', false],
+] as const)(
+  'a batch that ends as %s with code %i and disk fault %s gets a notice: %s',
+  async (how, reasonCode, fault, notified) => {
+    const { pending, written } = connected(5, false, fault);
+    pending(PUBACK, 10, true)[how](reasonCode);
+    const notice = { topic: AWAY_TOPIC, payload: '', qos: 0, retain: false, dup: false };
+    expect(await written()).toMatchObject([...(notified ? [notice] : []), { type: PUBACK, reasonCode }]);
+  },
+);
+
+test.each([
+  ['their number', 4, 10, false, 2],
+  ['their bytes', 100, CLIENT_HELD_BYTES / 4, false, 2],
+  ['the memory of all clients', 100, 10, true, 0],
+])('pending acknowledgements pause the input by %s', async (_, most, bytes, exceeded, resumesAt) => {
+  const { acks, pending, held, journal } = connected();
+  const holds = [1, 2, 3].map(() => pending(PUBACK, bytes));
+  expect(acks.isFull(most)).toBe(false);
+  holds.push(pending(PUBREC, bytes));
+  held.exceeded = exceeded;
+  expect([acks.isFull(most), acks.unacknowledged, held.bytes]).toEqual([true, 3, 4 * bytes]);
+  const left = acks.whenDrained(most).then(() => acks.unanswered);
+  expect(journal.hurry).toHaveBeenCalledOnce();
+  for (const hold of holds) {
+    hold.done();
+    await settled(1);
+  }
+  expect([await left, acks.isFull(most), acks.unacknowledged]).toEqual([resumesAt, false, 0]);
+});
+
+test('a pending failure that will close the connection pauses the input at once', () => {
+  const { acks, pending } = connected(4);
+  pending(PUBACK);
+  acks.answer(PUBACK, 8, 0x97, null);
+  expect(acks.isFull(100)).toBe(true);
+});
+
+test('a stop waits for pending acknowledgements until the connection closes', async () => {
+  const { acks, pending } = connected();
+  pending(PUBACK);
+  const emptied = acks.emptied().then(() => 'emptied');
+  expect(await Promise.race([emptied, settled(1)])).toBeUndefined();
+  acks.close();
+  expect(await emptied).toBe('emptied');
+});
