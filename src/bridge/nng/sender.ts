@@ -19,8 +19,6 @@ import type { RetainedSender } from './retained.ts';
 
 /** Poll interval for receipts; a crash within it causes a resend. */
 const LOOK_MS = 20;
-/** A receipt that depends on the peer's reading is polled sooner at first, since a publisher may wait for it. */
-const FIRST_LOOK_MS = 1;
 /** The longest that a frame which goes alone waits for others to be confirmed, and they for it: a peer may stall. */
 const ALONE_MS = 1000;
 /** Without `replay_rate`: messages a second, or as many as it takes to send the spool in this time. */
@@ -80,7 +78,6 @@ export class FrameSender implements DispatchTarget {
   private replay: Replay | null = null;
   private readonly wakeUp: WakeUp;
   private poll: Timer | null = null;
-  private lookMs = FIRST_LOOK_MS;
   private soon: NodeJS.Immediate | null = null;
   private finished: (() => void) | null = null;
 
@@ -261,11 +258,9 @@ export class FrameSender implements DispatchTarget {
       this.delivered(first);
     }
     this.dispatcher.pump();
-    if (unconfirmed.length === 0) this.lookMs = FIRST_LOOK_MS;
     if (unconfirmed.length === 0 || this.socket === null) return;
-    this.poll ??= this.parts.clock.after(this.socket.waitsForPeers === true ? this.lookMs : LOOK_MS, () => {
+    this.poll ??= this.parts.clock.after(LOOK_MS, () => {
       this.poll = null;
-      this.lookMs = Math.min(2 * this.lookMs, LOOK_MS);
       this.look();
     });
   }
