@@ -4,6 +4,7 @@
 // Requests are sent in order until one times out. From then on, and until none waits, those that have probably waited
 // too long are passed over. They go only to a peer that has nothing else to do, the newest first.
 // Named in protocol.ts. Source: sp-reqrep of the nanomsg RFCs, nng_req(7).
+import { SHARE_BYTES, SharedBytes } from '../../base/bytes/shared-bytes.ts';
 import type { Timer } from '../../base/clock.ts';
 import type { Host, Pattern, ProtocolRow, Receipt, ReplyHandler, RequestEnd, SpPeer } from '../pattern.ts';
 import { AnswerTimes } from './answer-times.ts';
@@ -236,7 +237,10 @@ class Req implements Pattern {
   private transmit(request: Request, peer: SpPeer, head: Uint8Array, body: Uint8Array): void {
     this.loadOf(peer).add(request.number, ++this.sentCount, request.timeoutMs);
     request.peer = peer;
-    peer.send(head, body, 0, body.length);
+    // Our own copy never changes, so a large one is not copied again.
+    const { message } = request;
+    const shared = message !== null && message.length >= SHARE_BYTES ? new SharedBytes(message) : null;
+    peer.send(head, body, 0, body.length, shared);
     this.host.stats.messagesSent++;
     this.host.stats.bytesSent += head.length + body.length;
   }

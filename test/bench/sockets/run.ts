@@ -12,7 +12,7 @@ const HERE = import.meta.dirname;
 const { values } = parseArgs({
   options: {
     rounds: { type: 'string', default: '3' },
-    seconds: { type: 'string', default: '1' },
+    seconds: { type: 'string', default: '2' },
     only: { type: 'string', default: '' },
   },
 });
