@@ -7,7 +7,7 @@
 //   batch-reader.ts  Decodes a batch and clears the topics of its messages
 //   follow.ts        Follows live messages through admission and to each receiver
 //   pipeline.ts      The admission pipeline: every check between a source and the router, in order
-//   resumption.ts    Keeps the messages of a box
+//   resumption.ts    Keeps a box's messages in order after a full or failing disk
 //   serials.ts       Remembers which messages of each box have been unpacked, to tell repeats and gaps
 //   unpacker.ts      Takes the batches on the topics of topics.unpack from their sources
 //   unpacking.ts     Publishes the messages of one batch in its place, each with the rights of the batch's publisher

@@ -1,4 +1,4 @@
-// Keeps the messages of a box (a gateway that sends batches to this one) in order after a full or failing disk.
+// Keeps a box's messages in order after a full or failing disk. A box is a gateway that sends batches to this one.
 //
 // Most boxes learn that the disk is why their batch was refused, and retry the same batch. A box of release 0.6.0 or
 // earlier, or one behind another gateway, does not. It suspects the message, and probes in rounds: it sends its oldest
