@@ -191,6 +191,27 @@ describe.skipIf(missing)(title, () => {
       undo.push(() => remote.stop());
       await overBrokenLink(port, version, 2);
     });
+
+    test.each([
+      [3, 'first hit next'],
+      [4, 'first next hit'],
+    ])(`%i breaks in a row on one QoS 2 message give "%s", version ${version}`, async (breaks, wanted) => {
+      const port = await freePort();
+      await remoteOn(port);
+      let left = breaks;
+      const { here, there, publisher } = await relayedUplink(
+        port,
+        version,
+        (chunk) => chunk.includes('hit') && left-- > 0,
+      );
+      await publisher.client.publishAsync('up/a', 'first', { qos: 2 });
+      await expect.poll(() => here.gateway.bridges.get('mqtt', 'up')?.remote?.queued).toBe(0);
+      await Promise.all(['hit', 'next'].map((text) => publisher.client.publishAsync('up/a', text, { qos: 2 })));
+      await there.until(() => there.packets.length >= 3);
+      await publisher.client.publishAsync('up/a', 'last', { qos: 2 });
+      await there.until(() => there.texts().includes('last'));
+      expect(there.texts().join(' ')).toBe(`${wanted} last`);
+    });
   }
 
   test('one bridge that copies everything both ways makes exactly one copy on each side', async () => {
@@ -340,21 +361,31 @@ describe('bridges that face each other', () => {
   );
 });
 
-/** 400 publishes while the link to the remote is cut ten times. */
-async function overBrokenLink(remotePort: number, version: number, qos: 1 | 2): Promise<void> {
+/** A publisher, its gateway, a relay and a subscriber at the remote. */
+async function relayedUplink(remotePort: number, version: number, breaksOn?: (chunk: Buffer) => boolean) {
   const port = await freePort();
-  const relay = await relayTo(remotePort, port);
+  const relay = await relayTo(remotePort, port, breaksOn);
   undo.push(() => relay.close());
   const here =
     await gatewayWith(`${QUIET}bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${port}", proto_ver = ${version}
     clientid = gw, clean_start = false, conn_properties { session_expiry_interval = 100 }, backoff_max = 100ms
     forwards = [ { local_topic = "up/#" } ] }`);
-  const there = await client(remotePort, {}, 'up/#');
-  const publisher = await client(here.port);
+  const there = await client(remotePort);
+  // At QoS 0 the subscriber has no window, in which mosquitto would reorder messages itself.
+  await there.client.subscribeAsync('up/#', { qos: 0 });
+  return { relay, here, there, publisher: await client(here.port) };
+}
+
+/** 400 publishes while the link to the remote is cut ten times. */
+async function overBrokenLink(remotePort: number, version: number, qos: 1 | 2): Promise<void> {
+  const { relay, there, publisher } = await relayedUplink(remotePort, version);
   const total = 400;
   for (let i = 0; i < total; i++) {
     await publisher.client.publishAsync('up/a', String(i), { qos });
-    if (i % 40 === 20) relay.cut();
+    if (i % 40 !== 30) continue;
+    // What the last cut has hit passes first. A message that is hit again and again can be overtaken (exception 9).
+    await there.until(() => there.texts().includes(String(i - 30)));
+    expect(relay.cut()).toBe(true);
   }
   await there.until(() => there.texts().includes(String(total - 1)));
   const wanted = Array.from({ length: total }, (_, i) => String(i));
@@ -362,7 +393,11 @@ async function overBrokenLink(remotePort: number, version: number, qos: 1 | 2): 
 }
 
 /** A port forwarder, so that a remote can come back at the same address. */
-async function relayTo(target: number, port: number): Promise<{ cut(): void; close(): void }> {
+async function relayTo(
+  target: number,
+  port: number,
+  breaksOn?: (chunk: Buffer) => boolean,
+): Promise<{ cut(): boolean; close(): void }> {
   const { connect } = await import('node:net');
   const sockets = new Set<{ destroy(): void }>();
   const server: Server = createServer((socket) => {
@@ -371,13 +406,16 @@ async function relayTo(target: number, port: number): Promise<{ cut(): void; clo
       sockets.add(one);
       one.on('error', () => {});
     }
+    socket.on('data', (chunk: Buffer) => breaksOn?.(chunk) && cut());
     socket.pipe(other).pipe(socket);
   });
   server.listen(port, '127.0.0.1');
   await once(server, 'listening');
-  const cut = (): void => {
+  const cut = (): boolean => {
+    const wasConnected = sockets.size > 0;
     for (const socket of sockets) socket.destroy();
     sockets.clear();
+    return wasConnected;
   };
   return {
     cut,
