@@ -14,6 +14,8 @@ interface EndingPipe {
   readonly messagesSent: number;
   readonly queuedBytes: number;
   readonly paused: boolean;
+  readonly mustReset: boolean;
+  checkReachable(): void;
 }
 
 export class PipeEnding {
@@ -50,7 +52,9 @@ export class PipeEnding {
     const { connection, dependsOnReading, queuedBytes } = this.pipe;
     if (this.timer !== null || this.hasEndedOutput) return;
     const unread = hasReceipts && dependsOnReading ? (connection.peerState?.unreadBytes() ?? null) : null;
-    if (unread !== null && unread + queuedBytes > 0) {
+    if (this.pipe.mustReset) this.pipe.checkReachable();
+    // Node.js cannot reset a connection whose output has ended.
+    if (this.pipe.mustReset || (unread !== null && unread + queuedBytes > 0)) {
       // A peer that cannot get rid of its answers would stop reading.
       if (!this.hearsAnswers) connection.resume();
       this.timer = this.clock.after(POLL_MS, () => {

@@ -146,6 +146,11 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     return !this.isLocal && (!this.dialed || this.context.row.single);
   }
 
+  /** Whether output that is stuck on the line must end with the connection, or it could arrive behind newer frames. */
+  get mustReset(): boolean {
+    return !this.reachable && !this.mustHearClose && this.receipts.pending !== null;
+  }
+
   /** Whether the machine of another peer answers. */
   get hasStandIn(): boolean {
     return this.context.owner.peers.some((peer) => peer !== this && peer.reachable);
@@ -320,7 +325,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     if (this.closing === '') this.closing = reason;
     // The kernel can be asked only while the socket is open.
     this.receipts.settled();
-    this.connection.destroy();
+    this.connection.destroy(this.mustReset);
     this.leave(this.closing);
   }
 

@@ -86,6 +86,7 @@ export const SIZED_CASES: readonly PlaceCase[] = [
   { ...USUAL, kind: 'push', dials: 'gateway', place: 'ipc', manner: 'behind', count: 400 },
   { ...USUAL, kind: 'mqtt', place: 'machine', manner: 'behind', isClean: true },
   { ...USUAL, kind: 'push', place: 'machine', event: 'outage and restart' },
+  { ...USUAL, kind: 'pub', dials: 'gateway', place: 'machine', event: 'outage and restart', lacks: 'koffi' },
 ];
 
 export function nameOf({ kind, dials, place, manner, event, lacks, ...sizes }: PlaceCase): string {

@@ -81,6 +81,11 @@ export async function playPlace(one: PlaceCase, program: Program, tools: string)
   }
 }
 
+/** The kernel goes on sending such output, and chance decides whether it arrives behind newer frames. */
+function hasOrphanedOutput({ near: [launcher, ...args] }: Hosts): boolean {
+  return execFileSync(launcher, [...args, 'ss', '-Htn', 'state', 'fin-wait-1', 'dst', FAR]).length > 0;
+}
+
 async function story(
   one: PlaceCase,
   hosts: Hosts,
@@ -125,10 +130,13 @@ async function story(
     const isRight = manner === 'hung' ? await until(isReported) : !isReported();
     return { broken: isRight ? [] : ['report'], detail: isReported() ? 'stalled' : 'healthy', log: gateway.log };
   }
+  let leavesOutput = false;
   if (event === 'reload') await gateway.reload(confOf(one, 2));
   else if (event !== 'outage') {
     await (event === 'kill' ? gateway.kill() : gateway.stop());
     log = gateway.log;
+    if (event === 'outage and restart' && one.dials === 'gateway' && (kind === 'pub' || kind === 'push'))
+      leavesOutput = hasOrphanedOutput(hosts);
     await gateway.start();
   }
   await hosts.plugIn();
@@ -145,7 +153,7 @@ async function story(
     loss: (kind === 'pull' && event !== 'outage') || firsts.length === Math.max(last, ...got) + 1,
     answers: !one.keepsAnswers || (await until(() => answers.size === sent)),
     order: firsts.every((number, i) => i === 0 || number > firsts[i - 1]),
-    'last value': kind === 'pull' || got.at(-1) === last,
+    'last value': kind === 'pull' || (got.at(-1) === last && !leavesOutput),
   };
   return {
     broken: Object.keys(verdicts).filter((name) => !verdicts[name]) as Broken[],
