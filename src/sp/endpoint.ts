@@ -180,7 +180,7 @@ export class DialEndpoint extends Endpoint {
   private async dial(): Promise<Connection> {
     const { context, parsed } = this;
     const target = dialTarget(parsed, needsLookup(parsed) ? await addressOf(parsed) : null, context);
-    return context.transports.dial(target, CONNECT_TIMEOUT_MS, context.options.recvMaxSize);
+    return context.transports.dial(target, CONNECT_TIMEOUT_MS, maxMessageOf(context));
   }
 }
 
@@ -201,6 +201,11 @@ async function addressOf({ host, family }: NetworkUrl): Promise<string> {
   return (await lookupHost(host, { family }))[0];
 }
 
+/** The size limit leaves out the header of the protocol. */
+function maxMessageOf({ options, row }: EndpointContext): number {
+  return options.recvMaxSize > 0 ? options.recvMaxSize + row.headerBytes : 0;
+}
+
 function listenTarget(url: SpUrl, context: EndpointContext): ListenTarget {
   const { options, row } = context;
   switch (url.scheme) {
@@ -217,7 +222,7 @@ function listenTarget(url: SpUrl, context: EndpointContext): ListenTarget {
         subprotocol: subprotocol(row.word),
         subprotocolHint: (offered) => wrongSubprotocolHint(row, offered),
         origins: options.origins,
-        maxMessage: options.recvMaxSize > 0 ? options.recvMaxSize + row.headerBytes : 0,
+        maxMessage: maxMessageOf(context),
         ...(url.scheme === 'wss' ? { tls: required(options.tlsServer, 'certfile and keyfile') } : {}),
       };
     case 'ipc':

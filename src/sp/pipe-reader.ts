@@ -117,15 +117,9 @@ export class PipeReader {
     });
   }
 
+  /** The transport has applied the size limit. */
   private whole(chunk: Buffer): void {
-    const { options, row } = this.context;
-    if (!this.pipe.receiving) return;
-    if (options.recvMaxSize > 0 && chunk.length > options.recvMaxSize + row.headerBytes) {
-      if (this.context.owner.skipsOversize) this.context.owner.pipeOversize(this.pipe, chunk.readUInt32BE(0));
-      else this.pipe.refuse('too-large', chunk.length);
-      return;
-    }
-    this.deliver(chunk, 0, chunk.length);
+    if (this.pipe.receiving) this.deliver(chunk, 0, chunk.length);
   }
 
   /** Hands the messages in buffer[at, end) to the socket, in one turn. A handler that throws costs only this peer. */
