@@ -129,20 +129,10 @@ export class Outbox implements SessionOutbox, FlightOwner {
     return this.journaled;
   }
 
-  /** A queue that loses its session stays in the store until it is empty. One that gains it moves there. */
+  /** A queue that loses its session stays in the store until it is empty. Only a new session becomes durable. */
   set durable(durable: boolean) {
-    if (durable === this.journaled) return;
+    if (this.journaled && !durable) this.queue?.rename(endedName(this.clientId));
     this.journaled = durable;
-    const { queue } = this;
-    if (queue === null) return;
-    if (!durable) queue.rename(endedName(this.clientId));
-    else if (!queue.durable && queue.taken === 0) {
-      this.queue = null;
-      for (let entry = queue.take(); entry !== null; entry = queue.take()) {
-        queue.done(entry);
-        this.ownQueue().append(entry.message, entry, null, true);
-      }
-    }
   }
 
   get online(): boolean {

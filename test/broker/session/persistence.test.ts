@@ -72,6 +72,25 @@ it('clearing a retained message again is refused while the first deletion cannot
   for (let n = 0; n < 2; n++) expect(await client.published('t', '', 1, { retain: true })).toBe(0x97);
 });
 
+it('a message is refused if the store fills up between two of its receivers', async () => {
+  const journal = new Diary();
+  const { client } = bind(await room({ journal }));
+  for (const id of ['a', 'b']) await (await client(id, KEEP)).subscribe('t', 1);
+  const publisher = await client('p');
+  const changes = journal.told.length;
+  Object.defineProperty(journal, 'accepting', { get: () => journal.told.length === changes });
+  expect(await publisher.published('t', 'x', 1)).toBe(0x97);
+});
+
+it('a take-over does not make a session persistent that would have ended with its connection', async () => {
+  const { client } = bind(await new Place().next());
+  await (await client('c', { properties: { receiveMaximum: 1 } })).subscribe('t', 1);
+  const publisher = await client('p');
+  for (const text of ['in flight', 'queued']) await publisher.published('t', text, 1);
+  const successor = await client('c', KEEP);
+  expect([successor.present, await successor.messages()]).toEqual([false, []]);
+});
+
 describe('a persistent session', () => {
   it.each([3, 4, 5] as const)(
     'survives a normal DISCONNECT in version %s; only its will is gone [MQTT-3.1.2-4]',
