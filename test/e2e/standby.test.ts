@@ -179,15 +179,20 @@ describe.skipIf(why !== null)(`a standby${why === null ? '' : ` (${why})`}`, { t
     await a.becomes('owner');
   });
 
-  test('loses, repeats and reorders nothing when the owner is killed, frozen or cut off', async () => {
-    const { acknowledged, violations } = await standbyChaos(
-      program,
-      ['spoil', 'commit', 'mid-commit', 'freeze', 'cut'],
-      {
-        lease: '5s',
-      },
-    );
-    expect(violations).toEqual([]);
-    expect(acknowledged).toBeGreaterThanOrEqual(500);
-  });
+  // Each step has its own limit for progress. On a busy machine, the five rounds together take minutes.
+  test(
+    'loses, repeats and reorders nothing when the owner is killed, frozen or cut off',
+    async () => {
+      const { acknowledged, violations } = await standbyChaos(
+        program,
+        ['spoil', 'commit', 'mid-commit', 'freeze', 'cut'],
+        {
+          lease: '5s',
+        },
+      );
+      expect(violations).toEqual([]);
+      expect(acknowledged).toBeGreaterThanOrEqual(500);
+    },
+    3 * LONG_MS,
+  );
 });

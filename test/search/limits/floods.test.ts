@@ -31,7 +31,7 @@ async function configuration(): Promise<string> {
   const hash = await PBKDF2.create(Buffer.from('right'), 200_000);
   writeFileSync(`${authority.folder}/users`, `user:${hash}\n`, { mode: 0o600 });
   return `
-    listeners.tcp { bind = "127.0.0.1:${ports.tcp}" }
+    listeners.tcp { bind = "127.0.0.1:${ports.tcp}", connect_timeout = 60s }
     listeners.ssl { bind = "127.0.0.1:${ports.tls}", ${tls}, connect_timeout = 60s }
     listeners.ws { bind = "127.0.0.1:${ports.ws}" }
     listeners.wss { bind = "127.0.0.1:${ports.wss}", ${tls}, connect_timeout = 60s }
