@@ -2,7 +2,7 @@
 # Tests a package as a real service: scripts/release/tryboot.sh FILE.deb [options of tryboot/run.ts]
 # Makes a disk with Debian 12, or 13 if the package needs Debian's Node.js, for tryboot/run.ts. The system is
 # kept in TRYDEB_DIR for the next run. Needs root, debootstrap, e2fsprogs, iproute2, and qemu-system-x86 or
-# qemu-system-arm; for another processor also qemu-user-static.
+# qemu-system-arm; for another processor also qemu-user-static. The emulator needs a core to itself.
 set -euo pipefail
 deb=$(realpath "$1")
 cd "$(dirname "$0")"

@@ -6,6 +6,7 @@ import type { SendReply } from '../../../src/sp/sp.ts';
 import { BridgeBench, COMMON, NO_LIMITS } from '../../harness/bridges.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { Random } from '../../harness/random.ts';
+import { CLIENT } from '../../harness/stub-broker.ts';
 
 const RULE: WorkOptions = {
   enable: true,
@@ -99,6 +100,15 @@ test('a message leaves the queue with its reply, and a reply that is not empty i
   await one.reply('a');
   await one.reply('b', '');
   expect([bench.broker.published, queued()]).toMatchObject([[{ topic: 'result/a', payload: 'A', qos: 2 }], 0]);
+});
+test.each([
+  ['any', ['bridged', 'a']],
+  ['mqtt', ['a']],
+] as const)('from = %s makes jobs of %j', async (from, jobs) => {
+  await start({ work: [{ ...RULE, from }] });
+  bench.broker.publish('job/b', 'bridged', 1, false, { ...CLIENT, bridge: 'nng:other' });
+  await queue('a');
+  expect((await worker()).seen).toEqual(jobs);
 });
 test('each worker has at most its window, and the next job goes to the one that has replied', async () => {
   await start({ window: 2 });

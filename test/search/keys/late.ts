@@ -10,6 +10,7 @@ export const LATE: readonly (readonly [pattern: RegExp, event: string])[] = [
   [/^mqtt\.max_session_expiry in mqtt: aedes$/, 'the next search for expired sessions'],
   [/^tracing\.timeout in tracing: aedes$/, 'the next export of metrics'],
   [/^proxy\.\*\.default in proxy\.x: routing$/, 'a client whose hash falls into no share'],
+  [/\.work\.\[\]\.from /, 'a message from another bridge'],
   [/\.max_attempts /, 'a worker that crashes'],
   [/^bridges\.mqtt\..* in bridges\.mqtt\.x: (away|psk)$/, 'a connection, which these two modes never get'],
   [/^bridges\.mqtt\.\*\.(queue_offline|retry_qos_0) /, 'a message during an outage'],
