@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { parseSpUrl } from '../../src/base/net/sp-url.ts';
 import { DialEndpoint, type EndpointContext } from '../../src/sp/endpoint.ts';
+import { PROTOCOLS } from '../../src/sp/protocol.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { SP_DEFAULTS } from '../harness/sp-sockets.ts';
 
@@ -15,10 +16,12 @@ test.each([
   const clock = new FakeClock();
   let dials = 0;
   const dial = (): Promise<never> => Promise.reject(new Error(`refusal ${++dials}`));
-  const context = { clock, options: { ...SP_DEFAULTS, reconnectMaxMs: 30_000 }, transports: { dial }, changed() {} };
+  const options = { ...SP_DEFAULTS, reconnectMaxMs: 30_000 };
+  const context = { clock, options, row: PROTOCOLS.sub0, transports: { dial }, changed() {} };
   const endpoint = new DialEndpoint(url, parseSpUrl(url), context as unknown as EndpointContext);
   endpoint.start();
   for (let second = 0; second < 60; second++) await clock.advanceAsync(1000);
   await endpoint.stop();
   expect(dials >= 60).toBe(often);
+  expect(dials).toBeGreaterThan(1);
 });

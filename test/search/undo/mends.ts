@@ -175,8 +175,8 @@ export const MENDS: readonly Mend[] = [
   {
     fault: 'JSON of any size is parsed',
     folder: 'base',
-    now: 'return count > most;',
-    before: 'return false;',
+    now: 'if (bytes.length <= most) return false;',
+    before: 'if (bytes.length >= 0) return false;',
     tests: ['test/search/limits/documents.test.ts', '-t', 'JSON at the limit'],
   },
   {
