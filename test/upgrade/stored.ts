@@ -23,6 +23,7 @@ export const RELEASES = [
   'c395c933',
   '9e4ef8ab',
   'c7925928',
+  '59bf062e',
 ] as const;
 /** Those that have priorities, dead letters, acknowledged work and PostgreSQL (backlog.ts). */
 export const WITH_BACKLOG = RELEASES.slice(2);
