@@ -189,7 +189,8 @@ describe.skipIf(missing)(title, () => {
         `listener ${port} 127.0.0.1`,
       ]);
       undo.push(() => remote.stop());
-      await overBrokenLink(port, version, 2);
+      // At QoS 0 the subscriber has no window, in which mosquitto would reorder messages itself.
+      await overBrokenLink(port, version, 2, 0);
     });
 
     test.each([
@@ -202,6 +203,7 @@ describe.skipIf(missing)(title, () => {
       const { here, there, publisher } = await relayedUplink(
         port,
         version,
+        2,
         (chunk) => chunk.includes('hit') && left-- > 0,
       );
       await publisher.client.publishAsync('up/a', 'first', { qos: 2 });
@@ -362,7 +364,12 @@ describe('bridges that face each other', () => {
 });
 
 /** A publisher, its gateway, a relay and a subscriber at the remote. */
-async function relayedUplink(remotePort: number, version: number, breaksOn?: (chunk: Buffer) => boolean) {
+async function relayedUplink(
+  remotePort: number,
+  version: number,
+  subscriberQos: 0 | 2,
+  breaksOn?: (chunk: Buffer) => boolean,
+) {
   const port = await freePort();
   const relay = await relayTo(remotePort, port, breaksOn);
   undo.push(() => relay.close());
@@ -371,14 +378,18 @@ async function relayedUplink(remotePort: number, version: number, breaksOn?: (ch
     clientid = gw, clean_start = false, conn_properties { session_expiry_interval = 100 }, backoff_max = 100ms
     forwards = [ { local_topic = "up/#" } ] }`);
   const there = await client(remotePort);
-  // At QoS 0 the subscriber has no window, in which mosquitto would reorder messages itself.
-  await there.client.subscribeAsync('up/#', { qos: 0 });
+  await there.client.subscribeAsync('up/#', { qos: subscriberQos });
   return { relay, here, there, publisher: await client(here.port) };
 }
 
 /** 400 publishes while the link to the remote is cut ten times. */
-async function overBrokenLink(remotePort: number, version: number, qos: 1 | 2): Promise<void> {
-  const { relay, there, publisher } = await relayedUplink(remotePort, version);
+async function overBrokenLink(
+  remotePort: number,
+  version: number,
+  qos: 1 | 2,
+  subscriberQos: 0 | 2 = 2,
+): Promise<void> {
+  const { relay, there, publisher } = await relayedUplink(remotePort, version, subscriberQos);
   const total = 400;
   for (let i = 0; i < total; i++) {
     await publisher.client.publishAsync('up/a', String(i), { qos });
