@@ -151,8 +151,10 @@ export class Outbox implements SessionOutbox, FlightOwner {
     return this.backlog !== null || (this.queuedCount > 0 && (this.qos0Count > 0 || this.queue?.durable === false));
   }
 
+  /** After the session has left the store, a message that must wait still goes behind those that are there. */
   get stores(): boolean {
-    return this.journaled;
+    const { queue } = this;
+    return this.journaled || (queue?.durable === true && queue.length + queue.taken > 0 && !this.ready);
   }
 
   get accepting(): boolean {
@@ -421,7 +423,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
   }
 
   private storeRefuses(qos: Qos): boolean {
-    return this.journaled && !(this.journal.accepting && this.accepting) && !this.passes(qos);
+    return this.stores && !(this.journal.accepting && this.accepting) && !this.passes(qos);
   }
 
   /** Whether the queue would keep the message within 1/`divisor` of its limits. An empty one takes any size. */

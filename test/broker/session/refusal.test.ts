@@ -112,6 +112,46 @@ it('while the disk fails, a receiver that never acknowledges takes bounded memor
   expect(publish('t')).toBe('accepted');
 });
 
+describe.each([1, 2] as const)(
+  'a stored session that resumes without an expiry while the disk is full, QoS %i',
+  (qos) => {
+    /** Its window is closed by a message that is still in the store. */
+    async function resumed(topicFilter: string) {
+      const place = await Place.open();
+      const { room } = place;
+      const first = await room.client('ending', KEEP);
+      await first.subscribe(topicFilter, qos);
+      const publisher = await room.client('p');
+      await publisher.published('t', 'stored', 1);
+      const ending = await room.client('ending', { cleanStart: false, expiry: 0, properties: { receiveMaximum: 1 } });
+      const { packetId } = await ending.message(false);
+      Object.defineProperties(place.journal, { accepting: { value: false }, canPassThrough: { value: false } });
+      return { room, publisher, ending, packetId };
+    }
+
+    it('refuses a message before anybody gets it, and takes it once its stored ones are gone', async () => {
+      const { room, publisher, ending, packetId } = await resumed('t');
+      const watcher = await room.client('watcher');
+      await watcher.subscribe('t');
+      expect(await publisher.published('t', 'refused', qos)).toBe(0x97);
+      ending.ack(PUBACK, packetId);
+      expect(await ending.messages()).toEqual([]);
+      for (const payload of ['sent', 'queued']) expect(await publisher.published('t', payload, qos)).toBe(0);
+      expect((await watcher.messages()).map((m) => m.payload)).toEqual(['sent', 'queued']);
+      expect([(await ending.message()).payload, (await ending.message()).payload]).toEqual(['sent', 'queued']);
+    });
+
+    it('leaves the messages of a shared subscription to a member with a longer queue', async () => {
+      const { room, publisher } = await resumed('$share/g/t');
+      const other = await room.client('other', { properties: { receiveMaximum: 1 } });
+      await other.subscribe('$share/g/t', qos);
+      const payloads = ['1', '2', '3', '4'];
+      for (const payload of payloads) expect(await publisher.published('t', payload, qos)).toBe(0);
+      for (const payload of payloads) expect((await other.message()).payload).toBe(payload);
+    });
+  },
+);
+
 it('nothing overtakes a message whose refusal will close the connection', async () => {
   const { room } = await Place.open();
   const taken: string[] = [];
