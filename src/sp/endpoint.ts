@@ -12,7 +12,7 @@ import { urlHost } from '../base/net/url.ts';
 import { PHRASES } from '../base/text/phrases.ts';
 import { lookupHost } from '../outbound/lookup.ts';
 import type { Connection, DialTarget, Listener } from '../transport/transport.ts';
-import type { ProtocolRow } from './pattern.ts';
+import { maxMessageOf, type ProtocolRow } from './pattern.ts';
 import { subprotocol, wrongSubprotocolHint } from './socket-types.ts';
 import type { EndpointState, EndpointView, SpOptions } from './sp.ts';
 import type { ListenTarget, ProgramTarget, Transports } from './transports.ts';
@@ -180,7 +180,7 @@ export class DialEndpoint extends Endpoint {
   private async dial(): Promise<Connection> {
     const { context, parsed } = this;
     const target = dialTarget(parsed, needsLookup(parsed) ? await addressOf(parsed) : null, context);
-    return context.transports.dial(target, CONNECT_TIMEOUT_MS, maxMessageOf(context));
+    return context.transports.dial(target, CONNECT_TIMEOUT_MS, maxMessageOf(context.row, context.options.recvMaxSize));
   }
 }
 
@@ -201,11 +201,6 @@ async function addressOf({ host, family }: NetworkUrl): Promise<string> {
   return (await lookupHost(host, { family }))[0];
 }
 
-/** The size limit leaves out the header of the protocol. */
-function maxMessageOf({ options, row }: EndpointContext): number {
-  return options.recvMaxSize > 0 ? options.recvMaxSize + row.headerBytes : 0;
-}
-
 function listenTarget(url: SpUrl, context: EndpointContext): ListenTarget {
   const { options, row } = context;
   switch (url.scheme) {
@@ -222,7 +217,7 @@ function listenTarget(url: SpUrl, context: EndpointContext): ListenTarget {
         subprotocol: subprotocol(row.word),
         subprotocolHint: (offered) => wrongSubprotocolHint(row, offered),
         origins: options.origins,
-        maxMessage: maxMessageOf(context),
+        maxMessage: maxMessageOf(row, options.recvMaxSize),
         ...(url.scheme === 'wss' ? { tls: required(options.tlsServer, 'certfile and keyfile') } : {}),
       };
     case 'ipc':

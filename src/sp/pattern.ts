@@ -172,3 +172,8 @@ export interface ProtocolRow {
   readonly hops: boolean;
   open(host: Host): Pattern;
 }
+
+/** The largest message on the wire; 0 = any. The user's limit leaves out the header of the protocol. */
+export function maxMessageOf({ headerBytes }: ProtocolRow, recvMaxSize: number): number {
+  return recvMaxSize > 0 ? recvMaxSize + headerBytes : 0;
+}

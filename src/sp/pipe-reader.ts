@@ -2,6 +2,7 @@
 // out or sends invalid data is refused. Sources: sp-tcp-mapping, sp-ipc-mapping.
 import type { Timer } from '../base/clock.ts';
 import type { Connection } from '../transport/transport.ts';
+import { maxMessageOf } from './pattern.ts';
 import type { Pipe } from './pipe.ts';
 import type { Framing, PipeContext } from './pipe-owner.ts';
 import { wrongTypeHint } from './socket-types.ts';
@@ -31,12 +32,11 @@ export class PipeReader {
     this.pipe = pipe;
     this.framing = framing;
     this.context = context;
-    const { row } = context;
+    const { row, options } = context;
     this.greeting = new GreetingReader(row.peer);
-    const { recvMaxSize } = context.options;
     this.reader = new SpFrameReader(
       framing === 'ipc',
-      recvMaxSize > 0 ? recvMaxSize + row.headerBytes : 0,
+      maxMessageOf(row, options.recvMaxSize),
       (bytes, start, end) => this.received(bytes, start, end),
       {
         onSkipped: context.owner.skipsOversize ? (word) => context.owner.pipeOversize(pipe, word) : null,
