@@ -8,6 +8,9 @@ const MARGIN = 1.2;
 /** A stream this short is no flood, and is judged by itself even where the others lose messages. */
 const FEW = { count: 30, bytes: 4000 };
 
+/** The default of `mqtt.max_inflight_window`. */
+const WINDOW = 2048;
+
 const isFew = ({ count, bytes }: Stream): boolean => count <= FEW.count && bytes <= FEW.bytes;
 
 /**
@@ -17,7 +20,9 @@ const isFew = ({ count, bytes }: Stream): boolean => count <= FEW.count && bytes
 function letsQos0Pass(scene: Scene): boolean {
   const { receiver, stored = false, keys = '', stop } = scene;
   const commits = stored && streamsOf(scene).some(({ qos }) => qos === 2);
-  return receiver === 'subscriber' && (commits || (stop !== undefined && keys.includes('max_inflight_window')));
+  const window = Number(/max_inflight_window = (\d+)/.exec(keys)?.[1] ?? WINDOW);
+  const acknowledged = streamsOf(scene).reduce((sum, { qos, count }) => sum + (qos ? count : 0), 0);
+  return receiver === 'subscriber' && (commits || (stop !== undefined && acknowledged > window));
 }
 
 /** What went wrong, by a name that is the same for every build. */
