@@ -112,6 +112,7 @@ describe('a PUBLISH', () => {
     };
     await client.published('t', 'x', 1);
     expect(room.log.filter(({ id }) => id === 'CLI-HELD')).toMatchObject(fields ? [{ level: 'warn', fields }] : []);
+    expect(room.metric('loop_held_total')).toBe(fields ? 1 : 0);
   });
 
   test('with a padded length is forwarded with the shortest one', async () => {
@@ -327,4 +328,14 @@ test('connections, messages, bytes and errors are counted', async () => {
     received_bytes: before + 34,
   };
   for (const [name, count] of Object.entries(counts)) expect(room.metric(`${name}_total`), name).toBe(count);
+});
+
+test('a peer that does not speak MQTT is logged, with a hint', async () => {
+  room = await openRoom();
+  const browser = room.open();
+  browser.raw(Buffer.from('GET / HTTP/1.1\r\n'));
+  expect(await browser.untilClosed()).toEqual([]);
+  const [peer, hint] = [{ remote: browser.connection.local, listener: 'test' }, expect.stringContaining('HTTP')];
+  expect(logged('CON-NOT-MQTT')).toMatchObject({ level: 'warn', fields: { ...peer, hint } });
+  expect(logged('CON-REFUSED')).toMatchObject({ fields: { ...peer, reason: hint } });
 });

@@ -7,28 +7,13 @@ import { CONNACK, DISCONNECT, PUBACK } from '../../../src/mqtt/packet-type.ts';
 import { build, OFF } from '../../auth/support.ts';
 import { reloadAuth } from '../../harness/auth-reload.ts';
 import { openRoom, type Room, type RoomClient, type RoomOptions, settled } from '../room.ts';
-
-const NONE: QuotaOptions = {
-  name: 'q',
-  per: 'client',
-  listener: '',
-  username: '',
-  connects: 0,
-  publishes: 0,
-  bytes: 0,
-  burst: 1,
-  subscriptions: 0,
-  sessions: 0,
-  retained: 0,
-  inflight: 0,
-  action: 'delay',
-};
+import { NO_QUOTA } from './bench.ts';
 
 let room: Room;
 afterEach(() => room.stop());
 
 async function place(quotas: readonly Partial<QuotaOptions>[], more: RoomOptions = {}): Promise<void> {
-  const options = quotas.map((one) => ({ ...NONE, ...one }));
+  const options = quotas.map((one) => ({ ...NO_QUOTA, ...one }));
   room = await openRoom({ ...more, quotas: (metrics) => new QuotaSet(options, metrics) });
 }
 
@@ -136,7 +121,7 @@ describe('publishes per second', () => {
     room.broker.setQuotas(null);
     await settled();
     expect(await came(all, mark)).toEqual(ten(1, 5));
-    room.broker.setQuotas(new QuotaSet([{ ...NONE, publishes: 2 }], room.metrics));
+    room.broker.setQuotas(new QuotaSet([{ ...NO_QUOTA, publishes: 2 }], room.metrics));
     flood(a, 5);
     expect(await came(all, mark)).toEqual(['0', '1']);
   });
@@ -268,7 +253,7 @@ describe('concurrent resources', () => {
     expect(await put(a, '4')).not.toBe(0x97);
     expect([...room.broker.retained('#')].map(({ topic }) => topic).sort()).toEqual(['2', '3', '4']);
     // Recounted under the new quotas.
-    room.broker.setQuotas(new QuotaSet([{ ...NONE, retained: 2 }], room.metrics));
+    room.broker.setQuotas(new QuotaSet([{ ...NO_QUOTA, retained: 2 }], room.metrics));
     expect(await put(a, '5')).toBe(0x97);
     expect(await put(b, '5')).not.toBe(0x97);
   });

@@ -1,5 +1,5 @@
 // When a client's acknowledgements are written, what a failure becomes, and when its input is paused for them.
-import { expect, test, vi } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { BlockPool, Writer } from '../../../../src/base/bytes/writer.ts';
 import { CLIENT_HELD_BYTES } from '../../../../src/base/flow/held.ts';
 import { Turn } from '../../../../src/base/flow/turn.ts';
@@ -20,7 +20,9 @@ function connected(version: Version = 5, resumable = false, diskFault: string | 
   const user = { resumable, settled: vi.fn(), answered: vi.fn(), failed: vi.fn() };
   const journal = Object.assign(new Diary(), { diskFault, hurry: vi.fn() });
   journal.mode = 'held';
-  const parts = { journal, clock: new FakeClock(), held: { bytes: 0, exceeded: false } };
+  const newConnections = { delayMs: 40, add: vi.fn(), doubted: vi.fn() };
+  const parts = { journal, newConnections, clock: new FakeClock(), held: { bytes: 0, exceeded: false } };
+  parts.clock.advance(5000);
   const acks = new Acks(writer, version, user, true, parts as unknown as ConstructorParameters<typeof Acks>[4]);
   const pending = (type: AckPacket['type'], bytes = 10, notifies = false): Hold => {
     const hold = new Hold();
@@ -33,7 +35,7 @@ function connected(version: Version = 5, resumable = false, diskFault: string | 
     far.end();
     return await client.untilClosed();
   };
-  return { ...parts, acks, user, pending, written };
+  return { ...parts, acks, writer, user, pending, written };
 }
 
 test.each([
@@ -115,4 +117,94 @@ test('a stop waits for pending acknowledgements until the connection closes', as
   expect(await Promise.race([emptied, settled(1)])).toBeUndefined();
   acks.close();
   expect(await emptied).toBe('emptied');
+});
+
+test('a failed hold pauses the input of an older client until all earlier ones are answered', async () => {
+  const { acks, pending } = connected(4);
+  const holds = [pending(PUBACK), pending(PUBACK)];
+  const failed = new Hold();
+  failed.add();
+  failed.done(0x97);
+  acks.answer(PUBACK, 8, 0, failed);
+  expect(acks.isFull(100)).toBe(true);
+  const left = acks.whenDrained(100).then(() => acks.unanswered);
+  for (const hold of holds) {
+    hold.done();
+    await settled(1);
+  }
+  expect(await left).toBe(0);
+});
+
+test('a refusal keeps its code, and the connection, whether it waits or not', async () => {
+  const { acks, pending, written } = connected(5, true);
+  acks.answer(PUBREC, 6, 0x87, null);
+  const hold = pending(PUBACK);
+  acks.answer(PUBREC, 8, 0x87, null);
+  acks.answer(PUBACK, 9, 0x10, hold);
+  hold.done();
+  expect(await written()).toMatchObject([
+    { reasonCode: 0x87 },
+    { reasonCode: 0 },
+    { reasonCode: 0x87 },
+    { reasonCode: 0x10, properties: null },
+  ]);
+});
+
+test('a batch that is refused at once gets its notice too', async () => {
+  const { acks, written } = connected();
+  acks.answer(PUBACK, 7, 0x97, null, 0, true);
+  expect(await written()).toMatchObject([{ topic: AWAY_TOPIC }, { reasonCode: 0x97 }]);
+});
+
+test('nothing is written or counts as answered once the writer is closed', () => {
+  const { acks, writer, user } = connected();
+  writer.close();
+  acks.answer(PUBACK, 7, 0x97, null, 0, true);
+  expect([writer.queuedBytes, user.answered.mock.calls]).toEqual([0, []]);
+});
+
+test('a commit is not hurried if no acknowledgement waits for it', () => {
+  const { acks, journal } = connected();
+  acks.hurry();
+  expect(journal.hurry).not.toHaveBeenCalled();
+});
+
+describe('the delay of a commit', () => {
+  test.each([
+    [100, true, 1],
+    [100, false, 0],
+    [0, true, 0],
+  ])(
+    'is at first that of all new connections; with ack_delay %i and a wait (%s), they are charged %i',
+    (ackDelayMs, waits, count) => {
+      const { acks, journal, newConnections, pending } = connected();
+      Object.assign(journal, { ackDelayMs });
+      expect(acks.published()).toBe(newConnections.delayMs);
+      acks.waitsFor(waits ? pending(PUBACK) : new Hold());
+      expect(newConnections.add).toHaveBeenCalledTimes(count);
+    },
+  );
+
+  test.each([
+    [0, 100],
+    [1000, 40],
+  ])(
+    'for a client with a round trip of %i ms that publishes a second after each answer becomes %i ms',
+    (roundTripMs, delayMs) => {
+      const { acks, journal, clock, pending } = connected();
+      Object.assign(journal, { ackDelayMs: 100 });
+      clock.advance(roundTripMs);
+      acks.heard();
+      clock.advance(1000);
+      for (let i = 0; i < 3; i++) {
+        const waitMs = acks.published();
+        const hold = pending(PUBACK);
+        acks.waitsFor(hold);
+        clock.advance(waitMs);
+        hold.done();
+        clock.advance(1000);
+      }
+      expect(acks.published()).toBe(delayMs);
+    },
+  );
 });
