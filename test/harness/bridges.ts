@@ -17,6 +17,7 @@ import { matches } from '../../src/mqtt/topic.ts';
 import { QueueRegistry } from '../../src/queue/queues.ts';
 import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
 import { memoryJournal } from '../../src/store/memory.ts';
+import type { QueueStore } from '../../src/store/store.ts';
 import { MemoryNetwork } from '../../src/transport/memory.ts';
 import { Conditions } from './conditions.ts';
 import { SP_DEFAULTS, testDriver, Watch } from './sp-sockets.ts';
@@ -139,9 +140,9 @@ export class BridgeBench {
     this.supervisor = new TestSupervisor(this.parts, bridges);
   }
 
-  /** Replaces the supervisor by an empty one whose bridges and queues use this clock. */
-  useClock(clock: Clock): TestSupervisor {
-    this.queues = this.queuesOn(clock, this.parts.log);
+  /** Replaces the supervisor by an empty one whose bridges and queues use this clock, and this store if any. */
+  useClock(clock: Clock, store?: QueueStore): TestSupervisor {
+    this.queues = this.queuesOn(clock, this.parts.log, store);
     this.parts = { ...this.parts, clock, times: timesOn(clock), queues: this.queues };
     this.supervisor = new TestSupervisor(this.parts, []);
     return this.supervisor;
@@ -187,13 +188,13 @@ export class BridgeBench {
     for (const message of this.broker.retained.values()) if (matches(filter, message.topic)) yield message;
   }
 
-  private queuesOn(clock: Clock, log: Log): QueueRegistry {
+  private queuesOn(clock: Clock, log: Log, store: QueueStore | null = null): QueueRegistry {
     const { drops } = this.metrics;
     return new QueueRegistry({
       tables: new JournalTables(memoryJournal()),
       clock,
       log,
-      store: null,
+      store,
       budget: () => 1 << 30,
       drops,
     });

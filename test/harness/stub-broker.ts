@@ -32,7 +32,7 @@ export class StubBroker implements Pick<Broker, 'attach'> {
   readonly retained = new Map<string, Message>();
   /** If set, every QoS 1 and 2 publish of a local client is held until these are done. */
   holds: Hold[] | null = null;
-  private readonly subscriptions: LocalSubscription[] = [];
+  readonly subscriptions: LocalSubscription[] = [];
   private readonly conditions = new Conditions();
 
   attach(options: LocalOptions): LocalClient {

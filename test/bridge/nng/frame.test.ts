@@ -16,6 +16,14 @@ describe('MQTT to NNG', () => {
   test.each([
     ['the payload alone', { frame: 'payload' }, hex('{"t":1}'), null, hex('{"t":1}')],
     ['an empty payload alone', { frame: 'payload' }, '', null, ''],
+    ['no tag unless the frame has one', { frame: 'payload', tag: 'T' }, '00', null, '00'],
+    [
+      'a header that stays is encoded',
+      { payload: 'base64' },
+      TRACE,
+      null,
+      hex(`r:${Buffer.from(TRACE, 'hex').toString('base64')}`),
+    ],
     ['bytes alone', { frame: 'payload' }, '0001ff00', null, '0001ff00'],
     ['a header that stays', { frame: 'payload' }, `${TRACE}7b7d`, null, `${TRACE}7b7d`],
     ['a header taken off', { frame: 'payload', trace: 'strip' }, `${TRACE}7b7d`, null, '7b7d'],

@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import type { Compat, SubscriptionOptions } from '../../../src/bridge/bridge.ts';
 import { FrameHead, FrameHeads } from '../../../src/bridge/nng/heads.ts';
 import { buildFrame } from '../../../src/bridge/nng/outgoing.ts';
-import { Extractor, ForwardHead } from '../../../src/bridge/nng/rules.ts';
+import { type Extraction, Extractor, ForwardHead } from '../../../src/bridge/nng/rules.ts';
 import { matches } from '../../../src/mqtt/topic.ts';
 import { taking } from '../../harness/bridges.ts';
 import extractTable from '../../vectors/sp-extract.json' with { type: 'json' };
@@ -165,4 +165,57 @@ test('a catch-all rule does not take the frames of another rule that follow in a
     'match',
     'own',
   ]);
+});
+
+test('the head of a topic above 256 characters is not cached', () => {
+  const head = new ForwardHead({ localTopic: '#', remoteTopic: '', nngDelimiter: ':' }, 'documented');
+  const topics = [256, 257].map((length) => 'x'.repeat(length));
+  const first = topics.map((topic) => head.of(topic));
+  expect(topics.map((topic, i) => head.of(topic) === first[i])).toEqual([true, false]);
+});
+
+test.each<[string, Compat, SubscriptionOptions[], string, Extraction, Partial<Extractor>]>([
+  ['an empty payload matches no rule', '0.25.6', [taking('a', 'l')], 'a:', 'unmatched', {}],
+  ['an empty payload has no topic', '0.25.5', [taking('a', 'l')], 'a:', 'empty-payload', { topic: '' }],
+  ['an invalid topic is not shown', 'documented', [taking('a', '')], 'a+:x', 'invalid-topic', { topic: '' }],
+  ['a fixed topic needs no UTF-8', 'documented', [taking('a', 'l')], 'a\xff:x', 'match', { topic: 'l' }],
+  ['the fallback is no rule', '0.25.5', [taking('a', 'l')], 'ab', 'fallback', { index: -1, rule: null }],
+  ['an empty remote_topic has no fallback', '0.25.5', [taking('', 'l')], 'ab', 'unmatched', {}],
+  ['a remote_topic alone has no fallback', '0.25.5', [taking('a', 'l'), taking('ab', 'l')], 'ab', 'unmatched', {}],
+  ['a remote_topic must end within the frame', '0.25.5', [taking('a.', 'l')], 'a', 'unmatched', {}],
+  ['match is ignored', '0.25.5', [taking('a', 'l', ':', { match: 'exact' })], 'ab:x', 'match', {}],
+  ['{topic} is plain text', '0.25.6', [taking('a', 'l/{topic}')], 'a:x', 'match', { topic: 'l/{topic}' }],
+  ['{json:id} is left to the payload', '0.25.6', [taking('a', '{json:id}')], 'a:x', 'match', { topic: '' }],
+  [
+    'match = exact gives no precedence',
+    'documented',
+    [taking('a', 'l'), taking('a', 'l', ':', { match: 'exact' })],
+    'a:x',
+    'match',
+    { index: 0 },
+  ],
+  [
+    'a catch-all rule has no precedence',
+    'documented',
+    [taking('', 'l'), taking('', 'l', '/', { match: 'exact' })],
+    'a:x',
+    'match',
+    { index: 0 },
+  ],
+])('%s (%s)', (_, compat, rules, body, outcome, fields) => {
+  const extractor = new Extractor(rules, compat, true);
+  expect(extractor.extract(Buffer.from(`..${body}..`, 'latin1'), 2, 2 + body.length)).toBe(outcome);
+  expect(extractor).toMatchObject(fields);
+});
+
+test.each([
+  ['a frame of a longer rule', 'a/1', 'match', { topic: 'own' }],
+  ['an empty frame', '', 'unmatched', {}],
+])('a catch-all rule that has taken many frames does not take %s', (_, body, outcome, fields) => {
+  const rules = [taking('', 'rest', '/'), taking('a', 'own', '/', { enable: body !== '' })];
+  const extractor = new Extractor(rules, 'documented', true);
+  const chunk = Buffer.from(`xxxx${body}`.padEnd(64, '.'));
+  for (let at = 0; at < 4; at++) extractor.extract(chunk, at, at + 1);
+  expect(extractor.extract(chunk, 4, 4 + body.length)).toBe(outcome);
+  expect(extractor).toMatchObject(fields);
 });

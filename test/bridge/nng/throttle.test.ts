@@ -80,3 +80,20 @@ test.each([
   expect(client.relieve).toHaveBeenCalledTimes(2);
   expect(client.relieved).toHaveBeenCalledWith(throttle);
 });
+
+test('a socket that has stopped is left alone', () => {
+  const { throttle, socket } = attached();
+  throttle.stop();
+  throttle.count(1 << 20);
+  throttle.resume();
+  throttle.pause();
+  expect(socket.paused).toBe(false);
+});
+
+test('the publisher learns the reason code of its hold', () => {
+  const [hold, settled] = [new Hold(), vi.fn()];
+  hold.add();
+  attached().throttle.track(hold, 1, settled);
+  hold.done(0x97);
+  expect(settled.mock.calls).toEqual([[0x97]]);
+});

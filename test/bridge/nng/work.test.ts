@@ -423,3 +423,17 @@ test.each([1, 2, 3, 4, 5, 6])(
     expect(results().sort(byTopic)).toEqual(jobs.sort(byTopic));
   },
 );
+
+test('the counters of a rule name its list', async () => {
+  await start({ work: [{ ...RULE, localTopic: 'a' }] });
+  bench.broker.publish('a', 'x', 1);
+  expect(bench.metrics.value('tidegate_bridge_matched_total', { bridge: 'w', type: 'req', rule: 'work.0' })).toBe(1);
+});
+
+test('a waiting job follows a raised priority of its rule', async () => {
+  const rule = { ...RULE, localTopic: 'a' };
+  const options = await start({ work: [rule] });
+  bench.broker.publish('a', 'x', 1);
+  await bench.supervisor.change({ ...options, work: [{ ...rule, priority: 2 }] });
+  expect(bench.queues.find('nng:req:w')?.peek()?.priority).toBe(2);
+});
