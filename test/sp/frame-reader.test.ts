@@ -1,5 +1,6 @@
 // Frames that are skipped or refused: the result must not depend on where the stream is cut into chunks.
 import { expect, test } from 'vitest';
+import { SHARE_BYTES, SpareBuffers } from '../../src/base/bytes/shared-bytes.ts';
 import { type FrameReading, SpFrameReader } from '../../src/sp/wire.ts';
 import { frameHex } from '../harness/raw-sp.ts';
 
@@ -39,4 +40,18 @@ test.each([
 test('only a body that spans chunks needs memory', () => {
   const results = [1, 6, 10, 7, 14].flatMap((bytes) => read(frames('12345'), bytes, { claim: () => false }));
   expect(results).toEqual(['no-memory', 'no-memory', 'no-memory', '12345', '12345']);
+});
+
+test('the buffer of a large body is lent to its handler, and can be reused afterwards', () => {
+  const spare = new SpareBuffers();
+  const lent: Uint8Array[] = [];
+  const onFrame = (bytes: Uint8Array): boolean => {
+    if (spare.lent(bytes) !== null) lent.push(bytes);
+    return true;
+  };
+  const reader = new SpFrameReader(true, 0, onFrame, { spare });
+  const stream = Buffer.from(frames('x'.repeat(SHARE_BYTES)), 'hex');
+  reader.push(stream, 0, 100);
+  reader.push(stream, 100);
+  expect([lent.length, spare.lent(lent[0]), spare.bytes]).toEqual([1, null, SHARE_BYTES]);
 });

@@ -1,139 +1,12 @@
-// A native socket and its peers, on the fake clock. The test decides what each connection delivers and accepts.
+// What a native socket receives from its peers and sends to them.
 import { setImmediate as nextRound } from 'node:timers/promises';
 import { describe, expect, test, vi } from 'vitest';
-import { BlockPool, type WriteDone } from '../../src/base/bytes/writer.ts';
-import { Ledger } from '../../src/base/flow/ledger.ts';
-import { Turn } from '../../src/base/flow/turn.ts';
-import { type NativeParts, nativeDriver } from '../../src/sp/native.ts';
 import { UNLABELLED } from '../../src/sp/pattern.ts';
-import { PROTOCOLS } from '../../src/sp/protocol.ts';
 import { TRIAL_MS } from '../../src/sp/receipts.ts';
-import type { PipeGate, PipeView, Protocol, SpOptions } from '../../src/sp/sp.ts';
-import { encodeGreeting } from '../../src/sp/wire.ts';
-import type { CloseReason, Connection, PeerState } from '../../src/transport/transport.ts';
-import { FakeClock } from '../harness/clock.ts';
+import type { PipeGate } from '../../src/sp/sp.ts';
 import { frameHex } from '../harness/raw-sp.ts';
-import { SP_DEFAULTS, sendText, Watch } from '../harness/sp-sockets.ts';
-
-const URL = 'tcp://127.0.0.1:1';
-/** Fills the window of a peer. */
-const FULL = 'x'.repeat(2000);
-const LARGE = 'x'.repeat((1 << 20) + 1);
-/** The frame "h:body", with its body in the middle of a buffer. */
-const PARTS = [Buffer.from('h:'), Buffer.from('##body##'), 2, 6] as const;
-
-class ScriptedConnection implements Connection {
-  readonly kind = 'tcp';
-  readonly remote = 'peer';
-  peerState?: PeerState;
-  sentBytes?: number;
-  remoteAddress = '127.0.0.1';
-  readonly local = 'gateway';
-  readonly tls = null;
-  readonly offers = true;
-  /** False while the peer does not read. */
-  taken = true;
-  queuedBytes = 0;
-  output = '';
-  paused = false;
-  closed = false;
-  private readonly writes: WriteDone[] = [];
-  private reader: (chunk: Buffer) => void = () => {};
-  private closeHandler: (reason: CloseReason) => void = () => {};
-  endInput = (): void => {};
-
-  offer(bytes: Uint8Array): boolean {
-    this.output += Buffer.from(bytes).toString('latin1');
-    if (!this.taken) this.queuedBytes += bytes.length;
-    return this.taken;
-  }
-  write(bytes: Uint8Array, done: WriteDone): void {
-    if (this.offer(bytes)) done();
-    else this.writes.push(done);
-  }
-  catchUp(error?: Error): void {
-    this.taken = true;
-    this.queuedBytes = 0;
-    for (const done of this.writes.splice(0)) done(error);
-  }
-  input(hex: string): void {
-    this.reader(Buffer.from(hex, 'hex'));
-  }
-  close(reason: CloseReason): void {
-    if (!this.closed) queueMicrotask(() => this.closeHandler(reason));
-    this.closed = true;
-  }
-  onData(handler: (chunk: Buffer) => void): void {
-    this.reader = handler;
-  }
-  onClose(handler: (reason: CloseReason) => void): void {
-    this.closeHandler = handler;
-  }
-  onEnd(handler: () => void): void {
-    this.endInput = handler;
-  }
-  pause(): void {
-    this.paused = true;
-  }
-  resume(): void {
-    this.paused = false;
-  }
-  end(): void {
-    this.close({ by: 'us' });
-  }
-  destroy(): void {
-    this.end();
-  }
-  shutdown(): void {}
-  cork(): void {}
-  uncork(): void {}
-}
-
-async function listening(protocol: Protocol, options: Partial<SpOptions> = {}) {
-  const [clock, turn] = [new FakeClock(), new Turn()];
-  clock.advance(60_000);
-  let accept: (connection: Connection) => void;
-  const transports: NativeParts['transports'] = {
-    listen(_, listener) {
-      accept = listener.accept;
-      return { start: async () => [{ kind: 'tcp', address: '127.0.0.1:1', port: 1 }], stop: async () => {} };
-    },
-    dial: vi.fn(),
-  };
-  const driver = nativeDriver({ transports, clock, turn, pool: new BlockPool(), ledger: new Ledger() });
-  const socket = driver.open(protocol, { ...SP_DEFAULTS, sendBuffer: 1000, ...options });
-  const watch = new Watch(socket);
-  const room = vi.fn();
-  socket.onRoom(room);
-  socket.listen(URL);
-  await watch.state(URL, 'listening');
-  /** Connects to the newest listener. */
-  const connect = (greets = true, traits: Partial<ScriptedConnection> = {}): ScriptedConnection => {
-    const peer = Object.assign(new ScriptedConnection(), traits);
-    accept(peer);
-    if (greets) peer.input(Buffer.from(encodeGreeting(PROTOCOLS[protocol].peer)).toString('hex'));
-    peer.output = '';
-    return peer;
-  };
-  /** Also returns the live pipe. `watch` gets no more events. */
-  const connectPipe = (): [ScriptedConnection, PipeView] => {
-    const pipes: PipeView[] = [];
-    socket.onEvent((event) => event.kind === 'pipe-up' && pipes.push(event.pipe));
-    return [connect(), pipes[0]];
-  };
-  /** Sends each text in a turn of its own. */
-  const send = (...texts: string[]): boolean[] =>
-    texts.map((text) => {
-      const sent = sendText(socket, text);
-      turn.settle();
-      return sent;
-    });
-  return { socket, clock, turn, watch, room, connect, connectPipe, send };
-}
-
-function framed(...texts: string[]): string {
-  return Buffer.from(texts.map((text) => frameHex(text)).join(''), 'hex').toString('latin1');
-}
+import { sendText } from '../harness/sp-sockets.ts';
+import { FULL, framed, KNOWN, LARGE, listening, PARTS, REMOTE, type Traits } from './bench.ts';
 
 describe('input', () => {
   test('a peer has ten seconds for its greeting', async () => {
@@ -402,19 +275,9 @@ describe('output', () => {
 });
 
 describe('what the kernel tells about a peer', () => {
-  const KNOWN: PeerState = {
-    hasClosed: false,
-    unacknowledgedBytes: () => 10,
-    unreadBytes: () => 30,
-    showsOnlyWholeWrites: () => false,
-    answers: () => true,
-    probePatiently: () => true,
-    discardOnClose() {},
-  };
-
   test.each([
     ['127.0.0.1', 100, 30],
-    ['192.0.2.1', 90, 20],
+    [REMOTE, 90, 20],
   ])('at %s shows in its view once a receipt is asked for', async (remoteAddress, wireBytes, unreadBytes) => {
     const { socket, connect, send } = await listening('pair0');
     connect(true, { remoteAddress, peerState: KNOWN, sentBytes: 100 });
@@ -424,10 +287,83 @@ describe('what the kernel tells about a peer', () => {
     expect(socket.pipes()).toMatchObject([{ wireBytes, unreadBytes }]);
   });
 
+  test.each<[string, Traits, number | null]>([
+    ['the kernel', { peerState: KNOWN }, 30],
+    ['nobody without a socket', {}, null],
+    ['nobody under TLS', { peerState: KNOWN, tls: { version: '', cipher: '', serverName: null, peer: null } }, null],
+  ])('what a slow peer has not read is known to %s', async (_, traits, unreadBytes) => {
+    const { socket, connect, send } = await listening('pub0');
+    connect(true, traits).taken = false;
+    send('a');
+    expect(socket.pipes()).toMatchObject([{ unreadBytes }]);
+  });
+
+  test.each<[string, Traits]>([
+    ['a local subscriber', { peerState: KNOWN }],
+    ['a peer without a socket', { remoteAddress: REMOTE }],
+  ])('is not needed for a receipt from %s', async (_, traits) => {
+    const { socket, clock, connect, send } = await listening('pub0');
+    connect(true, traits);
+    send('a');
+    const receipt = socket.receipt();
+    clock.advance(60_000);
+    expect([receipt.state(), socket.pipes()[0].unreadBytes, socket.ready(1)]).toEqual(['taken', 0, true]);
+  });
+
+  test('is asked on one timer for all receipts, and wakes no sender while nothing changes', async () => {
+    const { socket, clock, room, dial, send } = await listening('push0');
+    await dial(true, { remoteAddress: REMOTE, peerState: KNOWN, taken: false });
+    for (let i = 0; i < 3; i++) {
+      send(FULL);
+      socket.receipt();
+    }
+    expect([clock.waiting, socket.ready(1)]).toEqual([1, false]);
+    clock.advance(1000);
+    expect(room).not.toHaveBeenCalled();
+  });
+
+  test('leaves a message with a silent machine while the others are silent too', async () => {
+    const { socket, clock, connect, send } = await listening('push0');
+    for (let i = 0; i < 2; i++) connect(true, { remoteAddress: REMOTE, peerState: { ...KNOWN, answers: () => false } });
+    send('a');
+    const receipt = socket.receipt();
+    clock.advance(5000);
+    expect(receipt.state()).toBe('waiting');
+  });
+
+  test.each([
+    ['push0', 'dial', false, true],
+    ['push0', 'dial', true, false],
+    ['push0', 'connect', false, false],
+    ['pair0', 'dial', false, false],
+  ] as const)('decides on a reset: %s, %s, answers: %s, reset: %s', async (protocol, role, answers, wasReset) => {
+    const bench = await listening(protocol);
+    const { socket, clock, send } = bench;
+    const peer = await bench[role](true, { remoteAddress: REMOTE, peerState: { ...KNOWN, answers: () => answers } });
+    send('a');
+    socket.receipt();
+    clock.advance(1000);
+    await socket.close(socket.pipes()[0].url);
+    expect(peer).toMatchObject({ closed: true, wasReset });
+  });
+
+  test('loses what a peer on trial had when it is set aside', async () => {
+    const { socket, clock, watch, connect, send } = await listening('push0');
+    const peerState = { ...KNOWN, unacknowledgedBytes: () => 0, answers: () => false };
+    connect(true, { remoteAddress: REMOTE, peerState });
+    // The silence is noticed after 5 s, and borne for 900 s.
+    clock.advance(905_000 - 1);
+    send('a');
+    const receipt = socket.receipt();
+    clock.advance(1);
+    expect(watch.events.at(-1)).toMatchObject({ kind: 'pipe-down', reason: 'the peer no longer answers' });
+    expect(receipt.state()).toBe('lost');
+  });
+
   test('keeps work from a machine that does not answer, until it answers again', async () => {
     const { socket, clock, room, connect, send } = await listening('push0', { overflow: 'block' });
     let answers = false;
-    connect(true, { remoteAddress: '192.0.2.1', peerState: { ...KNOWN, answers: () => answers } });
+    connect(true, { remoteAddress: REMOTE, peerState: { ...KNOWN, answers: () => answers } });
     send('a');
     const receipt = socket.receipt();
     clock.advance(1000);
@@ -446,7 +382,8 @@ describe('what the kernel tells about a peer', () => {
     [false, [20]],
   ])('limits the frames in a write if it shows only whole writes: %s', async (onlyWhole, counts) => {
     const { socket, turn, connect, send } = await listening('pub0');
-    const peer = connect(true, { peerState: { ...KNOWN, showsOnlyWholeWrites: () => onlyWhole } });
+    const keepWritesApart = vi.fn();
+    const peer = connect(true, { keepWritesApart, peerState: { ...KNOWN, showsOnlyWholeWrites: () => onlyWhole } });
     const offer = vi.spyOn(peer, 'offer');
     for (const isBehind of [false, true]) {
       peer.taken = !isBehind;
@@ -457,39 +394,29 @@ describe('what the kernel tells about a peer', () => {
       turn.settle();
       expect(offer.mock.calls.map(([bytes]) => bytes.length / framed('a').length)).toEqual(counts);
     }
-  });
-});
-
-describe('closing', () => {
-  test('a URL takes only its own peers along, and a waiting sender is offered only the others', async () => {
-    const { socket, watch, room, connect } = await listening('push0', { overflow: 'block' });
-    const peers = [connect(), connect()];
-    socket.listen(`${URL}0`);
-    await watch.state(`${URL}0`, 'listening');
-    peers.push(connect());
-    for (const peer of peers) peer.taken = false;
-    while (sendText(socket, FULL));
-    room.mockImplementation(() => socket.pipes().length);
-    for (let i = 0; i < 2; i++) await socket.close(URL);
-    expect(peers.map(({ closed }) => closed)).toEqual([true, true, false]);
-    expect(room.mock.results).toMatchObject([{ value: 1 }]);
-    expect(watch.events.find(({ kind }) => kind === 'pipe-down')).toMatchObject({ reason: 'stopped' });
+    expect(keepWritesApart).toHaveBeenCalledTimes(onlyWhole ? 1 : 0);
   });
 
-  test('a stop sends what waits, takes nothing new, and gives up on a peer at its deadline', async () => {
-    const { socket, clock, room, connect, send } = await listening('pub0');
-    const [slow, stuck, silent] = [connect(), connect(), connect(false)];
-    slow.taken = stuck.taken = false;
-    send(FULL, 'last');
-    expect(socket.ready(1)).toBe(false);
-    const stopped = socket.stop(1000);
-    slow.catchUp();
-    await nextRound();
-    expect([slow, stuck, silent, connect(false)].map(({ closed }) => closed)).toEqual([true, false, true, true]);
-    clock.advance(1000);
-    await stopped;
-    socket.listen(URL);
-    expect([slow.output, stuck.closed, socket.endpoints()]).toEqual([framed(FULL, 'last'), true, []]);
-    expect(room).not.toHaveBeenCalled();
+  test('is not asked about whole writes while each has a single frame', async () => {
+    const { connect, send } = await listening('pub0');
+    const showsOnlyWholeWrites = vi.fn();
+    connect(true, { peerState: { ...KNOWN, showsOnlyWholeWrites } });
+    send(...'0123456789');
+    expect(showsOnlyWholeWrites).not.toHaveBeenCalled();
+  });
+
+  test('limited writes respect a gate, and stop when the kernel is full', async () => {
+    const { socket, turn, connectPipe, send } = await listening('pub0');
+    const [peer, pipe] = connectPipe(true, { peerState: { ...KNOWN, showsOnlyWholeWrites: () => true } });
+    const gate = socket.gateOf?.(pipe) as PipeGate;
+    gate.hold();
+    send(...'0123456789');
+    gate.pass();
+    turn.settle();
+    expect(peer.output).toBe(framed('0'));
+    peer.taken = false;
+    gate.open();
+    turn.settle();
+    expect(peer.output).toBe(framed(...'012345678'));
   });
 });

@@ -104,6 +104,9 @@ test.for(['full', 'descriptors'])('a listener that refuses with "%s" closes its 
   const { peers, pass, join, listener } = await listening('pub0', 'drop_oldest');
   for (const answers of [false, true]) await join(answers);
   await pass(5);
+  listener.reject('ws-path', '');
+  await pass(0);
+  expect(peers[0].isClosed).toBe(false);
   listener.reject(reason, '');
   await pass(0);
   expect(peers.map(({ isClosed }) => isClosed)).toEqual([true, false]);
