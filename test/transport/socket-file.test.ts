@@ -1,21 +1,22 @@
 // A socket file when the system refuses a call, or another process gets in between two calls. Both are simulated.
 import { once } from 'node:events';
 import * as fs from 'node:fs';
-import { createServer } from 'node:net';
+import { connect, createServer, Socket } from 'node:net';
 import { dirname } from 'node:path';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { SocketFile } from '../../src/transport/socket-file.ts';
+import { closeAfterGreeting, SocketFile } from '../../src/transport/socket-file.ts';
 import { folder } from '../harness/config-files.ts';
 import { otherGroup } from '../harness/groups.ts';
 
 vi.mock('node:fs', async (original) => {
   const real = await original<typeof fs>();
-  const calls = ['chownSync', 'linkSync', 'lstatSync', 'renameSync'] as const;
+  const calls = ['chownSync', 'linkSync', 'lstatSync', 'readFileSync', 'renameSync'] as const;
   return { ...real, ...Object.fromEntries(calls.map((name) => [name, vi.fn(real[name])])) };
 });
 
 let path: string;
 beforeEach(() => {
+  vi.restoreAllMocks();
   vi.resetAllMocks();
   path = `${folder({})}/b`;
 });
@@ -133,4 +134,85 @@ test('a folder that still exists keeps the mode that it has now', async () => {
 test('a path that is one byte too long is refused', async () => {
   path = path.padEnd(108, 'x');
   await expect(bind()).rejects.toThrow('longer than the system allows');
+});
+
+test('a short name is refused if the private folder beside it would be too long', async () => {
+  path = `${path.padEnd(98, 'x')}/b`;
+  await expect(bind()).rejects.toThrow('longer than the system allows');
+});
+
+test('a group is looked up by its whole name, in lines that have a number', async () => {
+  vi.mocked(fs.readFileSync).mockReturnValueOnce('plants:x:1:\nplant\nplant:x:none:\nplant:x:4321:\n');
+  vi.mocked(fs.chownSync).mockReturnValueOnce();
+  await bind('plant');
+  expect(fs.chownSync).toHaveBeenCalledExactlyOnceWith(expect.any(String), -1, 4321);
+});
+
+test('a group may connect whatever the umask is', async () => {
+  const before = process.umask(0o077);
+  onTestFinished(() => void process.umask(before));
+  await bind(String(process.getegid?.()));
+  expect(fs.statSync(path).mode & 0o777).toBe(0o760);
+});
+
+test.each([
+  ['root', 0, false, 1],
+  ['a member', 1000, true, 1],
+  ['another user', 1000, false, 0],
+])('for a folder that is created again, %s sets the group only if it may', async (_, uid, isMember, calls) => {
+  const file = await bind();
+  const { gid } = fs.statSync(dirname(path));
+  const user = process as Required<typeof process>;
+  vi.spyOn(user, 'geteuid').mockReturnValue(uid);
+  vi.spyOn(user, 'getgroups').mockReturnValue(isMember ? [gid] : []);
+  vi.mocked(fs.chownSync).mockReturnValue();
+  fs.rmSync(dirname(path), { recursive: true });
+  await file.restore(listen);
+  expect(fs.chownSync).toHaveBeenCalledTimes(calls);
+});
+
+test.each([
+  ['another inode', { ino: -1 }],
+  ['another device', { dev: -1 }],
+  ['a plain file with the same inode', { mode: fs.constants.S_IFREG }],
+])('a socket is lost if its path leads to %s', async (_, change) => {
+  const file = await bind();
+  vi.mocked(fs.lstatSync).mockReturnValueOnce(Object.assign(fs.statSync(path), change));
+  expect(file.isLost()).toBe(true);
+});
+
+test('a live socket is reported as one that answers', async () => {
+  await bind();
+  await expect(bind()).rejects.toThrow('(EADDRINUSE), answers');
+});
+
+test('a socket that gives no answer in two seconds is kept', async () => {
+  await leaveDeadSocket();
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  vi.spyOn(Socket.prototype, 'connect').mockReturnThis();
+  const binding = bind();
+  vi.advanceTimersByTime(2000);
+  await expect(binding).rejects.toThrow('(EADDRINUSE), no answer');
+});
+
+test('a probe ends its output, and closes only when it has been greeted', async () => {
+  const server = createServer({ allowHalfOpen: true }).listen(path);
+  const probe = connect(path);
+  const [[peer]] = await Promise.all([once(server, 'connection'), once(probe, 'connect')]);
+  onTestFinished(() => {
+    peer.destroy();
+    server.close();
+  });
+  closeAfterGreeting(probe);
+  await once(peer.resume(), 'end');
+  expect(probe.destroyed).toBe(false);
+  peer.write('greeting');
+  await once(probe, 'close');
+});
+
+test('an abstract name is refused on other systems than Linux', async () => {
+  vi.spyOn(process, 'platform', 'get').mockReturnValue('darwin');
+  path = `\0${path}`;
+  await expect(bind()).rejects.toThrow('on Linux only');
 });
