@@ -97,9 +97,6 @@ export interface FrameReading {
 export class SpFrameReader {
   /** Length of the frame that was refused, Infinity when it is beyond 2^53; valid after a fault 'too-large'. */
   refusedBytes = 0;
-  /** Count and total size of the bodies delivered. */
-  frames = 0;
-  bytes = 0;
   /** The body of a frame that spans chunks. */
   readonly body: PartialMessage;
   private readonly ipc: boolean;
@@ -150,7 +147,7 @@ export class SpFrameReader {
       const length = this.lengthAt(this.header, 0);
       if (length < 0) return this.beginSkip() ? this.whole(chunk, this.skip(chunk, at, end), end) : 'too-large';
       if (end - at < length) return this.begin(chunk, at, end, length) ? null : 'no-memory';
-      if (!this.give(chunk, at, at + length)) return null;
+      if (!this.onFrame(chunk, at, at + length)) return null;
       at += length;
     }
     return this.whole(chunk, at, end);
@@ -175,7 +172,7 @@ export class SpFrameReader {
         continue;
       }
       if (end - at < length) return this.begin(chunk, at, end, length) ? null : 'no-memory';
-      if (!this.give(chunk, at, at + length)) return null;
+      if (!this.onFrame(chunk, at, at + length)) return null;
       at += length;
     }
     if (at < end && this.ipc && chunk[at] !== IPC_MESSAGE) return 'bad-frame';
@@ -209,12 +206,6 @@ export class SpFrameReader {
     return end;
   }
 
-  private give(bytes: Uint8Array, start: number, end: number): boolean {
-    this.frames++;
-    this.bytes += end - start;
-    return this.onFrame(bytes, start, end);
-  }
-
   /** Discards a partial body. Nothing is read after this. */
   close(): void {
     this.body.clear();
@@ -231,7 +222,7 @@ export class SpFrameReader {
     const body = this.body.take();
     const outer = spare.lend(body);
     try {
-      return this.give(body.bytes, 0, body.bytes.length);
+      return this.onFrame(body.bytes, 0, body.bytes.length);
     } finally {
       spare.lend(outer);
       body.handled();
