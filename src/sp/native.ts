@@ -267,7 +267,9 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
 
   requestFrom(pipe: PipeView, body: Uint8Array, asking: ReplyHandler): (() => void) | null {
     if (!this.takes(pipe, body.length + this.row.headerBytes)) return null;
-    return this.pattern.requestFrom?.(pipe, body, asking) ?? null;
+    const cancel = this.pattern.requestFrom?.(pipe, body, asking) ?? null;
+    pipe.willRepeat();
+    return cancel;
   }
 
   limitRequests(window: number, resendMs: number): void {

@@ -47,11 +47,16 @@ export class PendingOutput {
   bytes(isOrderly = false): number {
     const { pipe, peer } = this;
     const unacknowledged = pipe.isLocal ? 0 : (peer.unacknowledgedBytes() ?? 0);
-    if (unacknowledged > 0 && pipe.receiving) this.timer ??= this.clock.after(CHECK_MS, () => this.check());
+    if (unacknowledged > 0) this.watch();
     const unread = pipe.dependsOnReading && !(isOrderly && peer.hasClosed) ? (peer.unreadBytes() ?? 0) : 0;
     // The library of a peer that is behind holds the last frame or TLS record that it has read, and drops it too.
     const held = unread === 0 ? 0 : pipe.connection.tls === null ? 1 : TLS_RECORD_BYTES;
     return Math.max(unacknowledged, unread + held) * (pipe.connection.kind.startsWith('ws') ? WEBSOCKET_SCALE : 1);
+  }
+
+  /** Keeps asking whether the peer's machine answers, until it has all the output. */
+  watch(): void {
+    if (this.pipe.receiving) this.timer ??= this.clock.after(CHECK_MS, () => this.check());
   }
 
   private check(): void {
@@ -61,6 +66,6 @@ export class PendingOutput {
     // After a close or a kill, old output could reach a listener behind the newer messages of the next connection.
     if (!pipe.mustHearClose) this.peer.discardOnClose(!pipe.reachable);
     if (pipe.reachable) this.bytes();
-    else if (pipe.receiving) this.timer ??= this.clock.after(CHECK_MS, () => this.check());
+    else this.watch();
   }
 }

@@ -213,11 +213,15 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   }
 
   receipt(): Receipt {
-    const { last, receipts, connection } = this;
-    if (receipts.pending === null && (!this.isLocal || this.dependsOnReading) && connection.peerState !== undefined)
-      receipts.follow(new PendingOutput(this, connection.peerState, this.context.clock));
+    const { last } = this;
+    if (!this.isLocal || this.dependsOnReading) this.followOutput();
     if (typeof last === 'number') return this.receipts.issue(this.sentBytes, last);
     return last === null ? LOST : this.queue.track();
+  }
+
+  /** The last message is repeated if this connection ends, so it must not outlive it on a broken line. */
+  willRepeat(): void {
+    if (!this.isLocal && !this.mustHearClose) this.followOutput()?.watch();
   }
 
   overtakes(priority: number): boolean {
@@ -385,6 +389,13 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   displaced(topic: string, cause: 'full' | 'conflated'): void {
     if (cause === 'full') this.countDrops(1);
     this.context.owner.pipeDisplaced(topic, cause);
+  }
+
+  private followOutput(): PendingOutput | null {
+    const { receipts, connection } = this;
+    if (receipts.pending === null && connection.peerState !== undefined)
+      receipts.follow(new PendingOutput(this, connection.peerState, this.context.clock));
+    return receipts.pending;
   }
 
   /** Moves up to `most` queued frames to the transport, as far as the window allows. */

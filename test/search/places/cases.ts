@@ -9,7 +9,7 @@ const VALUES = {
   place: ['ipc', 'loopback', 'container', 'machine'],
   /** `answering` is behind too. `hung` is frozen until after the event. */
   manner: ['quick', 'behind', 'answering', 'hung'],
-  event: ['stop', 'reload', 'kill', 'outage', 'outage and restart'],
+  event: ['stop', 'reload', 'kill', 'outage', 'outage and restart', 'outage and reload', 'outage and kill'],
   lacks: ['nothing', 'koffi', 'sock_diag'],
 } as const;
 
@@ -87,6 +87,7 @@ export const SIZED_CASES: readonly PlaceCase[] = [
   { ...USUAL, kind: 'mqtt', place: 'machine', manner: 'behind', isClean: true },
   { ...USUAL, kind: 'push', place: 'machine', event: 'outage and restart' },
   { ...USUAL, kind: 'pub', dials: 'gateway', place: 'machine', event: 'outage and restart', lacks: 'koffi' },
+  { ...USUAL, kind: 'work', dials: 'gateway', place: 'machine', event: 'outage and reload' },
 ];
 
 export function nameOf({ kind, dials, place, manner, event, lacks, ...sizes }: PlaceCase): string {
@@ -94,10 +95,12 @@ export function nameOf({ kind, dials, place, manner, event, lacks, ...sizes }: P
   return [kind, `${dials} dials`, place, manner, event, `lacks ${lacks}`, ...more].join(', ');
 }
 
-/** What may break where the gateway cannot see a peer read [exception 17]. */
+/** What may break where the gateway cannot see a peer read [exception 17], or reset at a kill [exception 18]. */
 export function excused({ kind, dials, place, manner, event, lacks }: PlaceCase): Broken[] {
   const isHidden = place === 'machine' || (lacks === 'koffi' && place !== 'loopback');
-  const isLeftBehind = manner === 'hung' ? !['outage', 'wait'].includes(event) : event === 'kill' && manner !== 'quick';
+  const isLeftBehind =
+    manner === 'hung' ? !['outage', 'wait'].includes(event) : event.endsWith('kill') && manner !== 'quick';
   if (kind === 'pair' && manner === 'answering' && isHidden && isLeftBehind) return ['loss'];
-  return kind === 'push' && dials === 'gateway' && isHidden && isLeftBehind ? ['order', 'last value'] : [];
+  if (kind === 'push' && dials === 'gateway' && isHidden && isLeftBehind) return ['order', 'last value'];
+  return event === 'outage and kill' && lacks === 'koffi' && dials === 'gateway' ? ['last value'] : [];
 }

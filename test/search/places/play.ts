@@ -130,15 +130,15 @@ async function story(
     const isRight = manner === 'hung' ? await until(isReported) : !isReported();
     return { broken: isRight ? [] : ['report'], detail: isReported() ? 'stalled' : 'healthy', log: gateway.log };
   }
-  let leavesOutput = false;
-  if (event === 'reload') await gateway.reload(confOf(one, 2));
+  if (event.endsWith('reload')) await gateway.reload(confOf(one, 2));
   else if (event !== 'outage') {
-    await (event === 'kill' ? gateway.kill() : gateway.stop());
+    await (event.endsWith('kill') ? gateway.kill() : gateway.stop());
     log = gateway.log;
-    if (event === 'outage and restart' && one.dials === 'gateway' && (kind === 'pub' || kind === 'push'))
-      leavesOutput = hasOrphanedOutput(hosts);
     await gateway.start();
   }
+  const dialsAgain =
+    event.startsWith('outage and') && one.dials === 'gateway' && ['pub', 'push', 'work'].includes(kind);
+  const leavesOutput = dialsAgain && hasOrphanedOutput(hosts);
   await hosts.plugIn();
   if (!one.isClean) await publish(10);
   if (manner === 'hung') await sleep(1000).then(() => peer.kill('SIGCONT'));
