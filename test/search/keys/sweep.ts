@@ -88,8 +88,7 @@ export async function sweep(subject: Subject, world: World, mode: Mode, patience
       for (const one of verdicts) if (one.places.some((place) => run.read.has(place))) one.outcome = 'read';
       return verdicts.filter((one) => one.outcome === 'unread' && !isLate(one));
     };
-    const endMs = performance.now() + patienceMs;
-    await exercise(mode, places, () => open().length === 0 || performance.now() > endMs);
+    await exercise(mode, places, (pausedMs) => open().length === 0 || pausedMs > patienceMs);
     for (const one of verdicts) if (one.outcome === 'unread' && isLate(one)) one.outcome = 'late';
     return verdicts;
   } finally {

@@ -15,15 +15,21 @@ export interface Traffic {
   readonly password?: string;
 }
 
-/** Clients log in rightly and wrongly, subscribe, publish and leave, again and again until `isDone`. */
-export async function exercise(traffic: Traffic, places: Places, isDone: () => boolean): Promise<void> {
-  if (isDone()) return;
+const PAUSE_MS = 20;
+
+/**
+ * Clients log in rightly and wrongly, subscribe, publish and leave, again and again until `isDone`. That is told the
+ * sum of the pauses, so a slow processor, or another mode that keeps this process busy, uses up no patience.
+ */
+export async function exercise(traffic: Traffic, places: Places, isDone: (pausedMs: number) => boolean): Promise<void> {
+  let pausedMs = 0;
+  if (isDone(pausedMs)) return;
   const { visit = [], peer: conf, password = 'pw' } = fill(traffic, places);
   const peer = conf && (await testGateway(JSON.stringify({ listeners: { tcp: { bind: '127.0.0.1:0' } }, ...conf }), 0));
   const balancer = visit.some((url) => url.includes(`:${places.other}`)) ? loadBalancer(places) : null;
   const ports = [places.main, places.tcp, ...(peer ? [peer.port] : [])];
   const urls = [...ports.map((port) => `mqtt://127.0.0.1:${port}`), ...visit];
-  for (let round = 0; !isDone(); round++) {
+  for (let round = 0; !isDone(pausedMs); round++) {
     const clients = urls.flatMap((url, i) => {
       if (url.startsWith('http')) return request(url);
       const id = (who: string): string => `${who}-${places.name}-${i}`;
@@ -35,7 +41,10 @@ export async function exercise(traffic: Traffic, places: Places, isDone: () => b
       ];
       return logins.map((login) => visitor(url, places, login));
     });
-    for (let i = 0; i < 10 + 5 * round && !isDone(); i++) await pause(20);
+    for (let i = 0; i < 10 + 5 * round && !isDone(pausedMs); i++) {
+      await pause(PAUSE_MS);
+      pausedMs += PAUSE_MS;
+    }
     for (const client of clients) client.end(true);
   }
   balancer?.close();

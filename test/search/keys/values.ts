@@ -212,8 +212,10 @@ export async function tryValue(
   const run = new Run(subject, file);
   try {
     if (!(await run.ready())) return 'fails silently';
-    for (const endMs = performance.now() + patienceMs; performance.now() < endMs; await pause(30))
+    for (let pausedMs = 0; pausedMs < patienceMs; pausedMs += 30) {
       if (await holds()) return 'works';
+      await pause(30);
+    }
     return 'fails silently';
   } finally {
     for (const step of atEnd) step();
