@@ -32,7 +32,7 @@ test.for([
   expect(peer.wasReset).toBe(isReset);
 });
 
-test('a worker gets no job while its machine is silent, and the sender is told when it answers again', async () => {
+test('a worker gets no job while its machine is silent, and onRoom fires when it answers again', async () => {
   const { clock, room, peer, peerState, ask, stop } = await afterJob(REMOTE, true);
   expect(ask()).toBeNull();
   room.mockClear();

@@ -18,7 +18,7 @@ export interface Traffic {
 const PAUSE_MS = 20;
 
 /**
- * Clients log in rightly and wrongly, subscribe, publish and leave, again and again until `isDone`. That is told the
+ * Clients log in rightly and wrongly, subscribe, publish and leave, again and again until `isDone`. That gets the
  * sum of the pauses, so a slow processor, or another mode that keeps this process busy, uses up no patience.
  */
 export async function exercise(traffic: Traffic, places: Places, isDone: (pausedMs: number) => boolean): Promise<void> {
