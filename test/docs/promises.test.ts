@@ -9,7 +9,6 @@ const ROOT = join(import.meta.dirname, '../..');
 const NOT_DRAWN = new Map([
   [8, 'A damaged store'],
   [16, 'Other engines'],
-  [18, 'A peer on another machine can miss'],
 ]);
 
 const page = readFileSync(join(ROOT, 'docs/concepts/promises.md'), 'utf8');

@@ -1,5 +1,6 @@
 // A gateway with the settings of the Debian package, moved to a folder and to free ports, and what its user can run.
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { Command } from 'commander';
 import { connectAsync, type IClientOptions, type MqttClient } from 'mqtt';
@@ -33,7 +34,8 @@ export class PackagedBox {
     this.edit(edits);
     onTestFinished(async () => {
       await this.running?.stop(200);
-      rmSync(this.folder, { recursive: true, force: true });
+      // After so short a stop, the thread of the store may still be writing.
+      await rm(this.folder, { recursive: true, force: true, maxRetries: 10 });
     });
   }
 
