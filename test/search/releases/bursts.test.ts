@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { gatewayProgram, type Program } from '../../harness/kill-gateway.ts';
 import { sampled } from '../../harness/rounds.ts';
-import { faultsOf } from './judge.ts';
+import { faultsOf, withMargins } from './judge.ts';
 import { play } from './play.ts';
 import type { Scene, Step, Stream } from './scene.ts';
 
@@ -114,4 +114,12 @@ test('the judge notices a lost alarm and a changed order', () => {
   const scene: Scene = { receiver: 'pub', steps: [burst(small('alarm', 3))] };
   const sent = new Array(3).fill({ stream: 'alarm', publisher: 0 });
   expect([...faultsOf(scene, { sent, received: [2, 0] }).keys()]).toEqual(['whole', 'whole alarm', 'order']);
+});
+
+test("the judge allows for a socket's buffer only where an ipc peer reads and then sleeps through the stop", () => {
+  const flood = burst(pictures(10));
+  const scene: Scene = { receiver: 'pub', steps: [flood, { read: 300_000 }, { read: 100_000 }], stop: 'sleeps' };
+  expect(withMargins(scene)[2].steps).toEqual([flood, { read: 87_008 }, { read: 0 }]);
+  const others: Partial<Scene>[] = [{ tcp: true }, { receiver: 'uplink' }, { stop: 'reads' }, { steps: [flood] }];
+  for (const other of others) expect(withMargins({ ...scene, ...other })).toHaveLength(2);
 });

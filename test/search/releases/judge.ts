@@ -5,6 +5,8 @@ import { enlarged, type Scene, type Stream, streamsOf } from './scene.ts';
 
 /** A release must also manage this much more, so that the very edge of a buffer decides nothing. */
 const MARGIN = 1.2;
+/** Linux's default buffer of a Unix socket. Once full, it wakes the writer only when three quarters are free. */
+const IPC_BUFFER_BYTES = 212_992;
 /** A stream this short is no flood, and is judged by itself even where the others lose messages. */
 const FEW = { count: 30, bytes: 4000 };
 
@@ -57,6 +59,19 @@ function overtookInRelease(scene: Scene, few: Stream): boolean {
   return follows && (stop === 'sleeps' || keys.includes('drop_newest'));
 }
 
+/**
+ * The scenes that a release must manage before a fault counts as new. A peer that sleeps through a stop gets only what
+ * its socket holds. After a read over ipc, chance decides whether that was filled again, so the margin is one buffer.
+ */
+export function withMargins(scene: Scene): Scene[] {
+  const { receiver, tcp, stop, steps } = scene;
+  const scenes = [enlarged(scene, MARGIN), scene];
+  const usesIpc = !tcp && receiver !== 'subscriber' && receiver !== 'uplink';
+  if (!usesIpc || stop !== 'sleeps' || !steps.some((step) => 'read' in step)) return scenes;
+  const shorter = steps.map((step) => ('read' in step ? { read: Math.max(0, step.read - IPC_BUFFER_BYTES) } : step));
+  return [...scenes, { ...scene, steps: shorter }];
+}
+
 /** The faults of `build` that one of the releases does not have. A build without faults needs no comparison. */
 export async function regressions(
   scene: Scene,
@@ -68,7 +83,7 @@ export async function regressions(
   for (const one of streamsOf(scene)) if (overtookInRelease(scene, one)) faults.delete(`whole ${one.name}`);
   for (const [name, release] of releases) {
     const own = new Map(faults);
-    for (const variant of [enlarged(scene, MARGIN), scene])
+    for (const variant of withMargins(scene))
       if (own.size > 0) for (const kind of faultsOf(variant, await play(release, variant)).keys()) own.delete(kind);
     for (const [kind, text] of own) if (faults.delete(kind)) found.push(`${text}, unlike with ${name}`);
   }
