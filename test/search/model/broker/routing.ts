@@ -59,12 +59,22 @@ export function pageOut(session: Session): void {
   if (session.link === null && session.waiting.length > KEPT_IN_MEMORY) session.pagedOut = true;
 }
 
+/** How many messages that a member gave up may have moved into this queue, beyond those known to wait there. */
+function mayHaveInherited(model: Model, session: Session, arriving: Copy): number {
+  const isKnown = (offer: Offer): boolean => [...session.waiting, arriving].some((one) => one.offer === offer);
+  const isHeir = ({ filter, message }: Offer): boolean =>
+    session.subscriptions.has(filter) && canTake(model, session, message);
+  if (!mayWait(session)) return 0;
+  return [...model.handedOver].filter((offer) => offer.state !== 'taken' && isHeir(offer) && !isKnown(offer)).length;
+}
+
 export function enqueue(model: Model, session: Session, copy: Copy): void {
   const { max_mqueue_len: limit = Infinity, queue_qos0: keepsQos0 } = model.limits;
   const { link, waiting, flights } = session;
   const room = limit + (link === null ? 0 : link.window - flights.length);
   // Retransmissions that exceed a smaller window wait in the queue, and stay there if the client leaves.
-  const crowded = waiting.length + (link === null ? flights.filter((one) => one.due).length : 0) >= room;
+  const due = link === null ? flights.filter((one) => one.due).length : 0;
+  const crowded = waiting.length + due + mayHaveInherited(model, session, copy) >= room;
   const alive = waiting.filter((one) => one.qos > 0 && one.message.expiresMs > model.nowMs);
   const certain = alive.filter((one) => !(one.optional || one.maybeSent || one.offer || one.foundBy));
   const dropped = copy.qos === 0 ? link === null && !keepsQos0 : certain.length >= Math.max(limit, room);
