@@ -47,6 +47,26 @@ test('the model refuses a trace in which any one packet of the broker is missing
   expect(received.filter((entry) => passes(entry, []) || passes(entry, [entry, entry])).map(describe)).toEqual([]);
 });
 
+test('a kill may split an unacknowledged QoS 2 message only if its publisher has no stored session', async () => {
+  const { trace, finding } = await tryGateway({
+    clients: { c: { expiry: 0 } },
+    steps: [
+      a({ do: 'subscribe' }),
+      { do: 'send and kill' },
+      b({ do: 'subscribe' }),
+      { do: 'send and kill', client: 'c', action: { do: 'publish', qos: 2 }, turns: 5 },
+      { do: 'send', client: 'c', actions: [{ do: 'publish' }] },
+    ],
+  });
+  expect(finding).toBeNull();
+  // The same trace, as if the publisher's first session had been stored and its second had begun clean.
+  const forged = trace.map((entry): Entry => {
+    if (entry.is !== 'sent' || entry.packet.cmd !== 'connect' || entry.packet.clientId !== 'c') return entry;
+    return { ...entry, packet: { ...entry.packet, clean: true, properties: { sessionExpiryInterval: 86_400 } } };
+  });
+  expect(judge({}, forged)?.text).toContain('overtakes "c1-1"');
+});
+
 test('shrinking leaves only the steps that a failure needs', async () => {
   const small = await shrink(scriptOf(1), async (script) => /"publish"[^}]*"qos":2/.test(JSON.stringify(script)));
   expect(small).toEqual({ steps: [{ do: expect.any(String), actions: [{ do: 'publish', qos: 2 }] }] });

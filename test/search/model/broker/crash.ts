@@ -1,5 +1,5 @@
 // A kill while one packet is being handled. Everything the broker has confirmed by then must have happened; anything
-// else may or may not have, atomically for QoS 2 [exception 12].
+// else may or may not have, atomically for QoS 2 from a stored session [exception 12].
 import type { Packet } from 'mqtt-packet';
 import type { Entry } from '../trace.ts';
 import { excuse } from './routing.ts';
@@ -19,6 +19,8 @@ export class Crash {
   private readonly answered: boolean;
   /** False: the entries up to the kill have left nothing behind. */
   readonly stored: boolean;
+  /** The packet is a PUBLISH whose id ends with the broker, so nothing can take a second attempt for a duplicate. */
+  private readonly forgetsId: boolean;
   private readonly model: Model;
   private readonly before: Set<Copy | Flight | Copy['message']>;
 
@@ -33,6 +35,9 @@ export class Crash {
       received.some(({ packet }) => packet.cmd !== 'publish' && packet.cmd !== 'disconnect') ||
       (left && entries.some((entry) => entry.is === 'closed'));
     this.answered = heard && entries.some((one) => one.is === 'sent' && isBinding(model, one.link, one.packet));
+    this.forgetsId = entries.some(
+      (one) => one.is === 'sent' && one.packet.cmd === 'publish' && model.links.get(one.link)?.session?.expiryMs === 0,
+    );
     const begunOnce = received.some(
       ({ link, packet }) =>
         packet.cmd === 'publish' && packet.qos === 2 && !packet.dup && model.links.get(link)?.session?.expiryMs,
@@ -47,7 +52,8 @@ export class Crash {
       session.flights = session.flights.filter((flight) => !fresh.includes(flight));
       session.waiting.unshift(...fresh.map((flight) => flight.copy));
       if (this.answered) continue;
-      for (const copy of session.waiting) if (copy.message.qos < 2 && !this.before.has(copy.message)) excuse(copy);
+      for (const copy of session.waiting)
+        if ((copy.message.qos < 2 || this.forgetsId) && !this.before.has(copy.message)) excuse(copy);
     }
   }
 }
