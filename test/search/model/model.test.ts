@@ -80,6 +80,7 @@ test.each([
   ['a message that expires in a full queue and makes room for a will', 900698],
   ['empty messages of several publishers that wait both as plain and as shared copies', 2000459],
   ['a retained message that was on its way when its publisher lost the right', 2000792],
+  ['a run of empty shared messages of which only the last has QoS 2', 710000392],
 ])(
   'the model explains %s',
   async (_, seed) => {

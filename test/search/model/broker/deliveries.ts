@@ -86,6 +86,13 @@ function preferAsSentAgain(model: Model, session: Session, first: IPublishPacket
   }
 }
 
+/** Shared copies like an earlier one go last: the judge tries choices in order, and would tire of them. */
+function distinctFirst(candidates: readonly Copy[]): Copy[] {
+  const keys = candidates.map((copy) => copy.offer && JSON.stringify(copy));
+  const repeats = candidates.filter((_, i) => keys[i] !== undefined && keys.indexOf(keys[i]) < i);
+  return [...candidates.filter((copy) => !repeats.includes(copy)), ...repeats];
+}
+
 export function receivePublish(model: Model, link: Link, session: Session, raw: IPublishPacket): void {
   const packet = { ...raw, topic: topicOf(link, raw) };
   const { qos, messageId: packetId = 0 } = packet;
@@ -118,7 +125,7 @@ export function receivePublish(model: Model, link: Link, session: Session, raw: 
   if (link.version < 5 && qos > 0 && candidates.length > 1) preferAsSentAgain(model, session, packet, candidates);
   // A choice that overtakes other messages rules them out, and unacknowledged state holds them up.
   const concernsOthers = candidates.some((one) => overtakenBy(session, one).length > 0 || (qos > 0 && one.foundBy));
-  const copy = model.anyOf(candidates, concernsOthers ? undefined : candidates[0].message.payload);
+  const copy = model.anyOf(distinctFirst(candidates), concernsOthers ? undefined : candidates[0].message.payload);
   demand(next?.copy.qos !== qos, '4.6.0-5', 'a new message before those that are sent again');
   take(model, session, copy);
   if (qos === 0) return;
