@@ -81,6 +81,7 @@ test.each([
   ['empty messages of several publishers that wait both as plain and as shared copies', 2000459],
   ['a retained message that was on its way when its publisher lost the right', 2000792],
   ['a run of empty shared messages of which only the last has QoS 2', 710000392],
+  ['the age of a will after a stop that has waited for a slow client', 720000184],
 ])(
   'the model explains %s',
   async (_, seed) => {

@@ -27,6 +27,9 @@ export function follow(model: Model, entry: Entry): void {
   else if (entry.is === 'started') restart(model);
   else if (entry.is === 'stopping') {
     model.state = 'stopping';
+    // A stop first waits for clients that are behind. Wills and sessions age from the end of that wait.
+    advance(model, model.future()[0].atMs);
+    excuseUndeliverable(model);
     for (const link of model.links.values()) close(model, link, [0x8b], 'durability.md');
   } else if (entry.is === 'reloaded') {
     model.access = entry.access;
