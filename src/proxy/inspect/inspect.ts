@@ -71,6 +71,13 @@ abstract class FilteredStream extends PacketStream {
     this.pending = pending;
     this.answer = answer;
   }
+
+  /** Answers a PUBLISH that goes no further. */
+  protected acknowledge({ qos, packetId }: Head, reasonCode: number): void {
+    if (qos === 0) return;
+    if (packetId === 0) throw new ProtocolError(MALFORMED_PACKET, 'packet identifier 0'); // [MQTT-2.2.1-3]
+    this.answer(encodeAck(this.version, qos === 1 ? PUBACK : PUBREC, packetId, reasonCode));
+  }
 }
 
 class ClientStream extends FilteredStream {
@@ -165,10 +172,8 @@ class ClientStream extends FilteredStream {
     this.cells.publishDenied.value++;
     this.cells.logDenial?.('publish', filter, bytes.toString('utf8', head.topicStart, head.topicEnd));
     if (filter.options.denied === 'disconnect') throw new ProtocolError(NOT_AUTHORIZED, 'topic is not allowed');
-    if (head.qos === 0) return 'drop';
     // Before 5.0 there is no negative acknowledgement: acknowledge and drop [MQTT-3.3.5-2 of 3.1.1].
-    const reasonCode = version === 5 ? NOT_AUTHORIZED : SUCCESS;
-    this.answer(encodeAck(version, head.qos === 1 ? PUBACK : PUBREC, head.packetId, reasonCode));
+    this.acknowledge(head, version === 5 ? NOT_AUTHORIZED : SUCCESS);
     return 'drop';
   }
 
@@ -262,7 +267,7 @@ class ServerStream extends FilteredStream {
   /** Drops a message that the client may not see, and acknowledges it to the server. */
   private drop(head: Head): 'drop' {
     this.cells.foreign.value++;
-    if (head.qos > 0) this.answer(encodeAck(this.version, head.qos === 1 ? PUBACK : PUBREC, head.packetId, SUCCESS));
+    this.acknowledge(head, SUCCESS);
     return 'drop';
   }
 

@@ -391,3 +391,19 @@ describe('prefixes that a broker strips', () => {
     expect([sound('${clientid}/'), sound('t/${clientid}/')]).toEqual([false, true]);
   });
 });
+
+describe.each(['fromClient', 'fromServer'] as const)('packet identifier 0 %s', (side) => {
+  it.each([
+    [4, 1],
+    [4, 2],
+    [5, 1],
+    [5, 2],
+  ] as const)('is left to the receiver, but never acknowledged by the proxy (version %i, QoS %i)', (version, qos) => {
+    const rules = { allow: [], deny: ['no'] };
+    const s = session({ publish: rules, subscribe: rules }, version);
+    const [allowed, denied] = ['ok', 'no'].map((topic) => publish(version, topic, qos).fill(0, 6, 8));
+    s[side].push(allowed);
+    expect(() => s[side].push(denied)).toThrow('packet identifier 0');
+    expect(s.server() + s.client()).toBe(hex(allowed));
+  });
+});
