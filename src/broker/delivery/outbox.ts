@@ -552,11 +552,17 @@ export class Outbox implements SessionOutbox, FlightOwner {
       return;
     }
     if (this.peer !== null && this.inflight.count < this.window) this.makeRoom(this.peer, publication.message());
-    else if (this.replays !== null && !this.hasQueueRoom(publication.message(), 2)) this.replays.order.giveUp();
+    else if (this.replays !== null && !this.hasQueueRoom(publication.message(), 2)) this.releaseLive(this.replays);
     this.replays?.order.noteLive(publication);
     // Before the offer, which counts it down again if it is dropped.
     if (qos === 0) this.qos0Count++;
     this.ownQueue().offer(publication, this.envelopeFor(qos, retain, target));
+  }
+
+  /** Live messages no longer wait for the replay. Those of QoS 0 can go although the window is closed. */
+  private releaseLive({ order }: RetainedReplays): void {
+    if (order.holds) this.owner.later(() => this.pump());
+    order.giveUp();
   }
 
   /** A full queue loses nothing while the window is open and the writer can stand in for the kernel. */

@@ -80,12 +80,14 @@ test.each([0, 1] as const)('live messages of QoS %i go first rather than get los
   expect(texts(await read(reader, 8100)).filter((text) => text !== 'state')).toEqual(numbers(100));
 });
 
-test('a client that acknowledges nothing still gets QoS 0', async () => {
-  const { room, publish } = await start(3, 1, { outbox: { inflight: 1 } });
+test.each([0, 4, 6, 12])('a client that acknowledges nothing gets QoS 0, with %i for a queue of 10', async (count) => {
+  const { room, publish } = await start(3, 1, { outbox: { inflight: 1, queueLength: 10 } });
   const reader = await room.client('r');
   await reader.subscribe('s/#', 1);
   await reader.message(false);
+  await settled();
   publish('s/live', 'live', 0);
+  for (const n of numbers(count)) publish('s/queued', n, 1);
   await room.advance(REPLAY_TIMEOUT_MS);
   expect((await reader.message()).payload).toBe('live');
 });
