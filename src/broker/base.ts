@@ -178,6 +178,8 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
   protected abstract view(session: S): ClientView;
   /** Closes the connection of a session; false when there is none. */
   protected abstract close(session: S, reasonCode: number, why: string): boolean;
+  /** Precedes the close of revoked sessions, if closing one of them can deliver to the next. */
+  protected stopDelivery?(sessions: readonly S[]): void;
   /** Ends a session whose connection is closed. */
   protected abstract end(session: S): void;
 
@@ -233,12 +235,13 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
 
   /** Disconnects clients whose user has been revoked. */
   dropRevoked(revoked: (listener: string, username: string | null, via?: Via) => boolean): number {
+    const sessions = [...this.sessions.all()].filter(({ listener, identity }) =>
+      revoked(listener, identity.username, identity.via),
+    );
+    this.stopDelivery?.(sessions);
     let count = 0;
-    for (const session of [...this.sessions.all()]) {
-      const { username, via } = session.identity;
-      if (!revoked(session.listener, username, via)) continue;
+    for (const session of sessions)
       if (this.close(session, NOT_AUTHORIZED, 'the user has been removed or changed')) count++;
-    }
     return count;
   }
 

@@ -26,7 +26,13 @@ import type { SessionLimits } from '../session/session.ts';
 import { finishServing, finishWriting, type LastOutput, lastOutputOf } from '../session/shutdown.ts';
 import type { Session } from '../session/state.ts';
 import { autoSubscribe } from '../session/subscribe/automatic.ts';
-import { checkOwner, endDenied, followExclusives, followRewrites } from '../session/subscribe/reconcile.ts';
+import {
+  checkOwner,
+  detachRevoked,
+  endDenied,
+  followExclusives,
+  followRewrites,
+} from '../session/subscribe/reconcile.ts';
 import { remove } from '../session/subscribe/subscriptions.ts';
 
 /** The origin of the gateway's own responses. */
@@ -296,6 +302,10 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     const { client } = session;
     client?.disconnect(reasonCode, why);
     return client !== null;
+  }
+
+  protected override stopDelivery(sessions: readonly Session[]): void {
+    detachRevoked(this.core, sessions);
   }
 
   protected end(session: Session): void {

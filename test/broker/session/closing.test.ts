@@ -179,3 +179,17 @@ describe('a stop', () => {
     expect(await client.messages()).toEqual([]);
   });
 });
+
+test.each([0, 60])('clients that are revoked together get nothing from each other; expiry %i', async (expiry) => {
+  const { room } = await openBench();
+  const first = await room.client('first', { username: 'old', will: WILL });
+  await first.subscribe('$share/g/jobs', 1);
+  for (const job of ['1', '2']) first.publish('jobs', job, 1);
+  const second = await room.client('second', { username: 'old', expiry });
+  const other = await room.client('other');
+  for (const client of [second, other])
+    for (const filter of ['$share/g/jobs', WILL.topicName]) await client.subscribe(filter, 1);
+  expect(room.broker.dropRevoked((_, username) => username === 'old')).toBe(2);
+  expect(await second.untilClosed()).toMatchObject([{ type: DISCONNECT, reasonCode: 0x87 }]);
+  expect((await other.messages()).map(({ topic }) => topic)).toEqual(['jobs', 'jobs', WILL.topicName]);
+});

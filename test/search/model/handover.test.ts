@@ -1,5 +1,5 @@
-// A shared QoS 2 message goes to a member whose connection ends before or after the PUBLISH is sent. Whatever becomes
-// of that member, exactly one member gets the message [MQTT-4.8.2-5].
+// A shared message goes to a member whose connection ends before or after the PUBLISH is sent. Whatever becomes of that
+// member, the group gets the message, and at QoS 2 exactly one member does [MQTT-4.8.2-5].
 import { expect, test } from 'vitest';
 import type { Content, Step } from './script.ts';
 import { report, tryGateway } from './trial.ts';
@@ -43,3 +43,32 @@ test.each(cases)('each shared QoS 2 message reaches one member if the first %s a
   expect(new Set(deliveries.map(([, payload]) => payload)).size, report(outcome)).toBe(2);
   expect(new Set(deliveries.map(String)).size, report(outcome)).toBe(2);
 });
+
+const revocations = (['clean', 'stored', 'absent'] as const).flatMap((session) =>
+  ([0, 1, 2] as const).flatMap((qos) => ['connected', 'absent'].map((heir) => ({ session, qos, heir }))),
+);
+
+test.each(revocations)(
+  "a removed user's messages pass its $session session at QoS $qos, and go to the member that is $heir",
+  async ({ session, qos, heir }) => {
+    const outcome = await tryGateway({
+      clients: {
+        a: { user: 'alice', expiry: 0, slow: true },
+        b: { user: 'alice', expiry: session === 'clean' ? 0 : 60 },
+      },
+      steps: [
+        a(subscribe(SHARED), { do: 'publish', times: 4 }),
+        b({ do: 'subscribe', filters: [{ filter: SHARED, qos }] }),
+        b({ do: session === 'absent' ? 'disconnect' : 'ping' }),
+        { do: 'send', client: 'c', actions: [subscribe(SHARED)] },
+        { do: 'send', client: 'c', actions: [{ do: heir === 'absent' ? 'disconnect' : 'ping' }] },
+        { do: 'reload', access: { removed: ['main alice'] } },
+      ],
+    });
+    const receivers = outcome.trace
+      .slice(outcome.trace.findIndex(({ is }) => is === 'reloaded'))
+      .flatMap((entry) => (entry.is === 'received' && entry.packet.cmd === 'publish' ? entry.link[0] : []));
+    expect(receivers, report(outcome)).toEqual(['c', 'c', 'c', 'c']);
+    expect(outcome.finding, report(outcome)).toBeNull();
+  },
+);

@@ -26,10 +26,22 @@ export function endDenied(core: Core, session: Session, denied: (who: Identity, 
 
 /** Nobody can collect what the session of a removed user takes from a shared subscription, so it takes nothing. */
 export function checkOwner(core: Core, session: Session): void {
-  const { identity, client, unclaimed } = session;
+  suspendShares(core, session, session.client === null && isOwnerRemoved(core, session));
+}
+
+function isOwnerRemoved(core: Core, { identity, unclaimed }: Session): boolean {
   // The owner of a session from an old store format is not known well enough to call it removed.
-  const isKnown = client === null && !unclaimed && identity.partial !== true;
-  suspendShares(core, session, isKnown && !core.absentees.access(identity).vouches(identity));
+  return !unclaimed && identity.partial !== true && !core.absentees.access(identity).vouches(identity);
+}
+
+/** Keeps the will and the shared messages of one revoked client from reaching another that is not closed yet. */
+export function detachRevoked(core: Core, sessions: readonly Session[]): void {
+  for (const session of sessions)
+    if (!session.outbox.resumable || isOwnerRemoved(core, session)) suspendShares(core, session, true);
+  const outboxes = sessions.filter(({ client }) => client !== null).map(({ outbox }) => outbox);
+  for (const outbox of outboxes) if (outbox.resumable) outbox.detach();
+  // These come last, because they hand over their shared messages at once.
+  for (const outbox of outboxes) if (!outbox.resumable) outbox.detach();
 }
 
 /** $exclusive/ has been turned on or off. Of the sessions that now claim one filter, the first keeps it. */
