@@ -7,7 +7,7 @@ import type { Settings } from './script.ts';
 import type { Entry, Written } from './trace.ts';
 
 /** Readings without progress after which a difference stands. Too few give false alarms; they never hide a fault. */
-const PATIENCE = 200;
+const PATIENCE = 1000;
 
 export interface Finding {
   /** Index of the entry that cannot be explained. */
@@ -18,6 +18,8 @@ export interface Finding {
 
 interface Reading {
   readonly finding: Finding;
+  /** The finding, and the entries at which there was a choice about its message. */
+  readonly conflict: string;
   /** Guesses, as "entry.number", that were answered with true. */
   readonly affirmed: readonly string[];
   /** Guesses that have not been changed yet, in the order they were made. */
@@ -67,7 +69,9 @@ function read(
     const named = `${error.message} ${'packet' in entry && 'payload' in entry.packet && `"${entry.packet.payload}"`}`;
     const relevant = guesses.filter(({ payload }) => payload === undefined || named.includes(`"${payload}"`));
     const untried = relevant.map(({ guess }) => guess);
-    return { finding: { at, clause: error.clause, text: error.message.replace(/\.{4,}/, '...') }, affirmed, untried };
+    const finding = { at, clause: error.clause, text: error.message.replace(/\.{4,}/, '...') };
+    const choices = relevant.filter(({ guess, payload }) => payload !== undefined && guess.endsWith('.0'));
+    return { finding, conflict: JSON.stringify([finding, choices]), affirmed, untried };
   }
 }
 
@@ -79,6 +83,7 @@ export function judge(settings: Settings, trace: readonly Entry[], written?: Wri
   /** Those that ended where their origin did: the guess probably does not matter. They get every fourth turn. */
   const unchanged: Reading[] = [];
   const seen = new Set(['']);
+  const conflicts = new Set([first.conflict]);
   for (let left = PATIENCE; left > 0; ) {
     const base = (left % 4 === 1 ? [...unchanged, ...readings] : [...readings, ...unchanged]).find(
       (reading) => reading.untried.length > 0,
@@ -94,7 +99,10 @@ export function judge(settings: Settings, trace: readonly Entry[], written?: Wri
     left = next.finding.at > readings[0].finding.at ? PATIENCE : left - 1;
     // A guess that led to an earlier failure may still be right, if one that follows from it is changed too.
     if (next.finding.at < base.finding.at) next.untried.splice(0, next.untried.indexOf(guess) + 1);
-    (next.finding.at === base.finding.at ? unchanged : readings).push(next);
+    // A guess that leads to a new conflict does matter, even if the reading ends at the same entry.
+    if (!conflicts.has(next.conflict)) readings.unshift(next);
+    else (next.finding.at === base.finding.at ? unchanged : readings).push(next);
+    conflicts.add(next.conflict);
     readings.sort((a, b) => b.finding.at - a.finding.at);
   }
   return readings[0].finding;
