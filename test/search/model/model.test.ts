@@ -82,6 +82,8 @@ test.each([
   ['a retained message that was on its way when its publisher lost the right', 2000792],
   ['a run of empty shared messages of which only the last has QoS 2', 710000392],
   ['the age of a will after a stop that has waited for a slow client', 720000184],
+  ['plain and shared copies of a message that was published before and after a kill', 811000476],
+  ['a shared message that waits for a member with retained messages, and goes to a new one', 821002032],
 ])(
   'the model explains %s',
   async (_, seed) => {

@@ -108,8 +108,12 @@ export function offerToMembers(model: Model, offer: Offer): void {
 
 /** Offers a message again that a member has given up. Source: "Shared subscriptions" in queues.md. */
 export function handOver(model: Model, offer: Offer): void {
-  const busy = [...model.sessions.values()].some((one) => one.subscriptions.has(offer.filter) && mayWait(one));
+  const members = [...model.sessions.values()].filter((one) => one.subscriptions.has(offer.filter));
+  const busy = members.some(mayWait);
   offerToMembers(model, offer);
+  // A member at QoS 0 has no room while it gets retained messages. The message stays owed to the group.
+  if (members.some((one) => one.subscriptions.get(offer.filter)?.qos === 0 && one.searches.length > 0))
+    model.handedOver.add(offer);
   if (!busy || model.limits.max_mqueue_len === undefined) return;
   model.handedOver.add(offer);
   if (offer.state === 'open') offer.state = 'excused';
