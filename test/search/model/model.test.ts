@@ -84,6 +84,7 @@ test.each([
   ['the age of a will after a stop that has waited for a slow client', 720000184],
   ['plain and shared copies of a message that was published before and after a kill', 811000476],
   ['a shared message that waits for a member with retained messages, and goes to a new one', 821002032],
+  ['QoS 2 that waits for the acknowledgement of a will that passed it on a failing disk', 841000355],
 ])(
   'the model explains %s',
   async (_, seed) => {

@@ -127,10 +127,12 @@ export function receivePublish(model: Model, link: Link, session: Session, raw: 
   const concernsOthers = candidates.some((one) => overtakenBy(session, one).length > 0 || (qos > 0 && one.foundBy));
   const copy = model.anyOf(distinctFirst(candidates), concernsOthers ? undefined : candidates[0].message.payload);
   demand(next?.copy.qos !== qos, '4.6.0-5', 'a new message before those that are sent again');
+  const earlier = session.waiting.slice(0, session.waiting.indexOf(copy));
+  const passedQos2 = qos === 1 && model.disk === 'failing' && earlier.some((one) => one.qos === 2);
   take(model, session, copy);
   if (qos === 0) return;
   const passedQueue = copy.foundBy !== undefined && session.waiting.some((one) => one.qos > 0 && !one.foundBy);
-  const sent = { ...copy, optional: false, maybeSent: true, passedQueue };
+  const sent = { ...copy, optional: false, maybeSent: true, passedQueue, passedQos2 };
   // Sent before a kill already, it keeps its place ahead of those that have yet to be sent again.
   const place = packet.dup && next ? session.flights.indexOf(next) : session.flights.length;
   session.flights.splice(place, 0, { copy: sent, packetId, awaits: qos === 1 ? 'puback' : 'pubrec', due: false });
@@ -191,7 +193,7 @@ export function excuseUndeliverable(model: Model): void {
   }
 }
 
-/** The broker is idle: a message waits only for an absent client, a full window, or unacknowledged state. */
+/** The broker is idle: a message waits only for an absent client, a full window, or what has gone ahead of it. */
 export function checkDelivered(model: Model): void {
   const sessions = [...model.sessions.values()];
   for (const session of sessions) {
@@ -199,7 +201,7 @@ export function checkDelivered(model: Model): void {
     if (link === null || underway(session) >= link.window) continue;
     const stuck = session.flights.find(({ due, copy }) => due && !copy.optional);
     if (stuck) throw new Difference('4.4.0-1', `${label(stuck.copy.message)} to ${link.name} is left unfinished`);
-    if (session.flights.some(({ copy }) => copy.foundBy !== undefined)) continue;
+    if (session.flights.some(({ copy }) => copy.foundBy !== undefined || copy.passedQos2)) continue;
     const missing = session.waiting.find(({ optional, offer }) => !optional && !offer);
     if (missing) throw new Difference('4.5.0-1', `${link.name} did not get ${label(missing.message)}`);
     passOn(model, session);

@@ -56,6 +56,8 @@ export interface Copy {
   maybeRecorded?: boolean;
   /** A retained message that has passed live ones in the queue. It may be sent again behind them [exception 15]. */
   passedQueue?: boolean;
+  /** It has passed QoS 2 messages that waited for a failing disk. They follow when it is acknowledged. */
+  passedQos2?: boolean;
 }
 
 /** A copy that has been sent at QoS 1 or 2. */
