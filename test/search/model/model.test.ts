@@ -85,6 +85,7 @@ test.each([
   ['plain and shared copies of a message that was published before and after a kill', 811000476],
   ['a shared message that waits for a member with retained messages, and goes to a new one', 821002032],
   ['QoS 2 that waits for the acknowledgement of a will that passed it on a failing disk', 841000355],
+  ['a large message that a member with unacknowledged state passes to one that is leaving', 841001119],
 ])(
   'the model explains %s',
   async (_, seed) => {

@@ -201,10 +201,10 @@ export function checkDelivered(model: Model): void {
     if (link === null || underway(session) >= link.window) continue;
     const stuck = session.flights.find(({ due, copy }) => due && !copy.optional);
     if (stuck) throw new Difference('4.4.0-1', `${label(stuck.copy.message)} to ${link.name} is left unfinished`);
+    passOn(model, session);
     if (session.flights.some(({ copy }) => copy.foundBy !== undefined || copy.passedQos2)) continue;
     const missing = session.waiting.find(({ optional, offer }) => !optional && !offer);
     if (missing) throw new Difference('4.5.0-1', `${link.name} did not get ${label(missing.message)}`);
-    passOn(model, session);
     session.flights = session.flights.filter((flight) => !flight.due);
     session.waiting = [];
     session.searches = [];
