@@ -475,7 +475,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
       : backlogLimits(writeBuffer, peer.writer.queuedBytes, this.kernelBytes(peer));
     const givesUp = order?.holds === true && this.backlog?.line.fits(message.bytes, limits) === false;
     if (givesUp) this.sendAhead(peer, () => this.hasRoom(peer));
-    order?.noteLive(publication);
+    order?.noteLive(publication, target.share !== null);
     const waiting = { message, retain, target, after: this.lastSequence, serial: ++this.postponedCount };
     (this.backlog ??= new SubscriberBacklog(this.tally)).push(waiting, limits);
   }
@@ -553,7 +553,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     }
     if (this.peer !== null && this.inflight.count < this.window) this.makeRoom(this.peer, publication.message());
     else if (this.replays !== null && !this.hasQueueRoom(publication.message(), 2)) this.releaseLive(this.replays);
-    this.replays?.order.noteLive(publication);
+    this.replays?.order.noteLive(publication, target.share !== null);
     // Before the offer, which counts it down again if it is dropped.
     if (qos === 0) this.qos0Count++;
     this.ownQueue().offer(publication, this.envelopeFor(qos, retain, target));

@@ -64,11 +64,11 @@ export class RetainedFirst {
     this.timer = null;
   }
 
-  /** A live message has begun to wait. */
-  noteLive(publication: Publication): void {
+  /** A live message has begun to wait. A shared one is no update: another member may have held it for any time. */
+  noteLive(publication: Publication, isShared: boolean): void {
     if (!this.holds) return;
     const { topic, retain, payloadStart, payloadEnd } = publication;
-    if (retain && payloadEnd > payloadStart && this.updates?.has(topic) !== true)
+    if (retain && !isShared && payloadEnd > payloadStart && this.updates?.has(topic) !== true)
       (this.updates ??= new Map()).set(topic, publication.message());
     if (this.timer === null) this.watch();
   }

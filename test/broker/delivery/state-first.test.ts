@@ -68,6 +68,20 @@ test('a value that changes twice meanwhile never goes back', async () => {
   expect(texts(await read(reader, 5))).toEqual(['state', 'state', 'second', 'second', 'third']);
 });
 
+test('an old value that a shared subscription hands over does not replace the state', async () => {
+  const { room, publish } = await start(3, 1, { outbox: { inflight: 1 } });
+  const [leaving, reader] = [await room.client('leaving'), await room.client('r')];
+  await leaving.subscribe('$share/g/s/#', 1);
+  publish('s/2', 'old', 1, true);
+  publish('s/2', 'new', 0, true);
+  await reader.subscribe('$share/g/s/#', 1);
+  await reader.subscribe('s/#', 1);
+  await leaving.drop();
+  const got = await read(reader, 4);
+  expect(texts(got.filter(({ retain }) => retain))).toEqual(['state', 'state', 'new']);
+  expect(texts(got.filter(({ retain }) => !retain))).toEqual(['old']);
+});
+
 test.each([0, 1] as const)('live messages of QoS %i go first rather than get lost', async (qos) => {
   const { room, publish } = await start(8000, 0, { outbox: { queueLength: 10, writeBuffer: 65_536 } });
   const reader = await room.client('r');
