@@ -53,7 +53,9 @@ const IN = { sub: 'pub0', pull: 'push0' } as const;
 for (const { count, bytes } of BURSTS) {
   for (const type of ['pub', 'push'] as const) {
     test(`MQTT to NNG, ${type}: ${count} x ${bytes} bytes arrive whole and in order`, async () => {
-      const running = await start(`bridges.nng.${type}.p { enable = true, ${type}_url = "tcp://127.0.0.1:0",
+      // A pub bridge does not wait for its peer, so it promises a burst only if its buffer can hold it.
+      const buffer = type === 'pub' ? 'send_buffer = 512MB,' : '';
+      const running = await start(`bridges.nng.${type}.p { enable = true, ${type}_url = "tcp://127.0.0.1:0", ${buffer}
         forwards = [ { local_topic = "b", remote_topic = "b", nng_delimiter = ":", qos = 1 } ] }`);
       const reader = await peer(running, type, 'p', OUT[type]);
       const client = await firehose();
