@@ -1,16 +1,17 @@
 // Fills parts of a message into a topic template.
-// Placeholders: {1} {2} ... for a filter's wildcard matches, {topic}, {suffix}, {time}, and {json:a.b} for a
-// payload field. Called by bridge/nng/ and rules/; without {json:}, only for a new rule or topic. Unknown placeholders
-// are left unchanged. A field never expands to several levels or a wildcard. Source: docs/concepts/nng-bridges.md,
-// docs/guides/local-analytics.md.
+// Placeholders: {1} {2} ... for a filter's wildcard matches, {topic}, {suffix}, {time}, {job_id}, and {json:a.b} for a
+// payload field. Unknown placeholders are left unchanged. A field never expands to several levels or a wildcard.
+// Source: docs/concepts/nng-bridges.md, docs/guides/local-analytics.md.
 import { jsonAt } from '../base/text/json.ts';
 import { captures } from './topic.ts';
+
+export type PlaceholderName = 'topic' | 'suffix' | 'time' | 'job_id' | 'json';
 
 type Part =
   | { readonly kind: 'text'; readonly text: string }
   | { readonly kind: 'capture'; readonly index: number }
   | { readonly kind: 'json'; readonly path: readonly string[] }
-  | { readonly kind: 'topic' | 'suffix' | 'time' };
+  | { readonly kind: Exclude<PlaceholderName, 'json'> };
 
 export interface Template {
   readonly parts: readonly Part[];
@@ -20,17 +21,13 @@ export interface Template {
   readonly json: boolean;
 }
 
-const PLACEHOLDER = /\{(topic|suffix|time|[1-9][0-9]{0,2}|json:[^{}]{1,200})\}/g;
+const PLACEHOLDER = /\{(topic|suffix|time|job_id|[1-9][0-9]{0,2}|json:[^{}]{1,200})\}/g;
 
 /**
  * @param captures number of {n} placeholders available
  * @param names the named placeholders allowed here
  */
-export function parseTemplate(
-  text: string,
-  captures: number,
-  names: readonly ('topic' | 'suffix' | 'time' | 'json')[],
-): Template {
+export function parseTemplate(text: string, captures: number, names: readonly PlaceholderName[]): Template {
   const parts: Part[] = [];
   let at = 0;
   const literal = (until: number): void => {
@@ -51,7 +48,8 @@ export function parseTemplate(
 function partOf(name: string, captures: number, names: readonly string[]): Part | null {
   if (name.startsWith('json:'))
     return names.includes('json') ? { kind: 'json', path: name.slice('json:'.length).split('.') } : null;
-  if (name === 'topic' || name === 'suffix' || name === 'time') return names.includes(name) ? { kind: name } : null;
+  if (name === 'topic' || name === 'suffix' || name === 'time' || name === 'job_id')
+    return names.includes(name) ? { kind: name } : null;
   const index = Number(name);
   return index >= 1 && index <= captures ? { kind: 'capture', index: index - 1 } : null;
 }
@@ -62,8 +60,9 @@ export function fillTemplate(
   suffix: string,
   captures: readonly string[],
   time = '',
+  jobId = '',
 ): string {
-  return fillFromJson(template, topic, suffix, captures, undefined, time) ?? '';
+  return fillFromJson(template, topic, suffix, captures, undefined, time, jobId) ?? '';
 }
 
 /** Like fillTemplate(), with fields from `value`; null if one is missing, empty or not a scalar. */
@@ -74,12 +73,14 @@ export function fillFromJson(
   captures: readonly string[],
   value: unknown,
   time = '',
+  jobId = '',
 ): string | null {
   let out = '';
   for (const part of template.parts) {
     if (part.kind === 'text') out += part.text;
     else if (part.kind === 'capture') out += captures[part.index] ?? '';
     else if (part.kind === 'time') out += time;
+    else if (part.kind === 'job_id') out += jobId;
     else if (part.kind === 'json') {
       const level = levelOf(jsonAt(value, part.path), out === '');
       if (level === null) return null;

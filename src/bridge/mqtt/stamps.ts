@@ -65,6 +65,12 @@ export function serialIn(label: string | null): Omit<MessageStamp, 'timeMs'> | n
   return serial === undefined ? null : { stream, serial: Number.parseInt(serial, RADIX) };
 }
 
+/** The stream and serial in a label as one word; "" if it has none. All streams have names of the same length. */
+export function jobIdIn(label: string | null): string {
+  const [, , stream, serial] = fieldsOf(label);
+  return serial === undefined ? '' : stream + serial;
+}
+
 export class Stamper {
   private readonly times: MessageTimes;
   private readonly numbers: boolean;
@@ -116,7 +122,8 @@ export class Stamper {
     return this.read(Object.assign(entry, { label }));
   }
 
-  private nextSerial(priority: number): string {
+  /** The fields of a stamp that follow its time. */
+  nextSerial(priority: number): string {
     const stream = this.streams.get(priority) ?? { id: randomBytes(STREAM_BYTES).toString('hex'), serial: 0 };
     this.streams.set(priority, stream);
     return `.${stream.id}.${(++stream.serial).toString(RADIX)}`;

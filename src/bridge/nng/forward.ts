@@ -20,7 +20,7 @@ import {
 } from '../../queue/queue.ts';
 import type { ForwardOptions, NngBridgeOptions, RuleView } from '../bridge.ts';
 import { DROPS, type DropReason, RuleCounters } from '../counters.ts';
-import { stampOf, withoutStamp } from '../mqtt/stamps.ts';
+import { Stamper, stampOf, withoutStamp } from '../mqtt/stamps.ts';
 import { DelimiterCheck } from './delimiter.ts';
 import type { BridgeParts, SpLink } from './link.ts';
 import { labelOf, Outgoing } from './outgoing.ts';
@@ -31,7 +31,7 @@ import { StormWatch } from './storm.ts';
 const NO_RULE = 0xfffe;
 const WARN_EVERY_MS = 1000;
 
-/** `note` goes into the labels of its entries. */
+/** A `work` rule has a `note`, which goes into the labels of its entries. */
 type NotedRule = ForwardOptions & { readonly note?: readonly unknown[] };
 
 /** Where rules pass their messages. */
@@ -68,6 +68,8 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
   private readonly parts: BridgeParts;
   private readonly rate: TokenBucket | null;
   private readonly bridge: string;
+  /** Numbers its jobs. No serial is ever taken back, since a worker may have seen a job whose publisher is refused. */
+  private readonly stamper: Stamper | null;
 
   constructor(index: number, options: NotedRule, out: Forwarding, parts: BridgeParts, counters: RuleCounters) {
     this.index = index;
@@ -89,7 +91,8 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
       priority: this.envelope.priority,
       conflate: this.conflate ? String(tag) : null,
     };
-    this.outgoing = new Outgoing(options, compat, parts);
+    this.outgoing = new Outgoing(options, compat, parts, options.note !== undefined);
+    this.stamper = this.outgoing.hasJobId ? new Stamper(parts.times, true) : null;
     this.rate = (options.rateLimit ?? 0) > 0 ? new TokenBucket(options.rateLimit ?? 0, parts.clock.mono()) : null;
     this.bridge = `nng:${name}`;
     this.delimiter = DelimiterCheck.of(options, out.options, parts.log);
@@ -138,7 +141,7 @@ export class ForwardRule implements LocalReceiver, PriorityRule {
 
   /** Passes a message on, whatever its origin and rate. */
   forward(publication: Publication, qos: Qos): void {
-    if (this.outgoing.timed) this.stamp(publication);
+    if (this.outgoing.timed) this.stamp(publication, this.stamper?.nextSerial(this.priority));
     this.out.forward(this, publication, qos);
   }
 

@@ -7,14 +7,14 @@ import type { SharedBytes } from '../../base/bytes/shared-bytes.ts';
 import { BoundedCache } from '../../base/collections/bounded.ts';
 import { tagBytes } from '../../base/text/frame-tag.ts';
 import { parseJson } from '../../base/text/json.ts';
-import { type ArrivalTime, EPOCH, givenTime } from '../../mqtt/arrival-time.ts';
+import { EPOCH, givenTime } from '../../mqtt/arrival-time.ts';
 import { type Message, Publication } from '../../mqtt/message.ts';
 import { writeMessageJson } from '../../mqtt/message-json.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { type Entry, READY_MADE } from '../../queue/queue.ts';
 import type { Compat, ForwardOptions } from '../bridge.ts';
-import { arrivalTimeIn, withoutStamp } from '../mqtt/stamps.ts';
+import { arrivalTimeIn, jobIdIn, withoutStamp } from '../mqtt/stamps.ts';
 import { hasTrace, TRACE_BYTES, traceHeader } from '../trace.ts';
 import { type MetadataClocks, metadataOf, timeOf } from './metadata.ts';
 import { ForwardHead, joinFrame } from './rules.ts';
@@ -37,8 +37,9 @@ export type FrameRule = Pick<
 export class Outgoing {
   /** True if a frame is only headOf() and the unchanged payload. */
   private readonly plain: boolean;
-  /** True if frames contain the time of the message, which must be stamped before it is queued or made. */
+  /** True if frames contain a time or a job id, so that a message must be stamped before it is queued or made. */
   readonly timed: boolean;
+  readonly hasJobId: boolean;
   /** The frame of the last make(): head + bytes[start, end). The head is shared: do not change it. */
   head: Uint8Array = NO_BYTES;
   bytes: Uint8Array = NO_BYTES;
@@ -52,11 +53,13 @@ export class Outgoing {
   /** The head of a frame without a topic. */
   private readonly tag: Uint8Array;
 
-  constructor(rule: FrameRule, compat: Compat, clocks = GIVEN_TIMES) {
+  /** @param isWork only a `work` rule fills in {job_id} */
+  constructor(rule: FrameRule, compat: Compat, clocks = GIVEN_TIMES, isWork = false) {
     this.rule = rule;
     this.clocks = clocks;
     const { frame = 'topic', trace = 'keep', payload = 'raw' } = rule;
-    this.topicHead = frame === 'topic' ? new ForwardHead(rule, compat) : null;
+    this.topicHead = frame === 'topic' ? new ForwardHead(rule, compat, isWork) : null;
+    this.hasJobId = this.topicHead?.hasJobId === true;
     this.tag = frame === 'tag' ? Buffer.from(tagBytes(rule.tag ?? '')) : NO_BYTES;
     this.timed = hasMetadata(rule) || this.topicHead?.timed === true;
     this.plain = trace === 'keep' && payload === 'raw' && !this.timed;
@@ -68,14 +71,15 @@ export class Outgoing {
     return this.topicHead === null ? this.tag : this.topicHead.of(topic);
   }
 
-  make(publication: Publication): void {
+  make(publication: Publication, jobId = ''): void {
     this.head = this.headOf(publication.topic);
     this.bytes = publication.buffer;
     this.start = publication.payloadStart;
     this.end = publication.payloadEnd;
     this.shared = publication.large;
     if (this.plain) return;
-    if (this.topicHead?.timed) this.head = this.topicHead.at(publication.topic, timeOf(publication, this.clocks));
+    if (this.topicHead?.timed)
+      this.head = this.topicHead.at(publication.topic, timeOf(publication, this.clocks), jobId);
     const { trace = 'keep', payload = 'raw' } = this.rule;
     const traced = trace !== 'keep' && hasTrace(this.bytes, this.start, this.end);
     if (payload !== 'raw') {
@@ -113,7 +117,7 @@ export type FrameBytes = Readonly<Pick<Outgoing, 'head' | 'bytes' | 'start' | 'e
 
 /**
  * The label of a queue entry: its rule's frame format, so that editing the rules does not change what is queued.
- * @param note more that must be known of the rule; it becomes the last field
+ * @param note more that must be known of a `work` rule; it becomes the last field
  */
 export function labelOf(rule: FrameRule, compat: Compat, note?: readonly unknown[]): string {
   const { localTopic, remoteTopic, nngDelimiter, payload = 'raw', frame = 'topic', trace = 'keep' } = rule;
@@ -125,7 +129,8 @@ export function labelOf(rule: FrameRule, compat: Compat, note?: readonly unknown
 /** The reverse of labelOf(); null for any other text. */
 function outgoingOf(label: string, clocks: MetadataClocks): Outgoing | null {
   const fields = parseJson(label);
-  if (Array.isArray(fields) && Array.isArray(fields.at(-1))) fields.pop();
+  const isWork = Array.isArray(fields) && Array.isArray(fields.at(-1));
+  if (isWork) fields.pop();
   if (!Array.isArray(fields) || fields.some((field) => typeof field !== 'string')) return null;
   const [form, frame, trace, compat, ...head] = fields;
   const metadata = form === WITH_METADATA;
@@ -133,7 +138,8 @@ function outgoingOf(label: string, clocks: MetadataClocks): Outgoing | null {
   if (frame !== 'topic' && frame !== 'payload' && frame !== 'tag') return null;
   const [localTopic = '#', remoteTopic = '', nngDelimiter = '/'] = frame === 'topic' ? head : [];
   const tag = frame === 'tag' ? head[0] : '';
-  return new Outgoing({ localTopic, remoteTopic, nngDelimiter, payload, metadata, frame, tag, trace }, compat, clocks);
+  const rule: FrameRule = { localTopic, remoteTopic, nngDelimiter, payload, metadata, frame, tag, trace };
+  return new Outgoing(rule, compat, clocks, isWork);
 }
 
 /** Distinct labels kept parsed. */
@@ -157,14 +163,14 @@ export class QueuedFrames {
   of({ message, label: stamped, tag }: Entry, otherwise: Outgoing | null): FrameBytes {
     const label = withoutStamp(stamped);
     const own = tag === READY_MADE && message.topic === '' ? this.whole : label === null ? null : this.parse(label);
-    return this.make(message, own ?? otherwise ?? this.whole, arrivalTimeIn(stamped));
+    return this.make(message, own ?? otherwise ?? this.whole, stamped);
   }
 
-  /** @param stamp the time in the label of its entry: a message that the store gives back has none of its own */
-  make(message: Message, outgoing: Outgoing, stamp: ArrivalTime | null = null): FrameBytes {
+  /** @param label that of its entry: a message that the store gives back has no time of its own */
+  make(message: Message, outgoing: Outgoing, label: string | null = null): FrameBytes {
     this.view.load(message);
-    this.view.arrived ??= stamp;
-    outgoing.make(this.view);
+    this.view.arrived ??= arrivalTimeIn(label);
+    outgoing.make(this.view, outgoing.hasJobId ? jobIdIn(label) : '');
     return outgoing;
   }
 

@@ -7,7 +7,14 @@ import { isUtf8 } from 'node:buffer';
 import { copyBytes } from '../../base/bytes/writer.ts';
 import { BoundedCache } from '../../base/collections/bounded.ts';
 import { tagBytes } from '../../base/text/frame-tag.ts';
-import { capturesOf, fillTemplate, parseTemplate, type Template, wildcardCount } from '../../mqtt/template.ts';
+import {
+  capturesOf,
+  fillTemplate,
+  type PlaceholderName,
+  parseTemplate,
+  type Template,
+  wildcardCount,
+} from '../../mqtt/template.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
 import type { Compat, ForwardOptions, SubscriptionOptions } from '../bridge.ts';
 import { FrameHead, FrameHeads } from './heads.ts';
@@ -20,8 +27,9 @@ const NO_BYTES = new Uint8Array(0);
 
 /** The frame head for one forward rule, cached per topic. */
 export class ForwardHead {
-  /** Whether it contains {time}, so that it must be made with at(). */
+  /** Whether it contains {time} or {job_id}, so that it must be made with at(). */
   readonly timed: boolean;
+  readonly hasJobId: boolean;
   private readonly filter: string;
   private readonly delimiter: string;
   private readonly template: Template | null;
@@ -31,12 +39,18 @@ export class ForwardHead {
   private lastTopic = '';
   private last: Uint8Array = NO_BYTES;
 
-  constructor(rule: Pick<ForwardOptions, 'localTopic' | 'remoteTopic' | 'nngDelimiter'>, compat: Compat) {
+  constructor(
+    rule: Pick<ForwardOptions, 'localTopic' | 'remoteTopic' | 'nngDelimiter'>,
+    compat: Compat,
+    isWork = false,
+  ) {
     this.filter = rule.localTopic;
     this.delimiter = rule.nngDelimiter;
     this.captures = compat === 'documented' ? wildcardCount(rule.localTopic) : 0;
-    const template = parseTemplate(rule.remoteTopic, this.captures, compat === 'documented' ? ['topic', 'time'] : []);
-    this.timed = template.parts.some(({ kind }) => kind === 'time');
+    const names: PlaceholderName[] = isWork ? ['topic', 'time', 'job_id'] : ['topic', 'time'];
+    const template = parseTemplate(rule.remoteTopic, this.captures, compat === 'documented' ? names : []);
+    this.hasJobId = template.parts.some(({ kind }) => kind === 'job_id');
+    this.timed = this.hasJobId || template.parts.some(({ kind }) => kind === 'time');
     this.template = rule.remoteTopic === '' ? null : template;
     this.fixed = rule.remoteTopic !== '' && template.plain ? Buffer.from(rule.remoteTopic + rule.nngDelimiter) : null;
   }
@@ -55,14 +69,14 @@ export class ForwardHead {
     return head;
   }
 
-  /** Like of(), with the time of the message; an unknown one is left empty. */
-  at(topic: string, timeMs: number | null): Uint8Array {
-    return Buffer.from(this.topicPart(topic, String(timeMs ?? '')) + this.delimiter);
+  /** Like of(), with the time of the message and the id of its job. What is unknown is left empty. */
+  at(topic: string, timeMs: number | null, jobId = ''): Uint8Array {
+    return Buffer.from(this.topicPart(topic, String(timeMs ?? ''), jobId) + this.delimiter);
   }
 
-  private topicPart(topic: string, time = ''): string {
+  private topicPart(topic: string, time = '', jobId = ''): string {
     if (this.template === null) return topic;
-    return fillTemplate(this.template, topic, '', this.captures > 0 ? capturesOf(this.filter, topic) : [], time);
+    return fillTemplate(this.template, topic, '', this.captures > 0 ? capturesOf(this.filter, topic) : [], time, jobId);
   }
 }
 

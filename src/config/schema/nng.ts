@@ -439,6 +439,14 @@ export const WORK = block(
     enable: FORWARD_KEYS.enable,
     local_topic: FORWARD_KEYS.local_topic,
     ...REQUEST_FRAME,
+    remote_topic: text({
+      default: '',
+      text:
+        'Topic at the start of the frame; may contain {topic}, {1}, {time} and {job_id}. ' +
+        'Empty = the topic of the message.',
+      notation: { ...FRAME_TOPIC, fills: [...FRAME_TOPIC.fills, '{job_id}'] },
+      when: HAS_TOPIC,
+    }),
     payload: FORWARD_KEYS.payload,
     metadata: FORWARD_KEYS.metadata,
     from: FORWARD_KEYS.from,

@@ -5,7 +5,7 @@ import { wildcardCount } from '../../mqtt/template.ts';
 import type { Condition, KeyScope } from './when.ts';
 
 /** "+" stands for both wildcards in a target, "%c" and "${clientid}" for the user name too. */
-type Form = '{1}' | '+' | '{topic}' | '{suffix}' | '{time}' | '{json:}' | '%c' | `\${clientid}`;
+type Form = '{1}' | '+' | '{topic}' | '{suffix}' | '{time}' | '{job_id}' | '{json:}' | '%c' | `\${clientid}`;
 
 export interface Notation {
   readonly fills: readonly Form[];
@@ -26,10 +26,13 @@ const PATTERNS: readonly (readonly [Form | null, RegExp])[] = [
   ['{topic}', /(?<!\$)\{topic\}/],
   ['{suffix}', /\{suffix\}/],
   ['{time}', /(?<!\$)\{time\}/],
+  ['{job_id}', /(?<!\$)\{job_id\}/],
   ['{json:}', /\{json:[^{}]+\}/],
   // In a URL, %c3 is an escape.
   ['%c', /%[cu](?![0-9a-f])/],
   [`\${clientid}`, /\$\{(?:clientid|username)\}/],
+  // As literal text, a misspelt id would make every job look like a repeat.
+  [null, /\{(?!job_id\})(?:[Jj]ob|JOB)[-_ ]?[Ii][Dd]\}/],
   // What other brokers write.
   [null, new RegExp(`(?<!\\$)\\{(?:${NAMES}|0)\\}|\\$\\{(?:topic|client_id|\\d)\\}|(?<=^|/)\\$\\d(?=/|$)`, 'i')],
 ];

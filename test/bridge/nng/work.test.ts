@@ -1,7 +1,9 @@
 // Acknowledged work: src/bridge/nng/work.ts over a stub broker, the fake clock and in-process workers.
 import { afterEach, expect, test } from 'vitest';
 import type { ReqBridgeOptions, WorkOptions } from '../../../src/bridge/bridge.ts';
+import { buildFrame } from '../../../src/bridge/nng/outgoing.ts';
 import { deferred } from '../../../src/mqtt/outcome.ts';
+import { newEnvelope } from '../../../src/queue/queue.ts';
 import type { SendReply } from '../../../src/sp/sp.ts';
 import { BridgeBench, COMMON, NO_LIMITS } from '../../harness/bridges.ts';
 import { FakeClock } from '../../harness/clock.ts';
@@ -148,6 +150,47 @@ test('the jobs of a crashed worker are sent again one at a time, and only the on
     seen.push(one.seen);
   }
   expect([seen, results(), deadLetters()]).toEqual([[['a', 'poison'], ['poison'], ['b', 'poison']], ['A', 'B'], 1]);
+});
+const WITH_ID: WorkOptions = { ...RULE, frame: 'topic', remoteTopic: '{job_id}', nngDelimiter: '#' };
+
+test('equal messages get different job ids, under any rule and after a reload', async () => {
+  const options = await start({ window: 100, work: [WITH_ID, WITH_ID, { ...WITH_ID, priority: 5, conflate: true }] });
+  const one = await worker();
+  await queue('a', 'a');
+  await bench.supervisor.apply([{ ...options, work: [WITH_ID] }]);
+  await queue('a', 'a');
+  expect(one.seen.length).toBeGreaterThanOrEqual(7);
+  expect([...new Set(one.seen)]).toEqual(one.seen.map(() => expect.stringMatching(/^[0-9a-z]+#a$/)));
+});
+test('a job keeps its id through crashes, a higher priority and the retry of its dead letter', async () => {
+  const options = await start({ work: [WITH_ID] });
+  await queue('a');
+  const seen: string[] = [];
+  for (let i = 0; i < 10 && deadLetters() === 0; i++) {
+    const one = await worker();
+    await pass(10_000);
+    await one.crash();
+    seen.push(...one.seen);
+    if (i === 0) await bench.supervisor.apply([{ ...options, work: [{ ...WITH_ID, priority: 5 }] }]);
+  }
+  const jobs = bench.queues.find('nng:req:w');
+  expect(await jobs?.deadLetters?.moveTo(jobs)).toBe(1);
+  const last = await worker();
+  await pass(10_000);
+  expect(last.seen).toEqual([...new Set(seen)]);
+});
+test('a job that was queued without an id keeps its frame, or has an empty id if it has no format', async () => {
+  const options = await start();
+  await queue('a');
+  const jobs = bench.queues.find('nng:req:w');
+  for await (const { message } of jobs?.browse() ?? []) if (jobs?.depth === 1) jobs.append(message, newEnvelope(1));
+  await bench.supervisor.apply([{ ...options, work: [WITH_ID] }]);
+  expect((await worker()).seen).toEqual(['a', '#a']);
+});
+test('{job_id} is ordinary text in other rules than those of work', async () => {
+  await start();
+  const sample = { topic: 'job/a', payload: Buffer.from('1'), qos: 1, retain: false } as const;
+  expect(String(buildFrame(WITH_ID, 'documented', sample))).toBe('{job_id}#1');
 });
 test('workers that crash on everything do not empty the queue', async () => {
   await start({ maxAttempts: 1, window: 1 });

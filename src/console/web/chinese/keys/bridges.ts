@@ -38,6 +38,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'MQTT topic filter of the messages to send.': '要发送的消息的 MQTT 主题过滤器。',
   'Topic at the start of the frame; may contain {topic}, {1} and {time}. Empty = the topic of the message.':
     '帧开头的主题；可包含 {topic}、{1} 和 {time}。空 = 消息的主题。',
+  'Topic at the start of the frame; may contain {topic}, {1}, {time} and {job_id}. Empty = the topic of the message.':
+    '帧开头的主题；可包含 {topic}、{1}、{time} 和 {job_id}。空 = 消息的主题。',
   'Whether the JSON also has the time of arrival and the MQTT 5 properties of the message.':
     'JSON 是否还包含消息的到达时间和 MQTT 5 属性。',
   'Whether the members qos, retain, time and properties of the JSON apply, and topic if the frame has none.':
