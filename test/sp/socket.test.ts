@@ -42,6 +42,16 @@ test('the buffers of the kernel are added up, and lifted for every peer', async 
   expect(liftSendLimit).toHaveBeenCalledTimes(2);
 });
 
+test.for(['listen', 'dial'] as const)('%s() leaves an address alone that the socket has already', async (mode) => {
+  const { socket, connect } = await listening('pub0');
+  connect();
+  const before = socket.endpoints();
+  socket[mode](before[0].url);
+  expect(socket.endpoints()).toEqual(before);
+  await socket.close(before[0].url);
+  expect(socket.pipes()).toEqual([]);
+});
+
 describe('one peer', () => {
   test('cannot be addressed by a snapshot', async () => {
     const { socket, connect } = await listening('pub0');
