@@ -46,7 +46,12 @@ export const BRIDGE_METRICS = {
     type: 'counter',
     unit: 'messages',
   },
-  peers: { name: 'tidegate_bridge_peers', text: 'SP peers connected', type: 'gauge', unit: 'connections' },
+  peers: {
+    name: 'tidegate_bridge_peers',
+    text: 'SP peers connected and not silent',
+    type: 'gauge',
+    unit: 'connections',
+  },
   disconnects: {
     name: 'tidegate_bridge_peer_disconnects_total',
     text: 'SP peers that have gone, such as a process that ended or crashed',

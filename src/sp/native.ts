@@ -116,10 +116,12 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
   private readonly all = new Map<Pipe, Endpoint>();
   /** Pipes past the greeting, in connection order; send() iterates over these. */
   readonly peers: Pipe[] = [];
+  reachablePeers: readonly Pipe[] = [];
   private lastId = 0;
   private paused = false;
   private readonly silent: SilentPeers;
   private displacedHandler: OnDisplaced | null = null;
+  private silenceHandler: ((pipe: PipeView) => void) | null = null;
   private emptied: (() => void) | null = null;
 
   constructor(protocol: Protocol, options: SpOptions, parts: NativeParts, common: CommonBuffer) {
@@ -154,6 +156,10 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
 
   onDisplaced(handler: OnDisplaced): void {
     this.displacedHandler = handler;
+  }
+
+  onSilence(handler: (pipe: PipeView) => void): void {
+    this.silenceHandler = handler;
   }
 
   subscribe(prefix: Uint8Array): void {
@@ -293,7 +299,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
   }
 
   pipes(): PipeView[] {
-    return this.peers.map((pipe) => pipe.view());
+    return this.peers.filter((pipe) => !pipe.silent).map((pipe) => pipe.view());
   }
 
   endpoints(): EndpointView[] {
@@ -333,6 +339,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     }
     this.silent.add(pipe);
     this.peers.push(pipe);
+    this.findReachable();
     if (this.paused) pipe.pause();
     if (endpoint instanceof DialEndpoint) endpoint.pipeUp();
     this.tell({ kind: 'pipe-up', pipe });
@@ -344,6 +351,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     const at = this.peers.indexOf(pipe);
     if (at < 0) return;
     this.peers.splice(at, 1);
+    this.findReachable();
     const refusedBytes = reason === 'stopped' ? undefined : pipe.refusedBytes;
     const closedFirst = pipe.ending?.awaitsClose() === true;
     this.tell({ kind: 'pipe-down', pipe, reason, refusedBytes, ...(closedFirst ? { closedFirst } : {}) });
@@ -358,6 +366,12 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     this.silent.remove(pipe);
     if (endpoint instanceof DialEndpoint) endpoint.pipeDown(reason);
     if (this.all.size === 0) this.emptied?.();
+  }
+
+  pipeReachability(pipe: Pipe, hasSilenceChanged: boolean): void {
+    this.findReachable();
+    if (hasSilenceChanged && this.state === 'open' && this.peers.includes(pipe)) this.silenceHandler?.(pipe);
+    this.pipeRoom();
   }
 
   pipeRefused(pipe: Pipe, reason: string, size?: number, hint?: string): void {
@@ -396,6 +410,10 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     this.waiting = false;
     this.pattern.peerReady?.();
     this.room();
+  }
+
+  private findReachable(): void {
+    this.reachablePeers = this.peers.filter((pipe) => pipe.reachable);
   }
 
   /** Whether the pipe is a peer that takes `bytes` now; if not, requests an onRoom callback. */

@@ -24,11 +24,15 @@ export interface PipeView {
   readonly queuedBytes: number;
   /** Bytes that the operating system has taken, or with receipts the peer's machine; absent without a socket. */
   readonly wireBytes?: number;
-  /** While output waits for a peer whose machine answers: the most of those that it has not read. null = unknown. */
+  /** While output waits for the peer: the most of those that it has not read. null = unknown. */
   readonly unreadBytes?: number | null;
   readonly messagesSent: number;
   readonly messagesReceived: number;
   readonly dropped: number;
+  /** False while its machine is known not to answer. Messages then go to others, or wait. */
+  readonly reachable?: boolean;
+  /** It has been unreachable for so long that it no longer counts as a peer, although it is still connected. */
+  readonly silent?: boolean;
 }
 
 /** A pattern's interface to a peer. */
@@ -107,6 +111,8 @@ export interface Host {
   readonly row: ProtocolRow;
   /** Peers past the greeting, in connection order. */
   readonly peers: readonly SpPeer[];
+  /** Those whose machine answers. What is sent to any other waits in its backlog. */
+  readonly reachablePeers: readonly SpPeer[];
   readonly stats: { messagesSent: number; bytesSent: number; dropped: number };
   readonly overflow: Overflow;
   /** Queue limit in bytes per peer; also limits the total size of pending requests. */
@@ -171,6 +177,11 @@ export interface ProtocolRow {
   /** pair1: a four-byte hop count precedes each body; the pipe adds and strips it. */
   readonly hops: boolean;
   open(host: Host): Pattern;
+}
+
+/** The peers that a message depends on: unreachable ones only if there is no other. */
+export function preferredPeers({ peers, reachablePeers }: Host): readonly SpPeer[] {
+  return reachablePeers.length > 0 ? reachablePeers : peers;
 }
 
 /** The largest message on the wire; 0 = any. The user's limit leaves out the header of the protocol. */

@@ -18,12 +18,14 @@ export type Framing = 'tcp' | 'ipc' | 'message';
 export interface PipeOwner {
   /** Whether a sender is waiting for pipeRoom(). */
   readonly waiting: boolean;
-  readonly peers: readonly Pipe[];
+  readonly reachablePeers: readonly Pipe[];
   pipeUp(pipe: Pipe): void;
   /** The pipe takes no more messages, although its connection may take a while to close. May be called again. */
   pipeLeft(pipe: Pipe, reason: string): void;
   /** The pipe has closed, from any state, or has been set aside. In that case it is called again at the close. */
   pipeDown(pipe: Pipe, reason: string): void;
+  /** Its `reachable` or its `silent` has changed. */
+  pipeReachability(pipe: Pipe, hasSilenceChanged: boolean): void;
   pipeRefused(pipe: Pipe, reason: string, size?: number, hint?: string): void;
   /** Whether messages above the size limit are skipped and reported to pipeOversize(); if not, they close the pipe. */
   readonly skipsOversize: boolean;

@@ -43,6 +43,8 @@ const STOCK_LIMIT_BYTES = 1 << 20;
 const ANNOUNCE_MS = 100;
 /** A peer that leaves within this time of its largest frame has probably refused it. */
 const REFUSAL_MS = 3000;
+/** A lossy line that works leaves a peer unreachable for moments, so only this much of it counts as silence. */
+const SILENT_MS = 15_000;
 
 export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   readonly id: number;
@@ -56,8 +58,13 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
    * all unread frames when a write fails. A listening pull0 would mix them with those of our next connection.
    */
   readonly dependsOnReading: boolean;
-  /** False while the peer's machine is known not to answer. */
+  /**
+   * See PipeView. Nothing is written to an unreachable peer: it could be lost uncounted, and if our own link is down,
+   * the kernel ends a connection that gets output after many unanswered probes.
+   */
   reachable = true;
+  silent = false;
+  private unreachableSinceMs = 0;
   dirty = false;
   state: 'greeting' | 'up' | 'ending' | 'closed' = 'greeting';
   messagesSent = 0;
@@ -153,7 +160,11 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
 
   /** Whether the machine of another peer answers. */
   get hasStandIn(): boolean {
-    return this.context.owner.peers.some((peer) => peer !== this && peer.reachable);
+    return this.context.owner.reachablePeers.some((peer) => peer !== this);
+  }
+
+  get unreachableMs(): number {
+    return this.reachable ? 0 : this.context.clock.mono() - this.unreachableSinceMs;
   }
 
   /** For a peer that has just left: the size of the message that it seems to have refused. SP has no way to say so. */
@@ -179,8 +190,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     const { sentBytes, peerState: peer, tls } = this.connection;
     const isFollowed = this.receipts.pending !== null;
     const pending = isFollowed && !this.isLocal ? (peer?.unacknowledgedBytes() ?? 0) : 0;
-    const isWaiting = queuedBytes + pending > 0 || (isFollowed && this.isLocal);
-    const unread = !isWaiting || !this.reachable ? 0 : tls === null ? (peer?.unreadBytes() ?? null) : null;
+    const isWaiting = queuedBytes + pending > 0 || (isFollowed && (this.isLocal || this.dependsOnReading));
+    const unread = !isWaiting ? 0 : tls === null ? (peer?.unreadBytes() ?? null) : null;
     return {
       id,
       url,
@@ -190,6 +201,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
       messagesSent,
       messagesReceived,
       dropped,
+      reachable: this.reachable,
       wireBytes: sentBytes && Math.max(0, sentBytes - pending),
       unreadBytes: unread && Math.max(0, unread - pending),
     };
@@ -207,9 +219,14 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
 
   checkReachable(): void {
     const reachable = this.connection.peerState?.answers() !== false;
-    if (reachable === this.reachable) return;
+    const silent = !reachable && this.unreachableMs >= SILENT_MS;
+    const hasSilenceChanged = silent !== this.silent;
+    if (reachable === this.reachable && !hasSilenceChanged) return;
+    if (this.reachable) this.unreachableSinceMs = this.context.clock.mono();
     this.reachable = reachable;
-    this.context.owner.pipeRoom();
+    this.silent = silent;
+    this.context.owner.pipeReachability(this, hasSilenceChanged);
+    if (reachable) this.roomMade();
   }
 
   receipt(): Receipt {
@@ -291,11 +308,12 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     label = UNLABELLED,
   ): void {
     const total = this.overhead + head.length + end - start;
-    if (total > this.plainBytes && !this.held && this.announces(head, body, start, end, label)) return;
+    const mayWrite = !this.held && this.reachable;
+    if (total > this.plainBytes && mayWrite && this.announces(head, body, start, end, label)) return;
     // Nothing in the writer can be replaced, so a conflated message goes there only if it will not wait.
     const direct =
       this.queue.frames === 0 &&
-      !this.held &&
+      mayWrite &&
       (this.unconfirmed() === 0 || ((label.conflate === null || this.keepsUp) && this.hasRoom(total, TURN_BYTES)));
     if (direct) this.write(total, head, body, start, end, shared);
     else this.enqueue(head, body, start, end, this.writer === null ? null : shared, label);
@@ -371,7 +389,9 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   flush(): void {
     if (this.state === 'closed' || this.withheld !== null) return;
     const { queue, writer } = this;
-    if (queue.frames > 0 && !this.held) this.drain(Number.POSITIVE_INFINITY);
+    // At the end the kernel gets the backlog of an unreachable peer too, since it goes on trying after the close.
+    if (queue.frames > 0 && !this.held && (this.reachable || this.state === 'ending'))
+      this.drain(Number.POSITIVE_INFINITY);
     if (this.state === 'up') this.context.owner.pipeRoom();
     else if (this.state === 'ending' && queue.frames === 0) {
       writer?.flush();

@@ -1,8 +1,8 @@
-// Watches the peers of a socket that must hear our close (Pipe.mustHearClose). A peer that only receives never learns
-// of a reset that was lost on a broken line: a dialer would not dial again, and a pair would refuse us for ever.
-// So TCP probes these peers without giving up, and one whose machine does not answer goes through three steps:
-//   1. It is passed over, wherever a message can go to another peer or can wait.
-//   2. It is set aside: it no longer counts as a peer, but its connection stays open.
+// Watches whether the machines of a socket's peers answer. Some peers must hear our close (Pipe.mustHearClose). One
+// that only receives never learns of a reset that was lost on a broken line: a dialer would not dial again, and a pair
+// would refuse us for ever. So TCP probes these without giving up, and only they go beyond the first of three steps:
+//   1. A peer that does not answer gets nothing (Pipe.reachable), and soon no longer counts (Pipe.silent).
+//   2. It is set aside: it loses its backlog and its jobs, but its connection stays open.
 //   3. It is closed when its machine answers again. A machine that has restarted resets the connection itself.
 // It is closed unheard only if connections become scarce. Without koffi, TCP gives up after ten probes, so an idle
 // dialer is then probed only if a new peer may be its successor.
@@ -21,7 +21,6 @@ const MAX_SET_ASIDE = 64;
 
 interface WatchedPeer {
   doubtUntilMs: number;
-  silentSinceMs: number | null;
   /** The idle time that its socket has been given. */
   idleMs: number;
 }
@@ -41,8 +40,8 @@ export class SilentPeers {
   }
 
   add(pipe: Pipe): void {
-    if (!pipe.mustHearClose) return;
-    const peer = { doubtUntilMs: 0, silentSinceMs: null, idleMs: 0 };
+    if (pipe.isLocal) return;
+    const peer = { doubtUntilMs: 0, idleMs: 0 };
     this.watched.set(pipe, peer);
     this.tune(pipe, peer);
   }
@@ -65,7 +64,7 @@ export class SilentPeers {
   makeRoom(): void {
     for (const [pipe, peer] of this.watched)
       if (pipe.reachable) this.doubt(pipe, peer);
-      else this.putAside(pipe);
+      else if (pipe.mustHearClose) this.putAside(pipe);
     this.closeSetAside();
   }
 
@@ -78,10 +77,10 @@ export class SilentPeers {
     this.tune(pipe, peer);
   }
 
-  private tune({ connection, dialed, reachable }: Pipe, peer: WatchedPeer): void {
+  private tune({ connection, dialed, reachable, mustHearClose }: Pipe, peer: WatchedPeer): void {
     const isDoubted = !reachable || peer.doubtUntilMs > this.clock.mono();
     const idleMs = isDoubted ? IDLE_MS.doubt : this.context.row.single ? IDLE_MS.pair : IDLE_MS.usual;
-    if (idleMs !== peer.idleMs && connection.peerState?.probePatiently(idleMs) !== true)
+    if (mustHearClose && idleMs !== peer.idleMs && connection.peerState?.probePatiently(idleMs) !== true)
       connection.probeAfter?.(isDoubted || dialed ? idleMs : 0);
     peer.idleMs = idleMs;
     this.lookWithin(isDoubted ? IDLE_MS.doubt : LOOK_MS);
@@ -95,13 +94,11 @@ export class SilentPeers {
   }
 
   private look(): void {
-    const nowMs = this.clock.mono();
     this.timer = null;
     for (const pipe of this.setAside) if (pipe.connection.peerState?.answers() !== false) this.close(pipe);
     for (const pipe of this.watched.keys()) pipe.checkReachable();
     for (const [pipe, peer] of this.watched) {
-      peer.silentSinceMs = pipe.reachable ? null : (peer.silentSinceMs ?? nowMs);
-      if (nowMs - (peer.silentSinceMs ?? nowMs) >= this.patienceMs(pipe, peer)) this.putAside(pipe);
+      if (pipe.mustHearClose && pipe.unreachableMs >= this.patienceMs(pipe, peer)) this.putAside(pipe);
       else this.tune(pipe, peer);
     }
     if (this.setAside.size > 0) this.lookWithin(LOOK_MS);

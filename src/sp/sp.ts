@@ -21,7 +21,7 @@
 //   prefixes.ts        The subscribed prefixes of a sub0 socket; an empty set matches nothing
 //   protocol.ts        The table of Scalability Protocols by name
 //   receipts.ts        Decides which messages sent on one pipe count as delivered (Receipt in pattern.ts)
-//   silent-peers.ts    Watches the peers of a socket that must hear our close (Pipe.mustHearClose)
+//   silent-peers.ts    Watches whether the machines of a socket's peers answer
 //   socket-types.ts    Says what is wrong when the socket types of two peers do not fit
 //   transports.ts      The transport interface that SP sockets depend on
 //   wire.ts            Wire format of the Scalability Protocols: the greeting, and tcp and ipc frames
@@ -171,6 +171,10 @@ export interface SpSocket {
   readonly knowsPeers: boolean;
   /** Whether stop() waits for a peer to show, by its own close, that it has read everything. */
   readonly waitsForPeers?: boolean;
+  /** The peers that can be sent to now, as far as their machines are concerned. */
+  readonly reachablePeers?: readonly PipeView[];
+  /** Called when the `silent` of a peer changes. */
+  onSilence?(handler: (pipe: PipeView) => void): void;
   onMessage(handler: OnMessage): void;
   /** @deprecated The handler is never called: every message goes to onMessage. */
   onRun?(handler: (...run: [Uint8Array, number, number, number, number, PipeView]) => void): void;
@@ -248,7 +252,7 @@ export interface SpSocket {
   /** Stops reading from every peer soon, for a receiver that is behind; peers then wait or drop by their own policy. */
   pause(): void;
   resume(): void;
-  /** Snapshots, as plain values. */
+  /** Snapshots, as plain values. Silent peers are left out. */
   pipes(): PipeView[];
   endpoints(): EndpointView[];
   /** Stops the socket, draining queued messages for up to `deadlineMs`. */

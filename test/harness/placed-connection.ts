@@ -9,6 +9,8 @@ export interface PeerPlace {
   /** Calls `arrive` when the peer gets a write, or never. */
   carry(arrive: () => void): void;
   answers?(): boolean;
+  /** A write that does not fit into this much is done only when it has arrived. */
+  readonly bufferBytes?: number;
 }
 
 /** Puts each peer that dials `name` from now on into the place that `placeOf` returns. */
@@ -20,7 +22,7 @@ export function placePeers(network: MemoryNetwork, name: string, placeOf: () => 
 
 function placed(connection: Connection, place: PeerPlace): Connection {
   const [write, end] = [connection.write.bind(connection), connection.end.bind(connection)];
-  let pending = 0;
+  let [pending, sentBytes] = [0, 0];
   const peerState: PeerState = {
     hasClosed: false,
     unacknowledgedBytes: () => (place.address === '' ? 0 : pending),
@@ -36,10 +38,17 @@ function placed(connection: Connection, place: PeerPlace): Connection {
     write: (bytes, done) => {
       const copy = Buffer.from(bytes);
       pending += copy.length;
-      process.nextTick(done);
-      place.carry(() => write(copy, (error) => (pending -= error ? 0 : copy.length)));
+      sentBytes += copy.length;
+      const fits = pending <= (place.bufferBytes ?? pending);
+      if (fits) process.nextTick(done);
+      place.carry(() =>
+        write(copy, (error) => {
+          pending -= error ? 0 : copy.length;
+          if (!fits) done(error);
+        }),
+      );
     },
     end: (graceMs) => place.carry(() => end(graceMs)),
   };
-  return Object.assign(connection, changes);
+  return Object.defineProperty(Object.assign(connection, changes), 'sentBytes', { get: () => sentBytes });
 }

@@ -4,6 +4,7 @@ import { BlockPool } from '../../src/base/bytes/writer.ts';
 import { Turn } from '../../src/base/flow/turn.ts';
 import { spTransports } from '../../src/gateway/transports.ts';
 import { nativeDriver } from '../../src/sp/native.ts';
+import type { Pipe } from '../../src/sp/pipe.ts';
 import { PROTOCOLS } from '../../src/sp/protocol.ts';
 import type { Overflow, Protocol } from '../../src/sp/sp.ts';
 import { encodeGreeting } from '../../src/sp/wire.ts';
@@ -44,7 +45,7 @@ async function listening(protocol: Protocol, overflow: Overflow) {
   onTestFinished(stop);
   socket.listen('inproc://a');
   await watch.state('inproc://a', 'listening');
-  return { socket, peers, pass, join, stop, listener: listeners[0] };
+  return { socket, watch, peers, pass, join, stop, listener: listeners[0] };
 }
 
 test.for([
@@ -56,13 +57,13 @@ test.for([
 ] as const)(
   '%s with %s and %i other peers sets a silent one aside after %i s, and closes it only when it can hear that',
   async ([protocol, overflow, others, seconds]) => {
-    const { socket, pass, join } = await listening(protocol, overflow);
+    const { socket, watch, pass, join } = await listening(protocol, overflow);
     const silent = await join(false);
     if (others > 0) await join(true);
     await pass(seconds);
-    expect(socket.pipes()).toHaveLength(others + 1);
+    expect([socket.pipes().length, watch.count('pipe-down')]).toEqual([others, 0]);
     await pass(10);
-    expect(socket.pipes()).toHaveLength(others);
+    expect(watch.count('pipe-down')).toBe(1);
     await pass(3600);
     expect(silent.isClosed).toBe(false);
     silent.answers = true;
@@ -81,6 +82,28 @@ test('push0 passes a silent peer over until it answers again', async () => {
   for (const text of 'cd') sendText(socket, text);
   await pass(0);
   expect([silent.got, other.got]).toEqual(['c', 'abd']);
+});
+
+test('a large frame waits for a silent subscriber too, and a stop gives its backlog to the kernel', async () => {
+  const { socket, pass, join } = await listening('pub0', 'drop_oldest');
+  const silent = await join(false);
+  await pass(5);
+  for (const text of ['a', 'b'.padEnd(2 << 20)]) sendText(socket, text);
+  await pass(30);
+  expect(silent.got).toBe('');
+  void socket.stop(1000);
+  await pass(0);
+  expect(silent.got).toBe('ab');
+});
+
+test('the backlog of a silent subscriber does not keep a frame from being sent again to another', async () => {
+  const { socket, pass, join } = await listening('pub0', 'drop_oldest');
+  for (const answers of [false, true]) await join(answers);
+  await pass(5);
+  sendText(socket, 'a');
+  const receipt = socket.receipt();
+  for (const pipe of socket.reachablePeers ?? []) (pipe as Pipe).setAside();
+  expect(receipt.state()).toBe('lost');
 });
 
 test.for([true, false])('a rival gets a pair only if its peer is silent (answers: %s)', async (answers) => {

@@ -63,6 +63,7 @@ const KINDS: ReadonlyMap<MsgId, EventKind> = new Map<MsgId, EventKind>([
   ['HOOK-UP', 'alarm'],
   ['TLS-EXPIRES', 'alarm'],
   ['GW-STALLED', 'alarm'],
+  ['GW-NOTHING-TAKEN', 'alarm'],
   ['GW-MOVING', 'alarm'],
   ['STO-DAMAGED', 'alarm'],
   ['STO-ROWS', 'alarm'],

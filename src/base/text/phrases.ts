@@ -72,6 +72,7 @@ export const PHRASES = {
   queueUnclaimed: 'it holds messages, but its receiver is not configured',
   stalled: 'it is stalled: messages wait for it, and none has moved for 30 seconds or more',
   nothingTaken: 'its peer has taken nothing for 30 seconds or more: it hangs or is very slow',
+  peerSilent: 'the peer is silent: the machine of {peer} does not answer',
   queueFull: 'it is full: see {key}',
   noCertificate: 'contains no certificate',
   holdsNo: 'holds no {what}',

@@ -167,7 +167,7 @@ export class NngBridge implements BridgeInstance {
       enabled: options.enable,
       // denied: the peers are healthy, but their messages are not authorized.
       state: denied !== null && link.state() !== 'error' ? 'denied' : link.state(),
-      lastError: link.lastError() ?? deniedText(denied) ?? link.mistake.text,
+      lastError: link.lastError() ?? deniedText(denied) ?? link.silence ?? link.mistake.text,
       options,
       clientId: this.clientId,
       endpoints: link.endpoints(),

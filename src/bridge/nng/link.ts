@@ -60,6 +60,8 @@ export interface MqttWorkers {
 export interface PeerWatcher {
   peerUp(pipe: PipeView | null): void;
   peerDown(pipe: PipeView, reason: string | undefined): void;
+  /** The peer has fallen silent, or answers again. */
+  silenceChanged(pipe: PipeView): void;
 }
 
 /** The name of a bridge's queue. */
@@ -81,7 +83,7 @@ const REFUSALS = [
 export class SpLink {
   /** null until the driver is loaded, and after stop(). */
   socket: SpSocket | null = null;
-  /** Connected peers, oldest first, with the monotonic time of their greeting. */
+  /** Connected peers, silent ones included, oldest first, with the monotonic time of their greeting. */
   readonly peers = new Map<PipeView, number>();
   watcher: PeerWatcher | null = null;
   /** Peers that have gone, except those that the bridge closed when it stopped or changed its URLs. */
@@ -107,7 +109,7 @@ export class SpLink {
     this.disconnects = parts.metrics.cell(BRIDGE_METRICS.disconnects, this.labels);
     for (const reason of REFUSALS) parts.metrics.cell(BRIDGE_METRICS.refused, { ...this.labels, reason });
     parts.metrics.read(BRIDGE_METRICS.queueDropped, () => this.socket?.stats.dropped ?? 0, this.labels);
-    parts.metrics.read(BRIDGE_METRICS.peers, () => this.peers.size, this.labels);
+    parts.metrics.read(BRIDGE_METRICS.peers, () => this.present.length, this.labels);
     parts.metrics.read(BRIDGE_METRICS.queued, () => outboxBytes() + this.queuedBytes(), this.labels);
   }
 
@@ -143,6 +145,17 @@ export class SpLink {
     return this.socket === null || (this.peers.size === 0 && this.socket.knowsPeers);
   }
 
+  /** The peers that count: all but the silent ones. */
+  get present(): PipeView[] {
+    return [...this.peers.keys()].filter((pipe) => !pipe.silent);
+  }
+
+  /** A sentence for the status, if a peer is silent. */
+  get silence(): string | null {
+    const pipe = [...this.peers.keys()].find(({ silent }) => silent);
+    return pipe === undefined ? null : phrase('peerSilent', { peer: pipe.remote });
+  }
+
   async stop(deadlineMs: number): Promise<void> {
     this.stopped = true;
     this.triedAll?.();
@@ -155,9 +168,9 @@ export class SpLink {
     if (this.failure !== null) return 'error';
     const endpoints = this.socket?.endpoints() ?? [];
     if (endpoints.some((endpoint) => endpoint.mode === 'listen' && endpoint.state === 'retrying')) return 'error';
-    if (this.peers.size > 0) return 'connected';
+    if (this.present.length > 0) return 'connected';
     if (endpoints.some((endpoint) => endpoint.state === 'listening')) return 'listening';
-    if (endpoints.some((endpoint) => endpoint.state === 'retrying')) return 'retrying';
+    if (this.peers.size > 0 || endpoints.some((endpoint) => endpoint.state === 'retrying')) return 'retrying';
     return 'starting';
   }
 
@@ -175,6 +188,7 @@ export class SpLink {
     if (this.stopped) return;
     const socket = driver.open(protocolOf(options), spOptions(options));
     socket.onEvent((event) => this.happened(event));
+    socket.onSilence?.((pipe) => this.silenceChanged(pipe));
     this.socket = socket;
     prepare(socket);
     this.connect(options);
@@ -256,6 +270,14 @@ export class SpLink {
     this.triedAll?.();
   }
 
+  private silenceChanged(pipe: PipeView): void {
+    const { remote: peer, url, silent } = pipe;
+    this.parts.log('warn', silent ? 'NNG-SILENT' : 'NNG-ANSWERING', { ...this.labels, peer, url });
+    this.watcher?.silenceChanged(pipe);
+    this.parts.peersChanged?.();
+    this.stateChanged();
+  }
+
   private notePeerLimit({ remote: peer, url }: PipeView, bytes: number): void {
     const hint = phrase('peerLimit', { n: bytes });
     this.mistake.note(hint);
@@ -294,7 +316,7 @@ export class SpLink {
 
   private queuedBytes(): number {
     let bytes = 0;
-    for (const pipe of this.socket?.pipes() ?? []) bytes += pipe.queuedBytes;
+    for (const pipe of this.peers.keys()) bytes += pipe.queuedBytes;
     return bytes;
   }
 }

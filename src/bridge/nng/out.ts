@@ -143,7 +143,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
         reason: 'the peer closed with frames unread',
       });
     if (this.retained.end(pipe) && type === 'push') {
-      const heir = [...this.link.peers.keys()].find((other) => other !== pipe);
+      const heir = this.link.present.at(0) ?? [...this.link.peers.keys()].at(0);
       this.greeted = heir !== undefined;
       if (heir !== undefined) this.beginRetained(heir);
     }
@@ -155,6 +155,10 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     if (this.keeps || this.stopping) return;
     this.sender.dispatcher.retryNow(true);
     this.dropTransient('no-peer', SUCCESS);
+  }
+
+  silenceChanged(pipe: PipeView): void {
+    this.sender.silenceChanged(pipe);
   }
 
   change(options: SendingBridgeOptions): void {

@@ -91,9 +91,9 @@ export class FrameSender implements DispatchTarget {
     this.wakeUp = new WakeUp(parts.clock, () => this.dispatcher.pump());
   }
 
-  /** Whether a message sent now, past the queue, could be lost with a refusing peer or pass one that was. */
+  /** Whether a message sent now, past the queue, could be lost with its peer or pass one that was. */
   get holdsBack(): boolean {
-    return this.undecided || this.quietUntilMs > 0;
+    return this.undecided || this.quietUntilMs > 0 || this.socket?.reachablePeers?.length === 0;
   }
 
   attach(socket: SpSocket): void {
@@ -104,7 +104,7 @@ export class FrameSender implements DispatchTarget {
 
   peerUp(pipe: PipeView | null): void {
     const nowMs = this.parts.clock.mono();
-    const first = this.link.peers.size <= 1;
+    const first = this.link.present.length <= 1;
     if (first) {
       this.queue.online = true;
       this.quietUntilMs = pipe === null || pipe.url.startsWith('inproc:') ? 0 : nowMs + PROBATION_MS;
@@ -123,9 +123,15 @@ export class FrameSender implements DispatchTarget {
   }
 
   peerDown(): void {
-    if (this.link.away) this.queue.online = false;
+    if (this.link.present.length === 0) this.queue.online = false;
     this.undecided = true;
     this.look();
+  }
+
+  silenceChanged({ silent }: PipeView): void {
+    const { length } = this.link.present;
+    this.queue.online = length > 0;
+    if (!silent && length === 1) this.startReplay(true);
   }
 
   /** A new message has entered the queue. */

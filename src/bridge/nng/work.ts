@@ -163,7 +163,13 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
 
   peerDown(pipe: PipeView): void {
     this.workers.remove(pipe);
-    if (this.link.away) this.queue.online = false;
+    if (this.link.present.length === 0) this.queue.online = false;
+    this.readable();
+  }
+
+  silenceChanged(): void {
+    this.workers.dissolveLines();
+    this.queue.online = this.link.present.length > 0;
     this.readable();
   }
 

@@ -118,12 +118,12 @@ class Worker {
   }
 }
 
-function isAwake({ rest }: Worker): boolean {
-  return rest === 0;
+function isAwake({ rest, pipe }: Worker): boolean {
+  return rest === 0 && !pipe.silent;
 }
 
-function isReplying({ stalls }: Worker): boolean {
-  return stalls === 0;
+function isReplying({ stalls, pipe }: Worker): boolean {
+  return stalls === 0 && !pipe.silent;
 }
 
 export class WorkerPool {
@@ -254,7 +254,7 @@ export class WorkerPool {
   }
 
   /** The waiting jobs may belong to other workers now. */
-  private dissolveLines(): void {
+  dissolveLines(): void {
     const jobs = this.workers.flatMap(({ line }) => line.takeAll());
     if (jobs.length > 0) this.dispatcher.lost(jobs);
   }

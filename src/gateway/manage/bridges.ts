@@ -232,7 +232,7 @@ export class BridgesControl implements BridgeControl {
       name,
       enabled,
       state,
-      lastError,
+      lastError: lastError ?? this.stalls.warningOf(status),
       config: config as JsonObject,
       document: documentOf(type, config) as JsonObject,
       status: snakeKeys({ ...rest, ...this.stalls.progressOf(status), effectiveClientid: clientId }) as JsonObject,

@@ -1,7 +1,7 @@
 // Fan-out sending for pub0, bus0 and surveys: one copy per peer. Used by pub.ts, bus.ts and surveyor.ts. Without peers
 // the message is discarded. Source: sp-pubsub and sp-bus of the nanomsg RFCs.
 import type { SharedBytes } from '../../base/bytes/shared-bytes.ts';
-import { type Host, type Receipt, type SpPeer, UNLABELLED } from '../pattern.ts';
+import { type Host, preferredPeers, type Receipt, type SpPeer, UNLABELLED } from '../pattern.ts';
 
 export class Fanout {
   readonly plain: boolean;
@@ -45,7 +45,7 @@ export class Fanout {
   }
 
   receipt(): Receipt {
-    return receiptOf(this.host.peers);
+    return receiptOf(preferredPeers(this.host));
   }
 }
 

@@ -2,7 +2,7 @@
 // whose system buffers are full is passed over, so a stuck peer holds only what fits in those. Without `block`, a
 // message may also wait in the shortest queue or evict an older one. Source: the nanomsg RFCs sp-pipeline, sp-pair.
 import type { SharedBytes } from '../../base/bytes/shared-bytes.ts';
-import { type Host, type Receipt, type SpPeer, UNLABELLED } from '../pattern.ts';
+import { type Host, preferredPeers, type Receipt, type SpPeer, UNLABELLED } from '../pattern.ts';
 import { receiptOf } from './fanout.ts';
 
 export class Rotation {
@@ -32,7 +32,7 @@ export class Rotation {
     if (peer !== null) {
       this.last = peer;
       peer.send(head, body, start, end, shared, label);
-      if (host.peers.length > 1) peer.writeSingly();
+      if (host.reachablePeers.length > 1) peer.writeSingly();
       stats.messagesSent++;
       stats.bytesSent += bytes;
       return true;
@@ -60,7 +60,7 @@ export class Rotation {
   }
 
   private isReady(peer: SpPeer, bytes: number): boolean {
-    return peer.takes(bytes) && (this.host.peers.length === 1 || peer.keepsUp);
+    return peer.takes(bytes) && (this.host.reachablePeers.length === 1 || peer.keepsUp);
   }
 
   private nextReady(bytes: number): SpPeer | null {
@@ -75,7 +75,7 @@ export class Rotation {
 
   /** The peer with the shortest queue. */
   private leastBehind(): SpPeer | null {
-    const { peers } = this.host;
+    const peers = preferredPeers(this.host);
     let best: SpPeer | null = null;
     for (let i = 0; i < peers.length; i++)
       if (best === null || peers[i].queuedBytes < best.queuedBytes) best = peers[i];

@@ -4,12 +4,15 @@ import { createServer as createHttpServer } from 'node:http';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { Worker } from 'node:worker_threads';
 import { expect, onTestFinished, vi } from 'vitest';
+import { runCli } from '../../../src/cli/cli.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { testGateway } from '../../harness/gateway.ts';
+import { fakeIo } from '../../harness/io.ts';
 import { HELLO } from '../../harness/raw-sp.ts';
 import { Site } from '../site.ts';
 
 export const PATIENT = { timeout: 60_000, interval: 5 };
+const BASE = 'listeners.tcp.bind = "127.0.0.1:0", persistence.enable = false, http_server.port = 0';
 const MODEL = 'bridges.nng.req.b { enable = true, req_url = "ipc://{dir}/b"';
 export const WORK = `${MODEL}, work = [{ local_topic = "s/#" }] }`;
 
@@ -27,16 +30,28 @@ export class StallRig {
       const ticking = setInterval(() => this.clock.advance(100), 5);
       await this.site.remove().finally(() => clearInterval(ticking));
     });
-    return this.site.start(
-      `listeners.tcp.bind = "127.0.0.1:0", persistence.enable = false, http_server.port = 0\n${conf}`,
-    );
+    return this.site.start(`${BASE}\n${conf}`);
+  }
+
+  reload(conf: string): Promise<unknown> {
+    return this.site.reload(`${BASE}\n${conf}`);
+  }
+
+  /** The exit code, and what it prints. */
+  async ctl(words: string): Promise<string> {
+    const io = fakeIo();
+    return `${await runCli(['ctl', '--url', this.http, ...words.split(' ')], io)} ${io.stdout.text()}${io.stderr.text()}`;
   }
 
   publish(count: number, bytes = 10): void {
+    this.send('s/alarm', '\0'.repeat(bytes), 1, count);
+  }
+
+  send(topic: string, text: string, qos: 0 | 1, count = 1): void {
     const { broker, turn } = this.site.gateway;
     const client = broker.attach({ clientId: 'c', username: null, kind: 'api', bridge: null, trusted: true });
     turn.enter();
-    for (let i = 0; i < count; i++) client.publish('s/alarm', Buffer.alloc(bytes), 0, bytes, 1, true);
+    for (let i = 0; i < count; i++) client.publish(topic, Buffer.from(text), 0, text.length, qos, true);
     turn.leave();
     client.close();
   }

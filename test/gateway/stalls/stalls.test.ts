@@ -6,14 +6,12 @@ import { networkInterfaces } from 'node:os';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { parse } from 'yaml';
 import { PHRASES } from '../../../src/base/text/phrases.ts';
-import { runCli } from '../../../src/cli/cli.ts';
 import { UplinkTimeout } from '../../../src/gateway/features/stalls/uplink.ts';
 import type { QueueTotals } from '../../../src/queue/queue.ts';
 import { formatHostPort } from '../../../src/transport/address.ts';
 import { SocketPeerState } from '../../../src/transport/peer/state.ts';
 import { descriptorOf } from '../../../src/transport/socket.ts';
 import { testGateway } from '../../harness/gateway.ts';
-import { fakeIo } from '../../harness/io.ts';
 import { HELLO } from '../../harness/raw-sp.ts';
 import { needs } from '../../harness/system.ts';
 import { CASES, PATIENT, StallRig, WORK } from './cases.ts';
@@ -23,11 +21,6 @@ const SLOW = { timeout: 120_000 };
 const COMPOSE = parse(readFileSync(new URL('../../../etc/docker/compose.site.yaml', import.meta.url), 'utf8'));
 /** What follows "CMD tidegate ctl -c FILE". */
 const CONTAINER_CHECK: string = COMPOSE.services.tidegate.healthcheck.test.slice(5).join(' ');
-
-async function ctl({ http }: StallRig, words: string): Promise<string> {
-  const io = fakeIo();
-  return `${await runCli(['ctl', '--url', http, ...words.split(' ')], io)} ${io.stdout.text()}${io.stderr.text()}`;
-}
 
 function logged({ site }: StallRig): string[] {
   return site.logged.flatMap(({ id, fields }) => (/^GW-(STALLED|MOVING)/.test(id) ? `${id} ${fields?.part}` : []));
@@ -42,15 +35,15 @@ test.for(CASES)('$name is reported and then cleared', SLOW, async ({ name, part,
   expect([metric(), logged(rig)]).toEqual([0, []]);
   await rig.pass(10);
   expect([metric(), logged(rig)]).toEqual([1, [`GW-STALLED ${part}`]]);
-  expect(await ctl(rig, 'status')).toContain(`${part}: it is stalled`);
-  expect(await ctl(rig, 'wait --timeout 0 --for 0')).toMatch(/^1 .*it is stalled/);
-  if (part.startsWith('bridges')) expect(await ctl(rig, 'bridges')).toMatch(/OLDEST.*\n.* stalled .* \d+ ?[sm]/);
-  expect(await ctl(rig, CONTAINER_CHECK)).toMatch(/^0 /);
+  expect(await rig.ctl('status')).toContain(`${part}: it is stalled`);
+  expect(await rig.ctl('wait --timeout 0 --for 0')).toMatch(/^1 .*it is stalled/);
+  if (part.startsWith('bridges')) expect(await rig.ctl('bridges')).toMatch(/OLDEST.*\n.* stalled .* \d+ ?[sm]/);
+  expect(await rig.ctl(CONTAINER_CHECK)).toMatch(/^0 /);
   for (const path of ['healthz', 'readyz']) expect((await fetch(`${rig.http}/${path}`)).status).toBe(200);
   await mend();
   await expect.poll(() => rig.pass(1).then(() => rig.site.gateway.faults()), PATIENT).toEqual([]);
   expect([metric(), logged(rig).at(-1)]).toEqual([0, `GW-MOVING ${part}`]);
-  expect(await ctl(rig, 'wait --timeout 0 --for 0')).toBe('0 healthy\n');
+  expect(await rig.ctl('wait --timeout 0 --for 0')).toBe('0 healthy\n');
 });
 
 describe('no stall is reported for', SLOW, () => {
@@ -129,7 +122,7 @@ describe('a process that works slowly through its spool', SLOW, () => {
     onTestFinished(() => asking.mockRestore());
     const rig = new StallRig();
     await slowPeer(rig, { path: `${rig.site.folder}/b` });
-    await rig.pass(100);
+    await rig.pass(400);
     expect(rig.site.gateway.faults()).toEqual([{ part: 'bridges.nng.push.b', problem: PHRASES.nothingTaken }]);
   });
 });

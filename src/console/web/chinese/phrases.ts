@@ -68,6 +68,7 @@ export const CHINESE_PHRASES: Readonly<Record<PhraseId, string>> = {
   queueUnclaimed: '队列中有消息，但配置中没有它的接收方',
   stalled: '已停滞：有消息在等待，但至少 30 秒没有任何进展',
   nothingTaken: '对端至少 30 秒没有取走任何消息：它已挂起或处理极慢',
+  peerSilent: '对端静默：{peer} 所在的机器没有应答',
   queueFull: '队列已满：请查看 {key}',
   noCertificate: '其中没有证书',
   holdsNo: '其中没有{what}',

@@ -1,6 +1,7 @@
 // The one rule for a stall: something waits for a part, and nothing has moved for half a minute, or for the part's own
 // timeout if that is longer. It only reads counters (samples.ts), so it costs a message nothing, and it sees a part
-// that does not know that it is stuck. It reports, and changes nothing.
+// that does not know that it is stuck. It reports, and changes nothing. The table in
+// docs/guides/monitoring.md says what it must report.
 import type { Timer } from '../../../base/clock.ts';
 import { PHRASES } from '../../../base/text/phrases.ts';
 import type { BridgeStatus } from '../../../bridge/bridge.ts';
@@ -9,6 +10,8 @@ import type { Common, Degradation, Part, Prepared } from '../../lifecycle.ts';
 import { type ProgressSample, ProgressSampler, partOf, type SampledParts } from './samples.ts';
 
 const STALL_MS = 30_000;
+/** A receiver whose reading is hidden shows progress only once it has emptied a buffer, so it gets longer. */
+const HIDDEN_STALL_MS = 300_000;
 const LOOK_MS = 1000;
 
 const STALLED = {
@@ -42,6 +45,8 @@ export class StallsPart implements Part {
   private lanes = new Map<string, Standstill>();
   /** For every part that is watched. */
   private stalled = new Map<string, boolean>();
+  /** The parts whose standstill is in the log, as a stall or as a warning. */
+  private logged = new Set<string>();
   private timer: Timer | null = null;
 
   constructor(parts: StallParts) {
@@ -63,6 +68,7 @@ export class StallsPart implements Part {
     this.timer = null;
     for (const part of this.stalled.keys()) this.parts.metrics.drop({ component: part });
     this.stalled.clear();
+    this.logged.clear();
     this.lanes.clear();
   }
 
@@ -77,6 +83,11 @@ export class StallsPart implements Part {
     return isCertain ? PHRASES.stalled : PHRASES.nothingTaken;
   }
 
+  warningOf(bridge: BridgeStatus): string | null {
+    const part = partOf(bridge);
+    return [...this.lanes.values()].some((lane) => lane.part === part && isSuspect(lane)) ? PHRASES.nothingTaken : null;
+  }
+
   progressOf(bridge: BridgeStatus): BridgeProgress {
     const [part, queue] = [partOf(bridge), this.sampler.queueOf(bridge)];
     let ageMs = queue === null ? 0 : oldestAgeMs(queue, this.parts.clock);
@@ -87,29 +98,38 @@ export class StallsPart implements Part {
 
   private look(elapsedMs: number): void {
     const { log, metrics } = this.parts;
-    const { lanes, stalled } = this;
+    const { lanes, stalled, logged } = this;
     this.lanes = new Map();
     this.stalled = new Map();
+    this.logged = new Set();
     for (const sample of this.sampler.samples()) {
       const { part, lane, isWaiting, moved } = sample;
       const last = lanes.get(`${part} ${lane}`);
       const isStill = isWaiting && last?.isWaiting === true && moved === last.moved;
       // A new connection may bring a longer timeout, but only progress ends a stall.
-      const timeoutMs = isStill && isStall(last) ? 0 : sample.timeoutMs;
+      const timeoutMs = isStill && isStall(last) ? 0 : sample.isHidden ? HIDDEN_STALL_MS : sample.timeoutMs;
       const now = { ...sample, timeoutMs, stillMs: isStill ? last.stillMs + elapsedMs : 0 };
       this.lanes.set(`${part} ${lane}`, now);
       if (this.stalled.get(part) === true) continue;
       this.stalled.set(part, isStall(now));
-      if (isStall(now) && !stalled.get(part))
-        log('warn', 'GW-STALLED', { part, at: lane, seconds: now.stillMs / 1000 });
+      if (!isStall(now) && !isSuspect(now)) continue;
+      const isNews = isStall(now) ? !stalled.get(part) : !logged.has(part) && !this.logged.has(part);
+      const id = isStall(now) ? 'GW-STALLED' : 'GW-NOTHING-TAKEN';
+      if (isNews) log('warn', id, { part, at: lane, seconds: now.stillMs / 1000 });
+      this.logged.add(part);
     }
     for (const part of this.stalled.keys())
       if (!stalled.has(part)) metrics.read(STALLED, () => Number(this.stalled.get(part)), { component: part });
     for (const [part, was] of stalled) {
-      if (was && !this.stalled.get(part)) log('warn', 'GW-MOVING', { part });
+      const hasEnded = was ? !this.stalled.get(part) : logged.has(part) && !this.logged.has(part);
+      if (hasEnded) log('warn', 'GW-MOVING', { part });
       if (!this.stalled.has(part)) metrics.drop({ component: part });
     }
   }
+}
+
+function isSuspect({ stillMs, isHidden }: Standstill): boolean {
+  return isHidden === true && stillMs >= STALL_MS;
 }
 
 function isStall({ stillMs, timeoutMs }: Standstill): boolean {

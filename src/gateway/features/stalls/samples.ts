@@ -78,11 +78,14 @@ export class ProgressSampler {
         timeoutMs: Math.max(0, ...requests.map(({ timeoutMs }) => timeoutMs)),
       };
     } else {
-      const lanes = peers.map((peer) => ofPeer(part, peer));
+      const reachable = peers.filter((peer) => peer.reachable !== false);
+      const lanes = reachable.map((peer) => ofPeer(part, peer));
       // The nanomsg library does not show its peers.
       const isHidden = ('driver' in options && options.driver === 'nanomsg') || lanes.some((lane) => lane.isHidden);
       const moved = lanes.reduce((sum, lane) => sum + lane.moved, queued.moved);
-      yield { ...queued, moved, isHidden };
+      // A spool keeps what it has sent until the peer has it, but frames in a socket wait for nothing of ours.
+      const isAllSent = queue?.length === 0 && reachable.some(({ unreadBytes }) => unreadBytes !== 0);
+      yield { ...queued, isWaiting: queued.isWaiting && !isAllSent, moved, isHidden };
       yield* lanes;
     }
   }

@@ -1,0 +1,202 @@
+// The table of "degraded" in docs/guides/monitoring.md, over every kind of NNG bridge, and what a silent peer costs.
+// The peers' machines are simulated. stalls.test.ts has the first row, and test/search/places has real lines.
+import { describe, expect, test } from 'vitest';
+import { PHRASES } from '../../../src/base/text/phrases.ts';
+import { placePeers } from '../../harness/placed-connection.ts';
+import { HELLO } from '../../harness/raw-sp.ts';
+import { StallRig } from './cases.ts';
+
+const OUT = 'forwards = [{ local_topic = "s/#", qos = 1, frame = payload }]';
+const IN = 'subscription = [{ local_topic = in, frame = payload }]';
+const KINDS = {
+  pub: [HELLO.sub, OUT],
+  push: [HELLO.pull, OUT],
+  pair: ['0053500000100000', OUT],
+  req: [HELLO.rep, 'work = [{ local_topic = "s/#", frame = payload }]'],
+  sub: [HELLO.pub, IN],
+  pull: [HELLO.push, IN],
+  rep: [HELLO.req, 'topics = ["s/#"]'],
+} as const;
+type Kind = keyof typeof KINDS;
+const SENDING = ['pub', 'push', 'pair'] as const;
+const SPOOL = 'spool = 8MB, overflow = drop_oldest';
+
+const upTo = (count: number): number[] => [...Array(count).keys()];
+
+class PlacedPeer {
+  answers = true;
+  reads = true;
+  text = '';
+  /** The writes that the gateway's kernel holds. */
+  readonly underway: (() => void)[] = [];
+
+  get got(): number[] {
+    return [...this.text.matchAll(/<n(\d+)>/g)].map((match) => Number(match[1]));
+  }
+
+  catchUp(): void {
+    this.answers = true;
+    for (const arrive of this.underway.splice(0)) arrive();
+  }
+}
+
+/** @param address of the peers; "" stands for a Unix socket */
+async function bridgeOf(kind: Kind, more = '', address = '10.0.0.2') {
+  const rig = new StallRig();
+  const peers: PlacedPeer[] = [];
+  await rig.start('');
+  const { gateway, logged } = rig.site;
+  placePeers(gateway.network, 'b', () => {
+    const peer = peers[peers.length - 1];
+    const carry = (arrive: () => void) => (peer.answers && peer.reads ? arrive() : peer.underway.push(arrive));
+    return { address, carry, answers: () => peer.answers, bufferBytes: 50_000 };
+  });
+  await rig.reload(`bridges.nng.${kind}.b { enable = true, ${kind}_url = "inproc://b", ${KINDS[kind][1]}, ${more} }`);
+  let sent = 0;
+  return {
+    rig,
+    async join(): Promise<PlacedPeer> {
+      const peer = peers[peers.push(new PlacedPeer()) - 1];
+      const connection = gateway.network.dial('b');
+      connection.onData((bytes) => {
+        // A request is its own reply.
+        if (kind === 'req' && peer.text !== '') connection.write(Buffer.from(bytes), () => {});
+        peer.text += bytes.toString('latin1');
+      });
+      connection.write(Buffer.from(KINDS[kind][0], 'hex'), () => {});
+      await rig.pass(3);
+      return peer;
+    },
+    publish(count: number, qos: 0 | 1 = 1, bytes = 10): void {
+      for (const end = sent + count; sent < end; sent++) rig.send(`s/${sent % 8}`, `<n${sent}>`.padEnd(bytes), qos);
+    },
+    told: () =>
+      logged.flatMap(({ id }) => /^(?:GW|NNG)-(STALLED|MOVING|NOTHING-TAKEN|SILENT|ANSWERING)$/.exec(id)?.[1] ?? []),
+    problems: () => gateway.faults().map(({ problem }) => problem),
+    peerCount: () => gateway.metrics.value('tidegate_bridge_peers', { bridge: 'b', type: kind }),
+  };
+}
+
+describe.for([...SENDING, 'req'] as const)('messages that wait in the queue of %s are stalled after 30 s', (kind) => {
+  test.for(['no peer', 'a silent peer'])('with %s', async (peer) => {
+    const { rig, join, publish, problems } = await bridgeOf(kind, kind === 'req' ? '' : SPOOL);
+    if (peer !== 'no peer') (await join()).answers = false;
+    publish(3);
+    await rig.pass(29);
+    expect(problems()).toEqual([]);
+    await rig.pass(5);
+    expect(problems()).toEqual([PHRASES.stalled]);
+    expect(await rig.ctl('bridges')).toContain(' stalled ');
+    expect(await rig.ctl('queue list')).toContain('offline');
+  });
+});
+
+describe.for(Object.keys(KINDS) as Kind[])('an idle peer of %s', (kind) => {
+  test('is shown as silent and not counted, until it answers again', async () => {
+    const { rig, join, told, problems, peerCount } = await bridgeOf(kind);
+    const peer = await join();
+    peer.answers = false;
+    await rig.pass(21);
+    expect([told(), peerCount(), rig.site.gateway.bridges.list()[0].peers]).toEqual([['SILENT'], 0, []]);
+    await rig.pass(400);
+    expect(await rig.ctl('bridges')).toMatch(/listening .*the peer is silent/);
+    expect(problems()).toEqual([]);
+    peer.catchUp();
+    await rig.pass(1);
+    expect([told(), peerCount()]).toEqual([['SILENT', 'ANSWERING'], 1]);
+    expect(await rig.ctl('bridges')).not.toContain('silent');
+  });
+
+  test('does not flap on a lossy line', async () => {
+    const { rig, join, told, peerCount } = await bridgeOf(kind);
+    const peer = await join();
+    for (let second = 0; second < 60; second++) {
+      peer.answers = second % 14 === 0;
+      await rig.pass(1);
+      expect([told(), peerCount()]).toEqual([[], 1]);
+    }
+  });
+});
+
+describe.for([0, 1] as const)('at QoS %i', (qos) => {
+  test.for([
+    ['pub', ''],
+    ['pub', SPOOL],
+    ['push', 'overflow = drop_oldest'],
+    ['push', 'overflow = block'],
+    ['push', SPOOL],
+    ['req', ''],
+    ['req', 'affinity = topic'],
+  ] as const)('a laptop that leaves %s (%s) costs the other peer nothing', async ([kind, more]) => {
+    const { rig, join, publish, told, problems } = await bridgeOf(kind, more);
+    const [laptop, other] = [await join(), await join()];
+    laptop.answers = false;
+    await rig.pass(5);
+    publish(200, qos, 2000);
+    await rig.pass(45);
+    expect(other.got.sort((a, b) => a - b)).toEqual(upTo(200));
+    await rig.pass(310);
+    expect([told(), problems(), laptop.underway]).toEqual([['SILENT'], [], []]);
+  });
+
+  test.for(SENDING)('the spool of %s keeps readings for the successor of a silent peer', async (kind) => {
+    const { rig, join, publish } = await bridgeOf(kind, SPOOL);
+    (await join()).answers = false;
+    await rig.pass(30);
+    publish(100, qos);
+    // The first attempt of a rival only ends the old pair.
+    if (kind === 'pair') await join();
+    const successor = await join();
+    await rig.pass(10);
+    expect(successor.got).toEqual(upTo(100));
+  });
+
+  describe.for([SPOOL, 'overflow = drop_oldest', 'overflow = block'])('with %s', (more) => {
+    test.for(SENDING)('the peer of %s gets what was published during an outage, in order', async (kind) => {
+      const { rig, join, publish } = await bridgeOf(kind, more);
+      const peer = await join();
+      peer.answers = false;
+      for (let i = 0; i < 4; i++) {
+        publish(25, qos);
+        await rig.pass(10);
+      }
+      peer.catchUp();
+      await rig.pass(10);
+      expect(peer.got).toEqual(upTo(100));
+    });
+  });
+});
+
+describe.for(SENDING)('the peer of %s', (kind) => {
+  test.for(['', '10.0.0.2'])('at "%s" may read every 45 s if all frames fit into its socket', async (address) => {
+    const { rig, join, publish, told } = await bridgeOf(kind, SPOOL, address);
+    const peer = await join();
+    peer.reads = false;
+    for (let i = 0; i < 2; i++) {
+      publish(500);
+      await rig.pass(45);
+      peer.catchUp();
+    }
+    await rig.pass(1);
+    expect([told(), peer.got]).toEqual([[], upTo(1000)]);
+  });
+
+  test.for(['', SPOOL])('whose reading is hidden gets a warning after 30 s, and 5 minutes (%s)', async (more) => {
+    const { rig, join, publish, told, problems } = await bridgeOf(kind, more);
+    const peer = await join();
+    peer.reads = false;
+    publish(100, 1, 30_000);
+    await rig.pass(29);
+    expect(told()).toEqual([]);
+    await rig.pass(5);
+    expect(await rig.ctl('bridges')).toMatch(/connected .*has taken nothing/);
+    peer.catchUp();
+    await rig.pass(299);
+    expect([told(), problems()]).toEqual([['NOTHING-TAKEN', 'MOVING', 'NOTHING-TAKEN'], []]);
+    await rig.pass(10);
+    expect([told().slice(3), problems()]).toEqual([['STALLED'], [PHRASES.nothingTaken]]);
+    peer.catchUp();
+    await rig.pass(3);
+    expect([told().slice(4), problems()]).toEqual([['MOVING'], []]);
+  });
+});
