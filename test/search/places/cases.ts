@@ -9,8 +9,15 @@ const VALUES = {
   place: ['ipc', 'loopback', 'container', 'machine'],
   /** `answering` is behind too. `hung` is frozen until after the event. */
   manner: ['quick', 'behind', 'answering', 'hung'],
-  event: ['stop', 'reload', 'kill', 'outage', 'outage and restart', 'outage and reload', 'outage and kill'],
+  /** `close`: the process closes its socket, ends, and is started again. */
+  event: ['stop', 'reload', 'kill', 'close', 'outage', 'outage and restart', 'outage and reload', 'outage and kill'],
   lacks: ['nothing', 'koffi', 'sock_diag'],
+  qos: [1, 0],
+  /** The second peer is quick, and on the gateway's machine. */
+  peers: ['one peer', 'two peers'],
+  /** The link that an outage takes down. */
+  link: ['far link', 'own link'],
+  library: ['libnng', 'tidegate/nng'],
 } as const;
 
 type Cell = { readonly [Name in keyof typeof VALUES]: (typeof VALUES)[Name][number] };
@@ -24,18 +31,35 @@ export interface PlaceCase extends Omit<Cell, 'event'> {
   /** The connection is idle for this long before the outage, and during it. */
   readonly idleMs?: number;
   readonly outageMs?: number;
+  /** The outage has lasted this long when the readings come. */
+  readonly offMs?: number;
+  /** The process ends during the outage, and a new one starts after it. */
+  readonly losesPower?: true;
+  /** The bridge has `drop_oldest` in place of `block`, with or without its spool. */
+  readonly drops?: 'with spool' | 'without spool';
+  /** The line loses packets, and the readings come one by one. */
+  readonly isLossy?: true;
+  /** What the gateway reports at the end of the wait or the outage; by default, nothing. */
+  readonly reports?: readonly PlaceReport[];
   /** mosquitto_sub has no stored session, so it must get everything before the stop ends. */
   readonly isClean?: true;
   /** The peer of a pair finishes within the time of a stop, so all of its answers must arrive too. */
   readonly keepsAnswers?: true;
 }
 
-export type Broken = 'loss' | 'order' | 'last value' | 'progress' | 'answers' | 'report';
+/** As in the table of docs/guides/monitoring.md. */
+export type PlaceReport = 'silent' | 'warning' | 'stalled' | 'degraded';
 
-function isPossible({ kind, dials, place, manner, event }: Cell): boolean {
+export type Broken = 'loss' | 'order' | 'repeats' | 'last value' | 'progress' | 'answers' | 'report';
+
+function isPossible({ kind, dials, place, manner, event, qos, peers, link, library }: Cell): boolean {
+  if (link === 'own link' && !event.startsWith('outage')) return false;
+  if (peers === 'two peers' && !['pub', 'push', 'work'].includes(kind)) return false;
+  if (event === 'close' && (library === 'libnng' || manner === 'hung')) return false;
+  if (kind === 'pull' && (qos === 0 || event === 'close')) return false;
   if (event.startsWith('outage') && place !== 'machine') return false;
   if (manner === 'answering' && kind !== 'pair' && kind !== 'work') return false;
-  return kind !== 'mqtt' || dials === 'peer';
+  return kind !== 'mqtt' || (dials === 'peer' && library === 'libnng');
 }
 
 export const ALL_CELLS = (
@@ -49,10 +73,12 @@ export const ALL_CELLS = (
 export function allPairs(random: Random): Cell[] {
   const pairsOf = (cell: Cell): string[] =>
     Object.values(cell).flatMap((first, i, all) => all.slice(i + 1).map((second) => `${first}, ${second}`));
-  const open = new Set(ALL_CELLS.flatMap(pairsOf));
+  let lacking = ALL_CELLS.map(pairsOf);
+  const open = new Set(lacking.flat());
   const chosen: Cell[] = [];
   while (open.size > 0) {
-    const gains = ALL_CELLS.map((cell) => pairsOf(cell).filter((pair) => open.has(pair)).length);
+    lacking = lacking.map((pairs) => pairs.filter((pair) => open.has(pair)));
+    const gains = lacking.map(({ length }) => length);
     const most = Math.max(...gains);
     const cell = random.pick(ALL_CELLS.filter((_, i) => gains[i] === most));
     for (const pair of pairsOf(cell)) open.delete(pair);
@@ -61,22 +87,74 @@ export function allPairs(random: Random): Cell[] {
   return chosen;
 }
 
-const USUAL = { dials: 'peer', manner: 'quick', event: 'stop', lacks: 'nothing' } as const;
+const USUAL = {
+  dials: 'peer',
+  manner: 'quick',
+  event: 'stop',
+  lacks: 'nothing',
+  qos: 1,
+  peers: 'one peer',
+  link: 'far link',
+  library: 'libnng',
+} as const;
 const ANSWERING = { ...USUAL, kind: 'pair', dials: 'gateway', manner: 'answering' } as const;
-const IDLE = { ...USUAL, place: 'machine', event: 'outage', idleMs: 55_000, outageMs: 25_000 } as const;
-const HUNG = { ...USUAL, kind: 'push', manner: 'hung', event: 'wait', count: 1500, bytes: 400 } as const;
+const OUTAGE = { ...USUAL, place: 'machine', event: 'outage' } as const;
+const SILENT = { ...OUTAGE, reports: ['silent'] } as const;
+const LAPTOP = { ...SILENT, kind: 'pub', peers: 'two peers', count: 1500, bytes: 400, outageMs: 40_000 } as const;
+const IDLE = { ...OUTAGE, idleMs: 55_000, outageMs: 25_000 } as const;
+const HUNG = {
+  ...USUAL,
+  kind: 'push',
+  manner: 'hung',
+  event: 'wait',
+  count: 1500,
+  bytes: 400,
+  reports: ['stalled', 'degraded'],
+} as const;
+const NODE = { ...USUAL, library: 'tidegate/nng', place: 'ipc', manner: 'behind', event: 'close' } as const;
 
 /** Cases that need a certain size or time, the longest first. */
 export const SIZED_CASES: readonly PlaceCase[] = [
+  { ...SILENT, kind: 'pub', link: 'own link', drops: 'without spool', offMs: 150_000, count: 1 },
+  {
+    ...SILENT,
+    kind: 'push',
+    peers: 'two peers',
+    drops: 'without spool',
+    offMs: 100_000,
+    count: 2000,
+    losesPower: true,
+  },
+  {
+    ...SILENT,
+    kind: 'push',
+    dials: 'gateway',
+    peers: 'two peers',
+    drops: 'without spool',
+    offMs: 100_000,
+    count: 2000,
+    losesPower: true,
+    reports: [],
+  },
   { ...IDLE, kind: 'pub' },
   { ...IDLE, kind: 'work', lacks: 'koffi' },
-  { ...IDLE, kind: 'pair', dials: 'gateway', idleMs: 1000, outageMs: 75_000 },
+  { ...IDLE, kind: 'pair', dials: 'gateway', idleMs: 1000, outageMs: 75_000, reports: ['silent', 'degraded'] },
+  LAPTOP,
+  { ...LAPTOP, dials: 'gateway', qos: 0, drops: 'without spool' },
+  { ...OUTAGE, kind: 'push', outageMs: 36_000, reports: ['silent', 'stalled', 'degraded'] },
+  { ...SILENT, kind: 'pair', qos: 0, drops: 'with spool', offMs: 30_000, losesPower: true },
+  { ...SILENT, kind: 'pair', qos: 0, drops: 'without spool', offMs: 30_000, link: 'own link' },
+  { ...USUAL, kind: 'pub', place: 'machine', event: 'wait', isLossy: true, drops: 'without spool' },
+  { ...USUAL, kind: 'pair', place: 'machine', event: 'wait', isLossy: true },
+  { ...HUNG, kind: 'pair', place: 'ipc', count: 100, bytes: 20, reports: [] },
   { ...HUNG, place: 'container' },
   { ...HUNG, place: 'ipc', lacks: 'sock_diag' },
-  { ...HUNG, place: 'ipc', lacks: 'koffi' },
-  { ...HUNG, place: 'machine', bytes: 4000 },
-  { ...HUNG, place: 'container', manner: 'behind', workMs: 1500 },
-  { ...IDLE, kind: 'pair', idleMs: 1000 },
+  { ...HUNG, place: 'ipc', lacks: 'koffi', reports: ['warning'] },
+  { ...HUNG, place: 'machine', bytes: 4000, reports: ['warning'] },
+  { ...HUNG, place: 'container', manner: 'behind', workMs: 1500, reports: [] },
+  { ...IDLE, kind: 'pair', idleMs: 1000, outageMs: 30_000, reports: ['silent'] },
+  { ...NODE, kind: 'work', count: 400 },
+  { ...NODE, kind: 'push', count: 300, bytes: 1000, workMs: 10 },
   { ...ANSWERING, place: 'ipc', count: 400 },
   { ...ANSWERING, place: 'loopback', count: 400 },
   { ...ANSWERING, place: 'loopback', count: 400, lacks: 'koffi' },
@@ -90,13 +168,44 @@ export const SIZED_CASES: readonly PlaceCase[] = [
   { ...USUAL, kind: 'work', dials: 'gateway', place: 'machine', event: 'outage and reload' },
 ];
 
-export function nameOf({ kind, dials, place, manner, event, lacks, ...sizes }: PlaceCase): string {
+export function nameOf({
+  kind,
+  dials,
+  place,
+  manner,
+  event,
+  lacks,
+  qos,
+  peers,
+  link,
+  library,
+  reports: _,
+  ...sizes
+}: PlaceCase): string {
   const more = Object.entries(sizes).map(([name, value]) => `${name} ${value}`);
-  return [kind, `${dials} dials`, place, manner, event, `lacks ${lacks}`, ...more].join(', ');
+  return [
+    kind,
+    `${dials} dials`,
+    place,
+    manner,
+    event,
+    `lacks ${lacks}`,
+    `QoS ${qos}`,
+    peers,
+    link,
+    library,
+    ...more,
+  ].join(', ');
+}
+
+export function excused(one: PlaceCase): Broken[] {
+  // QoS 0 may be dropped if its connection ends [exception 2].
+  const mayDrop = one.qos === 0 && !['outage', 'wait'].includes(one.event);
+  return mayDrop ? ['loss', ...excusedByPlace(one)] : excusedByPlace(one);
 }
 
 /** What may break where the gateway cannot see a peer read [exception 17], or reset at a kill [exception 18]. */
-export function excused({ kind, dials, place, manner, event, lacks }: PlaceCase): Broken[] {
+function excusedByPlace({ kind, dials, place, manner, event, lacks }: PlaceCase): Broken[] {
   const isHidden = place === 'machine' || (lacks === 'koffi' && place !== 'loopback');
   const isLeftBehind =
     manner === 'hung' ? !['outage', 'wait'].includes(event) : event.endsWith('kill') && manner !== 'quick';

@@ -23,17 +23,25 @@ export class Hosts {
       'link set lo up',
       `link add near type veth peer name far netns ${this.children[1].pid}`,
       `address add ${NEAR}/24 dev near`,
-      'link set near up',
     );
     await this.plugIn();
   }
 
-  plugIn(): Promise<unknown> {
-    return ip(this.far, `address replace ${FAR}/24 dev far`, 'link set far up');
+  async plugIn(): Promise<void> {
+    await ip(this.near, 'link set near up');
+    await ip(this.far, `address replace ${FAR}/24 dev far`, 'link set far up');
   }
 
-  unplug(): Promise<unknown> {
-    return ip(this.far, 'address flush dev far');
+  /** Without its own link, the near host has no route, so its packets do not even leave. */
+  unplug(link: 'far link' | 'own link'): Promise<unknown> {
+    return link === 'own link' ? ip(this.near, 'link set near down') : ip(this.far, 'address flush dev far');
+  }
+
+  /** The far host loses two packets in a row out of every seven, which is enough to look unreachable for a moment. */
+  losePackets(): Promise<unknown> {
+    const [command, ...args] = this.far;
+    const rules = 'table ip line { chain in { type filter hook input priority 0; numgen inc mod 7 < 2 drop; }; }';
+    return promisify(execFile)(command, [...args, 'nft', rules]);
   }
 
   run([command, ...args]: readonly string[]): ChildProcessWithoutNullStreams {

@@ -10,21 +10,28 @@ import { hasVeth } from './hosts.ts';
 import { compileTools, playPlace } from './play.ts';
 
 const CASES = [...SIZED_CASES, ...sampled(allPairs(new Random(1)), 6)];
-const hasPeers = existsSync('/usr/include/nng/nng.h') && existsSync('/usr/bin/mosquitto_sub');
+const hasPeers = ['/usr/include/nng/nng.h', '/usr/bin/mosquitto_sub', '/usr/sbin/nft'].every(existsSync);
 
-describe.skipIf(!hasVeth() || !hasPeers)('(needs libnng-dev, mosquitto_sub and a veth device in a namespace)', () => {
-  let program: Program;
-  let tools: Built;
-  beforeAll(async () => {
-    [program, tools] = [await gatewayProgram(), await compileTools()];
-    return tools.remove;
-  });
+describe.skipIf(!hasVeth() || !hasPeers)(
+  '(needs libnng-dev, mosquitto_sub, nft and a veth device in a namespace)',
+  () => {
+    let program: Program;
+    let tools: Built;
+    beforeAll(async () => {
+      [program, tools] = [await gatewayProgram(), await compileTools()];
+      return tools.remove;
+    });
 
-  test.concurrent.for(CASES.map((one) => [nameOf(one), one] as const))('%s', { timeout: 400_000 }, async ([, one]) => {
-    const { broken, detail, log } = await playPlace(one, program, tools.folder);
-    expect(
-      broken.filter((promise) => !excused(one).includes(promise)),
-      `${detail}\n${log}`,
-    ).toEqual([]);
-  });
-});
+    test.concurrent.for(CASES.map((one) => [nameOf(one), one] as const))(
+      '%s',
+      { timeout: 400_000 },
+      async ([, one]) => {
+        const { broken, detail, log } = await playPlace(one, program, tools.folder);
+        expect(
+          broken.filter((promise) => !excused(one).includes(promise)),
+          `${detail}\n${log}`,
+        ).toEqual([]);
+      },
+    );
+  },
+);

@@ -41,5 +41,5 @@ const ends = await Promise.allSettled(Array.from({ length: Number(values.jobs) }
 program.remove();
 tools.remove();
 for (const end of ends) if (end.status === 'rejected') throw end.reason;
-console.log(`${counts.passed} passed, ${counts.excused} excused by exceptions 17 and 18, ${counts.FAILED} failed`);
+console.log(`${counts.passed} passed, ${counts.excused} excused by exceptions 2, 17 and 18, ${counts.FAILED} failed`);
 process.exitCode = Number(counts.FAILED > 0);
