@@ -317,7 +317,8 @@ describe('what the kernel tells about a peer', () => {
       send(FULL);
       socket.receipt();
     }
-    expect([clock.waiting, socket.ready(1)]).toEqual([1, false]);
+    // The other timer is the one on which the socket watches all its distant peers.
+    expect([clock.waiting, socket.ready(1)]).toEqual([2, false]);
     clock.advance(1000);
     expect(room).not.toHaveBeenCalled();
   });
