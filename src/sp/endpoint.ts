@@ -134,6 +134,8 @@ export class ListenEndpoint extends Endpoint {
 /** Dials until the peer answers, and redials after each disconnect. */
 export class DialEndpoint extends Endpoint {
   readonly mode = 'dial';
+  /** Set when we end a connection that has worked. */
+  redialsAtOnce = false;
   private upSince = 0;
 
   start(): void {
@@ -167,7 +169,11 @@ export class DialEndpoint extends Endpoint {
   /** Called when this endpoint's pipe closes. */
   pipeDown(reason: string): void {
     if (this.state === 'connected' && this.context.clock.mono() - this.upSince >= STABLE_MS) this.backoff.reset();
-    this.retryLater(reason);
+    if (this.redialsAtOnce) {
+      this.redialsAtOnce = false;
+      super.retryLater(reason, 0);
+      this.backoff.reset();
+    } else this.retryLater(reason);
   }
 
   protected override retryLater(error: string): void {

@@ -192,6 +192,14 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     await stopped;
   }
 
+  disconnect(pipe: PipeView, deadlineMs: number): void {
+    if (!(pipe instanceof Pipe)) return;
+    const endpoint = this.all.get(pipe);
+    if (endpoint instanceof DialEndpoint) endpoint.redialsAtOnce = pipe.messagesSent > 0;
+    pipe.finish(deadlineMs);
+    this.clock.after(deadlineMs, () => pipe.destroy('stopped'));
+  }
+
   send(
     head: Uint8Array,
     body: Uint8Array,

@@ -80,6 +80,8 @@ export interface Receipt {
 
 /** Callbacks of a request: the reply (for a survey, each response), then the outcome. */
 export interface ReplyHandler {
+  /** req0: replaces the socket's option of this name for one request. */
+  readonly resendMs?: number;
   /** bytes[start, end) is valid until it returns. */
   reply(bytes: Uint8Array, start: number, end: number): void;
   /** Called once, last. */

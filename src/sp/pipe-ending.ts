@@ -4,6 +4,7 @@
 import type { Clock, Timer } from '../base/clock.ts';
 import type { Connection } from '../transport/transport.ts';
 import type { ProtocolRow } from './pattern.ts';
+import type { SpOptions } from './sp.ts';
 
 const POLL_MS = 10;
 
@@ -18,24 +19,33 @@ interface EndingPipe {
   checkReachable(): void;
 }
 
+/** See PipeContext. */
+interface EndingContext {
+  readonly row: ProtocolRow;
+  readonly clock: Clock;
+  readonly options: SpOptions;
+}
+
 export class PipeEnding {
-  /** Set while a pair's peer works through our last frames. */
+  /** Set while a pair's peer works through our last frames, and with `readsToEnd`. */
   hearsAnswers: boolean;
   hasEndedOutput = false;
   private readonly pipe: EndingPipe;
   private readonly clock: Clock;
   private readonly isPair: boolean;
+  private readonly readsToEnd: boolean;
   private readonly graceMs: number;
   private timer: Timer | null = null;
 
-  constructor(pipe: EndingPipe, row: ProtocolRow, clock: Clock, graceMs: number) {
+  constructor(pipe: EndingPipe, { row, clock, options }: EndingContext, graceMs: number) {
     this.pipe = pipe;
     this.clock = clock;
     this.isPair = row.single;
+    this.readsToEnd = options.readsToEnd === true;
     this.graceMs = graceMs;
     const awaitsClose = this.awaitsClose();
     const mayAnswer = row.receives && pipe.messagesSent > 0;
-    this.hearsAnswers = awaitsClose && this.isPair && !pipe.paused;
+    this.hearsAnswers = this.readsToEnd || (awaitsClose && this.isPair && !pipe.paused);
     pipe.connection.liftSendLimit?.(awaitsClose ? 'close' : mayAnswer ? 'messages' : 'nothing');
   }
 
@@ -64,8 +74,8 @@ export class PipeEnding {
       return;
     }
     this.hasEndedOutput = true;
-    // A WebSocket has no half close.
-    if (this.hearsAnswers && !connection.kind.startsWith('ws')) connection.shutdown();
+    // A WebSocket's peer sends no new answers after our Close frame, only what is already on its way.
+    if (this.hearsAnswers && (this.readsToEnd || !connection.kind.startsWith('ws'))) connection.shutdown();
     else connection.end(this.graceMs);
   }
 

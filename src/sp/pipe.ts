@@ -334,7 +334,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     if (this.state === 'greeting') this.destroy('stopped');
     if (this.state !== 'up') return;
     this.hurry(Number.POSITIVE_INFINITY);
-    this.ending = new PipeEnding(this, this.context.row, this.context.clock, graceMs);
+    this.ending = new PipeEnding(this, this.context, graceMs);
     this.held = false;
     this.state = 'ending';
     this.closing = 'stopped';

@@ -85,6 +85,8 @@ export interface SpOptions {
   readonly resendMs?: number;
   /** req0: the most open requests that request() gives one peer; 0 or absent = no limit. */
   readonly window?: number;
+  /** stop() ends only our output, and delivers messages until each peer has closed too. */
+  readonly readsToEnd?: boolean;
 }
 
 export type EndpointState = 'starting' | 'listening' | 'connected' | 'retrying' | 'stopped';
@@ -187,6 +189,11 @@ export interface SpSocket {
   dial(url: string): void;
   /** Closes one endpoint and its pipes. */
   close(url: string): Promise<void>;
+  /**
+   * Ends one connection after its queued messages, within `deadlineMs`. A dialer that has sent a message on it dials
+   * again at once. Otherwise it backs off as usual, so that there is no busy loop.
+   */
+  disconnect?(pipe: PipeView, deadlineMs: number): void;
   /**
    * Sends head + body[start, end) as one message: to every pipe (pub0, bus0), the next ready one (push0) or the only
    * peer (pair). req0 and surveyor0: replaces the previous request; replies go to onMessage. rep0 and respondent0:

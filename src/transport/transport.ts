@@ -194,7 +194,7 @@ export interface Connection extends ByteSink {
   resume(): void;
   /**
    * Half close: flushes, then signals the end of output; reading continues. Later writes are discarded (done() gets an
-   * error). Same as end() on carriers without half close (ws, wss).
+   * error). Same as end() on carriers without half close (ws and wss as a byte stream).
    */
   shutdown(): void;
   /** Flushes, then closes; destroys the connection after `graceMs` (default 5000). Further input is discarded. */

@@ -1,10 +1,14 @@
 // kill -9 of workers and of the gateway: acknowledged work has exactly one result, and what a rep bridge has confirmed
-// is stored. `make search NAME=workers` runs the first test at full size.
+// is stored. `make search NAME=workers` runs the first two tests at full size.
+import { cpSync, rmSync } from 'node:fs';
+import { connectAsync } from 'mqtt';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { KillClient } from '../harness/kill-client.ts';
 import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { NngPeers } from '../harness/nng-peer.ts';
 import { SP_DEFAULTS, testDriver, Watch } from '../harness/sp-sockets.ts';
+import { openJobsAt } from '../library/nng/sockets.ts';
+import { libraryWork } from '../search/workers/library-work.ts';
 import { workUnderKills } from '../search/workers/work-kills.ts';
 
 const workers = new NngPeers('rep-worker.c');
@@ -21,6 +25,34 @@ test.skipIf(workers.missing !== null)('each message has exactly one result (need
   const outcome = await workUnderKills(program, workers, { messages: 8000, workerKills: 6, gatewayKills: 2, seed: 1 });
   expect(outcome).toMatchObject({ results: 8000, missing: 0, twice: 0, complaints: [] });
   expect(outcome.killsAmidWork).toBeGreaterThan(0);
+});
+
+test('workers on tidegate/nng commit each job in order, and twice only after a kill', async () => {
+  expect(await libraryWork(program, 5, 1)).toMatchObject({ commits: 1500, complaints: [] });
+});
+
+test('a restored store repeats the ids of its jobs, and gives no used id to a new job', async () => {
+  const gateway = new KillGateway(
+    program,
+    `listeners.tcp.bind = "127.0.0.1:0", persistence.path = "{dir}/data/t.db"
+    bridges.nng.req.w { enable = true, req_url = "ipc://{dir}/w.ipc"
+      work = [ { local_topic = job, frame = topic, remote_topic = "{job_id}" } ] }`,
+  );
+  onTestFinished(() => gateway.remove());
+  const [data, backup] = [`${gateway.folder}/data`, `${gateway.folder}/backup`];
+  const jobs = await openJobsAt(`ipc://${gateway.folder}/w.ipc`);
+  for (const count of [1, 3, 5]) {
+    await gateway.start();
+    const device = await connectAsync(`mqtt://127.0.0.1:${gateway.port}`);
+    await device.publishAsync('job', '1', { qos: 1 });
+    await device.endAsync();
+    await expect.poll(() => jobs).toHaveLength(count);
+    await gateway.kill();
+    if (count === 1) cpSync(data, backup, { recursive: true });
+    rmSync(data, { recursive: true });
+    cpSync(backup, data, { recursive: true });
+  }
+  expect([jobs.filter((job) => job === jobs[0]).length, new Set(jobs).size]).toEqual([3, 3]);
 });
 
 test('what a rep bridge has confirmed reaches every stored receiver after a kill', async () => {

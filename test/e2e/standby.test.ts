@@ -7,6 +7,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { noPostgres, PG_PASSWORD, TestPostgres } from '../harness/postgres.ts';
 import { startPair, TestNode } from '../harness/standby.ts';
+import { openJobsAt } from '../library/nng/sockets.ts';
 import { standbyChaos } from '../search/standby/standby-chaos.ts';
 
 const why = noPostgres();
@@ -101,6 +102,23 @@ describe.skipIf(why !== null)(`a standby${why === null ? '' : ` (${why})`}`, { t
     await closed;
     expect(packets).toEqual([]);
     await a.becomes('standby');
+  });
+
+  test('a job keeps its id when the standby takes over, and the next job gets another', async () => {
+    const [a, b] = await pair(
+      'ids',
+      '8s',
+      `bridges.nng.req.w { enable = true, req_url = "ipc://{dir}/w.ipc"
+      work = [ { local_topic = job, frame = topic, remote_topic = "{job_id}" } ] }`,
+    );
+    const before = await openJobsAt(`ipc://${a.path('w.ipc')}`);
+    await (await connect(a)).publishAsync('job', '1', { qos: 1 });
+    await expect.poll(() => before).toHaveLength(1);
+    await a.process.kill();
+    await b.becomes('owner');
+    const after = await openJobsAt(`ipc://${b.path('w.ipc')}`);
+    await (await connect(b)).publishAsync('job', '1', { qos: 1 });
+    await expect.poll(() => after.map((job) => job === before[0])).toEqual([true, false]);
   });
 
   test('ctl, doctor and store work on the database', async () => {

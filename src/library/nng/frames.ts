@@ -1,6 +1,7 @@
 // Frames as a program sees them: text or bytes going out, and a Buffer of its own coming in.
 import { SHARE_BYTES, type SpareBuffers } from '../../base/bytes/shared-bytes.ts';
 import { copyBytes } from '../../base/bytes/writer.ts';
+import { nngError, usageError } from './errors.ts';
 
 export const NO_BYTES = new Uint8Array(0);
 /** No topic can contain it. */
@@ -9,7 +10,7 @@ const DELIMITER = '#';
 export function bytesOf(data: Uint8Array | string): Uint8Array {
   if (typeof data === 'string') return Buffer.from(data);
   if (data instanceof Uint8Array) return data;
-  throw new TypeError(`a string or a Uint8Array expected, not ${data === null ? 'null' : typeof data}`);
+  throw usageError(`a string or a Uint8Array expected, not ${data === null ? 'null' : typeof data}`);
 }
 
 /** A large frame was read into a buffer of its own, which the program gets without a copy. */
@@ -26,11 +27,14 @@ export function ownedFrame(spare: SpareBuffers, bytes: Uint8Array, start: number
 
 /** Cuts a frame at the first `nng_delimiter`, and throws if there is none. The payload is a view of the frame. */
 export function splitFrame(frame: Uint8Array, delimiter: string = DELIMITER): { topic: string; payload: Buffer } {
-  const bytes = Buffer.from(frame.buffer, frame.byteOffset, frame.length);
+  const { buffer, byteOffset, length } = bytesOf(frame);
+  const bytes = Buffer.from(buffer, byteOffset, length);
   const at = bytes.indexOf(delimiter);
   if (at < 0 || delimiter === '') {
     const [wanted, begins] = [delimiter, bytes.toString('utf8', 0, 40)].map((text) => JSON.stringify(text));
-    throw new RangeError(`the frame that begins with ${begins} has no ${wanted}: pass the rule's nng_delimiter`);
+    // The default delimiter of a rule is "/", at which a topic would be cut behind its first level.
+    const advice = `set frame = topic and nng_delimiter = "${DELIMITER}" in the rule, and split at "${DELIMITER}"`;
+    throw nngError('SP-DELIMITER', `the frame that begins with ${begins} has no ${wanted}: ${advice}`, RangeError);
   }
   return { topic: bytes.toString('utf8', 0, at), payload: bytes.subarray(at + Buffer.byteLength(delimiter)) };
 }
@@ -39,6 +43,10 @@ export function splitFrame(frame: Uint8Array, delimiter: string = DELIMITER): { 
 export function joinFrame(topic: string, payload: Uint8Array | string, delimiter: string = DELIMITER): Buffer {
   // With "/", a rule cuts behind its remote_topic, so the topic may have levels.
   if (delimiter !== '/' && (topic + delimiter).indexOf(delimiter) < topic.length)
-    throw new RangeError(`the topic ${JSON.stringify(topic)} contains the delimiter ${JSON.stringify(delimiter)}`);
+    throw nngError(
+      'SP-DELIMITER',
+      `the topic ${JSON.stringify(topic)} contains the delimiter ${JSON.stringify(delimiter)}`,
+      RangeError,
+    );
   return Buffer.concat([Buffer.from(topic + delimiter), bytesOf(payload)]);
 }

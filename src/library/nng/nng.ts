@@ -4,7 +4,7 @@ import { PromiseSocket } from './socket.ts';
 import type { NngOptions, NngPattern, NngSocket } from './types.ts';
 
 export { joinFrame, splitFrame } from './frames.ts';
-export type { MessageJson, NngOptions, NngPattern, NngSocket } from './types.ts';
+export type { MessageJson, NngError, NngErrorCode, NngOptions, NngPattern, NngPeerEvent, NngSocket } from './types.ts';
 
 /**
  * Connects to `url`, and again whenever the connection ends. Resolves after the first attempt, even if nobody listens

@@ -2,6 +2,7 @@
 import { setImmediate as nextRound } from 'node:timers/promises';
 import { SHARE_BYTES, SharedBytes, type SpareBuffers } from '../../base/bytes/shared-bytes.ts';
 import type { Turn } from '../../base/flow/turn.ts';
+import { nngError } from './errors.ts';
 
 /** Returns whether the socket has taken the bytes. With `shared`, it need not copy them. */
 export type FrameOffer = (bytes: Uint8Array, shared?: SharedBytes | null) => boolean;
@@ -56,7 +57,8 @@ export class FrameOutbox {
 
   /** Keeps a copy, and returns the function that withdraws it. Throws if too much waits. */
   keep(bytes: Uint8Array, offer: FrameOffer): () => void {
-    if (this.waitingBytes > MAX_WAITING_BYTES) throw new RangeError('too many frames wait for a peer: await each call');
+    if (this.waitingBytes > MAX_WAITING_BYTES)
+      throw nngError('SP-FULL', 'too many frames wait for a peer: await each call', RangeError);
     const shared = bytes.length < SHARE_BYTES ? null : this.sharedCopyOf(bytes);
     const item = { bytes: shared?.bytes ?? Buffer.from(bytes), shared, offer };
     this.waiting.add(item);

@@ -1,15 +1,18 @@
 // The one class behind all socket types of types.ts, which documents its calls. It turns the driver's callbacks into
 // promises, and refuses a call that the pattern does not have.
-import { setImmediate as nextRound, setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextRound } from 'node:timers/promises';
 import { systemClock, waitWhile } from '../../base/clock.ts';
+import { parseSpUrl } from '../../base/net/sp-url.ts';
 import type { SpPeer } from '../../sp/pattern.ts';
-import { PROTOCOLS } from '../../sp/protocol.ts';
-import type { ReplyHandler, RequestEnd, SendReply, SpSocket } from '../../sp/sp.ts';
+import type { ReplyHandler, RequestEnd, SpSocket } from '../../sp/sp.ts';
+import { nngError, printError, printWarning, usageError } from './errors.ts';
 import { bytesOf, NO_BYTES, ownedFrame } from './frames.ts';
 import { FrameInbox } from './inbox.ts';
+import { JobRunner } from './jobs.ts';
 import { type FrameOffer, FrameOutbox } from './outbox.ts';
-import { JOB_FAILED, SocketPeers } from './peers.ts';
-import type { JobFunction, NngOptions, NngPattern } from './types.ts';
+import { SocketPeers } from './peers.ts';
+import { FanoutStalls } from './stalls.ts';
+import type { JobFunction, NngErrorCode, NngOptions, NngPattern } from './types.ts';
 import { PendingCalls } from './waits.ts';
 
 const CALLS: Readonly<Record<NngPattern, readonly string[]>> = {
@@ -25,28 +28,36 @@ const CALLS: Readonly<Record<NngPattern, readonly string[]>> = {
   surveyor0: ['survey'],
   respondent0: ['serve'],
 };
-const OPTIONS = ['signal', 'prefixes', 'recvMaxSize', 'tls', 'ipcMode', 'ipcGroup', 'transports', 'onError'];
-const REQUEST_FAILURES: Readonly<Record<Exclude<RequestEnd, 'answered'>, string>> = {
-  timeout: 'the request was not answered',
-  'too-large': 'the answer is larger than recvMaxSize',
-  lost: 'peers disconnect instead of answering this request',
-  stopped: 'the socket is closed',
+const OPTIONS = [
+  'signal',
+  'prefixes',
+  'overflow',
+  'recvMaxSize',
+  'tls',
+  'ipcMode',
+  'ipcGroup',
+  'transports',
+  'onError',
+  'onPeer',
+];
+const REQUEST_FAILURES: Readonly<Record<Exclude<RequestEnd, 'answered'>, readonly [NngErrorCode, string]>> = {
+  timeout: ['SP-TIMEOUT', 'the request was not answered in time'],
+  'too-large': ['SP-TOO-LARGE', 'the answer is larger than recvMaxSize'],
+  lost: ['SP-LOST', 'peers disconnect instead of answering this request'],
+  stopped: ['SP-CLOSED', 'the socket is closed'],
 };
 /** The longest timer. The driver gives up on a request that breaks its peers only if it has a time limit. */
 const FOREVER_MS = 2 ** 31 - 1;
-const [CLOSE_MS, SURVEY_MS, ROOM_MS] = [5000, 1000, 10];
+const [CLOSE_MS, SURVEY_MS] = [5000, 1000];
+/** Half the default work_timeout of a bridge, so that no wait of ours counts against a job. */
+const GRACE_MS = 30_000;
 
 interface CallOptions {
   readonly signal?: AbortSignal;
   readonly timeoutMs?: number;
+  readonly resendMs?: number;
   readonly concurrency?: number;
-}
-
-interface ReceivedJob {
-  readonly frame: Buffer;
-  readonly length: number;
-  readonly answer: SendReply;
-  readonly peer: SpPeer;
+  readonly graceMs?: number;
 }
 
 export class PromiseSocket {
@@ -54,20 +65,23 @@ export class PromiseSocket {
   private readonly socket: SpSocket;
   private readonly peers: SocketPeers;
   private readonly frames: FrameInbox<Buffer>;
-  private readonly jobs: FrameInbox<ReceivedJob>;
+  private readonly jobs: JobRunner;
+  private readonly stalls: FanoutStalls;
   private readonly outbox: FrameOutbox;
   /** Sends that wait for room, and requests that wait for answers. */
   private readonly calls = new PendingCalls<Buffer[]>();
-  private readonly report: (error: unknown) => void;
   /** Whether frames are for those who happen to be connected, even if that is nobody. */
   private readonly broadcasts: boolean;
   /** Neither a paused connection nor one inside the process keeps Node.js running. */
   private readonly alive = setInterval(() => {}, FOREVER_MS);
-  private runningJobs = 0;
   private failure: Error | null = null;
   private closing: Promise<void> | null = null;
-  private readonly offer: FrameOffer = (bytes, shared) =>
-    this.hasRoom(bytes) && this.socket.send(NO_BYTES, bytes, 0, bytes.length, shared);
+  private readonly offer: FrameOffer = (bytes, shared) => {
+    if (!this.hasRoom(bytes)) return false;
+    const isTaken = this.socket.send(NO_BYTES, bytes, 0, bytes.length, shared);
+    if (!isTaken) this.stalls.blocked(bytes.length);
+    return isTaken;
+  };
 
   static async open(
     pattern: NngPattern,
@@ -75,7 +89,7 @@ export class PromiseSocket {
     url: string,
     options: NngOptions,
   ): Promise<PromiseSocket> {
-    checkArguments(pattern, options);
+    checkArguments(pattern, url, options);
     const opened = new PromiseSocket(pattern, mode, url, options);
     const { socket, peers } = opened;
     try {
@@ -88,25 +102,47 @@ export class PromiseSocket {
     // A listener in this process reads our greeting in the next round, and sends us nothing before that.
     await nextRound();
     opened.url = socket.endpoints()[0]?.bound ?? url;
+    if (mode === 'listen') await warnOfSharedPort(opened.url);
     return opened;
   }
 
   private constructor(pattern: NngPattern, mode: 'dial' | 'listen', url: string, options: NngOptions) {
-    const { onError = warn } = options;
+    const { onError = printError, onPeer } = options;
     this.url = url;
     // The program's code must not run, or throw, in the middle of the driver's.
-    this.report = (error) => queueMicrotask(() => onError(error));
+    const report = (error: unknown): void => queueMicrotask(() => onError(error));
     this.broadcasts = mode === 'listen' && ['pub0', 'bus0', 'surveyor0'].includes(pattern);
-    this.peers = new SocketPeers(pattern, mode, options, { report: this.report, failed: (error) => this.fail(error) });
+    this.peers = new SocketPeers(pattern, mode, options, {
+      receives: CALLS[pattern].includes('receive'),
+      report,
+      failed: (error) => this.fail(error),
+      peerChanged: (pipe, reason) => {
+        const event = {
+          connected: reason === undefined,
+          remote: pipe.remote,
+          peerCount: this.peers.pipes.size,
+          reason,
+        };
+        if (event.connected) this.jobs.peerUp(pipe);
+        else this.jobs.peerDown(pipe);
+        queueMicrotask(() => onPeer?.(event));
+      },
+    });
     this.socket = this.peers.socket;
     this.frames = new FrameInbox(this.socket);
-    this.jobs = new FrameInbox(this.socket);
+    this.stalls = new FanoutStalls(this.peers.pipes);
     const { spare } = this.peers.pool;
     this.outbox = new FrameOutbox(this.peers.turn, spare);
+    this.jobs = new JobRunner(this.socket, this.outbox, report);
     this.socket.onRoom(() => this.outbox.pump());
     this.socket.onMessage((bytes, start, end) => this.frames.put(ownedFrame(spare, bytes, start, end)));
     this.socket.onRequest?.((bytes, start, end, answer, { peer }) =>
-      this.jobs.put({ frame: ownedFrame(spare, bytes, start, end), length: end - start, answer, peer: peer as SpPeer }),
+      this.jobs.inbox.put({
+        frame: ownedFrame(spare, bytes, start, end),
+        length: end - start,
+        answer,
+        peer: peer as SpPeer,
+      }),
     );
   }
 
@@ -138,18 +174,25 @@ export class PromiseSocket {
   }
 
   async request(frame: Uint8Array | string, options?: CallOptions): Promise<Buffer> {
-    return (await this.ask(this.outgoing('request', frame, options), FOREVER_MS, 'answered', options?.signal))[0];
+    const body = this.outgoing('request', frame, options);
+    const timeoutMs = durationOf('timeoutMs', options?.timeoutMs ?? 0);
+    const resendMs = durationOf('resendMs', options?.resendMs ?? 0);
+    return (await this.ask(body, FOREVER_MS, 'answered', { signal: options?.signal, timeoutMs, resendMs }))[0];
   }
 
-  async survey(frame: Uint8Array | string, options: CallOptions = {}): Promise<Buffer[]> {
-    return this.ask(this.outgoing('survey', frame, options), options.timeoutMs ?? SURVEY_MS, 'timeout', options.signal);
+  async survey(frame: Uint8Array | string, { signal, timeoutMs }: CallOptions = {}): Promise<Buffer[]> {
+    return this.ask(this.outgoing('survey', frame, { signal }), timeoutMs ?? SURVEY_MS, 'timeout', { signal });
   }
 
-  async serve(work: JobFunction, { signal, concurrency = 1 }: CallOptions = {}): Promise<void> {
+  async serve(work: JobFunction, { signal, concurrency = 1, graceMs = GRACE_MS }: CallOptions = {}): Promise<void> {
     this.check('serve');
-    if (typeof work !== 'function') throw new TypeError('serve() needs a function');
-    if (!Number.isInteger(concurrency) || concurrency < 1) throw new RangeError('concurrency must be 1 or more');
-    const ends = await Promise.allSettled(Array.from({ length: concurrency }, () => this.workOff(work, signal)));
+    if (typeof work !== 'function') throw usageError('serve() needs a function');
+    if (!Number.isInteger(concurrency) || concurrency < 1)
+      throw nngError('SP-USAGE', 'concurrency must be 1 or more', RangeError);
+    const limitMs = durationOf('graceMs', graceMs);
+    const ends = await Promise.allSettled(
+      Array.from({ length: concurrency }, () => this.jobs.run(work, limitMs, signal)),
+    );
     for (const end of ends) if (end.status === 'rejected') throw end.reason;
   }
 
@@ -158,12 +201,16 @@ export class PromiseSocket {
     return this.closing;
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
   // ---- inside
 
   private check(call: string): void {
     const { protocol } = this.socket;
     if (!CALLS[protocol].includes(call))
-      throw new TypeError(`a ${protocol} socket cannot ${call}(), only ${CALLS[protocol].join('() and ')}()`);
+      throw usageError(`a ${protocol} socket cannot ${call}(), only ${CALLS[protocol].join('() and ')}()`);
   }
 
   private outgoing(call: string, frame: Uint8Array | string, options: CallOptions | undefined): Uint8Array {
@@ -188,53 +235,36 @@ export class PromiseSocket {
     );
   }
 
-  private ask(body: Uint8Array, timeoutMs: number, success: RequestEnd, signal?: AbortSignal): Promise<Buffer[]> {
+  /** @param openMs how long the driver keeps it open once it is sent, whereas `timeoutMs` runs from now */
+  private ask(body: Uint8Array, openMs: number, success: RequestEnd, options: CallOptions): Promise<Buffer[]> {
+    const { signal, timeoutMs = 0, resendMs } = options;
     const { outbox } = this;
     return this.calls.add(signal, (call) => {
       const answers: Buffer[] = [];
+      const limit = timeoutMs > 0 ? systemClock.after(timeoutMs, () => call.reject(this.errorOf('timeout'))) : null;
       const handler: ReplyHandler = {
+        resendMs,
         reply: (bytes, start, end) => answers.push(ownedFrame(this.peers.pool.spare, bytes, start, end)),
         ended: (how) => {
+          limit?.cancel();
           if (how === success || how === 'answered') call.resolve(answers);
-          else call.reject(new Error(`${this.url}: ${REQUEST_FAILURES[how]}`));
+          else call.reject(this.errorOf(how));
           outbox.pump();
         },
       };
       let cancel: (() => void) | null | undefined;
       const offer: FrameOffer = (bytes) => {
-        if (this.hasRoom(bytes)) cancel = this.socket.request?.(bytes, timeoutMs, handler);
+        if (this.hasRoom(bytes)) cancel = this.socket.request?.(bytes, openMs, handler);
         return typeof cancel === 'function';
       };
       const withdraw = outbox.tryNow(body, offer) ? null : outbox.keep(body, offer);
       return () => {
+        limit?.cancel();
         withdraw?.();
         cancel?.();
         queueMicrotask(() => outbox.pump());
       };
     });
-  }
-
-  private async workOff(work: JobFunction, signal: AbortSignal | undefined): Promise<void> {
-    const { pipes, turn } = this.peers;
-    for (;;) {
-      const { value: job } = await this.jobs.next(signal);
-      if (job === undefined) return;
-      // Its peer sends an unanswered job again.
-      if (this.closing !== null || !pipes.has(job.peer)) continue;
-      this.runningJobs++;
-      try {
-        const answer = bytesOf((await work(job.frame)) ?? NO_BYTES);
-        const bytes = answer.length + PROTOCOLS[this.socket.protocol].headerBytes;
-        while (pipes.has(job.peer) && !job.peer.fits(bytes)) await sleep(ROOM_MS);
-        this.outbox.tryNow(answer, job.answer);
-      } catch (error) {
-        turn.settle();
-        if (this.socket.protocol === 'rep0') job.peer.refuse(JOB_FAILED);
-        this.report(error);
-      }
-      this.runningJobs--;
-      await this.outbox.pause();
-    }
   }
 
   private fail(error: Error): void {
@@ -246,31 +276,52 @@ export class PromiseSocket {
     const endMs = systemClock.mono() + timeoutMs;
     const error = this.closedError();
     for (const waits of [this.peers.opening, this.peers.connecting]) waits.rejectAll(error);
-    this.jobs.end(this.failure);
-    await waitWhile(systemClock, timeoutMs, () => this.calls.size + this.runningJobs > 0);
+    this.jobs.inbox.end(this.failure);
+    await waitWhile(systemClock, timeoutMs, () => this.calls.size + this.jobs.runningCount > 0);
     this.calls.rejectAll(error);
-    await this.socket.stop(Math.max(0, endMs - systemClock.mono()));
+    const wasBehind = this.frames.isPaused;
+    this.frames.widen();
+    const leftMs = Math.max(0, endMs - systemClock.mono());
+    await this.peers.stop(leftMs, timeoutMs > 0, () => wasBehind || this.frames.isPaused);
     this.frames.end(this.failure);
     clearInterval(this.alive);
   }
 
   private closedError(): Error {
-    return this.failure ?? new Error(`${this.url}: the socket is closed`);
+    return this.failure ?? this.errorOf('stopped');
+  }
+
+  private errorOf(how: keyof typeof REQUEST_FAILURES): Error {
+    const [code, text] = REQUEST_FAILURES[how];
+    return nngError(code, `${this.url}: ${text}`);
   }
 }
 
-function checkArguments(pattern: NngPattern, options: NngOptions): void {
-  const { prefixes, ipcMode = '0660' } = options;
+function checkArguments(pattern: NngPattern, url: string, options: NngOptions): void {
+  const { prefixes, overflow = 'block', ipcMode = '0660' } = options;
   const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name));
   if (!Object.hasOwn(CALLS, pattern))
-    throw new TypeError(`unknown pattern ${JSON.stringify(pattern)}: use ${Object.keys(CALLS).join(', ')}`);
-  if (unknown !== undefined) throw new TypeError(`unknown option ${unknown}: use ${OPTIONS.join(', ')}`);
+    throw usageError(`unknown pattern ${JSON.stringify(pattern)}: use ${Object.keys(CALLS).join(', ')}`);
+  if (typeof url !== 'string') throw usageError(`the URL must be text, not ${typeof url}`);
+  if (unknown !== undefined) throw usageError(`unknown option ${unknown}: use ${OPTIONS.join(', ')}`);
   if (prefixes !== undefined && (pattern !== 'sub0' || !Array.isArray(prefixes) || prefixes.length === 0))
-    throw new TypeError('prefixes must be a list with at least one prefix, and only a sub0 socket has it');
+    throw usageError('prefixes must be a list with at least one prefix, and only a sub0 socket has it');
+  if (overflow !== 'block' && (overflow !== 'drop_oldest' || !['pub0', 'bus0'].includes(pattern)))
+    throw usageError("overflow must be 'block' or, on a pub0 or bus0 socket, 'drop_oldest'");
   if (typeof ipcMode !== 'string' || !/^0?[0-7]{3}$/.test(ipcMode))
-    throw new TypeError('ipcMode must be octal text, such as "0660"');
+    throw usageError('ipcMode must be octal text, such as "0660"');
 }
 
-function warn(error: unknown): void {
-  process.emitWarning(error instanceof Error ? (error.stack ?? error.message) : String(error), 'tidegate/nng');
+function durationOf(name: string, ms: number): number {
+  if (ms >= 0) return Math.min(ms, FOREVER_MS);
+  throw nngError('SP-USAGE', `${name} must be a number of milliseconds, not ${ms}`, RangeError);
+}
+
+/** Sharing a port suits workers that each do a part of the work, so it is not refused. */
+async function warnOfSharedPort(url: string): Promise<void> {
+  // Only a child process can be a worker, and the module is costly to load.
+  if (process.send === undefined || !('port' in parseSpUrl(url))) return;
+  const { id = 0 } = (await import('node:cluster')).default.worker ?? {};
+  const effect = 'if another worker listens on this port too, each peer reaches only one of them';
+  if (id > 1) printWarning('SP-SHARED', `${url}: this is worker ${id} of a cluster; ${effect}`);
 }

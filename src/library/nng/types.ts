@@ -11,8 +11,13 @@ interface AnyNngSocket {
   readonly url: string;
   /** Resolves as soon as the socket has a peer. */
   connected(options?: Abortable): Promise<void>;
-  /** Finishes running jobs and sends what waits, for up to `timeoutMs` (5000). Until then the process keeps running. */
+  /**
+   * Finishes running jobs, sends what waits and receives what is on its way, for up to `timeoutMs` (5000). It always
+   * resolves: if the time does not suffice for the frames, `onError` hears of it. An open socket keeps Node.js running.
+   */
   close(options?: { readonly timeoutMs?: number }): Promise<void>;
+  /** Calls close(), for `await using`. */
+  [Symbol.asyncDispose](): Promise<void>;
 }
 
 interface SendingSocket extends AnyNngSocket {
@@ -23,14 +28,21 @@ interface SendingSocket extends AnyNngSocket {
   send(frame: Uint8Array | string, options?: Abortable): Promise<void>;
 }
 
-/** After close(), a loop gets the frames that have already arrived, and ends. */
+/** After close(), a loop gets all frames that were sent to the socket, and ends. `break` leaves the socket open. */
 interface ReceivingSocket extends AnyNngSocket, AsyncIterable<Buffer> {
   receive(options?: Abortable): Promise<Buffer>;
 }
 
+interface NngRequestOptions extends Abortable {
+  /** Rejects with SP-TIMEOUT after this time, which includes the wait for a peer. The default, 0, is no limit. */
+  readonly timeoutMs?: number;
+  /** Sends the request again whenever it has been unanswered for this long. The default, 0, is never. */
+  readonly resendMs?: number;
+}
+
 interface RequestingSocket extends AnyNngSocket {
   /** Resolves with the answer. If the peer disconnects first, the request is sent again, three times in all. */
-  request(frame: Uint8Array | string, options?: Abortable): Promise<Buffer>;
+  request(frame: Uint8Array | string, options?: NngRequestOptions): Promise<Buffer>;
 }
 
 interface SurveyingSocket extends AnyNngSocket {
@@ -42,13 +54,22 @@ interface SurveyingSocket extends AnyNngSocket {
 type JobAnswer = Uint8Array | string | void;
 export type JobFunction = (frame: Buffer) => JobAnswer | Promise<JobAnswer>;
 
+interface NngServeOptions extends Abortable {
+  readonly concurrency?: number;
+  /**
+   * How long running jobs may delay the disconnect after another job has thrown (30,000). If a job is still running
+   * when it comes again, its repeat waits for it up to this time too. Choose more than your longest job takes.
+   */
+  readonly graceMs?: number;
+}
+
 interface ServingSocket extends AnyNngSocket {
   /**
    * Answers each request with the result of `work`, or with an empty frame if there is none. Runs `concurrency` (1)
    * jobs at a time, and resolves after close(). If `work` throws, the error goes to `onError` and nothing is answered.
-   * A rep0 socket then also disconnects that peer, which is how NNG asks for a request again.
+   * A rep0 socket then answers that peer's running jobs and disconnects it, which is how NNG asks for a request again.
    */
-  serve(work: JobFunction, options?: Abortable & { readonly concurrency?: number }): Promise<void>;
+  serve(work: JobFunction, options?: NngServeOptions): Promise<void>;
 }
 
 interface SocketsByPattern {
@@ -71,6 +92,11 @@ export type NngSocket<P extends NngPattern = NngPattern> = SocketsByPattern[P];
 export interface NngOptions<P extends NngPattern = NngPattern> extends Abortable {
   /** sub0 takes the frames that begin with one of these; by default, all frames. They are not MQTT filters. */
   readonly prefixes?: P extends 'sub0' ? readonly (Uint8Array | string)[] : never;
+  /**
+   * What a pub0 or bus0 does once 4 MB wait for one peer. With `block`, the default, send() waits for that peer. With
+   * `drop_oldest`, that peer loses its oldest frames, and send() waits only for the fastest peer.
+   */
+  readonly overflow?: P extends 'pub0' | 'bus0' ? 'block' | 'drop_oldest' : never;
   /** A peer that sends a larger frame is disconnected. The default is 16 MB for listen(), and 0 (none) for dial(). */
   readonly recvMaxSize?: number;
   /** Paths of PEM files, for tls+tcp and wss. With `ca`, a listener admits only peers with a certificate from it. */
@@ -82,6 +108,43 @@ export interface NngOptions<P extends NngPattern = NngPattern> extends Abortable
   readonly transports?: ProgramTransports;
   /** Gets what no call can throw: failed jobs, refused peers and lost frames. By default it becomes a warning. */
   readonly onError?: (error: unknown) => void;
+  /** Called when a peer connects or disconnects. */
+  readonly onPeer?: (event: NngPeerEvent) => void;
+}
+
+export interface NngPeerEvent {
+  readonly connected: boolean;
+  /** The peer's address, as warnings name it. */
+  readonly remote: string;
+  /** The number of peers that the socket has now. */
+  readonly peerCount: number;
+  /** Why the connection has ended, for people to read. */
+  readonly reason?: string;
+}
+
+export type NngErrorCode =
+  /** A wrong argument or option, or a call that the pattern lacks. */
+  | 'SP-USAGE'
+  | 'SP-URL'
+  /** A frame lacks the delimiter, or a topic contains it. */
+  | 'SP-DELIMITER'
+  | 'SP-CLOSED'
+  | 'SP-TIMEOUT'
+  /** A frame is above recvMaxSize. */
+  | 'SP-TOO-LARGE'
+  /** Frames or a request may have been lost with a connection. */
+  | 'SP-LOST'
+  /** Too many calls wait for a peer. */
+  | 'SP-FULL'
+  /** A peer was disconnected for its pattern, its certificate or invalid input. */
+  | 'SP-REFUSED'
+  | 'TRANSPORT-BIND'
+  | 'TRANSPORT-DIAL'
+  | 'TRANSPORT-TLS';
+
+/** Every error of a socket. What your function throws, and the reason of a signal, are passed on unchanged. */
+export interface NngError extends Error {
+  readonly code: NngErrorCode;
 }
 
 /** A frame of a rule with `payload = json`, as JSON.parse() returns it. */

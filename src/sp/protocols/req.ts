@@ -226,8 +226,9 @@ class Req implements Pattern {
     }
     this.unsent.delete(request);
     this.transmit(request, best, NO_BYTES, message);
-    if (host.resendMs > 0)
-      request.resend = host.clock.after(host.resendMs, () => {
+    const { resendMs = host.resendMs } = request.asking;
+    if (resendMs > 0)
+      request.resend = host.clock.after(resendMs, () => {
         this.takeBack(request);
         this.peerReady();
       });

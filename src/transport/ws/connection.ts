@@ -154,14 +154,18 @@ export class WebSocketConnection extends ConnectionLayer<StreamConnection> imple
     if (this.state === 'last') process.nextTick(() => this.afterRead());
   }
 
+  /** With message framing, reading goes on until the peer's own Close frame (section 5.5.1). */
   shutdown(): void {
-    this.end();
+    if (this.framed && this.state !== 'closing') {
+      this.sendClose();
+      this.below.shutdown();
+    } else this.end();
   }
 
   end(graceMs?: number): void {
     if (this.state === 'closing') return;
     this.state = 'closing';
-    this.below.offer(encodeFrame(CLOSE, Uint8Array.of(this.closeCode >> 8, this.closeCode), this.isClient));
+    this.sendClose();
     this.below.end(graceMs);
   }
 
@@ -193,6 +197,10 @@ export class WebSocketConnection extends ConnectionLayer<StreamConnection> imple
   }
 
   // ---- inside
+
+  private sendClose(): void {
+    this.below.offer(encodeFrame(CLOSE, Uint8Array.of(this.closeCode >> 8, this.closeCode), this.isClient));
+  }
 
   /** Frames `bytes` and returns the piece left to write; a separate header is written here. */
   private frame(bytes: Uint8Array): Uint8Array {

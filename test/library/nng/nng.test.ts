@@ -1,23 +1,12 @@
 // The sockets of `tidegate/nng`, with each other and with an embedded gateway.
 import { getEventListeners } from 'node:events';
 import { statSync } from 'node:fs';
-import { describe, expect, onTestFinished, test } from 'vitest';
-import { createGateway } from '../../../src/library/library.ts';
+import { describe, expect, test } from 'vitest';
 import { joinFrame, splitFrame } from '../../../src/library/nng/nng.ts';
 import { Random } from '../../harness/random.ts';
-import { dial, ipcUrl, listen } from './sockets.ts';
+import { dial, embedded, ipcUrl, listen, quietly, URLS, urlOf } from './sockets.ts';
 
-const URLS = ['ipc', 'tcp://127.0.0.1:0', 'ws://127.0.0.1:0/a', 'inproc://nng-test'];
-const urlOf = (url: string) => (url === 'ipc' ? ipcUrl() : url);
 const soon = () => ({ signal: AbortSignal.timeout(100) });
-const quietly = { onError: () => {} };
-
-async function embedded(bridge: string) {
-  const gateway = createGateway({ hocon: `listeners.tcp.bind = "127.0.0.1:0"\n${bridge}` });
-  await gateway.start();
-  onTestFinished(() => gateway.stop(0));
-  return gateway;
-}
 
 describe.for(URLS)('over %s', (url) => {
   test('frames of any size arrive whole and in order, awaited or not, and belong to the caller', async () => {
@@ -184,6 +173,51 @@ test.for(['dial', 'listen'])('a job that throws comes again, over inproc from a 
   expect(errors).toEqual(['Error: the database is down']);
 });
 
+test('request() gives up after timeoutMs, with a peer or without, and resends only if asked to', async () => {
+  const req = await dial('req0', ipcUrl());
+  await expect(req.request('early', { timeoutMs: 20 })).rejects.toMatchObject({ code: 'SP-TIMEOUT' });
+  const seen: string[] = [];
+  const rep = await listen('rep0', req.url);
+  void rep.serve((job) => (seen.push(String(job)) < 3 ? new Promise(() => {}) : job), { concurrency: 3 });
+  await req.connected();
+  await expect(req.request('once', { timeoutMs: 100 })).rejects.toMatchObject({ code: 'SP-TIMEOUT' });
+  expect(String(await req.request('again', { resendMs: 20 }))).toBe('again');
+  expect(seen.slice(0, 3)).toEqual(['once', 'again', 'again']);
+});
+
+test('every error has a code, and a standard class', async () => {
+  const [req, closed] = [await listen('req0', ipcUrl(), { recvMaxSize: 1 }), await dial('pair0', ipcUrl())];
+  const rep = await dial('rep0', req.url, quietly);
+  void rep.serve((job) => (job.length > 0 ? job : Promise.reject(new Error('no'))));
+  await closed.close();
+  const calls: [string, ErrorConstructor, () => unknown][] = [
+    ['SP-USAGE', TypeError, () => dial('sub' as never, req.url)],
+    ['SP-USAGE', TypeError, () => dial('sub0', undefined as never)],
+    ['SP-USAGE', TypeError, () => dial('push0', req.url, { overflow: 'drop_oldest' as never })],
+    ['SP-USAGE', TypeError, () => req.request(1 as never)],
+    ['SP-USAGE', RangeError, () => req.request('', { timeoutMs: '5s' as never })],
+    ['SP-USAGE', RangeError, () => rep.serve(() => {}, { concurrency: 0 })],
+    ['SP-DELIMITER', RangeError, () => splitFrame(Buffer.from('a'))],
+    ['SP-DELIMITER', RangeError, () => joinFrame('a#', '')],
+    ['SP-CLOSED', Error, () => closed.receive()],
+    ['SP-TOO-LARGE', Error, () => req.request('large')],
+    ['SP-LOST', Error, () => req.request('')],
+    ['TRANSPORT-BIND', Error, () => listen('req0', req.url)],
+  ];
+  for (const [code, Kind, call] of calls)
+    await expect(async () => call()).rejects.toMatchObject({ code, name: Kind.name });
+});
+
+test('a kind of refusal is reported again once a peer has connected', async () => {
+  const errors: unknown[] = [];
+  const pub = await listen('pub0', ipcUrl(), { onError: (error) => errors.push(error) });
+  for (const count of [1, 2]) {
+    await expect(dial('pull0', pub.url)).rejects.toThrow('pub0');
+    expect(errors).toMatchObject(new Array(count).fill({ code: 'SP-REFUSED' }));
+    await dial('sub0', pub.url);
+  }
+});
+
 test('a frame is split where it was joined, or not joined at all', () => {
   for (const delimiter of [undefined, '::', '→'])
     expect(splitFrame(joinFrame('ä/b', '#::→', delimiter), delimiter)).toEqual({
@@ -191,7 +225,7 @@ test('a frame is split where it was joined, or not joined at all', () => {
       payload: Buffer.from('#::→'),
     });
   expect(() => joinFrame('a:', '', '::')).toThrow('contains the delimiter');
-  expect(() => splitFrame(Buffer.from('a:1'))).toThrow('nng_delimiter');
+  expect(() => splitFrame(Buffer.from('a:1'))).toThrow('nng_delimiter = "#"');
 });
 
 test('a socket of gateway.socket() takes text and whole messages, and throws on what it cannot do', async () => {

@@ -1,7 +1,8 @@
-// Sockets of `tidegate/nng` and addresses that end with their test.
+// Sockets of `tidegate/nng`, addresses and gateways that end with their test.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { onTestFinished } from 'vitest';
+import { createGateway } from '../../../src/library/library.ts';
 import * as nng from '../../../src/library/nng/nng.ts';
 
 const closing = (open: typeof nng.dial): typeof nng.dial => {
@@ -18,4 +19,25 @@ export function ipcUrl(): string {
   const folder = mkdtempSync(`${tmpdir()}/nng-`);
   onTestFinished(() => rmSync(folder, { recursive: true }));
   return `ipc://${folder}/a`;
+}
+
+export const URLS = ['ipc', 'tcp://127.0.0.1:0', 'ws://127.0.0.1:0/a', 'inproc://nng-test'];
+export const urlOf = (url: string) => (url === 'ipc' ? ipcUrl() : url);
+export const quietly = { onError: () => {} };
+
+export async function embedded(bridge: string) {
+  const gateway = createGateway({ hocon: `listeners.tcp.bind = "127.0.0.1:0"\n${bridge}` });
+  await gateway.start();
+  onTestFinished(() => gateway.stop(0));
+  return gateway;
+}
+
+/** A worker that never answers. The list of its jobs grows. */
+export async function openJobsAt(url: string): Promise<string[]> {
+  const jobs: string[] = [];
+  void (await dial('rep0', url)).serve((job) => new Promise(() => jobs.push(String(job))), {
+    concurrency: 16,
+    graceMs: 0,
+  });
+  return jobs;
 }

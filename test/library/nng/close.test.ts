@@ -1,0 +1,85 @@
+// close() of `tidegate/nng`: frames that are on their way arrive, or the program hears of their loss.
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { PROTOCOLS } from '../../../src/sp/protocol.ts';
+import { encodeGreeting } from '../../../src/sp/wire.ts';
+import { dial, embedded, ipcUrl, listen, quietly, URLS, urlOf } from './sockets.ts';
+
+const NUMBERS = [...Array(300).keys()];
+
+describe.for(URLS)('over %s', (url) => {
+  test.for([
+    ['pull0', 'push', 1000],
+    ['pull0', 'push', 30_000],
+    ['sub0', 'pub', 1000],
+    ['pair0', 'pair', 1000],
+  ] as const)('a %s behind a %s spool gets all frames of %i bytes across a close', async ([pattern, type, bytes]) => {
+    const [got, errors]: [number[], unknown[]] = [[], []];
+    const first = await listen(pattern, urlOf(url), { onError: (error) => errors.push(error) });
+    const gateway = await embedded(`persistence.path = "${ipcUrl().slice('ipc://'.length)}.db"
+      bridges.nng.${type}.b { enable = true, ${type}_url = "${first.url}", mode = dial, spool = 64MB
+        forwards = [{ local_topic = a, frame = payload, qos = 1 }] }`);
+    await Promise.all(NUMBERS.map((n) => gateway.publish('a', String(n).padEnd(bytes), { qos: 1 })));
+    for await (const frame of first)
+      if (got.push(Number(String(frame))) === 1) await sleep(600).then(() => first.close({ timeoutMs: 60_000 }));
+    await gateway.publish('a', 'end', { qos: 1 });
+    for await (const frame of await listen(pattern, first.url)) {
+      if (String(frame) === 'end') break;
+      got.push(Number(String(frame)));
+    }
+    // A spool repeats the frames that it was writing.
+    expect([[...new Set(got)], errors]).toEqual([NUMBERS, []]);
+  });
+
+  test.for(['pair0', 'bus0'] as const)('a %s reports a peer that is too slow, and no other', async (pattern) => {
+    const errors: unknown[] = [];
+    const peer = await listen(pattern, urlOf(url), quietly);
+    for (const isSlow of [false, true]) {
+      const socket = await dial(pattern, peer.url, { onError: (error) => errors.push(error) });
+      for (const _ of NUMBERS) socket.send(Buffer.alloc(1000)).catch(() => {});
+      const received = isSlow ? null : Promise.all(NUMBERS.map(() => peer.receive()));
+      await Promise.all([socket.close({ timeoutMs: isSlow ? 300 : 60_000 }), received]);
+      expect(errors).toMatchObject(isSlow ? [{ code: 'SP-LOST' }] : []);
+    }
+  });
+});
+
+test('a peer that never stops sending meets the limits of time and memory, and is reported', async () => {
+  const errors: unknown[] = [];
+  const pull = await listen('pull0', ipcUrl(), { onError: (error) => errors.push(error) });
+  const peer = connect({ path: pull.url.slice('ipc://'.length), allowHalfOpen: true }).on('error', () => {});
+  onTestFinished(() => void peer.destroy());
+  const frame = Buffer.alloc(9 + 2 ** 20).fill(1, 0, 1);
+  frame.writeUInt32BE(2 ** 20, 5);
+  peer.write(encodeGreeting(PROTOCOLS.push0.number));
+  peer.write(frame);
+  await once(peer, 'drain');
+  for (let i = 0; i < 200; i++) peer.write(frame);
+  await pull.close({ timeoutMs: 1000 });
+  let megabytes = 0;
+  for await (const _ of pull) megabytes++;
+  expect(megabytes).toBeLessThan(70);
+  expect(errors).toMatchObject([{ code: 'SP-LOST' }]);
+});
+
+test('a close without any time reports nothing if all frames have left', async () => {
+  const errors: unknown[] = [];
+  const peer = await listen('pair0', ipcUrl());
+  const pair = await dial('pair0', peer.url, { onError: (error) => errors.push(error) });
+  await Promise.all([pair.send('a'), peer.receive()]);
+  await pair.close({ timeoutMs: 0 });
+  expect(errors).toEqual([]);
+});
+
+test('`break` leaves a socket open, and disposing of it closes it', async () => {
+  const pull = await listen('pull0', ipcUrl());
+  const push = await dial('push0', pull.url);
+  await push.send('a');
+  for await (const _ of pull) break;
+  await push.send('b');
+  expect(String(await pull.receive())).toBe('b');
+  await pull[Symbol.asyncDispose]();
+  await expect(pull.receive()).rejects.toMatchObject({ code: 'SP-CLOSED' });
+});
