@@ -35,6 +35,9 @@ const EXTERNAL = [
 const BANNER =
   "import { createRequire as tidegateRequire } from 'node:module';\nconst require = tidegateRequire(import.meta.url);";
 
+/** Users bundle `tidegate/nng` again, and their bundlers break createRequire(import.meta.url). */
+const NNG_BANNER = 'const require = process.getBuiltinModule;';
+
 function sourcesOf(folder: string): string[] {
   return readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => path.join(folder, name));
 }
@@ -82,7 +85,7 @@ async function bundled(entryPoints: Record<string, string>, plugins: Plugin[]): 
     chunkNames: '[name]-[hash]',
     external: EXTERNAL,
     plugins,
-    banner: { js: BANNER },
+    banner: { js: 'nng' in entryPoints ? NNG_BANNER : BANNER },
     // Minify whitespace and syntax only, so that names stay readable in stack traces.
     minifyWhitespace: true,
     minifySyntax: true,

@@ -11,7 +11,7 @@ export const HEAVY: readonly string[] = [
   'test/docs/examples.test.ts',
   'test/e2e/{conversations,nng-backpressure,orderly-stop,overload}.test.ts',
   'test/gateway/{cuts/drawn,probation,restarts,stalls/stalls,trials/model}.test.ts',
-  'test/library/nng/samples.test.ts',
+  'test/library/nng/{close,programs,samples}.test.ts',
   'test/mqtt/codec/roundtrip.test.ts',
   'test/queue/{dispatcher,shelf}.test.ts',
   'test/scripts/make-options.test.ts',

@@ -7,7 +7,7 @@
 //   2. A peer that waits for an answer joins a WaitingLine, where later ones may overtake it.
 //   3. A peer that has hung up is closed without any work, unless the listener still wants its input.
 // Sources: accept4(2); libuv's uv__server_io.
-import { closeSync, readSync } from 'node:fs';
+import { readSync } from 'node:fs';
 import { type Server, Socket } from 'node:net';
 import { performance } from 'node:perf_hooks';
 import { Fifo } from '../base/collections/fifo.ts';
@@ -206,7 +206,7 @@ function socketOf(fd: number): Socket {
 }
 
 function discard(arrival: Arrival | undefined): void {
-  if (typeof arrival?.socket === 'number') closeSync(arrival.socket);
+  if (typeof arrival?.socket === 'number') optionalLibc()?.close(arrival.socket);
   else arrival?.socket.destroy();
 }
 

@@ -1,4 +1,5 @@
 import { execFile, spawnSync } from 'node:child_process';
+import Module from 'node:module';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, expect, test, vi } from 'vitest';
@@ -28,7 +29,7 @@ test.skipIf(!canRoute).each(['mqtt://10.9.0.1', 'ws://10.9.0.1:8083/mqtt', 'mqtt
   },
 );
 
-afterEach(() => void vi.doUnmock('koffi'));
+afterEach(() => void vi.restoreAllMocks());
 
 test.each([
   ['check', check],
@@ -41,6 +42,7 @@ test.each([
     return io.stdout.text() + io.stderr.text();
   };
   expect(await said()).not.toContain('ip rule');
-  vi.doMock('koffi', () => Promise.reject(new Error('not installed')));
+  const { createRequire } = Module;
+  vi.spyOn(Module, 'createRequire').mockImplementation(() => createRequire('/no/packages/here.js'));
   expect(await said()).toMatch(/tcp\.bind_interface: .*koffi.* ip rule add from .* dev cell0 table 100/);
 });

@@ -1,5 +1,4 @@
 // The calls of libc for what Node.js cannot do, mostly with sockets. Loads the optional package koffi on first use.
-import { createRequire } from 'node:module';
 import { constants } from 'node:os';
 import { type FeatureName, reportMissing } from './packages.ts';
 
@@ -17,6 +16,8 @@ export interface Libc {
   setsockopt(fd: number, level: number, name: number, value: Uint8Array, bytes: number): number;
   ioctl(fd: number, request: number, value: Int32Array): number;
   poll(entries: Int32Array, count: number, timeoutMs: number): number;
+  /** For the descriptors of these calls. In a worker thread, Node.js warns if it closes one that it has not opened. */
+  close(fd: number): void;
   /** Gives freed memory back to the system. Does nothing with another libc than GNU's. */
   trim(): void;
   /** After a call has failed: closes `fd` and returns an error whose `code` is the name of errno. */
@@ -33,13 +34,13 @@ type Koffi = typeof import('koffi').default;
 let optional: Libc | { readonly error: unknown } | undefined;
 
 /**
- * For tuning that cannot wait for an import. null on other systems than Linux, and without koffi.
+ * For tuning that can do without. null on other systems than Linux, and without koffi.
  * @param feature what the log names if koffi is missing; absent = nothing is logged
  */
 export function optionalLibc(feature?: FeatureName): Libc | null {
   if (process.platform !== 'linux') return null;
   try {
-    optional ??= libcOf(createRequire(import.meta.url)('koffi'));
+    optional ??= libcOf(requireKoffi());
   } catch (error) {
     optional = { error };
   }
@@ -52,11 +53,16 @@ export function optionalLibc(feature?: FeatureName): Libc | null {
 export async function loadLibc(feature: FeatureName): Promise<Libc> {
   let koffi: Koffi;
   try {
-    koffi = (await import('koffi')).default;
+    koffi = requireKoffi();
   } catch (error) {
     throw reportMissing(feature, 'koffi', error);
   }
   return libcOf(koffi);
+}
+
+/** A user's bundler must not follow this to the addon. If it writes CommonJS, there is no import.meta. */
+function requireKoffi(): Koffi {
+  return process.getBuiltinModule('node:module').createRequire(import.meta.url ?? __filename)('koffi');
 }
 
 function libcOf(koffi: Koffi): Libc {
@@ -85,6 +91,7 @@ function libcOf(koffi: Koffi): Libc {
     setsockopt: call('int setsockopt(int fd, int level, int name, const uint8_t *value, uint32_t bytes)'),
     ioctl: call('int ioctl(int fd, unsigned long request, int32_t *value)'),
     poll: call('int poll(int32_t *entries, unsigned long count, int timeout)'),
+    close,
     trim: () => {
       try {
         call('int malloc_trim(size_t pad)')(0);

@@ -1,6 +1,6 @@
 // Asks the kernel how much a program on this machine has yet to read from our connection. Our own end cannot tell: it
 // gets room again only after the peer has read most of a buffer, which takes a slow one minutes. Source: sock_diag(7).
-import { closeSync, fstatSync, readSync, writeSync } from 'node:fs';
+import { fstatSync, readSync, writeSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import { optionalLibc } from '../../base/system/libc.ts';
 import { plainAddress } from '../address.ts';
@@ -53,7 +53,7 @@ function ask(words: readonly number[]): Buffer {
     );
     readSync(descriptor, reply);
   } finally {
-    closeSync(descriptor);
+    optionalLibc()?.close(descriptor);
   }
   if (reply.readUInt16LE(4) !== SOCK_DIAG_BY_FAMILY) throw new Error('no such socket');
   return reply.subarray(16);
