@@ -1,8 +1,8 @@
-// Run it with: npx tsx etc/examples/alarm.mts
+// For `make start` (etc/tidegate.conf). Run it with: npx tsx etc/examples/alarm.mts
 import { dial, splitFrame } from 'tidegate/nng';
 
 const results = await dial('pub0', 'ipc:///tmp/tidegate-in.ipc');
-for await (const frame of await dial('sub0', 'ipc:///tmp/tidegate-out.ipc')) {
+for await (const frame of await dial('sub0', 'ipc:///tmp/tidegate-out.ipc', { prefixes: ['sensors:'] })) {
   const degrees = Number(splitFrame(frame, ':').payload);
-  if (degrees > 30) await results.send(`result/alarm:${degrees}`);
+  if (Number.isFinite(degrees) && degrees > 30) await results.send(`result/alarm:${degrees}`);
 }

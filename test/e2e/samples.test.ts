@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { PROBATION_MS } from '../../src/bridge/nng/link.ts';
 import { DRAFTS } from '../../src/cli/init/drafts.ts';
-import { hasNanomsg, LANGUAGES, SampleSite, sampleText } from '../harness/samples.ts';
+import { BAD_PAYLOADS, burstOf, hasNanomsg, LANGUAGES, SampleSite, sampleText } from '../harness/samples.ts';
 import { benchLimit } from '../harness/timing.ts';
 
 const SOON = { interval: 20 };
@@ -22,17 +22,19 @@ for (const { extension, needs, missing } of LANGUAGES)
       await expect
         .poll(() => results[0], SOON)
         .toEqual({ topic: 'result/count', text: expect.stringMatching(/^\d+$/) });
+      await site.burst('sensor/a', [...BAD_PAYLOADS, ...burstOf('1')]);
+      await expect.poll(() => subscriber.lines.slice(2 + BAD_PAYLOADS.length), SOON).toEqual(burstOf('sensor/a 1'));
     });
 
-    test('the worker converts, and outlives text and an empty payload', async () => {
+    test('the worker converts, and gives no result for a bad payload', async () => {
       const site = await SampleSite.start(DRAFTS.worker.text);
       const results = await site.watch('result/kitchen');
-      for (const payload of ['25', 'warm', '', '100'])
-        await site.client.publishAsync('sensor/kitchen', payload, { qos: 1 });
+      const payloads = ['25\r\n', ...BAD_PAYLOADS, ...burstOf('100')];
+      await site.burst('sensor/kitchen', payloads);
       site.run(`worker/worker.${extension}`);
-      await expect.poll(() => results.map(({ text }) => text), SOON).toEqual(['77', '212']);
+      await expect.poll(() => results.map(({ text }) => text), SOON).toEqual(['77', ...burstOf('212')]);
       expect(site.gateway.gateway.bridges.get('req', 'worker')).toMatchObject({
-        rules: [{ forwarded: 4 }],
+        rules: [{ forwarded: payloads.length }],
         waiting: { spooled: 0 },
         disconnects: 0,
       });
@@ -45,6 +47,8 @@ test.skipIf(!hasNanomsg())('the subscriber prints a message (needs the package n
   await expect.poll(() => site.gateway.gateway.bridges.get('pub', 'local')?.peers.length, SOON).toBe(1);
   await site.client.publishAsync('sensor/a4:c1/t', '#21.5');
   await expect.poll(() => subscriber.lines, SOON).toEqual(['sensor/a4:c1/t #21.5']);
+  await site.burst('sensor/a', [...BAD_PAYLOADS, ...burstOf('1')]);
+  await expect.poll(() => subscriber.lines.slice(1 + BAD_PAYLOADS.length), SOON).toEqual(burstOf('sensor/a 1'));
 });
 
 /** Forks fresh processes until 100 were in time. Each prints how long it took to subscribe, and how much it got. */
@@ -100,6 +104,20 @@ describe.skipIf(LANGUAGES[0].missing)(`analytics in Python (${LANGUAGES[0].needs
     expect([beganMs <= pump.time, pump.time <= queuedMs]).toEqual([true, true]);
   });
 
+  test.for([
+    ['vibration/monitor', 'vibration/a', Buffer.alloc(64), 'health/a', '"rms": 0.0,'],
+    ['camera/detector', 'alarm/a', 'open', 'handled/a', '"alarm": "open"'],
+    ['average/average', 'machine/a/load', '7', 'average/a', '7.00'],
+  ] as const)('%s.py answers each of many equal values behind bad payloads', async ([name, topic, value, to, sign]) => {
+    const site = await siteOf(name.split('/')[0]);
+    const results = await site.watch(to);
+    await site.burst('camera/1/picture', BAD_PAYLOADS);
+    await site.burst(topic, [...BAD_PAYLOADS, ...burstOf(value), value]);
+    site.run(`${name}.py`);
+    const right = () => results.filter(({ text }) => text.includes(sign)).length;
+    await expect.poll(right, SOON).toBeGreaterThan(burstOf(value).length);
+  });
+
   test('the detector, which takes 0.3 s, gets new pictures of four cameras in turn, and every alarm', async () => {
     const site = await SampleSite.start(DRAFTS.camera.text);
     const [alarms, handled] = [await site.watch('alarm/#'), await site.watch('handled/#')];
@@ -137,6 +155,9 @@ describe.skipIf(LANGUAGES[0].missing)(`analytics in Python (${LANGUAGES[0].needs
     await expect.poll(() => overview.lines[2], SOON).toMatch(/ since \d\d:\d\d:\d\d; 1 of 3 are running$/);
     await site.client.publishAsync('machine/saw/state', '', { retain: true });
     await expect.poll(() => overview.lines[3], SOON).toMatch(/^saw is gone since .*; 1 of 2 are running$/);
+    const payloads = [...burstOf('idle'), ...BAD_PAYLOADS];
+    for (const payload of payloads) site.client.publish('machine/saw/state', payload, { qos: 1, retain: true });
+    await expect.poll(() => overview.lines[3 + payloads.length], SOON).toMatch(/^saw is unreadable .*1 of 3 are/);
   });
 
   test('100 fresh processes that subscribe after they have dialled get the whole state', async () => {
@@ -183,6 +204,9 @@ describe.skipIf(LANGUAGES[0].missing)(`analytics in Python (${LANGUAGES[0].needs
     const meter = site.run('ask/meter.py');
     await expect.poll(() => meter.lines, SOON).toEqual(['m1 is ready']);
     const patient = sampleText('ask/ask.py').replace('TIMEOUT_SECONDS = 5', 'TIMEOUT_SECONDS = 60');
+    await site.burst('meter/m1/read', BAD_PAYLOADS);
+    await site.client.subscribeAsync('meter/m1/read');
+    site.client.once('message', () => site.burst('answer/meters', [...BAD_PAYLOADS, ...burstOf('1')]).catch(() => {}));
     const askers = [site.runText('.py', patient), site.runText('.py', patient, ['m1', 'power'])];
     expect(await Promise.all(askers.map(({ ended }) => ended))).toEqual([0, 0]);
     expect(askers.map(({ lines }) => lines)).toEqual([['1520.4 kWh'], ['3.2 kW']]);

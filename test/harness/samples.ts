@@ -41,6 +41,24 @@ export const LANGUAGES = [
 
 export const sampleText = (name: string): string => readFileSync(path.join(ROOT, 'etc/examples', name), 'utf8');
 
+/** What a faulty device may send in place of a number. */
+export const BAD_PAYLOADS = [
+  '',
+  ' ',
+  'warm',
+  '21,5',
+  '4\u00002',
+  'nan',
+  'Infinity',
+  '1e999',
+  '#:{"',
+  'x'.repeat(100_000),
+]
+  .map((text) => Buffer.from(text))
+  .concat([Buffer.of(0xff, 0xfe, 0)]);
+/** Equal values, more than the default queue of an NNG socket holds. */
+export const burstOf = <T>(value: T): T[] => new Array(500).fill(value);
+
 /** To be run in the checkout, where the package's name leads to its build. */
 export function typeScriptCommand(source: string): string[] {
   return [process.execPath, '--input-type=module', '-e', transformSync(source, { loader: 'ts' }).code];
@@ -85,6 +103,11 @@ export class SampleSite {
     watcher.on('message', (topic, payload) => seen.push({ topic, text: String(payload) }));
     await watcher.subscribeAsync(filter, { qos: 1 });
     return seen;
+  }
+
+  /** Publishes all of them at once, at QoS 1. */
+  async burst(topic: string, payloads: readonly (Buffer | string)[]): Promise<void> {
+    await Promise.all(payloads.map((payload) => this.client.publishAsync(topic, payload, { qos: 1 })));
   }
 
   /** @param name its path in etc/examples */

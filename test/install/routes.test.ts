@@ -81,6 +81,7 @@ function commandDoesTheMainJob(command: string, name: string): Promise<void> {
 /** Each sample with its configuration, and what shows that it has done its job with a reading of 35. */
 const SAMPLES = [
   ['alarm', 'node_modules/tidegate/etc/tidegate.conf', /result\/alarm 35/],
+  ['print', 'node_modules/tidegate/etc/tidegate.conf', /printed sensors 35/],
   ['pubsub/subscriber', 'examples/pubsub/tidegate.conf', /printed sensor\/a 35/],
   ['pubsub/publisher', 'examples/pubsub/tidegate.conf', /result\/count \d/],
   ['worker/worker', 'worker.conf', /result\/a 95/],

@@ -1,4 +1,5 @@
-"""Asks a meter for a register: python3 ask.py [METER [REGISTER]]. Needs: pip install pynng"""
+"""Asks a meter for a register: python3 ask.py [METER [REGISTER]]. Needs: pip install pynng
+Configuration: ask/tidegate.conf"""
 import base64
 import json
 import os
@@ -21,13 +22,13 @@ def ask(gateway, answers, topic, payload):
     while True:
         answers.recv_timeout = max(1, int((deadline - time.monotonic()) * 1000))
         answer = json.loads(answers.recv_msg().bytes)
-        if answer["properties"].get("correlation_data") == token:  # Other answers are late, or for other processes.
+        if answer.get("properties", {}).get("correlation_data") == token:  # Other answers are late, or for other processes.
             return answer
 
 
 meter = sys.argv[1] if len(sys.argv) > 1 else "m1"
 register = sys.argv[2] if len(sys.argv) > 2 else "energy"
-with pynng.Sub0(topics=b"") as answers, pynng.Req0(recv_timeout=TIMEOUT_SECONDS * 1000) as gateway:
+with pynng.Sub0(topics=b"", recv_buffer_size=8192) as answers, pynng.Req0(recv_timeout=TIMEOUT_SECONDS * 1000) as gateway:
     # Connect before you ask, or a quick answer finds no subscriber.
     answers.dial("ipc:///tmp/tidegate-answers.ipc", block=True)
     gateway.dial("ipc:///tmp/tidegate-ask.ipc", block=True)
@@ -35,4 +36,4 @@ with pynng.Sub0(topics=b"") as answers, pynng.Req0(recv_timeout=TIMEOUT_SECONDS 
         answer = ask(gateway, answers, f"meter/{meter}/read", register)
     except pynng.Timeout:
         sys.exit(f"{meter} does not answer")
-    print(answer["payload"], dict(answer["properties"].get("user_properties", [])).get("unit", ""))
+    print(answer.get("payload", "unreadable"), dict(answer["properties"].get("user_properties", [])).get("unit", ""))

@@ -1,4 +1,5 @@
-"""Simulates the MQTT 5 energy meter m1, which answers requests for its registers. Needs: pip install paho-mqtt"""
+"""Simulates the MQTT 5 energy meter m1, which answers requests for its registers. Needs: pip install paho-mqtt
+Configuration: ask/tidegate.conf"""
 import paho.mqtt.client as mqtt
 from paho.mqtt.packettypes import PacketTypes
 from paho.mqtt.properties import Properties

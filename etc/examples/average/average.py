@@ -1,4 +1,5 @@
-"""Keeps a moving average for each machine. Start one copy for each core. Needs: pip install pynng"""
+"""Keeps a moving average for each machine. Start one copy for each core. Needs: pip install pynng
+Configuration: average/tidegate.conf"""
 import collections
 import statistics
 
@@ -10,7 +11,10 @@ with pynng.Rep0(dial="ipc:///tmp/tidegate-average.ipc", block_on_dial=False) as 
     while True:
         topic, _, payload = socket.recv().partition(b"#")
         try:
-            readings[topic].append(float(payload))
+            load = float(payload)
+            if not abs(load) < 1e300:  # Such a value, or "nan", would spoil ten averages.
+                raise ValueError(load)
+            readings[topic].append(load)
             result = b"%.2f" % statistics.fmean(readings[topic])
         except ValueError:
             result = b""  # Reply to every request. An empty reply publishes nothing.

@@ -1,4 +1,5 @@
-"""Simulates eight machines that report their load twice a second. Needs: pip install paho-mqtt"""
+"""Simulates eight machines that report their load twice a second. Needs: pip install paho-mqtt
+Configuration: average/tidegate.conf"""
 import random
 import time
 

@@ -1,4 +1,5 @@
-"""Simulates four cameras with ten grey pictures a second each, and a door. Needs: pip install paho-mqtt numpy"""
+"""Simulates four cameras with ten grey pictures a second each, and a door. Needs: pip install paho-mqtt numpy
+Configuration: camera/tidegate.conf"""
 import itertools
 import time
 

@@ -1,4 +1,5 @@
-"""Finds the bright object in each picture, and handles alarms. Needs: pip install pynng numpy"""
+"""Finds the bright object in each picture, and handles alarms. Needs: pip install pynng numpy
+Configuration: camera/tidegate.conf"""
 import json
 import time
 

@@ -1,18 +1,30 @@
-// Writes every reading into an SQLite database. Run it with: npm install libsql && npx tsx writer.mts [FILE]
+// Writes every reading once into an SQLite database, for the gateway of database/tidegate.conf.
+// Run it with: npm install libsql && npx tsx writer.mts [FILE]
+import { setImmediate } from 'node:timers/promises';
 import Database from 'libsql';
 import { dial, type MessageJson } from 'tidegate/nng';
 
 const database = new Database(process.argv[2] ?? 'readings.db');
-database.exec(`PRAGMA busy_timeout = 30000; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
-  CREATE TABLE IF NOT EXISTS readings (time INTEGER, topic TEXT, payload, UNIQUE (time, topic, payload))`);
-// After a crash, a reading can come again. It then has the same time of arrival, and is ignored.
-const insert = database.prepare('INSERT OR IGNORE INTO readings VALUES (?, ?, ?)');
+database.exec(`PRAGMA busy_timeout = 10000; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
+  CREATE TABLE IF NOT EXISTS readings (job_id TEXT UNIQUE, time INTEGER, topic TEXT, payload)`);
+// A job that comes again has the same id. A job without an id gets NULL, which never conflicts.
+const insert = database.prepare('INSERT INTO readings VALUES (?, ?, ?, ?) ON CONFLICT (job_id) DO NOTHING');
+const insertAll = database.transaction((rows: unknown[][]) => {
+  for (const row of rows) insert.run(row);
+});
+const waiting: unknown[][] = [];
+let commit: Promise<void>;
+
+// All waiting jobs share one commit. If it fails, they all throw, and the gateway sends them again.
+function store(frame: Buffer): Promise<void> {
+  const [head, id] = /^(\w*)#/.exec(String(frame)) ?? [''];
+  const { time, topic, payload, payload_base64 = '' }: MessageJson = JSON.parse(String(frame).slice(head.length));
+  if (waiting.length === 0) commit = setImmediate().then(() => insertAll.immediate(waiting.splice(0)));
+  waiting.push([id || null, time ?? null, topic, payload ?? Buffer.from(payload_base64, 'base64')]);
+  return commit;
+}
 
 const socket = await dial('rep0', 'ipc:///tmp/tidegate-database.ipc');
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => socket.close());
-// The gateway keeps a reading until this function has returned, which is after the commit.
-await socket.serve(async (frame) => {
-  const { time, topic, payload, payload_base64 = '' }: MessageJson = JSON.parse(String(frame));
-  insert.run(time ?? null, topic, payload ?? Buffer.from(payload_base64, 'base64'));
-});
+await socket.serve(store, { concurrency: 256 });
 database.close();

@@ -14,7 +14,10 @@ const gateway = createGateway({
 await gateway.start();
 
 const socket = await dial('rep0', 'inproc://fahrenheit');
-const serving = socket.serve((celsius) => String(Number(String(celsius)) * 1.8 + 32));
+const serving = socket.serve((celsius) => {
+  const fahrenheit = Number(String(celsius).trim() || Number.NaN) * 1.8 + 32;
+  return Number.isFinite(fahrenheit) ? String(fahrenheit) : '';
+});
 
 gateway.subscribe('result/#', ({ topic, payload }) => console.log(`${topic} ${Buffer.from(payload)}`));
 await gateway.publish('sensor/kitchen', '25', { qos: 1 });

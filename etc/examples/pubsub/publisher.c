@@ -1,4 +1,5 @@
-/* Publishes a counter on result/count twice a second. For NNG 1: cc -o publisher publisher.c -lnng */
+/* Publishes a counter on result/count twice a second. For NNG 1: cc -o publisher publisher.c -lnng
+ * Configuration: pubsub/tidegate.conf */
 #include <nng/nng.h>
 #include <nng/protocol/pubsub0/pub.h>
 #include <nng/supplemental/util/platform.h>

@@ -1,4 +1,5 @@
 // Publishes a counter on result/count twice a second. Run it with: npx tsx publisher.mts
+// Configuration: pubsub/tidegate.conf
 import { setTimeout as sleep } from 'node:timers/promises';
 import { dial, joinFrame } from 'tidegate/nng';
 

@@ -1,4 +1,5 @@
-"""Publishes a counter on result/count twice a second. Needs: pip install pynng"""
+"""Publishes a counter on result/count twice a second. Needs: pip install pynng
+Configuration: pubsub/tidegate.conf"""
 import itertools
 import time
 

@@ -1,4 +1,5 @@
 // Prints every message below sensor/.
+// Configuration: pubsub/tidegate.conf
 // Needs: echo allow-scripts=nanomsg >>.npmrc; npm install nanomsg
 import nanomsg from 'nanomsg';
 

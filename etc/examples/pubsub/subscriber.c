@@ -1,4 +1,5 @@
-/* Prints every message below sensor/. For NNG 1: cc -o subscriber subscriber.c -lnng */
+/* Prints every message below sensor/. For NNG 1: cc -o subscriber subscriber.c -lnng
+ * Configuration: pubsub/tidegate.conf */
 #include <nng/nng.h>
 #include <nng/protocol/pubsub0/sub.h>
 #include <stdio.h>
@@ -10,6 +11,7 @@ int main(void) {
   int error;
   if ((error = nng_sub0_open(&socket)) == 0 &&
       (error = nng_socket_set(socket, NNG_OPT_SUB_SUBSCRIBE, "sensor/", strlen("sensor/"))) == 0 &&
+      (error = nng_socket_set_int(socket, NNG_OPT_RECVBUF, 8192)) == 0 &&
       (error = nng_socket_set_size(socket, NNG_OPT_RECVMAXSZ, 0)) == 0)
     error = nng_dial(socket, "ipc:///tmp/tidegate-out.ipc", NULL, NNG_FLAG_NONBLOCK);
   while (error == 0 && (error = nng_recvmsg(socket, &frame, 0)) == 0) {

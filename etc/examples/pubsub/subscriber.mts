@@ -1,4 +1,5 @@
 // Prints every message below sensor/. Run it with: npx tsx subscriber.mts
+// Configuration: pubsub/tidegate.conf
 import { dial, splitFrame } from 'tidegate/nng';
 
 const socket = await dial('sub0', 'ipc:///tmp/tidegate-out.ipc', { prefixes: ['sensor/'] });

@@ -1,4 +1,5 @@
-"""Simulates three machines that report only when their state changes. Needs: pip install paho-mqtt"""
+"""Simulates three machines that report only when their state changes. Needs: pip install paho-mqtt
+Configuration: state/tidegate.conf"""
 import itertools
 import time
 

@@ -1,4 +1,5 @@
-"""Knows the state of every machine from its start, and since when. Needs: pip install pynng"""
+"""Knows the state of every machine from its start, and since when. Needs: pip install pynng
+Configuration: state/tidegate.conf"""
 import json
 import time
 
@@ -9,7 +10,7 @@ with pynng.Sub0(topics=b"", recv_buffer_size=8192) as socket:
     socket.dial("ipc:///tmp/tidegate-state.ipc", block=False)
     while True:
         message = json.loads(socket.recv_msg().bytes)
-        machine, state = message["topic"].split("/")[1], message.get("payload")
+        machine, state = message["topic"].split("/")[1], message.get("payload", "unreadable")
         if state:
             states[machine] = state
         else:

@@ -1,4 +1,5 @@
-"""Reports the strength and main frequency of each block of samples. Needs: pip install pynng numpy"""
+"""Reports the strength and main frequency of each block of samples. Needs: pip install pynng numpy
+Configuration: vibration/tidegate.conf"""
 import json
 
 import numpy as np

@@ -1,4 +1,5 @@
-"""Simulates accelerometers on a sound fan and on a pump with a worn bearing. Needs: pip install paho-mqtt numpy"""
+"""Simulates accelerometers on a sound fan and on a pump with a worn bearing. Needs: pip install paho-mqtt numpy
+Configuration: vibration/tidegate.conf"""
 import time
 
 import numpy as np

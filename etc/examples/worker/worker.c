@@ -1,8 +1,10 @@
 /* Converts °C to °F, for the gateway of `tidegate init worker`. For NNG 1: cc -o worker worker.c -lnng */
+#include <math.h>
 #include <nng/nng.h>
 #include <nng/protocol/reqrep0/rep.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 int main(void) {
   nng_socket socket;
@@ -13,9 +15,10 @@ int main(void) {
     size_t size = sizeof text - 1;
     if ((error = nng_recv(socket, text, &size, 0)) != 0) break;
     text[size < sizeof text ? size : sizeof text - 1] = '\0';
-    double celsius = strtod(text, &end);
+    double fahrenheit = strtod(text, &end) * 1.8 + 32;
+    int valid = end > text && (size_t) (end - text) + strspn(end, " \t\r\n") == size && isfinite(fahrenheit);
     /* Reply to every request. An empty reply publishes nothing. */
-    int length = end == text ? 0 : snprintf(text, sizeof text, "%g", celsius * 1.8 + 32);
+    int length = valid ? snprintf(text, sizeof text, "%g", fahrenheit) : 0;
     error = nng_send(socket, text, (size_t) length, 0);
   }
   fprintf(stderr, "%s\n", nng_strerror(error));

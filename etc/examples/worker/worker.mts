@@ -3,7 +3,7 @@ import { dial } from 'tidegate/nng';
 
 const socket = await dial('rep0', 'ipc:///tmp/tidegate-work.ipc');
 await socket.serve((payload) => {
-  const celsius = Number.parseFloat(String(payload));
-  // An empty answer publishes nothing.
-  return Number.isNaN(celsius) ? '' : String(celsius * 1.8 + 32);
+  const fahrenheit = Number(String(payload).trim() || Number.NaN) * 1.8 + 32;
+  // Answer bad data too, or it comes again. An empty answer publishes nothing.
+  return Number.isFinite(fahrenheit) ? String(fahrenheit) : '';
 });

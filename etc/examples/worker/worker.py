@@ -1,11 +1,14 @@
 """Converts °C to °F, for the gateway of `tidegate init worker`. Needs: pip install pynng"""
+import math
+
 import pynng
 
 with pynng.Rep0(dial="ipc:///tmp/tidegate-work.ipc", block_on_dial=False) as socket:
     while True:
         payload = socket.recv_msg().bytes  # recv() raises an error for an empty payload.
         try:
-            result = b"%g" % (float(payload) * 1.8 + 32)
+            fahrenheit = float(payload) * 1.8 + 32
+            result = b"%g" % fahrenheit if math.isfinite(fahrenheit) else b""
         except ValueError:
             result = b""  # Reply to every request. An empty reply publishes nothing.
         socket.send(result)

@@ -6,7 +6,7 @@ import Database from 'libsql';
 import { connectAsync } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
 import { KillGateway } from '../../harness/kill-gateway.ts';
-import { SampleSite, sampleText, typeScriptCommand } from '../../harness/samples.ts';
+import { BAD_PAYLOADS, burstOf, SampleSite, sampleText, typeScriptCommand } from '../../harness/samples.ts';
 
 const main = new URL('../../../dist/main.js', import.meta.url).pathname;
 
@@ -15,7 +15,37 @@ test('the inproc sample prints its result and ends', async () => {
   expect((await promisify(execFile)(node, words)).stdout).toBe('result/kitchen 77\n');
 });
 
-test('the database gets each reading once, although its writer and the gateway are killed', async () => {
+test('the inproc sample converts each of many equal values, and no bad payload', async () => {
+  const payloads = JSON.stringify(['', 'warm', '21,5', '1e999', ...burstOf('25')]);
+  const text = sampleText('inproc/inproc.mts').replace(/await (.*)'25'/, `for (const one of ${payloads}) await $1one`);
+  const [node, ...words] = typeScriptCommand(text);
+  expect((await promisify(execFile)(node, words)).stdout).toBe(burstOf('result/kitchen 77\n').join(''));
+});
+
+test.for([
+  ['an id', 'frame = topic, remote_topic = "{job_id}"'],
+  ['an empty id', 'frame = tag, tag = "#"'],
+  ['no id', 'frame = payload'],
+])('jobs with %s become rows with their exact payloads, also after commits have failed', async ([, frame]) => {
+  const site = await SampleSite.start(sampleText('database/tidegate.conf').replace(/frame = topic, .*?id\}"/, frame));
+  const file = `${site.gateway.folder}/readings.db`;
+  const database = new Database(file);
+  onTestFinished(() => void database.close());
+  const bridge = () => site.gateway.gateway.bridges.get('req', 'database');
+  const impatient = sampleText('database/writer.mts').replace(/busy_timeout = \d+/, 'busy_timeout = 1');
+  site.runText('.mts', `process.removeAllListeners('warning');\n${impatient}`, ['writer', file]);
+  await expect.poll(() => bridge()?.peers.length).toBe(1);
+  database.exec('BEGIN IMMEDIATE');
+  const payloads = [...BAD_PAYLOADS, ...burstOf(Buffer.from('1'))];
+  await site.burst('sensor/a', payloads);
+  await expect.poll(() => bridge()?.disconnects).toBeGreaterThan(0);
+  database.exec('COMMIT');
+  await expect.poll(() => bridge()?.waiting?.spooled).toBe(0);
+  const stored = database.prepare('SELECT lower(hex(payload)) FROM readings').raw().all().flat();
+  expect(stored.sort()).toEqual(payloads.map((payload) => payload.toString('hex')).sort());
+});
+
+test('the database gets each of many equal readings once, although its writer and the gateway are killed', async () => {
   const conf = sampleText('database/tidegate.conf').replace(':1883', ':0').replace('/tmp', '{dir}');
   const gateway = new KillGateway({ main, remove: () => {} }, conf);
   const file = `${gateway.folder}/readings.db`;
@@ -35,7 +65,7 @@ test('the database gets each reading once, although its writer and the gateway a
     const device = await connectAsync(`mqtt://127.0.0.1:${gateway.port}`);
     // The readings wait, so that the kill finds the writer at work.
     writer.kill('SIGSTOP');
-    await Promise.all(Array.from({ length: 300 }, () => device.publishAsync('sensor/a', `${count++}`, { qos: 1 })));
+    await Promise.all(Array.from({ length: 300 }, () => device.publishAsync('sensor/a', `${count++ % 2}`, { qos: 1 })));
     await device.endAsync();
     writer.kill('SIGCONT');
     await expect.poll(() => rows().length, { interval: 2, timeout: 90_000 }).toBeGreaterThan(count - 290);
@@ -43,21 +73,33 @@ test('the database gets each reading once, although its writer and the gateway a
     else if (writer.kill('SIGKILL')) writer = startWriter();
   }
   await gateway.start();
-  await expect.poll(() => new Set(rows()).size).toBe(count);
+  const device = await connectAsync(`mqtt://127.0.0.1:${gateway.port}`);
+  await device.publishAsync('sensor/a', 'last', { qos: 1 });
+  await device.endAsync();
+  await expect.poll(() => rows().includes('last') && rows().length).toBe(count + 1);
   writer.kill('SIGTERM');
   expect(await once(writer, 'exit')).toEqual([0, null]);
-  expect(rows()).toHaveLength(count);
+  expect(rows()).toHaveLength(count + 1);
 });
 
-test("the README's process raises an alarm with the configuration of `make start`", async () => {
+test('beside `make start`, one sample prints all frames, and one raises alarms for temperatures only', async () => {
   const conf = sampleText('../tidegate.conf').replace(/^http_server \{[^}]*\}/m, '');
   const site = await SampleSite.start(conf.replace(/:990\d/g, ':0'));
   const alarms = await site.watch('result/alarm');
   site.run('alarm.mts');
-  const firstAlarm = async () => {
-    for (const degrees of ['21.5', '35']) await site.client.publishAsync('sensor/a', degrees, { qos: 1 });
-    return alarms[0]?.text;
-  };
-  await expect.poll(firstAlarm).toBe('35');
-  expect(sampleText('../../README.md')).toContain(sampleText('alarm.mts'));
+  const printer = site.run('print.mts');
+  await expect.poll(() => site.gateway.gateway.bridges.get('pub', 'out')?.peers.length).toBe(2);
+  await site.burst('event/door/count', ['99']);
+  await site.burst('sensor/a', ['21.5', ...BAD_PAYLOADS, ...burstOf('35')]);
+  await expect.poll(() => alarms.map(({ text }) => text)).toEqual(burstOf('35'));
+  await expect.poll(() => printer.lines.slice(2 + BAD_PAYLOADS.length)).toEqual(burstOf('sensors 35'));
+  expect(printer.lines.slice(0, 2)).toEqual(['event/door/count 99', 'sensors 21.5']);
+});
+
+test.for([
+  ['README.md', 'alarm.mts'],
+  ['docs/guides/typescript.md', 'print.mts'],
+  ['docs/guides/typescript.md', 'database/writer.mts'],
+])('%s quotes %s', ([page, sample]) => {
+  expect(sampleText(`../../${page}`)).toContain(sampleText(sample));
 });
