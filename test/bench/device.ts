@@ -1,12 +1,12 @@
 // An MQTT 3.1.1 client light enough for 14,000 instances; it counts received packets. Used by crowds.ts, variants.ts,
-// rest.ts and fleet-load.ts.
+// rest.ts, fleet-load.ts and jobs-load.ts.
 import { setImmediate as nextRound, setTimeout as pause } from 'node:timers/promises';
 import { Wire } from '../../src/cli/bench/wire.ts';
 import { type Frame, newFrame } from '../../src/mqtt/codec/codec.ts';
 import { encodeConnect } from '../../src/mqtt/codec/connect.ts';
 import { readFrame } from '../../src/mqtt/codec/frame.ts';
 import { encodeSubscribe } from '../../src/mqtt/codec/subscribe.ts';
-import { CONNACK, CONNECT, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
+import { CONNACK, CONNECT, PUBACK, PUBLISH, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
 import type { DialTarget } from '../../src/transport/transport.ts';
 
 const PINGREQ_BYTES = Buffer.from([0xc0, 0]);
@@ -16,6 +16,9 @@ const MOST_TRIES = 20;
 export function local(port: number): DialTarget {
   return { kind: 'tcp', host: '127.0.0.1', port };
 }
+
+/** Takes a message whose payload ends at `end`. */
+type TakeMessage = (buffer: Buffer, end: number, device: Device) => void;
 
 export class Device {
   readonly wire: Wire;
@@ -30,13 +33,23 @@ export class Device {
     this.wire = new Wire(target, 4096, this, connect);
   }
 
-  /** Resolves with CONNACK; rejects when it is refused or lost. */
-  static async connect(target: DialTarget, clientId: string, keepAlive = 300, cleanStart = true): Promise<Device> {
+  /**
+   * Resolves with CONNACK; rejects when it is refused or lost.
+   * @param take as in receive(), for the messages of a stored session, which follow CONNACK at once
+   */
+  static async connect(
+    target: DialTarget,
+    clientId: string,
+    keepAlive = 300,
+    cleanStart = true,
+    take?: TakeMessage,
+  ): Promise<Device> {
     const nothing = { bridge: false, username: null, password: null, will: null, properties: null };
     const device = new Device(
       target,
       encodeConnect({ type: CONNECT, version: 4, clientId, cleanStart, keepAlive, ...nothing }),
     );
+    if (take !== undefined) device.receive(take);
     await device.packets(1);
     return device;
   }
@@ -47,6 +60,20 @@ export class Device {
     const subscriptions = filters.map((topicFilter) => ({ topicFilter, ...options }));
     this.wire.write(encodeSubscribe(4, { type: SUBSCRIBE, packetId: 1, subscriptions, properties: null }));
     return this.packets(1 + retained);
+  }
+
+  /** Passes each message to `take`, and then acknowledges those of one read with one write. */
+  receive(take: TakeMessage): void {
+    const acks: number[] = [];
+    const acknowledge = (): void => this.wire.write(Buffer.from(acks.splice(0)));
+    this.onPacket = (buffer, { type, packetStart, bodyStart, end }) => {
+      if (type !== PUBLISH) return;
+      take(buffer, end, this);
+      if ((buffer[packetStart] & 6) === 0) return;
+      if (acks.length === 0) queueMicrotask(acknowledge);
+      const idAt = bodyStart + 2 + buffer.readUInt16BE(bodyStart);
+      acks.push(PUBACK << 4, 2, buffer[idAt], buffer[idAt + 1]);
+    };
   }
 
   ping(): Promise<void> {

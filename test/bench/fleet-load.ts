@@ -3,7 +3,6 @@
 import { setImmediate as nextRound, setTimeout as pause } from 'node:timers/promises';
 import { Wire } from '../../src/cli/bench/wire.ts';
 import { encodePublish } from '../../src/mqtt/codec/publish.ts';
-import { PUBACK, PUBLISH } from '../../src/mqtt/packet-type.ts';
 import type { DialTarget } from '../../src/transport/transport.ts';
 import { Device, devices, local, storm } from './device.ts';
 import type { Server } from './server.ts';
@@ -84,16 +83,7 @@ class Traffic {
     const reader = await Device.connect(target, 'reader', 300, this.load.reader === undefined);
     await reader.subscribe([`${this.root}/#`]);
     if (this.load.reader === 'away') reader.wire.close();
-    const acks: number[] = [];
-    const acknowledge = (): void => void reader.wire.write(Buffer.from(acks.splice(0)));
-    reader.onPacket = (buffer, { type, packetStart, bodyStart, end }) => {
-      if (type !== PUBLISH) return;
-      this.arrived(buffer, end);
-      if ((buffer[packetStart] & 6) === 0) return;
-      if (acks.length === 0) queueMicrotask(acknowledge);
-      const idAt = bodyStart + 2 + buffer.readUInt16BE(bodyStart);
-      acks.push(PUBACK << 4, 2, buffer[idAt], buffer[idAt + 1]);
-    };
+    reader.receive((buffer, end) => this.arrived(buffer, end));
     return reader.wire;
   }
 

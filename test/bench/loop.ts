@@ -28,16 +28,19 @@ const LOADS: readonly LoopLoad[] = [
 /** Node.js optimises code by how often it has run, which takes longer under a slow load. */
 const warmUpSeconds = (rate: number): number => (rate <= 100 ? 30 : 8);
 const SETTLE_MS = 5000;
-const [OUT, BACK] = [Buffer.from('plant:'), Buffer.from('result:')];
-const CONF = `persistence { enable = true, path = "{dir}/t.db" }, http_server.port = 0
+export const [OUT, BACK] = [Buffer.from('plant:'), Buffer.from('result:')];
+export const SERVICE = 'persistence { enable = true, path = "{dir}/t.db" }, http_server.port = 0';
+export const PUB_AND_SUB = `${SERVICE}
 bridges.nng.pub.loop { enable = true, pub_url = "ipc://{dir}/out"
   forwards = [{ local_topic = "plant/#", remote_topic = plant, nng_delimiter = ":", qos = 1 }] }
 bridges.nng.sub.back { enable = true, sub_url = "ipc://{dir}/back"
   subscription = [{ remote_topic = result, local_topic = result, nng_delimiter = ":", qos = 1 }] }`;
 
-async function dial(protocol: Protocol, url: string): Promise<SpSocket> {
+/** @param prepare sets the handlers that must be there before the first message */
+export async function dial(protocol: Protocol, url: string, prepare?: (socket: SpSocket) => void): Promise<SpSocket> {
   const socket = testDriver().open(protocol, SP_DEFAULTS);
   const watch = new Watch(socket);
+  prepare?.(socket);
   socket.dial(url);
   await watch.state(url, 'connected');
   return socket;
@@ -45,7 +48,7 @@ async function dial(protocol: Protocol, url: string): Promise<SpSocket> {
 
 /** Processor microseconds a round, p99 latency in milliseconds, and peak MB. Throws if a round does not come back. */
 async function measure(root: string, { outBytes, backBytes, rate }: LoopLoad, seconds: number): Promise<number[]> {
-  const gateway = await Server.gateway(root, [], CONF);
+  const gateway = await Server.gateway(root, [], PUB_AND_SUB);
   const ends: (() => unknown)[] = [() => gateway.stop()];
   try {
     await gateway.start();

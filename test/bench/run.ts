@@ -14,6 +14,7 @@ import { parseArgs } from 'node:util';
 import { programPath } from '../harness/mosquitto.ts';
 import { crowdLines } from './crowds.ts';
 import { byCommand, FLEET_LOADS, fleetLines, mosquittoAt, shipped } from './fleet.ts';
+import { jobLines, killLines, waysOf } from './jobs.ts';
 import { loopLines } from './loop.ts';
 import { restLines } from './rest.ts';
 import { measure, median, PAIRS, perMessageUs, type Sample, SCENARIOS, type Scenario, value } from './scenarios.ts';
@@ -126,6 +127,8 @@ const CROWDS = 'crowds';
 /** The --only name of the rows for acknowledged work. */
 const WORK = 'work';
 const LOOP = 'loop';
+const JOBS = 'jobs';
+const KILLS = 'kills';
 const STANDBY = 'standby';
 const WEAR = 'wear';
 const METERED = 'metered';
@@ -150,7 +153,7 @@ async function main(): Promise<void> {
     },
   });
   const asked = (values.only?.split(',') ?? [FLEET, OTHERS]).flatMap((name) => (name === PAGE_ROWS ? ON_PAGE : name));
-  const others = [...SCENARIOS.map((s) => s.name), REST, CROWDS, WORK, LOOP, STANDBY, WEAR, METERED];
+  const others = [...SCENARIOS.map((s) => s.name), REST, CROWDS, WORK, LOOP, JOBS, KILLS, STANDBY, WEAR, METERED];
   const names = [FLEET, ...FLEET_LOADS.map(({ name }) => name), OTHERS, ...others];
   const unknown = asked.filter((name) => !names.includes(name));
   if (unknown.length > 0) throw new Error(`no such scenario: ${unknown.join(', ')}; there are ${names.join(', ')}`);
@@ -231,6 +234,9 @@ async function main(): Promise<void> {
       lines.push('', ...(await workLines(root, Number(values.rounds), Number(values.seconds))));
     if (wanted.includes(LOOP))
       lines.push('', ...(await loopLines(root, Number(values.rounds), Number(values.seconds))));
+    const ways = waysOf(root, nodeArgs, program);
+    if (wanted.includes(JOBS)) lines.push('', ...(await jobLines(ways, Number(values.rounds), Number(values.seconds))));
+    if (wanted.includes(KILLS)) lines.push('', ...(await killLines(ways, Number(values.rounds))));
     if (wanted.includes(STANDBY))
       lines.push('', ...(await standbyLines(root, Number(values.rounds), Number(values.seconds))));
     if (wanted.includes(WEAR)) lines.push('', ...(await wearLines(root)));

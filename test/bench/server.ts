@@ -114,7 +114,7 @@ log_type none
 ${withPorts(more, { tls })}
 `;
     return new Server('mosquitto', [port, 0, 0, 0, 0, tls], program, (folder) => {
-      writeFileSync(path.join(folder, 'bench.conf'), conf);
+      writeFileSync(path.join(folder, 'bench.conf'), conf.replaceAll('{dir}', folder));
       return ['-c', path.join(folder, 'bench.conf')];
     });
   }
@@ -170,6 +170,11 @@ ${withPorts(more, { tls })}
   /** Megabytes written to files and sockets so far. Linux only. */
   writtenMb(): number {
     return Number(/wchar: (\d+)/.exec(readFileSync(`/proc/${this.child?.pid}/io`, 'utf8'))?.[1]) / 2 ** 20;
+  }
+
+  /** Bytes that it has sent to the disk so far. Linux only. */
+  diskBytes(): number {
+    return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${this.child?.pid}/io`, 'utf8'))?.[1]);
   }
 
   /** Ends the process at once; start() may follow. */
