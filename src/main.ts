@@ -21,6 +21,11 @@ setFlagsFromString('--heap-growing-percent=100');
 if (isStart) {
   setFlagsFromString('--no-opt');
   setFlagsFromString('--semi-space-growth-factor=1');
+  // When devices connect, many functions become hot at once. If the optimiser Maglev frees the memory of its finished
+  // jobs in the background, they pile up and raise the peak by 20 MB. V8 prints an error for a flag that it does not
+  // know, so this one is set only on the versions of Node.js that have it.
+  const major = Number.parseInt(process.versions.node, 10);
+  if (major >= 22 && major <= 26) setFlagsFromString('--no-maglev-destroy-on-background');
 }
 
 const run = isStart ? (await import('./cli/run.ts')).runStart : (await import('./cli/cli.ts')).runCli;
