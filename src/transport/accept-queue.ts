@@ -33,6 +33,8 @@ const GATHER_ROUNDS = 8;
 const MOST_WAITING = 16_384;
 /** How much of its input a peer is judged by. */
 const PEEK_BYTES = 4096;
+/** Each read is copied out of it at once. A buffer for each connection would raise the peak of a storm by megabytes. */
+const SCRATCH = Buffer.alloc(PEEK_BYTES);
 const NOTHING = Buffer.alloc(0);
 
 /** Serves the connections of a port. */
@@ -230,10 +232,9 @@ function wholeInput(arrival: Arrival): Buffer | null {
 /** Returns whether it has found the end of the input. */
 function readAhead(arrival: Arrival, descriptor: number): boolean {
   if (arrival.sent.length >= PEEK_BYTES) return false;
-  const buffer = Buffer.allocUnsafe(PEEK_BYTES);
   try {
-    const bytes = readSync(descriptor, buffer);
-    arrival.sent = Buffer.concat([arrival.sent, buffer.subarray(0, bytes)]);
+    const bytes = readSync(descriptor, SCRATCH);
+    arrival.sent = Buffer.concat([arrival.sent, SCRATCH.subarray(0, bytes)]);
     return bytes === 0;
   } catch (error) {
     return errorName(error as Error) !== 'EAGAIN';
