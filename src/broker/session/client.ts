@@ -188,7 +188,8 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     followKeepAlive(this.connection, session.keepAlive);
     core.stats.connects++;
     core.stats.connected++;
-    this.reader.inbound = this.served.taker();
+    this.served.meter();
+    this.reader.inbound = this.served;
     const { version, cleanStart } = phase.packet;
     core.log('info', 'CLI-CONNECT', {
       clientId: session.clientId,
@@ -205,7 +206,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
 
   /** Applies changed quotas. */
   meter(): void {
-    if (this.served !== null) this.reader.inbound = this.served.taker();
+    this.served?.meter();
   }
 
   turnedAway(): void {

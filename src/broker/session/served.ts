@@ -1,6 +1,7 @@
-// An admitted client's state: session, pending acknowledgements and packet handlers. PUBLISH bypasses this file and
-// goes to publish/publish.ts. Closes nothing itself.
-import type { Access, Credentials } from '../../auth/auth.ts';
+// An admitted client's state: session, pending acknowledgements and packet handlers. PUBLISH is only passed on
+// to publish/publish.ts. Closes nothing itself.
+import type { Access, Credentials, Identity } from '../../auth/auth.ts';
+import type { SharedBytes } from '../../base/bytes/shared-bytes.ts';
 import { sleep } from '../../base/clock.ts';
 import { ProtocolError } from '../../base/errors.ts';
 import { ACK_BYTES, ackPacketId, decodeAck } from '../../mqtt/codec/ack.ts';
@@ -26,6 +27,7 @@ import {
   QUOTA_EXCEEDED,
   SUCCESS,
 } from '../../mqtt/reason.ts';
+import type { ClientRules } from '../broker.ts';
 import type { ClientPolicy } from '../policy/policy.ts';
 import { type EnhancedAuthentication, takeAuth } from './connect/enhanced.ts';
 import type { ConnectPhase } from './connect/phase.ts';
@@ -50,11 +52,13 @@ const ROOMY_BYTES = 256;
 const ACK_RUN = 16;
 const PINGRESP_BYTES = Buffer.from([0xd0, 0x00]);
 
-export class Served {
+export class Served implements PublishTaker {
   readonly session: Session;
   readonly version: Version;
   readonly acks: Acks;
-  readonly inbound: Inbound;
+  private readonly exchanges: Exchanges;
+  /** Made on first use, which saves 1 KB for a client that has not published. */
+  private madeInbound: Inbound | null = null;
   private throttle: Throttle | null = null;
   /** The client's Maximum Packet Size in bytes [MQTT-3.1.2-24]. */
   readonly maximumPacketSize: number;
@@ -66,8 +70,10 @@ export class Served {
   /** Set if the client authenticated with AUTH packets, which allows re-authentication. */
   private readonly enhanced: EnhancedAuthentication | null;
   private readonly answers: SubscriptionAnswers;
-  /** As it was at CONNECT. */
+  /** These are as they were at CONNECT. */
   private readonly expiryInterval: number;
+  private readonly identity: Identity;
+  private readonly rules: ClientRules | undefined;
 
   constructor(client: ServedPeer, phase: ConnectPhase) {
     const { core, registry, packet, maximumPacketSize } = phase;
@@ -81,27 +87,34 @@ export class Served {
     this.maximumPacketSize = maximumPacketSize;
     this.enhanced = phase.enhanced;
     this.expiryInterval = session.expiryInterval;
+    this.identity = session.identity;
+    this.rules = client.listener.rules;
     this.granted = version === 5 ? core.limits : null;
     const asksForReasons = version === 5 && packet.properties?.requestProblemInformation !== false;
     const reasonStrings = asksForReasons && maximumPacketSize >= ROOMY_BYTES;
     const failed = (): void => client.disconnect(QUOTA_EXCEEDED, 'the message could not be kept');
-    const exchanges = new Exchanges(core, session, version, failed);
-    this.acks = new Acks(client.writer, version, exchanges, reasonStrings, core);
+    this.exchanges = new Exchanges(core, session, version, failed);
+    this.acks = new Acks(client.writer, version, this.exchanges, reasonStrings, core);
     this.answers = new SubscriptionAnswers(core, session, version, client, reasonStrings);
-    const { acks, granted } = this;
-    const { identity } = session;
-    const { listener } = client;
-    const access = (): Access => listener.access();
-    const rules = { maxQos: listener.rules?.maxQos ?? 2, alwaysDelays: listener.rules?.delayAcks === 'always' };
-    this.inbound = new Inbound({ core, session, identity, access, acks, exchanges, version, ...rules, granted });
   }
 
-  /** The handler for this client's publishes under the current quotas. */
-  taker(): PublishTaker {
+  /** Applies the current quotas to this client's publishes. */
+  meter(): void {
     this.throttle?.close();
     const scopes = this.session.scopes.filter((scope) => scope.metered);
     this.throttle = scopes.length === 0 ? null : new Throttle(this.core, this.session, this.inbound, scopes);
-    return this.throttle ?? this.inbound;
+  }
+
+  publish(buffer: Buffer, frame: Frame, end: number, shared: SharedBytes | null): number {
+    return (this.throttle ?? this.inbound).publish(buffer, frame, end, shared);
+  }
+
+  get waiting(): Promise<unknown> | null {
+    return (this.throttle ?? this.inbound).waiting;
+  }
+
+  backpressure(): Promise<void> | null {
+    return (this.throttle ?? this.inbound).backpressure();
   }
 
   /** Starts the outbox. CONNACK must already have been written [MQTT-3.2.0-1]. */
@@ -139,7 +152,7 @@ export class Served {
   close(): void {
     this.acks.close();
     this.throttle?.close();
-    this.inbound.close();
+    this.madeInbound?.close();
     this.session.inbound.shrink();
   }
 
@@ -196,6 +209,20 @@ export class Served {
   }
 
   // ---- inside
+
+  private get inbound(): Inbound {
+    this.madeInbound ??= this.makeInbound();
+    return this.madeInbound;
+  }
+
+  private makeInbound(): Inbound {
+    const { core, session, identity, acks, exchanges, version, granted, rules } = this;
+    const { listener } = this.client;
+    const access = (): Access => listener.access();
+    const maxQos = rules?.maxQos ?? 2;
+    const alwaysDelays = rules?.delayAcks === 'always';
+    return new Inbound({ core, session, identity, access, acks, exchanges, version, maxQos, alwaysDelays, granted });
+  }
 
   private ack(buffer: Buffer, frame: Frame): void {
     checkFrame(this.version, frame, 'client');

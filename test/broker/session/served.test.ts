@@ -12,6 +12,7 @@ import {
   PUBACK,
   PUBCOMP,
   PUBREC,
+  PUBREL,
   UNSUBACK,
   UNSUBSCRIBE,
 } from '../../../src/mqtt/packet-type.ts';
@@ -42,6 +43,19 @@ describe('the largest packet', () => {
     await room.client('c', { version });
     room.broker.setLimits({ ...room.limits, maxPacketSize });
     expect(newest().maxBytes()).toBe(bytes);
+  });
+});
+
+describe('a client that has not published yet', () => {
+  test('completes a QoS 2 exchange of its previous connection', async () => {
+    const { room } = await openBench();
+    const before = await room.client('c', { expiry: 60 });
+    await (await room.client('reader')).subscribe('t', 0);
+    const packetId = before.publish('t', 'x', 2);
+    await before.packet(PUBREC);
+    const client = await room.client('c', { expiry: 60 });
+    client.ack(PUBREL, packetId);
+    expect(await client.packet(PUBCOMP)).toMatchObject({ packetId, reasonCode: 0 });
   });
 });
 

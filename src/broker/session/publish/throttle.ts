@@ -20,7 +20,7 @@ const MOST_DROPS = 500;
 /** A dropped message counts once per this many bytes. */
 const DROP_BYTES = 1024;
 
-/** A handler of PUBLISH packets: Inbound (publish.ts), or a Throttle in front of it. */
+/** A handler of PUBLISH packets: Inbound (publish.ts), a Throttle in front of it, or Served, which picks one. */
 export interface PublishTaker {
   publish(buffer: Buffer, frame: Frame, end: number, shared: SharedBytes | null): number;
   readonly waiting: Promise<unknown> | null;
