@@ -23,7 +23,8 @@ export function localAuthorizer(realm: Realm, clock: Clock): Authorizer {
 export function loginRefusal(before: Realm, after: Realm, { username, via }: Identity): string | null {
   if (before.identity !== after.identity || !revoked(before, after, username, via)) return null;
   if (!couldKnow(before, username)) return null;
-  if (!couldKnow(after, username))
+  // A token may come without a user name, but this client has shown none.
+  if (!couldKnow(via === 'anonymous' ? { ...after, token: null } : after, username))
     return username === null ? 'anonymous clients would be refused' : 'the user name would be unknown';
   return isUser(before, username) && isUser(after, username) ? 'the password would change' : null;
 }

@@ -117,3 +117,11 @@ export function couldKnow(realm: Realm, username: string | null): boolean {
   if (realm.directory !== null) return true;
   return realm.users === null ? realm.allowAnonymous : realm.users.mark(username) !== null;
 }
+
+/** Whether this client has got in only because anonymous access is allowed. */
+export function needsAnonymousAccess(realm: Realm, { username, via }: Identity): boolean {
+  if (via !== 'http') return via === 'anonymous' || via === 'unchecked';
+  // Beside other sources, a service that is asked about everybody admits an unknown name only while strangers may come.
+  const hasOthers = (realm.users ?? realm.token ?? realm.directory) !== null;
+  return realm.allowAnonymous && realm.asksAll && hasOthers && !isUser(realm, username);
+}

@@ -163,6 +163,12 @@ describe('a trial', SLOW, () => {
     expect(await comes(async () => (await box.ctl('confirm')).code === 0)).toBe(true);
   });
 
+  test('is not begun if tokens stay, but an anonymous device would be locked out', async (context) => {
+    const { box, expect } = await given(context, `auth { allow_anonymous = true, jwt.secret = ${'s'.repeat(32)} }`);
+    const { code, text } = await box.ctl('set --keep auth.allow_anonymous=false');
+    expect([code, text]).toEqual([1, expect.stringContaining('anonymous clients would be refused')]);
+  });
+
   test('that fails cannot be confirmed', async (context) => {
     const { box, expect } = await given(context);
     await box.ctl('set --keep listeners.tcp.proxy_protocol=true --confirm-within 8s');

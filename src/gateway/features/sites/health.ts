@@ -1,7 +1,7 @@
 // How a site normally works: which clients it admits, and what it drops. A trial (watch.ts) compares the site with this
 // baseline, so a fault that it had before the change does not count against the change. It also remembers why the
 // trials of the latest change have failed, so that the next dry run can list that, and a desk can accept it.
-import { couldKnow } from '../../../auth/realm.ts';
+import { couldKnow, needsAnonymousAccess } from '../../../auth/realm.ts';
 import type { Timer } from '../../../base/clock.ts';
 import { remember } from '../../../base/collections/bounded.ts';
 import type { BrokerEvent, ClientView } from '../../../broker/broker.ts';
@@ -29,6 +29,8 @@ const LOOK_MS = 500;
 interface AdmittedLogin extends Pick<ClientView, 'username' | 'listener'> {
   /** Stands for the password that the user had. */
   readonly mark: unknown;
+  /** The listener whose anonymous access a client with this login needs; null = none. */
+  readonly anonymousAt: string | null;
 }
 
 export class SiteHealth {
@@ -110,7 +112,7 @@ export class SiteHealth {
       },
       isRevoked: (login) => {
         const known = this.admitted.get(login);
-        return known !== undefined && this.isRevoked(known);
+        return known === undefined ? saved?.revoked?.includes(login) === true : this.isRevoked(known);
       },
       ended: (hasPassed, finding, excused) => {
         if (hasPassed) for (const login of excused) this.admitted.delete(login);
@@ -127,25 +129,34 @@ export class SiteHealth {
     return watch;
   }
 
-  private markOf({ username, listener }: Omit<AdmittedLogin, 'mark'>): unknown {
+  private markOf({ username, listener }: Pick<ClientView, 'username' | 'listener'>): unknown {
     return username === null ? null : (this.parts.access().realm(listener).users?.mark(username) ?? null);
   }
 
+  private lostAnonymousAccess({ anonymousAt }: AdmittedLogin): boolean {
+    return anonymousAt !== null && !this.parts.access().realm(anonymousAt).allowAnonymous;
+  }
+
+  private admit(client: ClientView): void {
+    const { clientId, username, listener } = client;
+    const login = loginOf(client);
+    const identity = this.parts.broker().identity(clientId);
+    const isAnonymous = identity !== undefined && needsAnonymousAccess(this.parts.access().realm(listener), identity);
+    // A token without a user name has the same login as an anonymous device at its address, and must not hide it.
+    const earlier = this.admitted.get(login);
+    const stillCounts = earlier !== undefined && (this.current !== null || !this.lostAnonymousAccess(earlier));
+    const anonymousAt = isAnonymous ? listener : stillCounts ? earlier.anonymousAt : null;
+    remember(this.admitted, login, { username, listener, mark: this.markOf(client), anonymousAt }, MOST_CLIENTS);
+  }
+
   private isRevoked(login: AdmittedLogin): boolean {
+    if (this.lostAnonymousAccess(login)) return true;
     return !couldKnow(this.parts.access().realm(login.listener), login.username) || this.markOf(login) !== login.mark;
   }
 
   private note(event: BrokerEvent): void {
     const nowMs = this.parts.clock.mono();
-    if (event.kind === 'connected') {
-      const { username, listener } = event.client;
-      remember(
-        this.admitted,
-        loginOf(event.client),
-        { username, listener, mark: this.markOf(event.client) },
-        MOST_CLIENTS,
-      );
-    }
+    if (event.kind === 'connected') this.admit(event.client);
     if (this.current !== null) {
       this.current.note(event);
       return;

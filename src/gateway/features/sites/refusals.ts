@@ -7,7 +7,7 @@ import { digestOf } from '../cluster/comparison.ts';
 
 /** Digests of the settings that decide on a CONNECT, which can be compared across a restart. */
 export interface ConnectDigests {
-  /** How credentials are checked. The passwords themselves are compared user by user, in health.ts. */
+  /** How credentials are checked. Passwords and anonymous access are compared login by login, in health.ts. */
   readonly credentials: string;
   /** What else a CONNECT must obey, such as the limits on its will. */
   readonly limits: string;

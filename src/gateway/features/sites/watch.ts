@@ -74,6 +74,8 @@ export interface Baseline extends Partial<Pick<Expectation, 'excused' | 'accepte
   readonly logins: readonly string[];
   /** Absent before 0.9.0. */
   readonly digests?: ConnectDigests;
+  /** The logins that the change had revoked before the restart. */
+  readonly revoked?: readonly string[];
   /** The reasons for which it drops messages anyway. */
   readonly drops: readonly string[];
   /** Used only by 0.5.0. */
@@ -100,7 +102,7 @@ interface Probe {
 export interface WatchOwner {
   /** That of the latest change; each is handed out once. */
   takeExpectation(): Expectation | null;
-  /** Whether the user has been removed, or has another password, since this login last succeeded. */
+  /** Whether this login has lost its user, its password or its anonymous access since it last succeeded. */
   isRevoked(login: string): boolean;
   ended(hasPassed: boolean, finding: TrialFinding | null, excused: Iterable<string>): void;
 }
@@ -139,7 +141,8 @@ export class HealthWatch {
   /** For the trial of a restart. */
   get baseline(): Baseline {
     this.expect();
-    return { ...this.past, excused: [...this.excused], accepted: [...this.accepted] };
+    const revoked = this.past.logins.filter((login) => this.owner.isRevoked(login));
+    return { ...this.past, revoked, excused: [...this.excused], accepted: [...this.accepted] };
   }
 
   /** Whether there is anyone whom a change could lock out. */
