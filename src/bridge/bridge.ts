@@ -18,6 +18,7 @@
 //   channel.ts             The side channel of an MQTT bridge: the gateway's own messages to and from the remote broker
 //   connect.ts             Builds an MQTT bridge's dial target and its CONNECT and SUBSCRIBE packets
 //   connection.ts          One connection to a remote broker: the client side of MQTT over an open Connection
+//   copies.ts              A remote may send a message once for each matching subscription (MQTT 5.0 section 3.3.4)
 //   features.ts            What a remote broker has shown that it takes
 //   forwards.ts            Local to remote: subscribes locally by the `forwards` rules
 //   keep-alive.ts          Decides when to send PINGREQ and when a connection is dead

@@ -509,3 +509,52 @@ describe('two gateways', () => {
     expect(local.packets[0].topic).toBe('wanted/x');
   });
 });
+
+describe.for(['a gateway', title])('a transparent bridge to %s', (kind) => {
+  const RULE = 'subscription = [{ remote_topic = "cmd/#", qos = 2 }]';
+  test.skipIf(missing && kind === title).for<[Record<string, 0 | 1 | 2>, string]>([
+    [{ 'cmd/#': 2, 'cmd/1': 2 }, ''],
+    [{ 'cmd/+': 0, '+/1': 1, 'cmd/1': 2 }, ''],
+    [{ 'cmd/1': 1 }, RULE],
+  ])('delivers each of many equal commands once to %j %s', async ([filters, rule]) => {
+    const port = kind === title ? await freePort() : (await gatewayWith(QUIET)).port;
+    if (kind === title) await remoteOn(port);
+    const there = await client(port);
+    await there.client.publishAsync('ready', 'yes', { qos: 1, retain: true });
+    const here = await gatewayWith(`${QUIET}bridges.mqtt.t {
+      server = "mqtt-tcp://127.0.0.1:${port}", proto_ver = 5, clientid = t, transparent = true, ${rule} }`);
+    const locals: [Inbox, number][] = [];
+    for (const [filter, qos] of Object.entries(filters)) {
+      const local = await client(here.port);
+      await local.client.subscribeAsync(filter, { qos });
+      locals.push([local, qos]);
+    }
+    // The bridge mirrors this filter last.
+    const witness = await client(here.port, {}, 'ready');
+    await witness.until(() => witness.packets.length > 0);
+    for (const qos of [2, 1, 0] as const) {
+      const commands = [...Array.from({ length: 30 }, (_, i) => (i % 3 === 0 ? 'off' : 'on')), 'end'];
+      for (const command of commands) await there.client.publishAsync('cmd/1', command, { qos });
+      for (const [local, own] of locals) {
+        await local.until(() => local.texts().includes('end'));
+        expect(local.texts()).toEqual(commands);
+        expect(local.packets.splice(0).filter((packet) => packet.qos !== Math.min(qos, own))).toEqual([]);
+      }
+    }
+  });
+});
+
+test.skipIf(missing)(`a transparent bridge to ${title} delivers an equal command under the next filter`, async () => {
+  const port = await freePort();
+  await remoteOn(port);
+  await (await client(port)).client.publishAsync('cmd/1', 'on', { qos: 2, retain: true });
+  const here = await gatewayWith(`${QUIET}bridges.mqtt.t {
+    server = "mqtt-tcp://127.0.0.1:${port}", proto_ver = 5, clientid = t, transparent = true }`);
+  for (const filter of ['cmd/#', 'cmd/1']) {
+    const local = await client(here.port, { protocolVersion: 5 });
+    await local.client.subscribeAsync(filter, { qos: 2, rh: 2 });
+    await local.until(() => local.packets.length > 0);
+    expect(local.texts()).toEqual(['on']);
+    await local.client.endAsync();
+  }
+});

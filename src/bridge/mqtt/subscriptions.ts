@@ -16,6 +16,7 @@ import { Traced } from '../trace.ts';
 import type { SideChannel } from './channel.ts';
 import { subscribePacket } from './connect.ts';
 import type { RemoteMessage } from './connection.ts';
+import { CopyFilter, identifierOf } from './copies.ts';
 import { type BridgeTrail, EchoFilter } from './loops.ts';
 import type { MqttBridgeOptions, MqttParts, MqttSubscription } from './options.ts';
 import type { LocalSide } from './receiver.ts';
@@ -56,6 +57,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
   private readonly labels: { readonly bridge: string; readonly type: 'mqtt' };
   private readonly source: string;
   private readonly transparent: Transparent | null;
+  private readonly copies = new CopyFilter();
   private readonly traced = new Traced();
   /** Set while the remote sends the bridge's own messages back. */
   private echoes: EchoFilter | null = null;
@@ -130,10 +132,13 @@ export class Subscriptions implements LocalSide, ReturnPath {
     // Filters that a rule already covers are skipped.
     const ruled = (topicFilter: string): boolean => this.rules.some((rule) => rule.options.remoteTopic === topicFilter);
     this.removed = new Set([...this.session.filters].filter((topicFilter) => !ruled(topicFilter)));
+    const ruleFilters = (): [string, Qos][] => this.options.subscription.map((rule) => [rule.remoteTopic, rule.qos]);
     this.transparent?.attach({
-      subscribe: (topicFilter: string, qos: Qos) => {
+      alignWith: this.options.protoVer === 5 ? ruleFilters : undefined,
+      subscribe: (topicFilter: string, qos: Qos, retainHandling: 0 | 1) => {
         if (ruled(topicFilter)) return;
-        this.subscribe({ topicFilter, qos, noLocal: true, retainAsPublished: true, retainHandling: 0 }, 0);
+        const request = { topicFilter, qos, noLocal: true, retainAsPublished: true, retainHandling };
+        this.subscribe(request, identifierOf(topicFilter));
         this.requests.flush();
       },
       unsubscribe: (topicFilter: string) => {
@@ -166,13 +171,36 @@ export class Subscriptions implements LocalSide, ReturnPath {
   }
 
   receive(publication: Publication, identifiers: readonly number[] | null, takers: Takers | null): number | Deferred {
-    const { topic, buffer, payloadStart, payloadEnd, properties, retain } = publication;
+    const { topic, buffer, payloadStart, payloadEnd } = publication;
     this.hold = null;
     if (this.channel?.take(publication) === true) return SUCCESS;
     if (this.echoes?.isEcho(topic, buffer, payloadStart, payloadEnd) === true) {
       this.count(topic, 'loop');
       return SUCCESS;
     }
+    const copy = this.transparent !== null && identifiers?.length === 1 ? this.copyOf(topic, identifiers[0]) : null;
+    if (copy !== null && this.copies.absorb(publication, copy)) return SUCCESS;
+    const code = this.route(publication, identifiers, takers);
+    if (copy !== null && code === SUCCESS) this.copies.published(publication, copy);
+    return code;
+  }
+
+  /**
+   * What tells this copy from the others of its message. The first matching rule also takes the copies for mirrored
+   * filters, and counts as 0 wherever a reload moves it. Each later rule publishes its own copy, and gets null.
+   */
+  private copyOf(topic: string, identifier: number): number | null {
+    const rule: SubscriptionRule | undefined = this.rules[identifier - 1];
+    if (rule === undefined) return identifier;
+    return this.firstMatch || rule === this.ruleFor(topic) ? 0 : null;
+  }
+
+  private route(
+    publication: Publication,
+    identifiers: readonly number[] | null,
+    takers: Takers | null,
+  ): number | Deferred {
+    const { topic, buffer, payloadStart, payloadEnd, properties, retain } = publication;
     const identified = identifiers === null ? null : this.byIdentifiers(publication, identifiers, takers);
     if (identified !== null) return identified;
     // A kept session may hold messages with the identifiers of an earlier list of rules.
@@ -328,6 +356,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
       what: `the subscription to ${JSON.stringify(topicFilter)}`,
       publishes: false,
       send: (connection, packetId) => {
+        if (!this.session.filters.has(topicFilter)) this.copies.forget(topicFilter);
         this.session.subscribing(topicFilter);
         const lowered = { ...request, qos: Math.min(request.qos, this.options.maxQos) as Qos };
         const told = connection.identifiersAvailable ? identifier : 0;
@@ -357,6 +386,7 @@ export class Subscriptions implements LocalSide, ReturnPath {
         connection.send({ type: UNSUBSCRIBE, packetId, topicFilters: [topicFilter], properties: null }),
       wanted: () => this.removed.has(topicFilter),
       done: (outcome) => {
+        this.copies.forget(topicFilter);
         if (outcome !== 'silent' && this.removed.delete(topicFilter)) this.session.unsubscribed(topicFilter);
       },
     });

@@ -4,12 +4,17 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import type { Broker } from '../../broker/broker.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { isShared, matches } from '../../mqtt/topic.ts';
+import { intersect } from '../../mqtt/topic-sets.ts';
 
 /** Minimum interval between reconciliations. */
 const EVERY_MS = 500;
+/** Clients choose the filters, and thousands with wildcards must not hold up the event loop. */
+const MAX_COMPARISONS = 250_000;
 
 export interface FilterSink {
-  subscribe(topicFilter: string, qos: Qos): void;
+  /** If set, filters that overlap each other, or one of these, get the same QoS. */
+  readonly alignWith?: () => Iterable<[string, Qos]>;
+  subscribe(topicFilter: string, qos: Qos, retainHandling: 0 | 1): void;
   unsubscribe(topicFilter: string): void;
 }
 
@@ -17,7 +22,8 @@ export class Transparent {
   private readonly broker: Pick<Broker, 'onEvent' | 'subscriptions'>;
   private readonly clock: Clock;
   private readonly forget: () => void;
-  private readonly known = new Map<string, Qos>();
+  /** The QoS that local clients want of each filter, and the one that the remote was asked for. */
+  private readonly known = new Map<string, { readonly own: Qos; readonly asked: Qos }>();
   private sink: FilterSink | null = null;
   private timer: Timer | null = null;
 
@@ -81,10 +87,38 @@ export class Transparent {
       known.delete(topicFilter);
       sink.unsubscribe(topicFilter);
     }
-    for (const [topicFilter, qos] of wanted) {
-      if (!all && known.get(topicFilter) === qos) continue;
-      known.set(topicFilter, qos);
-      sink.subscribe(topicFilter, qos);
+    const aligned = sink.alignWith === undefined ? wanted : alignQos([...wanted, ...sink.alignWith()]);
+    for (const [topicFilter, own] of wanted) {
+      const asked = aligned.get(topicFilter) ?? own;
+      const before = all ? undefined : known.get(topicFilter);
+      if (before?.own === own && before.asked === asked) continue;
+      known.set(topicFilter, { own, asked });
+      // Following the QoS of another filter must not fetch the retained messages again.
+      sink.subscribe(topicFilter, asked, before?.own === own ? 1 : 0);
     }
   }
+}
+
+/**
+ * Raises filters that overlap to their highest QoS, so that the first copy of a message is as good as the others
+ * (copies.ts). It stops after MAX_COMPARISONS.
+ */
+function alignQos(filters: readonly (readonly [string, Qos])[]): Map<string, Qos> {
+  const all = filters.map(([filter, qos]) => ({ filter, qos, levels: filter.split('/'), isWild: /[+#]/.test(filter) }));
+  let comparisons = 0;
+  for (const qos of [2, 1] as const) {
+    const raised = all.filter((one) => one.qos === qos);
+    const lower = all.filter((one) => one.qos < qos);
+    const lowerWild = lower.filter(({ isWild }) => isWild);
+    // The list grows during the loop, since a raised filter raises those that it overlaps in turn.
+    for (const { levels, isWild } of raised) {
+      for (const other of isWild ? lower : lowerWild) {
+        if (++comparisons > MAX_COMPARISONS) break;
+        if (other.qos === qos || intersect(levels, other.levels) === null) continue;
+        other.qos = qos;
+        raised.push(other);
+      }
+    }
+  }
+  return new Map(all.map(({ filter, qos }) => [filter, qos]));
 }
