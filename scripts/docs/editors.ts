@@ -1,6 +1,7 @@
 // What editors know of the configuration: a JSON Schema (draft 7) and a TypeScript type, both from config/schema/. The
-// build writes them, and the gateway never loads them. They accept the plain spelling of each value, such as `true`
-// but not "on". Only entries of lists have required keys: any other may come from tidegate.d or the environment.
+// build writes them, and the gateway never loads them. The type has the plain spelling of each value, such as `true`,
+// and the schema all that `check` accepts (spellings.ts). Only entries of lists have required keys: any other may come
+// from tidegate.d or the environment.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { BlockKeys, Key, KeyDoc } from '../../src/config/schema/key.ts';
@@ -8,6 +9,7 @@ import { REPUBS, RULES } from '../../src/config/schema/rules.ts';
 import { ROOT } from '../../src/config/schema/schema.ts';
 import { DEFAULTS, Sink } from '../../src/config/sink.ts';
 import { textNode } from '../../src/config/text/node.ts';
+import { allSpellings, SWITCHED_OFF } from './spellings.ts';
 
 export interface ConfigSchema {
   readonly description?: string;
@@ -15,6 +17,10 @@ export interface ConfigSchema {
   readonly type?: string | readonly string[];
   readonly enum?: readonly unknown[];
   readonly pattern?: string;
+  readonly minimum?: number;
+  readonly maximum?: number;
+  readonly if?: ConfigSchema;
+  readonly else?: ConfigSchema;
   readonly anyOf?: readonly ConfigSchema[];
   readonly items?: ConfigSchema;
   readonly properties?: Readonly<Record<string, ConfigSchema>>;
@@ -22,8 +28,13 @@ export interface ConfigSchema {
   readonly required?: readonly string[];
 }
 
+interface SchemaPlace {
+  readonly path: string;
+  readonly isForType: boolean;
+}
+
 const TEXT: ConfigSchema = { type: 'string' };
-const QUANTITY: ConfigSchema = { type: ['string', 'number'], pattern: '^[0-9]' };
+const QUANTITY: ConfigSchema = { type: ['string', 'number'] };
 /** By the type's name in the reference. Every other type is a choice of words and of these. */
 const TYPES: Readonly<Record<string, ConfigSchema>> = {
   'true | false': { type: 'boolean' },
@@ -56,24 +67,27 @@ function scalarSchema(key: Key<unknown>): ConfigSchema {
   return others.length === 0 ? { enum: words } : { anyOf: [{ enum: words }, ...others] };
 }
 
-function blockSchema(fields: BlockKeys, isInList: boolean): ConfigSchema {
+function blockSchema(fields: BlockKeys, place: SchemaPlace, isInList: boolean): ConfigSchema {
   const entries = Object.entries(fields);
   const required = entries.flatMap(([name, { doc }]) => (isInList && doc.default === undefined ? name : []));
-  const properties = Object.fromEntries(entries.map(([name, key]) => [name, schemaOf(key)]));
-  return { type: 'object', properties, additionalProperties: false, ...(required.length > 0 && { required }) };
+  const properties = Object.fromEntries(
+    entries.map(([name, key]) => [name, schemaOf(key, { ...place, path: `${place.path}.${name}` })]),
+  );
+  const needs = 'enable' in fields && !place.isForType ? { if: SWITCHED_OFF, else: { required } } : { required };
+  return { type: 'object', properties, additionalProperties: false, ...(required.length > 0 && needs) };
 }
 
-function shapeOf(key: Key<unknown>, isInList: boolean): ConfigSchema {
+function shapeOf(key: Key<unknown>, place: SchemaPlace, isInList: boolean): ConfigSchema {
   const { inside, doc } = key;
   if (doc.ignored) return {};
-  if (inside === null) return scalarSchema(key);
-  if (inside.kind === 'fields') return blockSchema(inside.fields, isInList);
-  const item = schemaOf(inside.item, inside.kind === 'list');
+  if (inside === null) return place.isForType ? scalarSchema(key) : allSpellings(key, scalarSchema(key), place.path);
+  if (inside.kind === 'fields') return blockSchema(inside.fields, place, isInList);
+  const item = schemaOf(inside.item, place, inside.kind === 'list');
   if (inside.kind === 'named') {
-    const properties = inside.group ? item.properties : key === RULES ? { repub: schemaOf(REPUBS) } : undefined;
+    const properties = inside.group ? item.properties : key === RULES ? { repub: schemaOf(REPUBS, place) } : undefined;
     return { type: 'object', properties, additionalProperties: item };
   }
-  const list = { type: 'array', items: item };
+  const list = { type: 'array', items: item, ...(doc.default === undefined && { minItems: 1 }) };
   // A list that takes a single value leaves the verdict on it to its item.
   return problemsWith(key, '') === problemsWith(inside.item, '') ? { anyOf: [list, item] } : list;
 }
@@ -83,15 +97,15 @@ function descriptionOf({ text, unit, restart, ignored }: KeyDoc): string {
   return [text, unit ? `Unit of a bare number: ${unit}.` : [], restart ? 'Requires a restart.' : []].flat().join(' ');
 }
 
-function schemaOf(key: Key<unknown>, isInList = false): ConfigSchema {
+function schemaOf(key: Key<unknown>, place: SchemaPlace, isInList = false): ConfigSchema {
   const written = key.doc.default ?? undefined;
   const fallback = key.inside?.kind === 'list' && typeof written === 'string' ? JSON.parse(written) : written;
-  return { description: descriptionOf(key.doc), default: fallback, ...shapeOf(key, isInList) };
+  return { description: descriptionOf(key.doc), default: fallback, ...shapeOf(key, place, isInList) };
 }
 
 export function configSchema(): ConfigSchema {
   const head = { $schema: 'http://json-schema.org/draft-07/schema#', title: 'Tidegate configuration' };
-  return { ...head, ...schemaOf(ROOT) };
+  return { ...head, ...schemaOf(ROOT, { path: '', isForType: false }) };
 }
 
 function typeOf(schema: ConfigSchema, indent: string): string {
@@ -122,7 +136,7 @@ export function configDeclaration(): string {
 type OneOrNamed<T> = T | Named<T>;
 
 /** The keys of a configuration: \`createGateway({ tree: { ... } satisfies GatewayConfig })\`. null = the default. */
-export type GatewayConfig = ${typeOf(configSchema(), '')};
+export type GatewayConfig = ${typeOf(schemaOf(ROOT, { path: '', isForType: true }), '')};
 
 export {};
 `;

@@ -92,6 +92,20 @@ describe('editors', () => {
 
   test.each(MISTAKES)('mark %s', (line) => expect(marksOf(line)).not.toEqual([]));
 
+  test.each([
+    ['ipc_mode = 0o660', true],
+    ['ipc_mode = 0o1660', false],
+    ['ipc_group = 100', true],
+    ['send_buffer = "1.5MB"', true],
+    ['forwards = [{ local_topic = "a", qos = 3 }]', false],
+    ['forwards = [{ enable = false }]', true],
+    ['forwards = [{ enable = true }]', false],
+  ])('agree with check on %s', (line, isValid) => {
+    expect(validate(parse(PUB + line))).toBe(isValid);
+    if (isValid) expect(() => load(PUB + line, TOML)).not.toThrow();
+    else expect(problems(PUB + line, TOML)).toHaveLength(1);
+  });
+
   test('get descriptions and defaults', () => {
     const { properties = {} } = configSchema();
     expect(Object.keys(properties)).toEqual(Object.keys(ROOT_FIELDS));

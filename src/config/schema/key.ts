@@ -41,6 +41,9 @@ export interface KeyDoc {
   readonly fileOf?: (text: string, scope: KeyScope) => string | null;
   /** For the reference file, where there is no default. */
   readonly example?: TreeValue;
+  /** The limits of a number, in bytes for a size and in milliseconds for a duration. Absent = from 0, without end. */
+  readonly min?: number;
+  readonly max?: number;
   /** Unit of a bare number. */
   readonly unit?: string;
   /** Unit suffix of the code name: reconnect_max becomes reconnectMaxMs. */

@@ -26,7 +26,10 @@ interface Common<T> extends TextUse, Pick<KeyDoc, 'when' | 'access' | 'notation'
 function scalar<T, D>(
   what: string,
   parse: (node: ScalarNode) => T | undefined,
-  options: Common<T> & { readonly fallback?: T | D; readonly written?: KeyDoc['default'] } & Pick<KeyDoc, 'unit'>,
+  options: Common<T> & { readonly fallback?: T | D; readonly written?: KeyDoc['default'] } & Pick<
+      KeyDoc,
+      'unit' | 'min' | 'max'
+    >,
 ): Key<T | D> {
   const { fallback, check, text, restart, secret, trim, example, unit, written, when, notation, file, fileOf } =
     options;
@@ -44,6 +47,8 @@ function scalar<T, D>(
       trim,
       example,
       unit,
+      min: options.min,
+      max: options.max,
       when,
       access: options.access,
       notation,
@@ -89,7 +94,7 @@ function rangeExpected(from: string | number, to: string | number | null): strin
 }
 
 export const TRUE: ReadonlySet<string> = new Set(['true', 'yes', 'on', '1']);
-const FALSE = new Set(['false', 'no', 'off', '0']);
+export const FALSE: ReadonlySet<string> = new Set(['false', 'no', 'off', '0']);
 
 export function flag(options: Common<boolean> & { readonly default: boolean }): Key<boolean>;
 export function flag(options: Common<boolean> & { readonly default: null }): Key<boolean | null>;
@@ -143,6 +148,7 @@ export function digit<const N extends number>(
   const { default: fallback } = options;
   const key = scalar<number, null>(PHRASES.wholeNumber, parse, {
     ...options,
+    ...range,
     fallback,
     check: (value) => inRange(value, range) ?? options.check?.(value) ?? null,
   });
@@ -199,6 +205,7 @@ export function duration(options: DurationOptions & { readonly default: string |
     fallback: options.default === null ? null : (parseDuration(options.default, unit) ?? 0),
     written: options.default,
     unit,
+    max,
     check: (value) => (value >= min && value <= max ? null : rangeExpected(formatDuration(min), formatDuration(max))),
   });
   return counted(key, 'Ms');
