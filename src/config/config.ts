@@ -37,6 +37,7 @@
 //   sink.ts          Collects configuration problems and tracks the source position of checked blocks
 //   site-name.ts     The name of a site inside its configuration
 //   snapshot.ts      What one load of the configuration has found on the disk
+//   switched-off.ts  A block with `enable = false` needs no other key
 //   topics.ts        Types of the effective configuration of topics, payload checks and quotas
 //   tree.ts          The effective configuration as a tree of plain values, shown by `check --print` and REST
 //   values.ts        Parsers for value syntax: sizes, durations, addresses, URLs, topic filters

@@ -35,6 +35,7 @@ import { type CheckedRoot, ROOT } from './schema/schema.ts';
 import { DEFAULTS, Sink } from './sink.ts';
 import { ANY_SITE, asAnySite, withNameLeftOpen, withSiteName } from './site-name.ts';
 import { DiskSnapshot } from './snapshot.ts';
+import { withoutIncomplete } from './switched-off.ts';
 import { type IncludeSource, parseHocon } from './text/hocon.ts';
 import {
   type BlockNode,
@@ -117,12 +118,19 @@ export function loadWithSource(options: LoadOptions): { loaded: Loaded; source: 
  * with every problem found.
  */
 export function checkTree(tree: BlockNode, env: Variables, sink: Sink): { root: CheckedRoot; config: Config } {
+  const rewind = sink.mark();
   const root = ROOT.read(withListeners(withSiteName(tree)), '', sink);
-  if (sink.problems.length > 0 || root === undefined) throw new ConfigError([...sorted(sink.problems), ...sink.rest()]);
-  const config = buildConfig(root, (name) => own(env, name) !== undefined, sink);
-  checkEffects(ROOT, root, sink);
-  if (sink.problems.length > 0) throw new ConfigError([...sorted(sink.problems), ...sink.rest()]);
-  return { root, config };
+  if (sink.problems.length === 0 && root !== undefined) {
+    const config = buildConfig(root, (name) => own(env, name) !== undefined, sink);
+    checkEffects(ROOT, root, sink);
+    if (sink.problems.length === 0) return { root, config };
+  }
+  const pruned = withoutIncomplete(ROOT, tree, sink.problems);
+  const problems = sink.problems.filter((problem) => !pruned.excused.has(problem));
+  if (problems.length > 0 || pruned.excused.size === 0) throw new ConfigError([...sorted(problems), ...sink.rest()]);
+  rewind();
+  for (const { at, key, message } of pruned.warnings) sink.warn(at, key, message);
+  return checkTree(pruned.tree, env, sink);
 }
 
 type Source = string | { readonly text: string; readonly dialect: 'hocon' | 'toml' };

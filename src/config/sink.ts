@@ -35,6 +35,16 @@ export class Sink {
     else this.more++;
   }
 
+  /** Returns a function that discards all that has been reported since this call. */
+  mark(): () => void {
+    const { problems, warnings, needlessKeys, more } = this;
+    const lengths = [problems.length, warnings.length, needlessKeys.length];
+    return () => {
+      [problems.length, warnings.length, needlessKeys.length] = lengths;
+      this.more = more;
+    };
+  }
+
   /** Records a key that is harmless to ignore; all share one warning. */
   needless(at: Position, key: string): void {
     this.needlessKeys.push({ at, key });

@@ -149,12 +149,12 @@ describe("a file of NanoMQ's", () => {
       'bridges.mqtt.emqx1.max_parallel_processes',
       'bridges.mqtt.emqx1.quic_keepalive',
       'system',
-      'sqlite.disk_cache_size',
       'sqlite.flush_mem_threshold',
       'sqlite.resend_interval',
     ]);
     expect(loud.map(([, key]) => key)).toEqual([
       'mqtt.max_packet_size',
+      'sqlite.disk_cache_size',
       'http_server.jwt',
       'rules.sqlite',
       'preset.session.s.topic[1].stream_id',
@@ -178,4 +178,15 @@ describe("a file of NanoMQ's", () => {
 
 test('persistence with a path can be turned off', () => {
   expect(load('persistence { path = "x", enable = false }').config.persistence.enable).toBe(false);
+});
+
+test.each([
+  ['sqlite.disk_cache_size = 102400, mqtt.max_mqueue_len = 16', '16 messages (mqtt.max_mqueue_len) and 16MB'],
+  ['sqlite.disk_cache_size = 102400', '1024 messages (mqtt.max_mqueue_len)'],
+  ['sqlite.disk_cache_size = 102400, mqtt.queue.max_count = 5', '5 messages (mqtt.queue.max_count)'],
+  ['sqlite.disk_cache_size = 102400, mqtt.max_mqueue_len = 0', 'at most 16MB (mqtt.max_mqueue_bytes)'],
+  ['sqlite {}, mqtt.max_mqueue_len = 16', '16 messages (mqtt.max_mqueue_len)'],
+  ['sqlite { enable = false, disk_cache_size = 102400 }', 'not needed: sqlite.disk_cache_size'],
+])('the limit for an absent client is named with %s', (text, words) => {
+  expect(warnings(text).join()).toContain(words);
 });

@@ -47,7 +47,10 @@ export function buildListeners(root: CheckedRoot, sink: Sink): OpenListener[] {
   const listeners: OpenListener[] = [];
   for (const candidate of listenerBlocks(root)) {
     const { name, kind, block } = candidate;
-    if (name !== kind && 'bind' in block && !sink.written(block, 'bind')) sink.refuse(block, 'bind', 'is missing');
+    if (name !== kind && 'bind' in block && !sink.written(block, 'bind')) {
+      if (block.enable) sink.refuse(block, 'bind', 'is missing');
+      else sink.warn(sink.at(block), sink.path(block), 'is switched off and has no bind, so it is ignored');
+    }
     if (!block.enable) continue;
     const listener = buildListener(candidate, root, sink);
     if (listener !== null) listeners.push(listener);

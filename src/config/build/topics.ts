@@ -37,7 +37,7 @@ export function buildQuotas(root: CheckedRoot, sink: Sink): QuotaConfig[] {
     if (block.listener !== '' && !names.has(block.listener))
       sink.refuse(block, 'listener', `there is no listener "${block.listener}"`);
     const { connects, publishes, bytes, subscriptions, sessions, retained, inflight } = block;
-    if (connects + publishes + bytes + subscriptions + sessions + retained + inflight === 0)
+    if (block.enable && connects + publishes + bytes + subscriptions + sessions + retained + inflight === 0)
       sink.refuse(block, 'per', 'this quota limits nothing');
     if (block.enable) quotas.push({ ...effective(QUOTAS.item, block), name });
   }
@@ -52,10 +52,12 @@ export function buildValidation(root: CheckedRoot, sink: Sink): ValidationConfig
     const key = block.schema_file === null ? 'schema' : 'schema_file';
     if (block.schema !== null && block.schema_file !== null)
       sink.refuse(block, 'schema_file', 'cannot be combined with schema');
-    if (block[key] !== null && block.content !== 'json') sink.refuse(block, key, 'content = json is required');
+    if (block.enable && block[key] !== null && block.content !== 'json')
+      sink.refuse(block, key, 'content = json is required');
     if (block.content === 'json' && block.max_size === 0)
       sink.refuse(block, 'max_size', 'a limit is required with content = json');
-    if (block.content === 'any' && block.max_size === 0) sink.refuse(block, 'content', 'this rule checks nothing');
+    if (block.enable && block.content === 'any' && block.max_size === 0)
+      sink.refuse(block, 'content', 'this rule checks nothing');
     if (block.enable) rules.push({ ...effective(VALIDATION.item, block), name, source: sink.at(block, key) });
   }
   return rules;

@@ -6,7 +6,7 @@ import { type BlockNode, blockAt, blockNode, formatPath, type Node, textAt, text
 import { change, isOn } from './tidy.ts';
 
 /** NanoMQ's default for disk_cache_size, in messages. */
-const CACHE_SIZE = 102_400;
+export const CACHE_SIZE = 102_400;
 
 function withDefault(block: BlockNode, key: string, value: Node): BlockNode {
   return block.fields.has(key) ? block : withNode(block, [key], value);

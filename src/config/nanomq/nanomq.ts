@@ -2,13 +2,14 @@
 // nanomq.conf works unchanged. Settings that cannot be carried over get a warning with their line; keys that simply
 // have no effect are `ignored` rows of the schema. Sources: NanoMQ 0.25.6, its documentation and example.
 import { basename } from 'node:path';
+import { MQTT } from '../schema/mqtt.ts';
 import { DATABASES } from '../schema/rules.ts';
-import { ACCESS, type Sink } from '../sink.ts';
+import { ACCESS, Sink } from '../sink.ts';
 import { put } from '../text/grow.ts';
 import { type BlockNode, blockAt, blockNode, joinPath, type Member, nodeAt, textAt } from '../text/node.ts';
-import { parseSize } from '../values.ts';
+import { formatSize, parseSize } from '../values.ts';
 import { withNanomqAuth } from './auth.ts';
-import { withAws, withCache } from './bridges.ts';
+import { CACHE_SIZE, withAws, withCache } from './bridges.ts';
 import { warnOfDifferences } from './differences.ts';
 import { change, isOn, withoutEmpty } from './tidy.ts';
 import { adaptFirstForm } from './v014.ts';
@@ -31,12 +32,35 @@ export function adaptNanomq(given: BlockNode, sink: Sink, defaults = false): Blo
     sink.warn(value.at, 'mqtt.max_packet_size', 'more than MQTT has: 256MB');
     return { at: member.at, value: { ...value, value: MAX_PACKET, text: String(MAX_PACKET), quoted: false } };
   });
-  tree = withHttp(tree, sink);
+  tree = withoutCacheSize(withHttp(tree, sink), sink);
   tree = withCache(dropValues(tree, ['bridges', 'mqtt'], sink), sink);
   if (!defaults && !isNanomq) return tree;
   tree = withoutBareTls(tree, sink);
   warnOfDifferences(tree, sink);
   return withDefaults(withNanomqAuth(tree, sink), sink, defaults);
+}
+
+/** With sqlite, NanoMQ stores disk_cache_size messages whatever max_mqueue_len says. Names the limits here. */
+function withoutCacheSize(tree: BlockNode, sink: Sink): BlockNode {
+  const sqlite = blockAt(tree, 'sqlite');
+  const mqtt = sqlite && MQTT.read(blockAt(tree, 'mqtt') ?? blockNode(tree.at), '', new Sink());
+  if (sqlite === null || !mqtt?.queue) return tree;
+  const { max_count: ownCount, max_size: ownBytes } = mqtt.queue;
+  const [count, countKey] = ownCount === null ? [mqtt.max_mqueue_len, 'max_mqueue_len'] : [ownCount, 'queue.max_count'];
+  const [bytes, bytesKey] =
+    ownBytes === null ? [mqtt.max_mqueue_bytes, 'max_mqueue_bytes'] : [ownBytes, 'queue.max_size'];
+  const limits = [
+    count > 0 ? `${count} messages (mqtt.${countKey})` : [],
+    bytes > 0 ? `${formatSize(bytes)} (mqtt.${bytesKey})` : [],
+  ].flat();
+  const here = `an absent client keeps at most ${limits.join(' and ') || 'its share of persistence.max_size'}`;
+  const [size, length] = [nodeAt(sqlite, ['disk_cache_size']), nodeAt(tree, ['mqtt', 'max_mqueue_len'])];
+  if (!isOn(tree, 'sqlite')) {
+    if (size) sink.needless(size.at, 'sqlite.disk_cache_size');
+  } else if (size) sink.warn(size.at, 'sqlite.disk_cache_size', `has no effect: ${here}`);
+  else if (length && count > 0 && count < CACHE_SIZE)
+    sink.warn(length.at, 'mqtt.max_mqueue_len', `with sqlite, NanoMQ stores messages beyond this limit; here ${here}`);
+  return change(tree, ['sqlite', 'disk_cache_size'], () => null);
 }
 
 /** NanoMQ ignores http_server.tls, so its files may have that block without a certificate. */

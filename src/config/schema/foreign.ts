@@ -55,7 +55,10 @@ export const FOREIGN = {
         text: 'Folder of the database.',
         when: ALWAYS,
       }),
-      disk_cache_size: needless('the size of the database is persistence.max_size; no effect', 'number'),
+      disk_cache_size: ignored(
+        'mqtt.max_mqueue_len and mqtt.max_mqueue_bytes limit what a client keeps; no effect',
+        'number',
+      ),
       flush_mem_threshold: needless('writes are grouped by time, see persistence.sync; no effect', 'number'),
       resend_interval: needless('messages are resent when a client reconnects; no effect', 'number'),
     },
