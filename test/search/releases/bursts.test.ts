@@ -2,9 +2,9 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { gatewayProgram, type Program } from '../../harness/kill-gateway.ts';
 import { sampled } from '../../harness/rounds.ts';
-import { faultsOf, withMargins } from './judge.ts';
+import { faultsOf, isPartOfFlood, withMargins } from './judge.ts';
 import { play } from './play.ts';
-import type { Scene, Step, Stream } from './scene.ts';
+import { type Scene, type Step, type Stream, sceneOf, streamsOf } from './scene.ts';
 
 let program: Program;
 beforeAll(async () => {
@@ -122,4 +122,14 @@ test("the judge allows for a socket's buffer only where an ipc peer reads and th
   expect(withMargins(scene)[2].steps).toEqual([flood, { read: 87_008 }, { read: 0 }]);
   const others: Partial<Scene>[] = [{ tcp: true }, { receiver: 'uplink' }, { stop: 'reads' }, { steps: [flood] }];
   for (const other of others) expect(withMargins({ ...scene, ...other })).toHaveLength(2);
+});
+
+test('the judge takes a short stream for part of the flood only if nothing tells them apart', () => {
+  const excused = (scene: Scene): string[] =>
+    streamsOf(scene).flatMap((stream) =>
+      stream.count <= 30 && stream.bytes <= 4000 && isPartOfFlood(scene, stream) ? stream.name : [],
+    );
+  expect(excused(sceneOf(689_879))).toEqual(['after0', 'last1']);
+  expect(excused({ ...sceneOf(689_879), rule: 'qos = 1' })).toEqual([]);
+  expect(Array.from({ length: 1000 }, (_, seed) => excused(sceneOf(seed))).flat().length).toBeLessThan(10);
 });

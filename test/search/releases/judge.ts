@@ -17,7 +17,7 @@ const isFew = ({ count, bytes }: Stream): boolean => count <= FEW.count && bytes
 
 /**
  * In every release, QoS 0 passes a commit for QoS 2 and a closed window. A quick disk hides the first, and a stop that
- * loses the rest hides the second.
+ * loses the rest hides the second. Order is promised only within one QoS.
  */
 function letsQos0Pass(scene: Scene): boolean {
   const { receiver, stored = false, keys = '', stop } = scene;
@@ -60,6 +60,20 @@ function overtookInRelease(scene: Scene, few: Stream): boolean {
 }
 
 /**
+ * A short stream that travels at QoS 0 may be dropped [exception 2] where it is part of the flood: its messages have a
+ * like size, it is as busy as each publisher of the long streams, and short streams are over a quarter of that size.
+ */
+export function isPartOfFlood(scene: Scene, few: Stream): boolean {
+  const isLowered = ['pub', 'push', 'pair'].includes(scene.receiver) && !scene.rule?.includes('qos');
+  if (few.qos && !isLowered) return false;
+  const alike = streamsOf(scene).filter(({ bytes }) => bytes <= 2 * few.bytes && few.bytes <= 2 * bytes);
+  const floods = alike.filter((stream) => !isFew(stream));
+  const total = (streams: Stream[]): number => streams.reduce((sum, { count }) => sum + count, 0);
+  const isBusiest = floods.every(({ count, publishers = 1 }) => count / publishers <= few.count);
+  return floods.length > 0 && isBusiest && total(alike.filter(isFew)) > total(alike) / 4;
+}
+
+/**
  * The scenes that a release must manage before a fault counts as new. A peer that sleeps through a stop gets only what
  * its socket holds. After a read over ipc, chance decides whether that was filled again, so the margin is one buffer.
  */
@@ -80,7 +94,8 @@ export async function regressions(
 ): Promise<string[]> {
   const faults = faultsOf(scene, await play(build, scene));
   const found: string[] = [];
-  for (const one of streamsOf(scene)) if (overtookInRelease(scene, one)) faults.delete(`whole ${one.name}`);
+  for (const one of streamsOf(scene))
+    if (overtookInRelease(scene, one) || isPartOfFlood(scene, one)) faults.delete(`whole ${one.name}`);
   for (const [name, release] of releases) {
     const own = new Map(faults);
     for (const variant of withMargins(scene))

@@ -1,6 +1,6 @@
 // Compares this tree with the last two releases: [--draws N] [--seed N] [--jobs N]. With --build COMMIT, it compares
-// that commit with them instead. Further arguments are single seeds. Of every twenty seeds, one draws a storm of
-// connections, one a source that cannot wait, and the others a slow receiver.
+// that commit with them instead, and --against COMMIT chooses other releases. Further arguments are single seeds. Of
+// every twenty seeds, one draws a storm of connections, one a source that cannot wait, and the others a slow receiver.
 import { parseArgs } from 'node:util';
 import { gatewayProgram, type Program } from '../../harness/kill-gateway.ts';
 import { checkOut } from '../../upgrade/checkout.ts';
@@ -17,13 +17,14 @@ const { values, positionals } = parseArgs({
     seed: { type: 'string', default: String(Date.now() % 1e6) },
     jobs: { type: 'string', default: '3' },
     build: { type: 'string' },
+    against: { type: 'string', multiple: true, default: RELEASES.slice(-2) },
   },
 });
 const drawn = Array.from({ length: Number(values.draws) }, (_, i) => Number(values.seed) + i);
 const seeds = positionals.length > 0 ? positionals.map(Number) : drawn;
 const build = await (values.build === undefined ? gatewayProgram() : checkOut(values.build));
 const releases = new Map<string, Program>();
-for (const commit of RELEASES.slice(-2)) if (commit !== values.build) releases.set(commit, await checkOut(commit));
+for (const commit of values.against) if (commit !== values.build) releases.set(commit, await checkOut(commit));
 
 const isStorm = (seed: number): boolean => seed % 20 === 0;
 
