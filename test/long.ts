@@ -57,6 +57,7 @@ export const LONG: readonly string[] = [
   'test/gateway/{keys/keys,queues}.test.ts',
   'test/search/limits/{documents,floods,memory,time}.test.ts',
   'test/search/{chains/flapping,chains/refusals,model/publishers/publishers}.test.ts',
+  'test/mistakes/without-console.test.ts',
   'test/proxy/crowd.test.ts',
   'test/queue/queue.test.ts',
   'test/search/{simulate/simulation,strand/strand}.test.ts',

@@ -20,6 +20,8 @@ const NEEDS_PROCESS = [
   /vi\.(mock|doMock|stub|useFake)/,
   /process\.(chdir|umask|seteuid|on|listener|memoryUsage|cpuUsage|getActiveResourcesInfo|env\.\w+ =)/,
   /node:(v8|inspector)|\/proc\/self|WeakRef|nanomsg/,
+  // A shared process would evaluate an imported test file only once.
+  /import\('.*\.test\.ts'\)/,
   /\/(live-bytes|rig|watched|watchdog)\.ts/,
 ];
 /** The first list that names a file decides. */

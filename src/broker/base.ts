@@ -17,7 +17,7 @@ import { type Log, limitLog } from '../base/log/log.ts';
 import { logRefusal } from '../base/log/refusals.ts';
 import type { Metrics } from '../base/metrics.ts';
 import { SharedAckDelay } from '../mqtt/ack-delay.ts';
-import type { Message, Origin, Via } from '../mqtt/message.ts';
+import type { Message, Origin } from '../mqtt/message.ts';
 import type { Qos, SubscriptionRequest } from '../mqtt/packet.ts';
 import { ADMINISTRATIVE_ACTION, NOT_AUTHORIZED } from '../mqtt/reason.ts';
 import { QueueRegistry } from '../queue/queues.ts';
@@ -30,9 +30,11 @@ import type {
   BrokerEvent,
   ClientStatus,
   ClientView,
+  DueClose,
   ListenerContext,
   LocalClient,
   LocalOptions,
+  RevokedTest,
   SubscriptionView,
   TopicTraffic,
 } from './broker.ts';
@@ -114,11 +116,11 @@ export interface EngineSession {
 }
 
 /** A connection, whichever engine serves it. */
-export interface EngineConnection {
+export interface EngineConnection<S> {
   readonly connection: Connection;
   start(): void;
-  /** Closes the connection if it has been idle or stalled too long. */
-  check(nowMs: number): void;
+  /** Closes the connection if it has been idle or stalled too long, or adds it to `due` to have it closed. */
+  check(nowMs: number, due: DueClose<S>[]): void;
   /** Restarts the idle timer after the gateway itself has stalled. */
   excuse(nowMs: number): void;
 }
@@ -136,7 +138,7 @@ function heldLimit({ memoryBudget }: SessionLimits): number {
 }
 
 /** `router` creates the engine's router once its dependencies exist. */
-export abstract class EngineBase<S extends EngineSession, C extends EngineConnection, R extends Routes> {
+export abstract class EngineBase<S extends EngineSession, C extends EngineConnection<S>, R extends Routes> {
   readonly tables: JournalTables;
   readonly times: BootClock;
   protected readonly options: EngineOptions;
@@ -178,7 +180,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
   protected abstract view(session: S): ClientView;
   /** Closes the connection of a session; false when there is none. */
   protected abstract close(session: S, reasonCode: number, why: string): boolean;
-  /** Precedes the close of revoked sessions, if closing one of them can deliver to the next. */
+  /** Precedes the close of several sessions, if closing one of them can deliver to the next. */
   protected stopDelivery?(sessions: readonly S[]): void;
   /** Ends a session whose connection is closed. */
   protected abstract end(session: S): void;
@@ -234,15 +236,8 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
   }
 
   /** Disconnects clients whose user has been revoked. */
-  dropRevoked(revoked: (listener: string, username: string | null, via?: Via) => boolean): number {
-    const sessions = [...this.sessions.all()].filter(({ listener, identity }) =>
-      revoked(listener, identity.username, identity.via),
-    );
-    this.stopDelivery?.(sessions);
-    let count = 0;
-    for (const session of sessions)
-      if (this.close(session, NOT_AUTHORIZED, 'the user has been removed or changed')) count++;
-    return count;
+  dropRevoked(revoked: RevokedTest): number {
+    return this.closeTogether(this.revokedBy(revoked));
   }
 
   bridgeStatus(client: ClientStatus, online: boolean, retain: boolean): void {
@@ -322,6 +317,20 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
   }
 
   // ---- for the engine
+
+  protected revokedBy(revoked: RevokedTest): DueClose<S>[] {
+    return [...this.sessions.all()]
+      .filter(({ listener, identity }) => revoked(listener, identity.username, identity.via))
+      .map((session) => ({ session, reasonCode: NOT_AUTHORIZED, why: 'the user has been removed or changed' }));
+  }
+
+  /** Closes clients so that none gets the will or the shared messages of another. Returns how many were connected. */
+  protected closeTogether(due: readonly DueClose<S>[]): number {
+    this.stopDelivery?.(due.map(({ session }) => session));
+    let count = 0;
+    for (const { session, reasonCode, why } of due) if (this.close(session, reasonCode, why)) count++;
+    return count;
+  }
 
   protected startTimers(): void {
     const { clock, router, slab } = this.core;
@@ -473,7 +482,9 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     const nowMs = clock.mono();
     turn.enter();
     if (this.absence.over(nowMs)) for (const connection of this.connections) connection.excuse(nowMs);
-    for (const connection of this.connections) connection.check(nowMs);
+    const due: DueClose<S>[] = [];
+    for (const connection of this.connections) connection.check(nowMs, due);
+    this.closeTogether(due);
     // Cached here because it is read for every queued message.
     delivery.full = ledger.isFull(0);
     turn.leave();

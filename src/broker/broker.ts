@@ -347,8 +347,11 @@ export interface Engine extends Broker {
   stopPublishers?(all: boolean): void;
   /** Applies new limits to future connections and checks. */
   setLimits(limits: SessionLimits): void;
-  /** Replaces the topic and payload policies; native engine only. */
-  setPolicies?(policies: Policies | null): void;
+  /**
+   * Replaces the topic and payload policies; native engine only.
+   * @param revoked whom the same change revokes
+   */
+  setPolicies?(policies: Policies | null, revoked?: RevokedTest | null): void;
   /** Replaces the quotas; native engine only. */
   setQuotas?(quotas: Quotas | null): void;
   setWitness(witness: TrafficWitness | null): void;
@@ -363,7 +366,7 @@ export interface Engine extends Broker {
   /** Creates these sessions unless they exist. */
   preset(sessions: readonly Preset[]): void;
   /** Disconnects clients whose user has been revoked; returns the count. */
-  dropRevoked(revoked: (listener: string, username: string | null, via?: Via) => boolean): number;
+  dropRevoked(revoked: RevokedTest): number;
   /**
    * Removes subscriptions that are now denied, for both online and offline sessions. Resolves with the count once all
    * have been checked. The native engine also applies new rewrite rules to them, and suspends removed users' shares.
@@ -383,4 +386,14 @@ export interface Engine extends Broker {
   stopClients(deadlineMs: number): Promise<void>;
   /** With EngineOptions.holdDue: restored wills, delayed messages and session expiries may come due from now on. */
   releaseDue?(): void;
+}
+
+/** Whether a change has taken away the login of a client. */
+export type RevokedTest = (listener: string, username: string | null, via?: Via) => boolean;
+
+/** A session whose connection the broker is about to close, and the reason. */
+export interface DueClose<S> {
+  readonly session: S;
+  readonly reasonCode: number;
+  readonly why: string;
 }

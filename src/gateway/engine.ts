@@ -5,7 +5,7 @@ import { processCpuMs } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
 import { version } from '../base/version.ts';
 import type { EngineOptions } from '../broker/base.ts';
-import type { Engine } from '../broker/broker.ts';
+import type { Engine, RevokedTest } from '../broker/broker.ts';
 import { NativeBroker } from '../broker/native/engine.ts';
 import type { Policies, Quotas } from '../broker/policy/policy.ts';
 import type { Config } from '../config/config.ts';
@@ -19,6 +19,9 @@ import { buildPolicies, buildQuotas } from './policies.ts';
 export interface EngineParts extends Common {
   readonly access: () => AccessControl;
   readonly hooks: () => ProgramHooks | null;
+  /** Whom the change under way disconnects; null at a start. */
+  readonly revoked: () => RevokedTest | null;
+  readonly absorbsBursts: boolean;
   /** Tracing options for the native engine. */
   readonly traced: () => Pick<EngineOptions, 'newRoutes' | 'sentFor'>;
   /** Additional $SYS entries: relative topic and value. */
@@ -76,12 +79,13 @@ export class EnginePart implements Part {
     const { broker } = this;
     if (config.topics.unpack.length > 0) await broker.loadUnpacker?.();
     if (!isNew) this.noteRemounted(policies, transition.effects);
+    const revoked = this.parts.revoked();
     return {
       commit: () => {
         this.policies = policies;
-        if (!isNew) broker.setPolicies?.(policies);
+        if (!isNew) broker.setPolicies?.(policies, revoked);
         if (!isNew && quotas !== undefined) broker.setQuotas?.(quotas);
-        broker.setLimits(sessionLimits(config));
+        broker.setLimits(sessionLimits(config, this.parts.absorbsBursts));
         if (!isNew) broker.setSysInterval(config.mqtt.sysIntervalMs);
         if (turn.coalescer !== null) turn.coalescer.latencyMs = coalesceMs(config);
         broker.preset(presets(config));
@@ -123,7 +127,7 @@ async function startEngine(
     cpuMs: processCpuMs,
     log,
     metrics,
-    limits: sessionLimits(config),
+    limits: sessionLimits(config, parts.absorbsBursts),
     localAccess: () => localAccess,
     absentees: access.absentees,
     sys: { version, intervalMs: config.mqtt.sysIntervalMs, more: parts.sysValues },

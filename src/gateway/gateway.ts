@@ -164,6 +164,8 @@ export interface GatewayParts extends Pick<ChangesParts, 'fallback' | 'host'> {
   readonly transports?: ProgramTransports;
   /** Folder of the control socket for `tidegate ctl`; absent or null = no socket. */
   readonly controlFolder?: string | null;
+  /** Unless its limits are configured, the queue of a connected client may use all spare memory. */
+  readonly absorbsBursts?: boolean;
   /** For broker.coalesce; absent in an embedding program, whose event loop is never paused. */
   readonly loop?: PausableLoop;
   /** Set by features/cluster/member.ts. */
@@ -191,7 +193,7 @@ export class Gateway implements Service {
 
   constructor(loaded: Loaded, parts: GatewayParts) {
     const clock = new ResumedClock(parts.clock);
-    const hasApi = loaded.config.httpServer !== null || loaded.config.site !== null;
+    const hasApi = (loaded.config.httpServer ?? loaded.config.site ?? parts.controlFolder ?? null) !== null;
     const tail = hasApi ? new LogTail(loaded.config.log.level, () => clock.now()) : null;
     const budgeted = budgetLog(parts.log, () => clock.mono(), STRANGERS);
     const happenings = new Happenings(clock);
@@ -232,6 +234,7 @@ export class Gateway implements Service {
       tail,
       native: this.native,
       controlFolder: parts.controlFolder ?? null,
+      absorbsBursts: parts.absorbsBursts === true,
       relog: (settings) => {
         parts.relog(settings);
         if (tail !== null) tail.level = settings.level;

@@ -13,6 +13,8 @@ import type { MqttBridgeConfig } from '../config/bridges.ts';
 import type { Config, HttpServerConfig, MetricsConfig } from '../config/config.ts';
 import type { ListenerConfig } from '../config/listeners.ts';
 import { nngBridges } from '../config/nng-bridges.ts';
+import { MQTT } from '../config/schema/mqtt.ts';
+import { DEFAULTS, Sink } from '../config/sink.ts';
 import { looksHashed } from '../formats/password-hash.ts';
 import { siteTopics } from '../mqtt/site-topics.ts';
 
@@ -56,7 +58,14 @@ function memoryBudget(configured: number, small: boolean): number {
  */
 const FULL_BUDGETS = 1.5;
 
-export function sessionLimits(config: Config): SessionLimits {
+function hasDefaultQueues({ mqtt: { maxMqueueLen, maxMqueueBytes, queue } }: Config): boolean {
+  const usual = MQTT.missing(DEFAULTS, '', new Sink());
+  const isUsual = maxMqueueLen === usual?.max_mqueue_len && maxMqueueBytes === usual.max_mqueue_bytes;
+  return isUsual && (queue.maxCount ?? queue.maxSize ?? queue.overflow) === null;
+}
+
+/** @param absorbsBursts see GatewayParts */
+export function sessionLimits(config: Config, absorbsBursts = false): SessionLimits {
   const { mqtt } = config;
   const small = config.broker.profile === 'small';
   const budget = memoryBudget(mqtt.memoryBudget, small);
@@ -76,6 +85,7 @@ export function sessionLimits(config: Config): SessionLimits {
       queueBytes: mqtt.maxMqueueBytes,
       queue: mqtt.queue,
       memoryQueueBytes: small ? SMALL_QUEUE_BYTES : undefined,
+      burstBytes: absorbsBursts && hasDefaultQueues(config) ? Math.max(budget / 2, mqtt.maxMqueueBytes) : undefined,
       totalBytes: FULL_BUDGETS * budget,
       queueQos0: mqtt.queueQos0,
       writeBuffer: bounded(mqtt.maxClientWriteBuffer, SMALL_WRITE_BUFFER, small),

@@ -58,6 +58,7 @@ export interface Surroundings {
   readonly native: SpDriver;
   /** Folder of the control socket; null = no socket. */
   readonly controlFolder: string | null;
+  readonly absorbsBursts: boolean;
   readonly relog: (log: LogConfig) => void;
   readonly logProblem: () => string | null;
   readonly budgetBytes: () => number;
@@ -102,6 +103,8 @@ export class PartList {
       ...common,
       access,
       hooks,
+      revoked: () => this.access.revoked,
+      absorbsBursts: around.absorbsBursts,
       traced: () => this.tracing.options,
       sysValues: () => (this.bridges.supervisor === null ? [] : bridgeValues(this.bridges.supervisor)),
     });

@@ -22,6 +22,9 @@ const PACKAGED = readFileSync(new URL('../../etc/debian/tidegate.conf', import.m
 export const USERS = 'auth { allow_anonymous = false, password { meter = "right-secret", other = "right-secret" } }\n';
 export const METER = { username: 'meter', password: 'right-secret' };
 
+/** The boxes of a suite with this name have no console. */
+export const WITHOUT_CONSOLE = 'without http_server';
+
 export class PackagedBox {
   readonly folder = mkdtempSync(`${tmpdir()}/box-`);
   readonly file = `${this.folder}/tidegate.conf`;
@@ -57,8 +60,11 @@ export class PackagedBox {
   async start(clock: Clock = systemClock): Promise<this> {
     const { file, folder } = this;
     this.httpPort = await freePort();
+    const server = !expect.getState().currentTestName?.startsWith(WITHOUT_CONSOLE)
+      ? [`http_server.port=${this.httpPort}`]
+      : ['http_server.enable=false', `metrics.bind=127.0.0.1:${this.httpPort}`];
     const load = (set: readonly string[] = [], kept?: string) =>
-      loadConfig({ file, set: [`http_server.port=${this.httpPort}`, ...set], env: {}, cwd: folder, kept });
+      loadConfig({ file, set: [...server, ...set], env: {}, cwd: folder, kept });
     this.running = createGateway(load(), { log: nullLog, clock, load, relog: () => {}, controlFolder: folder });
     await this.running.start();
     return this;

@@ -1,7 +1,7 @@
 // Peers that never get in can neither make a gateway degraded nor flood its log, and their names stay text.
 import { expect, test } from 'vitest';
 import { HELLO } from '../harness/raw-sp.ts';
-import { METER, startedBox, USERS } from './box.ts';
+import { METER, startedBox, USERS, WITHOUT_CONSOLE } from './box.ts';
 
 test('wrong logins and foreign bytes on every socket leave the gateway healthy, and its log short', async () => {
   const box = await startedBox(USERS);
@@ -20,4 +20,10 @@ test('wrong logins and foreign bytes on every socket leave the gateway healthy, 
   // Another mistake is still named at once.
   await box.refusal({ username: METER.username });
   await box.shows('log', /without a password/);
+});
+
+test(`${WITHOUT_CONSOLE}, ctl log has the lines from before its first use`, async () => {
+  const box = await startedBox(USERS);
+  await box.refusal({ ...METER, password: 'wrong' });
+  expect(await box.ctl('log')).toMatch(/CON-REFUSED.*bad-password/);
 });

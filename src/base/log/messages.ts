@@ -43,6 +43,9 @@ export const MESSAGES = {
   'SES-TAKEOVER': 'client id connected again; the older connection is closed',
   'SES-CONTEST': "two clients seem to use the same client id and close each other's connections",
   'SES-FOREIGN': 'client refused: the session of its client id belongs to another user (auth.session_owner)',
+  'SES-PRESET':
+    'the session exists, so these topics of preset.session are not applied: let its client subscribe to them, ' +
+    'or discard the session and its messages with `tidegate ctl kick CLIENTID --session` and reload',
   'SES-EXPIRED': 'session ended',
   'SES-QUEUE-FULL': 'session queue is full; messages are dropped',
   'BRK-SHARE': 'a message or its queue could not be stored or sent to the other gateways of the broker',

@@ -174,6 +174,8 @@ export interface OutboxLimits {
   readonly queue?: QueueSettings;
   /** A lower limit on the bytes of a queue that is not stored. */
   readonly memoryQueueBytes?: number;
+  /** Replaces the limits above for a connected client, while there is memory to spare. */
+  readonly burstBytes?: number;
   /** Limit on the memory of all sessions' queues; absent = no limit. */
   readonly totalBytes?: number;
   /** Whether QoS 0 is queued for offline sessions (queue_qos0). */

@@ -556,7 +556,13 @@ export class Outbox implements SessionOutbox, FlightOwner {
     this.replays?.order.noteLive(publication, target.share !== null);
     // Before the offer, which counts it down again if it is dropped.
     if (qos === 0) this.qos0Count++;
-    this.ownQueue().offer(publication, this.envelopeFor(qos, retain, target));
+    const queue = this.ownQueue();
+    const { limits } = queue;
+    const { burstBytes } = this.current;
+    const stretches = burstBytes !== undefined && this.peer !== null && this.ledger?.hasSpareMemory === true;
+    if (stretches) queue.limits = { ...limits, maxCount: 0, maxBytes: burstBytes };
+    queue.offer(publication, this.envelopeFor(qos, retain, target));
+    if (stretches) queue.limits = limits;
   }
 
   /** Live messages no longer wait for the replay. Those of QoS 0 can go although the window is closed. */

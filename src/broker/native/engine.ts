@@ -11,7 +11,7 @@ import type { Queue } from '../../queue/queue.ts';
 import type { RestoredSession } from '../../store/store.ts';
 import type { Connection } from '../../transport/transport.ts';
 import { EngineBase, type EngineOptions } from '../base.ts';
-import type { BoxView, ClientView, DelayedView, Engine, ListenerContext, Preset } from '../broker.ts';
+import type { BoxView, ClientView, DelayedView, Engine, ListenerContext, Preset, RevokedTest } from '../broker.ts';
 import { nativeView } from '../client-views.ts';
 import { bequeathAll, ENDED, endedClientId, type Heir } from '../delivery/leftovers.ts';
 import { declareSessionBooks } from '../metrics.ts';
@@ -28,7 +28,7 @@ import type { Session } from '../session/state.ts';
 import { autoSubscribe } from '../session/subscribe/automatic.ts';
 import {
   checkOwner,
-  detachRevoked,
+  detachTogether,
   endDenied,
   followExclusives,
   followRewrites,
@@ -154,19 +154,26 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
    * Replaces the topic and payload policies. Disconnects clients whose mount point has changed, and gives the others
    * their automatic subscriptions if those have.
    */
-  setPolicies(policies: Policies | null): void {
+  setPolicies(policies: Policies | null, revoked: RevokedTest | null = null): void {
     const { core } = this;
     const before = core.policies;
     core.policies = policies;
     core.delayed.limits = policies?.delayed ?? null;
     core.turn.enter();
+    const why = 'the mount point of the listener has changed';
+    const remounted = [...this.sessions.all()]
+      .filter(({ client, identity, mount }) => client !== null && mount !== (policies?.of(identity)?.mount ?? ''))
+      .map((session) => ({ session, reasonCode: ADMINISTRATIVE_ACTION, why }));
+    if (remounted.length > 0) {
+      // The same change may have altered who can receive their wills.
+      this.accessChanged();
+      this.closeTogether([...remounted, ...(revoked === null ? [] : this.revokedBy(revoked))]);
+    }
     for (const session of [...this.sessions.all()]) {
       const { client, identity } = session;
       if (client === null) continue;
-      const { mount = '', subscriptions = [] } = policies?.of(identity) ?? {};
-      if (mount !== session.mount)
-        client.disconnect(ADMINISTRATIVE_ACTION, 'the mount point of the listener has changed');
-      else if (client.isOpen() && !isDeepStrictEqual(subscriptions, before?.of(identity)?.subscriptions ?? []))
+      const { subscriptions = [] } = policies?.of(identity) ?? {};
+      if (client.isOpen() && !isDeepStrictEqual(subscriptions, before?.of(identity)?.subscriptions ?? []))
         autoSubscribe(core, session, client.listener, () => client.isOpen())?.catch(() =>
           client.disconnect(UNSPECIFIED_ERROR, 'its automatic subscriptions could not be authorized'),
         );
@@ -250,7 +257,18 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
       const stored = subscriptions.map((s) => ({ ...s, subscriptionIdentifier: 0 }));
       this.sessions.preset(clientId, stored, this.options.localAccess);
     }
+    if (this.onRelease === null) for (const preset of sessions) this.warnOfUnapplied(preset);
     if (sessions.length > 0) this.core.journal.barrierAll(new Hold());
+  }
+
+  private warnOfUnapplied({ clientId, subscriptions }: Preset): void {
+    const session = this.sessions.get(clientId);
+    if (session?.outbox.resumable !== true) return;
+    const held = new Map([...session.subscriptions.values()].map((one) => [one.asked || one.topicFilter, one.qos]));
+    const topics = subscriptions.flatMap(({ topicFilter, qos }) =>
+      (held.get(topicFilter) ?? -1) < qos ? topicFilter : [],
+    );
+    if (topics.length > 0) this.core.log('warn', 'SES-PRESET', { clientId, topics: topics.join(', ') });
   }
 
   async endSubscriptions(denied: (identity: Identity, topicFilter: string) => boolean): Promise<number> {
@@ -305,7 +323,7 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
   }
 
   protected override stopDelivery(sessions: readonly Session[]): void {
-    detachRevoked(this.core, sessions);
+    detachTogether(this.core, sessions);
   }
 
   protected end(session: Session): void {

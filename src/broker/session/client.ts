@@ -24,7 +24,7 @@ import {
 } from '../../mqtt/reason.ts';
 import { followKeepAlive } from '../../mqtt/tcp-keep-alive.ts';
 import type { CloseReason, Connection } from '../../transport/transport.ts';
-import type { ListenerContext } from '../broker.ts';
+import type { DueClose, ListenerContext } from '../broker.ts';
 import { reportBadPacket } from './bad-packet.ts';
 import type { Opened } from './connect/opening.ts';
 import type { Arriving } from './connect/phase.ts';
@@ -135,23 +135,24 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     this.stall.excuse();
   }
 
-  /** Called periodically: closes the connection if it has been idle or stalled too long. */
-  check(nowMs: number): void {
+  /** Called periodically: refuses a late CONNECT, and adds a client that is idle or stalled too long to `closes`. */
+  check(nowMs: number, closes: DueClose<Session>[]): void {
     if (this.served === null) {
       const limitMs = this.listener.connectTimeoutMs;
       if (limitMs > 0 && nowMs - this.startedMs > limitMs) this.refuse('no CONNECT in time');
       return;
     }
+    const { session } = this.served;
     const due = this.served.due(this.reader.suspended ? 0 : nowMs - this.reader.heardMs);
     if (due !== null) {
-      this.disconnect(due.reasonCode, due.why);
+      closes.push({ session, ...due });
       return;
     }
     const { outbox, sendTimeoutMs } = this.core.limits;
-    const overflows = (this.served?.session.outbox.backlogBytes ?? 0) > 0;
+    const overflows = session.outbox.backlogBytes > 0;
     const full = overflows || (outbox.writeBuffer > 0 && this.writer.queuedBytes >= outbox.writeBuffer);
     if (this.stall.lasts(nowMs, full, this.connection, sendTimeoutMs))
-      this.disconnect(QUOTA_EXCEEDED, 'the client does not read');
+      closes.push({ session, reasonCode: QUOTA_EXCEEDED, why: 'the client does not read' });
   }
 
   suspend<T>(promise: Promise<T>, then: (value: T) => void): void {

@@ -1,8 +1,11 @@
 // How the broker ends a connection: its last packets, what waits for the store, and what a stop has to know.
 import { describe, expect, test, vi } from 'vitest';
+import { Metrics } from '../../../src/base/metrics.ts';
+import { buildPolicies } from '../../../src/gateway/policies.ts';
 import { CONNACK, DISCONNECT, PUBACK } from '../../../src/mqtt/packet-type.ts';
+import { config } from '../../harness/config-files.ts';
 import { Diary } from '../diary.ts';
-import { settled } from '../room.ts';
+import { type Room, settled } from '../room.ts';
 import { openBench, WILL } from './bench.ts';
 
 describe("the broker's DISCONNECT", () => {
@@ -192,4 +195,32 @@ test.each([0, 60])('clients that are revoked together get nothing from each othe
   expect(room.broker.dropRevoked((_, username) => username === 'old')).toBe(2);
   expect(await second.untilClosed()).toMatchObject([{ type: DISCONNECT, reasonCode: 0x87 }]);
   expect((await other.messages()).map(({ topic }) => topic)).toEqual(['jobs', 'jobs', WILL.topicName]);
+});
+
+describe.each([0, 60])('the member that remains gets all QoS 2 jobs that waited; expiry %i', (expiry) => {
+  async function remount(...listeners: string[]) {
+    const blocks = listeners.map((name, i) => `listeners.tcp.${name} { bind = "127.0.0.1:${i}", mount_point = "m/" }`);
+    return buildPolicies(config(blocks.join('\n')), new Metrics());
+  }
+
+  test.each<[string, (room: Room) => Promise<unknown>]>([
+    ['mount points change', async ({ broker }) => broker.setPolicies(await remount('a', 'b'))],
+    [
+      'one is remounted and one revoked',
+      async ({ broker }) => broker.setPolicies(await remount('a'), (listener) => listener === 'tcp.b'),
+    ],
+    ['both miss their keep-alive', (room) => room.advance(20_000)],
+  ])('when %s', async (_, close) => {
+    const { room } = await openBench();
+    const first = await room.client('first', { listener: 'tcp.a', keepAlive: 10, properties: { receiveMaximum: 1 } });
+    await first.subscribe('$share/g/jobs', 2);
+    const other = await room.client('other', { keepAlive: 0 });
+    // The first job is in flight, and must go to no other member [MQTT-4.8.2-5].
+    for (let job = 0; job <= 20; job++) await other.published('jobs', String(job), 2);
+    const second = await room.client('second', { listener: 'tcp.b', keepAlive: 10, expiry });
+    for (const client of [second, other]) await client.subscribe('$share/g/jobs', 2);
+    await close(room);
+    expect(await other.messages()).toHaveLength(20);
+    expect(await second.untilClosed()).toMatchObject([{ type: DISCONNECT }]);
+  });
 });

@@ -3,6 +3,7 @@ import { rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 import { FakeClock } from '../../harness/clock.ts';
+import { testGateway } from '../../harness/gateway.ts';
 import { storePath, testJournal } from '../../harness/journal.ts';
 import { openRoom, type Room, type RoomOptions } from '../room.ts';
 
@@ -74,4 +75,28 @@ it('a preset session ends when max_session_expiry is over', async () => {
   r.broker.preset(PRESET);
   await r.advance(61_000);
   expect(r.broker.client('device')).toBeUndefined();
+});
+
+it('the log names the topics that a stored preset session lacks, and its advice works', async () => {
+  const path = storePath();
+  cleanups.push(() => rmSync(dirname(dirname(path)), { recursive: true, force: true }));
+  const start = async (topics: string) => {
+    const started = await testGateway(
+      `listeners.tcp.bind = "127.0.0.1:0", persistence.path = "${path}"
+      preset.session.d { clientid = device, topic = [{ remote_topic = a }, ${topics}] }`,
+      60_000,
+    );
+    return { ...started, warned: started.messages.flatMap(({ id, fields }) => (id === 'SES-PRESET' ? [fields] : [])) };
+  };
+  for (let starts = 0; starts < 2; starts++) {
+    const { warned, stop } = await start('{ remote_topic = b }');
+    await stop();
+    expect(warned).toEqual([]);
+  }
+  const { gateway, warned, stop } = await start('{ remote_topic = b, qos = 2 }, { remote_topic = c }');
+  cleanups.push(stop);
+  expect(warned).toEqual([{ clientId: 'device', topics: 'b, c' }]);
+  gateway.broker.kick('device', true);
+  await gateway.reload();
+  expect([...gateway.broker.subscriptions('device')].map(({ qos }) => qos)).toEqual([1, 2, 1]);
 });

@@ -17,9 +17,11 @@ describe('a silent connection', () => {
     else await room.client('c', { keepAlive: 20 });
     const served = newest();
     served.excuse(50_000);
-    served.check(50_000 + limitMs);
-    expect(served.isClosed()).toBe(false);
-    served.check(50_001 + limitMs);
+    const due: Parameters<typeof served.check>[1] = [];
+    served.check(50_000 + limitMs, due);
+    expect([served.isClosed(), due]).toEqual([false, []]);
+    served.check(50_001 + limitMs, due);
+    for (const { reasonCode, why } of due) served.disconnect(reasonCode, why);
     expect([served.isClosed(), served.isOpen()]).toEqual([true, false]);
   });
 
@@ -28,7 +30,7 @@ describe('a silent connection', () => {
     room.open();
     const served = newest();
     Object.assign(served.listener, { connectTimeoutMs: 0 });
-    served.check(1e9);
+    served.check(1e9, []);
     expect(served.isClosed()).toBe(false);
   });
 
@@ -39,9 +41,11 @@ describe('a silent connection', () => {
     Object.assign(room.broker.identity('c') ?? {}, { validUntil: room.clock.now() + 2 });
     for (const closed of [false, true]) {
       room.clock.advance(1);
-      served.check(room.clock.mono());
-      expect(served.isClosed()).toBe(closed);
+      const due: Parameters<typeof served.check>[1] = [];
+      served.check(room.clock.mono(), due);
+      expect(due.length > 0).toBe(closed);
     }
+    await room.advance(1000);
     expect(await client.packet(DISCONNECT)).toMatchObject({
       reasonCode: 0x87,
       properties: { reasonString: expect.stringContaining('token') },

@@ -275,3 +275,39 @@ test('a subscription that authorizeSubscribe changes later is refused without th
   client.subscribe('t', { qos: 1 }, () => {});
   expect(await event(client, 'packetreceive')).toMatchObject([{ granted: [0x80] }]);
 });
+
+describe('a loop of 10,000 calls of publish()', () => {
+  const COUNT = 10_000;
+  const configured = (keys: string) => ({ gateway: { hocon: `listeners.tcp.enable = false, mqtt { ${keys} }` } });
+
+  /** The numbers that reach a stored session. */
+  async function burst(options: object, qos: 1 | 2, bytes: number, isAway = false): Promise<number[]> {
+    const broker = await BROKERS[1][1](options);
+    const client = await clientOf(await serve(broker), { clientId: 'c', clean: false });
+    await client.subscribeAsync('t', { qos });
+    const numbers: number[] = [];
+    client.on('message', (_, payload) => numbers.push(Number(payload)));
+    if (isAway) await client.endAsync();
+    const publish = (number: number) =>
+      new Promise((done) => broker.publish({ topic: 't', payload: String(number).padEnd(bytes), qos }, done));
+    await Promise.all(Array.from({ length: COUNT }, (_, i) => publish(i)));
+    if (isAway) client.reconnect();
+    // A full queue drops the mark of the end too, so it is repeated.
+    await expect.poll(() => publish(-1).then(() => numbers.at(-1)), { timeout: 60_000 }).toBe(-1);
+    return numbers.filter((number) => number >= 0);
+  }
+
+  test.each([
+    [1, 10, {}],
+    [2, 10, {}],
+    [1, 3000, configured('memory_budget = 256MB')],
+  ] as const)('arrives whole and in order at QoS %i with %i bytes each', async (qos, bytes, options) => {
+    expect(await burst(options, qos, bytes)).toEqual(Array.from({ length: COUNT }, (_, i) => i));
+  });
+
+  test('obeys a configured limit, the limit for an absent client, and the memory budget', async () => {
+    expect(await burst(configured('max_mqueue_len = 10'), 1, 10)).toHaveLength(2048 + 10);
+    expect(await burst({}, 1, 10, true)).toHaveLength(1024);
+    expect((await burst(configured('memory_budget = 16MB'), 1, 1000)).length).toBeLessThan(COUNT);
+  });
+});

@@ -34,8 +34,8 @@ function isOwnerRemoved(core: Core, { identity, unclaimed }: Session): boolean {
   return !unclaimed && identity.partial !== true && !core.absentees.access(identity).vouches(identity);
 }
 
-/** Keeps the will and the shared messages of one revoked client from reaching another that is not closed yet. */
-export function detachRevoked(core: Core, sessions: readonly Session[]): void {
+/** Keeps the will and the shared messages of one closing client from reaching another that is not closed yet. */
+export function detachTogether(core: Core, sessions: readonly Session[]): void {
   for (const session of sessions)
     if (!session.outbox.resumable || isOwnerRemoved(core, session)) suspendShares(core, session, true);
   const outboxes = sessions.filter(({ client }) => client !== null).map(({ outbox }) => outbox);
