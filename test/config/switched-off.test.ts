@@ -22,6 +22,7 @@ test.each([
   ['listeners.tcp.x', ''],
   ['rules.x', 'from = a'],
   ['proxy.x', 'bind = "127.0.0.1:1"'],
+  ['proxy.x', 'bind = "127.0.0.1:1", default = local, protocol = wss'],
   ['quotas.x', 'per = listener'],
   ['bridges.mqtt.x', 'server = "mqtts://a", preset = azure-iot-hub'],
 ])('%s { %s } lacks a key only once it is on', (path, keys) => {

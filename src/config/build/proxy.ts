@@ -149,7 +149,8 @@ function mapEntries(map: NonNullable<ProxyKeys['map']>, sink: Sink): MapEntry[] 
 function checkUdp(block: ProxyKeys, sink: Sink): void {
   if (block.protocol !== 'udp') return;
   if (block.bind.length > 1) sink.refuse(block, 'bind', 'protocol = udp takes one address: use another proxy for each');
-  if (block.preread) sink.refuse(block, 'protocol', 'protocol = udp requires preread = false: it carries no CONNECT');
+  if (block.enable && block.preread)
+    sink.refuse(block, 'protocol', 'protocol = udp requires preread = false: it carries no CONNECT');
   if (block.tls !== null) sink.refuse(block, 'tls', 'protocol = udp does not support TLS');
   if (block.proxy_protocol) sink.refuse(block, 'proxy_protocol', 'protocol = udp has no PROXY protocol header');
   if (block.default === LOCAL) sink.refuse(block, 'default', 'the built-in broker does not speak udp');
@@ -161,7 +162,7 @@ function isWeb({ protocol }: ProxyKeys): boolean {
 
 function checkWeb(block: ProxyKeys, sink: Sink): void {
   if (!isWeb(block)) return;
-  if (block.protocol === 'wss' && block.tls === null) sink.refuse(block, 'protocol', 'wss needs tls');
+  if (block.enable && block.protocol === 'wss' && block.tls === null) sink.refuse(block, 'protocol', 'wss needs tls');
   if (block.protocol === 'ws' && block.tls !== null) sink.refuse(block, 'protocol', 'with tls it is wss');
   if (block.half_close) sink.refuse(block, 'half_close', 'WebSocket connections cannot be half-closed');
   if (block.non_mqtt === 'pass') sink.refuse(block, 'non_mqtt', 'only MQTT is carried over WebSocket here');
