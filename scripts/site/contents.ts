@@ -11,7 +11,11 @@ const within = (folder: string, names: string): string[] => names.split(' ').map
 export const CHAPTERS: readonly Chapter[] = [
   {
     title: 'Start',
-    pages: ['index', ...within('start', 'getting-started service containers from-mosquitto from-nanomq from-nginx')],
+    pages: [
+      'index',
+      'contents',
+      ...within('start', 'getting-started service containers from-mosquitto from-nanomq from-nginx'),
+    ],
   },
   {
     title: 'Guides: connect',

@@ -235,6 +235,11 @@ describe('drawings', () => {
 });
 
 describe('links', () => {
+  it('the page of contents leads to every English page', () => {
+    const contents = readFileSync(path.join(ROOT, 'docs/contents.md'), 'utf8');
+    const names = pages.flatMap(({ name }) => /^docs\/(?!zh|contents)(.*)/.exec(name)?.[1] ?? []);
+    expect(names.filter((name) => !contents.includes(`](${name})`))).toEqual([]);
+  });
   it.each(pages)('$name has no broken links', ({ name, text }) => {
     const links = [...text.replaceAll(/^```[\s\S]*?^```$/gm, '').matchAll(/\]\(([^)\s]+)\)/g)].map(([, link]) => link);
     const broken = [...new Set(links)].filter((link) => {
