@@ -146,7 +146,7 @@ beforeAll(async () => {
     measured.set(nameOf(settings), await rightsOf(control.access('tcp').authorizer));
     control.close();
   }
-}, 180_000);
+});
 
 afterAll(() => {
   web.close();

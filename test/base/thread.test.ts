@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { expect, test } from 'vitest';
 import { spawnThread } from '../../src/base/system/thread.ts';
 
-test('a thread that is terminated inside SQLite ends, and the process lives on', { timeout: 60_000 }, async () => {
+test('a thread that is terminated inside SQLite ends, and the process lives on', async () => {
   const worker = spawnThread('busy', new URL('./busy-thread.ts', import.meta.url), {});
   expect(await once(worker, 'message')).toEqual([[[200_000]]]);
   await worker.terminate();

@@ -7,8 +7,6 @@ import { runCli } from '../../src/cli/cli.ts';
 import { Site } from '../gateway/site.ts';
 import { fakeIo } from '../harness/io.ts';
 
-const PATIENT = { timeout: 120_000 };
-
 async function run(command: string, conf: string) {
   const [site, io] = [new Site(), fakeIo()];
   onTestFinished(() => site.remove());
@@ -24,17 +22,17 @@ test.for([
   ['auth.jwt.keyfile = "{dir}/junk"', /a start would fail: .*(junk|key)/],
   ['listeners.ssl { bind = "127.0.0.1:0", keyfile = "{dir}/junk", certfile = "{dir}/junk" }', /would fail: .*junk/],
   ['webhook { url = "https://127.0.0.1:1", tls.ciphers = NONSENSE }', /a start would fail: .*cipher/],
-] as const)('%s is a warning of check and a failure of doctor', PATIENT, async ([conf, why]) => {
+] as const)('%s is a warning of check and a failure of doctor', async ([conf, why]) => {
   expect(await run('check', conf)).toMatchObject({ code: 0, text: expect.stringMatching(why) });
   expect(await run('doctor --no-peers', conf)).toMatchObject({ code: 1, text: expect.stringMatching(why) });
 });
 
-test('check names a missing file of any block once, with its line', PATIENT, async () => {
+test('check names a missing file of any block once, with its line', async () => {
   const { text } = await run('check', 'auth.scram_file = "/none/a"\nplugins = [none.mjs]');
   expect(text).toMatch(/ok, 2 warnings\n.*:2:\d+: auth.scram_file: .* cannot be read.*\n.*:3:\d+: plugins: none.mjs/);
 });
 
-test('check writes nothing, binds nothing and connects to nothing', PATIENT, async () => {
+test('check writes nothing, binds nothing and connects to nothing', async () => {
   let calls = 0;
   const server = net.createServer((socket) => socket.destroy() && calls++);
   onTestFinished(() => void server.close());

@@ -172,33 +172,29 @@ describe('imports of random files', () => {
   test.each([
     ['mosquitto.conf', mosquittoFile],
     ['nanomq.conf', nanomqFile],
-  ] as const)(
-    '%s: exit 0 means that check accepts the output, and there are no unexpected failures',
-    (name, make) => {
-      let accepted = 0;
-      for (let i = 0; i < FILES; i++) {
-        const text = make(new Random(SEED * 1_000_003 + i));
-        const at = `IMPORT_SEED=${SEED}, file ${i}:\n${text}`;
-        for (const acceptWeaker of [false, true]) {
-          const said = outcome<Conversion>(() => converted(text, name, {}, { acceptWeaker, to: 'hocon' }));
-          if ('error' in said) {
-            expect(said.error, at).toBeInstanceOf(GatewayError);
-            continue;
-          }
-          const { code, out, load } = said.value;
-          expect([0, 1, 3], at).toContain(code);
-          if (code !== 0) {
-            expect(out, at).toBe('');
-            continue;
-          }
-          accepted++;
-          const loaded = outcome(() => load());
-          expect('error' in loaded ? String(loaded.error) : '', at).toBe('');
+  ] as const)('%s: exit 0 means that check accepts the output, and there are no unexpected failures', (name, make) => {
+    let accepted = 0;
+    for (let i = 0; i < FILES; i++) {
+      const text = make(new Random(SEED * 1_000_003 + i));
+      const at = `IMPORT_SEED=${SEED}, file ${i}:\n${text}`;
+      for (const acceptWeaker of [false, true]) {
+        const said = outcome<Conversion>(() => converted(text, name, {}, { acceptWeaker, to: 'hocon' }));
+        if ('error' in said) {
+          expect(said.error, at).toBeInstanceOf(GatewayError);
+          continue;
         }
+        const { code, out, load } = said.value;
+        expect([0, 1, 3], at).toContain(code);
+        if (code !== 0) {
+          expect(out, at).toBe('');
+          continue;
+        }
+        accepted++;
+        const loaded = outcome(() => load());
+        expect('error' in loaded ? String(loaded.error) : '', at).toBe('');
       }
-      // The test proves nothing unless some files are accepted.
-      expect(accepted).toBeGreaterThan(FILES / 50);
-    },
-    120_000,
-  );
+    }
+    // The test proves nothing unless some files are accepted.
+    expect(accepted).toBeGreaterThan(FILES / 50);
+  });
 });

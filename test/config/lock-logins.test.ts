@@ -378,7 +378,7 @@ test('every key that declares a part in access has a row', () => {
   expect(WITHOUT_ROW.filter((pattern) => !untried.some((key) => pattern.test(key)))).toEqual([]);
 });
 
-describe('under a lock', { timeout: 120_000 }, () => {
+describe('under a lock', () => {
   const guests = `password_file = ${file('guest')}`;
 
   test.each([

@@ -31,23 +31,19 @@ describe('a value that a kept change overrides', () => {
     [PUB, 'bridges.nng.pub.p.forwards = [{ local_topic = a, enable = true }]'],
   ])('is not named if "%s" agrees with "%s"', (conf, kept) => expect(warnings(conf, over(kept))).toEqual([]));
 
-  test.each(['?keep=true', ''])(
-    'is named by each reload after POST /config%s, until it is unset',
-    async (query) => {
-      const site = new Site();
-      onTestFinished(() => site.remove());
-      const conf = (qos: number): string =>
-        `listeners.tcp.bind = "127.0.0.1:0", http_server.port = 0, mqtt.max_qos = ${qos}`;
-      await site.start(conf(2));
-      expect((await site.call('POST', `/config${query}`, { values: { 'mqtt.max_qos': 1 } })).data.warnings).toEqual([]);
-      for (const dryRun of [true, false, false])
-        expect(JSON.stringify(await site.reload(conf(0), { dryRun }))).toContain('ctl unset mqtt.max_qos');
-      await site.call('POST', '/config/patch', { unset: ['mqtt.max_qos'] });
-      expect(await site.reload(conf(0))).toMatchObject({ report: { warnings: [] } });
-      expect((await site.call('GET', '/config')).data.mqtt.max_qos).toBe(0);
-    },
-    60_000,
-  );
+  test.each(['?keep=true', ''])('is named by each reload after POST /config%s, until it is unset', async (query) => {
+    const site = new Site();
+    onTestFinished(() => site.remove());
+    const conf = (qos: number): string =>
+      `listeners.tcp.bind = "127.0.0.1:0", http_server.port = 0, mqtt.max_qos = ${qos}`;
+    await site.start(conf(2));
+    expect((await site.call('POST', `/config${query}`, { values: { 'mqtt.max_qos': 1 } })).data.warnings).toEqual([]);
+    for (const dryRun of [true, false, false])
+      expect(JSON.stringify(await site.reload(conf(0), { dryRun }))).toContain('ctl unset mqtt.max_qos');
+    await site.call('POST', '/config/patch', { unset: ['mqtt.max_qos'] });
+    expect(await site.reload(conf(0))).toMatchObject({ report: { warnings: [] } });
+    expect((await site.call('GET', '/config')).data.mqtt.max_qos).toBe(0);
+  });
 });
 
 test.each([
@@ -82,7 +78,7 @@ test.each(['[log]\nlevel = "info"', 'plugins = []\n[[auth.acl.rules]]'])(
   },
 );
 
-test('a reload names a user who is deleted from the file, but has a kept password', { timeout: 60_000 }, async () => {
+test('a reload names a user who is deleted from the file, but has a kept password', async () => {
   const site = new Site();
   onTestFinished(() => site.remove());
   const conf = 'listeners.tcp.bind = "127.0.0.1:0", http_server.port = 0';

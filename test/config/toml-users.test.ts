@@ -115,7 +115,7 @@ describe('editors', () => {
     });
   });
 
-  test('get a type that takes the drafts and none of the mistakes', { timeout: 60_000 }, () => {
+  test('get a type that takes the drafts and none of the mistakes', () => {
     const use = (toml: string): string => `use(${JSON.stringify(parse(toml))} satisfies GatewayConfig);`;
     const program = [
       "import type { GatewayConfig } from './config.js';",

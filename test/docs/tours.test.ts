@@ -19,18 +19,14 @@ beforeAll(() => {
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe.skipIf(!isolated)(`guides${isolated ? '' : ' (no network of its own: unshare -rn is not allowed)'}`, () => {
-  it.each(pages)(
-    '%s produces the output it shows',
-    (name) => {
-      const script = 'ip link set lo up && exec node --import tsx test/docs/tour.ts "$0" "$1"';
-      const place = mkdtempSync(path.join(folder, 'page-'));
-      const words = ['-rn', 'sh', '-c', script, path.join(ROOT, 'docs', name), place];
-      const { stdout, stderr, status } = spawnSync('unshare', words, { cwd: ROOT, encoding: 'utf8', timeout: 170_000 });
-      expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
-      expect(stdout).toMatch(/everything is as the page shows\n$/);
-    },
-    180_000,
-  );
+  it.each(pages)('%s produces the output it shows', (name) => {
+    const script = 'ip link set lo up && exec node --import tsx test/docs/tour.ts "$0" "$1"';
+    const place = mkdtempSync(path.join(folder, 'page-'));
+    const words = ['-rn', 'sh', '-c', script, path.join(ROOT, 'docs', name), place];
+    const { stdout, stderr, status } = spawnSync('unshare', words, { cwd: ROOT, encoding: 'utf8', timeout: 170_000 });
+    expect({ status, stderr }).toEqual({ status: 0, stderr: '' });
+    expect(stdout).toMatch(/everything is as the page shows\n$/);
+  });
 });
 
 describe('a session in a page', () => {

@@ -19,7 +19,7 @@ describe.skipIf(programPath('mosquitto') === null)('ACL file against mosquitto (
   afterAll(() => comparison?.stop());
 
   it(`gives the verdicts that mosquitto gives on ${FILES} random files`, {
-    timeout: 60_000 + FILES * 1000,
+    timeout: 180_000 + FILES * 1000,
   }, async () => {
     for (let i = 0; i < FILES; i++) await comparison.file(SEED + i, MOST_RULES);
     expect(comparison.differences).toEqual([]);

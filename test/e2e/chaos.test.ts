@@ -26,7 +26,6 @@ test.skipIf(programPath('mosquitto') === null)(
     expect(tally).toMatchObject({ rounds, lost: 0, duplicatesQos2: 0, outOfOrder: 0, wrongRetained: 0 });
     expect(tally.acknowledged).toBeGreaterThan(0);
   },
-  180_000,
 );
 
 const missing = noRedis();
@@ -41,5 +40,4 @@ test.skipIf(missing !== null)(
     expect(tally).toMatchObject({ rounds, lost: 0, duplicatesQos2: 0, outOfOrder: 0 });
     expect(tally.acknowledged).toBeGreaterThan(0);
   },
-  180_000,
 );

@@ -55,7 +55,7 @@ describe.skipIf(missing !== null)(`changes in the console${missing === null ? ''
     gateway = await testGateway(`${BASE}http_server { port = 0, username = "admin", password = "right-Pw" }`);
     url = `http://${String(gateway.messages.find(({ id }) => id === 'GW-READY')?.fields?.http)}/`;
     browser = await launch();
-  }, 60_000);
+  });
 
   afterEach(async () => {
     await opened?.page.context().close();
@@ -118,7 +118,7 @@ describe.skipIf(missing !== null)(`changes in the console${missing === null ? ''
     await page.getByRole('button', { name: 'Remove bridge cloud' }).waitFor({ state: 'detached' });
     expect(gateway.gateway.bridges.get('mqtt', 'cloud')).toBeUndefined();
     expect(opened?.complaints).toEqual([]);
-  }, 60_000);
+  });
 
   test('a user is added, logs in with the assigned role, and is refused after removal', async () => {
     const page = await console('Security');
@@ -150,7 +150,7 @@ describe.skipIf(missing !== null)(`changes in the console${missing === null ? ''
     await other.page.getByRole('button', { name: 'Log in' }).waitFor();
     await other.page.context().close();
     expect(opened?.complaints).toEqual([]);
-  }, 60_000);
+  });
 
   test('a rule is added, refused at a field, tested on a sample, counted, disabled and removed', async () => {
     const page = await console('Rules');
@@ -240,7 +240,7 @@ describe.skipIf(missing !== null)(`changes in the console${missing === null ? ''
       await form.getByRole('button', { name: 'Save' }).click();
       await page.getByText(outcome).waitFor();
     }
-  }, 60_000);
+  });
 
   test('a busy port is refused, and a reload that is not fully applied lists the remaining parts', async () => {
     const page = await console('Configuration');
@@ -257,14 +257,14 @@ describe.skipIf(missing !== null)(`changes in the console${missing === null ? ''
     await page.getByText('Requires a restart: persistence').waitFor();
     await page.getByText('Could not be applied: listeners').waitFor();
     expect(await page.getByText(/^Applied|file reloaded/).count()).toBe(0);
-  }, 60_000);
+  });
 
   test('a page opened in a background tab loads its data', async () => {
     const page = await console('Configuration');
     await page.addInitScript('Object.defineProperty(document, "hidden", { value: true })');
     await page.reload();
     await page.getByText('http_server.port', { exact: true }).waitFor();
-  }, 60_000);
+  });
 
   test('a failed logout shows the error instead of the login page', async () => {
     const page = await console('Configuration');
@@ -275,5 +275,5 @@ describe.skipIf(missing !== null)(`changes in the console${missing === null ? ''
     await page.getByText('You are still logged in: too busy').waitFor();
     await page.getByRole('button', { name: 'Log out' }).click();
     await page.getByRole('button', { name: 'Log in' }).waitFor();
-  }, 60_000);
+  });
 });

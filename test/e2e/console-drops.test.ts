@@ -56,7 +56,7 @@ describe.skipIf(missing !== null)(`a missing message${missing === null ? '' : `:
     await page.getByLabel('User').fill('admin');
     await page.getByLabel('Password').fill('right-Pw');
     await page.getByRole('button', { name: 'Log in' }).click();
-  }, 90_000);
+  });
 
   afterAll(async () => {
     await browser?.close();

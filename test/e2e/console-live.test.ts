@@ -70,7 +70,7 @@ describe.skipIf(missing !== null)(`the console in a browser (${missing ?? 'there
     const [{ address }] = gateway.gateway.bound;
     for (const clientId of [UUID, OTHER, 'short'])
       clients.push(await mqtt.connectAsync(`mqtt://${address}`, { clientId, reconnectPeriod: 0 }));
-  }, 120_000);
+  });
   afterEach(async () => {
     road.hold(false);
     await opened?.page.context().close();

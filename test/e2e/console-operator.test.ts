@@ -64,7 +64,7 @@ describe.skipIf(why !== null)(`operator tasks${why === null ? '' : `: ${why}`}`,
     const file = path.join(folder, 'dynsec.json');
     guarded = await testGateway(`${BASE}auth.dynamic_security { enable = true, file = "${file}" }\n`);
     browser = await launch();
-  }, 60_000);
+  });
 
   afterEach(async () => {
     await opened?.page.context().close();
@@ -158,7 +158,7 @@ describe.skipIf(why !== null)(`operator tasks${why === null ? '' : `: ${why}`}`,
     await card.getByText('connected').first().waitFor();
     await show(page, 'Overview');
     await page.getByText('central').first().waitFor();
-  }, 60_000);
+  });
 
   test('a role, a group and a user are added, used, disabled and removed', async () => {
     const page = await console(guarded, 'MQTT users');
@@ -223,7 +223,7 @@ describe.skipIf(why !== null)(`operator tasks${why === null ? '' : `: ${why}`}`,
     await dialog.getByRole('button', { name: 'Remove', exact: true }).click();
     await page.getByRole('row', { name: /pump-7/ }).waitFor({ state: 'detached' });
     expect(await faults(page)).toEqual([]);
-  }, 60_000);
+  });
 });
 
 /** Visible and screen-reader texts of the page, excluding code and external data. */

@@ -93,14 +93,14 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
     expect(await figure.locator('.chart-time').textContent()).toMatch(/\d\d:\d\d:\d\d/);
     expect(await faults(page)).toEqual([]);
     await picture(page, 'overview-hour');
-  }, 60_000);
+  });
 
   test('ten-minute charts show history without any live sample', async () => {
     const page = await console('Overview');
     await page.route('**/api/v4/events*', () => {});
     await page.reload();
     await page.getByRole('img', { name: /^Connections\. [^:]+: \d/ }).waitFor();
-  }, 60_000);
+  });
 
   test('events from before the restart are there, by kind and text', async () => {
     const page = await console('Events');
@@ -113,7 +113,7 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
     await expect.poll(() => page.locator('.log-line').count()).toBe(1);
     expect(await faults(page)).toEqual([]);
     await picture(page, 'events');
-  }, 60_000);
+  });
 
   test('older events of one search are not appended to the next', async () => {
     const page = await console('Events');
@@ -135,7 +135,7 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
     await answer(3, 'second of b', null);
     await page.getByText('second of b').waitFor();
     expect(await page.locator('.log-line [lang=en]').allTextContents()).toEqual(['first of b', 'second of b']);
-  }, 60_000);
+  });
 
   test('a paused log counts new lines, also when it keeps no more', async () => {
     const page = await console('Overview');
@@ -150,7 +150,7 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
     const body = `event: log\ndata: ${JSON.stringify(line)}\n\n`.repeat(3);
     await streams[0].fulfill({ contentType: 'text/event-stream', body });
     await expect.poll(() => page.getByText('Paused:').textContent()).toBe('Paused: 3 new lines');
-  }, 60_000);
+  });
 
   test('a dialog is sent once, however often Save or Enter is pressed', async () => {
     const page = await console('Rules');
@@ -164,7 +164,7 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
     await held[0].fulfill({ json: { code: 0 } });
     await page.getByText('Rule once added.').waitFor();
     expect(held).toHaveLength(1);
-  }, 60_000);
+  });
 
   test('the disk shows the daily writes from the first minute on', async () => {
     const page = await console('Overview');
@@ -196,7 +196,7 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
     expect(came[0]).toBe('again/plant/1 {"temperature":21}');
     expect(await faults(page)).toEqual([]);
     await picture(page, 'recording');
-  }, 60_000);
+  });
 
   test('a recorded topic shows its history below its values: messages and a numeric chart', async () => {
     const page = await console('Topics');
@@ -225,7 +225,7 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
     const headings = page.locator('h3', { hasText: /^(Retained message|Recorded messages)$/ });
     await expect.poll(() => headings.allTextContents()).toEqual(['Retained message', 'Recorded messages']);
     expect(await faults(page)).toEqual([]);
-  }, 60_000);
+  });
 
   test('a topic shows its last message from before it was opened, changed values and a chart', async () => {
     const page = await console('Topics');
@@ -244,7 +244,7 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
     await page.getByText('Not valid CBOR.').waitFor();
     expect(await faults(page)).toEqual([]);
     await picture(page, 'topic-value');
-  }, 60_000);
+  });
 
   test('a message is published with all properties from a template that the browser keeps', async () => {
     const page = await console('Messages');
@@ -276,7 +276,7 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
     await page.getByRole('button', { name: 'Publish', exact: true }).click();
     expect(await came).toEqual({ payload: 'hello', user: { unit: 'C' }, expiry: 60 });
     await five.endAsync(true);
-  }, 60_000);
+  });
 
   test('the pages fit a phone', async () => {
     const page = await console('Recording', { viewport: { width: 390, height: 844 } }).catch(() => null);
@@ -285,7 +285,7 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
     const overflow = await page.evaluate('document.documentElement.scrollWidth - document.documentElement.clientWidth');
     expect(overflow).toBeLessThanOrEqual(0);
     await picture(page, 'recording-phone');
-  }, 60_000);
+  });
 });
 
 describe.skipIf(missing !== null)(`logins across a restart${missing === null ? '' : `: ${missing}`}`, () => {
@@ -331,5 +331,5 @@ http_server { port = ${port}, username = "admin", password = "${password}" }
       await chromium.close();
       await running.stop();
     }
-  }, 90_000);
+  });
 });

@@ -60,5 +60,4 @@ test.skipIf(missing !== null)(
     await picture(page, 'queue-zh');
     expect(complaints.filter((text) => !/40[14]/.test(text))).toEqual([]);
   },
-  180_000,
 );

@@ -6,7 +6,7 @@ import { buildPages, faults, launch, missing, open, picture } from '../harness/b
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { PLANT, payloadOf, rawPayload } from '../harness/sparkplug.ts';
 
-describe.skipIf(missing !== null)('Sparkplug in the console (chromium)', { timeout: 90_000 }, () => {
+describe.skipIf(missing !== null)('Sparkplug in the console (chromium)', () => {
   let gateway: TestGateway;
   let browser: Browser;
   let edge: MqttClient;
@@ -16,7 +16,7 @@ describe.skipIf(missing !== null)('Sparkplug in the console (chromium)', { timeo
       http_server.port = 0\nsparkplug { enable = true, host_id = "edge-1" }`);
     edge = await connectAsync(`mqtt://127.0.0.1:${gateway.port}`, { reconnectPeriod: 0 });
     browser = await launch();
-  }, 90_000);
+  });
   afterAll(async () => {
     await Promise.all([edge.endAsync(true), browser.close()]);
     await gateway.stop();

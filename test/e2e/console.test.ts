@@ -69,7 +69,7 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
     gateway = await testGateway(CONF);
     url = `http://${String(gateway.messages.find(({ id }) => id === 'GW-READY')?.fields?.http)}/`;
     browser = await launch();
-  }, 60_000);
+  });
 
   afterEach(async () => {
     await opened?.page.context().close();
@@ -118,7 +118,6 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
       }
       expect(opened?.complaints).toEqual([]);
     },
-    120_000,
   );
 
   test('pages fit a phone without scrolling sideways', async () => {
@@ -131,7 +130,7 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
       expect([title, wide, shown]).toEqual([title, 390, 390]);
       await picture(page, `${title.toLowerCase()}-phone`);
     }
-  }, 60_000);
+  });
 
   test('dark and light are switched by hand and kept', async () => {
     const page = await console({ colorScheme: 'light' });
@@ -202,7 +201,7 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
     await page.getByRole('button', { name: 'Remove bridge probe' }).waitFor({ state: 'detached' });
     expect(kept()).not.toContain('probe');
     expect(opened?.complaints).toEqual([]);
-  }, 60_000);
+  });
 
   test('an invalid rule is reported at its field and changes nothing', async () => {
     const page = await console();

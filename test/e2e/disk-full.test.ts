@@ -79,7 +79,7 @@ async function drain({ port }: TestGateway, clientId: string, count: number): Pr
   return receive(client, count);
 }
 
-describe.skipIf(!mounted)('a full disk (skipped where a small tmpfs cannot be mounted)', { timeout: 60_000 }, () => {
+describe.skipIf(!mounted)('a full disk (skipped where a small tmpfs cannot be mounted)', () => {
   it('refuses QoS 1 to persistent sessions, serves QoS 0 and reads, recovers, keeps acknowledged data', async () => {
     const gateway = await start(join(folder, 'data', 't.db'));
     const kept = await connect(gateway, 'kept', KEEP);

@@ -125,7 +125,7 @@ describe.skipIf(missing)('mosquitto_ctrl dynsec (needs mosquitto and its plugin)
     await mosquitto.stop();
   });
 
-  it('prints the same for each command as it does for mosquitto', { timeout: 60_000 }, async () => {
+  it('prints the same for each command as it does for mosquitto', async () => {
     for (const words of WORDS) {
       expect(`${words}: ${await control(gateway.port, words)}`).toBe(
         `${words}: ${await control(mosquitto.port, words)}`,
@@ -133,7 +133,7 @@ describe.skipIf(missing)('mosquitto_ctrl dynsec (needs mosquitto and its plugin)
     }
   });
 
-  it('removes roles and groups that are in use', { timeout: 60_000 }, async () => {
+  it('removes roles and groups that are in use', async () => {
     const said: string[] = [];
     for (const words of LAST_WORDS) said.push(await control(gateway.port, words));
     expect(said).toEqual(['\n', '\n', expect.stringContaining('Role not found'), 'admin\nreader\n\n', 'machines\n\n']);

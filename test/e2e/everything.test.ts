@@ -89,7 +89,7 @@ describe.skipIf(!runs)('the built command with everything at once', () => {
       child.once('close', () => reject(new Error(`ended: ${text}`)));
     });
     await ready;
-  }, 60_000);
+  });
 
   afterAll(async () => {
     if (child !== undefined && child.exitCode === null) {
@@ -120,7 +120,7 @@ describe.skipIf(!runs)('the built command with everything at once', () => {
       expect(`${topic} ${payload}`).toBe(`kind/${name} ${name}`);
       await client.endAsync();
     }
-  }, 60_000);
+  });
 
   it.skipIf(!hasSlapd)('asks a directory over StartTLS (slapd)', async () => {
     await slapd?.user('ann', 'secret');
@@ -151,7 +151,7 @@ describe.skipIf(!runs)('the built command with everything at once', () => {
     await client.publishAsync('rec/1', 'kept', { qos: 1 });
     await expect.poll(() => api('recording/messages?topic=rec/1')).toContain('"kept"');
     await client.endAsync();
-  }, 60_000);
+  });
 
   it('serves console and metrics, with all NNG bridges listening and no error in the log', async () => {
     expect(JSON.parse(await api('nng/bridges')).data.map(({ state }: { state: string }) => state)).toEqual(
@@ -160,7 +160,7 @@ describe.skipIf(!runs)('the built command with everything at once', () => {
     const metrics = await (await fetch(`http://127.0.0.1:${ports.metrics}/metrics`)).text();
     expect(metrics).toContain('tidegate_recorded_messages_total');
     expect(text.split('\n').filter((line) => /"level":"(?:error|fatal)"|is not a function/.test(line))).toEqual([]);
-  }, 60_000);
+  });
 });
 
 /** A GET below /api/v4 as admin. */

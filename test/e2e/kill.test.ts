@@ -72,7 +72,7 @@ async function killed(surroundings: Surroundings): Promise<{ tally: Tally; fault
 const GOOD = { rounds: ROUNDS, lost: 0, duplicatesQos2: 0, outOfOrder: 0, wrongRetained: 0 };
 const disk = losingDisk();
 
-describe(`kill -9, ${ROUNDS} times`, { timeout: 60_000 + ROUNDS * 15_000 }, () => {
+describe(`kill -9, ${ROUNDS} times`, { timeout: 180_000 + ROUNDS * 15_000 }, () => {
   it(`loses nothing acknowledged, repeats no QoS 2, keeps order and retained values (seed ${SEED})`, async () => {
     const { tally, faults } = await killed({});
     expect(faults).toEqual([]);

@@ -95,16 +95,8 @@ withLibrary(`peers on libnng${peers.missing === null ? '' : ` (${peers.missing})
     expect(firsts(seen)).toEqual(counted(2 * ROUNDS * HALF));
   }
 
-  test(
-    'eKuiper dials: bare JSON both ways, nothing of QoS 1 lost, order kept',
-    () => survive('ekuiper', 'dial'),
-    120_000,
-  );
-  test(
-    'Neuron listens: bare JSON both ways, nothing of QoS 1 lost, order kept',
-    () => survive('neuron', 'listen'),
-    120_000,
-  );
+  test('eKuiper dials: bare JSON both ways, nothing of QoS 1 lost, order kept', () => survive('ekuiper', 'dial'));
+  test('Neuron listens: bare JSON both ways, nothing of QoS 1 lost, order kept', () => survive('neuron', 'listen'));
 
   test("Neuron's trace header is stripped and becomes a property, and ours is added", async () => {
     await start(`bridges.nng.pair.p { enable = true, preset = ekuiper, pair_url = "ipc://{dir}/p.ipc",

@@ -149,7 +149,7 @@ describe.skipIf(programPath('mosquitto') === null || !hasOpenssl())(
       ];
     }
 
-    test(`${FILES} random files mean the same`, { timeout: 60_000 + FILES * 6000 }, async () => {
+    test(`${FILES} random files mean the same`, { timeout: 180_000 + FILES * 6000 }, async () => {
       const differences: string[] = [];
       let compared = 0;
       for (let i = 0; i < FILES; i++) {
@@ -168,7 +168,6 @@ describe.skipIf(programPath('mosquitto') === null || !hasOpenssl())(
 
     test.skipIf(PLUGIN === undefined)(
       'users and permissions of dynamic security are the same (needs its plugin)',
-      { timeout: 30_000 },
       async () => {
         const port = await freePort();
         const json = join(folder, 'dynsec.json');

@@ -341,7 +341,7 @@ describe('bridges that face each other', () => {
       );
     while (!waits()) await there.client.publishAsync('elsewhere', '', { qos: 1 });
     expect(await comesToRest([one, two], [here, there])).toBe(true);
-  }, 60_000);
+  });
 
   test.skipIf(programPath('mosquitto') === null)(
     'with 5.0 traffic in a ring through mosquitto stops as well (needs mosquitto)',

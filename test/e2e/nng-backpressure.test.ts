@@ -72,7 +72,7 @@ for (const [type, protocol] of [
       await peer.watch.until(() => peer.watch.bodies.length >= total);
       expect(numbers(peer)).toEqual(counted(total));
       expect(running.gateway.bridges.get(type, 'p')?.rules[0].dropped).toEqual({});
-    }, 60_000);
+    });
   }
 }
 

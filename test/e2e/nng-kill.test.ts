@@ -67,7 +67,7 @@ test('acknowledged frames survive a kill and reach the first peer in order, once
   await again.publish('b', 1, 10, (i) => numbered(5000 + i));
   await watch.until(() => watch.bodies.length >= 5010);
   expect(numbers(watch.bodies)).toEqual(counted(5010));
-}, 60_000);
+});
 
 test('a kill while the spool is being sent loses nothing and keeps the order', async () => {
   await start(SPOOL);
@@ -85,7 +85,7 @@ test('a kill while the spool is being sent loses nothing and keeps the order', a
   expect(firsts(numbers(watch.bodies))).toEqual(counted(total));
   // Only frames sent just before the kill may be repeated.
   expect(watch.bodies.length - total).toBeLessThanOrEqual(before);
-}, 60_000);
+});
 
 test('a kill while clients publish loses nothing that was acknowledged', async () => {
   await start(SPOOL);
@@ -99,7 +99,7 @@ test('a kill while clients publish loses nothing that was acknowledged', async (
   const { watch } = peer('pull0', `ipc://${gateway.folder}/p.ipc`);
   await watch.until(() => watch.bodies.length >= acknowledged);
   expect(numbers(watch.bodies.slice(0, acknowledged))).toEqual(counted(acknowledged));
-}, 60_000);
+});
 
 test('messages that wait for room in a full store are not overtaken by later ones after a kill', async () => {
   await start(SPOOL);
@@ -119,7 +119,7 @@ test('messages that wait for room in a full store are not overtaken by later one
   const { watch } = peer('pull0', `ipc://${gateway.folder}/p.ipc`);
   await watch.until(() => numbers(watch.bodies).includes(300));
   expect(firsts(numbers(watch.bodies))).toEqual(counted(301));
-}, 60_000);
+});
 
 test('acknowledged frames not yet sent to a stalled peer survive a kill', async () => {
   await start(SPOOL);
@@ -140,7 +140,7 @@ test('acknowledged frames not yet sent to a stalled peer survive a kill', async 
   await again.publish('b', 1, 1, () => numbered(9999));
   await watch.until(() => numbers(watch.bodies).includes(9999));
   expect(firsts(numbers(watch.bodies)).slice(0, acknowledged)).toEqual(counted(acknowledged));
-}, 60_000);
+});
 
 test('peers find a gateway that was killed in a burst and continue in order', async () => {
   await start(`persistence { enable = false }
@@ -166,7 +166,7 @@ test('peers find a gateway that was killed in a burst and continue in order', as
   await again.publish('b', 0, 100, numbered);
   await reader.watch.until(() => reader.watch.bodies.length === before.length + 100);
   expect(numbers(reader.watch.bodies.slice(before.length))).toEqual(counted(100));
-}, 60_000);
+});
 
 test('a peer that is gone in the middle of a frame disturbs nobody and may come back', async () => {
   await start(`persistence { enable = false }
@@ -193,4 +193,4 @@ test('a peer that is gone in the middle of a frame disturbs nobody and may come 
   await client.until(() => client.received.length === 3);
   expect(client.received.map(String).sort()).toEqual(['1', '2', '3']);
   rmSync(path, { force: true });
-}, 60_000);
+});

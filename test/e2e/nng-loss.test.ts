@@ -75,7 +75,7 @@ for (const { count, bytes } of BURSTS) {
         dropped: 0,
         rules: [{ forwarded: count, dropped: {} }],
       });
-    }, 60_000);
+    });
   }
   for (const type of ['sub', 'pull'] as const) {
     test(`NNG to MQTT, ${type}: ${count} x ${bytes} bytes arrive whole and in order`, async () => {
@@ -98,7 +98,7 @@ for (const { count, bytes } of BURSTS) {
         unmatched: 0,
         rules: [{ forwarded: count, dropped: {} }],
       });
-    }, 60_000);
+    });
   }
 }
 
@@ -158,7 +158,7 @@ test('three peers, one of which never reads: the two get all, memory stays withi
     () => stuck.watch.bodies.at(-1)?.startsWith(`b:${String(count - 1).padStart(8, '0')}`) === true,
   );
   expect(stuck.watch.bodies.length + dropped).toBe(count);
-}, 60_000);
+});
 
 describe('peers that come and go', () => {
   const descriptors = (): number => readdirSync('/proc/self/fd').length;

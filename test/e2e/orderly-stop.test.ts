@@ -113,7 +113,7 @@ async function more(): Promise<void> {
   );
 }
 
-describe('acknowledged messages have reached every bridge', { timeout: 60_000 }, () => {
+describe('acknowledged messages have reached every bridge', () => {
   test('when the gateway stops in the middle of traffic', async () => {
     const ends = await begin();
     expect(await gateway.stop()).toBe(0);

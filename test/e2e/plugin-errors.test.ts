@@ -36,5 +36,4 @@ test.skipIf(!existsSync(MAIN))(
     await client.publishAsync('still', 'here', { qos: 1 });
     await client.endAsync();
   },
-  60_000,
 );

@@ -88,9 +88,7 @@ describe('a client that sends everything and closes without waiting for CONNACK'
     // A retained PUBLISH on "t", and DISCONNECT.
     const socket = connect(port, '127.0.0.1').end(Buffer.concat([CONNECT, Buffer.from('310400017478e000', 'hex')]));
     await once(socket.resume(), 'close');
-    await expect
-      .poll(() => [server, proxy].flatMap((one) => [...one.gateway.broker.retained('#')]).length, { timeout: 30_000 })
-      .toBe(1);
+    await expect.poll(() => [server, proxy].flatMap((one) => [...one.gateway.broker.retained('#')]).length).toBe(1);
   });
 });
 

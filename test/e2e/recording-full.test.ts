@@ -14,7 +14,7 @@ const mounted =
 if (!mounted) rmSync(folder, { recursive: true });
 const PATIENT = { timeout: 60_000 };
 
-describe.skipIf(!mounted)('recording (skipped where a small tmpfs cannot be mounted)', { timeout: 120_000 }, () => {
+describe.skipIf(!mounted)('recording (skipped where a small tmpfs cannot be mounted)', () => {
   const ballast = join(folder, 'ballast');
   let program: Program;
   let gateway: KillGateway;
@@ -46,7 +46,7 @@ describe.skipIf(!mounted)('recording (skipped where a small tmpfs cannot be moun
       http_server { port = ${http} }`;
     gateway = new KillGateway(program, conf);
     await start();
-  }, 120_000);
+  });
 
   afterAll(async () => {
     await client?.endAsync(true);

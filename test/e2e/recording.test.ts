@@ -19,7 +19,7 @@ beforeAll(async () => {
      http_server { port = ${http} }`,
   );
   await gateway.start();
-}, 60_000);
+});
 afterAll(async () => {
   await gateway?.stop();
   await gateway?.remove();
@@ -55,9 +55,7 @@ function post(body: object): RequestInit {
   return { method: 'POST', body: JSON.stringify(body), headers: { 'content-type': 'application/json' } };
 }
 
-test('recordings survive a kill, with properties, as a list, a series and a file', {
-  timeout: 60_000,
-}, async () => {
+test('recordings survive a kill, with properties, as a list, a series and a file', async () => {
   const client = await connect();
   for (let i = 0; i < 20; i++) {
     const payload = JSON.stringify({ t: i });
@@ -99,9 +97,7 @@ test('recordings survive a kill, with properties, as a list, a series and a file
   expect(topics().data.map(({ topic }: { topic: string }) => topic)).toEqual(['plant/bin']);
 });
 
-test('a replay publishes below its prefix in the order and with the gaps of the recording', {
-  timeout: 60_000,
-}, async () => {
+test('a replay publishes below its prefix in the order and with the gaps of the recording', async () => {
   const client = await connect();
   await client.publishAsync('plant/r', 'a', { qos: 1 });
   await new Promise((resolve) => setTimeout(resolve, 400));
@@ -152,7 +148,7 @@ test('a replay can be stopped, and wrong ones are refused with the key', async (
   expect((await ask('recording/replays/999', { method: 'DELETE' })).status).toBe(404);
 });
 
-test('events survive a restart and are filtered by kind and text', { timeout: 60_000 }, async () => {
+test('events survive a restart and are filtered by kind and text', async () => {
   await until(
     'happenings?kinds=gateway',
     ({ data }) => data.filter((one: { text: string }) => one.text === 'ready').length >= 2,
@@ -165,7 +161,7 @@ test('events survive a restart and are filtered by kind and text', { timeout: 60
   expect((await ask('happenings?kinds=nonsense')).status).toBe(400);
 });
 
-test('metric history extends to before the restart', { timeout: 60_000 }, async () => {
+test('metric history extends to before the restart', async () => {
   const { data } = await until('history?step=1&from=-1h', ({ data: now }) => now.times.length >= 2);
   expect(data.values.clients).toHaveLength(data.times.length);
   expect(data.values.memory.at(-1)).toBeGreaterThan(1e6);

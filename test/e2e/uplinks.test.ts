@@ -62,7 +62,7 @@ for (const [name, installed, start] of [
       let remote: RemoteBroker;
       beforeAll(async () => {
         remote = await start();
-      }, 180_000);
+      });
       afterAll(() => remote?.stop());
 
       test('a default bridge connects, says that it fell back, and copies both ways without echoes', async () => {

@@ -34,7 +34,7 @@ const PLANS: [string, number, Plan][] = [
   ['a log that cannot be written', 1, { calls: ['write'], on: '*/t.log', error: 'ENOSPC' }],
 ];
 
-describe.skipIf(!canShim())('injected faults (needs gcc)', { timeout: 120_000 * ROUNDS }, () => {
+describe.skipIf(!canShim())('injected faults (needs gcc)', { timeout: 180_000 * ROUNDS }, () => {
   let shim: Shim;
   let program: Program;
   let surroundings: Surroundings;
@@ -46,7 +46,7 @@ describe.skipIf(!canShim())('injected faults (needs gcc)', { timeout: 120_000 * 
     if (typeof disk === 'string') throw new Error(disk);
     const env = { ...disk.env, ...shim.env, LD_PRELOAD: `${shim.env.LD_PRELOAD} ${disk.env?.LD_PRELOAD}` };
     surroundings = { ...disk, env, nodeArgs: ['--require', path.join(import.meta.dirname, 'threads.cjs')] };
-  }, 120_000);
+  });
   afterAll(() => {
     shim?.remove();
     program?.remove();

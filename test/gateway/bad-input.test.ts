@@ -17,7 +17,7 @@ test.for([
   ['frame-too-large', 'native', 'nng:api', 'NNG-REFUSED', frameHex('x'.repeat(2000), true)],
   ['not-allowed', 'native', 'nng:api', 'NNG-DROPPED', request({ topic: 'other', payload: '1' })],
   ['payload-form', 'native', 'nng:api', 'NNG-DROPPED', request({ topic: 's/a', payload: '1', qos: 7 })],
-])('%s is named (%s)', { timeout: 120_000 }, async ([reason, engine, source, id, hex]) => {
+])('%s is named (%s)', async ([reason, engine, source, id, hex]) => {
   const site = new Site();
   onTestFinished(() => site.remove());
   await site.start(`${CONF}\nbroker.engine = ${engine}`);
@@ -27,6 +27,6 @@ test.for([
   peer.write(isClient ? CONNECT : HELLO.req);
   await peer.take(4);
   peer.write(hex);
-  await expect.poll(() => site.gateway.metrics.drops.latest(), { timeout: 30_000 }).toMatchObject([{ reason, source }]);
+  await expect.poll(() => site.gateway.metrics.drops.latest()).toMatchObject([{ reason, source }]);
   expect(site.logged.map((line) => line.id)).toContain(id);
 });

@@ -182,7 +182,6 @@ test('a request is queued until it is answered', async () => {
 
 test.each([SEED, SEED + 1].slice(0, rounds(1, 2)))(
   'the books balance after every random action, seed %i',
-  { timeout: 120_000 },
   async (seed) => {
     const random = new Random(seed);
     const [store, hook] = [newStore(), await webhook()];

@@ -75,5 +75,5 @@ test.skipIf(process.platform !== 'linux')(
     expect(end.heap - warm.heap).toBeLessThan(SLACK_BYTES + RELOADS * BYTES_A_RELOAD);
     if (process.env.RELOADS !== undefined) console.log({ reloads: RELOADS, messages: sent, warm, end });
   },
-  90_000 + RELOADS * 500,
+  180_000 + RELOADS * 500,
 );

@@ -6,4 +6,4 @@ import { FILE_FOLDERS } from './folders.ts';
 afterAll(() => {
   vi.restoreAllMocks();
   for (const folder of FILE_FOLDERS.splice(0)) rmSync(folder, { recursive: true, force: true });
-}, 120_000);
+});

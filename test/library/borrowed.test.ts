@@ -7,7 +7,7 @@ import { createGateway, type EmbeddedGateway, type ReceivedMessage } from '../..
 
 const folder = mkdtempSync(path.join(os.tmpdir(), 'borrowed-'));
 const NO_BYTES = new Uint8Array(0);
-const POLL = { interval: 2, timeout: 30_000 };
+const POLL = { interval: 2 };
 const logged: string[] = [];
 let gateway: EmbeddedGateway;
 

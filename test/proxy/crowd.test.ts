@@ -75,5 +75,5 @@ describe.skipIf(!able)('a crowd', () => {
     expect(await crowd.round()).toBe(80);
     expect(gateway.text.match(/PXY-DESCRIPTORS/g)).toHaveLength(1);
     expect(gateway.text).not.toContain('PXY-RESTS');
-  }, 60_000);
+  });
 });

@@ -65,39 +65,35 @@ describe('a session on sockets', () => {
   it.each([
     ['as fast as they can', Number.POSITIVE_INFINITY],
     ['with readers that dawdle', 2],
-  ])(
-    'carries data both ways at the same time, %s',
-    async (_text, pieces) => {
-      const up = randomBytes(8_000_000);
-      const down = randomBytes(8_000_000);
-      const connectPacket = connectBytes({ keepAlive: 0 });
-      const atServer = new Promise<string>((resolve) => {
-        void server((socket) => {
-          socket.write(CONNACK);
-          socket.write(down);
-          void drink(socket, connectPacket.length + up.length, pieces).then(resolve);
-        }).then(async (target) => {
-          const { port } = await proxyTo(target);
-          const client = dial(port);
-          client.write(connectPacket);
-          // In pieces of all sizes, so that small and large buffers, and kept ones, take turns.
-          for (let at = 0, size = 1; at < up.length; at += size, size = (size * 7 + 13) % 90_001) {
-            if (!client.write(up.subarray(at, at + size))) await once(client, 'drain');
-          }
-          atClient = drink(client, CONNACK.length + down.length, pieces);
-          reading();
-        });
+  ])('carries data both ways at the same time, %s', async (_text, pieces) => {
+    const up = randomBytes(8_000_000);
+    const down = randomBytes(8_000_000);
+    const connectPacket = connectBytes({ keepAlive: 0 });
+    const atServer = new Promise<string>((resolve) => {
+      void server((socket) => {
+        socket.write(CONNACK);
+        socket.write(down);
+        void drink(socket, connectPacket.length + up.length, pieces).then(resolve);
+      }).then(async (target) => {
+        const { port } = await proxyTo(target);
+        const client = dial(port);
+        client.write(connectPacket);
+        // In pieces of all sizes, so that small and large buffers, and kept ones, take turns.
+        for (let at = 0, size = 1; at < up.length; at += size, size = (size * 7 + 13) % 90_001) {
+          if (!client.write(up.subarray(at, at + size))) await once(client, 'drain');
+        }
+        atClient = drink(client, CONNACK.length + down.length, pieces);
+        reading();
       });
-      let atClient: Promise<string> = Promise.resolve('');
-      let reading = (): void => {};
-      await new Promise<void>((resolve) => {
-        reading = resolve;
-      });
-      expect(await atServer).toBe(sha(Buffer.concat([connectPacket, up])));
-      expect(await atClient).toBe(sha(Buffer.concat([CONNACK, down])));
-    },
-    60_000,
-  );
+    });
+    let atClient: Promise<string> = Promise.resolve('');
+    let reading = (): void => {};
+    await new Promise<void>((resolve) => {
+      reading = resolve;
+    });
+    expect(await atServer).toBe(sha(Buffer.concat([connectPacket, up])));
+    expect(await atClient).toBe(sha(Buffer.concat([CONNACK, down])));
+  });
 
   it('is not mixed up with many concurrent ones', async () => {
     const target = await server((socket) => {

@@ -317,7 +317,7 @@ class Script {
 }
 
 test(`${SCRIPTS} scripts lose nothing acknowledged, keep their order and drop only what they may`, {
-  timeout: 90_000 + SCRIPTS * 2000,
+  timeout: 180_000 + SCRIPTS * 2000,
 }, async () => {
   const seen = { taken: 0, kills: 0, reads: 0 };
   for (let seed = Number(process.env.QUEUE_SEED ?? 1), n = 0; n < SCRIPTS; n++, seed++) {

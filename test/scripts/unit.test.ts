@@ -119,5 +119,5 @@ bridges.nng.pub.out { enable = true, pub_url = "ipc://${folder}/out.ipc", ipc_mo
     const used = new Set([...readFileSync(calls, 'utf8').matchAll(/^\d+ +(\w+)\(/gm)].map(([, name]) => name));
     expect(used.size).toBeGreaterThan(30);
     expect([...used].filter((name) => !allowed.has(name))).toEqual([]);
-  }, 60_000);
+  });
 });

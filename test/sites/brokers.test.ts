@@ -14,7 +14,7 @@ import { Fleet, PATIENT, reportOf } from './fleet.ts';
 const namesOf = (count: number): string[] => Array.from({ length: count }, (_, i) => `box-${i}`);
 const reportsOf = (count: number) => Object.fromEntries(namesOf(count).map((name) => [name, reportOf()]));
 
-describe('the desk', { timeout: 120_000 }, () => {
+describe('the desk', () => {
   test('connects with a given client id, and over WebSocket', async () => {
     const fleet = await Fleet.start('mqtt.clientid_prefix = x-, listeners.ws.bind = "127.0.0.1:0/path"');
     await fleet.site('x-a');

@@ -14,7 +14,7 @@ const DEAD_END =
 const isKept = ({ folder }: Site): boolean => existsSync(`${folder}/tidegate.d/50-console.conf`);
 const urlOf = ({ gateway }: Site): string => `mqtt://127.0.0.1:${gateway.bound[0].port}`;
 
-describe('ctl --site', { timeout: 120_000 }, () => {
+describe('ctl --site', () => {
   test('runs the usual commands, streams, exports and backups', async () => {
     const fleet = await Fleet.start('mqtt.max_packet_size = 16KB');
     const site = await fleet.site('a', `persistence { enable = true, path = "{dir}/a.db" }\n${DEAD_END}`);
@@ -101,7 +101,7 @@ describe('ctl --site', { timeout: 120_000 }, () => {
   });
 });
 
-describe('a roll-out', { timeout: 120_000 }, () => {
+describe('a roll-out', () => {
   test('goes in waves, lists offline sites, and finishes them when it is run again', async () => {
     const fleet = await Fleet.start();
     const sites = await Promise.all([...'abcde'].map((name) => fleet.site(name)));

@@ -7,7 +7,6 @@ import type { Site } from '../gateway/site.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { Fleet, KEYS, PATIENT, publicText, reportOf } from './fleet.ts';
 
-const SLOW = { timeout: 180_000 };
 const ROLLOUT = 'sites rollout --settle 0';
 const WANTED = `log.level = info, mqtt { max_qos = 1, max_packet_size = 2MB }, auth.password.u = 0123
   site.operators.gone = null, site.operators.vic = null, auth.allow_anonymous = true
@@ -15,7 +14,7 @@ const WANTED = `log.level = info, mqtt { max_qos = 1, max_packet_size = 2MB }, a
 
 const keptBy = ({ folder }: Site): string => readFileSync(`${folder}/tidegate.d/50-console.conf`, 'utf8');
 
-test('a file becomes the whole of the kept changes, and --expect lists the sites that differ', SLOW, async () => {
+test('a file becomes the whole of the kept changes, and --expect lists the sites that differ', async () => {
   const fleet = await Fleet.start();
   const [a, b] = [await fleet.site('a'), await fleet.site('b')];
   const file = fleet.hub.write('wanted.conf', WANTED);
@@ -39,7 +38,7 @@ test('a file becomes the whole of the kept changes, and --expect lists the sites
   expect(empty).toEqual({ code: 64, text: expect.stringContaining('has no keys') });
 });
 
-test('--exact undoes no revocation until that is handed back', SLOW, async () => {
+test('--exact undoes no revocation until that is handed back', async () => {
   const fleet = await Fleet.start();
   await fleet.site('a', 'auth { allow_anonymous = true, password { eve = old, ola = old } }');
   const run = (text: string, more = '') => fleet.run(`${ROLLOUT} ${fleet.hub.write('change', text)}${more}`);
@@ -63,7 +62,7 @@ test('--exact undoes no revocation until that is handed back', SLOW, async () =>
   expect((await run(stale, ' --exact')).code).toBe(0);
 });
 
-test('--exact does not bring back an operator whom --unset has removed', SLOW, async () => {
+test('--exact does not bring back an operator whom --unset has removed', async () => {
   const fleet = await Fleet.start();
   await fleet.site('a');
   const add = `${ROLLOUT} ${fleet.hub.write('wanted', `site.operators.new.public_key = ${publicText(KEYS.stranger)}`)}`;
@@ -78,7 +77,7 @@ test('--exact does not bring back an operator whom --unset has removed', SLOW, a
   expect(await getsIn()).toBe(true);
 });
 
-test('--exact does not bring back a user whom --unset has removed', SLOW, async () => {
+test('--exact does not bring back a user whom --unset has removed', async () => {
   const fleet = await Fleet.start();
   await fleet.site('a', 'auth.allow_anonymous = true');
   const add = `${ROLLOUT} ${fleet.hub.write('wanted', 'auth.password.eve = secret')}`;
@@ -88,7 +87,7 @@ test('--exact does not bring back a user whom --unset has removed', SLOW, async 
   expect((await fleet.run(add)).text).toContain('done: 1 changed');
 });
 
-test('a lock ends what a desk has added, and no revocation', SLOW, async () => {
+test('a lock ends what a desk has added, and no revocation', async () => {
   const fleet = await Fleet.start();
   const site = await fleet.site('a');
   const change = `site.operators { vic = null, new.public_key = ${publicText(KEYS.stranger)} }
@@ -106,14 +105,14 @@ test('a lock ends what a desk has added, and no revocation', SLOW, async () => {
   expect([await codes(), site.gateway.bridges.list().length]).toEqual([[0, 1, 1], 1]);
   expect(await site.wire().connect('anonymous', null)).not.toMatch(/^0 /);
   await expect
-    .poll(async () => (await fleet.run('sites')).text, { timeout: 30_000 })
+    .poll(async () => (await fleet.run('sites')).text)
     .toMatch(/^a +warning [\s\S]*stays in force.*`tidegate ctl unset auth.allow_anonymous`/m);
   expect((await fleet.run('ctl --site a unset site.operators')).text).toContain('is locked');
   await fleet.run('ctl --site a unset site.operators.new');
   expect(keptBy(site)).not.toContain('public_key');
 });
 
-test('--expect judges offline and older sites by their last reports', SLOW, async () => {
+test('--expect judges offline and older sites by their last reports', async () => {
   const fleet = await Fleet.start();
   const reportWith = (kept: string, more = {}) => reportOf({ kept_digest: keptDigest(readKept('', kept)), ...more });
   await fleet.simulate({
@@ -134,22 +133,18 @@ test('--expect judges offline and older sites by their last reports', SLOW, asyn
   expect((await fleet.run(`${ROLLOUT} --exact --set log.level=info`)).code).toBe(64);
 });
 
-test.skipIf(!hasOpenssl())(
-  '--exact leaves a renewed certificate while its key takes one (needs openssl)',
-  SLOW,
-  async () => {
-    const authority = new Authority();
-    onTestFinished(() => authority.remove());
-    const { key, cert } = authority.issue({ name: 'a' });
-    const listener = (name: string, certfile: string): string =>
-      `listeners.ssl.${name} { bind = "127.0.0.1:0", keyfile = "${key}", certfile = ${JSON.stringify(certfile)} }\n`;
-    const fleet = await Fleet.start();
-    const site = await fleet.site('a', listener('own', cert));
-    const pem = /-----BEGIN.*/s.exec(readFileSync(cert, 'utf8'))?.[0] ?? '';
-    await fleet.run(`${ROLLOUT} ${fleet.hub.write('renew', listener('own', pem) + listener('added', pem))}`);
-    const file = fleet.hub.write('wanted.conf', 'log.level = info');
-    expect((await fleet.run(`${ROLLOUT} ${file} --exact`)).text).toContain('done: 1 changed');
-    expect(keptBy(site).match(/own {|added|keyfile|BEGIN/g)).toEqual(['own {', 'BEGIN']);
-    await expect.poll(async () => (await fleet.run(`sites --expect ${file}`)).code, PATIENT).toBe(0);
-  },
-);
+test.skipIf(!hasOpenssl())('--exact leaves a renewed certificate while its key takes one (needs openssl)', async () => {
+  const authority = new Authority();
+  onTestFinished(() => authority.remove());
+  const { key, cert } = authority.issue({ name: 'a' });
+  const listener = (name: string, certfile: string): string =>
+    `listeners.ssl.${name} { bind = "127.0.0.1:0", keyfile = "${key}", certfile = ${JSON.stringify(certfile)} }\n`;
+  const fleet = await Fleet.start();
+  const site = await fleet.site('a', listener('own', cert));
+  const pem = /-----BEGIN.*/s.exec(readFileSync(cert, 'utf8'))?.[0] ?? '';
+  await fleet.run(`${ROLLOUT} ${fleet.hub.write('renew', listener('own', pem) + listener('added', pem))}`);
+  const file = fleet.hub.write('wanted.conf', 'log.level = info');
+  expect((await fleet.run(`${ROLLOUT} ${file} --exact`)).text).toContain('done: 1 changed');
+  expect(keptBy(site).match(/own {|added|keyfile|BEGIN/g)).toEqual(['own {', 'BEGIN']);
+  await expect.poll(async () => (await fleet.run(`sites --expect ${file}`)).code, PATIENT).toBe(0);
+});

@@ -6,7 +6,7 @@ import { given, keptBy, ROLLOUT, running, SLOW, valueAt } from './given.ts';
 
 const SECOND = 'bridges.mqtt.second { server = "mqtt-tcp://127.0.0.1:1", enable = false }';
 
-describe('a dry run', { timeout: 120_000 }, () => {
+describe('a dry run', () => {
   test('shows old and new values without secrets, and groups the sites by them', async () => {
     const fleet = await Fleet.start();
     for (const name of ['a', 'b', 'up']) await fleet.site(name, 'bridges.mqtt.up.password = old-secret');

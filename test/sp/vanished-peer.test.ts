@@ -10,7 +10,6 @@ const hasVeth = spawnSync('unshare', ['-rn', 'ip', 'link', 'add', 'near', 'type'
 
 test.skipIf(!hasVeth).concurrent.each(['idle', 'busy'])(
   'the returning peer of a pair that was %s is served (needs a veth device in a namespace)',
-  { timeout: 120_000 },
   async (state) => {
     const script = [await bundledScript(path.join(import.meta.dirname, 'vanished-peer.ts')), state];
     const { stdout } = await promisify(execFile)('unshare', ['-rn', process.execPath, ...script]);

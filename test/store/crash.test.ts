@@ -105,7 +105,7 @@ function check(restored: Whole, said: Said): void {
 }
 
 test(`nothing acknowledged is lost and order is kept over ${ROUNDS} kills`, {
-  timeout: 90_000 + ROUNDS * 5000,
+  timeout: 180_000 + ROUNDS * 5000,
 }, async () => {
   let path = storePath();
   const program = programBundle('store-crash');

@@ -181,7 +181,7 @@ describe.skipIf(noPostgres() !== null || !hasOpenssl())('connecting as libpq doe
       await server.sql(`ALTER SYSTEM SET ssl_${name}_file = '${server.write(name, readFileSync(file))}'`);
     await server.sql("ALTER SYSTEM SET ssl_max_protocol_version = 'TLSv1.2'");
     await server.set('ssl', 'on');
-  }, 120_000);
+  });
   afterAll(async () => {
     await server?.stop();
     for (const authority of authorities ?? []) authority.remove();

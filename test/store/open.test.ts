@@ -286,9 +286,7 @@ test('garbage inside the write-ahead log never prevents startup', async () => {
 
 const HEADER_BYTES = 100;
 
-test('bytes overwritten anywhere never stop the start, and what is restored is well-formed', {
-  timeout: 90_000,
-}, async () => {
+test('bytes overwritten anywhere never stop the start, and what is restored is well-formed', async () => {
   const path = await filled();
   const whole = readFileSync(path);
   for (let round = 0; round < 40; round++) {

@@ -112,7 +112,7 @@ const ofBroker = 'broker = (SELECT id FROM tidegate.broker WHERE name = $1)';
 describe.skipIf(why !== null)(`PostgreSQL${why === null ? '' : ` (${why})`}`, () => {
   beforeAll(async () => {
     server = await TestPostgres.start();
-  }, 120_000);
+  });
   afterEach(async () => {
     for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
   });

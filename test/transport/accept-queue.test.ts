@@ -49,7 +49,7 @@ async function storm({ serveMs, isWanted, hangsUp }: Storm) {
     server.close();
     for (const peer of peers) peer.destroy();
   });
-  await expect.poll(() => served.length + lost.length, { timeout: 20_000, interval: 5 }).toBe(COUNT);
+  await expect.poll(() => served.length + lost.length, { interval: 5 }).toBe(COUNT);
   return { served: await Promise.all(served), lost, accepted, mostLate };
 }
 

@@ -19,7 +19,6 @@ test.concurrent.for([
   ['unix', 'acknowledgements', 100, true],
 ] as const)(
   'over %s, to a peer that sends %s, %i unread bytes keep the socket open: %s',
-  { timeout: 30_000 },
   async ([kind, input, bytes, waits], context) => {
     if (input !== 'nothing') await needs('sock_diag', context);
     else if (kind === 'tcp') await needs('Linux and koffi', context);

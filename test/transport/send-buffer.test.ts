@@ -168,7 +168,7 @@ describe.runIf(process.platform === 'linux')('in Linux', () => {
         const [connection, carrier, reader] = await open(kind);
         if (connection.offers) connection.offerAll([Buffer.alloc(MB), Buffer.alloc(7 * MB)]);
         else connection.write(Buffer.alloc(8 * MB), () => {});
-        await expect.poll(() => limitOf(carrier, kind), { timeout: 20_000 }).toBe(16 * KB);
+        await expect.poll(() => limitOf(carrier, kind)).toBe(16 * KB);
         // Without the limit, TCP takes more than 2 MB.
         expect(connection.sentBytes).toBeLessThan(MB);
         // TLS has encrypted only what is about to leave.

@@ -14,7 +14,7 @@ import { WITH_BACKLOG } from './stored.ts';
 let program: Program;
 beforeAll(async () => {
   program = await gatewayProgram();
-}, 120_000);
+});
 afterAll(() => program?.remove());
 
 async function outage(url: string | null): Promise<{ site: Outage; remote: KillRemote }> {
@@ -53,7 +53,7 @@ async function expectWhole(site: Outage, remote: KillRemote): Promise<void> {
   expect(site.gateway.log).not.toMatch(/DAMAGED|FAILED|UNCLAIMED/);
 }
 
-describe.each(sampled(WITH_BACKLOG.toReversed(), 3))('the backlog of %s', { timeout: 90_000 }, (release) => {
+describe.each(sampled(WITH_BACKLOG.toReversed(), 3))('the backlog of %s', (release) => {
   const { folder, dump, exports } = readVector<RecordedBacklog>(`backlog-${release}`);
 
   it('is delivered in full from SQLite', async () => {
@@ -74,7 +74,7 @@ describe.each(sampled(WITH_BACKLOG.toReversed(), 3))('the backlog of %s', { time
     let server: TestPostgres;
     beforeAll(async () => {
       server = await TestPostgres.start();
-    }, 120_000);
+    });
     afterAll(() => server?.stop());
 
     it('is delivered in full, and its kept change is in force', async () => {

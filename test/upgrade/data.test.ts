@@ -16,7 +16,7 @@ const FORMAT_AT = 60;
 let program: Program;
 beforeAll(async () => {
   program = await gatewayProgram();
-}, 120_000);
+});
 afterAll(() => program?.remove());
 
 async function upgraded(format: number): Promise<{ gateway: KillGateway; remote: KillRemote }> {
@@ -28,7 +28,7 @@ async function upgraded(format: number): Promise<{ gateway: KillGateway; remote:
   return { gateway, remote };
 }
 
-describe('a data folder', { timeout: 90_000 }, () => {
+describe('a data folder', () => {
   it.each(Array.from({ length: FORMAT_VERSION }, (_, i) => i + 1))(
     'of format %i is delivered in full',
     async (format) => {

@@ -44,30 +44,26 @@ async function archive() {
 it.each([
   [1000, 10],
   [100, 2100],
-])(
-  'batches of %i messages of %i bytes pause below max_size while a reader holds the log',
-  async (count, bytes) => {
-    const { thread, other, logBytes } = await archive();
-    other.exec('BEGIN');
-    other.prepare('SELECT count(*) FROM message', true).all([]);
-    const written: boolean[] = [];
-    for (let i = 0; i < 80; i++) {
-      written.push(
-        await thread.write(messages(count, bytes)).then(
-          () => true,
-          () => false,
-        ),
-      );
-      expect(logBytes()).toBeLessThanOrEqual(MAX_BYTES);
-    }
-    expect([written[0], written.at(-1)]).toEqual([true, false]);
-    expect(thread.problem).toContain('another program is reading');
-    other.exec('COMMIT');
-    for (let i = 0; i < 30; i++) await thread.write(messages(count, bytes));
-    expect([thread.problem, logBytes() <= MAX_BYTES]).toEqual([null, true]);
-  },
-  60_000,
-);
+])('batches of %i messages of %i bytes pause below max_size while a reader holds the log', async (count, bytes) => {
+  const { thread, other, logBytes } = await archive();
+  other.exec('BEGIN');
+  other.prepare('SELECT count(*) FROM message', true).all([]);
+  const written: boolean[] = [];
+  for (let i = 0; i < 80; i++) {
+    written.push(
+      await thread.write(messages(count, bytes)).then(
+        () => true,
+        () => false,
+      ),
+    );
+    expect(logBytes()).toBeLessThanOrEqual(MAX_BYTES);
+  }
+  expect([written[0], written.at(-1)]).toEqual([true, false]);
+  expect(thread.problem).toContain('another program is reading');
+  other.exec('COMMIT');
+  for (let i = 0; i < 30; i++) await thread.write(messages(count, bytes));
+  expect([thread.problem, logBytes() <= MAX_BYTES]).toEqual([null, true]);
+});
 
 it('a log that a reader holds does not grow into the space kept for the store, whatever max_size is', async () => {
   const { other, path } = await archive();
@@ -79,7 +75,7 @@ it('a log that a reader holds does not grow into the space kept for the store, w
   expect(() => reserveLog(db, path, tooMuch, 0)).toThrow('another program is reading');
   other.exec('COMMIT');
   expect(() => reserveLog(db, path, tooMuch, 0)).not.toThrow();
-}, 60_000);
+});
 
 it('a stop ends at its deadline while the thread waits inside SQLite', async () => {
   const { thread, other, clock } = await archive();
@@ -91,7 +87,7 @@ it('a stop ends at its deadline while the thread waits inside SQLite', async () 
   await stopped;
   expect(await writing).toBe('the gateway is stopping');
   other.exec('ROLLBACK');
-}, 60_000);
+});
 
 it('without recording, history waits in a file until a query, and outlives a crash and a torn line', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'archive-'));
@@ -122,4 +118,4 @@ it('without recording, history waits in a file until a query, and outlives a cra
   await thread.write(event('third'));
   expect(existsSync(`${path}-pending`)).toBe(true);
   expect(await texts()).toEqual(['third', 'second', 'first']);
-}, 60_000);
+});

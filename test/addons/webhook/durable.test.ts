@@ -49,4 +49,4 @@ it('every acknowledged event arrives, in order, also through a rule', async () =
   await gateway.start();
   status = 200;
   await expect.poll(() => arrived, PATIENT).toEqual({ direct: payloads, ruled: payloads, copied: payloads });
-}, 180_000);
+});

@@ -264,5 +264,5 @@ describe('a generated client', () => {
     expect(said[0]).toBe('201');
     expect(said).toContain('made listening');
     expect(said.slice(-4)).toEqual(['failed', '207', 'false', 'function']);
-  }, 180_000);
+  });
 });

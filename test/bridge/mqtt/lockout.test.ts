@@ -66,7 +66,7 @@ it('TCP keep-alive follows a long MQTT keep-alive at both ends', async () => {
   const probeAfter = vi.spyOn(StreamConnection.prototype, 'probeAfter');
   const hub = await gateway('');
   await gateway(`bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${hub.port}", keepalive = 1200s }`);
-  await expect.poll(() => probeAfter.mock.calls, { timeout: 20_000 }).toEqual([[1_800_000], [1_800_000]]);
+  await expect.poll(() => probeAfter.mock.calls).toEqual([[1_800_000], [1_800_000]]);
 });
 
 describe.skipIf(!hasOpenssl())('a client certificate (needs openssl)', () => {
@@ -116,10 +116,10 @@ describe.skipIf(!hasOpenssl())('a client certificate (needs openssl)', () => {
     const box = await gateway(`bridges.mqtt.up { server = "tls+mqtt-tcp://127.0.0.1:${hub.gateway.bound[1].port}"
       proto_ver = 5, ssl { cacertfile = "${ca.ca}", certfile = "${own.cert}", keyfile = "${own.key}" } }`);
     await expect
-      .poll(() => hub.messages.find(({ id }) => id === 'CON-REFUSED'), { timeout: 20_000 })
+      .poll(() => hub.messages.find(({ id }) => id === 'CON-REFUSED'))
       .toMatchObject({ level: 'warn', fields: { reason, certificate: expect.stringContaining('CN=box-7') } });
     await expect
-      .poll(() => box.messages.find(({ id }) => id === 'MQB-STATE')?.fields?.error, { timeout: 20_000 })
+      .poll(() => box.messages.find(({ id }) => id === 'MQB-STATE')?.fields?.error)
       .toMatch(expired ? /certificate \S+ expired on 2020-01-02\S+$/ : `not accept the client certificate ${own.cert}`);
   });
 
@@ -148,7 +148,7 @@ describe.skipIf(!hasOpenssl())('a client certificate (needs openssl)', () => {
       `bridges.mqtt.up { server = "tls+mqtt-tcp://127.0.0.1:${port}", ssl.cacertfile = "${ca.ca}" }`,
     );
     await expect
-      .poll(() => box.messages.find(({ id }) => id === 'MQB-STATE')?.fields?.error, { timeout: 20_000 })
+      .poll(() => box.messages.find(({ id }) => id === 'MQB-STATE')?.fields?.error)
       .toContain(`; ${remote === 'TLSv1.2' ? 'perhaps ' : ''}it requires a client certificate: set ssl.certfile`);
   });
 });

@@ -77,7 +77,7 @@ class Box {
       });
     socket.dial(`inproc://${name}`);
     const bridgeHasPeer = () => this.gateway.bridges().some((one) => one.name === name && one.peers.length > 0);
-    await expect.poll(() => socket.pipes().length > 0 && bridgeHasPeer(), { interval: 2, timeout: 20_000 }).toBe(true);
+    await expect.poll(() => socket.pipes().length > 0 && bridgeHasPeer(), { interval: 2 }).toBe(true);
     return { frames, send: (frame) => void socket.send(NO_BYTES, Buffer.from(frame), 0, Buffer.byteLength(frame)) };
   }
 

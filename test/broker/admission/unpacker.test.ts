@@ -16,7 +16,6 @@ import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 const folder = mkdtempSync(path.join(os.tmpdir(), 'unpack-'));
 const ACL = `auth.acl_file = "${folder}/acl"`;
 const MEMORY = 'listeners.tcp.bind = "127.0.0.1:0"\npersistence.enable = false';
-const POLL = { timeout: 20_000 };
 writeFileSync(`${folder}/acl`, 'topic read #\npattern write batches/#\npattern write site/#\n');
 afterAll(() => rmSync(folder, { recursive: true }));
 
@@ -77,7 +76,7 @@ test('a message keeps its topic, QoS, RETAIN and properties, and gets its time; 
     { qos: 0, retain: false },
   ];
   await hub.send(payload);
-  await expect.poll(() => hub.packets, POLL).toMatchObject(expected);
+  await expect.poll(() => hub.packets).toMatchObject(expected);
   expect(unpacked({ ...hub.packets[0], payload }, expect.fail)).toMatchObject(expected);
 });
 
@@ -129,7 +128,7 @@ test('validation that drops or tags does so once, and refuses nothing', async ()
   expect([await dropping.send(batch), await dropping.got()]).toEqual([0, ['1', '3']]);
   const tagging = await hubWith(`${JSON_ONLY}\nvalidation.v.action = tag`);
   await tagging.send(batch);
-  await expect.poll(() => tagging.packets[1]?.properties?.userProperties, POLL).toEqual({ invalid: 'v' });
+  await expect.poll(() => tagging.packets[1]?.properties?.userProperties).toEqual({ invalid: 'v' });
 });
 
 test('a batch that reaches a limit halfway repeats nothing when it comes again', async () => {
@@ -155,7 +154,7 @@ test('a report of losses counts only in the stream that it names first, and subs
   });
   await hub.send([batched(31, report(STREAM, 30)), batched(32, report('ff'.repeat(8), 99))]);
   await expect
-    .poll(() => hub.packets.map(({ properties }) => 'userProperties' in (properties ?? {})), POLL)
+    .poll(() => hub.packets.map(({ properties }) => 'userProperties' in (properties ?? {})))
     .toEqual([false, true]);
   expect(hub.gateway.broker.boxes?.()).toEqual([{ topic: 'batches/a', missing: 30 }]);
 });
@@ -198,7 +197,7 @@ test('from a third broker, only the message at fault is dropped', async () => {
     subscription = [{ remote_topic = "batches/+", qos = 1 }] }`);
   const batch = await batchOf(withOne({ topic: 'other/a', payload: Buffer.alloc(100_000) }));
   await box.publishAsync('batches/a', batch, { qos: 1, retain: true });
-  await expect.poll(() => hub.packets.length, POLL).toBe(2);
+  await expect.poll(() => hub.packets.length).toBe(2);
   for (const next of [batch, 'not a batch', await batchOf(numbered(4))]) box.publish('batches/a', next, { qos: 1 });
-  await expect.poll(() => hub.packets.map(({ payload }) => String(payload)), POLL).toEqual(['1', '3', '4']);
+  await expect.poll(() => hub.packets.map(({ payload }) => String(payload))).toEqual(['1', '3', '4']);
 });

@@ -27,7 +27,7 @@ http_server { port = 0 }`);
     const shown: unknown = JSON.parse(await ctl('recording', 'status', '--json'));
     messages = (shown as { messages: number }).messages;
   }
-}, 60_000);
+});
 afterAll(async () => {
   await client?.endAsync(true);
   await gateway?.stop();
@@ -132,7 +132,7 @@ test('replays onto the recorded topics repeat exactly, also from an export on an
   const file = path.join(folder, 'day.jsonl');
   for (const saved of [Buffer.from(text), Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}`, 'utf16le')]) {
     await ctl(...replay, 'plant/any/#');
-    await expect.poll(() => ctl('recording', 'replays'), { timeout: 30_000 }).not.toContain('running');
+    await expect.poll(() => ctl('recording', 'replays')).not.toContain('running');
     writeFileSync(file, saved);
     expect(await ctlOf(laptop, [...replay, '--file', file])).toBe('450 published\n');
     expect([here.splice(0), there.splice(0)]).toEqual([recorded, recorded]);
@@ -143,7 +143,7 @@ test('replays onto the recorded topics repeat exactly, also from an export on an
 
 test('a replay that matches nothing says so', async () => {
   await expect(ctl('recording', 'replay', 'plnat/#')).rejects.toThrow(/no message recorded from .* matches plnat\/#/);
-  await expect.poll(() => ctl('recording', 'replays'), { timeout: 30_000 }).toContain('no recorded message matches');
+  await expect.poll(() => ctl('recording', 'replays')).toContain('no recorded message matches');
   const file = path.join(folder, 'one.jsonl');
   writeFileSync(file, '{"topic":"plant/a","payload":"1"}\n');
   await expect(ctl('recording', 'replay', '--file', file, 'plnat/#')).rejects.toThrow('matches plnat/#');

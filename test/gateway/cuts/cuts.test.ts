@@ -24,7 +24,6 @@ const up = (filter: string): string => `bridges.mqtt.up.forwards = [{ local_topi
 const AWAY = `bridges.mqtt.up.server = "mqtt-tcp://127.0.0.1:1"\n${up('s/#')}`;
 const DESK = { by: { name: 'anna', role: 'admin', via: 'uplink' } } as const;
 const ROLLOUT = 'sites rollout --settle 0 --confirm-within 1m';
-const SLOW = { timeout: 180_000 };
 
 /** Runs only the hourly timers: a day of all the others would take seconds. */
 class HourlyClock extends FakeClock {
@@ -71,7 +70,7 @@ async function peer(site: Site, name: string, hello: string, ...frames: string[]
   await expect.poll(received, PATIENT).toBe(frames.length);
 }
 
-describe('a dry run', SLOW, () => {
+describe('a dry run', () => {
   test('lists a typo in the forwards of an NNG bridge, also over REST and in ctl', async () => {
     const site = await started(BASE + IN + out('s/#'));
     await peer(site, 'out', HELLO.sub);
@@ -277,7 +276,7 @@ describe('a dry run', SLOW, () => {
   });
 });
 
-describe('from a desk', SLOW, () => {
+describe('from a desk', () => {
   test('a cut changes nothing until --allow-lockout accepts it', async () => {
     const fleet = await Fleet.start();
     const site = await fleet.site('a', IN);

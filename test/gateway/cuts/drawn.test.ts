@@ -55,7 +55,6 @@ function listed(cuts: readonly CutJson[], { admitted }: Observed): string[] {
 
 test.for([...new Set([SIZES_SEED, ...Array.from({ length: PLANTS }, (_, i) => FIRST_SEED + i)])])(
   'the dry run lists what plant %i stops delivering',
-  { timeout: 120_000 },
   async (seed) => {
     const random = new Random(seed);
     const plant = new Plant(random, hub, [await freePort(), await freePort()]);

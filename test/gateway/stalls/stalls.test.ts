@@ -17,7 +17,6 @@ import { needs } from '../../harness/system.ts';
 import { CASES, PATIENT, StallRig, WORK } from './cases.ts';
 
 const hasIpv6 = Object.values(networkInterfaces()).some((list) => list?.some(({ address }) => address === '::1'));
-const SLOW = { timeout: 120_000 };
 const COMPOSE = parse(readFileSync(new URL('../../../etc/docker/compose.site.yaml', import.meta.url), 'utf8'));
 /** What follows "CMD tidegate ctl -c FILE". */
 const CONTAINER_CHECK: string = COMPOSE.services.tidegate.healthcheck.test.slice(5).join(' ');
@@ -26,7 +25,7 @@ function logged({ site }: StallRig): string[] {
   return site.logged.flatMap(({ id, fields }) => (/^GW-(STALLED|MOVING)/.test(id) ? `${id} ${fields?.part}` : []));
 }
 
-test.for(CASES)('$name is reported and then cleared', SLOW, async ({ name, part, seconds, stall }) => {
+test.for(CASES)('$name is reported and then cleared', async ({ name, part, seconds, stall }) => {
   if (/^a peer of \w+ that does not read$/.test(name)) await needs('sock_diag');
   const rig = new StallRig();
   const mend = await stall(rig);
@@ -46,7 +45,7 @@ test.for(CASES)('$name is reported and then cleared', SLOW, async ({ name, part,
   expect(await rig.ctl('wait --timeout 0 --for 0')).toBe('0 healthy\n');
 });
 
-describe('no stall is reported for', SLOW, () => {
+describe('no stall is reported for', () => {
   test('a batch that is gathering', async () => {
     const [rig, hub] = [new StallRig(), await testGateway()];
     onTestFinished(() => hub.stop());
@@ -84,7 +83,7 @@ describe('no stall is reported for', SLOW, () => {
   });
 });
 
-describe('a process that works slowly through its spool', SLOW, () => {
+describe('a process that works slowly through its spool', () => {
   /** Its socket reads only when the returned function is called, and does not read ahead, like that of libnng. */
   async function slowPeer(rig: StallRig, where: ListenOptions): Promise<() => void> {
     const server = createServer({ pauseOnConnect: true }).listen(where);

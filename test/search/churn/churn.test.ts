@@ -9,7 +9,7 @@ import { faults } from './verdict.ts';
 let program: Program;
 beforeAll(async () => {
   program = await gatewayProgram();
-}, 60_000);
+});
 afterAll(() => program?.remove());
 
 test('only the stored session of a closed connection stays reachable', { timeout: 300_000 }, async () => {

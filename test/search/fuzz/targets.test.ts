@@ -23,7 +23,7 @@ describe.each(Object.keys(TARGETS))('fuzz target %s', (name) => {
   });
 });
 
-it('the fuzzer finds four bytes and a word that random input would not', { timeout: 120_000 }, async () => {
+it('the fuzzer finds four bytes and a word that random input would not', async () => {
   const { text, end, words } = instrument(
     `(b) => {
       if (b[0] === 7) switch (b[1]) {

@@ -46,7 +46,7 @@ class Peer {
   }
 
   async receive(count: number): Promise<void> {
-    await expect.poll(() => this.receivedBytes, { timeout: 30_000, interval: 5 }).toBeGreaterThanOrEqual(count);
+    await expect.poll(() => this.receivedBytes, { interval: 5 }).toBeGreaterThanOrEqual(count);
     this.receivedBytes = 0;
   }
 }
@@ -138,6 +138,6 @@ test('idle cameras, subscribers and processes hold no picture', async () => {
   await overMqtt('ws', 5, 1);
   await overMqtt('proxy', 4, 0);
   await fromProcesses();
-  await expect.poll(() => running.gateway.ledger?.of('caches'), { timeout: 30_000 }).toBeLessThan(PICTURE.length);
+  await expect.poll(() => running.gateway.ledger?.of('caches')).toBeLessThan(PICTURE.length);
   expect(pictures() - before).toBeLessThan(FIXED_PICTURES);
-}, 180_000);
+});

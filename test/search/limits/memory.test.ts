@@ -36,7 +36,7 @@ async function start(): Promise<void> {
   gateway = await WatchedGateway.start(conf, { heapMb: HEAP_MB });
 }
 
-beforeAll(start, 90_000);
+beforeAll(start);
 
 afterAll(() => gateway.stop());
 

@@ -43,7 +43,7 @@ class Steps {
   }
 
   async check(): Promise<void> {
-    await expect.poll(() => this.count, { timeout: 30_000, interval: 10 }).toBeGreaterThanOrEqual(COUNT);
+    await expect.poll(() => this.count, { interval: 10 }).toBeGreaterThanOrEqual(COUNT);
     expect(this.mostInARound).toBeLessThan(MOST_IN_A_ROUND);
   }
 

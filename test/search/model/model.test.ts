@@ -24,14 +24,14 @@ test.each([1, 21, 41, 61, 81])(
 
 test('the model tells equal copies apart by the identifiers with which they are sent again', async () => {
   expect((await tryGateway(scriptOf(996))).finding).toBeNull();
-}, 120_000);
+});
 
 test('a seed gives the same trace again, kills included', async () => {
   const lines = async (): Promise<string[]> => (await tryGateway(scriptOf(16))).trace.map(describe);
   const first = await lines();
   expect(first.join()).toContain('killed');
   expect(await lines()).toEqual(first);
-}, 60_000);
+});
 
 test('the model refuses a trace in which any one packet of the broker is missing or duplicated', async () => {
   const { trace, finding } = await tryGateway({
@@ -86,10 +86,6 @@ test.each([
   ['a shared message that waits for a member with retained messages, and goes to a new one', 821002032],
   ['QoS 2 that waits for the acknowledgement of a will that passed it on a failing disk', 841000355],
   ['a large message that a member with unacknowledged state passes to one that is leaving', 841001119],
-])(
-  'the model explains %s',
-  async (_, seed) => {
-    expect((await tryGateway(scriptOf(seed))).finding).toBeNull();
-  },
-  120_000,
-);
+])('the model explains %s', async (_, seed) => {
+  expect((await tryGateway(scriptOf(seed))).finding).toBeNull();
+});

@@ -24,7 +24,6 @@ describe.skipIf(!known)('mosquitto (needs its version 2.0.11)', () => {
       const outcome = await tryMosquitto(avoiding(scriptOf(seed)));
       expect(outcome.finding, report(outcome).slice(-3000)).toBeNull();
     },
-    120_000,
   );
 });
 

@@ -19,15 +19,11 @@ test.each<[string, Partial<ConnectStorm>]>([
     'clients that leave at once and outnumber the descriptors',
     { devices: 0, leavers: 2000, descriptors: 1024, slowMs: 0 },
   ],
-])(
-  '%s are heard in order',
-  async (_, more) => {
-    expect(await stormFaults(program, { ...DOORS, ...more })).toEqual(new Map());
-  },
-  120_000,
-);
+])('%s are heard in order', async (_, more) => {
+  expect(await stormFaults(program, { ...DOORS, ...more })).toEqual(new Map());
+});
 
 test('a process that cannot wait is read faster than its uplink forwards', async () => {
   const source = { receiver: 'uplink', keys: 'max_inflight = 20', stored: true, bytes: 100, qos: 1 } as const;
   expect((await playSource(program, { ...source, perSecond: 400_000 })).forwarded).toBeLessThan(0.8);
-}, 120_000);
+});

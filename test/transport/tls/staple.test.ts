@@ -7,7 +7,7 @@ import { staplerOf } from '../../../src/transport/tls/staple.ts';
 import { Authority, hasOpenssl, type KeyPair, serverTls } from '../../harness/certificates.ts';
 import { testGateway } from '../../harness/gateway.ts';
 
-describe.skipIf(!hasOpenssl())('a TLS server (openssl)', { timeout: 60_000 }, () => {
+describe.skipIf(!hasOpenssl())('a TLS server (openssl)', () => {
   let root: Authority;
   let own: KeyPair;
   beforeAll(() => {

@@ -15,7 +15,7 @@ import { MqttPeer } from '../../search/releases/peers.ts';
 
 const STRICT = 'DEFAULT:@SECLEVEL=2';
 
-describe.skipIf(!hasOpenssl())('keys of certificates (needs openssl)', { timeout: 30_000 }, () => {
+describe.skipIf(!hasOpenssl())('keys of certificates (needs openssl)', () => {
   let cwd: string;
   beforeAll(() => {
     cwd = mkdtempSync(`${tmpdir()}/keys-`);

@@ -7,16 +7,12 @@ import { type Observed, playFlow } from './rig.ts';
 import { type FlowScript, flowScriptOf, type Publish } from './script.ts';
 import { explainFlow, tryFlow } from './trial.ts';
 
-test.each([0, 20, 40, 60])(
-  'random scripts from seed %i keep every invariant',
-  async (first) => {
-    for (let seed = first; seed < first + rounds(5, 20); seed++) {
-      const [breach] = await tryFlow(flowScriptOf(seed));
-      if (breach !== undefined) expect.fail(`seed ${seed}: ${await explainFlow(flowScriptOf(seed), breach)}`);
-    }
-  },
-  120_000,
-);
+test.each([0, 20, 40, 60])('random scripts from seed %i keep every invariant', async (first) => {
+  for (let seed = first; seed < first + rounds(5, 20); seed++) {
+    const [breach] = await tryFlow(flowScriptOf(seed));
+    if (breach !== undefined) expect.fail(`seed ${seed}: ${await explainFlow(flowScriptOf(seed), breach)}`);
+  }
+});
 
 const publish = (more: Omit<Publish, 'do'>): Publish => ({ do: 'publish', ...more });
 
