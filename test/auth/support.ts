@@ -1,7 +1,6 @@
 // Shared fixtures for auth/ tests: credentials, identities, hashes of known passwords, options with everything off.
 import { createHash, pbkdf2Sync } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { AuthResult, Credentials, Identity } from '../../src/auth/auth.ts';
 import { AccessControl } from '../../src/auth/chain.ts';
@@ -11,6 +10,7 @@ import { type TextFile, textFile } from '../../src/auth/text-file.ts';
 import { systemClock } from '../../src/base/clock.ts';
 import { nullLog } from '../../src/base/log/log.ts';
 import { Metrics } from '../../src/base/metrics.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 export function credentials(
   username: string | null,
@@ -94,7 +94,7 @@ export async function word(result: AuthResult | Promise<AuthResult>): Promise<st
 
 /** A folder that is removed by done(). */
 export class Folder {
-  readonly path = mkdtempSync(join(tmpdir(), 'auth-'));
+  readonly path = tempFolder();
 
   /** Writes a file and returns its path. */
   put(name: string, text: string | Uint8Array, mode = 0o600): string {

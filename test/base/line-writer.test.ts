@@ -1,17 +1,16 @@
 // Lines to a descriptor: src/base/log/line-writer.ts. /dev/full is a full disk.
-import { existsSync, fstatSync, mkdtempSync, openSync, readFileSync, rmSync, write } from 'node:fs';
-import os from 'node:os';
+import { existsSync, fstatSync, openSync, readFileSync, write } from 'node:fs';
 import path from 'node:path';
-import { afterAll, describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { LineWriter } from '../../src/base/log/line-writer.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 vi.mock('node:fs', async (original) => {
   const fs = await original<typeof import('node:fs')>();
   return { ...fs, write: vi.fn(fs.write) };
 });
 
-const folder = mkdtempSync(path.join(os.tmpdir(), 'tidegate-lines-'));
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+const folder = tempFolder();
 
 describe('LineWriter', () => {
   it('writes lines in order and closes the descriptor at its end', async () => {

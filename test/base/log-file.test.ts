@@ -1,16 +1,15 @@
 // A log file: order, rotation, reopening, and the count of lost lines.
-import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { LogFile } from '../../src/base/log/log-file.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 describe('a log file', () => {
   let folder = '';
   beforeEach(() => {
-    folder = mkdtempSync(path.join(os.tmpdir(), 'accesslog-'));
+    folder = tempFolder();
   });
-  afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
   function open(rotation = { size: 0, count: 2 }) {
     const file = path.join(folder, 'sub/access.log');

@@ -1,22 +1,21 @@
 // Log lines: handling of untrusted input, levels, files, rotation, reopening.
-import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
-import os from 'node:os';
+import { readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import type { Fields } from '../../src/base/log/log.ts';
 import { createLogger, type Logger, type LoggerOptions } from '../../src/base/log/logger.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 let folder: string;
 let file: string;
 const errors: string[] = [];
 
 beforeEach(() => {
-  folder = mkdtempSync(path.join(os.tmpdir(), 'log-'));
+  folder = tempFolder();
   file = path.join(folder, 'deep', 'gate.log');
   errors.length = 0;
 });
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
 function options(over: Partial<LoggerOptions> = {}): LoggerOptions {
   return {

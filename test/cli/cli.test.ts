@@ -1,9 +1,9 @@
 // The program itself: commands, usage errors, exit codes, output streams.
-import { mkdtempSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { runCli } from '../../src/cli/cli.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { fakeIo } from '../harness/io.ts';
 
 async function run(...argv: string[]) {
@@ -76,7 +76,7 @@ describe('tidegate', () => {
   });
 
   it('start with an invalid file exits with 78 and reports file, line, column and key', async () => {
-    const file = path.join(mkdtempSync(path.join(os.tmpdir(), 'cli-')), 'a.conf');
+    const file = path.join(tempFolder(), 'a.conf');
     writeFileSync(file, 'mqtt {\n  max_qos = banana\n}\n');
     const { code, err } = await run('start', '-c', file);
     expect(code).toBe(78);

@@ -1,20 +1,19 @@
 // Completion scripts cover every command and option, and work in the installed shells.
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { runCli, wholeProgram } from '../../src/cli/cli.ts';
 import { completionScript, placesOf, SHELLS } from '../../src/cli/completion.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { fakeIo } from '../harness/io.ts';
 
 let folder = '';
 beforeAll(async () => {
-  folder = mkdtempSync(path.join(tmpdir(), 'completion-'));
+  folder = tempFolder();
   const program = await wholeProgram();
   for (const shell of SHELLS) writeFileSync(path.join(folder, shell), completionScript(shell, program));
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 it('names every command, subcommand and option', async () => {
   const places = placesOf(await wholeProgram());

@@ -1,18 +1,17 @@
 // `tidegate init`: the generated configuration passes the checks and starts.
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { check } from '../../src/cli/check.ts';
 import { runCli } from '../../src/cli/cli.ts';
 import { KINDS } from '../../src/cli/init/drafts.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { fakeIo } from '../harness/io.ts';
 
 let folder: string;
 beforeAll(() => {
-  folder = mkdtempSync(path.join(os.tmpdir(), 'init-'));
+  folder = tempFolder();
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 async function run(...argv: string[]) {
   const io = fakeIo();

@@ -1,22 +1,21 @@
 // `tidegate start` with a stand-in for the gateway: signals, exit codes, last-resort error handling.
 import { EventEmitter, once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { GatewayError } from '../../src/base/errors.ts';
 import { Ledger } from '../../src/base/flow/ledger.ts';
 import type { Fields, Level } from '../../src/base/log/log.ts';
 import { type RunnableGateway, type StartParts, start } from '../../src/cli/start.ts';
 import { digestOfText } from '../../src/gateway/features/changes/machine.ts';
 import type { GatewayParts } from '../../src/gateway/gateway.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { fakeIo } from '../harness/io.ts';
 
 let folder: string;
 beforeEach(() => {
-  folder = mkdtempSync(path.join(os.tmpdir(), 'start-'));
+  folder = tempFolder();
 });
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
 /** A fake gateway that records its calls. */
 class StandIn extends EventEmitter implements RunnableGateway {

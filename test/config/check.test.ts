@@ -3,7 +3,7 @@ import { Writable } from 'node:stream';
 import { describe, expect, test } from 'vitest';
 import { type CheckOptions, check } from '../../src/cli/check.ts';
 import { ConfigError } from '../../src/config/problem.ts';
-import { folder } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 class Sink extends Writable {
   text = '';
@@ -14,7 +14,7 @@ class Sink extends Writable {
 }
 
 async function run(text: string, options: CheckOptions = {}, files: Record<string, string> = {}) {
-  const cwd = folder({ 'a.conf': text, ...files });
+  const cwd = tempFolder({ 'a.conf': text, ...files });
   const [stdout, stderr] = [new Sink(), new Sink()];
   const code = await check({ config: 'a.conf', ...options }, { stdout, stderr }, { cwd, env: {} });
   return { code, out: stdout.text, err: stderr.text };

@@ -9,7 +9,8 @@ import { treeOf } from '../../src/config/load.ts';
 import { ConfigError } from '../../src/config/problem.ts';
 import { blockNode, type Node } from '../../src/config/text/node.ts';
 import { writeHocon, writeToml } from '../../src/config/text/write.ts';
-import { folder, load } from '../harness/config-files.ts';
+import { load } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { caught } from '../harness/thrown.ts';
 
 class Sink extends Writable {
@@ -21,7 +22,7 @@ class Sink extends Writable {
 }
 
 function run(text: string, name: string, options: Partial<ConvertOptions> = {}, env: Record<string, string> = {}) {
-  const cwd = folder({ [name]: text });
+  const cwd = tempFolder({ [name]: text });
   const [stdout, stderr] = [new Sink(), new Sink()];
   const code = convert({ file: name, ...options }, { stdout, stderr }, { cwd, env });
   return { code, out: stdout.text, err: stderr.text, cwd };

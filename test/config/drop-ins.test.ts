@@ -3,7 +3,8 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { loadConfig } from '../../src/config/load.ts';
-import { config, folder, load } from '../harness/config-files.ts';
+import { config, load } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { caught } from '../harness/thrown.ts';
 
 const LIMIT = 'mqtt.max_mqueue_len';
@@ -37,7 +38,7 @@ test('other names and hidden files of tidegate.d are not read', () => {
 });
 
 test('mistakes name the file of tidegate.d they are in', () => {
-  const dir = folder({ 'c.conf': '', 'tidegate.d/a.conf': '\nmqtt.max_qos = 7' });
+  const dir = tempFolder({ 'c.conf': '', 'tidegate.d/a.conf': '\nmqtt.max_qos = 7' });
   const error = caught(() => loadConfig({ file: 'c.conf', env: {}, cwd: dir }));
   expect(String(error)).toContain(join(dir, 'tidegate.d/a.conf'));
 });
@@ -52,27 +53,27 @@ test('a tidegate.d that is not a folder is an error', () => {
 });
 
 test('a file of tidegate.d that leads out of the folder of the main file is refused', () => {
-  const outside = folder({ 'x.conf': `${LIMIT} = 10` });
-  const dir = folder({ 'c.conf': '' });
+  const outside = tempFolder({ 'x.conf': `${LIMIT} = 10` });
+  const dir = tempFolder({ 'c.conf': '' });
   mkdirSync(join(dir, 'tidegate.d'));
   symlinkSync(join(outside, 'x.conf'), join(dir, 'tidegate.d/a.conf'));
   expect(String(caught(() => loadConfig({ file: 'c.conf', env: {}, cwd: dir })))).toContain('can be included');
 });
 
 test('more than 100 files are refused', () => {
-  const dir = folder({ 'c.conf': '', 'tidegate.d/a.conf': '' });
+  const dir = tempFolder({ 'c.conf': '', 'tidegate.d/a.conf': '' });
   for (let i = 0; i < 100; i++) writeFileSync(join(dir, 'tidegate.d', `${i}.conf`), '');
   expect(caught(() => loadConfig({ file: 'c.conf', env: {}, cwd: dir }))).toMatchObject({ code: 'CFG-READ' });
 });
 
 test('a text without a file reads no tidegate.d', () => {
-  const dir = folder({ 'tidegate.d/a.conf': `${LIMIT} = 10` });
+  const dir = tempFolder({ 'tidegate.d/a.conf': `${LIMIT} = 10` });
   const { config: read } = loadConfig({ text: { text: '', dialect: 'hocon' }, env: {}, cwd: dir });
   expect(read.mqtt.maxMqueueLen).not.toBe(10);
 });
 
 test('kept replaces 50-console.conf without being written', () => {
-  const dir = folder({ 'c.conf': `${LIMIT} = 1`, 'tidegate.d/50-console.conf': `${LIMIT} = 2` });
+  const dir = tempFolder({ 'c.conf': `${LIMIT} = 1`, 'tidegate.d/50-console.conf': `${LIMIT} = 2` });
   const read = (kept?: string) => loadConfig({ file: 'c.conf', env: {}, cwd: dir, kept }).config.mqtt.maxMqueueLen;
   expect([read(), read(`${LIMIT} = 3`), read('')]).toEqual([2, 3, 1]);
 });

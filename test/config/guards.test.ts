@@ -1,17 +1,16 @@
 // Neither a lock nor `rollout --exact` lets somebody in: src/config/{guards,locks,revocations}.ts.
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { expect, onTestFinished, test } from 'vitest';
+import { writeFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
 import { leavesOf as keptLeaves, readKept, valueAt } from '../../src/config/keep.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { rulingsOn } from '../../src/config/locks.ts';
 import { mayReadmit } from '../../src/config/revocations.ts';
 import { ROOT } from '../../src/config/schema/schema.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { leavesOf, withValue } from '../search/keys/changes.ts';
 
 function load(conf: string, kept: string) {
-  const cwd = mkdtempSync(`${tmpdir()}/guards-`);
-  onTestFinished(() => rmSync(cwd, { recursive: true }));
+  const cwd = tempFolder();
   writeFileSync(`${cwd}/a.conf`, conf);
   return loadConfig({ file: `${cwd}/a.conf`, cwd, kept }).tree;
 }

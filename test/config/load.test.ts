@@ -5,12 +5,13 @@ import { describe, expect, test } from 'vitest';
 import { GatewayError } from '../../src/base/errors.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { formatProblem } from '../../src/config/problem.ts';
-import { config, folder, load, problems, warnings } from '../harness/config-files.ts';
+import { config, load, problems, warnings } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { caught } from '../harness/thrown.ts';
 
 describe('loadConfig', () => {
   test('without a file gives MQTT on 127.0.0.1:1883 and nothing else', () => {
-    const { config: c, file, warnings: w } = loadConfig({ cwd: folder(), env: {} });
+    const { config: c, file, warnings: w } = loadConfig({ cwd: tempFolder(), env: {} });
     expect(file).toBeNull();
     expect(w).toEqual([]);
     expect(c.listeners.map((l) => [l.name, l.host, l.port, l.allowAnonymous])).toEqual([
@@ -21,12 +22,12 @@ describe('loadConfig', () => {
   });
 
   test('without -c takes tidegate.conf before tidegate.toml', () => {
-    const dir = folder({ 'tidegate.conf': 'mqtt.max_qos = 1', 'tidegate.toml': '[mqtt]\nmax_qos = 0\n' });
+    const dir = tempFolder({ 'tidegate.conf': 'mqtt.max_qos = 1', 'tidegate.toml': '[mqtt]\nmax_qos = 0\n' });
     expect(loadConfig({ cwd: dir, env: {} })).toMatchObject({
       file: './tidegate.conf',
       config: { mqtt: { maxQos: 1 } },
     });
-    expect(loadConfig({ cwd: folder({ 'tidegate.toml': '[mqtt]\nmax_qos = 0\n' }), env: {} })).toMatchObject({
+    expect(loadConfig({ cwd: tempFolder({ 'tidegate.toml': '[mqtt]\nmax_qos = 0\n' }), env: {} })).toMatchObject({
       config: { mqtt: { maxQos: 0 } },
     });
   });
@@ -48,7 +49,7 @@ describe('loadConfig', () => {
   });
 
   test('reads a secret from the file that ..._FILE names, without its last line end', () => {
-    const dir = folder({ pw: 'from file#1\n', crlf: 'x\r\n', two: 'x\n\n' });
+    const dir = tempFolder({ pw: 'from file#1\n', crlf: 'x\r\n', two: 'x\n\n' });
     const read = (name: string) =>
       config('', { env: { TIDEGATE__auth__password__u_FILE: join(dir, name) } }).auth.users[0].password;
     expect([read('pw'), read('crlf'), read('two')]).toEqual(['from file#1', 'x', 'x\n']);
@@ -58,7 +59,7 @@ describe('loadConfig', () => {
     expect(problems('', { env: { TIDEGATE__auth__password__u_FILE: '/nonexistent' } })).toEqual([
       'environment TIDEGATE__auth__password__u_FILE auth.password.u: no such file',
     ]);
-    const dir = folder({ pw: 's3cret' });
+    const dir = tempFolder({ pw: 's3cret' });
     expect(problems('', { env: { TIDEGATE__mqtt__max_qos_FILE: join(dir, 'pw') } }).join()).toContain('max_qos');
   });
 
@@ -94,13 +95,13 @@ describe('loadConfig', () => {
       exit: 78,
       message: 'configuration cannot be read: /nonexistent/x.conf: no such file',
     });
-    expect(caught(() => loadConfig({ file: folder(), env: {} }))).toMatchObject({ code: 'CFG-READ' });
+    expect(caught(() => loadConfig({ file: tempFolder(), env: {} }))).toMatchObject({ code: 'CFG-READ' });
   });
 
   test.skipIf(process.getuid?.() === 0)(
     'an unreadable file is not skipped in favour of another (skipped as root, who reads everything)',
     () => {
-      const dir = folder({ 'tidegate.conf': '', 'tidegate.toml': '' });
+      const dir = tempFolder({ 'tidegate.conf': '', 'tidegate.toml': '' });
       chmodSync(join(dir, 'tidegate.conf'), 0);
       expect(caught(() => loadConfig({ cwd: dir, env: {} }))).toMatchObject({ code: 'CFG-READ' });
     },
@@ -350,7 +351,7 @@ describe('names', () => {
 });
 
 test('the file is not reread if a folder replaces it', () => {
-  const dir = folder({ 'x.conf': 'mqtt.max_qos = 1' });
+  const dir = tempFolder({ 'x.conf': 'mqtt.max_qos = 1' });
   const { config: c } = loadConfig({ file: 'x.conf', cwd: dir, env: {} });
   writeFileSync(join(dir, 'x.conf'), 'mqtt.max_qos = 0');
   expect(c.mqtt.maxQos).toBe(1);

@@ -6,8 +6,8 @@ import { loadConfig } from '../../src/config/load.ts';
 import { OPTIONS } from '../../src/config/mosquitto/options.ts';
 import { includedNames } from '../../src/config/mosquitto/read.ts';
 import { ConfigError } from '../../src/config/problem.ts';
-import { folder } from '../harness/config-files.ts';
 import { converted } from '../harness/converting.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { caught } from '../harness/thrown.ts';
 
 const of = (text: string, files = {}): Config => converted(text, 'm.conf', files).load().config;
@@ -496,7 +496,7 @@ describe('the output', () => {
 
 describe('check and start', () => {
   const refusal = (text: string): string => {
-    const cwd = folder({ 'm.conf': text });
+    const cwd = tempFolder({ 'm.conf': text });
     try {
       loadConfig({ file: 'm.conf', env: {}, cwd });
     } catch (error) {

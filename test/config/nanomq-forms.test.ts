@@ -3,8 +3,9 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { loadConfig } from '../../src/config/load.ts';
 import { ConfigError } from '../../src/config/problem.ts';
-import { config, folder, load, problems, warnings } from '../harness/config-files.ts';
+import { config, load, problems, warnings } from '../harness/config-files.ts';
 import { converted } from '../harness/converting.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { caught } from '../harness/thrown.ts';
 
 const file = (name: string): string => readFileSync(new URL(`../vectors/nanomq/${name}`, import.meta.url), 'utf8');
@@ -79,7 +80,7 @@ describe('older forms', () => {
   });
 
   test('the form of lines with key=value is recognised, and converted', () => {
-    const cwd = folder({ 'nanomq.conf': file('keyvalue.conf') });
+    const cwd = tempFolder({ 'nanomq.conf': file('keyvalue.conf') });
     const error = caught(() => loadConfig({ file: 'nanomq.conf', env: {}, cwd }));
     expect(error).toBeInstanceOf(ConfigError);
     expect(String(error)).toContain(
@@ -141,7 +142,7 @@ describe('the default for omitted settings', () => {
   });
 
   test('is NanoMQ’s when asked for', () => {
-    const cwd = folder({ 'c.conf': FILE });
+    const cwd = tempFolder({ 'c.conf': FILE });
     const { config: wide } = loadConfig({ file: 'c.conf', env: {}, cwd, nanomqDefaults: true });
     expect(wide.listeners).toMatchObject([{ host: '0.0.0.0', port: 1883, allowAnonymous: true }]);
     expect(wide.httpServer?.ipAddr).toBe('0.0.0.0');

@@ -4,12 +4,12 @@ import { describe, expect, test } from 'vitest';
 import { runCli } from '../../src/cli/cli.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { formatProblem } from '../../src/config/problem.ts';
-import { folder } from '../harness/config-files.ts';
 import { converted } from '../harness/converting.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { fakeIo } from '../harness/io.ts';
 
 function loaded(text: string, env: Record<string, string> = {}, nanomqDefaults = false, file = 'nanomq.conf') {
-  const { config, warnings } = loadConfig({ file, env, nanomqDefaults, cwd: folder({ [file]: text }) });
+  const { config, warnings } = loadConfig({ file, env, nanomqDefaults, cwd: tempFolder({ [file]: text }) });
   return { config, binds: config.listeners.map(({ bind }) => bind), told: warnings.map(formatProblem).join('\n') };
 }
 
@@ -26,7 +26,7 @@ describe('a plain nanomq.conf', () => {
 
 describe('the options of `nanomq start`', () => {
   async function check(...words: string[]) {
-    const file = path.join(folder({ 'n.conf': 'mqtt.max_mqueue_len = 7' }), 'n.conf');
+    const file = path.join(tempFolder({ 'n.conf': 'mqtt.max_mqueue_len = 7' }), 'n.conf');
     const io = fakeIo();
     const code = await runCli(['check', '--print', '--conf', file, ...words], io);
     return { code, err: io.stderr.text(), printed: code === 0 ? JSON.parse(io.stdout.text()) : null };
@@ -91,7 +91,7 @@ describe('NANOMQ_* variables', () => {
     expect(loaded('', { ...env, TIDEGATE__mqtt__max_mqueue_len: '9' }, true).config.mqtt.maxMqueueLen).toBe(9);
   });
   test('NANOMQ_CONF_PATH names the file', () => {
-    const cwd = folder({ 'n.conf': 'mqtt.max_qos = 1' });
+    const cwd = tempFolder({ 'n.conf': 'mqtt.max_qos = 1' });
     expect(loadConfig({ cwd, env: { NANOMQ_CONF_PATH: 'n.conf' }, nanomqDefaults: true }).config.mqtt.maxQos).toBe(1);
   });
   test('a wrong value is an error that names the variable; one without effect is reported', () => {

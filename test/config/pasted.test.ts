@@ -2,7 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { loadConfig } from '../../src/config/load.ts';
 import { formatProblem } from '../../src/config/problem.ts';
-import { folder, load, problems, warnings } from '../harness/config-files.ts';
+import { load, problems, warnings } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 const SAMPLES = {
   toml: '[listeners.tcp]\nbind = "127.0.0.1:1883"\nmax_qos = 1 # x\n\n[log]\nto = [ "console" ]\nlevel = "info"\n',
@@ -52,7 +53,7 @@ test('an error of TOML shows the character, not its number', () => {
 describe('commas that NanoMQ does not need', () => {
   const START = 'listeners.tcp.bind = "127.0.0.1:1883"\nauth.allow_anonymous = true\n';
   const nanomq = (text: string, file = 'nanomq.conf', nanomqDefaults = false) =>
-    loadConfig({ file, cwd: folder({ [file]: START + text }), nanomqDefaults });
+    loadConfig({ file, cwd: tempFolder({ [file]: START + text }), nanomqDefaults });
 
   // Each ~ is a space in the file for NanoMQ and a comma in its twin.
   test.each([

@@ -15,12 +15,13 @@ import { parseBook } from '../../src/formats/accounts-file.ts';
 import { PBKDF2 } from '../../src/formats/hash-formats.ts';
 import { watchedFiles } from '../../src/gateway/optional/watched-files.ts';
 import { readPskFile } from '../../src/transport/tls/psk.ts';
-import { folder, load, problems, warnings } from '../harness/config-files.ts';
+import { load, problems, warnings } from '../harness/config-files.ts';
 import { converted } from '../harness/converting.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { fakeIo } from '../harness/io.ts';
 import { SAVED, WINDOWS_1252 } from '../harness/saved-as.ts';
 
-const fileOf = (content: string | Uint8Array): string => path.join(folder({ f: content }), 'f');
+const fileOf = (content: string | Uint8Array): string => path.join(tempFolder({ f: content }), 'f');
 const ANN = { username: 'ann', clientId: 'c', remoteAddress: '' };
 const HASH = `$7$101$${Buffer.alloc(12).toString('base64')}$${Buffer.alloc(64).toString('base64')}`;
 const rule = (topic: string): string =>

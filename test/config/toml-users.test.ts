@@ -14,7 +14,8 @@ import { loadConfig, treeOf } from '../../src/config/load.ts';
 import { formatProblem } from '../../src/config/problem.ts';
 import { ROOT_FIELDS } from '../../src/config/schema/schema.ts';
 import { writeToml } from '../../src/config/text/write.ts';
-import { config, folder, load, problems, warnings } from '../harness/config-files.ts';
+import { config, load, problems, warnings } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { fakeIo } from '../harness/io.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
@@ -32,7 +33,7 @@ function filesIn(name: string, ending: RegExp): string[] {
 }
 
 function draftOf(kind: string): string {
-  const cwd = folder();
+  const cwd = tempFolder();
   init({ kind, output: 'a.toml' }, fakeIo(), cwd);
   return readFileSync(path.join(cwd, 'a.toml'), 'utf8');
 }
@@ -55,7 +56,7 @@ describe('a draft in TOML', () => {
   });
 
   test('is not written under a name that is read as HOCON', () => {
-    expect(() => init({ kind: 'local', to: 'toml', output: 'a.conf' }, fakeIo(), folder())).toThrow('*.toml');
+    expect(() => init({ kind: 'local', to: 'toml', output: 'a.conf' }, fakeIo(), tempFolder())).toThrow('*.toml');
   });
 });
 
@@ -123,7 +124,7 @@ describe('editors', () => {
       ...[...KINDS.map(draftOf), 'listeners.tcp = { bind = "a:1", second.bind = "a:2" }'].map(use),
       ...MISTAKES.map((line) => `// @ts-expect-error\n${use(line)}`),
     ];
-    const cwd = folder({ 'config.d.ts': configDeclaration(), 'a.ts': program.join('\n') });
+    const cwd = tempFolder({ 'config.d.ts': configDeclaration(), 'a.ts': program.join('\n') });
     const words = ['--strict', '--noEmit', '--lib', 'es5', 'a.ts'];
     const { stdout, status } = spawnSync(path.join(ROOT, 'node_modules/.bin/tsc'), words, { cwd, encoding: 'utf8' });
     expect([stdout, status]).toEqual(['', 0]);
@@ -186,7 +187,7 @@ describe('advice in TOML', () => {
 
   test('a drop-in is not read, and its warning has a command that works on a part of a block', () => {
     const main = `${PUB}forwards = [{ local_topic = "a" }]`;
-    const cwd = folder({ 'tidegate.toml': main, 'tidegate.d/10-x.toml': 'bridges.nng.pub.o.enable = false' });
+    const cwd = tempFolder({ 'tidegate.toml': main, 'tidegate.d/10-x.toml': 'bridges.nng.pub.o.enable = false' });
     const before = loadConfig({ cwd });
     const [, file = '', output] = /tidegate convert (\S+) -o (\S+)/.exec(before.warnings[0].message) ?? [];
     convert({ file, output }, fakeIo(), { cwd, env: {} });
@@ -197,12 +198,12 @@ describe('advice in TOML', () => {
   });
 
   test('a drop-in whose ending is in capitals is named', () => {
-    const cwd = folder({ 'tidegate.toml': '', 'tidegate.d/a.CONF': '', 'tidegate.d/b.conf': '' });
+    const cwd = tempFolder({ 'tidegate.toml': '', 'tidegate.d/a.CONF': '', 'tidegate.d/b.conf': '' });
     expect(loadConfig({ cwd }).warnings).toMatchObject([{ message: expect.stringContaining('rename it to a.conf') }]);
   });
 
   test('a tidegate.toml beside the tidegate.conf in force is named', () => {
-    const cwd = folder({ 'tidegate.toml': '', 'tidegate.conf': '' });
+    const cwd = tempFolder({ 'tidegate.toml': '', 'tidegate.conf': '' });
     expect(loadConfig({ cwd }).warnings.map(formatProblem).join()).toContain('tidegate.toml: not read');
   });
 });

@@ -1,10 +1,9 @@
 // The contract of every SP driver, on any transport; run by test/sp/*.test.ts. A driver lists unsupported features in
 // `cannot`; their tests are reported as skipped with that reason.
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { rmSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Protocol, SpDriver, SpOptions, SpSocket } from '../../src/sp/sp.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { SP_DEFAULTS, sendText, Watch } from '../harness/sp-sockets.ts';
 import { needs } from '../harness/system.ts';
 
@@ -84,7 +83,7 @@ export function spContract(contract: SpContract): void {
 
     beforeEach(async () => {
       driver = await contract.open();
-      folder = mkdtempSync(join(tmpdir(), 'spc'));
+      folder = tempFolder();
       sockets = [];
     });
     afterEach(async () => {

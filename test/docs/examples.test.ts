@@ -1,14 +1,14 @@
 // Every configuration and every command that README.md and docs/ show: configurations load, alone or in the block their
 // page is about; commands and options exist; make targets, REST paths and links are valid.
 import { createHash } from 'node:crypto';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { Command } from 'commander';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { DROPS } from '../../src/bridge/counters.ts';
 import { wholeProgram } from '../../src/cli/cli.ts';
 import { loadConfig } from '../../src/config/load.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
 const pages = ['README.md', ...readdirSync(path.join(ROOT, 'docs'), { recursive: true }).map((name) => `docs/${name}`)]
@@ -32,9 +32,8 @@ const inLanguage = (...languages: string[]): Example[] =>
 
 let folder: string;
 beforeAll(() => {
-  folder = mkdtempSync(path.join(os.tmpdir(), 'examples-'));
+  folder = tempFolder();
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 /** The context for the fragments on the proxy page. */
 const POOLS = ['pool', 'both', 'sites', 'new', 'old', 'lab', 'europe', 'gateways', 'cloud']

@@ -1,9 +1,9 @@
 // Runs the sessions of the guides in their own network namespace and compares the output with the page.
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import os from 'node:os';
+import { mkdtempSync, readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { tempFolder } from '../harness/folders.ts';
 import { blocksOf, matches } from './tour.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
@@ -14,9 +14,8 @@ const pages = readdirSync(path.join(ROOT, 'docs'), { recursive: true, encoding: 
 const isolated = spawnSync('unshare', ['-rn', 'ip', 'link', 'set', 'lo', 'up']).status === 0;
 let folder: string;
 beforeAll(() => {
-  folder = mkdtempSync(path.join(os.tmpdir(), 'tour-'));
+  folder = tempFolder();
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe.skipIf(!isolated)(`guides${isolated ? '' : ' (no network of its own: unshare -rn is not allowed)'}`, () => {
   it.each(pages)('%s produces the output it shows', (name) => {

@@ -1,8 +1,8 @@
 // What a bridge to a real mosquitto makes up for after an outage or a restart, and what it leaves at the remote.
 import mqtt, { type MqttClient } from 'mqtt';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { folder } from '../harness/config-files.ts';
 import { converted } from '../harness/converting.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { Mosquitto, programPath } from '../harness/mosquitto.ts';
 import { freePort } from '../harness/port.ts';
@@ -137,7 +137,7 @@ describe.skipIf(programPath('mosquitto') === null)('beside a remote mosquitto (n
     'a filter that is narrowed over a restart leaves the kept session (version %i)',
     async (version) => {
       const { line, reconnect, far } = await farSide();
-      const store = `persistence.path = "${folder()}/tidegate.db"\n`;
+      const store = `persistence.path = "${tempFolder()}/tidegate.db"\n`;
       const session = `proto_ver = ${version}, clean_start = false, conn_properties.session_expiry_interval = 600`;
       const conf = (filter: string): string =>
         store + native(line, `${session}, subscription = [{ remote_topic = "${filter}", qos = 1 }]`);

@@ -2,11 +2,11 @@
 // builds first).
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
-import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { tempFolder } from '../harness/folders.ts';
 
 const MAIN = path.join(import.meta.dirname, '../../dist/main.js');
 const CONF =
@@ -15,12 +15,11 @@ const CONF =
 let folder: string;
 let started: ChildProcess[];
 beforeEach(() => {
-  folder = mkdtempSync(path.join(os.tmpdir(), 'command-'));
+  folder = tempFolder();
   started = [];
 });
 afterEach(() => {
   for (const child of started) child.kill('SIGKILL');
-  rmSync(folder, { recursive: true, force: true });
 });
 
 interface Running {

@@ -1,12 +1,10 @@
 // Admin tasks in a real browser: adding, using, changing and removing an MQTT bridge; adding and removing console
 // users. See harness/browser.ts for the screenshot folder.
-import { mkdtempSync, rmSync } from 'node:fs';
-import os from 'node:os';
-import path from 'node:path';
 import mqtt, { type MqttClient } from 'mqtt';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { buildPages, faults, launch, missing, type Opened, open, picture } from '../harness/browser.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 
 const BASE = 'listeners.tcp { bind = "127.0.0.1:0" }\npersistence { enable = false }\n';
@@ -17,7 +15,7 @@ let browser: Browser;
 let url: string;
 let opened: Opened | null = null;
 const clients: MqttClient[] = [];
-const folder = mkdtempSync(path.join(os.tmpdir(), 'console-admin-'));
+const folder = tempFolder();
 
 async function logIn(page: Page, user: string, password: string): Promise<void> {
   await page.getByLabel('User').fill(user);
@@ -67,7 +65,6 @@ describe.skipIf(missing !== null)(`changes in the console${missing === null ? ''
     await browser?.close();
     await gateway?.stop();
     await remote?.stop();
-    rmSync(folder, { recursive: true, force: true });
   });
 
   test('an MQTT bridge is added, refused at a field, corrected, used, changed and removed', async () => {

@@ -1,13 +1,13 @@
 // Operator tasks in a real browser: testing and adding a TLS bridge to mosquitto with a private CA, using only the
 // form; MQTT users, groups and roles; checking the permissions of an offline client.
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import mqtt from 'mqtt';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { buildPages, faults, launch, missing, type Opened, open, picture } from '../harness/browser.ts';
 import { Authority } from '../harness/certificates.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { Mosquitto, programPath } from '../harness/mosquitto.ts';
 
@@ -16,7 +16,7 @@ const BASE = `listeners.tcp { bind = "127.0.0.1:0" }
 persistence { enable = false }
 http_server { port = 0, username = "admin", password = "right-Pw" }
 `;
-const folder = mkdtempSync(path.join(os.tmpdir(), 'console-operator-'));
+const folder = tempFolder();
 
 let authority: Authority;
 let broker: Mosquitto;
@@ -77,7 +77,6 @@ describe.skipIf(why !== null)(`operator tasks${why === null ? '' : `: ${why}`}`,
     await guarded?.stop();
     await broker?.stop();
     authority?.remove();
-    rmSync(folder, { recursive: true, force: true });
   });
 
   test('a bridge over TLS to a broker with a private authority is tested and added in the form alone', async () => {
@@ -248,7 +247,7 @@ const NAMES =
 describe.skipIf(why !== null)('the pages in Chinese (needs chromium)', () => {
   test('contain no English sentence, even in dialogs and errors', async () => {
     const browserHere = await launch();
-    const dynsec = path.join(mkdtempSync(path.join(os.tmpdir(), 'zh-')), 'ds.json');
+    const dynsec = path.join(tempFolder(), 'ds.json');
     const at = await testGateway(`${BASE}auth.dynamic_security { enable = true, file = "${dynsec}" }
 bridges.nng.pub.out { enable = true, pub_url = "tcp://127.0.0.1:0", forwards = [ { local_topic = "a" } ] }
 bridges.mqtt.far { server = "mqtts://127.0.0.1:1", forwards = [ { local_topic = "a" } ] }

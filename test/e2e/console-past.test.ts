@@ -1,16 +1,14 @@
 // History in a real browser: long-range charts with tooltips, events, and recorded messages as a list, as a chart and
 // replayed. See harness/browser.ts for the screenshot folder.
-import { mkdtempSync, rmSync } from 'node:fs';
-import os from 'node:os';
-import path from 'node:path';
 import mqtt, { type MqttClient } from 'mqtt';
 import type { Browser, Page, Route } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { buildPages, faults, launch, missing, type Opened, open, picture } from '../harness/browser.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { freePort } from '../harness/port.ts';
 
-const folder = mkdtempSync(path.join(os.tmpdir(), 'console-past-'));
+const folder = tempFolder();
 const CONF = `listeners.tcp { bind = "127.0.0.1:0" }
 persistence { path = "${folder}/data/t.db" }
 record { topics = ["plant/#"] }
@@ -70,7 +68,6 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
     await client?.endAsync(true);
     await browser?.close();
     await gateway?.stop();
-    rmSync(folder, { recursive: true, force: true });
   });
 
   test('one-hour charts include data from before the restart, and show time and values on hover', async () => {
@@ -289,12 +286,11 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
 });
 
 describe.skipIf(missing !== null)(`logins across a restart${missing === null ? '' : `: ${missing}`}`, () => {
-  const place = mkdtempSync(path.join(os.tmpdir(), 'console-logins-'));
+  const place = tempFolder();
   const conf = (port: number, password: string): string => `listeners.tcp { bind = "127.0.0.1:0" }
 persistence { path = "${place}/data/t.db" }
 http_server { port = ${port}, username = "admin", password = "${password}" }
 `;
-  afterAll(() => rmSync(place, { recursive: true, force: true }));
 
   async function logIn(page: Page, password: string): Promise<void> {
     await page.getByLabel('User').fill('admin');

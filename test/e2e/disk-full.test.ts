@@ -1,19 +1,18 @@
 // A gateway on a disk that really fills up: a small tmpfs, so root only. Nothing acknowledged is lost, traffic that
 // needs no disk continues, and it recovers automatically when space is freed.
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connectAsync, type IClientOptions, type MqttClient, connect as open } from 'mqtt';
-import { afterAll, afterEach, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, afterEach, describe, expect, it } from 'vitest';
+import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'tidegate-disk-'));
+const folder = tempFolder();
 const mounted =
   process.geteuid?.() === 0 && spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=8m', 'tmpfs', folder]).status === 0;
 afterAll(() => {
   if (mounted) spawnSync('umount', ['-l', folder]);
-  rmSync(folder, { recursive: true, force: true });
 });
 
 const clients: MqttClient[] = [];
@@ -130,9 +129,8 @@ describe.skipIf(!mounted)('a full disk (skipped where a small tmpfs cannot be mo
     expect((await live).sort()).toEqual(['goes on', 'stays']);
 
     // Snapshot of the state after a power cut, checked later: it must contain everything acknowledged.
-    const copies = mkdtempSync(join(tmpdir(), 'tidegate-cut-'));
+    const copies = tempFolder();
     // Runs after afterEach(), when the gateways that write there have stopped.
-    onTestFinished(() => rmSync(copies, { recursive: true, force: true }));
     cpSync(join(folder, 'data'), join(copies, 'then'), { recursive: true });
 
     spawnSync('mount', ['-o', 'remount,size=24m', folder]);

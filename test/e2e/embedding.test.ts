@@ -1,14 +1,14 @@
 // Runs the examples of docs/guides/embedding.md verbatim against the library.
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
-import os from 'node:os';
 import path from 'node:path';
 import mqtt from 'mqtt';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Aedes } from '../../src/library/aedes/aedes.ts';
 import { createGateway, type EmbeddedGateway, GatewayError } from '../../src/library/library.ts';
 import { dial } from '../../src/library/nng/nng.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 const page = readFileSync(new URL('../../docs/guides/embedding.md', import.meta.url), 'utf8');
 const examples = [...page.matchAll(/```js\n([\s\S]*?)```/g)].map((match) => match[1]);
@@ -56,7 +56,7 @@ describe('documentation of the library', () => {
   });
 
   it('has an example of a plugin that the gateway loads', async () => {
-    const folder = mkdtempSync(path.join(os.tmpdir(), 'tidegate-plugin-'));
+    const folder = tempFolder();
     writeFileSync(path.join(folder, 'my-plugin.mjs'), exampleOf('// my-plugin.mjs'), { mode: 0o644 });
     const file = path.join(folder, 'gateway.conf');
     writeFileSync(file, 'listeners.tcp.bind = "127.0.0.1:0"\nplugins = ["./my-plugin.mjs"]\n');

@@ -4,14 +4,14 @@
 // first).
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
-import os from 'node:os';
 import path from 'node:path';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { freePort } from '../harness/port.ts';
 import { hasSlapd, Slapd } from '../harness/slapd.ts';
 import { PLANT } from '../harness/sparkplug.ts';
@@ -71,7 +71,7 @@ upstreams.here { servers = [ { addr = "${at('tcp')}" } ] }
 
 describe.skipIf(!runs)('the built command with everything at once', () => {
   beforeAll(async () => {
-    folder = mkdtempSync(path.join(os.tmpdir(), 'everything-'));
+    folder = tempFolder();
     authority = new Authority();
     if (hasSlapd) slapd = await Slapd.create(authority.issue({ name: 'ldap', alt: ['IP:127.0.0.1'] }));
     const names = ['tcp', 'ssl', 'ws', 'wss', 'http', 'metrics', 'hook', 'nng', 'nngws', 'nngtls', 'proxy'];

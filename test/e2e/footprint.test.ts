@@ -2,25 +2,24 @@
 // the time and memory that `make bench` measures.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import http from 'node:http';
-import os from 'node:os';
 import path from 'node:path';
 import { build } from 'esbuild';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
+import { tempFolder } from '../harness/folders.ts';
 
 const MAIN = path.join(import.meta.dirname, '../../dist/main.js');
 const LEAN = 'listeners.tcp.bind = "127.0.0.1:0"\npersistence.enable = false\nlog { level = info, format = json }\n';
 let folder: string;
 beforeAll(() => {
-  folder = mkdtempSync(path.join(os.tmpdir(), 'footprint-'));
+  folder = tempFolder();
   // Prints the loaded Node.js modules when the process exits.
   writeFileSync(
     path.join(folder, 'look.cjs'),
     "process.once('exit', () => require('node:fs').writeFileSync(process.env.LOADED, process.moduleLoadList.join('\\n')));",
   );
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 /** Starts a gateway, does something with it, stops it, and returns the modules it has loaded. */
 async function loaded(

@@ -6,7 +6,7 @@ import { closeSync, existsSync, openSync, readFileSync, writeFileSync } from 'no
 import path from 'node:path';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { folder } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { freePort } from '../harness/port.ts';
 
 const MAIN = path.resolve(import.meta.dirname, '../../dist/main.js');
@@ -31,7 +31,7 @@ function printed(child: ChildProcess): () => string {
 }
 
 function launch(conf: string, { before = [], env = {}, output, files, again }: Launch = {}) {
-  const cwd = again ?? folder({ 'a.conf': `persistence.enable = false\nlog.level = info\n${conf}`, ...files });
+  const cwd = again ?? tempFolder({ 'a.conf': `persistence.enable = false\nlog.level = info\n${conf}`, ...files });
   const [program, ...words] = [...before, process.execPath, MAIN, 'start', '-c', 'a.conf'];
   const surroundings = { cwd, env: { ...process.env, TIDEGATE_RUN: cwd, ...env } };
   const child = spawn(program, words, { ...surroundings, stdio: ['ignore', output ?? 'pipe', output ?? 'pipe'] });
@@ -143,7 +143,7 @@ print('bound', flush=True)
 while True: print(server.recv(4096).decode(), flush=True)`;
 const canNotify = works('systemd-notify', '--version') && works('python3', '--version');
 test.skipIf(!canNotify)('it tells systemd that it is ready, alive and stopping (needs systemd, python3)', async () => {
-  const socket = path.join(folder(), 'notify');
+  const socket = path.join(tempFolder(), 'notify');
   const heard = printed(spawn('python3', ['-c', SYSTEMD, socket]));
   await expect.poll(heard).toContain('bound');
   const { child, text, stop } = launch(PLAIN, { env: { NOTIFY_SOCKET: socket, WATCHDOG_USEC: '400000' } });

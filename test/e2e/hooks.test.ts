@@ -1,10 +1,10 @@
 // A program's hooks in a whole gateway, with real clients: authentication, authorization and events.
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { afterEach, describe, expect, it } from 'vitest';
 import { createGateway, type EmbeddedGateway, type GatewayHooks } from '../../src/library/library.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 let gateway: EmbeddedGateway | null = null;
 let clients: MqttClient[] = [];
@@ -129,7 +129,7 @@ describe('hooks', () => {
   });
 
   it('judge the will of a client that has gone, also after a restart', async () => {
-    folder = mkdtempSync(join(tmpdir(), 'hooks-'));
+    folder = tempFolder();
     const persistence = { enable: true, path: join(folder, 'db') };
     const more = { persistence, auth: { allow_anonymous: false } };
     const judged: string[] = [];

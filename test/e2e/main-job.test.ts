@@ -6,7 +6,7 @@ import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { connect, type MqttClient } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { folder } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { framesOf } from '../harness/pictures.ts';
 import { frameHex, HELLO, RawSp } from '../harness/raw-sp.ts';
 
@@ -47,7 +47,7 @@ async function peer(file: string, hello: string): Promise<RawSp> {
 }
 
 test.each(['SIGTERM', 'SIGKILL'] as const)('readings and answers arrive in order across %s', async (signal) => {
-  const cwd = folder({});
+  const cwd = tempFolder({});
   writeFileSync(`${cwd}/t.conf`, CONF.replaceAll('{dir}', cwd));
   const first = await start(cwd);
   await first.client('away').subscribeAsync('answer', { qos: 1 });

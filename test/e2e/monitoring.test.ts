@@ -1,23 +1,22 @@
 // The Grafana dashboard and the alert rules of etc/: they name only metrics that a gateway has, and promtool accepts
 // them.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { connectAsync } from 'mqtt';
-import { afterAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { renderMetrics } from '../../src/admin/metrics/prometheus.ts';
 import { SITE_METRICS } from '../../src/admin/sites/collector.ts';
 import { CERTIFICATE_METRICS } from '../../src/gateway/certificates.ts';
 import { CLUSTER_METRICS } from '../../src/gateway/features/cluster/metrics.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { testGateway } from '../harness/gateway.ts';
 
 const etc = path.join(import.meta.dirname, '../../etc');
 const rules = path.join(etc, 'prometheus/tidegate.rules.yml');
 const promtool = spawnSync('promtool', ['--version']).status === 0;
 
-const folder = mkdtempSync(path.join(os.tmpdir(), 'monitoring-'));
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+const folder = tempFolder();
 
 const CONF = `
 listeners.tcp { bind = "127.0.0.1:0" }

@@ -3,12 +3,12 @@
 // MOVEIN_REPORT a file for the differences.
 import { spawn } from 'node:child_process';
 import { pbkdf2Sync, randomBytes } from 'node:crypto';
-import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { converted } from '../harness/converting.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { programPath } from '../harness/mosquitto.ts';
 import { freePort } from '../harness/port.ts';
@@ -50,7 +50,7 @@ class Peer {
 
   /** Null when mosquitto does not start with it. */
   static async start(text: string): Promise<Peer | null> {
-    const folder = mkdtempSync(join(tmpdir(), 'movein-'));
+    const folder = tempFolder();
     const conf = join(folder, 'm.conf');
     const user = process.getuid?.() === 0 ? 'user root\n' : '';
     writeFileSync(conf, `${user}${text}`);
@@ -110,7 +110,7 @@ describe.skipIf(programPath('mosquitto') === null || !hasOpenssl())(
         cert: readFileSync(client.cert, 'utf8'),
         key: readFileSync(client.key, 'utf8'),
       };
-      folder = mkdtempSync(join(tmpdir(), 'movein-files-'));
+      folder = tempFolder();
       chmodSync(folder, 0o755);
       for (const [name, text] of Object.entries({
         ...ACLS,
@@ -120,7 +120,6 @@ describe.skipIf(programPath('mosquitto') === null || !hasOpenssl())(
     });
     afterAll(() => {
       authority?.remove();
-      rmSync(folder, { recursive: true, force: true });
     });
 
     /** Probes a broker at every address and port. */

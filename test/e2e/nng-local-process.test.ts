@@ -1,13 +1,13 @@
 // What a gateway tells the author of a local process, and whom it lets in: ambiguous frames, loops, crashes, the group
 // of an ipc socket and web pages. Also the frames of `tidegate init local`.
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { statSync } from 'node:fs';
 import path from 'node:path';
 import mqtt, { type MqttClient } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { DRAFTS } from '../../src/cli/init/drafts.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { otherGroup } from '../harness/groups.ts';
 import { boundOf, HEAD, type Peer, peerOf } from '../harness/nng-gateway.ts';
@@ -99,8 +99,7 @@ test.for([
   ['', 0o060],
   [', ipc_mode = "0600"', 0],
 ])('the group of ipc_group may connect, unless ipc_mode says otherwise%s', async ([mode, bits], context) => {
-  const folder = mkdtempSync(path.join(tmpdir(), 'group-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = tempFolder();
   const { gid } = otherGroup(context);
   await start(
     `${HEAD}bridges.nng.rep.b { enable = true, rep_url = "ipc://${folder}/s", topics = a, ipc_group = "${gid}"${mode} }`,

@@ -1,12 +1,10 @@
 // Native SP sockets against other programs: nngcat (nng) and nanocat (nanomsg), as publisher and subscriber, listening
 // and dialing, over tcp and ipc. Skipped, with the reason, where a program is not installed.
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
 import { Authority, hasOpenssl, serverTls } from '../harness/certificates.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { freePort } from '../harness/port.ts';
 import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/sp-sockets.ts';
 
@@ -34,14 +32,13 @@ for (const { program, debian } of PROGRAMS) {
     let ipcNames = 0;
 
     beforeEach(() => {
-      folder = mkdtempSync(join(tmpdir(), 'spe'));
+      folder = tempFolder();
       children = [];
       sockets = [];
     });
     afterEach(async () => {
       await Promise.all(children.map(ended));
       await Promise.all(sockets.map((socket) => socket.stop(200)));
-      rmSync(folder, { recursive: true, force: true });
     });
 
     const address = async (scheme: string): Promise<string> =>

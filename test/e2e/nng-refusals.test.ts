@@ -1,12 +1,12 @@
 // A spool and real peers that refuse: a size limit, a pair that is taken, the short queue of a subscriber.
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { afterAll, afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { loadConfig } from '../../src/config/load.ts';
 import { Firehose } from '../harness/firehose.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { boundOf } from '../harness/nng-gateway.ts';
 import { NngPeers } from '../harness/nng-peer.ts';
@@ -15,7 +15,7 @@ import { freePort } from '../harness/port.ts';
 const HEAD = 'listeners.tcp { bind = "127.0.0.1:0" }\nmqtt.max_packet_size = 8MB\n';
 const hasNanocat = spawnSync('nanocat', ['--help']).error === undefined;
 const peers = new NngPeers();
-const folder = mkdtempSync(`${tmpdir()}/refusals-`);
+const folder = tempFolder();
 const children: ChildProcess[] = [];
 let gateway: TestGateway | null = null;
 
@@ -27,7 +27,6 @@ afterEach(async () => {
 });
 afterAll(async () => {
   await peers.remove();
-  rmSync(folder, { recursive: true });
 });
 
 /** Starts a gateway and publishes the payloads on topic "t" at QoS 1. */

@@ -1,13 +1,11 @@
 // The truth tables of the bridges over the wire: a whole gateway, a real socket, on both drivers. Rule semantics are
 // tested in test/bridge/nng/rules.test.ts; here every row goes through sockets, router and bridge.
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { Compat, ForwardOptions, SubscriptionOptions } from '../../src/bridge/bridge.ts';
 import type { LocalClient } from '../../src/broker/broker.ts';
 import type { SpSocket } from '../../src/sp/sp.ts';
 import { forward, pubBridge, subBridge, taking } from '../harness/bridges.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/sp-sockets.ts';
 import extractTable from '../vectors/sp-extract.json' with { type: 'json' };
@@ -36,7 +34,7 @@ for (const driver of ['native', 'nanomsg'] as const) {
       let look = (): void => {};
       beforeAll(async () => {
         gateway = await testGateway();
-        folder = mkdtempSync(join(tmpdir(), 'tables-'));
+        folder = tempFolder();
         client = gateway.gateway.broker.attach({
           clientId: 't',
           username: null,
@@ -58,7 +56,6 @@ for (const driver of ['native', 'nanomsg'] as const) {
       });
       afterAll(async () => {
         await gateway.stop();
-        rmSync(folder, { recursive: true, force: true });
       });
 
       /** Sends markers until one arrives: no event signals that both ends are ready. */

@@ -1,15 +1,15 @@
 // Programs on libnng exchange frames with a tag and no delimiter with a whole gateway.
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connectAsync, type MqttClient } from 'mqtt';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
+import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { boundOf, HEAD } from '../harness/nng-gateway.ts';
 import { type NngPeer, NngPeers } from '../harness/nng-peer.ts';
 
 const peers = new NngPeers();
-const folder = mkdtempSync(join(tmpdir(), 'tags-'));
+const folder = tempFolder();
 const hex = (text: string): string => Buffer.from(text, 'latin1').toString('hex');
 let gateway: TestGateway;
 let client: MqttClient;
@@ -39,7 +39,6 @@ async function dial(protocol: string, type: Parameters<typeof boundOf>[1], ...op
 
 afterAll(async () => {
   await peers.remove();
-  rmSync(folder, { recursive: true, force: true });
 });
 
 describe.skipIf(peers.missing !== null)('tagged frames (needs gcc and libnng-dev)', () => {

@@ -1,16 +1,14 @@
 // The results of work in a whole gateway with a store: when that is full, and when their subscriber is away.
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import mqtt, { type MqttClient } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
 import { DRAFTS } from '../../src/cli/init/drafts.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { SP_DEFAULTS, testDriver } from '../harness/sp-sockets.ts';
 
 /** The gateway of `init worker`, and a stored subscriber of its results that is away. */
 async function start(maxSize: string) {
-  const folder = mkdtempSync(join(tmpdir(), 'results-'));
+  const folder = tempFolder();
   const conf = DRAFTS.worker.text
     .replace(':1883', ':0')
     .replace(/^http_server.*/m, '')
@@ -18,7 +16,7 @@ async function start(maxSize: string) {
     .replace('data/', `${folder}/`)
     .replace('max_size = 1GB', `max_size = ${maxSize}`);
   const made = await testGateway(conf);
-  onTestFinished(() => made.stop().finally(() => rmSync(folder, { recursive: true })));
+  onTestFinished(() => made.stop());
   const client = async (options: mqtt.IClientOptions = {}): Promise<MqttClient> => {
     const one = await mqtt.connectAsync(`mqtt://127.0.0.1:${made.port}`, { reconnectPeriod: 0, ...options });
     onTestFinished(() => one.endAsync(true));

@@ -1,14 +1,13 @@
 // Acknowledged work as `tidegate init worker` sets it up, with a worker that crashes on one message.
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import path from 'node:path';
+import { mkdtempSync } from 'node:fs';
 import { afterAll, afterEach, expect, test } from 'vitest';
 import { DRAFTS } from '../../src/cli/init/drafts.ts';
 import { Firehose } from '../harness/firehose.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { NngPeers } from '../harness/nng-peer.ts';
 
-const folder = mkdtempSync(path.join(tmpdir(), 'work-'));
+const folder = tempFolder();
 const url = `ipc://${folder}/tidegate-work.ipc`;
 const workers = new NngPeers('rep-worker.c');
 const noNng = workers.missing !== null;
@@ -22,7 +21,6 @@ afterEach(async () => {
 });
 afterAll(async () => {
   await workers.remove();
-  rmSync(folder, { recursive: true, force: true });
 });
 
 /** Starts the gateway and queues the payloads. */

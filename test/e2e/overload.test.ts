@@ -4,8 +4,8 @@ import { readdirSync, statSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connectAsync, type MqttClient } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import { folder } from '../harness/config-files.ts';
 import { FlappyLink } from '../harness/flappy-link.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { drawPicture, framesOf, type Picture } from '../harness/pictures.ts';
 import { Random } from '../harness/random.ts';
@@ -142,7 +142,7 @@ function writtenBytes(dir: string): number {
 test.each(CASES)('$name, conflate $conflate, priority $priority', async (one) => {
   const { name, conflate, priority } = one;
   const random = new Random(SEED * 1000 + CASES.indexOf(one));
-  const dir = folder({});
+  const dir = tempFolder({});
   const setup = await KINDS[name][0](
     dir,
     (camera, small) => `[{ local_topic = "cam/#", conflate = ${conflate}, ${camera} },

@@ -1,22 +1,21 @@
 // The built command is self-contained: copied to a folder without node_modules it reads both dialects and starts.
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { probe } from '../../scripts/release/probes.ts';
 import { type FeatureName, OPTIONAL_FEATURES } from '../../src/base/system/packages.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { noRedis } from '../harness/redis.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
 let folder = '';
 
 beforeAll(() => {
-  folder = mkdtempSync(path.join(tmpdir(), 'package-'));
+  folder = tempFolder();
   cpSync(path.join(ROOT, 'dist'), path.join(folder, 'dist'), { recursive: true });
   cpSync(path.join(ROOT, 'package.json'), path.join(folder, 'package.json'));
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 function run(...words: string[]): { status: number | null; out: string; err: string } {
   const { status, stdout, stderr } = spawnSync(process.execPath, ['dist/main.js', ...words], {

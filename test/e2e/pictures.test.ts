@@ -4,7 +4,7 @@ import { connectAsync } from 'mqtt';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { SharedBytes } from '../../src/base/bytes/shared-bytes.ts';
 import { Message } from '../../src/mqtt/message.ts';
-import { folder } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { Cameras, drawPicture, framesOf, type Picture } from '../harness/pictures.ts';
 import { freePort } from '../harness/port.ts';
@@ -79,7 +79,7 @@ function isFor(receiver: Receiver, { topic }: Picture): boolean {
 
 /** Sends the pictures, and names the receivers that get other bytes than were sent. */
 async function wronged(seed: number, isStored: boolean): Promise<Receiver[]> {
-  const [dir, http, random] = [folder({ 'keeps.mjs': PLUGIN }), await freePort(), new Random(seed)];
+  const [dir, http, random] = [tempFolder({ 'keeps.mjs': PLUGIN }), await freePort(), new Random(seed)];
   const keptByPlugin: Uint8Array[] = [];
   vi.stubGlobal('keptByPlugin', keptByPlugin);
   const gateway = await testGateway(configuration(dir, http, isStored), 30_000);

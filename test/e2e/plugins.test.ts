@@ -1,12 +1,12 @@
 // Command plugins, hooks that alter deliveries, and connections over a program's streams, tested with real clients.
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { Duplex, duplexPair } from 'node:stream';
 import mqtt, { type MqttClient } from 'mqtt';
 import { afterEach, describe, expect, test } from 'vitest';
 import { isOfFile } from '../../src/gateway/features/plugins/own-error.ts';
 import { createGateway, type EmbeddedGateway, GatewayError, type GatewayHooks } from '../../src/library/library.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
@@ -53,8 +53,7 @@ describe('a plugin', () => {
     files: Readonly<Record<string, string>>,
     plugins: readonly string[],
   ): { folder: string; file: string } {
-    const folder = mkdtempSync(path.join(os.tmpdir(), 'tidegate-plugin-'));
-    cleanups.push(() => rmSync(folder, { recursive: true, force: true }));
+    const folder = tempFolder();
     for (const [name, text] of Object.entries(files)) writeFileSync(path.join(folder, name), text, { mode: 0o644 });
     const file = path.join(folder, 'gateway.conf');
     writeFileSync(file, `${LISTEN}plugins = ${JSON.stringify(plugins)}\n`);

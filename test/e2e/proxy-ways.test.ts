@@ -3,15 +3,15 @@
 
 import { pbkdf2 } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { connectAsync } from 'mqtt';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { encodeProxyHeader } from '../../src/transport/proxy-line.ts';
 import type { TlsInfo } from '../../src/transport/transport.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { freePort } from '../harness/port.ts';
 
@@ -141,7 +141,7 @@ proxy.p { bind = "127.0.0.1:${port}", preread = false, proxy_protocol = true, pr
   it('exposes version 2 TLS details to routes, rewrites and logs, but no unverified certificate', async () => {
     const [pumps, rest] = [await echo('pumps'), await echo('rest')];
     const port = await freePort();
-    const log = path.join(mkdtempSync(path.join(tmpdir(), 'proxy-ways-')), 'access.log');
+    const log = path.join(tempFolder(), 'access.log');
     const keys = 'ssl_protocol, ssl_cipher, ssl_alpn_protocol, ssl_client_verify, cert_cn, ssl_client_serial, clientid';
     const made = await testGateway(`${BASE}upstreams.pumps { servers = [ { addr = "127.0.0.1:${pumps}" } ] }
 upstreams.rest { servers = [ { addr = "127.0.0.1:${rest}" } ] }

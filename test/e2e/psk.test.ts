@@ -1,8 +1,7 @@
 // TLS with pre-shared keys on the wire: mosquitto's clients at our listener, our bridge at mosquitto, mosquitto's
 // bridge here, and refusals.
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { createServer as createTlsServer, type Server } from 'node:tls';
 import { promisify } from 'node:util';
@@ -11,6 +10,7 @@ import { pskBytes } from '../../src/base/net/ciphers.ts';
 import { readPskFile } from '../../src/transport/tls/psk.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { dial } from '../harness/dynsec.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { Mosquitto, programPath } from '../harness/mosquitto.ts';
 
@@ -43,7 +43,7 @@ function pskPath(): string {
 }
 
 function keysOf(text: string): void {
-  folderOf = mkdtempSync(path.join(tmpdir(), 'psk-'));
+  folderOf = tempFolder();
   const mine = folderOf;
   undo.push(() => rmSync(mine, { recursive: true, force: true }));
   writeFileSync(pskPath(), text);

@@ -1,10 +1,10 @@
 // README.md must be accurate: its configurations load, and the files, targets and commands it names exist.
-import { existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { runCli } from '../../src/cli/cli.ts';
 import { loadConfig } from '../../src/config/load.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { fakeIo } from '../harness/io.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
@@ -21,7 +21,7 @@ describe('README.md', () => {
   ])('shows %s that loads without a warning', (language, extension) => {
     expect(blocks(language).length).toBeGreaterThan(0);
     for (const text of blocks(language)) {
-      const file = path.join(mkdtempSync(path.join(os.tmpdir(), 'readme-')), `a.${extension}`);
+      const file = path.join(tempFolder(), `a.${extension}`);
       writeFileSync(file, text);
       expect(loadConfig({ file, env: {}, cwd: ROOT }).warnings).toEqual([]);
     }

@@ -2,12 +2,12 @@
 // Neuron's side is played by libnng.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import mqtt, { type MqttClient } from 'mqtt';
 import { afterAll, afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { createGateway } from '../../src/library/library.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { NngPeers } from '../harness/nng-peer.ts';
 
@@ -18,7 +18,7 @@ const block = (language: string, nth = 0): string =>
   [...page.matchAll(new RegExp(`\`\`\`${language}\\n([\\s\\S]*?)\`\`\``, 'g'))].map((found) => found[1])[nth] ?? '';
 const example = (name: string): string =>
   readFileSync(new URL(`../../etc/examples/${name}.conf`, import.meta.url), 'utf8');
-const folder = mkdtempSync(path.join(tmpdir(), 'recipes-'));
+const folder = tempFolder();
 const url = `ipc://${folder}/w.ipc`;
 const peers = new NngPeers();
 let gateway: TestGateway | null = null;
@@ -35,7 +35,6 @@ afterEach(async () => {
 });
 afterAll(async () => {
   await peers.remove();
-  rmSync(folder, { recursive: true, force: true });
 });
 
 interface Watcher {

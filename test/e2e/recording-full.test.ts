@@ -1,14 +1,14 @@
 // Recording on a disk that really fills up, shared with the store: a small tmpfs, so root only.
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connectAsync, type MqttClient } from 'mqtt';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { tempFolder } from '../harness/folders.ts';
 import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { freePort } from '../harness/port.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'recording-disk-'));
+const folder = tempFolder();
 const mounted =
   process.geteuid?.() === 0 && spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=32m', 'tmpfs', folder]).status === 0;
 if (!mounted) rmSync(folder, { recursive: true });
@@ -53,7 +53,6 @@ describe.skipIf(!mounted)('recording (skipped where a small tmpfs cannot be moun
     await gateway?.remove();
     program?.remove();
     spawnSync('umount', ['-l', folder]);
-    rmSync(folder, { recursive: true, force: true });
   });
 
   it('on a full disk holds up nobody, stays readable, and records or counts every message', async () => {

@@ -1,14 +1,12 @@
 // Whole gateways with bridges to the brokers people use: RabbitMQ, nats-server and mosquitto for real, the clouds as
 // stand-ins. Each real server is started once.
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { BridgeStatus } from '../../src/bridge/bridge.ts';
 import { probeMqttBridge } from '../../src/gateway/features/probe/probe.ts';
 import { AWS_IOT, CloudStandIn, EVENT_GRID, iotHub, type Service } from '../harness/cloud-stand-in.ts';
 import { FlappyLink } from '../harness/flappy-link.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { Mosquitto, programPath } from '../harness/mosquitto.ts';
 import { freePort } from '../harness/port.ts';
@@ -179,8 +177,7 @@ describe('a central gateway', () => {
   });
 
   test("gets all that NanoMQ's cache has kept beyond max_send_queue_len, less what has expired", async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'cache-'));
-    onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+    const folder = tempFolder();
     const cache = `bridges.mqtt.cache { disk_cache_size = 102400, mounted_file_path = "${folder}" }`;
     const nobody = await freePort();
     const away = await testGateway(`${HEAD}${cache}

@@ -1,12 +1,12 @@
 // A gateway on real file systems that are full, fail, are read-only, lie in RAM or lack shared mappings.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { openArchive } from '../../src/addons/archive/file.ts';
 import { QUOTA_EXCEEDED } from '../../src/mqtt/reason.ts';
 import { openStore } from '../../src/store/sqlite/open.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { gatewayProgram, type Program } from '../harness/kill-gateway.ts';
 import { canMount, TestDisk } from '../harness/mounts.ts';
 import { ALL_PATHS, RECEIVERS, SickSite, type SitePath } from '../harness/sick-site.ts';
@@ -271,11 +271,10 @@ describe.skipIf(!canMount())('a disk that fails (needs root and loop devices)', 
 describe.skipIf(!canMount())('other file systems (needs root and loop devices)', () => {
   /** Runs a script that mounts something on "top" in a new folder, and returns the path of that. */
   function mounted(script: string): string {
-    const folder = mkdtempSync(join(tmpdir(), 'mounts-'));
+    const folder = tempFolder();
     for (const name of ['low', 'high', 'top']) mkdirSync(join(folder, name));
     onTestFinished(() => {
       spawnSync('umount', ['-l', join(folder, 'top')]);
-      rmSync(folder, { recursive: true });
     });
     execFileSync('sh', ['-ec', script], { cwd: folder });
     return join(folder, 'top');

@@ -3,16 +3,16 @@
 import { execFile, execFileSync } from 'node:child_process';
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import dnsPacket, { type Answer } from 'dns-packet';
 import { Attempt } from '../../src/outbound/attempt.ts';
 import { lookupHost } from '../../src/outbound/lookup.ts';
 import { openSocket } from '../../src/outbound/socket.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 export interface Row {
   readonly host: string;
@@ -44,7 +44,7 @@ const ZONE: readonly Answer[] = [
 const [scene, input, outerMounts] = process.argv.slice(2);
 if (outerMounts === undefined || outerMounts === readlinkSync('/proc/self/ns/mnt'))
   throw new Error('this program needs namespaces of its own');
-const folder = mkdtempSync(join(tmpdir(), 'names-'));
+const folder = tempFolder();
 let silentQueries = 0;
 
 function configure({ servers = ['good'], resolv = '', hosts = '', sources = 'files dns' }: Partial<Row>): void {

@@ -1,8 +1,9 @@
 // Builds shim.c and gives it its plan. Used by the tests of this folder.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { tempFolder } from '../harness/folders.ts';
 
 /** In the order of their bits in shim.c. `alloc`: of 1 MB and more. */
 const CALLS = ['read', 'write', 'sync', 'accept', 'alloc'] as const;
@@ -30,7 +31,7 @@ export function canShim(): boolean {
 }
 
 export class Shim {
-  private readonly folder = mkdtempSync(path.join(os.tmpdir(), 'shim-'));
+  private readonly folder = tempFolder();
   /** For the process under test. */
   readonly env = { LD_PRELOAD: path.join(this.folder, 'shim.so'), FAULT_PLAN: path.join(this.folder, 'plan') };
 

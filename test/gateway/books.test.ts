@@ -1,13 +1,13 @@
 // offered = delivered + queued + dropped for every receiver, whatever operators, reloads and restarts do to its queue.
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
 import type { BooksJson } from '../../src/admin/api/books.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { peerOf } from '../harness/nng-gateway.ts';
 import { freePort } from '../harness/port.ts';
@@ -20,8 +20,7 @@ const NOWHERE = await freePort();
 const SEED = Number(process.env.SEED ?? 1);
 
 function newStore(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'books-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = tempFolder();
   return `persistence { path = "${folder}/t.db" }\n`;
 }
 

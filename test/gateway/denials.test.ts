@@ -3,7 +3,7 @@ import path from 'node:path';
 import { connectAsync } from 'mqtt';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { Denials } from '../../src/base/log/denials.ts';
-import { folder } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { freePort } from '../harness/port.ts';
 
@@ -30,7 +30,7 @@ function wanted(publishRule: RegExp, subscribeRule: RegExp) {
 }
 
 describe.each(['native', 'aedes'])('with the engine %s', (engine) => {
-  const acl = path.join(folder({ acl: 'user ann\ntopic deny no/1\ntopic readwrite ok/#\n' }), 'acl');
+  const acl = path.join(tempFolder({ acl: 'user ann\ntopic deny no/1\ntopic readwrite ok/#\n' }), 'acl');
 
   test.each([
     [

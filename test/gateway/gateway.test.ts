@@ -1,15 +1,15 @@
 // Configuration keys that gateway/gateway.ts handles across stages: connection limits, $SYS, origins, a damaged store,
 // reload.
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import http from 'node:http';
 import net from 'node:net';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
 import tls from 'node:tls';
 import mqtt, { type MqttClient } from 'mqtt';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { KillRemote } from '../harness/kill-remote.ts';
 
@@ -108,7 +108,7 @@ test('pages of other origins are refused, the named one and programs are not', a
 });
 
 test('on_corrupt = stop ends the start and leaves the damaged database where it is', async () => {
-  const folder = mkdtempSync(path.join(tmpdir(), 'damaged-'));
+  const folder = tempFolder();
   const file = path.join(folder, 'x.db');
   writeFileSync(file, Buffer.alloc(8192, 0x5a));
   const conf = (word: string): string =>
@@ -300,10 +300,9 @@ test('a webhook that could not start is retried by every reload', async () => {
 
 test('wills and delayed messages that became due during a restart reach the bridges in order', async () => {
   const remote = new KillRemote();
-  const folder = mkdtempSync(path.join(tmpdir(), 'due-'));
+  const folder = tempFolder();
   onTestFinished(() => {
     remote.stop();
-    rmSync(folder, { recursive: true });
   });
   const conf = `listeners.tcp.bind = "127.0.0.1:0", persistence.path = "${folder}/t.db", topics.delayed.enable = true
     bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${await remote.start()}", proto_ver = 4

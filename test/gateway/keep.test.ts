@@ -8,7 +8,7 @@ import { systemClock } from '../../src/base/clock.ts';
 import type { Loaded } from '../../src/config/config.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { createGateway, type Gateway } from '../../src/gateway/gateway.ts';
-import { folder } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 const MAIN = `# mine
 listeners.tcp { bind = "127.0.0.1:0" }
@@ -57,7 +57,7 @@ async function start(load: typeof read = read): Promise<void> {
 }
 
 async function given(main = MAIN, files: Record<string, string> = {}): Promise<void> {
-  dir = folder({ 'tidegate.conf': main, ...files });
+  dir = tempFolder({ 'tidegate.conf': main, ...files });
   await start();
 }
 
@@ -261,7 +261,7 @@ test('two changes at the same time are both kept', async () => {
 });
 
 test('without a configuration file nothing can be kept, and the answer says so', async () => {
-  dir = folder();
+  dir = tempFolder();
   const text = MAIN.replace('${?PW}', 'x');
   const load = (set: readonly string[] = [], kept?: string): Loaded =>
     loadConfig({ text: { text, dialect: 'hocon' }, set, env, cwd: dir, kept });

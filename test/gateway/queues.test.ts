@@ -1,8 +1,7 @@
 // What operators see of the queues of a whole gateway, and do with them, through REST and `ctl`.
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { Command } from 'commander';
@@ -11,6 +10,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { BooksJson } from '../../src/admin/api/books.ts';
 import type { QueuedMessageJson, QueueJson } from '../../src/admin/api/queues.ts';
 import { registerCtl } from '../../src/cli/ctl/ctl.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { fakeIo } from '../harness/io.ts';
 import { peerOf } from '../harness/nng-gateway.ts';
@@ -23,8 +23,7 @@ http_server.users { wall { password = "right-Pw", role = viewer }, shift { passw
 const NOWHERE = await freePort();
 
 function newFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'queues-'));
-  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = tempFolder();
   return folder;
 }
 

@@ -5,7 +5,7 @@ import mqtt, { type IClientOptions } from 'mqtt';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { renderMetrics } from '../../src/admin/metrics/prometheus.ts';
 import { createGateway } from '../../src/library/library.ts';
-import { folder } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { freePort } from '../harness/port.ts';
 
@@ -30,7 +30,7 @@ async function start(conf: string) {
 
 test.each(['renamed', 'removed'])('clients of a %s listener do not escape its ACL file', async (how) => {
   const listener = (name: string) =>
-    `listeners.tcp.${name} { bind = "127.0.0.1:0", acl_file = "${folder({ acl: '' })}/acl" }`;
+    `listeners.tcp.${name} { bind = "127.0.0.1:0", acl_file = "${tempFolder({ acl: '' })}/acl" }`;
   const { gateway, reload, connect } = await start(listener('a'));
   const client = await connect('mqtt', { will: { topic: 'secret', payload: Buffer.from('x'), retain: true } });
   expect(await reload(how === 'renamed' ? listener('b') : '')).toMatchObject({ report: { clientsDropped: 1 } });
@@ -54,7 +54,9 @@ test('a reload logs and reports the warnings of the new file', async () => {
 
 test('a reload that a stop overtakes opens nothing', async () => {
   const { gateway, reload, messages } = await start('');
-  const reloading = reload(`auth.acl_file = "${folder({ acl: '' })}/acl"\nlisteners.tcp.a { bind = "127.0.0.1:0" }`);
+  const reloading = reload(
+    `auth.acl_file = "${tempFolder({ acl: '' })}/acl"\nlisteners.tcp.a { bind = "127.0.0.1:0" }`,
+  );
   await Promise.resolve();
   await gateway.stop(1000);
   expect(await reloading).toMatchObject({ ok: false });
@@ -70,7 +72,7 @@ test('a raised max_packet_size reaches WebSocket listeners', async () => {
 });
 
 test('the library reloads by the same route, and rejects what cannot be applied', async () => {
-  const file = path.join(folder({ 'a.conf': BASE }), 'a.conf');
+  const file = path.join(tempFolder({ 'a.conf': BASE }), 'a.conf');
   const gateway = createGateway({ file });
   await gateway.start();
   onTestFinished(() => gateway.stop());

@@ -1,16 +1,16 @@
 // A folder with a configuration and a store, and a gateway on it that can be reloaded and restarted.
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { Caution, ChangeResult } from '../../src/admin/admin.ts';
 import { type Clock, systemClock } from '../../src/base/clock.ts';
 import type { Fields } from '../../src/base/log/log.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { Gateway } from '../../src/gateway/gateway.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { Wire } from './wire.ts';
 
 export class Site {
-  readonly folder = mkdtempSync(path.join(os.tmpdir(), 'site-'));
+  readonly folder = tempFolder();
   readonly logged: { id: string; fields?: Fields }[] = [];
   private running: Gateway | null = null;
   private readonly wires = new Set<Wire>();

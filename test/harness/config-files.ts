@@ -1,22 +1,10 @@
 // Writes configuration files to a folder and loads them, for tests of config/ and of the commands that use it.
-import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import type { Config, Loaded, Problem } from '../../src/config/config.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { ConfigError } from '../../src/config/problem.ts';
-import { FILE_FOLDERS } from './folders.ts';
-
-/** A new folder with these files; names may have folders in them. */
-export function folder(files: Readonly<Record<string, string | Uint8Array>> = {}): string {
-  const path = mkdtempSync(join(tmpdir(), 'config-'));
-  FILE_FOLDERS.push(path);
-  for (const [name, content] of Object.entries(files)) {
-    mkdirSync(dirname(join(path, name)), { recursive: true });
-    writeFileSync(join(path, name), content);
-  }
-  return path;
-}
+import { tempFolder } from './folders.ts';
 
 export interface Given {
   readonly ext?: string;
@@ -28,7 +16,7 @@ export interface Given {
 
 /** Loads the text as c.<ext>; `{dir}` in it is its folder. */
 export function load(text: string | Uint8Array, given: Given = {}): Loaded {
-  const dir = folder(given.files);
+  const dir = tempFolder(given.files);
   const file = `c.${given.ext ?? 'conf'}`;
   writeFileSync(join(dir, file), typeof text === 'string' ? text.replaceAll('{dir}', dir) : text);
   return loadConfig({ file, env: given.env ?? {}, set: given.set ?? [], cwd: dir });

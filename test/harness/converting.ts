@@ -3,7 +3,7 @@ import { Writable } from 'node:stream';
 import { type ConvertOptions, convert } from '../../src/cli/convert.ts';
 import type { Loaded } from '../../src/config/config.ts';
 import { loadConfig } from '../../src/config/load.ts';
-import { folder } from './config-files.ts';
+import { tempFolder } from './folders.ts';
 
 class Sink extends Writable {
   text = '';
@@ -32,7 +32,7 @@ export function converted(
   options: Partial<ConvertOptions> = {},
   env: Readonly<Record<string, string>> = {},
 ): Conversion {
-  const made = folder({ ...files, [name]: text });
+  const made = tempFolder({ ...files, [name]: text });
   const [stdout, stderr] = [new Sink(), new Sink()];
   const code = convert({ file: name, ...options }, { stdout, stderr }, { cwd: made, env });
   const told = stderr.text.split('\n').filter((line) => line !== '');

@@ -1,11 +1,11 @@
 // Real forward proxies on loopback, until the test ends: tinyproxy for HTTP and microsocks for SOCKS 5.
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
+import { tempFolder } from './folders.ts';
 import { freePort } from './port.ts';
 
 /** The address that the proxies connect from, by which a server can tell that one was used. */
@@ -21,7 +21,7 @@ export function hasForwardProxies(): boolean {
  */
 export async function forwardProxy(scheme: 'http' | 'socks5', tunnelPort?: number): Promise<string> {
   const port = await freePort();
-  const folder = mkdtempSync(join(tmpdir(), 'forward-proxy-'));
+  const folder = tempFolder();
   const file = join(folder, 'tinyproxy.conf');
   const lines = [`Port ${port}`, 'Listen 127.0.0.1', `Bind ${PROXY_ADDRESS}`, 'Timeout 60', 'BasicAuth ann sesame'];
   writeFileSync(file, [...lines, ...(tunnelPort === undefined ? [] : [`ConnectPort ${tunnelPort}`]), ''].join('\n'));

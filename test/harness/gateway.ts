@@ -1,13 +1,13 @@
 // A whole gateway inside the test's process, on ports the system chooses. Used where a command or a client needs a real
 // broker. stop() undoes everything; `messages` are the log lines so far.
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { systemClock } from '../../src/base/clock.ts';
 import type { Fields, Level } from '../../src/base/log/log.ts';
 import type { MsgId } from '../../src/base/log/messages.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { createGateway, type Gateway } from '../../src/gateway/gateway.ts';
+import { tempFolder } from './folders.ts';
 
 const QUIET = 'listeners.tcp { bind = "127.0.0.1:0" }\npersistence { enable = false }\n';
 
@@ -25,7 +25,7 @@ export interface TestGateway {
  * @param stopMs a test that reads what the stop has written needs a deadline that a busy machine can meet
  */
 export async function testGateway(conf = QUIET, stopMs = 2000): Promise<TestGateway> {
-  const folder = mkdtempSync(path.join(os.tmpdir(), 'gateway-'));
+  const folder = tempFolder();
   const file = path.join(folder, 'test.conf');
   writeFileSync(file, conf);
   const messages: TestGateway['messages'] = [];

@@ -1,8 +1,7 @@
 // A durable journal for tests, in its own folder, with the writer bundled once per process and the log captured.
 // crashCopy() simulates a crash by copying the files while the journal is still open.
 import { createHash } from 'node:crypto';
-import { copyFileSync, existsSync, mkdirSync, mkdtempSync, renameSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { type BuildOptions, build, buildSync, type PluginBuild } from 'esbuild';
@@ -27,6 +26,7 @@ import type {
   StoredSubscription,
 } from '../../src/store/store.ts';
 import type { FakeClock } from './clock.ts';
+import { tempFolder } from './folders.ts';
 
 let bundled: URL | null = null;
 
@@ -86,7 +86,7 @@ export function programBundle(name: string): string {
 
 /** A new folder with a path for a database in it. */
 export function storePath(): string {
-  return join(mkdtempSync(join(tmpdir(), 'tidegate-store-')), 'data', 't.db');
+  return join(tempFolder(), 'data', 't.db');
 }
 
 export interface TestJournal {

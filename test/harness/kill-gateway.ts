@@ -2,11 +2,11 @@
 // bundled once from the current sources, so a concurrent build cannot change it during a test.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { existsSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { type BuildOptions, build } from 'esbuild';
 import { type Built, built, builtOnce } from './built-once.ts';
+import { tempFolder } from './folders.ts';
 
 const ROOT = path.resolve(import.meta.dirname, '../..');
 const BANNER =
@@ -105,7 +105,7 @@ export class KillGateway {
   constructor(program: Program, conf: string, surroundings: Surroundings = {}) {
     this.program = program;
     this.surroundings = surroundings;
-    this.folder = mkdtempSync(path.join(os.tmpdir(), 'kill-'));
+    this.folder = tempFolder();
     this.file = path.join(this.folder, 'kill.conf');
     writeFileSync(this.file, conf.replaceAll('{dir}', this.folder));
   }
@@ -234,7 +234,7 @@ export class KillGateway {
  */
 export function losingDisk(): Surroundings | string {
   if (process.platform !== 'linux') return 'needs LD_PRELOAD';
-  const library = path.join(mkdtempSync(path.join(os.tmpdir(), 'losing-')), 'losewrites.so');
+  const library = path.join(tempFolder(), 'losewrites.so');
   try {
     const source = path.join(import.meta.dirname, 'losewrites.c');
     execFileSync('cc', ['-shared', '-fPIC', '-O1', '-o', library, source, '-ldl', '-lpthread'], { stdio: 'pipe' });

@@ -1,9 +1,9 @@
 // A real mosquitto on a free loopback port, for tests that need an independent peer. They are skipped if it is not
 // installed.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { tempFolder } from './folders.ts';
 import { freePort } from './port.ts';
 
 /** The path of a program, /usr/sbin included, or null. */
@@ -47,7 +47,7 @@ export class Mosquitto {
 
   /** Starts it with a whole configuration. */
   static async run(whole: string, files: Readonly<Record<string, string>> = {}, port = 0): Promise<Mosquitto> {
-    const folder = mkdtempSync(join(tmpdir(), 'mosquitto-'));
+    const folder = tempFolder();
     for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
     const conf = join(folder, 'conf');
     // If started as root, it would switch to a user that cannot read the folder.

@@ -1,8 +1,8 @@
 // Real file systems in temporary folders, which a test can fill, break and restore. Root only.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, mkdirSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { tempFolder } from './folders.ts';
 
 export function canMount(): boolean {
   return existsSync('/dev/loop-control') && spawnSync('unshare', ['-m', 'mkfs.ext4', '-V']).status === 0;
@@ -10,7 +10,7 @@ export function canMount(): boolean {
 
 /** An ext4 on a loop device. */
 export class TestDisk {
-  private readonly home = mkdtempSync(join(tmpdir(), 'disk-'));
+  private readonly home = tempFolder();
   readonly folder = join(this.home, 'mounted');
 
   private readonly image = join(this.home, 'image');

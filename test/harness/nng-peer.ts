@@ -1,15 +1,15 @@
 // SP peers on libnng for tests: compiles nng-peer.c once per process if gcc and libnng-dev are installed. The head of
 // nng-peer.c describes its line protocol.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { tempFolder } from './folders.ts';
 
 export class NngPeers {
   /** Why these peers are unavailable, or null. */
   readonly missing: string | null;
-  private readonly folder = mkdtempSync(join(tmpdir(), 'nngpeer-'));
+  private readonly folder = tempFolder();
   private readonly program = join(this.folder, 'nngpeer');
   private readonly running = new Set<NngPeer>();
 

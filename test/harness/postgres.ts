@@ -1,12 +1,12 @@
 // A private PostgreSQL server on loopback, with a replica on demand. Root runs it as `nobody`, since it refuses root.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { chownSync, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
-import os from 'node:os';
 import path from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import pg from 'pg';
+import { tempFolder } from './folders.ts';
 import { freePort } from './port.ts';
 
 const ROOT = '/usr/lib/postgresql';
@@ -31,7 +31,7 @@ export function postgresUrl(...ports: readonly number[]): string {
 
 export class TestPostgres {
   readonly port: number;
-  readonly folder = mkdtempSync(path.join(os.tmpdir(), 'postgres-'));
+  readonly folder = tempFolder();
   private readonly data = path.join(this.folder, 'data');
   private readonly user = process.getuid?.() === 0 ? { uid: NOBODY, gid: NOBODY } : {};
   private readonly settings: readonly string[];

@@ -2,17 +2,17 @@
 // observed from outside. Bundled from the current sources.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { PROBE, takeSample } from '../search/churn/sample.ts';
+import { tempFolder } from './folders.ts';
 import { gatewayProgram, type Program } from './kill-gateway.ts';
 
 export class ProxyProcess {
   /** Its output so far. */
   text = '';
   private readonly program: Program;
-  private readonly folder = mkdtempSync(path.join(os.tmpdir(), 'proxy-'));
+  private readonly folder = tempFolder();
   private readonly child: ChildProcess;
 
   private constructor(program: Program, conf: string, descriptors: number) {

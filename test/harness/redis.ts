@@ -1,9 +1,8 @@
 // A private Redis server on a free port. Tests that need it are skipped if Redis is not installed.
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { connect } from 'node:net';
-import os from 'node:os';
-import path from 'node:path';
+import { tempFolder } from './folders.ts';
 import { freePort } from './port.ts';
 
 /** Why tests with Redis cannot run here, null = they can. */
@@ -36,7 +35,7 @@ function ask(port: number, line: string): Promise<string> {
 /** @param durable every write is on the disk before it is answered */
 export async function startRedis(durable = false): Promise<TestRedis> {
   const port = await freePort();
-  const folder = mkdtempSync(path.join(os.tmpdir(), 'redis-'));
+  const folder = tempFolder();
   let child: ChildProcess | null = null;
   const start = async (): Promise<void> => {
     const args = ['--port', String(port), '--bind', '127.0.0.1', '--save', '', '--dir', folder];

@@ -2,9 +2,9 @@
 // write is in a temporary folder. Tests that need them are skipped if they are not installed.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { tempFolder } from './folders.ts';
 import { programPath } from './mosquitto.ts';
 import { freePort } from './port.ts';
 
@@ -21,7 +21,7 @@ export interface RemoteBroker {
 
 /** Processes that end together, with their folder. */
 class Servers {
-  readonly folder = mkdtempSync(join(tmpdir(), 'remote-'));
+  readonly folder = tempFolder();
   private readonly children: ChildProcess[] = [];
 
   /** Resolves when the output matches `ready`; if the program ends before that, stops all and rejects. */

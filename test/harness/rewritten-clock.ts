@@ -1,8 +1,8 @@
 // Steps the wall clock of one process by preloading libfaketime; the monotonic clock is unaffected. Used by chaos.ts.
 // Null if the library is not installed.
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { tempFolder } from './folders.ts';
 
 const PLACES = ['x86_64-linux-gnu', 'aarch64-linux-gnu', 'arm-linux-gnueabihf'].map(
   (triplet) => `/usr/lib/${triplet}/faketime/libfaketimeMT.so.1`,
@@ -18,7 +18,7 @@ export interface Rewritten {
 export function rewrittenClock(): Rewritten | null {
   const library = PLACES.find((place) => existsSync(place));
   if (library === undefined) return null;
-  const folder = mkdtempSync(path.join(os.tmpdir(), 'clock-'));
+  const folder = tempFolder();
   const file = path.join(folder, 'offset');
   const set = (offsetMs: number): void =>
     writeFileSync(file, `${offsetMs < 0 ? '' : '+'}${Math.round(offsetMs / 1000)}s\n`);

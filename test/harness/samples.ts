@@ -3,12 +3,12 @@
 import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { transformSync } from 'esbuild';
 import mqtt, { type MqttClient } from 'mqtt';
 import { onTestFinished } from 'vitest';
+import { tempFolder } from './folders.ts';
 import { type TestGateway, testGateway } from './gateway.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
@@ -79,7 +79,7 @@ export class SampleSite {
 
   /** Starts a gateway with this configuration, less its console, and connects a client. */
   static async start(conf: string): Promise<SampleSite> {
-    const folder = mkdtempSync(path.join(tmpdir(), 'sample-'));
+    const folder = tempFolder();
     onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
     const here = conf.replaceAll('ipc:///tmp', `ipc://${folder}`).replace(':1883', ':0');
     const gateway = await testGateway(here.replace(/^http_server.*$/m, '').replace('"data/', `"${folder}/`));

@@ -2,12 +2,12 @@
 // Like many servers in the field, it accepts a bind with a name and an empty password.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync, existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client } from 'ldapts';
 import type { KeyPair } from './certificates.ts';
+import { tempFolder } from './folders.ts';
 import { freePort } from './port.ts';
 
 const PROGRAM = '/usr/sbin/slapd';
@@ -36,7 +36,7 @@ access to * by dn.exact=cn=gateway,o=plant read by * auth
 export class Slapd {
   port = 0;
   tlsPort = 0;
-  private readonly folder = mkdtempSync(join(tmpdir(), 'slapd-'));
+  private readonly folder = tempFolder();
   private process: ChildProcess | null = null;
 
   /** @param tls with `ca`, clients must present a certificate from that authority */

@@ -6,7 +6,7 @@ import { type AddressInfo, connect, createServer, type ListenOptions, type Socke
 import { type TestContext, TestRunner } from 'vitest';
 import { optionalLibc } from '../../src/base/system/libc.ts';
 import { unreadByPeer } from '../../src/transport/peer/sock-diag.ts';
-import { folder } from './config-files.ts';
+import { tempFolder } from './folders.ts';
 
 /** Whether a connection to a server at that address can be made, and passes `check`. */
 async function connects(at: ListenOptions, check: (socket: Socket) => boolean = () => true): Promise<boolean> {
@@ -33,7 +33,8 @@ const PROBES = {
   'Linux and koffi': () => optionalLibc() !== null,
   // A kernel may have it for only one kind of socket.
   sock_diag: async () =>
-    (await connects({ host: '127.0.0.1', port: 0 }, isDiagnosed)) && connects({ path: `${folder({})}/s` }, isDiagnosed),
+    (await connects({ host: '127.0.0.1', port: 0 }, isDiagnosed)) &&
+    connects({ path: `${tempFolder({})}/s` }, isDiagnosed),
 };
 
 /** Skips the running test if this system lacks the feature. A concurrent test must pass its context. */

@@ -3,11 +3,11 @@
 // Servers save their sessions every second and on shutdown, so acknowledged messages survive a restart.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connectAsync, type IClientOptions, type MqttClient } from 'mqtt';
 import { matches } from '../../src/mqtt/topic.ts';
+import { tempFolder } from './folders.ts';
 import { testGateway } from './gateway.ts';
 import { programPath } from './mosquitto.ts';
 import { freePort } from './port.ts';
@@ -52,7 +52,7 @@ const PATIENCE_MS = 60_000;
 /** A mosquitto that keeps its port and its sessions across restarts. */
 class Server {
   readonly port: number;
-  private readonly folder = mkdtempSync(join(tmpdir(), 'topiccrowd-'));
+  private readonly folder = tempFolder();
   private child: ChildProcess | null = null;
 
   constructor(port: number) {

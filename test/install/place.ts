@@ -2,11 +2,11 @@
 // PATH without compilers.
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, symlinkSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
+import { tempFolder } from '../harness/folders.ts';
 
 export const ROOT = path.join(import.meta.dirname, '../..');
 
@@ -18,7 +18,7 @@ export interface Ready {
 }
 
 export class Place {
-  readonly folder = mkdtempSync(path.join(tmpdir(), 'install-'));
+  readonly folder = tempFolder();
   readonly repository = path.join(this.folder, 'tidegate.git');
   private readonly env: NodeJS.ProcessEnv;
   private readonly running = new Set<ChildProcess>();

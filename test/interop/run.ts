@@ -2,14 +2,13 @@
 // every transport, listening and dialing, 10,000 messages per cell. `npx tsx test/interop/run.ts [--only TEXT] [--count
 // N] [--write]`; --write writes docs/reference/interop.md. Exit code 1 if a supported cell fails.
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { rmSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import type { NngBridgeOptions } from '../../src/bridge/bridge.ts';
 import type { LocalClient } from '../../src/broker/broker.ts';
 import { Authority, clientTls, serverTls } from '../harness/certificates.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { freePort } from '../harness/port.ts';
 import { type Mode, type PeerProgram, type Place, peerPrograms, type Scheme, type Sender } from './peers.ts';
@@ -39,7 +38,7 @@ function body(i: number): Buffer {
 }
 
 class Matrix {
-  private readonly folder = mkdtempSync(join(tmpdir(), 'interop-'));
+  private readonly folder = tempFolder();
   private readonly authority = new Authority();
   private readonly pair = this.authority.issue({ name: 'localhost', alt: ['DNS:localhost', 'IP:127.0.0.1'] });
   private readonly gateway: TestGateway;

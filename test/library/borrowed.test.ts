@@ -1,11 +1,9 @@
 // Every call of the library takes what it needs before it returns, so its caller may reuse the arguments at once.
-import { mkdtempSync, rmSync } from 'node:fs';
-import os from 'node:os';
-import path from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createGateway, type EmbeddedGateway, type ReceivedMessage } from '../../src/library/library.ts';
+import { tempFolder } from '../harness/folders.ts';
 
-const folder = mkdtempSync(path.join(os.tmpdir(), 'borrowed-'));
+const folder = tempFolder();
 const NO_BYTES = new Uint8Array(0);
 const POLL = { interval: 2 };
 const logged: string[] = [];
@@ -19,7 +17,6 @@ beforeAll(async () => {
 });
 afterAll(async () => {
   await gateway.stop();
-  rmSync(folder, { recursive: true });
 });
 
 /** The values that occur in the bytes. */

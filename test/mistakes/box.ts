@@ -1,7 +1,6 @@
 // A gateway with the settings of the Debian package, moved to a folder and to free ports, and what its user can run.
-import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { Command } from 'commander';
 import { connectAsync, type IClientOptions, type MqttClient } from 'mqtt';
 import { expect, onTestFinished } from 'vitest';
@@ -12,6 +11,7 @@ import { doctor } from '../../src/cli/doctor/doctor.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { createGateway, type Gateway } from '../../src/gateway/gateway.ts';
 import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { fakeIo } from '../harness/io.ts';
 import { freePort } from '../harness/port.ts';
 import { RawSp } from '../harness/raw-sp.ts';
@@ -26,7 +26,7 @@ export const METER = { username: 'meter', password: 'right-secret' };
 export const WITHOUT_CONSOLE = 'without http_server';
 
 export class PackagedBox {
-  readonly folder = mkdtempSync(`${tmpdir()}/box-`);
+  readonly folder = tempFolder();
   readonly file = `${this.folder}/tidegate.conf`;
   readonly env = { TIDEGATE_RUN: this.folder };
   httpPort = 0;

@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import { afterEach, expect, test, vi } from 'vitest';
 import { check } from '../../src/cli/check.ts';
 import { doctor } from '../../src/cli/doctor/doctor.ts';
-import { folder } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { fakeIo } from '../harness/io.ts';
 
 const canRoute = spawnSync('unshare', ['-rnm', 'ip', 'link', 'add', 'type', 'veth']).status === 0;
@@ -35,7 +35,7 @@ test.each([
   ['check', check],
   ['doctor', doctor],
 ])('%s gives the routing rule only where sockets cannot be bound', async (_, command) => {
-  const cwd = folder({ 'a.conf': 'bridges.mqtt.up { server = "mqtt://127.0.0.1:1", tcp.bind_interface = cell0 }' });
+  const cwd = tempFolder({ 'a.conf': 'bridges.mqtt.up { server = "mqtt://127.0.0.1:1", tcp.bind_interface = cell0 }' });
   const said = async () => {
     const io = fakeIo();
     await command({ config: 'a.conf', peers: false }, io, { env: {}, cwd });

@@ -1,19 +1,18 @@
 // Modules of Node.js in bundles: the same exports, looked up where they are used.
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { build } from 'esbuild';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
 import { lazyBuiltins } from '../../scripts/build/builtins.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 const BANNER =
   "import { createRequire as make } from 'node:module';\nconst require = make(import.meta.url);\nconst has = (name) => process.moduleLoadList.includes('NativeModule ' + name);";
 let folder: string;
 beforeAll(() => {
-  folder = mkdtempSync(path.join(tmpdir(), 'builtins-'));
+  folder = tempFolder();
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 /** The output of a bundle of this source. */
 async function printed(source: string): Promise<string> {

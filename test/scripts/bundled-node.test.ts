@@ -1,7 +1,7 @@
 // No Debian package gets a Node.js that the gateway does not support.
 import { expect, it } from 'vitest';
 import { checkNode } from '../../scripts/release/bundled-node.ts';
-import { folder } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 const ARM = 40;
 
@@ -10,7 +10,7 @@ function distribution(version: string, machine: number): string {
   program.writeUInt16LE(machine, 18);
   const [major, minor, patch] = version.split('.');
   const header = `#define NODE_MAJOR_VERSION ${major}\n#define NODE_MINOR_VERSION ${minor}\n#define NODE_PATCH_VERSION ${patch}\n`;
-  return folder({ 'bin/node': program, 'include/node/node_version.h': header });
+  return tempFolder({ 'bin/node': program, 'include/node/node_version.h': header });
 }
 
 it.each(['20.19.0', '22.1.3'])('takes Node.js %s', (version) => {

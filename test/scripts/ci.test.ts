@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { chmodSync, cpSync } from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
-import { folder } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
 const REPORT = {
@@ -17,7 +17,7 @@ const REPORT = {
 
 /** `failing` is the target of make that fails. */
 function run(failing: string): { status: number | null; lines: string[] } {
-  const cwd = folder({
+  const cwd = tempFolder({
     make: `#!/bin/sh\necho make "$@"\ncase $1 in test*) cp report test-report.json; esac\n[ "$1" != "${failing}" ]\n`,
     npx: '#!/bin/sh\n',
     report: JSON.stringify(REPORT),

@@ -1,16 +1,15 @@
 // The last line of a CI run, from the report of the test run.
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { tempFolder } from '../harness/folders.ts';
 
 const SCRIPT = path.join(import.meta.dirname, '../../scripts/test/counts.mjs');
 let folder: string;
 beforeAll(() => {
-  folder = mkdtempSync(path.join(os.tmpdir(), 'counts-'));
+  folder = tempFolder();
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 function run(report: unknown) {
   const file = path.join(folder, 'report.json');

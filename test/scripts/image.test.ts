@@ -1,21 +1,20 @@
 // The image: its entry point opens the gateway only with a password, its build follows best practice, and the compose
 // files refer to existing files. `make tryimage` builds and runs it.
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { loadConfig } from '../../src/config/load.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 const root = path.join(import.meta.dirname, '../..');
 const docker = path.join(root, 'etc/docker');
 let folder: string;
 beforeAll(() => {
-  folder = mkdtempSync(path.join(os.tmpdir(), 'image-'));
+  folder = tempFolder();
   writeFileSync(path.join(folder, 'tidegate'), '#!/bin/sh\necho "$@"\nenv | grep ^TIDEGATE | sort\n', { mode: 0o755 });
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 /** The command that the entry point runs: its arguments and Tidegate's environment variables. */
 function enter(variables: Readonly<Record<string, string>>, words: readonly string[] = ['start', '-c', 'x.conf']) {

@@ -1,13 +1,13 @@
 // Licence notices and bill of materials: every bundled package has its licence text, and the output is reproducible.
-import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, it } from 'vitest';
 import { billOfMaterials, bundledPackages, noticesText } from '../../scripts/build/notices.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 /** A project folder with these packages installed: name to files. */
 function project(packages: Record<string, Record<string, string>>): string {
-  const root = mkdtempSync(path.join(tmpdir(), 'notices-'));
+  const root = tempFolder();
   for (const [name, files] of Object.entries(packages)) {
     const folder = path.join(root, 'node_modules', name);
     mkdirSync(folder, { recursive: true });

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { folder } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 const WANTS = 'etc/systemd/system/multi-user.target.wants';
 const STAND_INS = {
@@ -16,7 +16,7 @@ const STAND_INS = {
 const TOOLS = ['bash', 'chmod', 'comm', 'dirname', 'find', 'ln', 'rm', 'sort'];
 
 test('it names the packages, starts no service, and disables only those that it has brought', () => {
-  const root = folder({});
+  const root = tempFolder({});
   for (const name of ['bin', 'usr/sbin', 'etc/rc2.d', WANTS]) mkdirSync(`${root}/${name}`, { recursive: true });
   for (const link of [`${WANTS}/ssh.service`, 'etc/rc2.d/S01ssh']) symlinkSync('unit', `${root}/${link}`);
   const tools = TOOLS.map((name) => [name, `exec "$(command -pv ${name})" "$@"`]);

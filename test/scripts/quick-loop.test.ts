@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
 import { usesBuild } from '../fresh-build.ts';
-import { folder } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { testFiles } from '../suites.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
@@ -38,7 +38,7 @@ test('the two runs of CI take each of its suites once', () => {
 });
 
 test('a file that no list names runs in CI, and a name without a file is refused', () => {
-  const root = folder({});
+  const root = tempFolder({});
   mkdirSync(`${root}/test`);
   for (const [name, call] of Object.entries({ a: 'each', b: 'skipIf', c: 'each', d: 'each' }))
     writeFileSync(`${root}/test/${name}.test.ts`, `test.${call}(missing)`);
@@ -50,7 +50,7 @@ test('a file that no list names runs in CI, and a name without a file is refused
 test('the coverage report begins with the file that has the most lines left', () => {
   const lines = (covered: number, total: number) => ({ lines: { covered, total, pct: (100 * covered) / total } });
   const summary = { total: lines(60, 115), 'a.ts': lines(0, 5), 'b.ts': lines(50, 100), 'c.ts': lines(10, 10) };
-  const cwd = folder({ 'summary.json': JSON.stringify(summary) });
+  const cwd = tempFolder({ 'summary.json': JSON.stringify(summary) });
   const script = path.join(ROOT, 'scripts/test/least-tested.mjs');
   const report = execFileSync(process.execPath, [script, 'summary.json'], { cwd, encoding: 'utf8' });
   expect(report.match(/\d+ +\d+ % +\S+/g)?.map((row) => row.split(/ +/).join(' '))).toEqual([

@@ -4,7 +4,7 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync }
 import path from 'node:path';
 import { expect, test } from 'vitest';
 import { copyShipped, LIST, listText, shippedFiles } from '../../scripts/build/shipped.ts';
-import { folder } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
 const STRAYS = [
@@ -14,7 +14,7 @@ const STRAYS = [
 
 /** A tree without git, with stray files in each shipped folder, and the files that should ship from those. */
 function usedTree(): { root: string; wanted: string[] } {
-  const root = folder({});
+  const root = tempFolder({});
   const put = (name: string, text: string): void => {
     mkdirSync(path.dirname(path.join(root, name)), { recursive: true });
     writeFileSync(path.join(root, name), text);
@@ -42,7 +42,7 @@ test('npm packs the listed files and no others', () => {
 
 test('the other releases copy the listed files and no others', () => {
   const { root, wanted } = usedTree();
-  const to = folder({});
+  const to = tempFolder({});
   copyShipped(path.join(root, 'etc'), path.join(to, 'etc'));
   const copied = readdirSync(to, { recursive: true, encoding: 'utf8' });
   const files = copied.filter((name) => statSync(path.join(to, name)).isFile());

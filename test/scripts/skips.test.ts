@@ -1,16 +1,15 @@
 // Skipped tests are listed with their reason; in CI, a skip without a valid reason fails the run.
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { mkdtempSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { beforeAll, expect, it } from 'vitest';
+import { tempFolder } from '../harness/folders.ts';
 
 const SCRIPT = path.join(import.meta.dirname, '../../scripts/test/skips.mjs');
 let folder: string;
 beforeAll(() => {
-  folder = mkdtempSync(path.join(os.tmpdir(), 'skips-'));
+  folder = tempFolder();
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 /** The output and exit code for one skipped test in groups with these titles. */
 function run(

@@ -2,11 +2,11 @@
 // every system call of a working gateway.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import mqtt from 'mqtt';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { tempFolder } from '../harness/folders.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
 const unit = readFileSync(path.join(ROOT, 'etc/systemd/tidegate.service'), 'utf8');
@@ -16,9 +16,8 @@ const hasStrace = existsSync('/usr/bin/strace');
 const MOST_EXPOSURE = 2;
 let folder: string;
 beforeAll(() => {
-  folder = mkdtempSync(path.join(os.tmpdir(), 'unit-'));
+  folder = tempFolder();
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 /** The system calls in a systemd set, including nested sets. */
 function callsOf(set: string): string[] {

@@ -1,9 +1,9 @@
 // The advice of docs/guides/updaters.md. RAUC, the gateway and reboot are stand-ins that print how they were called.
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
+import { tempFolder } from '../harness/folders.ts';
 
 const ROOT = path.resolve(import.meta.dirname, '../..');
 const PROGRAMS = {
@@ -13,8 +13,7 @@ const PROGRAMS = {
 };
 
 test('the script for RAUC marks every boot, and judges only the first boot of a release', () => {
-  const folder = mkdtempSync(path.join(tmpdir(), 'slots-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const folder = tempFolder();
   for (const [name, text] of Object.entries(PROGRAMS))
     writeFileSync(`${folder}/${name}`, `#!/bin/sh\n${text}\n`, { mode: 0o755 });
   const run = (words: string[], more: Record<string, string>, program = `${ROOT}/etc/rauc/tidegate-slot`): string => {

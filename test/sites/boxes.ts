@@ -5,12 +5,12 @@ import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
-import os from 'node:os';
 import path from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect, type IClientOptions, type MqttClient } from 'mqtt';
 import { runCli } from '../../src/cli/cli.ts';
 import { decodeBatch, isBatch } from '../../src/mqtt/codec/batch.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { fakeIo } from '../harness/io.ts';
 import { freePort } from '../harness/port.ts';
@@ -80,7 +80,7 @@ export class Peer {
 }
 
 export class Hub {
-  readonly folder = mkdtempSync(path.join(os.tmpdir(), 'boxes-'));
+  readonly folder = tempFolder();
   readonly boxes: Box[] = [];
   /** When the newest message that has arrived from each device was sent, by its text. */
   readonly arrived = new Map<string, number>();

@@ -1,8 +1,6 @@
 // The first frame above the default limit of stock peers is announced by its header (src/sp/pipe.ts).
 import { spawn, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { BlockPool } from '../../src/base/bytes/writer.ts';
 import { Turn } from '../../src/base/flow/turn.ts';
 import { spTransports } from '../../src/gateway/transports.ts';
@@ -10,12 +8,12 @@ import { nativeDriver } from '../../src/sp/native.ts';
 import type { Protocol } from '../../src/sp/sp.ts';
 import { MemoryNetwork } from '../../src/transport/memory.ts';
 import { FakeClock } from '../harness/clock.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/sp-sockets.ts';
 
 const hasNanocat = spawnSync('nanocat', ['--help']).error === undefined;
-const folder = mkdtempSync(`${tmpdir()}/large-`);
+const folder = tempFolder();
 const LARGE = 'x'.repeat(1_500_000);
-afterAll(() => rmSync(folder, { recursive: true }));
 
 /** A listener whose clock stands still. */
 async function listener(protocol: Protocol, url = 'tcp://127.0.0.1:0') {

@@ -1,15 +1,12 @@
 // sendMany() on native sockets is equivalent to repeated send(), for every protocol, transport and policy.
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterAll, afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/sp-sockets.ts';
 
 let sockets: SpSocket[] = [];
-const folder = mkdtempSync(join(tmpdir(), 'many-'));
+const folder = tempFolder();
 let names = 0;
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
 afterEach(async () => {
   await Promise.all(sockets.map((socket) => socket.stop(100)));
   sockets = [];

@@ -1,11 +1,10 @@
 // The native SP driver: the common contract, and its own guarantees: bytes on the wire, bounds, policies.
-import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
 import { type SpContract, spContract } from '../contract/sp.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { frameHex, HELLO, RawSp } from '../harness/raw-sp.ts';
 import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/sp-sockets.ts';
 
@@ -59,12 +58,11 @@ describe('native socket on the wire', () => {
   beforeEach(() => {
     sockets = [];
     peers = [];
-    folder = mkdtempSync(join(tmpdir(), 'spn'));
+    folder = tempFolder();
   });
   afterEach(async () => {
     for (const peer of peers) peer.destroy();
     await Promise.all(sockets.map((socket) => socket.stop(200)));
-    rmSync(folder, { recursive: true, force: true });
   });
 
   test.each(['drop_oldest', 'drop_newest'] as const)(

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { test } from 'vitest';
 import { PROTOCOLS } from '../../src/sp/protocol.ts';
 import { encodeGreeting } from '../../src/sp/wire.ts';
-import { folder } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/sp-sockets.ts';
 import { needs } from '../harness/system.ts';
 
@@ -21,7 +21,7 @@ const CASES = (['pair0', 'push0'] as const).flatMap((protocol) =>
 
 test.concurrent.for(CASES)('the peer of $protocol over $scheme $name', async (one, context) => {
   await needs('Linux and koffi', context);
-  const path = `${folder({})}/s`;
+  const path = `${tempFolder({})}/s`;
   const server = createServer({ pauseOnConnect: true, allowHalfOpen: true });
   await once(server.listen(one.scheme === 'ipc' ? { path } : { host: '127.0.0.1', port: 0 }), 'listening');
   const socket = testDriver().open(one.protocol, SP_DEFAULTS);

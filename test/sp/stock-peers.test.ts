@@ -1,14 +1,13 @@
 // The native driver against libnng sockets that are stuck, paused, refusing or at their limits, and nng's URL forms.
-import { mkdtempSync, rmSync } from 'node:fs';
-import { networkInterfaces, tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { networkInterfaces } from 'node:os';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
 import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { NngPeers } from '../harness/nng-peer.ts';
 import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/sp-sockets.ts';
 
 const peers = new NngPeers();
-const folder = mkdtempSync(join(tmpdir(), 'sp-stock-'));
+const folder = tempFolder();
 const hasIpv6 = Object.values(networkInterfaces()).some((list) => list?.some(({ address }) => address === '::1'));
 let sockets: SpSocket[] = [];
 let files = 0;
@@ -35,7 +34,6 @@ afterEach(async () => {
 });
 afterAll(async () => {
   await peers.remove();
-  rmSync(folder, { recursive: true });
 });
 
 describe.skipIf(peers.missing !== null)(`against libnng${peers.missing === null ? '' : ` (${peers.missing})`}`, () => {

@@ -1,12 +1,12 @@
 // A full or failing disk: refusals, pending changes and recovery.
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { Hold } from '../../src/mqtt/message.ts';
 import { SQLITE_FULL, SQLITE_IOERR } from '../../src/store/sqlite/driver.ts';
 import type { Journal } from '../../src/store/store.ts';
+import { tempFolder } from '../harness/folders.ts';
 import {
   crashCopy,
   faultyWriter,
@@ -227,7 +227,7 @@ describe('max_size', () => {
 });
 
 const root = process.geteuid?.() === 0;
-const folder = mkdtempSync(join(tmpdir(), 'tidegate-full-'));
+const folder = tempFolder();
 const mounted = root && spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=6m', 'tmpfs', folder]).status === 0;
 afterAll(() => {
   if (mounted) spawnSync('umount', ['-l', folder]);

@@ -2,13 +2,13 @@
 // TLS, or nowhere. The few differences are listed as such.
 import { execFile, execFileSync } from 'node:child_process';
 import { createHash, createHmac, createPrivateKey, pbkdf2Sync } from 'node:crypto';
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { systemClock } from '../../src/base/clock.ts';
 import { PostgresConnection } from '../../src/store/postgres/connection.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { freePort } from '../harness/port.ts';
 import { noPostgres, program, TestPostgres } from '../harness/postgres.ts';
 
@@ -149,7 +149,7 @@ describe.skipIf(noPostgres() !== null || !hasOpenssl())('connecting as libpq doe
   let server: TestPostgres;
   let authorities: Authority[];
   let values: Record<string, string | number>;
-  const folder = mkdtempSync(path.join(os.tmpdir(), 'libpq-'));
+  const folder = tempFolder();
 
   beforeAll(async () => {
     server = await TestPostgres.start();
@@ -185,7 +185,6 @@ describe.skipIf(noPostgres() !== null || !hasOpenssl())('connecting as libpq doe
   afterAll(async () => {
     await server?.stop();
     for (const authority of authorities ?? []) authority.remove();
-    rmSync(folder, { recursive: true });
   });
 
   async function outcomes([template, , given = {}]: Row): Promise<{ psql: string; ours: string; error: string }> {

@@ -1,18 +1,16 @@
 // File systems that are not what SQLite expects: without a size, and without room for temporary files.
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { openDatabase } from '../../src/store/sqlite/driver.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { message, queued, session, settled, testJournal } from '../harness/journal.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'tidegate-unlimited-'));
+const folder = tempFolder();
 const mounted =
   process.geteuid?.() === 0 && spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=0', 'tmpfs', folder]).status === 0;
 afterAll(() => {
   if (mounted) spawnSync('umount', ['-l', folder]);
-  rmSync(folder, { recursive: true, force: true });
 });
 
 test.skipIf(!mounted)(

@@ -1,6 +1,5 @@
 // What operators see of wear, and the room that a drained store gives back.
-import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Fields, Log } from '../../src/base/log/log.ts';
@@ -8,6 +7,7 @@ import { flashUnder } from '../../src/cli/doctor/flash.ts';
 import type { Origin } from '../../src/mqtt/message.ts';
 import { Wear } from '../../src/store/journal/wear.ts';
 import { FakeClock } from '../harness/clock.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { message, queued, session, settled, storePath, testJournal } from '../harness/journal.ts';
 
 describe('the rate', () => {
@@ -73,8 +73,7 @@ describe('the rate', () => {
 
 describe('the device under a folder', () => {
   function machine(mounts: string[], type: string): string {
-    const root = mkdtempSync(join(tmpdir(), 'flash-'));
-    onTestFinished(() => rmSync(root, { recursive: true }));
+    const root = tempFolder();
     const put = (file: string, text: string): void => {
       mkdirSync(dirname(join(root, file)), { recursive: true });
       writeFileSync(join(root, file), text);

@@ -1,9 +1,7 @@
 // Runs the transport contract over every carrier.
 
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, onTestFinished } from 'vitest';
 import { DuplexConnection } from '../../src/transport/duplex.ts';
@@ -16,11 +14,11 @@ import { describeTransport } from '../contract/transport.ts';
 import { testWriteOutcomes } from '../contract/write-outcomes.ts';
 import { carrierOf } from '../harness/carrier.ts';
 import { Authority, clientTls, hasOpenssl, serverTls } from '../harness/certificates.ts';
+import { tempFolder } from '../harness/folders.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'tidegate-'));
+const folder = tempFolder();
 const authority = hasOpenssl() ? new Authority() : null;
 afterAll(() => {
-  rmSync(folder, { recursive: true, force: true });
   authority?.remove();
 });
 

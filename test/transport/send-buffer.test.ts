@@ -1,8 +1,7 @@
 // What waits in the kernel for a peer: the rule with a simulated kernel, then the options on real sockets.
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls, TLSSocket } from 'node:tls';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -12,6 +11,7 @@ import { descriptorOf } from '../../src/transport/socket.ts';
 import { peerOf, StreamConnection } from '../../src/transport/stream.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { FakeClock } from '../harness/clock.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { onLoopback } from '../harness/loopback.ts';
 
 const [KB, MB] = [1 << 10, 1 << 20];
@@ -119,14 +119,13 @@ describe('the limit', () => {
 });
 
 async function unixPair(): Promise<[Socket, Socket]> {
-  const folder = mkdtempSync(join(tmpdir(), 'send-buffer-'));
+  const folder = tempFolder();
   const server = createServer({ pauseOnConnect: true }).listen(join(folder, 'socket'));
   const socket = connect(join(folder, 'socket')).on('error', () => {});
   const [[peer]] = await Promise.all([once(server, 'connection'), once(socket, 'connect')]);
   onTestFinished(() => {
     for (const one of [socket, peer]) one.destroy();
     server.close();
-    rmSync(folder, { recursive: true });
   });
   return [socket, peer];
 }

@@ -5,7 +5,7 @@ import { connect, createServer, Socket } from 'node:net';
 import { dirname } from 'node:path';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { closeAfterGreeting, SocketFile } from '../../src/transport/socket-file.ts';
-import { folder } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { otherGroup } from '../harness/groups.ts';
 
 vi.mock('node:fs', async (original) => {
@@ -18,7 +18,7 @@ let path: string;
 beforeEach(() => {
   vi.restoreAllMocks();
   vi.resetAllMocks();
-  path = `${folder({})}/b`;
+  path = `${tempFolder({})}/b`;
 });
 
 function failOnce(call: (...args: never[]) => unknown, code: string): void {

@@ -6,12 +6,12 @@ import { systemClock } from '../../src/base/clock.ts';
 import { peerOf, StreamConnection } from '../../src/transport/stream.ts';
 import type { TransportKind } from '../../src/transport/transport.ts';
 import { FakeClock } from '../harness/clock.ts';
-import { folder } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
 
 /** The peer reads nothing until it is resumed. */
 export async function socketPair(kind: TransportKind = 'tcp') {
   const server = createServer({ allowHalfOpen: true, pauseOnConnect: true });
-  const at = kind === 'unix' ? { path: `${folder({})}/s` } : { host: '127.0.0.1', port: 0 };
+  const at = kind === 'unix' ? { path: `${tempFolder({})}/s` } : { host: '127.0.0.1', port: 0 };
   await once(server.listen(at), 'listening');
   const socket = connect({ ...at, port: (server.address() as AddressInfo).port, allowHalfOpen: true });
   const [[peer]]: Socket[][] = await Promise.all([once(server, 'connection'), once(socket, 'connect')]);

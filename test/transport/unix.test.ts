@@ -6,7 +6,6 @@ import {
   chmodSync,
   existsSync,
   lstatSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
   renameSync,
@@ -15,7 +14,6 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { connect, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { offerTogether } from '../../src/base/bytes/writer.ts';
@@ -24,18 +22,18 @@ import type { Listener } from '../../src/transport/transport.ts';
 import { listenUnix, type UnixListenerOptions } from '../../src/transport/unix.ts';
 import { Catch } from '../contract/transport.ts';
 import { Door } from '../harness/carrier.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { otherGroup } from '../harness/groups.ts';
 
 let folder: string;
 let path: string;
 const toStop: Listener[] = [];
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'tidegate-unix-'));
+  folder = tempFolder();
   path = join(folder, 'x.sock');
 });
 afterEach(async () => {
   for (const listener of toStop.splice(0)) await listener.stop();
-  rmSync(folder, { recursive: true, force: true });
 });
 
 function listener(door: Door, more: Partial<UnixListenerOptions> = {}): Listener {

@@ -1,8 +1,8 @@
 // The gateway of an earlier commit, bundled from the repository's history with today's packages.
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
-import os from 'node:os';
+import { rmSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
+import { tempFolder } from '../harness/folders.ts';
 import { type Program, sharedProgram } from '../harness/kill-gateway.ts';
 
 const ROOT = path.resolve(import.meta.dirname, '../..');
@@ -16,7 +16,7 @@ export async function checkOut<P extends Program = Program>(
   commit: string,
   bundle: (tree: string) => Promise<P> = (tree) => sharedProgram(commit, tree) as Promise<P>,
 ): Promise<P & { readonly tree: string }> {
-  const tree = mkdtempSync(path.join(os.tmpdir(), 'release-'));
+  const tree = tempFolder();
   const files = ['src', 'docs', 'package.json'];
   const input = execFileSync('git', ['archive', commit, ...files], { cwd: ROOT, maxBuffer: 1 << 28 });
   execFileSync('tar', ['x', '-C', tree], { input });

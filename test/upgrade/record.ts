@@ -3,16 +3,16 @@
 // folder, and leave it unchanged, after this tree has migrated it.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
-import os from 'node:os';
+import { rmSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
 import { FORMAT_VERSION } from '../../src/store/sqlite/schema.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';
 import { dataOf, play, saveData, sceneConf } from './scene.ts';
 
 const ROOT = path.resolve(import.meta.dirname, '../..');
 const commit = process.argv[2] ?? 'HEAD';
-const tree = mkdtempSync(path.join(os.tmpdir(), 'version-'));
+const tree = tempFolder();
 const input = execFileSync('git', ['archive', commit, 'src', 'package.json'], { cwd: ROOT, maxBuffer: 1 << 28 });
 execFileSync('tar', ['x', '-C', tree], { input });
 symlinkSync(path.join(ROOT, 'node_modules'), path.join(tree, 'node_modules'));

@@ -5,14 +5,14 @@ import { ClockSteps } from '../../../src/addons/archive/clock-steps.ts';
 import { Bounds, openArchive } from '../../../src/addons/archive/file.ts';
 import { Past } from '../../../src/addons/archive/past.ts';
 import { Recordings } from '../../../src/addons/archive/recordings.ts';
-import { folder } from '../../harness/config-files.ts';
+import { tempFolder } from '../../harness/folders.ts';
 
 const DAY_MS = 86_400_000;
 const KEEP_MS = 7 * DAY_MS;
 const TODAY_MS = Date.UTC(2026, 0, 1);
 
 function archive(wallMs: number) {
-  const { db } = openArchive(path.join(folder(), 'archive.db'), false);
+  const { db } = openArchive(path.join(tempFolder(), 'archive.db'), false);
   onTestFinished(() => db.close());
   const clock = { wallMs, uptimeMs: 0 };
   const recordings = new Recordings(db);

@@ -1,17 +1,17 @@
 // A flipped high bit in any text of the archive file costs that text, not the process and not the query.
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { openArchive } from '../../../src/addons/archive/file.ts';
 import { Past } from '../../../src/addons/archive/past.ts';
 import { Recordings } from '../../../src/addons/archive/recordings.ts';
+import { tempFolder } from '../../harness/folders.ts';
 
 const RANGE = { from: 0, to: 1_000_000, limit: 10 };
 
 /** Opens a copy of a small archive in which the first byte of each `text` has its high bit set. */
 function damaged(text: string) {
-  const folder = mkdtempSync(join(tmpdir(), 'archive-'));
+  const folder = tempFolder();
   const { db } = openArchive(join(folder, 'whole.db'), true);
   new Recordings(db).write({
     times: Float64Array.of(1, 2),
@@ -32,7 +32,6 @@ function damaged(text: string) {
   const opened = openArchive(join(folder, 'damaged.db'), true);
   onTestFinished(() => {
     opened.db.close();
-    rmSync(folder, { recursive: true });
   });
   return opened;
 }

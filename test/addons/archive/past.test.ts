@@ -1,7 +1,5 @@
 // Metric history and events: the resolution of results, an unresponsive file, bounds, and continuity across a restart.
 // Uses the real file, without its thread.
-import { mkdtempSync, rmSync } from 'node:fs';
-import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { Bounds, openArchive } from '../../../src/addons/archive/file.ts';
@@ -12,6 +10,7 @@ import { FigureSampler } from '../../../src/addons/archive/sampler.ts';
 import type { BrokerEvent } from '../../../src/broker/broker.ts';
 import type { Database } from '../../../src/store/sqlite/driver.ts';
 import { FakeClock } from '../../harness/clock.ts';
+import { tempFolder } from '../../harness/folders.ts';
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 60 * MINUTE_MS;
@@ -46,7 +45,7 @@ const archive: Archive = {
 };
 
 beforeEach(() => {
-  folder = mkdtempSync(path.join(os.tmpdir(), 'past-'));
+  folder = tempFolder();
   ({ db } = openArchive(path.join(folder, 'archive.db'), false));
   past = new Past(db);
   broken = false;
@@ -54,7 +53,6 @@ beforeEach(() => {
 });
 afterEach(() => {
   db.close();
-  rmSync(folder, { recursive: true, force: true });
 });
 
 /** Advances one sampling interval at a time and lets pending work finish. */

@@ -1,6 +1,5 @@
 // The recording file: queries by filter and time compared with a plain list, downsampling, and size limits.
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { readdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import fc from 'fast-check';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -11,6 +10,7 @@ import type { RecordBatch } from '../../../src/addons/archive/protocol.ts';
 import { Recordings } from '../../../src/addons/archive/recordings.ts';
 import { matches } from '../../../src/mqtt/topic.ts';
 import { type Database, openDatabase } from '../../../src/store/sqlite/driver.ts';
+import { tempFolder } from '../../harness/folders.ts';
 
 interface Recorded {
   readonly time: number;
@@ -24,14 +24,13 @@ let db: Database;
 let recordings: Recordings;
 
 beforeEach(() => {
-  folder = mkdtempSync(path.join(os.tmpdir(), 'archive-'));
+  folder = tempFolder();
   file = path.join(folder, 'a', 'archive.db');
   db = openArchive(file, false).db;
   recordings = new Recordings(db);
 });
 afterEach(() => {
   db.close();
-  rmSync(folder, { recursive: true, force: true });
 });
 
 function batchOf(rows: readonly Recorded[]): RecordBatch {

@@ -1,6 +1,5 @@
 // The archive's thread while another program uses its file: the size of the log, and the stop.
-import { appendFileSync, existsSync, mkdtempSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { diskRoom, openArchive, reserveLog } from '../../../src/addons/archive/file.ts';
@@ -9,6 +8,7 @@ import { ArchiveThread } from '../../../src/addons/archive/thread.ts';
 import { nullLog } from '../../../src/base/log/log.ts';
 import { openDatabase } from '../../../src/store/sqlite/driver.ts';
 import { FakeClock } from '../../harness/clock.ts';
+import { tempFolder } from '../../harness/folders.ts';
 
 const MAX_BYTES = 4 << 20;
 
@@ -26,7 +26,7 @@ function messages(count: number, bytes: number): Written {
 }
 
 async function archive() {
-  const folder = mkdtempSync(join(tmpdir(), 'archive-'));
+  const folder = tempFolder();
   const path = join(folder, 'archive.db');
   const clock = new FakeClock();
   const thread = new ArchiveThread({ path, small: true, keepMs: 0, maxBytes: MAX_BYTES }, clock, nullLog);
@@ -36,7 +36,6 @@ async function archive() {
   onTestFinished(async () => {
     other.close();
     await thread.stop(0);
-    rmSync(folder, { recursive: true });
   });
   return { thread, other, path, clock, logBytes: () => statSync(`${path}-wal`).size };
 }
@@ -90,7 +89,7 @@ it('a stop ends at its deadline while the thread waits inside SQLite', async () 
 });
 
 it('without recording, history waits in a file until a query, and outlives a crash and a torn line', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'archive-'));
+  const folder = tempFolder();
   const path = join(folder, 'archive.db');
   const clock = new FakeClock();
   const [crashed, thread] = [0, 1].map(
@@ -98,7 +97,6 @@ it('without recording, history waits in a file until a query, and outlives a cra
   );
   onTestFinished(async () => {
     await thread.stop(0);
-    rmSync(folder, { recursive: true });
   });
   const event = (text: string): Written => ({
     what: 'events',

@@ -1,14 +1,14 @@
 // Access to the HTTP API: Basic, open on loopback, sessions with their cookie, bearer tokens, roles, cross-origin
 // pages.
 import { generateKeyPairSync } from 'node:crypto';
-import { mkdtemp, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { SignJWT } from 'jose';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { HttpSettings } from '../../../src/admin/admin.ts';
 import { systemClock } from '../../../src/base/clock.ts';
 import { FakeClock } from '../../harness/clock.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { ask, basic, type Reply } from '../request.ts';
 import { ADMIN, ConsoleStage, OPERATOR, VIEWER } from '../stand-ins.ts';
 
@@ -259,7 +259,7 @@ describe('bearer tokens', () => {
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
 
   async function jwtStage(): Promise<ConsoleStage> {
-    const file = path.join(await mkdtemp(path.join(tmpdir(), 'jwt-')), 'key.pem');
+    const file = path.join(tempFolder(), 'key.pem');
     await writeFile(file, publicKey.export({ type: 'spki', format: 'pem' }));
     return stage({ authType: 'jwt', users: [], jwt: { publicKeyFile: file, issuer: null, audience: null } });
   }

@@ -1,18 +1,17 @@
 // Persistence of console sessions across a restart.
-import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { readFileSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { BY_TOKEN, LoginSessions } from '../../../src/admin/access/login.ts';
 import { LoginFile } from '../../../src/admin/access/stored-logins.ts';
 import { nullLog } from '../../../src/base/log/log.ts';
 import { FakeClock } from '../../harness/clock.ts';
+import { tempFolder } from '../../harness/folders.ts';
 
 let folder: string;
 beforeEach(() => {
-  folder = mkdtempSync(path.join(os.tmpdir(), 'logins-'));
+  folder = tempFolder();
 });
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
 const MINUTE = 60_000;
 

@@ -1,30 +1,20 @@
 // The control socket: access, discovery by `tidegate ctl`, and stale sockets after a kill.
-import {
-  chmodSync,
-  chownSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  rmSync,
-  statSync,
-  utimesSync,
-} from 'node:fs';
+import { chmodSync, chownSync, existsSync, mkdirSync, readdirSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
-import os from 'node:os';
 import path from 'node:path';
 import { Command } from 'commander';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ControlSocket } from '../../../src/admin/http/control-socket.ts';
 import { registerCtl } from '../../../src/cli/ctl/ctl.ts';
 import { localGateways } from '../../../src/cli/ctl/local.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { fakeIo } from '../../harness/io.ts';
 import { ConsoleStage } from '../stand-ins.ts';
 
 let folder: string;
 let stage: ConsoleStage | null = null;
 beforeEach(() => {
-  folder = path.join(mkdtempSync(path.join(os.tmpdir(), 'control-')), 'run');
+  folder = path.join(tempFolder(), 'run');
 });
 afterEach(async () => {
   await stage?.stop();

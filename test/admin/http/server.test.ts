@@ -1,15 +1,15 @@
 // The server at the wire level: limits, malformed requests, paths, headers, start and stop, TLS.
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { connect, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { PageFile } from '../../../src/admin/admin.ts';
 import { Ledger } from '../../../src/base/flow/ledger.ts';
 import { Hold } from '../../../src/mqtt/message.ts';
 import { FakeClock } from '../../harness/clock.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { ask, basic, raw } from '../request.ts';
 import { ADMIN, ConsoleStage } from '../stand-ins.ts';
 
@@ -346,7 +346,7 @@ describe('TLS', () => {
     readonly certfile: string;
   }
   function makeCertificate(): Files {
-    const dir = mkdtempSync(path.join(tmpdir(), 'web-'));
+    const dir = tempFolder();
     const [keyfile, certfile] = [path.join(dir, 'key.pem'), path.join(dir, 'cert.pem')];
     const words =
       `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=localhost -addext`.split(' ');

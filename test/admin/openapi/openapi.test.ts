@@ -2,8 +2,7 @@
 // generated client compiles and works.
 
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { Ajv2020, type ValidateFunction } from 'ajv/dist/2020.js';
@@ -12,6 +11,7 @@ import mqtt, { type MqttClient } from 'mqtt';
 import { generateApi } from 'swagger-typescript-api';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { FORMER_NAMES } from '../../../src/base/text/snake-keys.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 import { PLANT } from '../../harness/sparkplug.ts';
 
@@ -26,7 +26,7 @@ interface Description {
 }
 
 const ROOT = path.join(import.meta.dirname, '../../..');
-const folder = mkdtempSync(path.join(os.tmpdir(), 'openapi-'));
+const folder = tempFolder();
 let gateway: TestGateway;
 let client: MqttClient;
 let base: string;
@@ -62,7 +62,6 @@ proxy.front { bind = "127.0.0.1:0", default = "pool" }
 afterAll(async () => {
   await client.endAsync(true);
   await gateway.stop();
-  rmSync(folder, { recursive: true, force: true });
 });
 
 async function ask(method: string, target: string, body?: unknown) {

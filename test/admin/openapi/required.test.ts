@@ -1,6 +1,6 @@
 // The smallest requests that the OpenAPI document allows lack nothing that the gateway insists on.
 import { expect, onTestFinished, test } from 'vitest';
-import { folder } from '../../harness/config-files.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { testGateway } from '../../harness/gateway.ts';
 
 interface Schema {
@@ -74,7 +74,7 @@ function smallest(schema: Schema, api: Description, name = ''): unknown[] {
 }
 
 test('a body with only the required members is not refused for a missing one', async () => {
-  const data = folder();
+  const data = tempFolder();
   const { messages, stop } = await testGateway(`listeners.tcp.bind = "127.0.0.1:0"
     persistence.path = "${data}/store.db"
     auth.dynamic_security { enable = true, file = "${data}/accounts.json" }

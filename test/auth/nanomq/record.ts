@@ -2,12 +2,12 @@
 // A slow answer looks like a refusal, so each run only adds to what earlier runs have seen allowed.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { MqttClient } from 'mqtt';
+import { tempFolder } from '../../harness/folders.ts';
 import { freePort } from '../../harness/port.ts';
 import {
   drawAuth,
@@ -67,7 +67,7 @@ async function ask(port: number, visitor: Visitor): Promise<Verdicts> {
   return { connects: true, publishes, receives };
 }
 
-const [folder, service] = [mkdtempSync(path.join(tmpdir(), 'nanomq-')), await openService()];
+const [folder, service] = [tempFolder(), await openService()];
 const facts: Fact[] = [];
 for (const fact of existsSync(FACTS_FILE) ? JSON.parse(readFileSync(FACTS_FILE, 'utf8')) : []) facts[fact.seed] = fact;
 

@@ -8,7 +8,7 @@ import { Metrics } from '../../../src/base/metrics.ts';
 import { loadConfig } from '../../../src/config/load.ts';
 import { authOptions } from '../../../src/gateway/options.ts';
 import { isShared, matches, sharedFilter } from '../../../src/mqtt/topic.ts';
-import { folder } from '../../harness/config-files.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { FACTS_FILE, type Fact, FILTERS, openService, TOPICS, type Verdicts, type Visitor } from './scene.ts';
 
 const FACTS: Fact[] = JSON.parse(readFileSync(FACTS_FILE, 'utf8'));
@@ -17,7 +17,7 @@ afterAll(() => service.close().closeAllConnections());
 
 async function open(auth: string, file = 'nanomq.conf', nanomqDefaults = false) {
   const text = auth.replaceAll('<service>', `http://127.0.0.1:${(service.address() as AddressInfo).port}`);
-  const cwd = folder({ [file]: `listeners.tcp.bind = "127.0.0.1:0"\n${text}` });
+  const cwd = tempFolder({ [file]: `listeners.tcp.bind = "127.0.0.1:0"\n${text}` });
   const { config, warnings } = loadConfig({ file, cwd, nanomqDefaults });
   const control = await AccessControl.build(authOptions(config), {
     log: () => {},

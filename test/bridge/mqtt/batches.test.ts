@@ -1,20 +1,18 @@
 // A box that sends batches to a hub: two whole gateways.
 
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
-import path from 'node:path';
+import { readFileSync, writeFileSync } from 'node:fs';
 import mqtt, { type IPublishPacket, type MqttClient } from 'mqtt';
-import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { unpacked } from '../../../src/cli/mqtt/unpack.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 import { freePort } from '../../harness/port.ts';
 import { Random } from '../../harness/random.ts';
 
-const folder = mkdtempSync(path.join(os.tmpdir(), 'batches-'));
+const folder = tempFolder();
 const POLL = { timeout: 60_000 };
 const UNPACK = 'topics.unpack = ["batches/+"]';
 writeFileSync(`${folder}/acl`, 'topic read #\npattern write batches/#\npattern write site/#\n');
-afterAll(() => rmSync(folder, { recursive: true }));
 
 interface End extends TestGateway {
   readonly client: MqttClient;

@@ -1,9 +1,6 @@
 // The JSON form of a message and its time, through the bridges of a whole gateway.
-import { mkdtempSync, rmSync } from 'node:fs';
-import os from 'node:os';
-import path from 'node:path';
 import fc from 'fast-check';
-import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import {
   createGateway,
   type EmbeddedGateway,
@@ -16,10 +13,10 @@ import { PUBLISH } from '../../../src/mqtt/packet-type.ts';
 import { timeIn } from '../../../src/mqtt/time-property.ts';
 import * as arbitrary from '../../harness/arbitrary.ts';
 import { Conditions } from '../../harness/conditions.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { needs } from '../../harness/system.ts';
 
-const folder = mkdtempSync(path.join(os.tmpdir(), 'json-'));
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = tempFolder();
 
 const FULL = 'frame = payload, payload = json, metadata = true';
 const REP = 'bridges.nng.rep.r { enable = true, rep_url = "inproc://r", topics = ["#"], publish = true }';

@@ -9,14 +9,14 @@ import { createGateway } from '../../../src/gateway/gateway.ts';
 import { PROTOCOLS } from '../../../src/sp/protocol.ts';
 import { encodeGreeting } from '../../../src/sp/wire.ts';
 import { FakeClock } from '../../harness/clock.ts';
-import { folder } from '../../harness/config-files.ts';
+import { tempFolder } from '../../harness/folders.ts';
 
 test.each([
   ['spool = 1MB', 5000],
   // Its successor would drop messages meanwhile.
   ['overflow = drop_newest', 1000],
 ])('a pair with %s waits for %i ms', async (keys, waitMs) => {
-  const [path, clock] = [`${folder({})}/p`, new FakeClock()];
+  const [path, clock] = [`${tempFolder({})}/p`, new FakeClock()];
   let reconnect = '1s';
   const conf = () => `listeners.tcp.bind = "127.0.0.1:0", persistence.enable = false
     bridges.nng.pair.p { enable = true, pair_url = "ipc://${path}", mode = listen, reconnect_max = ${reconnect}

@@ -1,17 +1,16 @@
 // What an orderly stop and a reload do to jobs, in a whole gateway on the fake clock.
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connectAsync } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
 import { loadConfig } from '../../../src/config/load.ts';
 import { createGateway } from '../../../src/gateway/gateway.ts';
 import { FakeClock } from '../../harness/clock.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { SP_DEFAULTS, Watch } from '../../harness/sp-sockets.ts';
 
 /** Jobs on `slow` take `slowMs`, and their results are jobs on `quick`, which take 100 ms. */
 async function plant(isStored: boolean, slowMs: number) {
-  const folder = mkdtempSync(`${tmpdir()}/work-stop-`);
+  const folder = tempFolder();
   const state = { keys: '', slow: [] as string[], quick: [] as string[], heard: [] as string[] };
   const conf = () => `listeners.tcp.bind = "127.0.0.1:0", persistence { enable = ${isStored}, path = "${folder}/t.db" }
     bridges.nng.req.slow { enable = true, req_url = "inproc://slow", ${state.keys}
@@ -46,7 +45,6 @@ async function plant(isStored: boolean, slowMs: number) {
   onTestFinished(async () => {
     device.end(true);
     await during(Promise.all([gateway.stop(0), ...workers.map(({ socket }) => socket.stop(0))]));
-    rmSync(folder, { recursive: true });
   });
   device.publish('slow', 'job', { qos: 1 });
   await until(() => state.slow.length > 0);

@@ -1,23 +1,21 @@
 // A gateway with topics.unpack, and clients that send it batches.
 import { EventEmitter } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import os from 'node:os';
-import path from 'node:path';
 import mqtt, { type IPublishPacket, type MqttClient } from 'mqtt';
-import { afterAll, expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { unpacked } from '../../../src/cli/mqtt/unpack.ts';
 import type { BatchedMessage } from '../../../src/mqtt/codec/batch.ts';
 import { withLosses } from '../../../src/mqtt/codec/loss-report.ts';
 import { batched, batchOf, STREAM } from '../../harness/batches.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 
-const folder = mkdtempSync(path.join(os.tmpdir(), 'unpack-'));
+const folder = tempFolder();
 const ACL = `auth.acl_file = "${folder}/acl"`;
 const MEMORY = 'listeners.tcp.bind = "127.0.0.1:0"\npersistence.enable = false';
 writeFileSync(`${folder}/acl`, 'topic read #\npattern write batches/#\npattern write site/#\n');
-afterAll(() => rmSync(folder, { recursive: true }));
 
 async function connect(port: number, protocolVersion: 4 | 5 = 5): Promise<MqttClient> {
   const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${port}`, { protocolVersion, reconnectPeriod: 0 });

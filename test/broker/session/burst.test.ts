@@ -1,14 +1,11 @@
 // mqtt.js ignores the Receive Maximum, so a loop of publishes exceeds it.
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { connectAsync } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
+import { tempFolder } from '../../harness/folders.ts';
 import { testGateway } from '../../harness/gateway.ts';
 
 test('10,000 messages of QoS 1 in one loop of an MQTT 5 client are each stored once', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'burst-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const folder = tempFolder();
   const { gateway, port, stop } = await testGateway(`listeners.tcp.bind = "127.0.0.1:0", mqtt.max_mqueue_len = 0
     persistence.path = "${folder}/t.db", preset.session.s { clientid = s, topic = [{ remote_topic = t, qos = 1 }] }`);
   onTestFinished(stop);

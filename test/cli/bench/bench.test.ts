@@ -1,8 +1,7 @@
 // `tidegate bench`: runs its loads against an in-process broker and compares its figures with known values.
 
-import { mkdtempSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import net from 'node:net';
-import os from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { WorkloadOptions } from '../../../src/cli/bench/load.ts';
@@ -10,6 +9,7 @@ import { LatencyHistogram, Meter } from '../../../src/cli/bench/meter.ts';
 import { makePayload, stamp } from '../../../src/cli/bench/payload.ts';
 import { LoadRun } from '../../../src/cli/bench/run.ts';
 import { runCli } from '../../../src/cli/cli.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 import { fakeIo } from '../../harness/io.ts';
 import { boundOf, HEAD } from '../../harness/nng-gateway.ts';
@@ -193,7 +193,7 @@ describe('a load over a broker that fails', () => {
 
 describe('the bridges of a gateway under load', () => {
   it('pass everything from MQTT to NNG and from NNG to MQTT', async () => {
-    const sockets = mkdtempSync(path.join(os.tmpdir(), 'bench-'));
+    const sockets = tempFolder();
     const bridge = await testGateway(`listeners.tcp { bind = "127.0.0.1:0" }
 persistence { enable = false }
 bridges.nng {
@@ -226,7 +226,7 @@ bridges.nng {
 
 describe('pair0 bridges of payloads under load', () => {
   it('pass everything both ways', async () => {
-    const sockets = mkdtempSync(path.join(os.tmpdir(), 'bench-'));
+    const sockets = tempFolder();
     const bridge = await testGateway(`listeners.tcp { bind = "127.0.0.1:0" }
 persistence { enable = false }
 bridges.nng.pair {

@@ -1,6 +1,5 @@
 // `tidegate ctl` against a console server with stand-ins behind it.
-import { mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { Command } from 'commander';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
@@ -10,6 +9,7 @@ import type { Env } from '../../../src/cli/ctl/local.ts';
 import { durationText, mqttVersion, printable, sizeText, table, uptimeText } from '../../../src/cli/ctl/table.ts';
 import { ADMIN, ConsoleStage } from '../../admin/stand-ins.ts';
 import { FakeClock } from '../../harness/clock.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { type FakeIo, fakeIo } from '../../harness/io.ts';
 
 let stage: ConsoleStage;
@@ -47,7 +47,7 @@ async function ctl(...words: string[]): Promise<string> {
 }
 
 function temporary(name: string, text: string): string {
-  const file = path.join(mkdtempSync(path.join(tmpdir(), 'ctl-')), name);
+  const file = path.join(tempFolder(), name);
   writeFileSync(file, text);
   return file;
 }

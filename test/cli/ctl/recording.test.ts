@@ -1,18 +1,18 @@
 // `tidegate ctl recording` against a gateway that records: tables, a file, a replay.
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { Command } from 'commander';
 import mqtt, { type MqttClient } from 'mqtt';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { registerCtl } from '../../../src/cli/ctl/ctl.ts';
 import type { Publication } from '../../../src/mqtt/message.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 import { fakeIo } from '../../harness/io.ts';
 import { freePort } from '../../harness/port.ts';
 import { Random } from '../../harness/random.ts';
 
-const folder = mkdtempSync(path.join(os.tmpdir(), 'ctl-recording-'));
+const folder = tempFolder();
 let gateway: TestGateway;
 let client: MqttClient;
 
@@ -31,7 +31,6 @@ http_server { port = 0 }`);
 afterAll(async () => {
   await client?.endAsync(true);
   await gateway?.stop();
-  rmSync(folder, { recursive: true, force: true });
 });
 
 function ctl(...words: string[]): Promise<string> {

@@ -1,6 +1,5 @@
 // `ctl` on a gateway without http_server, and the command with which an updater waits for it.
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { readdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { Command } from 'commander';
 import { expect, onTestFinished, test } from 'vitest';
@@ -9,10 +8,11 @@ import { nullLog } from '../../../src/base/log/log.ts';
 import { registerCtl } from '../../../src/cli/ctl/ctl.ts';
 import { loadConfig } from '../../../src/config/load.ts';
 import { Gateway } from '../../../src/gateway/gateway.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { fakeIo } from '../../harness/io.ts';
 
 function given(more = '') {
-  const folder = mkdtempSync(path.join(os.tmpdir(), 'wait-'));
+  const folder = tempFolder();
   const [file, other, run] = ['a.conf', 'b.conf', 'run'].map((name) => path.join(folder, name));
   for (const one of [file, other])
     writeFileSync(one, `persistence.enable = false, listeners.tcp.bind = "127.0.0.1:0"\n${more}`);
@@ -20,7 +20,6 @@ function given(more = '') {
   const gateway = new Gateway(load(), { log: nullLog, clock: systemClock, load, relog: () => {}, controlFolder: run });
   onTestFinished(async () => {
     await gateway.stop(0);
-    rmSync(folder, { recursive: true });
   });
   const ctl = async (words: string, config: string | null = file): Promise<string> => {
     const [program, io] = [new Command('tidegate').exitOverride().enablePositionalOptions(), fakeIo()];

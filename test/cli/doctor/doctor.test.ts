@@ -1,23 +1,23 @@
 // `tidegate doctor`: the findings of each check, and the exit code. The system's own programs are stand-ins.
-import { chmodSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { doctor } from '../../../src/cli/doctor/doctor.ts';
 import type { Finding } from '../../../src/cli/doctor/finding.ts';
 import { checkClock, checkLimits, checkMemory, checkService } from '../../../src/cli/doctor/machine.ts';
 import { checkCertificates } from '../../../src/cli/doctor/peers.ts';
 import { loadConfig } from '../../../src/config/load.ts';
 import { Authority, hasOpenssl } from '../../harness/certificates.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { testGateway } from '../../harness/gateway.ts';
 import { fakeIo } from '../../harness/io.ts';
 
 let folder: string;
 beforeAll(() => {
-  folder = mkdtempSync(path.join(os.tmpdir(), 'doctor-'));
+  folder = tempFolder();
 });
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 async function examine(conf: string, more: { peers?: boolean } = { peers: false }) {
   const file = path.join(folder, 'd.conf');

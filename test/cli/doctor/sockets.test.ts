@@ -5,7 +5,7 @@ import { createServer, type Server } from 'node:net';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { checkPorts } from '../../../src/cli/doctor/ports.ts';
 import { loadConfig } from '../../../src/config/load.ts';
-import { folder } from '../../harness/config-files.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { testGateway } from '../../harness/gateway.ts';
 import { needs } from '../../harness/system.ts';
 
@@ -28,7 +28,7 @@ describe.each([
     checkPorts(loadConfig({ text: { text: confOf(path), dialect: 'hocon' } }).config, pids);
 
   test('a free path stays free, another file fails, and a missing folder is a warning', async () => {
-    const dir = folder({ file: 'text' });
+    const dir = tempFolder({ file: 'text' });
     for (const [name, state] of Object.entries({ free: 'ok', file: 'fail', 'missing/s': 'warn' }))
       expect(await examine(`${dir}/${name}`)).toMatchObject([{ state }]);
     expect(readdirSync(dir)).toEqual(['file']);
@@ -36,7 +36,7 @@ describe.each([
 
   test('the socket of the running gateway passes, and that of another program does not', async () => {
     await needs('/proc');
-    const dir = folder({});
+    const dir = tempFolder({});
     const running = await testGateway(confOf(`${dir}/own`));
     onTestFinished(() => running.stop());
     await listening(`${dir}/other`);
@@ -47,7 +47,7 @@ describe.each([
   });
 
   test('an old socket file that this user may not use fails', async () => {
-    const dir = folder({});
+    const dir = tempFolder({});
     const server = await listening(`${dir}/first`);
     linkSync(`${dir}/first`, `${dir}/old`);
     await once(server.close(), 'close');

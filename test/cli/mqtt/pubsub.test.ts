@@ -1,9 +1,8 @@
 // `tidegate pub` and `tidegate sub` against an in-process broker, partly compared with mosquitto's clients.
 
 import { EventEmitter } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
-import os from 'node:os';
 import path from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { setTimeout as wait } from 'node:timers/promises';
@@ -15,6 +14,7 @@ import { type SubFlags, sub } from '../../../src/cli/mqtt/sub.ts';
 import { encodeAck } from '../../../src/mqtt/codec/ack.ts';
 import { PacketCutter } from '../../../src/mqtt/codec/cutter.ts';
 import { CONNECT, PUBACK, PUBLISH } from '../../../src/mqtt/packet-type.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 import { fakeIo } from '../../harness/io.ts';
 import { onLoopback } from '../../harness/loopback.ts';
@@ -36,11 +36,10 @@ let topic: string;
 
 beforeAll(async () => {
   broker = await testGateway('listeners.tcp { bind = "127.0.0.1:0" }\npersistence { enable = false }\n');
-  folder = mkdtempSync(path.join(os.tmpdir(), 'pubsub-'));
+  folder = tempFolder();
 });
 afterAll(async () => {
   await broker.stop();
-  rmSync(folder, { recursive: true, force: true });
 });
 beforeEach(async () => {
   topic = `test${++unique}`;

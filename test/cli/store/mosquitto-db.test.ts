@@ -1,11 +1,11 @@
 // `tidegate store import FILE mosquitto.db`: imports the data stored by a real mosquitto.
-import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { runCli } from '../../../src/cli/cli.ts';
 import { readMosquittoDb } from '../../../src/cli/store/mosquitto-db.ts';
 import { dial } from '../../harness/dynsec.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { fakeIo } from '../../harness/io.ts';
 import { loadWhole, storePath, testJournal } from '../../harness/journal.ts';
 import { Mosquitto, programPath } from '../../harness/mosquitto.ts';
@@ -36,7 +36,7 @@ it.skipIf(programPath('mosquitto') === null)(
     await expect.poll(() => readText(file)).toContain('second');
     const path = storePath();
     const io = fakeIo();
-    const copy = join(mkdtempSync(join(tmpdir(), 'mosquitto-db-')), 'mosquitto.db');
+    const copy = join(tempFolder(), 'mosquitto.db');
     writeFileSync(copy, readFileSync(file));
     await broker.stop();
     expect(await runCli(['store', 'import', path, copy], io)).toBe(0);

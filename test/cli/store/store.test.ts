@@ -1,6 +1,6 @@
 // `tidegate store`: check, export and import of databases.
 import { spawnSync } from 'node:child_process';
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
@@ -13,6 +13,7 @@ import { checkStore, exportStore, importStore } from '../../../src/cli/store/sto
 import { laneKey } from '../../../src/mqtt/queued.ts';
 import { openDatabase } from '../../../src/store/sqlite/driver.ts';
 import type { Journal } from '../../../src/store/store.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { fakeIo, Sink } from '../../harness/io.ts';
 import {
   crashCopy,
@@ -217,7 +218,7 @@ test('check and export refuse a store that a gateway has open', async () => {
   expect(() => checkStore(path, new Sink())).toThrow(/in use by another process/);
 });
 
-const folder = mkdtempSync(join(tmpdir(), 'tidegate-readonly-'));
+const folder = tempFolder();
 const mounted =
   process.geteuid?.() === 0 && spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=2m', 'tmpfs', folder]).status === 0;
 afterAll(() => {

@@ -8,7 +8,8 @@ import { ConfigError, type Problem } from '../../../src/config/problem.ts';
 import { type IncludeSource, parseHocon, parsePath } from '../../../src/config/text/hocon.ts';
 import type { Node } from '../../../src/config/text/node.ts';
 import { resolveTree } from '../../../src/config/text/resolve.ts';
-import { config, folder, problems, warnings } from '../../harness/config-files.ts';
+import { config, problems, warnings } from '../../harness/config-files.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { caught } from '../../harness/thrown.ts';
 
 interface Vectors {
@@ -46,7 +47,7 @@ function mistake(text: string, dir?: string): string {
 }
 
 describe('HOCON', () => {
-  const dir = folder(vectors.files);
+  const dir = tempFolder(vectors.files);
   for (const { name, text, value, error } of vectors.cases) {
     test(`vector "${name}" gives the specified result`, () => {
       const source = text.replaceAll('{dir}', dir);
@@ -177,8 +178,8 @@ describe('HOCON includes', () => {
 
   test('a symbolic link is followed inside the folder, and refused if it leads outside', () => {
     const including = (elsewhere: boolean) => {
-      const dir = folder();
-      const target = join(elsewhere ? folder() : dir, 'target.conf');
+      const dir = tempFolder();
+      const target = join(elsewhere ? tempFolder() : dir, 'target.conf');
       writeFileSync(target, 'mqtt.max_qos = 1');
       symlinkSync(target, join(dir, 'link.conf'));
       writeFileSync(join(dir, 'main.conf'), 'include "link.conf"');
@@ -204,7 +205,7 @@ describe('HOCON includes', () => {
   });
 
   test('an error in an included file is reported in that file', () => {
-    const error = caught(() => parse('include "sub/x.conf"', folder({ 'sub/x.conf': '\n\na = ]' })));
+    const error = caught(() => parse('include "sub/x.conf"', tempFolder({ 'sub/x.conf': '\n\na = ]' })));
     expect((error as ConfigError).problems[0].at).toMatchObject({
       file: expect.stringMatching(/sub\/x\.conf$/),
       line: 3,

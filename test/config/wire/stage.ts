@@ -1,15 +1,15 @@
 // The peers of a broker under comparison, all on loopback: MQTT clients, a remote broker and an HTTP service.
 import { createPrivateKey } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer as createHttpServer, type IncomingHttpHeaders } from 'node:http';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
 import { generate, type IConnectPacket, type Packet, parser } from 'mqtt-packet';
 import { Authority } from '../../harness/certificates.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { freePort } from '../../harness/port.ts';
 
 export interface Pace {
@@ -119,7 +119,7 @@ export function issueCertificates(): { files: Record<string, string>; remove(): 
 export class Stage {
   /** The values of the names that scenes write as <name>. */
   readonly places: Record<string, string | number>;
-  readonly folder = mkdtempSync(path.join(tmpdir(), 'wire-'));
+  readonly folder = tempFolder();
   readonly file = path.join(this.folder, 'nanomq.conf');
   readonly calls: Call[] = [];
   /** The service's status by path; 200 for others, 0 for no answer. */

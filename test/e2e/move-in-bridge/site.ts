@@ -1,9 +1,9 @@
 // A broker under test with its clients, its lines and their remote mosquittos. Plays the steps of a script and reports
 // what every client has received.
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { IConnectPacket, IPublishPacket } from 'mqtt-packet';
+import { tempFolder } from '../../harness/folders.ts';
 import { Mosquitto } from '../../harness/mosquitto.ts';
 import { freePort } from '../../harness/port.ts';
 import { type RandomFile, USERS, type User } from './file.ts';
@@ -44,7 +44,7 @@ export class Site {
   private readonly file: RandomFile;
   private readonly script: Script;
   private readonly launch: Launch;
-  private readonly folder = mkdtempSync(join(tmpdir(), 'movein-'));
+  private readonly folder = tempFolder();
   private readonly ports = new Map<string, number>();
   private readonly lines: Line[] = [];
   private readonly remotes: Mosquitto[] = [];

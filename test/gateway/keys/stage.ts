@@ -2,10 +2,9 @@
 // an HTTP service. Whatever they receive is noted in one list. Nothing waits for an answer, which may rightly never
 // come: each step ends when the event loop has gone idle.
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { createServer as createWebServer } from 'node:http';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -14,6 +13,7 @@ import { createWebSocketStream, WebSocket } from 'ws';
 import { loadConfig } from '../../../src/config/load.ts';
 import { Gateway } from '../../../src/gateway/gateway.ts';
 import { FakeClock } from '../../harness/clock.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { Disk } from '../../search/model/disk.ts';
 import { Client, type Login, type Scene } from './client.ts';
 import { NngPeer, RemoteBroker } from './remotes.ts';
@@ -43,7 +43,7 @@ export class Stage implements Scene {
   readonly nng = new NngPeer(this);
   readonly spelling: Spelling;
   logLevel = '';
-  private readonly folder = mkdtempSync(join(tmpdir(), 'keys-'));
+  private readonly folder = tempFolder();
   private readonly disk = new Disk();
   private readonly clock = new FakeClock();
   private readonly ports: Record<string, number>;

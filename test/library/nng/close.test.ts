@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { PROTOCOLS } from '../../../src/sp/protocol.ts';
 import { encodeGreeting } from '../../../src/sp/wire.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { dial, embedded, ipcUrl, listen, quietly, URLS, urlOf } from './sockets.ts';
 
 const NUMBERS = [...Array(300).keys()];
@@ -18,7 +19,7 @@ describe.for(URLS)('over %s', (url) => {
   ] as const)('a %s behind a %s spool gets all frames of %i bytes across a close', async ([pattern, type, bytes]) => {
     const [got, errors]: [number[], unknown[]] = [[], []];
     const first = await listen(pattern, urlOf(url), { onError: (error) => errors.push(error) });
-    const gateway = await embedded(`persistence.path = "${ipcUrl().slice('ipc://'.length)}.db"
+    const gateway = await embedded(`persistence.path = "${tempFolder()}/t.db"
       bridges.nng.${type}.b { enable = true, ${type}_url = "${first.url}", mode = dial, spool = 64MB
         forwards = [{ local_topic = a, frame = payload, qos = 1 }] }`);
     await Promise.all(NUMBERS.map((n) => gateway.publish('a', String(n).padEnd(bytes), { qos: 1 })));

@@ -1,11 +1,11 @@
 // The built `tidegate/nng` in a user's project: bundled, in a worker thread, and in a cluster.
 import { execFile } from 'node:child_process';
-import { cpSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { expect, test } from 'vitest';
-import { ipcUrl } from './sockets.ts';
+import { tempFolder } from '../../harness/folders.ts';
 
 const ROOT = path.join(import.meta.dirname, '../../..');
 /** The burst and the close of a pair make it ask the kernel about its peer. */
@@ -22,12 +22,11 @@ const ECHO = `import { dial, listen } from 'tidegate/nng';
 const ECHOED = { stdout: 'a\na\na\n', stderr: '' };
 
 function project(program: string) {
-  const cwd = path.dirname(ipcUrl().slice('ipc://'.length));
+  const cwd = tempFolder({ 'app.mjs': program });
   mkdirSync(`${cwd}/node_modules/tidegate`, { recursive: true });
   for (const name of ['dist', 'package.json'])
     cpSync(`${ROOT}/${name}`, `${cwd}/node_modules/tidegate/${name}`, { recursive: true });
   symlinkSync(`${ROOT}/node_modules/koffi`, `${cwd}/node_modules/koffi`);
-  writeFileSync(`${cwd}/app.mjs`, program);
   return { cwd, node: (...words: string[]) => promisify(execFile)(process.execPath, words, { cwd }) };
 }
 

@@ -1,9 +1,8 @@
 // Sockets of `tidegate/nng`, addresses and gateways that end with their test.
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { onTestFinished } from 'vitest';
 import { createGateway } from '../../../src/library/library.ts';
 import * as nng from '../../../src/library/nng/nng.ts';
+import { tempFolder } from '../../harness/folders.ts';
 
 const closing = (open: typeof nng.dial): typeof nng.dial => {
   return async (...args) => {
@@ -16,9 +15,7 @@ const closing = (open: typeof nng.dial): typeof nng.dial => {
 export const [dial, listen] = [closing(nng.dial), closing(nng.listen)];
 
 export function ipcUrl(): string {
-  const folder = mkdtempSync(`${tmpdir()}/nng-`);
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  return `ipc://${folder}/a`;
+  return `ipc://${tempFolder()}/a`;
 }
 
 export const URLS = ['ipc', 'tcp://127.0.0.1:0', 'ws://127.0.0.1:0/a', 'inproc://nng-test'];

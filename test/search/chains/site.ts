@@ -2,9 +2,8 @@
 // event loop, and its peers outlive it. Bridges dial over loopback, everything else is in memory.
 
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import { sleep } from '../../../src/base/clock.ts';
@@ -16,6 +15,7 @@ import type { HttpCall, HttpResult } from '../../../src/outbound/http.ts';
 import type { Entry } from '../../../src/queue/queue.ts';
 import { memoryPair } from '../../../src/transport/memory.ts';
 import { FakeClock } from '../../harness/clock.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { placePeers } from '../../harness/placed-connection.ts';
 import { SP_DEFAULTS } from '../../harness/sp-sockets.ts';
 import { type Copy, Device, type Outgoing } from '../model/flows/device.ts';
@@ -81,7 +81,7 @@ export class ChainSite {
   readonly clock = new WholeClock();
   /** The clients that stay disconnected, `uplink`, `spool`, and `line` for the bridges between the gateways. */
   private readonly away = new Set<string>();
-  private readonly folder = mkdtempSync(join(tmpdir(), 'chains-'));
+  private readonly folder = tempFolder();
   private readonly servers: Server[] = [];
   private readonly lines = new Set<() => void>();
   /** Disconnect the `uplink` and the peer of the `spool`, while they are there. */

@@ -1,14 +1,14 @@
 // All that a gateway of the sweep can talk to, on loopback.
 import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type RequestListener, type Server } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { SignJWT } from 'jose';
 import { Authority } from '../../harness/certificates.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { testGateway } from '../../harness/gateway.ts';
 import { freePort } from '../../harness/port.ts';
 import { noPostgres, TestPostgres } from '../../harness/postgres.ts';
@@ -46,7 +46,7 @@ export class World {
 
   /** A folder and free ports for one gateway. */
   async site(): Promise<Places> {
-    const dir = mkdtempSync(path.join(tmpdir(), 'keys-'));
+    const dir = tempFolder();
     this.undo.push(() => rmSync(dir, { recursive: true, force: true }));
     for (const [name, text] of Object.entries(FILES)) writeFileSync(path.join(dir, name), text, { mode: 0o600 });
     const [main, own, other] = [await freePort(), await freePort(), await freePort()];

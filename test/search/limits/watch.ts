@@ -1,12 +1,12 @@
 // Test-side control of a watched gateway (watched.ts): starts it with a small heap and queries its memory and event
 // loop stalls. Also a raw MQTT connection to it.
 import { type ChildProcess, fork } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import os from 'node:os';
 import path from 'node:path';
 import type { Duplex } from 'node:stream';
 import { builtOnce } from '../../harness/built-once.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { bundle } from '../../harness/instrument.ts';
 import { bundledScript } from '../../harness/script.ts';
 import { WORK_COUNTERS } from './work.ts';
@@ -69,7 +69,7 @@ export class WatchedGateway {
   }
 
   static async start(conf: string, { heapMb = 256, countsWork = false } = {}): Promise<WatchedGateway> {
-    const folder = mkdtempSync(path.join(os.tmpdir(), 'watched-'));
+    const folder = tempFolder();
     const source = path.join(import.meta.dirname, 'watched.ts');
     const program = await (countsWork ? counting(source) : bundledScript(source));
     const file = path.join(folder, 'test.conf');

@@ -1,7 +1,6 @@
 // The whole gateway as a subject: started from a configuration file, with connections in memory, the fake clock and the
 // disk of disk.ts. Nothing in it depends on real time, so a script gives the same trace on every run.
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { Log } from '../../../src/base/log/log.ts';
@@ -9,6 +8,7 @@ import { loadConfig } from '../../../src/config/load.ts';
 import { createGateway, type Gateway } from '../../../src/gateway/gateway.ts';
 import { memoryPair } from '../../../src/transport/memory.ts';
 import { FakeClock } from '../../harness/clock.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { Disk } from './disk.ts';
 import type { Access, Listener, Settings } from './script.ts';
 import { accessFiles, type Machine, type Subject, type WaitingCopy, type Wire, type WireEvents } from './subject.ts';
@@ -43,7 +43,7 @@ export class GatewaySubject implements Subject, Machine {
   readonly errors: string[] = [];
   onDrop: Machine['onDrop'] = () => {};
   private readonly settings: Settings;
-  private readonly folder = mkdtempSync(join(tmpdir(), 'model-'));
+  private readonly folder = tempFolder();
   private readonly disk = new Disk();
   private clock = new FakeClock();
   private gateway: Gateway | null = null;

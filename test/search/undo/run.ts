@@ -3,10 +3,10 @@
 // Arguments are words: only faults that contain one of them are tried. --draws N [--seed N] tries N of those.
 // Exit code 1 unless all are found.
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import { tempFolder } from '../../harness/folders.ts';
 import { Random } from '../../harness/random.ts';
 import { MENDS, type Mend } from './mends.ts';
 
@@ -20,7 +20,7 @@ const { values, positionals: words } = parseArgs({
   options: { draws: { type: 'string' }, seed: { type: 'string', default: String(Date.now() % 1e6) } },
 });
 const root = resolve(import.meta.dirname, '../../..');
-const scratch = mkdtempSync(join(tmpdir(), 'undo-'));
+const scratch = tempFolder();
 /** Commands that have passed with all fixes in place. */
 const sound = new Set<string>();
 

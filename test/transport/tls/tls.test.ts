@@ -2,19 +2,8 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import {
-  closeSync,
-  copyFileSync,
-  mkdirSync,
-  mkdtempSync,
-  openSync,
-  readFileSync,
-  readSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { closeSync, copyFileSync, mkdirSync, openSync, readFileSync, readSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect as connectTcp, createServer, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls';
 import { afterAll, afterEach, describe, expect, it, onTestFinished } from 'vitest';
@@ -27,6 +16,7 @@ import type { Connection, Listener, TlsClientOptions, TlsServerOptions } from '.
 import { Catch, pattern } from '../../contract/transport.ts';
 import { Door } from '../../harness/carrier.ts';
 import { Authority, clientTls, hasOpenssl, type KeyPair, serverTls } from '../../harness/certificates.ts';
+import { tempFolder } from '../../harness/folders.ts';
 
 /** Waits for the end of a socket whose error is of no interest. */
 function closed(socket: Socket): Promise<void> {
@@ -229,7 +219,7 @@ function describeTls(): void {
     }
 
     it('resumes sessions of a listener with the same ticket keys only if both verify clients alike', async () => {
-      const folder = mkdtempSync(join(tmpdir(), 'tickets-'));
+      const folder = tempFolder();
       const [one, other] = ['one', 'other'].map((name) => join(folder, name));
       for (const file of [one, other]) writeFileSync(file, randomBytes(48));
       const both = join(folder, 'both.pem');

@@ -2,14 +2,13 @@
 // such keys by default.
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { connect as connectTls } from 'node:tls';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { secure } from '../../../src/outbound/tls.ts';
 import type { TlsClientOptions } from '../../../src/transport/transport.ts';
 import { clientTls, hasOpenssl } from '../../harness/certificates.ts';
+import { tempFolder } from '../../harness/folders.ts';
 import { testGateway } from '../../harness/gateway.ts';
 import { MqttPeer } from '../../search/releases/peers.ts';
 
@@ -18,7 +17,7 @@ const STRICT = 'DEFAULT:@SECLEVEL=2';
 describe.skipIf(!hasOpenssl())('keys of certificates (needs openssl)', () => {
   let cwd: string;
   beforeAll(() => {
-    cwd = mkdtempSync(`${tmpdir()}/keys-`);
+    cwd = tempFolder();
     const [ec, rsa] = ['ec -pkeyopt ec_paramgen_curve:P-256', 'rsa:1024'];
     for (const [name, key, by] of [
       ['ec', ec],
@@ -31,7 +30,6 @@ describe.skipIf(!hasOpenssl())('keys of certificates (needs openssl)', () => {
       execFileSync('openssl', `${line}${by ? ` -CA ${by} -CAkey ${by}.key` : ''}`.split(' '), { cwd, stdio: 'pipe' });
     }
   });
-  afterAll(() => rmSync(cwd, { recursive: true }));
 
   const own = (name: string) => `certfile = "${cwd}/${name}", keyfile = "${cwd}/${name}.key"`;
   const trusts = (name: string) => `cacertfile = "${cwd}/${name}", verify_peer = true`;

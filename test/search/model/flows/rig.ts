@@ -1,9 +1,8 @@
 // Plays a flow script on a whole gateway with the fake clock and the disk of disk.ts. Clients and NNG peers are
 // connected in memory, the remote broker over loopback. Records what was sent and what each receiver got.
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
 import { type BooksJson, booksOf } from '../../../../src/admin/api/books.ts';
@@ -16,6 +15,7 @@ import type { SpSocket } from '../../../../src/sp/sp.ts';
 import { memoryPair } from '../../../../src/transport/memory.ts';
 import type { Connection } from '../../../../src/transport/transport.ts';
 import { FakeClock } from '../../../harness/clock.ts';
+import { tempFolder } from '../../../harness/folders.ts';
 import { SP_DEFAULTS, sendText } from '../../../harness/sp-sockets.ts';
 import { Disk } from '../disk.ts';
 import { type Copy, Device, type Outgoing } from './device.ts';
@@ -66,7 +66,7 @@ const REST_MS = 40_000;
 
 class Rig {
   private readonly settings: flow.FlowSettings;
-  private readonly folder = mkdtempSync(join(tmpdir(), 'flows-'));
+  private readonly folder = tempFolder();
   private readonly disk = new Disk();
   private readonly clock = new FakeClock();
   private readonly server = createServer((socket) => this.serve(socket));
