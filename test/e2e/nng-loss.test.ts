@@ -77,6 +77,25 @@ for (const { count, bytes } of BURSTS) {
       });
     });
   }
+  test.for(['reads', 'pauses'])(
+    `MQTT to NNG, pub with the default buffer: ${count} x ${bytes} bytes arrive in order or are counted, if the peer %s`,
+    async (peerDoes) => {
+      const running = await start(`bridges.nng.pub.p { enable = true, pub_url = "tcp://127.0.0.1:0",
+        forwards = [ { local_topic = "b", frame = payload, qos = 1 } ] }`);
+      const { socket, watch } = await peer(running, 'pub', 'p', 'sub0');
+      const client = await firehose();
+      if (peerDoes === 'pauses') socket.pause();
+      await client.publish('b', 1, count, numbered(bytes));
+      await client.until(() => client.acknowledged === count);
+      socket.resume();
+      const last = String(numbered(bytes)(count - 1));
+      await watch.until(() => watch.bodies.at(-1) === last);
+      const { bodies } = watch;
+      expect(bodies.findIndex((body, i) => body.length !== bytes || body <= bodies[i - 1])).toBe(-1);
+      expect(running.gateway.bridges.get('pub', 'p')?.dropped).toBe(count - bodies.length);
+      if (peerDoes === 'pauses' && count * bytes > 100e6) expect(bodies.length).toBeLessThan(count);
+    },
+  );
   for (const type of ['sub', 'pull'] as const) {
     test(`NNG to MQTT, ${type}: ${count} x ${bytes} bytes arrive whole and in order`, async () => {
       const running = await start(`mqtt { max_client_write_buffer = 512MB }
