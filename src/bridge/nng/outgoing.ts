@@ -72,14 +72,14 @@ export class Outgoing {
   }
 
   make(publication: Publication, jobId = ''): void {
-    this.head = this.headOf(publication.topic);
+    this.head = this.topicHead?.timed
+      ? this.topicHead.at(publication.topic, timeOf(publication, this.clocks), jobId)
+      : this.headOf(publication.topic);
     this.bytes = publication.buffer;
     this.start = publication.payloadStart;
     this.end = publication.payloadEnd;
     this.shared = publication.large;
     if (this.plain) return;
-    if (this.topicHead?.timed)
-      this.head = this.topicHead.at(publication.topic, timeOf(publication, this.clocks), jobId);
     const { trace = 'keep', payload = 'raw' } = this.rule;
     const traced = trace !== 'keep' && hasTrace(this.bytes, this.start, this.end);
     if (payload !== 'raw') {

@@ -34,7 +34,8 @@ export class ForwardHead {
   private readonly delimiter: string;
   private readonly template: Template | null;
   private readonly fixed: Uint8Array | null;
-  private readonly captures: number;
+  private readonly hasTime: boolean;
+  private readonly hasCaptures: boolean;
   private readonly known = new BoundedCache<string, Uint8Array>(CACHED_HEADS);
   private lastTopic = '';
   private last: Uint8Array = NO_BYTES;
@@ -46,11 +47,13 @@ export class ForwardHead {
   ) {
     this.filter = rule.localTopic;
     this.delimiter = rule.nngDelimiter;
-    this.captures = compat === 'documented' ? wildcardCount(rule.localTopic) : 0;
+    const captures = compat === 'documented' ? wildcardCount(rule.localTopic) : 0;
     const names: PlaceholderName[] = isWork ? ['topic', 'time', 'job_id'] : ['topic', 'time'];
-    const template = parseTemplate(rule.remoteTopic, this.captures, compat === 'documented' ? names : []);
+    const template = parseTemplate(rule.remoteTopic, captures, compat === 'documented' ? names : []);
     this.hasJobId = template.parts.some(({ kind }) => kind === 'job_id');
-    this.timed = this.hasJobId || template.parts.some(({ kind }) => kind === 'time');
+    this.hasTime = template.parts.some(({ kind }) => kind === 'time');
+    this.hasCaptures = template.parts.some(({ kind }) => kind === 'capture');
+    this.timed = this.hasJobId || this.hasTime;
     this.template = rule.remoteTopic === '' ? null : template;
     this.fixed = rule.remoteTopic !== '' && template.plain ? Buffer.from(rule.remoteTopic + rule.nngDelimiter) : null;
   }
@@ -71,12 +74,12 @@ export class ForwardHead {
 
   /** Like of(), with the time of the message and the id of its job. What is unknown is left empty. */
   at(topic: string, timeMs: number | null, jobId = ''): Uint8Array {
-    return Buffer.from(this.topicPart(topic, String(timeMs ?? ''), jobId) + this.delimiter);
+    return Buffer.from(this.topicPart(topic, this.hasTime ? String(timeMs ?? '') : '', jobId) + this.delimiter);
   }
 
   private topicPart(topic: string, time = '', jobId = ''): string {
     if (this.template === null) return topic;
-    return fillTemplate(this.template, topic, '', this.captures > 0 ? capturesOf(this.filter, topic) : [], time, jobId);
+    return fillTemplate(this.template, topic, '', this.hasCaptures ? capturesOf(this.filter, topic) : [], time, jobId);
   }
 }
 
