@@ -24,7 +24,7 @@ export const HEAVY: readonly string[] = [
 export const GATES: readonly string[] = [
   // No loss and no repeat.
   'test/e2e/{chaos,kill,nng-kill,nng-loss,nng-work-kill,local-analytics,pictures,uplinks}.test.ts',
-  'test/search/{model/model,model/mosquitto,chains/chains,places/places}.test.ts',
+  'test/search/{model/excuses,model/model,model/mosquitto,chains/chains,places/places}.test.ts',
   'test/bridge/mqtt/batches.test.ts',
   'test/faults/libsql.test.ts',
   'test/gateway/{books,pairs,reloads,stored-state}.test.ts',

@@ -154,19 +154,6 @@ const SCRIPTS: Record<string, Script> = {
       { do: 'send and leave', client: 'b', actions: [publish] },
     ],
   },
-  'a shared message that waits for a hand-over takes a place in the queue of an absent member': {
-    settings: { limits: { max_mqueue_len: 3 } },
-    clients: { a: { small: true } },
-    steps: [
-      a(subscribe('$share/g/a/#')),
-      b(subscribe('$share/g/a/#')),
-      { do: 'send and kill' },
-      { do: 'send', client: 'd', actions: [{ do: 'publish', size: 'large', times: 5 }] },
-      a(subscribe('b')),
-      { do: 'send and kill', action: { do: 'acknowledge' } },
-      { do: 'send', client: 'c', actions: [{ do: 'publish', topic: 'b', times: 3 }] },
-    ],
-  },
 };
 
 test.each(Object.entries(SCRIPTS))('%s', async (_, script) => {

@@ -47,26 +47,6 @@ test('the model refuses a trace in which any one packet of the broker is missing
   expect(received.filter((entry) => passes(entry, []) || passes(entry, [entry, entry])).map(describe)).toEqual([]);
 });
 
-test('a kill may split an unacknowledged QoS 2 message only if its publisher has no stored session', async () => {
-  const { trace, finding } = await tryGateway({
-    clients: { c: { expiry: 0 } },
-    steps: [
-      a({ do: 'subscribe' }),
-      { do: 'send and kill' },
-      b({ do: 'subscribe' }),
-      { do: 'send and kill', client: 'c', action: { do: 'publish', qos: 2 }, turns: 5 },
-      { do: 'send', client: 'c', actions: [{ do: 'publish' }] },
-    ],
-  });
-  expect(finding).toBeNull();
-  // The same trace, as if the publisher's first session had been stored and its second had begun clean.
-  const forged = trace.map((entry): Entry => {
-    if (entry.is !== 'sent' || entry.packet.cmd !== 'connect' || entry.packet.clientId !== 'c') return entry;
-    return { ...entry, packet: { ...entry.packet, clean: true, properties: { sessionExpiryInterval: 86_400 } } };
-  });
-  expect(judge({}, forged)?.text).toContain('overtakes "c1-1"');
-});
-
 test('shrinking leaves only the steps that a failure needs', async () => {
   const small = await shrink(scriptOf(1), async (script) => /"publish"[^}]*"qos":2/.test(JSON.stringify(script)));
   expect(small).toEqual({ steps: [{ do: expect.any(String), actions: [{ do: 'publish', qos: 2 }] }] });
@@ -80,12 +60,9 @@ test.each([
   ['a message that expires in a full queue and makes room for a will', 900698],
   ['empty messages of several publishers that wait both as plain and as shared copies', 2000459],
   ['a retained message that was on its way when its publisher lost the right', 2000792],
-  ['a run of empty shared messages of which only the last has QoS 2', 710000392],
   ['the age of a will after a stop that has waited for a slow client', 720000184],
-  ['plain and shared copies of a message that was published before and after a kill', 811000476],
   ['a shared message that waits for a member with retained messages, and goes to a new one', 821002032],
   ['QoS 2 that waits for the acknowledgement of a will that passed it on a failing disk', 841000355],
-  ['a large message that a member with unacknowledged state passes to one that is leaving', 841001119],
 ])('the model explains %s', async (_, seed) => {
   expect((await tryGateway(scriptOf(seed))).finding).toBeNull();
 });

@@ -201,6 +201,7 @@ export function checkDelivered(model: Model): void {
     if (link === null || underway(session) >= link.window) continue;
     const stuck = session.flights.find(({ due, copy }) => due && !copy.optional);
     if (stuck) throw new Difference('4.4.0-1', `${label(stuck.copy.message)} to ${link.name} is left unfinished`);
+    // A message that is too large need not wait its turn to be discarded (3.1.2-25).
     passOn(model, session);
     if (session.flights.some(({ copy }) => copy.foundBy !== undefined || copy.passedQos2)) continue;
     const missing = session.waiting.find(({ optional, offer }) => !optional && !offer);

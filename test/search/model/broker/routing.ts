@@ -59,7 +59,10 @@ export function pageOut(session: Session): void {
   if (session.link === null && session.waiting.length > KEPT_IN_MEMORY) session.pagedOut = true;
 }
 
-/** How many messages that a member gave up may have moved into this queue, beyond those known to wait there. */
+/**
+ * How many messages that a member gave up may have moved into this queue, beyond those known to wait there. They count
+ * towards its limit [exception 4].
+ */
 function mayHaveInherited(model: Model, session: Session, arriving: Copy): number {
   const isKnown = (offer: Offer): boolean => [...session.waiting, arriving].some((one) => one.offer === offer);
   const isHeir = ({ filter, message }: Offer): boolean =>
@@ -111,7 +114,7 @@ export function handOver(model: Model, offer: Offer): void {
   const members = [...model.sessions.values()].filter((one) => one.subscriptions.has(offer.filter));
   const busy = members.some(mayWait);
   offerToMembers(model, offer);
-  // A member at QoS 0 has no room while it gets retained messages. The message stays owed to the group.
+  // A member at QoS 0 has no room while it gets retained messages [exception 15]. The group is still owed the message.
   if (members.some((one) => one.subscriptions.get(offer.filter)?.qos === 0 && one.searches.length > 0))
     model.handedOver.add(offer);
   if (!busy || model.limits.max_mqueue_len === undefined) return;

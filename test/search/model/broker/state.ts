@@ -56,7 +56,10 @@ export interface Copy {
   maybeRecorded?: boolean;
   /** A retained message that has passed live ones in the queue. It may be sent again behind them [exception 15]. */
   passedQueue?: boolean;
-  /** It has passed QoS 2 messages that waited for a failing disk. They follow when it is acknowledged. */
+  /**
+   * It has passed QoS 2 messages that waited for the disk (failing-disk.md), since order holds only within a QoS
+   * (4.6.0-5). They follow when it is acknowledged.
+   */
   passedQos2?: boolean;
 }
 
