@@ -5,7 +5,8 @@ import { Firehose } from '../harness/firehose.ts';
 import { KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { noPostgres, TestPostgres } from '../harness/postgres.ts';
 import { noRedis, startRedis } from '../harness/redis.ts';
-import { eventually, startPair, type TestNode } from '../harness/standby.ts';
+import { startPair, type TestNode } from '../harness/standby.ts';
+import { until } from '../harness/wait.ts';
 import { median } from './scenarios.ts';
 
 const PAYLOAD = Buffer.alloc(64, '.');
@@ -79,7 +80,7 @@ async function rateLines(program: Program, server: TestPostgres, rounds: number,
 async function pauseSeconds(successor: TestNode, cause: () => Promise<unknown>): Promise<string> {
   const beganMs = performance.now();
   await cause();
-  (await eventually('the successor serves', () => Firehose.connect(successor.mqtt).catch(() => null))).end();
+  (await until(() => Firehose.connect(successor.mqtt).catch(() => null), 'the successor serves')).end();
   return `${((performance.now() - beganMs) / 1000).toFixed(1)} s`;
 }
 

@@ -11,6 +11,7 @@ import { digestOfText } from '../../src/gateway/features/changes/machine.ts';
 import type { GatewayParts } from '../../src/gateway/gateway.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { fakeIo } from '../harness/io.ts';
+import { until } from '../harness/wait.ts';
 
 let folder: string;
 beforeEach(() => {
@@ -110,7 +111,7 @@ it('does not take the sweep of a cache for memory that peers have released', asy
   const { parts, signals } = bench(Object.assign(new StandIn(), { ledger }));
   const tidy = { start: vi.fn(), stop: () => {} };
   const ended = start({ config: file }, fakeIo(), { ...parts, tidy });
-  await vi.waitUntil(() => tidy.start.mock.calls.length > 0, 20_000);
+  await until(() => tidy.start.mock.calls.length > 0);
   signals.emit('SIGTERM');
   await ended;
   const [[counted]] = tidy.start.mock.calls;

@@ -3,6 +3,7 @@ import mqtt, { type MqttClient } from 'mqtt';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { freePort } from '../harness/port.ts';
+import { until } from '../harness/wait.ts';
 
 let program: Program;
 let gateway: KillGateway;
@@ -39,12 +40,8 @@ interface Answer {
 }
 
 /** Polls until the condition is met: recordings are written a few times a second. */
-async function until(path: string, so: (answer: Answer) => boolean): Promise<Answer> {
-  for (;;) {
-    const { status, json } = await ask(path);
-    if (status === 200 && so(json())) return json();
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
+async function answerWhen(path: string, so: (answer: Answer) => boolean): Promise<Answer> {
+  return (await until(() => ask(path).then((one) => (one.status === 200 && so(one.json()) ? one : null)))).json();
 }
 
 function connect(): Promise<MqttClient> {
@@ -64,13 +61,13 @@ test('recordings survive a kill, with properties, as a list, a series and a file
   }
   await client.publishAsync('other', 'x', { qos: 1 });
   await client.publishAsync('plant/bin', Buffer.from([0xff, 0x00]), { qos: 1 });
-  await until('recording', ({ data }) => data.messages === 21);
+  await answerWhen('recording', ({ data }) => data.messages === 21);
   await client.endAsync(true);
   // A query flushes them; otherwise a kill may lose the last two seconds.
-  await until('happenings?kinds=gateway', ({ data }) => data.length === 1);
+  await answerWhen('happenings?kinds=gateway', ({ data }) => data.length === 1);
   await gateway.kill();
   await gateway.start();
-  const all = await until(
+  const all = await answerWhen(
     'recording/messages?topic=plant/%2B/temp&order=asc&limit=1000',
     ({ data }) => data.length === 20,
   );
@@ -102,7 +99,7 @@ test('a replay publishes below its prefix in the order and with the gaps of the 
   await client.publishAsync('plant/r', 'a', { qos: 1 });
   await new Promise((resolve) => setTimeout(resolve, 400));
   await client.publishAsync('plant/r', 'b', { qos: 1 });
-  await until('recording/messages?topic=plant/r', ({ data }) => data.length === 2);
+  await answerWhen('recording/messages?topic=plant/r', ({ data }) => data.length === 2);
   const came: { text: string; ms: number }[] = [];
   await client.subscribeAsync('again/#', { qos: 1 });
   const both = new Promise<void>((resolve) => {
@@ -119,7 +116,7 @@ test('a replay publishes below its prefix in the order and with the gaps of the 
   expect(came.map(({ text }) => text)).toEqual(['again/plant/r a', 'again/plant/r b']);
   expect(came[1].ms - askedMs).toBeGreaterThan(150);
   const { id } = started.json().data;
-  const ended = await until('recording/replays', ({ data }) =>
+  const ended = await answerWhen('recording/replays', ({ data }) =>
     data.some((one: { id: number; state: string }) => one.id === id && one.state === 'finished'),
   );
   expect(ended.data.find((one: { id: number }) => one.id === id)).toMatchObject({ published: 2, refused: 0 });
@@ -142,14 +139,14 @@ test('a replay can be stopped, and wrong ones are refused with the key', async (
   const started = await ask('recording/replays', post({ topic: 'plant/r', speed: 0.0001 }));
   const { id } = started.json().data;
   expect((await ask(`recording/replays/${id}`, { method: 'DELETE' })).status).toBe(200);
-  await until('recording/replays', ({ data }) =>
+  await answerWhen('recording/replays', ({ data }) =>
     data.some((one: { id: number; state: string }) => one.id === id && one.state === 'stopped'),
   );
   expect((await ask('recording/replays/999', { method: 'DELETE' })).status).toBe(404);
 });
 
 test('events survive a restart and are filtered by kind and text', async () => {
-  await until(
+  await answerWhen(
     'happenings?kinds=gateway',
     ({ data }) => data.filter((one: { text: string }) => one.text === 'ready').length >= 2,
   );
@@ -162,7 +159,7 @@ test('events survive a restart and are filtered by kind and text', async () => {
 });
 
 test('metric history extends to before the restart', async () => {
-  const { data } = await until('history?step=1&from=-1h', ({ data: now }) => now.times.length >= 2);
+  const { data } = await answerWhen('history?step=1&from=-1h', ({ data: now }) => now.times.length >= 2);
   expect(data.values.clients).toHaveLength(data.times.length);
   expect(data.values.memory.at(-1)).toBeGreaterThan(1e6);
   expect((await ask('history?figures=A%20B')).status).toBe(400);

@@ -8,7 +8,8 @@ import { hasOpenssl } from '../harness/certificates.ts';
 import { gatewayProgram, type Program } from '../harness/kill-gateway.ts';
 import { freePort } from '../harness/port.ts';
 import { noPostgres, PG_PASSWORD, TestPostgres } from '../harness/postgres.ts';
-import { eventually, type PairOptions, startPair, TestNode } from '../harness/standby.ts';
+import { type PairOptions, startPair, TestNode } from '../harness/standby.ts';
+import { until } from '../harness/wait.ts';
 import { standbyChaos } from '../search/standby/standby-chaos.ts';
 import { SPOILABLE, SPOILS, spoilableFiles } from '../search/standby/standby-spoils.ts';
 import { checkOut, hasCommit } from '../upgrade/checkout.ts';
@@ -148,7 +149,7 @@ describe.skipIf(noPostgres() !== null || !hasOpenssl())('a standby (postgresql, 
     const tls = 'http_server.tls { certfile = "{dir}/server.pem", keyfile = "{dir}/server.key" }';
     const a = await node('a', options({ conf: () => tls, files, lease: '3s' }));
     const logs = (id: string, times = 1) =>
-      eventually(`it logs ${id}`, () => !a.process.running || a.process.log.split(`"${id}"`).length > times);
+      until(() => !a.process.running || a.process.log.split(`"${id}"`).length > times, `it logs ${id}`);
     await a.process.start();
     a.write('server.pem', 'spoiled');
     a.wires[0].dead = true;

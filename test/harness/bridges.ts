@@ -19,10 +19,10 @@ import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
 import { memoryJournal } from '../../src/store/memory.ts';
 import type { QueueStore } from '../../src/store/store.ts';
 import { MemoryNetwork } from '../../src/transport/memory.ts';
-import { Conditions } from './conditions.ts';
 import { SP_DEFAULTS, testDriver, Watch } from './sp-sockets.ts';
 import { StubBroker } from './stub-broker.ts';
 import { TestSupervisor } from './supervisor.ts';
+import { Conditions } from './wait.ts';
 
 export function forward(
   localTopic: string,
@@ -169,7 +169,6 @@ export class BridgeBench {
 
   /** Waits for a condition, checked after each log line. */
   until(done: () => boolean): Promise<void> {
-    if (done()) return Promise.resolve();
     return this.conditions.wait(done);
   }
 

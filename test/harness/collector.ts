@@ -2,6 +2,7 @@
 // specification or its .proto files: unknown fields, non-hexadecimal ids, 64-bit numbers that are not strings.
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { Conditions } from './wait.ts';
 
 type Json = Record<string, unknown>;
 
@@ -34,7 +35,7 @@ export class Collector {
     readonly headers: Readonly<Record<string, unknown>>;
   }[] = [];
   private readonly server: Server;
-  private wake: (() => void)[] = [];
+  private readonly conditions = new Conditions();
 
   constructor() {
     this.server = createServer((request, response) => {
@@ -42,7 +43,7 @@ export class Collector {
       request.on('data', (chunk: Buffer) => chunks.push(chunk));
       request.on('end', () => {
         this.take(request.url ?? '', request.headers, Buffer.concat(chunks).toString(), response);
-        for (const one of this.wake.splice(0)) one();
+        this.conditions.check();
       });
     });
   }
@@ -56,8 +57,8 @@ export class Collector {
     return `http://127.0.0.1:${(this.server.address() as AddressInfo).port}`;
   }
 
-  async until(done: () => boolean): Promise<void> {
-    while (!done()) await new Promise<void>((resolve) => this.wake.push(resolve));
+  until(done: () => boolean): Promise<void> {
+    return this.conditions.wait(done);
   }
 
   async stop(): Promise<void> {

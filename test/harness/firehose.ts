@@ -3,7 +3,7 @@
 // what the gateway does.
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { Conditions } from './conditions.ts';
+import { Conditions } from './wait.ts';
 
 const CONNECT = Buffer.from([0x10, 0x0c, 0, 4, 0x4d, 0x51, 0x54, 0x54, 4, 2, 0, 0, 0, 0]);
 /** Publishes per write. */
@@ -87,7 +87,6 @@ export class Firehose {
 
   /** Resolves once `done` returns true; checked after each chunk. */
   until(done: () => boolean): Promise<void> {
-    if (done()) return Promise.resolve();
     return this.conditions.wait(done);
   }
 

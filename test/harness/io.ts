@@ -1,16 +1,17 @@
 // Streams for a command under test: output is captured as text, input comes from a string.
 import { PassThrough, Readable, Writable } from 'node:stream';
 import type { Io } from '../../src/cli/command.ts';
+import { Conditions } from './wait.ts';
 
 /** A Writable that captures its data and can be waited on. */
 export class Sink extends Writable {
   private readonly chunks: Buffer[] = [];
-  private readonly waiting = new Set<() => void>();
+  private readonly conditions = new Conditions();
 
   override _write(chunk: Buffer | string, encoding: BufferEncoding, done: () => void): void {
     this.chunks.push(typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk);
     done();
-    for (const check of [...this.waiting]) check();
+    this.conditions.check();
   }
 
   bytes(): Buffer {
@@ -23,15 +24,7 @@ export class Sink extends Writable {
 
   /** Resolves as soon as the text so far matches. */
   until(pattern: RegExp): Promise<void> {
-    return new Promise((resolve) => {
-      const check = (): void => {
-        if (!pattern.test(this.text())) return;
-        this.waiting.delete(check);
-        resolve();
-      };
-      this.waiting.add(check);
-      check();
-    });
+    return this.conditions.wait(() => pattern.test(this.text()));
   }
 }
 

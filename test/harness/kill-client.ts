@@ -23,6 +23,7 @@ import {
   SUBSCRIBE,
 } from '../../src/mqtt/packet-type.ts';
 import { QUOTA_EXCEEDED, SERVER_SHUTTING_DOWN } from '../../src/mqtt/reason.ts';
+import { Conditions } from './wait.ts';
 
 export interface KillClientOptions {
   readonly clientId: string;
@@ -97,7 +98,7 @@ export class KillClient {
   private nextPacketId = 1;
   private rest: Buffer = Buffer.alloc(0);
   private readonly frame = newFrame();
-  private waiting: { done: () => boolean; resolve: () => void }[] = [];
+  private readonly conditions = new Conditions();
   private pings = 0;
   private pause: NodeJS.Timeout | null = null;
 
@@ -172,8 +173,7 @@ export class KillClient {
   }
 
   until(done: () => boolean): Promise<void> {
-    if (done()) return Promise.resolve();
-    return new Promise((resolve) => this.waiting.push({ done, resolve }));
+    return this.conditions.wait(done);
   }
 
   /** Resolves when everything the gateway wrote before has been handled. */
@@ -194,21 +194,11 @@ export class KillClient {
   private gone(): void {
     this.socket = null;
     this.online = false;
-    this.look();
+    this.conditions.check();
   }
 
   private write(bytes: Buffer): void {
     this.socket?.write(bytes);
-  }
-
-  private look(): void {
-    if (this.waiting.length === 0) return;
-    const waiting = this.waiting;
-    this.waiting = [];
-    for (const one of waiting) {
-      if (one.done()) one.resolve();
-      else this.waiting.push(one);
-    }
   }
 
   private data(chunk: Buffer): void {
@@ -222,7 +212,7 @@ export class KillClient {
     }
     this.socket?.uncork();
     this.rest = this.rest.subarray(at);
-    this.look();
+    this.conditions.check();
   }
 
   private packet(): void {

@@ -13,6 +13,7 @@ import type { KillGateway } from './kill-gateway.ts';
 import type { KillRemote } from './kill-remote.ts';
 import { HELLO, RawSp } from './raw-sp.ts';
 import { checkDelivery, lossesFrom, newTally } from './tally.ts';
+import { poll } from './wait.ts';
 
 const SETTLE_MS = 60_000;
 const PAD = 'x'.repeat(3000);
@@ -210,14 +211,7 @@ export class KillCrew {
 
   /** Polls `done` every few milliseconds; records a fault on timeout. */
   async until(what: string, done: () => boolean): Promise<void> {
-    const endMs = performance.now() + SETTLE_MS;
-    while (!done()) {
-      if (performance.now() > endMs) {
-        this.fault(`not done in time: ${what}`);
-        return;
-      }
-      await new Promise((resolve) => setTimeout(resolve, 20));
-    }
+    if (!(await poll(done, { patienceMs: SETTLE_MS }))) this.fault(`not done in time: ${what}`);
   }
 
   // ---- checks

@@ -7,6 +7,7 @@ import { decodePacket, encodePacket } from '../../src/mqtt/codec/packet.ts';
 import { decodePublish, newScan } from '../../src/mqtt/codec/publish.ts';
 import { Publication } from '../../src/mqtt/message.ts';
 import { CONNACK, CONNECT, PINGREQ, PINGRESP, PUBACK, PUBLISH, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
+import { Conditions } from './wait.ts';
 
 const NOBODY = { kind: 'server', clientId: '', username: null, bridge: null } as const;
 const ACK_AFTER_MS = 2;
@@ -19,7 +20,7 @@ export class KillRemote {
   private readonly server = net.createServer((socket) => this.accept(socket));
   private readonly sockets = new Set<net.Socket>();
   private known = false;
-  private waiting: { done: () => boolean; resolve: () => void }[] = [];
+  private readonly conditions = new Conditions();
 
   async start(): Promise<number> {
     await new Promise<void>((resolve) => this.server.listen(0, '127.0.0.1', resolve));
@@ -36,8 +37,7 @@ export class KillRemote {
   }
 
   until(done: () => boolean): Promise<void> {
-    if (done()) return Promise.resolve();
-    return new Promise((resolve) => this.waiting.push({ done, resolve }));
+    return this.conditions.wait(done);
   }
 
   private accept(socket: net.Socket): void {
@@ -84,11 +84,6 @@ export class KillRemote {
         () => socket.write(encodePacket(4, { type: PUBACK, packetId, reasonCode: 0, properties: null })),
         ACK_AFTER_MS,
       );
-    const waiting = this.waiting;
-    this.waiting = [];
-    for (const one of waiting) {
-      if (one.done()) one.resolve();
-      else this.waiting.push(one);
-    }
+    this.conditions.check();
   }
 }

@@ -49,6 +49,7 @@ import { memoryPair } from '../../src/transport/memory.ts';
 import type { Connection, DialTarget } from '../../src/transport/transport.ts';
 import { FakeClock } from './clock.ts';
 import { CLIENT, StubBroker } from './stub-broker.ts';
+import { Conditions } from './wait.ts';
 
 export interface Received {
   readonly type: number;
@@ -77,7 +78,7 @@ export class RemoteCall {
   private readonly connection: Connection;
   private readonly packets: ControlPacket[] = [];
   private readonly publishes: Received[] = [];
-  private wake: (() => void)[] = [];
+  private readonly conditions = new Conditions();
 
   constructor(connection: Connection, connect: ConnectPacket) {
     this.connection = connection;
@@ -94,13 +95,11 @@ export class RemoteCall {
   }
 
   look(): void {
-    const wake = this.wake;
-    this.wake = [];
-    for (const one of wake) one();
+    queueMicrotask(() => this.conditions.check());
   }
 
-  async until(done: () => boolean): Promise<void> {
-    while (!done()) await new Promise<void>((resolve) => this.wake.push(resolve));
+  until(done: () => boolean): Promise<void> {
+    return this.conditions.wait(done);
   }
 
   /** The next unread packet of this type. */
@@ -421,7 +420,7 @@ export class MqttBench {
   readonly queue: Queue;
   readonly bridge: MqttBridge;
   private readonly calls: RemoteCall[] = [];
-  private wake: (() => void)[] = [];
+  private readonly conditions = new Conditions();
 
   /**
    * @param restored messages that an earlier process has left
@@ -490,7 +489,7 @@ export class MqttBench {
 
   /** The next connection of the bridge, after its CONNECT. */
   async call(): Promise<RemoteCall> {
-    while (this.calls.length === 0) await new Promise<void>((resolve) => this.wake.push(resolve));
+    while (this.calls.length === 0) await this.conditions.wait(() => this.calls.length > 0);
     return this.calls.shift() as RemoteCall;
   }
 
@@ -503,7 +502,7 @@ export class MqttBench {
   }
 
   async state(state: string): Promise<void> {
-    while (this.bridge.status().state !== state) await new Promise<void>((resolve) => this.wake.push(resolve));
+    await this.conditions.wait(() => this.bridge.status().state === state);
   }
 
   publish(topic: string, payload: string, qos: Qos = 0, retain = false): ReturnType<StubBroker['publish']> {
@@ -563,9 +562,7 @@ export class MqttBench {
   }
 
   private look(): void {
-    const wake = this.wake;
-    this.wake = [];
-    for (const one of wake) one();
+    queueMicrotask(() => this.conditions.check());
   }
 }
 

@@ -5,6 +5,7 @@ import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { tempFolder } from './folders.ts';
+import { Conditions } from './wait.ts';
 
 export class NngPeers {
   /** Why these peers are unavailable, or null. */
@@ -52,7 +53,7 @@ export class NngPeer {
   readonly ended: Promise<void>;
   private readonly child: ChildProcess;
   private rest = '';
-  private waiting: { done: () => boolean; resolve: () => void }[] = [];
+  private readonly conditions = new Conditions();
 
   constructor(child: ChildProcess) {
     this.child = child;
@@ -74,8 +75,7 @@ export class NngPeer {
   }
 
   until(done: () => boolean): Promise<void> {
-    if (done()) return Promise.resolve();
-    return new Promise((resolve) => this.waiting.push({ done, resolve }));
+    return this.conditions.wait(done);
   }
 
   line(text: string): Promise<void> {
@@ -103,11 +103,6 @@ export class NngPeer {
     const parts = (this.rest + text).split('\n');
     this.rest = parts.pop() ?? '';
     for (const part of parts) this.lines.push(part);
-    const { waiting } = this;
-    this.waiting = [];
-    for (const one of waiting) {
-      if (one.done()) one.resolve();
-      else this.waiting.push(one);
-    }
+    this.conditions.check();
   }
 }

@@ -1,6 +1,6 @@
 // A bare peer for SP sockets: writes any bytes to a TCP port or Unix path and collects the response.
 import { connect, type Socket } from 'node:net';
-import { Conditions } from './conditions.ts';
+import { Conditions } from './wait.ts';
 
 export class RawSp {
   readonly socket: Socket;
@@ -39,7 +39,6 @@ export class RawSp {
   }
 
   until(done: () => boolean): Promise<void> {
-    if (done()) return Promise.resolve();
     return this.conditions.wait(done);
   }
 

@@ -10,7 +10,7 @@ import { KillRemote } from './kill-remote.ts';
 import { TestDisk } from './mounts.ts';
 import { freePort } from './port.ts';
 import { HELLO, RawSp } from './raw-sp.ts';
-import { eventually } from './standby.ts';
+import { until } from './wait.ts';
 
 export const RECEIVERS = ['uplink', 'session', 'webhook', 'spool', 'worker'] as const;
 export type SiteReceiver = (typeof RECEIVERS)[number];
@@ -96,7 +96,7 @@ export class SickSite {
       ${more}`;
     this.redial = setInterval(() => this.connectReceivers(), 50);
     await this.start();
-    await eventually('the session has subscribed', () => this.session.online);
+    await until(() => this.session.online, 'the session has subscribed');
   }
 
   async start(): Promise<void> {
@@ -134,7 +134,7 @@ export class SickSite {
 
   /** Waits until a message on this path is acknowledged. */
   async flows(path: SitePath): Promise<void> {
-    await eventually(`a message on "${path}" is acknowledged`, async () => (await this.publish(path)) === 0);
+    await until(async () => (await this.publish(path)) === 0, `a message on "${path}" is acknowledged`);
   }
 
   /** The numbers of the messages that a receiver has got, in order and with repeats. */
@@ -158,7 +158,7 @@ export class SickSite {
 
   async storeIs(state: 'ok' | 'down'): Promise<void> {
     const text = async (): Promise<string> => (await this.get('/readyz')).text();
-    await eventually(`the store is ${state}`, async () => (await text()).includes(`"store":"${state}"`));
+    await until(async () => (await text()).includes(`"store":"${state}"`), `the store is ${state}`);
   }
 
   async remove(): Promise<void> {

@@ -7,7 +7,7 @@ import { spTransports } from '../../src/gateway/transports.ts';
 import { nativeDriver } from '../../src/sp/native.ts';
 import type { SpDriver, SpEvent, SpOptions, SpSocket } from '../../src/sp/sp.ts';
 import { MemoryNetwork } from '../../src/transport/memory.ts';
-import { Conditions } from './conditions.ts';
+import { Conditions } from './wait.ts';
 
 export const SP_DEFAULTS: SpOptions = {
   sendBuffer: 4 << 20,
@@ -46,7 +46,6 @@ export class Watch {
 
   /** Resolves once `done` returns true; checked after each event and message. */
   until(done: () => boolean): Promise<void> {
-    if (done()) return Promise.resolve();
     return this.conditions.wait(done);
   }
 

@@ -1,21 +1,12 @@
 // Two gateway processes that share a broker in PostgreSQL, each behind a wire of its own that can be cut.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { KillGateway, type Program } from './kill-gateway.ts';
 import { freePort } from './port.ts';
 import { postgresUrl, Wire } from './postgres.ts';
+import { until } from './wait.ts';
 
 const PATIENCE_MS = 80_000;
-
-/** Waits until `look` returns something. */
-export async function eventually<T>(what: string, look: () => T | Promise<T>): Promise<NonNullable<T>> {
-  for (const endMs = performance.now() + PATIENCE_MS; performance.now() < endMs; await pause(50)) {
-    const found = await look();
-    if (found) return found;
-  }
-  throw new Error(`gave up waiting until ${what}`);
-}
 
 export interface PairOptions {
   readonly broker: string;
@@ -77,11 +68,11 @@ export class TestNode {
   /** Waits until this node says that `standby` can take over, or that it cannot for this reason. */
   async sees(standby: TestNode, verdict: true | RegExp): Promise<void> {
     let row: NodeRow | undefined;
-    await eventually(`${this.name} says of ${standby.name}: ${verdict}`, async () => {
+    await until(async () => {
       const { data } = (await this.call('GET', '/api/v4/cluster')).body as { data?: { nodes: NodeRow[] } };
       row = data?.nodes.find(({ name }) => name === standby.name);
       return verdict === true ? row?.can_take_over : row?.can_take_over === false && verdict.test(row.reason ?? '');
-    }).catch((error: Error) => {
+    }, `${this.name} says of ${standby.name}: ${verdict}`).catch((error: Error) => {
       throw new Error(`${error.message}, not ${JSON.stringify(row)}`);
     });
   }
@@ -103,7 +94,7 @@ export class TestNode {
 
   /** Waits until it has started in this role. */
   async becomes(role: 'owner' | 'standby'): Promise<void> {
-    await eventually(`${this.name} is ${role}`, () => this.is(role)).catch((error: Error) => {
+    await until(() => this.is(role), `${this.name} is ${role}`).catch((error: Error) => {
       throw new Error(`${error.message}:\n${this.process.log}`);
     });
   }

@@ -7,7 +7,7 @@ import { accepted, type PublishOutcome } from '../../src/mqtt/outcome.ts';
 import type { Qos } from '../../src/mqtt/packet.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
 import { isTopicName, matches } from '../../src/mqtt/topic.ts';
-import { Conditions } from './conditions.ts';
+import { Conditions } from './wait.ts';
 
 export interface Published {
   readonly topic: string;
@@ -105,7 +105,6 @@ export class StubBroker implements Pick<Broker, 'attach'> {
   }
 
   until(done: () => boolean): Promise<void> {
-    if (done()) return Promise.resolve();
     return this.conditions.wait(done);
   }
 

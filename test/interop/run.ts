@@ -11,6 +11,7 @@ import { Authority, clientTls, serverTls } from '../harness/certificates.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { freePort } from '../harness/port.ts';
+import { poll } from '../harness/wait.ts';
 import { type Mode, type PeerProgram, type Place, peerPrograms, type Scheme, type Sender } from './peers.ts';
 
 const { values: options } = parseArgs({
@@ -151,13 +152,8 @@ class Matrix {
     return this.gateway.gateway.bridges.get(ours, 'cell')?.peers.length ?? 0;
   }
 
-  private async until(done: () => boolean): Promise<boolean> {
-    const end = performance.now() + CELL_MS;
-    while (!done()) {
-      if (performance.now() > end) return false;
-      await new Promise((resolve) => setTimeout(resolve, 1));
-    }
-    return true;
+  private until(done: () => boolean): Promise<boolean> {
+    return poll(done, { patienceMs: CELL_MS, everyMs: 1 });
   }
 
   private async url(scheme: Scheme, withPath: boolean): Promise<string> {

@@ -7,10 +7,10 @@ import { generateKeyPairSync, hash } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import type { SiteRow } from '../../src/admin/sites/report.ts';
 import { runCli } from '../../src/cli/cli.ts';
 import { fakeIo } from '../harness/io.ts';
+import { until } from '../harness/wait.ts';
 
 const [broker, payloadBytes = '200', rate = '64kbit', more = ''] = process.argv.slice(2);
 const TIDEGATE = [process.execPath, path.join(import.meta.dirname, '../../dist/main.js')];
@@ -46,23 +46,19 @@ function start([program, ...words]: readonly string[], site = ''): Started {
   return one;
 }
 
-async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-  for (const endMs = Date.now() + 120_000; !(await holds()); await pause(200)) assert.ok(Date.now() < endMs, what);
-}
-
 async function desk(words: string, input = ''): Promise<string> {
   const io = fakeIo(input);
   return `${await runCli(words.split(' '), io)} ${io.stdout.text()}${io.stderr.text()}`;
 }
 
-function untilStates(states: string): Promise<void> {
-  return until(states, async () => {
+function untilStates(states: string): Promise<boolean> {
+  return until(async () => {
     const rows: SiteRow[] = JSON.parse((await desk('sites --json')).slice(2));
     return rows
       .map(({ name, state }) => `${name} ${state}`)
       .join(', ')
       .startsWith(states);
-  });
+  }, states);
 }
 
 /** The broker has no route to the sites, so only the masquerade lets them talk. */
@@ -95,7 +91,7 @@ async function startAll(): Promise<Started[]> {
   writeFileSync('/run/mosquitto', 'user root\nlistener 1883\nallow_anonymous true\n');
   writeFileSync('/run/gateway', 'listeners.tcp.bind = "0.0.0.0:1883", auth.allow_anonymous = true');
   const centre = start([...(broker === 'gateway' ? [...TIDEGATE, 'start'] : [broker]), '-c', broker]);
-  await until('the broker runs', () => /GW-READY| running/.test(centre.output));
+  await until(() => /GW-READY| running/.test(centre.output), 'the broker runs');
   for (const name of NAMES) {
     mkdirSync(`/run/${name}/data`, { recursive: true });
     writeFileSync(`/run/${name}/tidegate.conf`, SITE);
@@ -110,9 +106,9 @@ async function breakUplink(sites: readonly Started[]): Promise<void> {
   assert.match(await desk(words), /^1 .*a: failed: it stopped answering; it runs its previous configuration again/s);
   await untilStates('a ok, b ok, c ok');
   const killed = start([...TIDEGATE, ...words.split(' ')]);
-  await until('the second change', () => counts('GW-UNCONFIRMED')[0] === 2);
+  await until(() => counts('GW-UNCONFIRMED')[0] === 2, 'the second change');
   killed.child.kill('SIGKILL');
-  await until('the second return', () => counts('GW-REVERTED')[0] === 2);
+  await until(() => counts('GW-REVERTED')[0] === 2, 'the second return');
   await untilStates('a ok, b ok, c ok');
   assert.deepEqual(
     [counts('CFG-KEPT'), counts('GW-CONFIRMED')],

@@ -9,6 +9,7 @@ import { TRIAL_MS } from '../../src/sp/receipts.ts';
 import { clientTls, type KeyPair } from '../harness/certificates.ts';
 import { KillGateway } from '../harness/kill-gateway.ts';
 import { SP_DEFAULTS, testDriver } from '../harness/sp-sockets.ts';
+import { poll } from '../harness/wait.ts';
 
 export interface Outage {
   readonly type: 'push' | 'pub' | 'pair';
@@ -73,10 +74,7 @@ function conf(more = ''): string {
 
 async function runOutage(gateway: KillGateway): Promise<void> {
   const until = async (isMet: () => boolean): Promise<void> => {
-    for (let left = 3000; !isMet(); left--) {
-      if (left === 0) throw new Error(`never ${isMet}; got ${got}\n${gateway.log}`);
-      await sleep(20);
-    }
+    if (!(await poll(isMet, { patienceMs: 60_000 }))) throw new Error(`never ${isMet}; got ${got}\n${gateway.log}`);
   };
   let count = 0;
   const publish = async (total: number): Promise<void> => {

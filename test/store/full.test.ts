@@ -18,6 +18,7 @@ import {
   storePath,
   testJournal,
 } from '../harness/journal.ts';
+import { until } from '../harness/wait.ts';
 
 let open: Journal[] = [];
 afterEach(async () => {
@@ -30,11 +31,6 @@ async function start(path: string, options = {}): Promise<ReturnType<typeof test
   open.push(made.journal);
   await loadWhole(made.journal);
   return made;
-}
-
-/** Resolves when the store accepts messages (or no longer does). */
-async function until(journal: Journal, accepting: boolean): Promise<void> {
-  while (journal.accepting !== accepting) await new Promise((resolve) => setTimeout(resolve, 5));
 }
 
 /** Queues message `sequence` for session c; returns the code its publisher gets. */
@@ -73,7 +69,7 @@ describe('a store that cannot write', () => {
       journal.messageDone('c', 5);
       for (let n = 0; n < 5000; n++) journal.sessionPut(session('c', { expiresAt: n }));
       rmSync(`${path}.fail`);
-      await until(journal, true);
+      await until(() => journal.accepting);
       expect(await publish(journal, 6)).toBe(0);
       const second = testJournal(crashCopy(path));
       open.push(second.journal);
@@ -98,7 +94,7 @@ describe('a store that cannot write', () => {
     expect(logged).toContain('STO-FAILED');
     journal.messageDone('c', 1);
     rmSync(`${path}.fail`);
-    await until(journal, true);
+    await until(() => journal.accepting);
     expect(await publish(journal, 4)).toBe(0);
     expect(await sequences(crashCopy(path))).toEqual([2, 3, 4]);
   });
@@ -112,7 +108,7 @@ describe('a store that cannot write', () => {
     expect(await publish(journal, 2)).toBe(0x97);
     journal.messageDone('c', 2);
     rmSync(`${path}.fail`);
-    await until(journal, true);
+    await until(() => journal.accepting);
     expect(await publish(journal, 3)).toBe(0);
     expect(await sequences(crashCopy(path))).toEqual([1, 3]);
   });
@@ -174,7 +170,7 @@ describe('a start on a full disk', () => {
     expect(await publish(journal, 2)).toBe(0x97);
     journal.messageDone('c', 1);
     rmSync(`${path}.fail`);
-    await until(journal, true);
+    await until(() => journal.accepting);
     expect(await publish(journal, 3)).toBe(0);
     expect(await sequences(crashCopy(path))).toEqual([2, 3]);
   });
@@ -190,7 +186,7 @@ describe('a start on a full disk', () => {
     await loadWhole(journal);
     expect(journal.accepting).toBe(false);
     rmSync(`${path}.fail`);
-    await until(journal, true);
+    await until(() => journal.accepting);
   });
 
   test('runs without a file if none exists yet, and creates it when there is room', async () => {
@@ -203,7 +199,7 @@ describe('a start on a full disk', () => {
     expect(journal.accepting).toBe(false);
     expect(logged).toEqual(['STO-FAILED']);
     rmSync(`${path}.fail`);
-    await until(journal, true);
+    await until(() => journal.accepting);
     journal.sessionPut(session('c'));
     expect(await publish(journal, 1)).toBe(0);
     expect(await sequences(crashCopy(path))).toEqual([1]);
@@ -221,7 +217,7 @@ describe('max_size', () => {
     expect(statSync(path).size + statSync(`${path}-wal`).size).toBeLessThan(4 * 1024 * 1024);
     expect(await sequences(crashCopy(path))).toHaveLength(n);
     for (let done = 1; done <= n / 2; done++) journal.messageDone('c', done);
-    await until(journal, true);
+    await until(() => journal.accepting);
     expect(await publish(journal, ++n, 20_000)).toBe(0);
   });
 });
@@ -252,7 +248,7 @@ describe.skipIf(!mounted)('a disk that really is full (skipped where a small tmp
     }
     expect(await sequences(crashCopy(path))).toEqual(kept);
     rmSync(join(folder, 'filler'));
-    await until(journal, true);
+    await until(() => journal.accepting);
     expect(await publish(journal, ++n)).toBe(0);
     expect(await sequences(crashCopy(path))).toEqual(Array.from({ length: n }, (_, i) => i + 1));
   });

@@ -12,7 +12,7 @@ import { KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { freePort } from '../harness/port.ts';
 import type { TestPostgres } from '../harness/postgres.ts';
 import { frameHex, RawSp } from '../harness/raw-sp.ts';
-import { eventually } from '../harness/standby.ts';
+import { until } from '../harness/wait.ts';
 import { dataOf } from './scene.ts';
 
 export interface RecordedBacklog {
@@ -152,8 +152,8 @@ export class Outage {
     second.answer();
     await worker.next();
     const queue = (name: string) => this.call<Record<string, number>>('GET', `queues/${name}`);
-    await eventually('there is a dead letter', async () => (await queue('webhook')).dead_letters === 1);
-    await eventually('there is a result', async () => (await queue('client:away')).messages === 2);
+    await until(async () => (await queue('webhook')).dead_letters === 1, 'there is a dead letter');
+    await until(async () => (await queue('client:away')).messages === 2, 'there is a result');
     // Its acknowledgement follows a commit of all that went before.
     await client.publishAsync('state', 'stored', { qos: 1, retain: true });
     await this.gateway.kill();

@@ -19,6 +19,7 @@ import type { Queue } from '../../../src/queue/queue.ts';
 import { Authority, hasOpenssl } from '../../harness/certificates.ts';
 import { testQueues } from '../../harness/queues.ts';
 import { CLIENT as PUBLISHER, StubBroker } from '../../harness/stub-broker.ts';
+import { Conditions } from '../../harness/wait.ts';
 
 interface Post {
   readonly headers: IncomingHttpHeaders;
@@ -43,7 +44,7 @@ class Service {
   /** If set, responses are held here. */
   held: ServerResponse[] | null = null;
   readonly server: Server;
-  private wake: (() => void)[] = [];
+  private readonly conditions = new Conditions();
 
   constructor() {
     this.server = createServer((request, response) => {
@@ -61,13 +62,13 @@ class Service {
         if (this.held !== null) this.held.push(response);
         else if (status === null || status === undefined) request.socket.destroy();
         else response.writeHead(status, this.headers).end('ok');
-        for (const one of this.wake.splice(0)) one();
+        this.conditions.check();
       });
     });
   }
 
-  async until(done: () => boolean): Promise<void> {
-    while (!done()) await new Promise<void>((resolve) => this.wake.push(resolve));
+  until(done: () => boolean): Promise<void> {
+    return this.conditions.wait(done);
   }
 }
 

@@ -4,6 +4,7 @@ import { connect } from 'node:net';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { WebUser } from '../../../src/admin/admin.ts';
 import { FakeClock } from '../../harness/clock.ts';
+import { Conditions } from '../../harness/wait.ts';
 import { ask, basic } from '../request.ts';
 import { ADMIN, ConsoleStage, clientView, OPERATOR, VIEWER } from '../stand-ins.ts';
 
@@ -12,7 +13,7 @@ class Reader {
   readonly response: IncomingMessage;
   private readonly sent: ClientRequest;
   private text = '';
-  private wake: (() => void) | null = null;
+  private readonly conditions = new Conditions();
   ended = false;
 
   private constructor(sent: ClientRequest, response: IncomingMessage) {
@@ -21,12 +22,12 @@ class Reader {
     response.setEncoding('utf8');
     response.on('data', (piece) => {
       this.text += piece;
-      this.wake?.();
+      this.conditions.check();
     });
     response.on('error', () => {});
     response.on('close', () => {
       this.ended = true;
-      this.wake?.();
+      this.conditions.check();
     });
   }
 
@@ -53,21 +54,13 @@ class Reader {
 
   /** Waits until the text matches. */
   async until(pattern: RegExp): Promise<string> {
-    while (!pattern.test(this.text)) {
-      if (this.ended) throw new Error(`stream ended: ${this.text}`);
-      await new Promise<void>((resolve) => {
-        this.wake = resolve;
-      });
-    }
+    await this.conditions.wait(() => pattern.test(this.text) || this.ended);
+    if (!pattern.test(this.text)) throw new Error(`stream ended: ${this.text}`);
     return this.text;
   }
 
   async untilEnd(): Promise<void> {
-    while (!this.ended) {
-      await new Promise<void>((resolve) => {
-        this.wake = resolve;
-      });
-    }
+    await this.conditions.wait(() => this.ended);
   }
 
   close(): void {

@@ -6,6 +6,7 @@ import type { LocalOptions, LocalSubscription } from '../../../src/broker/broker
 import { Publication } from '../../../src/mqtt/message.ts';
 import { matches } from '../../../src/mqtt/topic.ts';
 import { FakeClock } from '../../harness/clock.ts';
+import { Conditions } from '../../harness/wait.ts';
 import { ask, basic } from '../request.ts';
 import { ADMIN, ConsoleStage, OPERATOR, VIEWER } from '../stand-ins.ts';
 
@@ -39,19 +40,19 @@ class Reader {
   readonly response: IncomingMessage;
   text = '';
   ended = false;
-  private wake: () => void = () => {};
+  private readonly conditions = new Conditions();
 
   private constructor(response: IncomingMessage) {
     this.response = response;
     response.setEncoding('utf8');
     response.on('data', (piece) => {
       this.text += piece;
-      this.wake();
+      this.conditions.check();
     });
     response.on('error', () => {});
     response.on('close', () => {
       this.ended = true;
-      this.wake();
+      this.conditions.check();
     });
   }
 
@@ -65,12 +66,8 @@ class Reader {
     });
   }
 
-  async until(done: () => boolean): Promise<void> {
-    while (!done()) {
-      await new Promise<void>((resolve) => {
-        this.wake = resolve;
-      });
-    }
+  until(done: () => boolean): Promise<void> {
+    return this.conditions.wait(done);
   }
 
   async next(pattern: RegExp): Promise<void> {

@@ -2,6 +2,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import type { ConfigControl, ConsoleOptions, ProxyControl } from '../../../src/admin/admin.ts';
 import { FakeClock } from '../../harness/clock.ts';
+import { Conditions } from '../../harness/wait.ts';
 import { ask, basic } from '../request.ts';
 import { ADMIN, ConfigStandIn, ConsoleStage, OPERATOR, VIEWER } from '../stand-ins.ts';
 
@@ -171,7 +172,7 @@ test('bridges are reported with their counters, and state changes separately', a
   stage.bridges.put(ref, {}, { status: { rules: [{ index: 0, forwarded: 3 }] } });
   const { request } = await import('node:http');
   let told = '';
-  let wake = (): void => {};
+  const conditions = new Conditions();
   const headers = { authorization: basic(ADMIN) };
   const sent = request({ host: '127.0.0.1', port, path: '/api/v4/events?kinds=bridge,bridges', headers, agent: false });
   sent.on('response', (response) => {
@@ -179,18 +180,12 @@ test('bridges are reported with their counters, and state changes separately', a
     response.on('error', () => {});
     response.on('data', (piece: string) => {
       told += piece;
-      wake();
+      conditions.check();
     });
   });
   sent.on('error', () => {});
   sent.end();
-  const until = async (pattern: RegExp): Promise<void> => {
-    while (!pattern.test(told)) {
-      await new Promise<void>((resolve) => {
-        wake = resolve;
-      });
-    }
-  };
+  const until = (pattern: RegExp) => conditions.wait(() => pattern.test(told));
   await until(/retry/);
   clock.advance(2000);
   await until(/event: bridges\ndata: .*"forwarded":3.*\n\n/);

@@ -12,9 +12,9 @@ import {
 import { PUBLISH } from '../../../src/mqtt/packet-type.ts';
 import { timeIn } from '../../../src/mqtt/time-property.ts';
 import * as arbitrary from '../../harness/arbitrary.ts';
-import { Conditions } from '../../harness/conditions.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import { needs } from '../../harness/system.ts';
+import { Conditions } from '../../harness/wait.ts';
 
 const folder = tempFolder();
 

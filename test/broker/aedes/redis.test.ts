@@ -4,17 +4,13 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { Elsewhere } from '../../../src/broker/aedes/elsewhere.ts';
 import { PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../../src/mqtt/packet-type.ts';
 import { noRedis, startRedis, type TestRedis } from '../../harness/redis.ts';
+import { until } from '../../harness/wait.ts';
 import type { Room, RoomOptions } from '../room.ts';
 import { openAedesRoom } from './room.ts';
 
 const V4 = { version: 4 } as const;
 const KEEP = { version: 4, cleanStart: false } as const;
 const missing = noRedis();
-
-/** Runs the event loop until a condition is met, or the test times out. */
-async function until(holds: () => boolean): Promise<void> {
-  while (!holds()) await new Promise((resolve) => setImmediate(resolve));
-}
 
 describe.skipIf(missing !== null)(`gateways that share a broker${missing === null ? '' : ` (${missing})`}`, () => {
   let redis: TestRedis;

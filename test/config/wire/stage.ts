@@ -11,20 +11,13 @@ import { generate, type IConnectPacket, type Packet, parser } from 'mqtt-packet'
 import { Authority } from '../../harness/certificates.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import { freePort } from '../../harness/port.ts';
+import { poll } from '../../harness/wait.ts';
 
 export interface Pace {
   /** After this time, what was awaited counts as absent. */
   readonly patienceMs: number;
   /** A pause for a broker whose threads may answer out of order. */
   readonly settleMs: number;
-}
-
-async function until<T>(pace: Pace, find: () => T | undefined): Promise<T | undefined> {
-  for (const endMs = performance.now() + pace.patienceMs; performance.now() < endMs; await pause(5)) {
-    const found = find();
-    if (found !== undefined) return found;
-  }
-  return undefined;
 }
 
 // biome-ignore lint/suspicious/noExplicitAny: any field of any packet
@@ -55,10 +48,10 @@ export class Wire {
 
   /** Takes the next packet of that type. Its `cmd` is "closed" or "nothing" if there is none. */
   async next(cmd: string): Promise<Seen> {
-    const found = await until(this.pace, () => {
+    const found = await poll(() => {
       const at = this.seen.findIndex((packet) => packet.cmd === cmd);
       return at >= 0 ? this.seen.splice(at, 1)[0] : this.isClosed ? { cmd: 'closed' } : undefined;
-    });
+    }, this.pace);
     return found ?? { cmd: 'nothing' };
   }
 
@@ -179,13 +172,13 @@ system { enable_ipc_internal = false, hook_ipc_url = "ipc://<dir>/hook", cmd_ipc
 
   /** The next connection of a bridge. */
   async accept(version: number): Promise<Wire> {
-    const socket = await until(this.pace, () => this.dialed.shift());
+    const socket = await poll(() => this.dialed.shift(), this.pace);
     if (socket === undefined) throw new Error('the bridge does not connect');
     return new Wire(socket, version, this.pace);
   }
 
   called(wanted: (call: Call) => boolean): Promise<Call | undefined> {
-    return until(this.pace, () => this.calls.find(wanted));
+    return poll(() => this.calls.find(wanted), this.pace);
   }
 
   private async listen(server: Server): Promise<number> {

@@ -1,12 +1,13 @@
 // A drawn plant around a real gateway: clients, an NNG source and sink, a rule and a central broker. It sends every
 // message once, with new connections, and reports who has received what. It knows nothing of how cuts are computed.
-import { setTimeout as pause } from 'node:timers/promises';
+
 import { partyOf } from '../../../src/base/drops.ts';
 import type { Broker, LocalClient } from '../../../src/broker/broker.ts';
 import type { Publication } from '../../../src/mqtt/message.ts';
 import type { TestGateway } from '../../harness/gateway.ts';
 import type { Random } from '../../harness/random.ts';
 import { frameHex, HELLO, RawSp } from '../../harness/raw-sp.ts';
+import { until } from '../../harness/wait.ts';
 import { Site } from '../site.ts';
 import type { Wire } from '../wire.ts';
 
@@ -16,7 +17,6 @@ const COMMANDS = ['down/v', 'down/w', 'all/v'];
 const FILTERS = ['#', 's/#', 's/+', 't/a', 'cmd/#', 'r/#', '$share/g/s/a', 'site/#'];
 /** Every payload has this length, and 10 bytes more once the rule has wrapped it. */
 const PAYLOAD_BYTES = 24;
-const PATIENCE_MS = 60_000;
 
 const list = (...rules: string[]): string => `[${rules.map((rule) => `{ ${rule} }`).join(', ')}]`;
 const users = (...names: string[]): string => names.map((name) => `auth.password.${name} = pw-${name}`).join('\n');
@@ -128,11 +128,6 @@ export interface Observed {
   readonly deliveries: Set<string>;
   /** The source and the topic of each payload that was routed. */
   readonly origins: Map<string, readonly [string, string]>;
-}
-
-async function until(holds: () => boolean): Promise<void> {
-  for (const endMs = performance.now() + PATIENCE_MS; !holds(); await pause(1))
-    if (performance.now() > endMs) throw new Error(`still false: ${holds}`);
 }
 
 function spy(broker: Broker, topicFilter: string, receive: (publication: Publication) => void): LocalClient {

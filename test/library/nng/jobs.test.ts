@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.ts';
+import { until } from '../../harness/wait.ts';
 import { dial, embedded, ipcUrl, listen, quietly, URLS, urlOf } from './sockets.ts';
 
 /** A gateway with these jobs. The first word of a job is its topic. */
@@ -20,7 +21,7 @@ describe.for(URLS)('over %s', (url) => {
     let started = 0;
     const work = async (job: Buffer) => {
       if (++started === 8) throw new Error('the database is down');
-      if (started < 8) await vi.waitUntil(() => started >= 8, 60_000).then(() => sleep(300));
+      if (started < 8) await until(() => started >= 8).then(() => sleep(300));
       commits.push(String(job));
     };
     void rep.serve(work, { concurrency: 8 });
@@ -56,7 +57,7 @@ test('the repeat of a job that has outlived its connection waits for it, and oth
   const rep = await listen('rep0', ipcUrl(), { onPeer: ({ peerCount }) => peerCounts.push(peerCount) });
   const steps: string[] = [];
   const work = async (job: Buffer) => {
-    if (steps.push(`${job} begins`) === 1) await vi.waitUntil(() => steps.includes('b ends'), 60_000);
+    if (steps.push(`${job} begins`) === 1) await until(() => steps.includes('b ends'));
     steps.push(`${job} ends`);
   };
   void rep.serve(work, { concurrency: 3 });

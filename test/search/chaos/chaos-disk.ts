@@ -3,8 +3,8 @@
 // storing resumes unaided. Called by test/faults/disk.test.ts (a few rounds) and test/search/chaos/run.ts.
 import { setTimeout as pause } from 'node:timers/promises';
 import { ALL_PATHS, RECEIVERS, SickSite, type SitePath } from '../../harness/sick-site.ts';
-import { eventually } from '../../harness/standby.ts';
 import { newTally } from '../../harness/tally.ts';
+import { until } from '../../harness/wait.ts';
 import { type ChaosOptions, type Outcome, pseudoRandom } from './chaos.ts';
 
 export const DISK_FAULTS = ['disk full', 'disk fails', 'disk nearly full', 'disk read-only', 'disk back'] as const;
@@ -90,7 +90,7 @@ export class DiskChaos {
     site.away.clear();
     await site.flows('all');
     const owed = new Set(site.missing());
-    await eventually('all that was acknowledged has arrived', () => !site.missing().some((one) => owed.has(one)));
+    await until(() => !site.missing().some((one) => owed.has(one)), 'all that was acknowledged has arrived');
     site.disk.restore();
     await site.storeIs('ok');
   }

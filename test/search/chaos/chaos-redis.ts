@@ -8,6 +8,7 @@ import { receiver } from '../../harness/kill-crew.ts';
 import { KillGateway } from '../../harness/kill-gateway.ts';
 import { startRedis, type TestRedis } from '../../harness/redis.ts';
 import { checkDelivery, newTally } from '../../harness/tally.ts';
+import { poll } from '../../harness/wait.ts';
 import { type ChaosOptions, type Outcome, pseudoRandom } from './chaos.ts';
 
 export const REDIS_FAULTS = ['redis', 'kill', 'move', 'flap', 'stall', 'full', 'stop', 'blackout'] as const;
@@ -178,7 +179,6 @@ log { level = warn, format = json }`;
   }
 
   private async until(what: string, done: () => boolean): Promise<void> {
-    for (const endMs = performance.now() + SETTLE_MS; !done() && performance.now() < endMs; ) await pause(20);
-    if (!done()) this.faults.push(`not done in time: ${what}`);
+    if (!(await poll(done, { patienceMs: SETTLE_MS }))) this.faults.push(`not done in time: ${what}`);
   }
 }

@@ -9,6 +9,7 @@ import { builtOnce } from '../../harness/built-once.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import { bundle } from '../../harness/instrument.ts';
 import { bundledScript } from '../../harness/script.ts';
+import { Conditions } from '../../harness/wait.ts';
 import { WORK_COUNTERS } from './work.ts';
 
 export interface Started {
@@ -230,7 +231,7 @@ export class Wire {
   readonly codes = new Map<number, number>();
   closed = false;
   private rest: Buffer = Buffer.alloc(0);
-  private waiting: (() => void)[] = [];
+  private readonly conditions = new Conditions();
 
   constructor(socket: Duplex) {
     this.socket = socket;
@@ -239,7 +240,7 @@ export class Wire {
     socket.on('end', () => socket.destroy());
     socket.on('close', () => {
       this.closed = true;
-      this.wake();
+      this.conditions.check();
     });
   }
 
@@ -274,12 +275,8 @@ export class Wire {
   }
 
   /** Waits until `done` holds or the connection has gone. */
-  async until(done: () => boolean): Promise<void> {
-    while (!this.closed && !done()) {
-      await new Promise<void>((resolve) => {
-        this.waiting.push(resolve);
-      });
-    }
+  until(done: () => boolean): Promise<void> {
+    return this.conditions.wait(() => this.closed || done());
   }
 
   /** Resolves when everything sent so far is handled; throws if the connection is closed instead. */
@@ -297,11 +294,7 @@ export class Wire {
   private read(chunk: Buffer): void {
     this.rest = this.rest.length === 0 ? chunk : Buffer.concat([this.rest, chunk]);
     this.packets();
-    this.wake();
-  }
-
-  private wake(): void {
-    for (const go of this.waiting.splice(0)) go();
+    this.conditions.check();
   }
 
   private packets(): void {

@@ -5,6 +5,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { KillGateway, type Program } from '../../harness/kill-gateway.ts';
 import { threadCpuMs } from '../../harness/thread-time.ts';
+import { poll } from '../../harness/wait.ts';
 import { MqttPeer, type Peer, SpPeer } from './peers.ts';
 import { configurationOf, type Scene, type Stream } from './scene.ts';
 
@@ -19,9 +20,8 @@ const STUCK_MS = 60_000;
 const BLOCKED = { withinMs: 10_000, cpuMs: 200 };
 const QUIET_MS = 150;
 
-export async function until(done: () => boolean, limitMs = STUCK_MS): Promise<boolean> {
-  for (const endMs = performance.now() + limitMs; !done() && performance.now() < endMs; ) await pause(4);
-  return done();
+export function until(done: () => boolean, limitMs = STUCK_MS): Promise<boolean> {
+  return poll(done, { patienceMs: limitMs, everyMs: 4 });
 }
 
 export function payloadOf(number: number, bytes = 4): Buffer {

@@ -10,7 +10,8 @@ import { KillGateway, type Program } from '../../harness/kill-gateway.ts';
 import { freePort } from '../../harness/port.ts';
 import { TestPostgres } from '../../harness/postgres.ts';
 import { Random } from '../../harness/random.ts';
-import { eventually, startPair, type TestNode } from '../../harness/standby.ts';
+import { startPair, type TestNode } from '../../harness/standby.ts';
+import { poll, until } from '../../harness/wait.ts';
 import { SPOILABLE, SPOILS, spoilableFiles } from './standby-spoils.ts';
 
 export const FAULTS = [
@@ -97,9 +98,8 @@ class Receiver {
 
   async catchUp(acknowledged: readonly number[]): Promise<void> {
     const lost = (): number[] => acknowledged.filter((n) => !this.seen.has(n));
-    await eventually('all has arrived', () => lost().length === 0).catch(() => {
-      this.violation ??= `${lost().length} are lost, first ${lost()[0]}`;
-    });
+    if (await poll(() => lost().length === 0, { progress: () => this.seen.size, patienceMs: 80_000 })) return;
+    this.violation ??= `${lost().length} are lost, first ${lost()[0]}`;
   }
 }
 
@@ -145,10 +145,10 @@ class Site {
   /** The owner and the standby. */
   roles(): Promise<[TestNode, TestNode]> {
     const [a, b] = this.nodes;
-    return eventually('there is an owner and a standby', async (): Promise<[TestNode, TestNode] | null> => {
+    return until(async (): Promise<[TestNode, TestNode] | null> => {
       if ((await a.is('owner')) && (await b.is('standby'))) return [a, b];
       return (await b.is('owner')) && (await a.is('standby')) ? [b, a] : null;
-    });
+    }, 'there is an owner and a standby');
   }
 
   async inflict(fault: Fault): Promise<void> {
@@ -164,13 +164,13 @@ class Site {
     const conf = readFileSync(standby.path('kill.conf'), 'utf8');
     if (fault === 'typo') await standby.process.reload(`${conf}\nmqtt { max_qos = `);
     if (standby !== this.earlier) await standby.sees(standby, true);
-    const witness = await eventually('the owner takes a client', () => visitor(owner.mqtt).catch(() => null));
+    const witness = await until(() => visitor(owner.mqtt).catch(() => null), 'the owner takes a client');
     if (fault === 'mid-commit') {
       // Only within the last 15 bytes has the server begun to work.
       const at = this.random.below(2) === 0 ? -1 - this.random.below(15) : this.random.below(this.batchBytes());
       this.last.note = `at byte ${at}`;
       for (const wire of wires) wire.dieAtByte = at;
-      await eventually('a commit has begun', () => wires.some(({ dead }) => dead));
+      await until(() => wires.some(({ dead }) => dead), 'a commit has begun');
       for (const wire of wires) [wire.dead, wire.dieAtByte] = [true, null];
     }
     const failedMs = performance.now();
@@ -179,11 +179,11 @@ class Site {
     if (['kill', 'mid-commit', 'spoil', 'typo'].includes(fault)) await process.kill();
     if (fault === 'freeze') process.signal('SIGSTOP');
     if (fault === 'cut') for (const wire of wires) wire.dead = true;
-    await eventually('the standby has taken over', async () => {
+    await until(async () => {
       if (await standby.is('owner')) return true;
       if (fault === 'hand-over') await asked.call('POST', `/api/v4/cluster/handover?to=${standby.name}`);
       return false;
-    });
+    }, 'the standby has taken over');
     this.last.ms = Math.round(performance.now() - failedMs);
     standby.write('kill.conf', conf);
     // Nobody subscribes to this, so only the fence keeps the old owner from acknowledging it.
@@ -192,7 +192,7 @@ class Site {
     });
     witness.publish('unheard', 'x', { qos: 1 }, () => {});
     if (fault === 'freeze') process.signal('SIGCONT');
-    await eventually('the old owner has closed its connections', () => !witness.connected);
+    await until(() => !witness.connected, 'the old owner has closed its connections');
     witness.end(true);
     if (fault === 'cut' || fault === 'mid-commit') for (const wire of wires) wire.mend();
     await process.start();
@@ -200,22 +200,22 @@ class Site {
 
   /** Changes the run-time accounts. */
   async command(...commands: object[]): Promise<void> {
-    await eventually('the owner has changed the accounts', async () => {
+    await until(async () => {
       const [owner] = await this.roles();
       return (await owner.call('POST', '/api/v4/mqtt/dynamic_security/commands', { commands })).status === 200;
-    });
+    }, 'the owner has changed the accounts');
   }
 
   /** Of the two users, the owner must admit exactly this one. */
   async checkUsers(admitted: string, revoked: string): Promise<void> {
     for (const username of [admitted, revoked]) {
-      const answer = await eventually('the owner answers a login', async () => {
+      const answer = await until(async () => {
         const [owner] = await this.roles();
         return visitor(owner.mqtt, username).then(
           (client) => client.end(true) && 'admitted',
           ({ code }) => (code === 0x86 || code === 0x87 ? 'refused' : null),
         );
-      });
+      }, 'the owner answers a login');
       if ((answer === 'admitted') !== (username === admitted)) this.violations.push(`user ${username} was ${answer}`);
     }
   }
@@ -242,11 +242,11 @@ class Site {
     for (let n = 0; n < CUTS; n++) {
       this.nextByte = (this.nextByte - 1) % this.batchBytes();
       for (const wire of wires) wire.cutAtByte = this.nextByte;
-      await eventually('a commit is cut', () => wires.some(({ cutAtByte }) => cutAtByte === null));
+      await until(() => wires.some(({ cutAtByte }) => cutAtByte === null), 'a commit is cut');
       for (const wire of wires) wire.cutAtByte = null;
       // An owner whose commits all fail would give up.
       const before = this.acknowledged.length;
-      await eventually('a commit has passed', () => this.acknowledged.length > before);
+      await until(() => this.acknowledged.length > before, 'a commit has passed');
     }
     this.last.note = `bytes ${from - 1} to ${this.nextByte} of ${this.batchBytes()}`;
   }
@@ -256,7 +256,7 @@ class Site {
     const cuts = (): number => wires.reduce((sum, wire) => sum + wire.cuts, 0);
     const [before, how] = [cuts(), this.random.pick(['request', 'answer'] as const)];
     for (const wire of wires) wire.cutBatch = how;
-    await eventually('a commit is cut', () => cuts() > before);
+    await until(() => cuts() > before, 'a commit is cut');
     for (const wire of wires) wire.cutBatch = null;
   }
 
@@ -334,7 +334,7 @@ export async function standbyChaos(
     ] as const) {
       const client = roaming(id, at).on('message', (_, payload) => take(payload));
       clients.push(client);
-      await eventually(`${id} has subscribed`, () => client.subscribeAsync(filter, { qos }).catch(() => null));
+      await until(() => client.subscribeAsync(filter, { qos }).catch(() => null), `${id} has subscribed`);
     }
     const publisher = roaming('publisher', ports);
     clients.push(publisher);
@@ -362,7 +362,7 @@ export async function standbyChaos(
     }, SLOW_MS + 300);
     const progress = async (): Promise<void> => {
       const before = acknowledged.length;
-      await eventually('messages flow', () => acknowledged.length >= before + BETWEEN);
+      await until(() => acknowledged.length >= before + BETWEEN, 'messages flow');
     };
     const violations = async (): Promise<string[]> => {
       const soFar = [...acknowledged];
@@ -397,7 +397,7 @@ export async function standbyChaos(
       clearInterval(feed);
       clearInterval(reporting);
     }
-    await eventually('all is answered', () => open === 0);
+    await until(() => open === 0, 'all is answered');
     return { acknowledged: acknowledged.length, violations: await violations(), slowestMs };
   } catch (error) {
     throw new Error(`${(error as Error).message}\n${site.logs()}`, { cause: error });

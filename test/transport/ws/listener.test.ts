@@ -14,6 +14,7 @@ import { listenWs, MQTT_SUBPROTOCOLS, type WsListenerOptions } from '../../../sr
 import { Catch, pattern } from '../../contract/transport.ts';
 import { Door } from '../../harness/carrier.ts';
 import { Authority, clientTls, hasOpenssl, serverTls } from '../../harness/certificates.ts';
+import { Conditions } from '../../harness/wait.ts';
 
 const listeners: Listener[] = [];
 const clients: Client[] = [];
@@ -67,7 +68,7 @@ class Client {
   readonly socket: Socket;
   private held = Buffer.alloc(0);
   private state: 'open' | 'closed' = 'open';
-  private wake: () => void = () => {};
+  private readonly conditions = new Conditions();
 
   constructor(socket: Socket) {
     this.socket = socket;
@@ -76,11 +77,11 @@ class Client {
     socket.on('error', () => {});
     socket.on('data', (chunk) => {
       this.held = Buffer.concat([this.held, chunk]);
-      this.wake();
+      this.conditions.check();
     });
     socket.on('close', () => {
       this.state = 'closed';
-      this.wake();
+      this.conditions.check();
     });
   }
 
@@ -133,8 +134,8 @@ class Client {
     return this.held.length >= at + length && this.held.length >= at ? at + length : 0;
   }
 
-  private async until(holds: () => boolean): Promise<void> {
-    while (!holds() && this.state === 'open') await new Promise<void>((resolve) => (this.wake = resolve));
+  private until(holds: () => boolean): Promise<void> {
+    return this.conditions.wait(() => holds() || this.state !== 'open');
   }
 }
 

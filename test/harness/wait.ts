@@ -1,0 +1,45 @@
+// Waiting. A helper that has events offers a method until() on top of Conditions. Without an event, an assertion polls
+// with expect.poll(), and anything else with until().
+import { setTimeout as sleep } from 'node:timers/promises';
+
+export class Conditions {
+  private readonly waiting = new Map<() => void, () => boolean>();
+
+  /** Resolves at once, or at the first check() at which `holds` is true. */
+  wait(holds: () => boolean): Promise<void> {
+    return holds() ? Promise.resolve() : new Promise((resolve) => this.waiting.set(resolve, holds));
+  }
+
+  /** Call after each event. */
+  check(): void {
+    for (const [resolve, holds] of this.waiting) if (holds() && this.waiting.delete(resolve)) resolve();
+  }
+}
+
+interface Patience {
+  /** The wait ends once `progress` has not changed for this long. */
+  readonly patienceMs?: number;
+  readonly progress?: () => unknown;
+  /** By default, the pause grows from 1 to 50 ms. */
+  readonly everyMs?: number;
+}
+
+type Look<T> = () => T | Promise<T>;
+
+/** Returns the first truthy result of `look`, or its last result when the patience has run out. */
+export async function poll<T>(look: Look<T>, { patienceMs = 120_000, progress, everyMs }: Patience = {}): Promise<T> {
+  let [last, lastMs] = [progress?.(), performance.now()];
+  for (let round = 1; ; round++) {
+    const [found, now] = [await look(), progress?.()];
+    if (now !== last) [last, lastMs] = [now, performance.now()];
+    if (found || performance.now() - lastMs > patienceMs) return found;
+    await sleep(everyMs ?? Math.min(round, 50));
+  }
+}
+
+/** Like poll(), but throws when the patience has run out. */
+export async function until<T>(look: Look<T>, what = String(look), patience?: Patience): Promise<NonNullable<T>> {
+  const found = await poll(look, patience);
+  if (!found) throw new Error(`gave up waiting until ${what}`);
+  return found;
+}
