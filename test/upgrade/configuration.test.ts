@@ -26,10 +26,12 @@ test.each(RECORDED.filter((one) => !hasNodes(one)))(
   },
 );
 
-test('an entry of bridges.mqtt.nodes is no longer ignored', () => {
+test('an entry of bridges.mqtt.nodes needs its server once it is switched on', () => {
   const texts = RECORDED.filter(hasNodes);
   expect(texts).toHaveLength(1);
-  expect(() => loadConfig({ text: texts[0], cwd: '/' })).toThrow('bridges.mqtt.x.server');
+  expect(() => loadConfig({ text: texts[0], cwd: '/' })).not.toThrow();
+  const text = { ...texts[0], text: texts[0].text.replace('name = x', 'name = x, enable = true') };
+  expect(() => loadConfig({ text, cwd: '/' })).toThrow('bridges.mqtt.x.server');
 });
 
 test.each([
