@@ -164,7 +164,7 @@ export interface GatewayParts extends Pick<ChangesParts, 'fallback' | 'host'> {
   readonly transports?: ProgramTransports;
   /** Folder of the control socket for `tidegate ctl`; absent or null = no socket. */
   readonly controlFolder?: string | null;
-  /** Unless its limits are configured, the queue of a connected client may use all spare memory. */
+  /** Unless its limits are configured, the queue of a connected client may use half of the spare memory. */
   readonly absorbsBursts?: boolean;
   /** For broker.coalesce; absent in an embedding program, whose event loop is never paused. */
   readonly loop?: PausableLoop;

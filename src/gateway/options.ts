@@ -85,7 +85,8 @@ export function sessionLimits(config: Config, absorbsBursts = false): SessionLim
       queueBytes: mqtt.maxMqueueBytes,
       queue: mqtt.queue,
       memoryQueueBytes: small ? SMALL_QUEUE_BYTES : undefined,
-      burstBytes: absorbsBursts && hasDefaultQueues(config) ? Math.max(budget / 2, mqtt.maxMqueueBytes) : undefined,
+      // Half of the spare memory, so that a client that hangs leaves room for the others.
+      burstBytes: absorbsBursts && hasDefaultQueues(config) ? Math.max(budget / 4, mqtt.maxMqueueBytes) : undefined,
       totalBytes: FULL_BUDGETS * budget,
       queueQos0: mqtt.queueQos0,
       writeBuffer: bounded(mqtt.maxClientWriteBuffer, SMALL_WRITE_BUFFER, small),

@@ -305,6 +305,22 @@ describe('a loop of 10,000 calls of publish()', () => {
     expect(await burst(options, qos, bytes)).toEqual(Array.from({ length: COUNT }, (_, i) => i));
   });
 
+  test('arrives whole after a flood for a client that hangs', async () => {
+    const broker = await BROKERS[1][1](configured('memory_budget = 128MB, send_timeout = 1h'));
+    const port = await serve(broker);
+    const [hung, sound] = [await clientOf(port, {}), await clientOf(port, {})];
+    await Promise.all([hung.subscribeAsync('flood', { qos: 1 }), sound.subscribeAsync('t', { qos: 1 })]);
+    hung.handleMessage = () => {};
+    let count = 0;
+    sound.on('message', () => count++);
+    for (const [topic, bytes] of [
+      ['flood', 10_000],
+      ['t', 10],
+    ] as const)
+      for (let i = 0; i < COUNT; i++) broker.publish({ topic, payload: Buffer.alloc(bytes), qos: 1 }, () => {});
+    await expect.poll(() => count).toBe(COUNT);
+  });
+
   test('obeys a configured limit, the limit for an absent client, and the memory budget', async () => {
     expect(await burst(configured('max_mqueue_len = 10'), 1, 10)).toHaveLength(2048 + 10);
     expect(await burst({}, 1, 10, true)).toHaveLength(1024);
