@@ -514,7 +514,7 @@ describe.for(['a gateway', title])('a transparent bridge to %s', (kind) => {
   const RULE = 'subscription = [{ remote_topic = "cmd/#", qos = 2 }]';
   test.skipIf(missing && kind === title).for<[Record<string, 0 | 1 | 2>, string]>([
     [{ 'cmd/#': 2, 'cmd/1': 2 }, ''],
-    [{ 'cmd/+': 0, '+/1': 1, 'cmd/1': 2 }, ''],
+    [{ 'cmd/+': 1, '+/1': 1, 'cmd/1': 2 }, ''],
     [{ 'cmd/1': 1 }, RULE],
   ])('delivers each of many equal commands once to %j %s', async ([filters, rule]) => {
     const port = kind === title ? await freePort() : (await gatewayWith(QUIET)).port;
@@ -542,6 +542,15 @@ describe.for(['a gateway', title])('a transparent bridge to %s', (kind) => {
       }
     }
   });
+});
+
+test('a transparent bridge keeps a filter at QoS 0, whose messages then take no room in the remote queue', async () => {
+  const there = await gatewayWith(QUIET);
+  const here = await gatewayWith(`${QUIET}bridges.mqtt.t {
+    server = "mqtt-tcp://127.0.0.1:${there.port}", proto_ver = 5, clientid = t, transparent = true }`);
+  await (await client(here.port)).client.subscribeAsync({ 'a/#': { qos: 0 }, 'a/cmd': { qos: 2 } });
+  const mirrored = () => [...there.gateway.broker.subscriptions()].map((one) => `${one.topicFilter} ${one.qos}`);
+  await expect.poll(mirrored).toEqual(['a/# 0', 'a/cmd 2']);
 });
 
 test.skipIf(missing)(`a transparent bridge to ${title} delivers an equal command under the next filter`, async () => {

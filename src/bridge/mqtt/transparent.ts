@@ -12,7 +12,7 @@ const EVERY_MS = 500;
 const MAX_COMPARISONS = 250_000;
 
 export interface FilterSink {
-  /** If set, filters that overlap each other, or one of these, get the same QoS. */
+  /** If set, alignQos() applies to the mirrored filters, and takes these into account too. */
   readonly alignWith?: () => Iterable<[string, Qos]>;
   subscribe(topicFilter: string, qos: Qos, retainHandling: 0 | 1): void;
   unsubscribe(topicFilter: string): void;
@@ -100,24 +100,22 @@ export class Transparent {
 }
 
 /**
- * Raises filters that overlap to their highest QoS, so that the first copy of a message is as good as the others
- * (copies.ts). It stops after MAX_COMPARISONS.
+ * Raises QoS 1 filters that overlap one of QoS 2, so that the first copy of a message is as good as the others
+ * (copies.ts). QoS 0 is never raised: its messages would fill the remote's queue, and displace those that must arrive.
  */
 function alignQos(filters: readonly (readonly [string, Qos])[]): Map<string, Qos> {
   const all = filters.map(([filter, qos]) => ({ filter, qos, levels: filter.split('/'), isWild: /[+#]/.test(filter) }));
+  const raised = all.filter(({ qos }) => qos === 2);
+  const lower = all.filter(({ qos }) => qos === 1);
+  const lowerWild = lower.filter(({ isWild }) => isWild);
   let comparisons = 0;
-  for (const qos of [2, 1] as const) {
-    const raised = all.filter((one) => one.qos === qos);
-    const lower = all.filter((one) => one.qos < qos);
-    const lowerWild = lower.filter(({ isWild }) => isWild);
-    // The list grows during the loop, since a raised filter raises those that it overlaps in turn.
-    for (const { levels, isWild } of raised) {
-      for (const other of isWild ? lower : lowerWild) {
-        if (++comparisons > MAX_COMPARISONS) break;
-        if (other.qos === qos || intersect(levels, other.levels) === null) continue;
-        other.qos = qos;
-        raised.push(other);
-      }
+  // The list grows during the loop, since a raised filter raises those that it overlaps in turn.
+  for (const { levels, isWild } of raised) {
+    for (const other of isWild ? lower : lowerWild) {
+      if (++comparisons > MAX_COMPARISONS) break;
+      if (other.qos === 2 || intersect(levels, other.levels) === null) continue;
+      other.qos = 2;
+      raised.push(other);
     }
   }
   return new Map(all.map(({ filter, qos }) => [filter, qos]));
