@@ -4,10 +4,10 @@
 import type { ConfigKey } from '../../src/admin/admin.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { configKeys } from '../../src/gateway/manage/keys.ts';
+import type { TestClient } from '../harness/client.ts';
 import { Random } from '../harness/random.ts';
 import { HELLO, RawSp } from '../harness/raw-sp.ts';
 import { Site } from './site.ts';
-import type { Wire } from './wire.ts';
 
 /** Keys whose effect depends on timing or on the memory in use, and those under which these clients cannot work. */
 const UNDRAWN = /rate|budget|buffer|_connections|max_sessions|proxy_protocol|ipv6_only|as_clientid|\*\.enable$/;
@@ -96,7 +96,7 @@ const ACL = 'topic readwrite a/#\ntopic read b/#\nuser ann\ntopic readwrite #\nu
 class Run {
   readonly site = new Site();
   private readonly ports: readonly number[];
-  private live: Wire | null = null;
+  private live: TestClient | null = null;
   private round = 0;
 
   constructor(ports: readonly number[]) {
@@ -146,12 +146,12 @@ class Run {
     return seen;
   }
 
-  private wire(port = this.ports[0]): Wire {
+  private wire(port = this.ports[0]): TestClient {
     return this.site.wire(port);
   }
 
   /** Connects again only if the gateway has closed the connection, as a device would. */
-  private async stay(): Promise<Wire> {
+  private async stay(): Promise<TestClient> {
     if (this.live !== null && (await this.live.ping())) return this.live;
     this.live = this.wire();
     await this.live.connect('live', 'ann', true);

@@ -6,14 +6,14 @@ import { type Clock, systemClock } from '../../src/base/clock.ts';
 import type { Fields } from '../../src/base/log/log.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { Gateway } from '../../src/gateway/gateway.ts';
+import { TestClient } from '../harness/client.ts';
 import { tempFolder } from '../harness/folders.ts';
-import { Wire } from './wire.ts';
 
 export class Site {
   readonly folder = tempFolder();
   readonly logged: { id: string; fields?: Fields }[] = [];
   private running: Gateway | null = null;
-  private readonly wires = new Set<Wire>();
+  private readonly wires = new Set<TestClient>();
   private readonly clock: Clock;
 
   constructor(clock = systemClock) {
@@ -50,15 +50,15 @@ export class Site {
   }
 
   /** A connection to this port, by default that of the first listener. */
-  wire(port = this.gateway.bound[0].port, host?: string): Wire {
-    const wire = new Wire(port, host);
+  wire(port = this.gateway.bound[0].port, host?: string): TestClient {
+    const wire = new TestClient(port, { host });
     for (const old of this.wires) if (!old.open) this.wires.delete(old);
     this.wires.add(wire);
     return wire;
   }
 
   /** Resolves once the client has acknowledged all that was queued for it. */
-  async drain(wire: Wire, clientId: string): Promise<string[]> {
+  async drain(wire: TestClient, clientId: string): Promise<string[]> {
     const owed = (): number => {
       const view = this.gateway.broker.client(clientId);
       return view === undefined ? 0 : view.queued + view.inflight;

@@ -7,12 +7,12 @@ import type { CutJson } from '../../../src/admin/api/keeping.ts';
 import type { Timer } from '../../../src/base/clock.ts';
 import { reloadText } from '../../../src/cli/ctl/reload.ts';
 import { Authority, hasOpenssl } from '../../harness/certificates.ts';
+import type { TestClient } from '../../harness/client.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { freePort } from '../../harness/port.ts';
 import { frameHex, HELLO, RawSp } from '../../harness/raw-sp.ts';
 import { Fleet, PATIENT } from '../../sites/fleet.ts';
 import { Site } from '../site.ts';
-import type { Wire } from '../wire.ts';
 
 const BASE = 'listeners.tcp.bind = "127.0.0.1:0", persistence.enable = false, http_server.port = 0\n';
 const IN = `bridges.nng.pull.in { enable = true, pull_url = "ipc://{dir}/in"
@@ -56,7 +56,12 @@ async function listed(site: Site, conf: string): Promise<string[]> {
   return (await cutsOf(site, conf)).map(({ text }) => text);
 }
 
-async function client(site: Site, clientId: string, username: string | null = null, host?: string): Promise<Wire> {
+async function client(
+  site: Site,
+  clientId: string,
+  username: string | null = null,
+  host?: string,
+): Promise<TestClient> {
   const wire = site.wire(undefined, host);
   expect(await wire.connect(clientId, username)).toMatch(/^0 /);
   return wire;

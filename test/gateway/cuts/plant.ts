@@ -4,12 +4,12 @@
 import { partyOf } from '../../../src/base/drops.ts';
 import type { Broker, LocalClient } from '../../../src/broker/broker.ts';
 import type { Publication } from '../../../src/mqtt/message.ts';
+import type { TestClient } from '../../harness/client.ts';
 import type { TestGateway } from '../../harness/gateway.ts';
 import type { Random } from '../../harness/random.ts';
 import { frameHex, HELLO, RawSp } from '../../harness/raw-sp.ts';
 import { until } from '../../harness/wait.ts';
 import { Site } from '../site.ts';
-import type { Wire } from '../wire.ts';
 
 const TOPICS = ['s/a', 's/b', 's/a/deep', 't/a', 'cmd/v'];
 const FRAMES = ['s/k1', 's/k2', 'vib/x'];
@@ -144,7 +144,7 @@ export class Plant {
   readonly actors: readonly Actor[];
   private readonly hub: TestGateway;
   private readonly ports: readonly [number, number];
-  private open: (Wire | RawSp)[] = [];
+  private open: (TestClient | RawSp)[] = [];
 
   constructor(random: Random, hub: TestGateway, ports: Plant['ports']) {
     this.hub = hub;
@@ -196,7 +196,7 @@ export class Plant {
       }),
     ];
     const sink = await this.peer('pub', 'out', HELLO.sub);
-    const wires = new Map<Actor, Wire>();
+    const wires = new Map<Actor, TestClient>();
     for (const actor of this.actors) {
       const wire = await this.connect(actor);
       if (wire === null) continue;
@@ -212,12 +212,12 @@ export class Plant {
     await this.sendFrames();
     for (const actor of wires.keys())
       for (const topic of actor.topics) {
-        const wire = wires.get(actor) as Wire;
+        const wire = wires.get(actor) as TestClient;
         await this.site.drain(wire, actor.clientId).then((lines) => wire.messages.push(...lines));
         await wire.publish(topic, payloadOf(actor.clientId, topic));
         if (wire.open) continue;
         // A message over a limit ends the connection.
-        const next = (await this.connect(actor)) as Wire;
+        const next = (await this.connect(actor)) as TestClient;
         await next.ping();
         next.messages.push(...wire.messages);
         wires.set(actor, next);
@@ -250,7 +250,7 @@ export class Plant {
     await until(() => [...broker.clients()].length === 0 && !hasPeers());
   }
 
-  private async connect({ clientId, username, isOnSecond }: Actor): Promise<Wire | null> {
+  private async connect({ clientId, username, isOnSecond }: Actor): Promise<TestClient | null> {
     const wire = this.site.wire(this.ports[isOnSecond ? 1 : 0]);
     this.open.push(wire);
     return (await wire.connect(clientId, username)).startsWith('0 ') ? wire : null;

@@ -1,6 +1,7 @@
-// An MQTT client that notes every packet it gets.
+// A device on the stage: it spells topics as the scene does, and notes every packet that it gets.
 import type { Duplex } from 'node:stream';
-import { generate, type IConnectPacket, type IPublishPacket, type Packet, parser } from 'mqtt-packet';
+import type { IConnectPacket, IPublishPacket, Packet } from 'mqtt-packet';
+import { TestClient } from '../../harness/client.ts';
 import type { Place, Spelling } from './stage.ts';
 
 /** What the peers need of the stage. */
@@ -37,35 +38,6 @@ export interface Sending {
   readonly times?: number;
 }
 
-/** One end of an MQTT connection, which completes the exchanges of QoS 1 and 2. */
-export class Talk {
-  version = 4;
-  mute = false;
-  private readonly stream: Duplex;
-
-  constructor(stream: Duplex, version: number | null, take: (packet: Packet) => void) {
-    const reader = parser(version === null ? {} : { protocolVersion: version }).on('error', () => stream.destroy());
-    this.stream = stream;
-    this.version = version ?? 4;
-    stream.on('data', (chunk) => reader.parse(chunk));
-    reader.on('packet', (packet) => {
-      const { messageId } = packet;
-      take(packet);
-      if (this.mute) return;
-      if (packet.cmd === 'publish' && packet.qos > 0)
-        this.send({ cmd: packet.qos === 1 ? 'puback' : 'pubrec', messageId });
-      if (packet.cmd === 'pubrec' && (packet.reasonCode ?? 0) < 0x80) this.send({ cmd: 'pubrel', messageId });
-      if (packet.cmd === 'pubrel') this.send({ cmd: 'pubcomp', messageId });
-      if (packet.cmd === 'pingreq') this.send({ cmd: 'pingresp' });
-    });
-  }
-
-  send(...packets: Packet[]): void {
-    const bytes = packets.map((packet) => generate(packet, { protocolVersion: this.version }));
-    if (this.stream.writable) this.stream.write(Buffer.concat(bytes));
-  }
-}
-
 /** Long payloads show their length. */
 export function messageText({ topic, payload, qos, retain, properties }: IPublishPacket): string {
   const text = payload.length > 200 ? `${payload.length} bytes` : payload.toString('latin1');
@@ -77,7 +49,7 @@ export class Client {
   private readonly scene: Scene;
   private readonly name: string;
   private login: Login = {};
-  private talk: Talk | null = null;
+  private talk: TestClient | null = null;
   private lastId = 0;
 
   constructor(scene: Scene, name: string) {
@@ -99,9 +71,9 @@ export class Client {
       this.isOpen = false;
       this.scene.note(this.name, 'closed');
     };
-    const talk = new Talk(stream.on('close', closed).on('end', closed), version, (packet) => this.take(packet));
+    stream.on('close', closed).on('end', closed);
+    const talk = new TestClient(stream, { version, manual: login.mute, onPacket: (packet) => this.take(packet) });
     Object.assign(this, { login, talk, isOpen: true });
-    talk.mute = login.mute === true;
     await this.send({
       ...{ cmd: 'connect', protocolVersion: version, clientId, clean: !kept, keepalive, username, password },
       ...(version === 5 && { properties }),

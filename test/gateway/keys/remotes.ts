@@ -2,7 +2,8 @@
 import type { Socket } from 'node:net';
 import type { ISubscription, Packet } from 'mqtt-packet';
 import { matches } from '../../../src/mqtt/topic.ts';
-import { messageText, type Scene, Talk } from './client.ts';
+import { TestClient } from '../../harness/client.ts';
+import { messageText, type Scene } from './client.ts';
 
 abstract class Remote {
   protected readonly scene: Scene;
@@ -33,7 +34,7 @@ abstract class Remote {
 }
 
 export class RemoteBroker extends Remote {
-  private talk: Talk | null = null;
+  private talk: TestClient | null = null;
   private connect = '';
   private readonly subscriptions = new Map<string, ISubscription & { identifier?: number }>();
   private readonly retained = new Map<string, string>();
@@ -58,14 +59,13 @@ export class RemoteBroker extends Remote {
   }
 
   protected greet(socket: Socket): void {
-    const talk: Talk = new Talk(socket, null, (packet) => this.take(packet, talk));
+    const talk: TestClient = new TestClient(socket, { onPacket: (packet) => this.take(packet, talk) });
     this.talk = talk;
   }
 
-  private take(packet: Packet, talk: Talk): void {
+  private take(packet: Packet, talk: TestClient): void {
     const { messageId } = packet;
     if (packet.cmd === 'connect') {
-      talk.version = packet.protocolVersion ?? 4;
       this.connect = JSON.stringify({ ...packet, length: 0 });
       if (packet.clean) this.subscriptions.clear();
       talk.send({ cmd: 'connack', sessionPresent: this.subscriptions.size > 0, returnCode: 0, reasonCode: 0 });
@@ -79,7 +79,7 @@ export class RemoteBroker extends Remote {
     } else if (packet.cmd === 'publish') {
       this.scene.note('remote', messageText(packet));
       if (packet.retain && packet.topic.endsWith('state')) this.retained.set(packet.topic, String(packet.payload));
-    }
+    } else if (packet.cmd === 'pingreq') talk.send({ cmd: 'pingresp' });
   }
 }
 
