@@ -7,8 +7,9 @@ import { type AddressInfo, connect, createServer, type Server, type Socket } fro
 import path from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { connect as connectTls } from 'node:tls';
-import { generate, type IConnectPacket, type Packet, parser } from 'mqtt-packet';
+import type { IConnectPacket, Packet } from 'mqtt-packet';
 import { Authority } from '../../harness/certificates.ts';
+import { TestClient } from '../../harness/client.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import { freePort } from '../../harness/port.ts';
 import { poll } from '../../harness/wait.ts';
@@ -23,34 +24,27 @@ export interface Pace {
 // biome-ignore lint/suspicious/noExplicitAny: any field of any packet
 export type Seen = any;
 
-/** One end of an MQTT connection. It acknowledges nothing by itself. */
-export class Wire {
-  readonly seen: Seen[] = [];
-  isClosed = false;
-  version: number;
-  private readonly socket: Socket;
+/** Tells what one end of an MQTT connection sees, in the words of the record. It acknowledges nothing by itself. */
+export class Observer {
+  readonly seen: Seen[];
+  private readonly client: TestClient;
   private readonly pace: Pace;
-  private lastId = 0;
 
   constructor(socket: Socket, version: number, pace: Pace) {
-    this.socket = socket;
-    this.version = version;
+    this.client = new TestClient(socket, { version, manual: true });
+    this.seen = this.client.packets;
     this.pace = pace;
-    const packets = parser({ protocolVersion: version }).on('packet', (packet) => this.seen.push(packet));
-    packets.on('error', () => socket.destroy());
-    socket.on('data', (bytes) => packets.parse(bytes)).on('error', () => {});
-    socket.on('close', () => (this.isClosed = true));
   }
 
   send(packet: object): void {
-    this.socket.write(generate(packet as Packet, { protocolVersion: this.version }));
+    this.client.send(packet as Packet);
   }
 
   /** Takes the next packet of that type. Its `cmd` is "closed" or "nothing" if there is none. */
   async next(cmd: string): Promise<Seen> {
     const found = await poll(() => {
       const at = this.seen.findIndex((packet) => packet.cmd === cmd);
-      return at >= 0 ? this.seen.splice(at, 1)[0] : this.isClosed ? { cmd: 'closed' } : undefined;
+      return at >= 0 ? this.seen.splice(at, 1)[0] : this.client.open ? undefined : { cmd: 'closed' };
     }, this.pace);
     return found ?? { cmd: 'nothing' };
   }
@@ -64,13 +58,13 @@ export class Wire {
   }
 
   async publish(topic: string, payload: string, more: object = {}): Promise<string> {
-    this.send({ cmd: 'publish', topic, payload, qos: 1, messageId: ++this.lastId, ...more });
+    this.send({ cmd: 'publish', topic, payload, qos: 1, messageId: this.client.newId(), ...more });
     const { cmd, reasonCode = 0 } = await this.next('puback');
     return cmd === 'puback' && reasonCode >= 0x80 ? 'refused' : cmd;
   }
 
   async subscribe(topic: string): Promise<string> {
-    this.send({ cmd: 'subscribe', messageId: ++this.lastId, subscriptions: [{ topic, qos: 1 }] });
+    this.send({ cmd: 'subscribe', messageId: this.client.newId(), subscriptions: [{ topic, qos: 1 }] });
     const { cmd, granted } = await this.next('suback');
     return cmd === 'suback' ? (granted[0] < 0x80 ? 'granted' : 'refused') : cmd;
   }
@@ -82,8 +76,7 @@ export class Wire {
   }
 
   async leave(): Promise<void> {
-    this.send({ cmd: 'disconnect' });
-    this.socket.end();
+    void this.client.end();
     await this.next('closed');
     await pause(this.pace.settleMs);
   }
@@ -156,7 +149,7 @@ system { enable_ipc_internal = false, hook_ipc_url = "ipc://<dir>/hook", cmd_ipc
   async join(
     login: Partial<IConnectPacket> = {},
     by?: 'tls' | 'certificate',
-  ): Promise<Wire & { connack: Seen; outcome: string }> {
+  ): Promise<Observer & { connack: Seen; outcome: string }> {
     const read = (name: string): Buffer => readFileSync(this.places[name]);
     const own = by === 'certificate' ? { key: read('deviceKey'), cert: read('deviceCert') } : {};
     const [host, port] = ['127.0.0.1', Number(by ? this.places.own : this.places.main)];
@@ -164,17 +157,17 @@ system { enable_ipc_internal = false, hook_ipc_url = "ipc://<dir>/hook", cmd_ipc
       ? connectTls({ host, port, servername: 'localhost', ca: read('ca'), ...own })
       : connect(port, host);
     this.atEnd.push(() => socket.destroy());
-    const wire = new Wire(socket, login.protocolVersion ?? 4, this.pace);
+    const wire = new Observer(socket, login.protocolVersion ?? 4, this.pace);
     wire.send({ cmd: 'connect', clientId: `c${this.atEnd.length}`, keepalive: 600, ...login });
     const connack = await wire.next('connack');
     return Object.assign(wire, { connack, outcome: (connack.returnCode ?? connack.reasonCode) === 0 ? 'in' : 'out' });
   }
 
   /** The next connection of a bridge. */
-  async accept(version: number): Promise<Wire> {
+  async accept(version: number): Promise<Observer> {
     const socket = await poll(() => this.dialed.shift(), this.pace);
     if (socket === undefined) throw new Error('the bridge does not connect');
-    return new Wire(socket, version, this.pace);
+    return new Observer(socket, version, this.pace);
   }
 
   called(wanted: (call: Call) => boolean): Promise<Call | undefined> {
