@@ -11,8 +11,8 @@ import { Users } from '../../src/auth/users.ts';
 import { GatewayError } from '../../src/base/errors.ts';
 import { registerPasswd } from '../../src/cli/passwd.ts';
 import { askPassword } from '../../src/cli/secret.ts';
-import { RawClient } from '../auth/raw-mqtt.ts';
 import { Folder, line6, line7 } from '../auth/support.ts';
+import { TestClient } from '../harness/client.ts';
 import { fakeIo, Sink } from '../harness/io.ts';
 import { Mosquitto, programPath } from '../harness/mosquitto.ts';
 
@@ -245,9 +245,10 @@ describe.skipIf(mosquittoPasswd === null || programPath('mosquitto') === null)(
       });
       try {
         for (const [user, password, ok] of rows) {
-          const client = await RawClient.open(broker.port, 'x', user, password);
-          client.close();
-          expect(client.code, user).toBe(ok ? 0 : 0x87);
+          const client = new TestClient(broker.port);
+          const connack = await client.connect('x', user, false, { password: Buffer.from(password) });
+          client.destroy();
+          expect(Number.parseInt(connack, 10), user).toBe(ok ? 0 : 0x87);
           expect(await accepts(path, user, password), user).toBe(ok);
         }
       } finally {

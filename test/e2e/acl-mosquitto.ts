@@ -3,14 +3,14 @@
 import { AclFile } from '../../src/auth/acl/file.ts';
 import { READ, WRITE } from '../../src/auth/acl/tree.ts';
 import { textFile } from '../../src/auth/text-file.ts';
-import { RawClient } from '../auth/raw-mqtt.ts';
+import { TestClient } from '../harness/client.ts';
 import { Mosquitto } from '../harness/mosquitto.ts';
 import { Random } from '../harness/random.ts';
 import { CLIENTS, randomAcl, randomTopic, type Who } from './acl-random.ts';
 
 /** This user's write permission identifies the active file; it also publishes the messages for the read checks. */
 const PROBE = 'probe-user';
-const NOT_AUTHORIZED = 0x87;
+const NOT_AUTHORIZED = 'puback 135';
 const QUESTIONS = 12;
 
 /** The file under test with the probe's rules appended. */
@@ -31,11 +31,11 @@ export class Comparison {
   readonly differences: Difference[] = [];
   questions = 0;
   private readonly broker: Mosquitto;
-  private readonly probe: RawClient;
-  private readonly clients: readonly RawClient[];
+  private readonly probe: TestClient;
+  private readonly clients: readonly TestClient[];
   private number = 1;
 
-  private constructor(broker: Mosquitto, probe: RawClient, clients: readonly RawClient[]) {
+  private constructor(broker: Mosquitto, probe: TestClient, clients: readonly TestClient[]) {
     this.broker = broker;
     this.probe = probe;
     this.clients = clients;
@@ -44,19 +44,22 @@ export class Comparison {
   static async start(): Promise<Comparison> {
     const lines = ['allow_anonymous true', 'acl_file {dir}/acl', 'max_topic_alias 0'];
     const broker = await Mosquitto.start(lines, { acl: withProbe('', 0) });
-    const probe = await RawClient.open(broker.port, 'probe', PROBE, null);
-    const clients: RawClient[] = [];
+    const probe = new TestClient(broker.port);
+    await probe.connect('probe', PROBE);
+    const clients: TestClient[] = [];
     for (const { clientId, username } of CLIENTS) {
-      const client = await RawClient.open(broker.port, clientId, username, null);
+      const client = new TestClient(broker.port);
+      await client.connect(clientId, username);
       // Both are granted whatever the file says; deliveries are filtered.
-      await client.subscribe('#', '$x/#');
+      const subscriptions = ['#', '$x/#'].map((topic) => ({ topic, qos: 0 as const }));
+      await client.ask({ cmd: 'subscribe', messageId: client.newId(), subscriptions });
       clients.push(client);
     }
     return new Comparison(broker, probe, clients);
   }
 
   async stop(): Promise<void> {
-    for (const client of [this.probe, ...this.clients]) client.close();
+    for (const client of [this.probe, ...this.clients]) client.destroy();
     await this.broker.stop();
   }
 
@@ -75,9 +78,10 @@ export class Comparison {
   private async ask(acl: AclFile, text: string, topic: string): Promise<void> {
     const wrote = await Promise.all(this.clients.map((client, i) => client.publish(topic, `w${i}`)));
     await this.probe.publish(topic, 'r');
-    const got = await Promise.all(this.clients.map((client) => client.received()));
+    await Promise.all(this.clients.map((client) => client.ping()));
+    const got = this.clients.map((client) => client.messages.splice(0));
     for (let i = 0; i < CLIENTS.length; i++) {
-      const mosquitto = { write: wrote[i] !== NOT_AUTHORIZED, read: got[i].includes('r') };
+      const mosquitto = { write: wrote[i] !== NOT_AUTHORIZED, read: got[i].includes(`${topic} r 0`) };
       const ours = { write: acl.allows(CLIENTS[i], topic, WRITE), read: acl.allows(CLIENTS[i], topic, READ) };
       for (const operation of ['write', 'read'] as const) {
         this.questions++;

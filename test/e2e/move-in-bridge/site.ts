@@ -3,12 +3,13 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { IConnectPacket, IPublishPacket } from 'mqtt-packet';
+import type { TestClient } from '../../harness/client.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import { Mosquitto } from '../../harness/mosquitto.ts';
 import { freePort } from '../../harness/port.ts';
 import { type RandomFile, USERS, type User } from './file.ts';
 import { Line } from './line.ts';
-import { type Login, Peer } from './peer.ts';
+import { type Login, logIn, publish, roundTrip } from './peer.ts';
 import { EVERYTHING, type Script, type Step } from './script.ts';
 
 export interface Sight {
@@ -48,7 +49,7 @@ export class Site {
   private readonly ports = new Map<string, number>();
   private readonly lines: Line[] = [];
   private readonly remotes: Mosquitto[] = [];
-  private readonly peers = new Map<string, Peer>();
+  private readonly peers = new Map<string, TestClient>();
   /** The last state notification, by observer and topic. */
   private readonly states = new Map<string, string>();
   private broker: Awaited<ReturnType<Launch>> | null = null;
@@ -93,8 +94,9 @@ export class Site {
     switch (step.do) {
       case 'publish': {
         // A broker closes the connection on some messages that it refuses.
-        if (typeof step.by === 'string' && this.peers.get(step.by)?.closed === true) await this.enter(step.by);
-        this.peers.get(typeof step.by === 'string' ? step.by : `remote ${step.by}`)?.publish(step);
+        if (typeof step.by === 'string' && this.peers.get(step.by)?.open === false) await this.enter(step.by);
+        const peer = this.peers.get(typeof step.by === 'string' ? step.by : `remote ${step.by}`);
+        if (peer !== undefined) publish(peer, step);
         return;
       }
       case 'reconnect':
@@ -111,13 +113,14 @@ export class Site {
         return this.restart();
       case 'leave':
         this.asleep = true;
-        return this.peers.get('sleeper')?.close();
+        return this.peers.get('sleeper')?.end();
       case 'return':
         this.asleep = false;
         return this.enter('sleeper');
       case 'crash':
-        if (this.peers.get('guest')?.closed === true) await this.enter('guest');
-        return this.peers.get('guest')?.close(false);
+        if (this.peers.get('guest')?.open === false) await this.enter('guest');
+        this.peers.get('guest')?.stream.end();
+        return this.peers.get('guest')?.closed();
       case 'look':
         await this.join('newcomer', this.ports.get('main') ?? 0, { ...OBSERVER, user: 'writer' });
         for (const [at, { port }] of this.remotes.entries())
@@ -128,7 +131,7 @@ export class Site {
   /** Resolves when nothing is under way any more. */
   async settle(): Promise<void> {
     for (this.rounds = IDLE_ROUNDS; this.rounds > 0; this.rounds--)
-      await Promise.all([...this.peers.values(), ...this.lines].map((one) => one.ping()));
+      await Promise.all([...Array.from(this.peers.values(), roundTrip), ...this.lines.map((line) => line.ping())]);
   }
 
   private async start(): Promise<void> {
@@ -138,7 +141,7 @@ export class Site {
   }
 
   private async restart(): Promise<void> {
-    for (const user of USERS) await this.peers.get(user)?.close();
+    for (const user of USERS) await this.peers.get(user)?.end();
     for (const line of this.lines) line.refuse();
     await this.broker?.stop();
     this.broker = null;
@@ -159,7 +162,7 @@ export class Site {
 
   private async join(by: string, port: number, login: Login): Promise<void> {
     const message = (packet: IPublishPacket): void => this.received(by, packet);
-    this.peers.set(by, await Peer.open(port, login, { busy: this.busy, message }));
+    this.peers.set(by, await logIn(port, login, { busy: this.busy, message }));
   }
 
   private received(by: string, { topic, payload, qos, retain, properties = {} }: IPublishPacket): void {
