@@ -21,7 +21,7 @@ describe('LineWriter', () => {
       writer.write(`${n}\n`);
       if (n % 100 === 0) await new Promise((resolve) => setImmediate(resolve));
     }
-    await vi.waitFor(() => expect(readFileSync(file, 'utf8').split('\n')).toHaveLength(1001), 30_000);
+    await expect.poll(() => readFileSync(file, 'utf8').split('\n')).toHaveLength(1001);
     expect(readFileSync(file, 'utf8')).toBe(Array.from({ length: 1000 }, (_, n) => `${n}\n`).join(''));
     await writer.idle();
     writer.end();

@@ -1,7 +1,7 @@
 // A log file: order, rotation, reopening, and the count of lost lines.
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { beforeEach, describe, expect, it, vi } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { LogFile } from '../../src/base/log/log-file.ts';
 import { tempFolder } from '../harness/folders.ts';
 
@@ -19,10 +19,7 @@ describe('a log file', () => {
     return { log, file, errors };
   }
   const holds = (file: string, text: string): Promise<void> =>
-    vi.waitFor(() => expect(existsSync(file) ? readFileSync(file, 'utf8') : '').toBe(text), {
-      interval: 2,
-      timeout: 30_000,
-    });
+    expect.poll(() => (existsSync(file) ? readFileSync(file, 'utf8') : ''), { interval: 2 }).toBe(text);
 
   it('writes lines in order and flushes on close', async () => {
     const { log, file } = open();

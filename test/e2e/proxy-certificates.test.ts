@@ -5,7 +5,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { connectAsync, type MqttClient } from 'mqtt';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it } from 'vitest';
 import { Authority, hasOpenssl, type KeyPair } from '../harness/certificates.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { freePort } from '../harness/port.ts';
@@ -60,7 +60,9 @@ function openssl(pair: KeyPair, ...args: string[]): string {
 }
 /** The one line of the log, once the client has gone. */
 async function lineOf({ folder }: Authority): Promise<unknown> {
-  return vi.waitFor(() => JSON.parse(readFileSync(path.join(folder, 'access.log'), 'utf8')), 30_000);
+  const log = (): string => readFileSync(path.join(folder, 'access.log'), 'utf8');
+  await expect.poll(log).toMatch(/\n$/);
+  return JSON.parse(log());
 }
 
 const NAMES =

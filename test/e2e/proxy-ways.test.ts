@@ -7,7 +7,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import path from 'node:path';
 import { connectAsync } from 'mqtt';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it } from 'vitest';
 import { encodeProxyHeader } from '../../src/transport/proxy-line.ts';
 import type { TlsInfo } from '../../src/transport/transport.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
@@ -217,9 +217,8 @@ proxy.p { bind = "127.0.0.1:${port}", default = bad, reject = connack, tls { key
     undo.push(() => client.endAsync(true));
     expect(broker.gateway.broker.client('ok-1')?.listener).toBe('ssl.good');
     await expect(join('other')).rejects.toMatchObject({ code: 3 });
-    await vi.waitFor(
-      () => expect(made.gateway.metrics.value('tidegate_proxy_upstream_failures_total', { upstream: 'bad' })).toBe(1),
-      30_000,
-    );
+    await expect
+      .poll(() => made.gateway.metrics.value('tidegate_proxy_upstream_failures_total', { upstream: 'bad' }))
+      .toBe(1);
   });
 });

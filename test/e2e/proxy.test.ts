@@ -148,10 +148,7 @@ proxy.p { bind = "127.0.0.1:${port}", default = ${upstream}, ${more} }`;
     renameSync(log, `${log}.1`);
     await made.gateway.reload();
     await (await client(port, { clientId: 'last' })).endAsync();
-    await vi.waitFor(() => expect(readFileSync(log, 'utf8')).toContain('"clientid":"last"'), {
-      timeout: 30_000,
-      interval: 5,
-    });
+    await expect.poll(() => readFileSync(log, 'utf8'), { interval: 5 }).toContain('"clientid":"last"');
   });
 });
 

@@ -1,5 +1,5 @@
 // Observability from the start: the GW-READY line, zero-valued series, log levels of losses and recoveries.
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 
 const TCP = 'listeners.tcp { bind = "127.0.0.1:0" }\npersistence { enable = false }\n';
@@ -52,9 +52,9 @@ test("a bridge's recovery is logged as a warning like its loss; its first connec
   const here = await started(`${TCP}${bridge}`);
   const states = () =>
     here.messages.filter(({ id }) => id === 'MQB-STATE').map(({ level, fields }) => [level, fields?.state]);
-  await vi.waitFor(() => expect(states()).toEqual([['info', 'connected']]), 30_000);
+  await expect.poll(() => states()).toEqual([['info', 'connected']]);
   await remote.stop();
-  await vi.waitFor(() => expect(states().at(-1)).toEqual(['warn', 'retrying']), 30_000);
+  await expect.poll(() => states().at(-1)).toEqual(['warn', 'retrying']);
   await started(TCP.replace(':0"', `:${port}"`));
-  await vi.waitFor(() => expect(states().at(-1)).toEqual(['warn', 'connected']), 30_000);
+  await expect.poll(() => states().at(-1)).toEqual(['warn', 'connected']);
 });

@@ -4,6 +4,7 @@ import { rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tempFolder } from './folders.ts';
 import { freePort } from './port.ts';
+import { until } from './wait.ts';
 
 /** Why tests with Redis cannot run here, null = they can. */
 export function noRedis(): string | null {
@@ -41,10 +42,7 @@ export async function startRedis(durable = false): Promise<TestRedis> {
     const args = ['--port', String(port), '--bind', '127.0.0.1', '--save', '', '--dir', folder];
     if (durable) args.push('--appendonly', 'yes', '--appendfsync', 'always', '--auto-aof-rewrite-min-size', '8mb');
     child = spawn('redis-server', args, { stdio: 'ignore' });
-    for (let tries = 0; !(await ask(port, 'PING')).startsWith('+PONG'); tries++) {
-      if (tries > 1500) throw new Error('redis-server does not answer');
-      await new Promise((resolve) => setTimeout(resolve, 20));
-    }
+    await until(async () => (await ask(port, 'PING')).startsWith('+PONG'), 'redis-server answers');
   };
   const pause = async (): Promise<void> => {
     const one = child;

@@ -2,7 +2,7 @@
 // file descriptors for. Where the limit of open files is low the crowd is smaller; the name of the test says how large
 // it is. Skipped without mosquitto.
 import { execFileSync } from 'node:child_process';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it } from 'vitest';
 import { Crowd } from '../harness/crowd.ts';
 import { Mosquitto, programPath } from '../harness/mosquitto.ts';
 import { freePort } from '../harness/port.ts';
@@ -56,7 +56,7 @@ describe.skipIf(!able)('a crowd', () => {
       expect(await crowd.round()).toBe(CROWD);
       peaks.push(await gateway.liveBytes());
       crowd.leave();
-      await vi.waitFor(() => expect(gateway.descriptorCount).toBeLessThanOrEqual(idle + 2), { timeout: 30_000 });
+      await expect.poll(() => gateway.descriptorCount).toBeLessThanOrEqual(idle + 2);
     }
     // The first cycle fills pools and compiles code. 400 bytes left behind by each client would fail.
     expect(peaks[2] - peaks[1]).toBeLessThan(4 * MB);
@@ -70,7 +70,7 @@ describe.skipIf(!able)('a crowd', () => {
     expect(await crowd.round()).toBe(400 - refused);
     await gateway.says(/PXY-DESCRIPTORS/);
     crowd.leave();
-    await vi.waitFor(() => expect(gateway.descriptorCount).toBeLessThan(100), { timeout: 30_000 });
+    await expect.poll(() => gateway.descriptorCount).toBeLessThan(100);
     expect(await crowd.come(80)).toBe(0);
     expect(await crowd.round()).toBe(80);
     expect(gateway.text.match(/PXY-DESCRIPTORS/g)).toHaveLength(1);

@@ -14,6 +14,7 @@ import { tempFolder } from '../harness/folders.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { fakeIo } from '../harness/io.ts';
 import { freePort } from '../harness/port.ts';
+import { poll } from '../harness/wait.ts';
 
 export const MAIN = path.resolve(import.meta.dirname, '../../dist/main.js');
 export const OPERATORS = { anna: 'admin', bob: 'admin', otto: 'operator', vic: 'viewer' } as const;
@@ -29,10 +30,8 @@ export interface Ran {
 }
 
 /** Whether it comes true in time. */
-export async function comes(holds: () => boolean | Promise<boolean>, limitMs = 60_000): Promise<boolean> {
-  for (const endMs = performance.now() + limitMs; !(await holds()); await pause(100))
-    if (performance.now() > endMs) return false;
-  return true;
+export function comes(holds: () => boolean | Promise<boolean>, limitMs = 60_000): Promise<boolean> {
+  return poll(holds, { patienceMs: limitMs, everyMs: 100 });
 }
 
 /** Publishes a text and the time at QoS 1 ten times a second, and connects again whatever happens. */

@@ -15,6 +15,7 @@ import {
   storePath,
   testJournal,
 } from '../harness/journal.ts';
+import { until } from '../harness/wait.ts';
 
 let open: Journal[] = [];
 afterEach(async () => {
@@ -53,7 +54,7 @@ describe.each(['interval', 'off'] as const)('sync = %s', (sync) => {
     const journal = await start(path, { sync, intervalMs: 20 });
     journal.sessionPut(session('c'));
     journal.messageQueued('c', queued(1, message('t')));
-    while ((await count(crashCopy(path))) === 0) await new Promise((resolve) => setTimeout(resolve, 50));
+    await until(async () => (await count(crashCopy(path))) !== 0, 'the change is stored', { everyMs: 50 });
   });
 
   test('accepts nothing new while the disk fails, and loses nothing it has accepted', async () => {
@@ -62,9 +63,9 @@ describe.each(['interval', 'off'] as const)('sync = %s', (sync) => {
     journal.sessionPut(session('c'));
     writeFileSync(`${path}.fail`, `${SQLITE_FULL}`);
     journal.messageQueued('c', queued(1, message('t')));
-    while (journal.accepting) await new Promise((resolve) => setTimeout(resolve, 5));
+    await until(() => !journal.accepting);
     rmSync(`${path}.fail`);
-    while (!journal.accepting) await new Promise((resolve) => setTimeout(resolve, 5));
+    await until(() => journal.accepting);
     await journal.close();
     expect(await count(path)).toBe(1);
   });

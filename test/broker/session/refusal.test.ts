@@ -22,6 +22,7 @@ import { SQLITE_FULL } from '../../../src/store/sqlite/driver.ts';
 import type { Journal } from '../../../src/store/store.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { crashCopy, faultyWriter, storePath, testJournal } from '../../harness/journal.ts';
+import { until } from '../../harness/wait.ts';
 import { type Came, openRoom, type Room, type RoomClient, type RoomOptions } from '../room.ts';
 
 const KEEP = { cleanStart: false, expiry: 3600 } as const;
@@ -78,7 +79,7 @@ class Place {
 
   async recover(): Promise<void> {
     rmSync(`${this.path}.fail`);
-    while (!this.journal.accepting) await new Promise((resolve) => setTimeout(resolve, 5));
+    await until(() => this.journal.accepting);
   }
 
   /** CONNACK of a client that may be refused. */
@@ -379,7 +380,7 @@ describe.each(VERSIONS)('QoS 2, version %i', (version) => {
     expect(await live.messages()).toEqual([]);
     const drained = await place.room.client('reader', KEEP);
     while ((await drained.messages()).length > 0);
-    while (!place.journal.accepting) await new Promise((resolve) => setTimeout(resolve, 5));
+    await until(() => place.journal.accepting);
     await insist(place);
     expect((await live.messages()).map((m) => m.payload)).toEqual(ids.map(String));
   });
@@ -470,7 +471,7 @@ describe('while the store is full', () => {
     expect(await unsubscribe(asker, 'own')).toBe(0);
     const reader = await place.room.client('reader', KEEP);
     while ((await reader.messages()).length > 0);
-    while (!place.journal.accepting) await new Promise((resolve) => setTimeout(resolve, 5));
+    await until(() => place.journal.accepting);
     expect(await asker.subscribe('more', 1)).toBe(1);
     expect(await place.connect('new', KEEP)).toBe(0);
   });
