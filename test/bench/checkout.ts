@@ -1,15 +1,15 @@
 // Builds an older commit of this repository beside the working tree. Used by check.ts and queue.ts.
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { existsSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { tempFolder } from '../harness/folders.ts';
 
 const root = path.resolve(import.meta.dirname, '../..');
 
 /** Builds `commit` in its own worktree; returns the folder and a cleanup function. Takes a built tree as it is. */
 export function checkout(commit: string): { folder: string; remove: () => void } {
   if (existsSync(path.join(commit, 'dist/main.js'))) return { folder: path.resolve(commit), remove: () => {} };
-  const parent = mkdtempSync(path.join(os.tmpdir(), 'tidegate-check-'));
+  const parent = tempFolder();
   const folder = path.join(parent, 'tree');
   const git = (...args: string[]): void => void execFileSync('git', ['-C', root, ...args], { stdio: 'inherit' });
   const remove = (): void => {

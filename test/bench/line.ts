@@ -2,11 +2,11 @@
 // 127.0.0.1. Used by uplinks.ts and metered.ts, in a network namespace of its own.
 import { execFile, execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { json } from 'node:stream/consumers';
 import { promisify } from 'node:util';
+import { tempFolder } from '../harness/folders.ts';
 
 export interface LineKind {
   readonly roundTripMs: number;
@@ -47,7 +47,7 @@ export function enterNamespace(): void {
 }
 
 export class Lines {
-  private readonly folder = mkdtempSync(path.join(os.tmpdir(), 'lines-'));
+  private readonly folder = tempFolder();
   private readonly program = path.join(this.folder, 'line');
   private count = 0;
 

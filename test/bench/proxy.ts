@@ -6,13 +6,13 @@
 //     [--bare: a bare loop instead of mosquitto, which leaves the CPU to the proxy]
 // Needs mosquitto, and nginx with its stream module for the comparison; the load generator is `tidegate bench`.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
-import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import type { LoadResult } from '../../src/cli/bench/run.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { programPath } from '../harness/mosquitto.ts';
 import { freePort } from '../harness/port.ts';
 import { median } from './scenarios.ts';
@@ -37,7 +37,7 @@ interface Place {
 }
 
 const root = path.dirname(path.dirname(path.dirname(fileURLToPath(import.meta.url))));
-const folder = mkdtempSync(path.join(os.tmpdir(), 'bench-proxy-'));
+const folder = tempFolder();
 
 async function listens(port: number, child: ChildProcess): Promise<void> {
   for (let tries = 0; tries < 3000; tries++) {

@@ -2,12 +2,12 @@
 // packaged service. Rounds are interleaved, figures are medians. Called by run.ts; standalone:
 //   npx tsx test/bench/rest.ts [--rounds N] [--node PROGRAM] [--against COMMIT or a built tree]
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
+import { tempFolder } from '../harness/folders.ts';
 import { checkout } from './checkout.ts';
 import { devices, local } from './device.ts';
 import { median } from './scenarios.ts';
@@ -48,7 +48,7 @@ class Resting {
   /** CPU time until ready. */
   startCpuMs = 0;
   port = 0;
-  private readonly folder = mkdtempSync(path.join(os.tmpdir(), 'bench-rest-'));
+  private readonly folder = tempFolder();
   private readonly child: ChildProcess;
   private readonly ready: Promise<void>;
 

@@ -1,11 +1,11 @@
 // One broker under measurement: a process on free ports, its start-up time, its memory and processor time. Used by
 // run.ts and check.ts for the built gateway, the bare loop and mosquitto. Stops only its own processes.
 import { type ChildProcess, spawn } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
-import os from 'node:os';
 import path from 'node:path';
 import { buildSync } from 'esbuild';
+import { tempFolder } from '../harness/folders.ts';
 import { freePort } from '../harness/port.ts';
 
 const READY_MS = 60_000;
@@ -44,7 +44,7 @@ export class Server {
   readonly tlsPort: number;
   readonly wsPort: number;
   startMs = 0;
-  readonly folder = mkdtempSync(path.join(os.tmpdir(), 'bench-'));
+  readonly folder = tempFolder();
   private readonly command: string;
   private readonly args: readonly string[];
   private child: ChildProcess | null = null;

@@ -1,9 +1,9 @@
 // The rows of `make bench` for acknowledged work: one libnng worker over ipc, `sync = ack` and a window of 100, beside
 // the same worker behind a bare libnng req0 socket. Called by run.ts. Every reply is published as a result.
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import path from 'node:path';
 import { Firehose } from '../harness/firehose.ts';
+import { tempFolder } from '../harness/folders.ts';
 import { KillGateway } from '../harness/kill-gateway.ts';
 import { NngPeers } from '../harness/nng-peer.ts';
 import { median } from './scenarios.ts';
@@ -18,7 +18,7 @@ bridges.nng.req.w { enable = true, req_url = "ipc://{dir}/w.ipc", window = ${WIN
   work = [ { local_topic = "job", result_topic = "result" } ] }`;
 
 async function bareRate(workers: NngPeers, count: number): Promise<number> {
-  const folder = mkdtempSync(path.join(tmpdir(), 'bench-work-'));
+  const folder = tempFolder();
   const url = `ipc://${folder}/w.ipc`;
   const asker = workers.run(url, String(count), String(WINDOW));
   workers.run(url);

@@ -2,10 +2,10 @@
 // over ipc. The libraries take turns, and each figure is a median. Options: --rounds N, --seconds N, --only REGEX.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { tempFolder } from '../../harness/folders.ts';
 import { bundledScript } from '../../harness/script.ts';
 
 const HERE = import.meta.dirname;
@@ -18,7 +18,7 @@ const { values } = parseArgs({
 });
 const libraries = ['tidegate/nng', 'raw driver', 'nanomsg', 'pynng'].filter((name) => name.match(values.only));
 const driver = await bundledScript(`${HERE}/../../harness/sp-sockets.ts`);
-const folder = mkdtempSync(`${tmpdir()}/sockets-`);
+const folder = tempFolder();
 const figures: Record<string, Record<string, number[]>> = {};
 let count = 0;
 
