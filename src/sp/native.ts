@@ -345,7 +345,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
       pipe.refuse('second-peer');
       return;
     }
-    this.silent.add(pipe);
+    if (pipe.mustHearClose || this.silenceHandler !== null) this.silent.add(pipe);
     this.peers.push(pipe);
     this.findReachable();
     if (this.paused) pipe.pause();

@@ -175,7 +175,10 @@ export interface SpSocket {
   readonly waitsForPeers?: boolean;
   /** The peers that can be sent to now, as far as their machines are concerned. */
   readonly reachablePeers?: readonly PipeView[];
-  /** Called when the `silent` of a peer changes. */
+  /**
+   * Called when the `silent` of a peer changes. Without a handler, a dialer other than a pair does not watch its peer,
+   * so a program that has no queue can go on sending into the kernel through a short outage.
+   */
   onSilence?(handler: (pipe: PipeView) => void): void;
   onMessage(handler: OnMessage): void;
   /** @deprecated The handler is never called: every message goes to onMessage. */

@@ -317,10 +317,17 @@ describe('what the kernel tells about a peer', () => {
       send(FULL);
       socket.receipt();
     }
-    // The other timer is the one on which the socket watches all its distant peers.
-    expect([clock.waiting, socket.ready(1)]).toEqual([2, false]);
+    expect([clock.waiting, socket.ready(1)]).toEqual([1, false]);
     clock.advance(1000);
     expect(room).not.toHaveBeenCalled();
+  });
+
+  test.for([true, false])('stops a dialer in an outage only if its owner follows silence: %s', async (follows) => {
+    const { socket, clock, dial } = await listening('push0');
+    if (follows) socket.onSilence?.(() => {});
+    await dial(true, { remoteAddress: REMOTE, peerState: { ...KNOWN, answers: () => false } });
+    clock.advance(20_000);
+    expect(socket.ready(1)).toBe(!follows);
   });
 
   test('leaves a message with a silent machine while the others are silent too', async () => {
