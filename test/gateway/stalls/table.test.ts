@@ -91,6 +91,23 @@ describe.for([...SENDING, 'req'] as const)('messages that wait in the queue of %
   });
 });
 
+test.for([
+  ['push', [PHRASES.stalled]],
+  ['pair', [PHRASES.stalled]],
+  ['pub', []],
+] as const)('a backlog for the only, silent peer of %s gives the problems %j', async ([kind, expected]) => {
+  const { rig, join, publish, problems } = await bridgeOf(kind, 'overflow = drop_oldest');
+  const peer = await join();
+  peer.answers = false;
+  await rig.pass(5);
+  publish(3);
+  await rig.pass(35);
+  expect(problems()).toEqual(expected);
+  peer.catchUp();
+  await rig.pass(3);
+  expect([problems(), peer.got]).toEqual([[], upTo(3)]);
+});
+
 describe.for(Object.keys(KINDS) as Kind[])('an idle peer of %s', (kind) => {
   test('is shown as silent and not counted, until it answers again', async () => {
     const { rig, join, told, problems, peerCount } = await bridgeOf(kind);

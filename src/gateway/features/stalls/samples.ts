@@ -85,7 +85,10 @@ export class ProgressSampler {
       const moved = lanes.reduce((sum, lane) => sum + lane.moved, queued.moved);
       // A spool keeps what it has sent until the peer has it, but frames in a socket wait for nothing of ours.
       const isAllSent = queue?.length === 0 && reachable.some(({ unreadBytes }) => unreadBytes !== 0);
-      yield { ...queued, isWaiting: queued.isWaiting && !isAllSent, moved, isHidden };
+      // The backlog of a silent subscriber is only its own copy. That of a push or pair has the only one.
+      const waitingBytes = this.parts.metrics.value(BRIDGE_METRICS.queued.name, { bridge: name, type }) ?? 0;
+      const isStranded = (type === 'push' || type === 'pair') && reachable.length === 0 && waitingBytes > 0;
+      yield { ...queued, isWaiting: (queued.isWaiting && !isAllSent) || isStranded, moved, isHidden };
       yield* lanes;
     }
   }
