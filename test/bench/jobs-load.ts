@@ -12,6 +12,7 @@ const READING_BYTES = 200;
 const RESULT_BYTES = 64;
 /** What is still missing after this long without a result or an acknowledgement is lost. */
 const SILENCE_MS = 2000;
+const GREETING_MS = 200;
 const NO_HEAD = Buffer.alloc(0);
 
 /** Connects a worker, and resolves with a function that cuts its connections. */
@@ -30,6 +31,8 @@ export const subWorker: StartWorker = async ({ folder }) => {
     socket.subscribe(OUT);
     socket.onMessage((buffer, _start, end) => void to.send(BACK, buffer, end - RESULT_BYTES, end));
   });
+  // A pub bridge sends nothing until it has read our greeting, and SP does not tell us when that is.
+  await pause(GREETING_MS);
   return () => Promise.all([from.stop(0), to.stop(0)]);
 };
 
