@@ -137,7 +137,7 @@ const FLEET = 'fleet';
 const OTHERS = 'others';
 /** The --only name of the rows that docs/benchmarks.md shows beside the fleet's. */
 const PAGE_ROWS = 'page';
-const ON_PAGE = ['topics', 'qos1', '16k', 'single', 'mqtt2nng', 'nngtopics', 'durable-200', 'latency', REST];
+const ON_PAGE = ['topics', 'qos1', '16k', 'single', 'mqtt2nng', 'nngtopics', 'durable-200', 'latency'];
 
 async function main(): Promise<void> {
   const [load] = os.loadavg();
