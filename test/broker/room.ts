@@ -49,6 +49,7 @@ import type { Connection } from '../../src/transport/transport.ts';
 import { absenteesOf } from '../harness/absentees.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { LIMITS } from '../harness/session-limits.ts';
+import { turns } from '../harness/wait.ts';
 
 export type RoomLimits = Partial<Omit<SessionLimits, 'outbox'>> & {
   readonly outbox?: Partial<SessionLimits['outbox']>;
@@ -226,8 +227,8 @@ export class Room {
 }
 
 /** Waits until earlier writes have been read. */
-export async function settled(turns = 6): Promise<void> {
-  for (let turn = 0; turn < turns; turn++) await new Promise((resolve) => setImmediate(resolve));
+export function settled(count = 6): Promise<void> {
+  return turns(count);
 }
 
 export async function openRoom(options: RoomOptions = {}): Promise<Room> {

@@ -2,6 +2,7 @@
 // connected pairs. Must know nothing about the carrier except its traits.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { CloseReason, Connection } from '../../src/transport/transport.ts';
+import { turns, until } from '../harness/wait.ts';
 import { testWriteOutcomes } from './write-outcomes.ts';
 
 /** Two ends of one connection. */
@@ -91,15 +92,6 @@ export function pattern(bytes: number, seed = 1): Buffer {
   return made;
 }
 
-function turn(): Promise<void> {
-  return new Promise((next) => setImmediate(next));
-}
-
-/** Runs the event loop until `until` returns true. */
-export async function turns(until: () => boolean): Promise<void> {
-  while (!until()) await turn();
-}
-
 function written(connection: Connection, bytes: Uint8Array): Promise<void> {
   return new Promise((done) => connection.write(bytes, () => done()));
 }
@@ -179,7 +171,7 @@ export function describeTransport(name: string, traits: Traits, carrier: Carrier
         near.write(pattern(1000 + i), () => {
           counts[i]++;
         });
-      await turns(() => counts.every((count) => count > 0) && got.bytes >= 50_000);
+      await until(() => counts.every((count) => count > 0) && got.bytes >= 50_000);
       near.end();
       await Promise.all([got.closed(), new Catch(near).closed()]);
       expect(counts.every((count) => count === 1)).toBe(true);
@@ -205,20 +197,20 @@ export function describeTransport(name: string, traits: Traits, carrier: Carrier
         taken = true;
       });
       new Catch(near);
-      for (let i = 0; i < 200; i++) await turn();
+      await turns(200);
       expect(taken).toBe(false);
       expect(near.queuedBytes).toBeGreaterThan(0);
       expect(got.bytes).toBeLessThan(out.length / 2);
       far.resume();
       await got.when(() => got.bytes >= out.length + 1);
       expect(got.all.subarray(1).equals(out)).toBe(true);
-      await turns(() => near.queuedBytes === 0);
+      await until(() => near.queuedBytes === 0);
     });
 
     it('does not read before there is a reader', async () => {
       const { near, far } = await connect();
       near.write(Buffer.from('early'), ignore);
-      for (let i = 0; i < 20; i++) await turn();
+      await turns(20);
       const got = new Catch(far);
       await got.when(() => got.bytes === 5);
       expect(got.all.toString()).toBe('early');
@@ -270,7 +262,7 @@ export function describeTransport(name: string, traits: Traits, carrier: Carrier
       near.write(Buffer.from('y'), done);
       near.destroy();
       near.write(Buffer.from('z'), done);
-      await turns(() => calls === 3);
+      await until(() => calls === 3);
       expect(atFar.bytes).toBe(0);
     });
 
@@ -285,11 +277,11 @@ export function describeTransport(name: string, traits: Traits, carrier: Carrier
           counts[i]++;
         });
       near.uncork();
-      await turn();
+      await turns(1);
       near.destroy();
       expect(await got.closed()).toEqual({ by: 'us' });
-      await turns(() => counts.every((count) => count > 0));
-      for (let i = 0; i < 5; i++) await turn();
+      await until(() => counts.every((count) => count > 0));
+      await turns(5);
       expect(counts.every((count) => count === 1)).toBe(true);
     });
 
@@ -302,11 +294,11 @@ export function describeTransport(name: string, traits: Traits, carrier: Carrier
         near.write(Buffer.alloc(1_000_000), () => {
           counts[i]++;
         });
-      await turn();
+      await turns(1);
       far.destroy(true);
       await got.closed();
-      await turns(() => counts.every((count) => count > 0));
-      for (let i = 0; i < 5; i++) await turn();
+      await until(() => counts.every((count) => count > 0));
+      await turns(5);
       expect(counts.every((count) => count === 1)).toBe(true);
     });
 
@@ -327,7 +319,7 @@ export function describeTransport(name: string, traits: Traits, carrier: Carrier
       await Promise.all([atNear.closed(), atFar.closed()]);
       near.end();
       near.destroy();
-      for (let i = 0; i < 5; i++) await turn();
+      await turns(5);
       expect(atNear.closes.length).toBe(1);
       expect(atFar.closes.length).toBe(1);
     });
@@ -352,7 +344,7 @@ export function describeTransport(name: string, traits: Traits, carrier: Carrier
       for (let i = 0; i < 30; i++) near.write(Buffer.alloc(70_000), ignore);
       new Catch(near);
       await closed;
-      for (let i = 0; i < 5; i++) await turn();
+      await turns(5);
       expect(chunks).toBe(1);
     });
 
@@ -366,7 +358,7 @@ export function describeTransport(name: string, traits: Traits, carrier: Carrier
       });
       near.end(50);
       expect((await got.closed()).by).toBe('us');
-      await turns(() => done === 1);
+      await until(() => done === 1);
     });
 
     it('survives pause, resume, cork, shutdown and end in every order after its close', async () => {

@@ -1,7 +1,7 @@
 // Every configuration and every command that README.md and docs/ show: configurations load, alone or in the block their
 // page is about; commands and options exist; make targets, REST paths and links are valid.
 import { createHash } from 'node:crypto';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { Command } from 'commander';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -49,7 +49,7 @@ const AROUND: readonly ((text: string) => string)[] = [
 
 /** Errors of a configuration; files it names need not exist. */
 function errorOf(text: string, extension: string): string | null {
-  const file = path.join(mkdtempSync(path.join(folder, 'x-')), `a.${extension}`);
+  const file = path.join(tempFolder(), `a.${extension}`);
   writeFileSync(file, text);
   // Variables in the pages are placeholders for secrets.
   const env = Object.fromEntries([...text.matchAll(/\$\{(?:env\.)?([A-Z][A-Z_]+)\}/g)].map(([, name]) => [name, 'x']));

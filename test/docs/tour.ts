@@ -9,6 +9,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
+import { poll } from '../harness/wait.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
 /** Timeout for a command's expected output. */
@@ -133,15 +134,13 @@ class Running {
     if (this.command.output.some((line) => line.includes('GW-READY'))) return this.asShown();
     // A bridge may connect before or after that.
     if (this.command.text.includes('tidegate start') && this.command.output.join().includes('MQB-STATE')) {
-      const readyMs = Date.now() + MOST_MS;
-      while (!this.text.includes('GW-READY') && !this.hasEnded && Date.now() < readyMs) await pause(20);
+      await poll(() => this.text.includes('GW-READY') || this.hasEnded, { patienceMs: MOST_MS });
       if (!this.text.includes('GW-READY')) throw new Error(`$ ${this.command.text}\nit is not ready:\n${this.text}`);
       return this.asShown();
     }
     // Likewise `ctl follow`, which says when its stream is open.
     if (this.command.output[0]?.startsWith('following')) {
-      const openMs = Date.now() + MOST_MS;
-      while (this.lines().length === 0 && !this.hasEnded && Date.now() < openMs) await pause(20);
+      await poll(() => this.lines().length > 0 || this.hasEnded, { patienceMs: MOST_MS });
       return;
     }
     // Connections of the terminal's last command may still be closing.

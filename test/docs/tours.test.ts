@@ -1,8 +1,8 @@
 // Runs the sessions of the guides in their own network namespace and compares the output with the page.
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
-import { beforeAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { tempFolder } from '../harness/folders.ts';
 import { blocksOf, matches } from './tour.ts';
 
@@ -12,15 +12,11 @@ const pages = readdirSync(path.join(ROOT, 'docs'), { recursive: true, encoding: 
   .filter((name) => name.endsWith('.md') && !name.startsWith('zh/'))
   .filter((name) => blocksOf(readFileSync(path.join(ROOT, 'docs', name), 'utf8')).some(({ file }) => file !== null));
 const isolated = spawnSync('unshare', ['-rn', 'ip', 'link', 'set', 'lo', 'up']).status === 0;
-let folder: string;
-beforeAll(() => {
-  folder = tempFolder();
-});
 
 describe.skipIf(!isolated)(`guides${isolated ? '' : ' (no network of its own: unshare -rn is not allowed)'}`, () => {
   it.each(pages)('%s produces the output it shows', (name) => {
     const script = 'ip link set lo up && exec node --import tsx test/docs/tour.ts "$0" "$1"';
-    const place = mkdtempSync(path.join(folder, 'page-'));
+    const place = tempFolder();
     const words = ['-rn', 'sh', '-c', script, path.join(ROOT, 'docs', name), place];
     const { stdout, stderr, status } = spawnSync('unshare', words, { cwd: ROOT, encoding: 'utf8', timeout: 170_000 });
     expect({ status, stderr }).toEqual({ status: 0, stderr: '' });

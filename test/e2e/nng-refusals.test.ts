@@ -1,7 +1,6 @@
 // A spool and real peers that refuse: a size limit, a pair that is taken, the short queue of a subscriber.
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { afterAll, afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { loadConfig } from '../../src/config/load.ts';
@@ -31,7 +30,7 @@ afterAll(async () => {
 
 /** Starts a gateway and publishes the payloads on topic "t" at QoS 1. */
 async function filled(bridge: string, payloads: readonly string[]): Promise<TestGateway> {
-  gateway = await testGateway(`${HEAD}persistence { path = "${mkdtempSync(`${folder}/`)}/t.db" }\n${bridge}`);
+  gateway = await testGateway(`${HEAD}persistence { path = "${tempFolder()}/t.db" }\n${bridge}`);
   const client = await Firehose.connect(gateway.port);
   await client.publish('t', 1, payloads.length, (i) => Buffer.from(payloads[i]));
   await client.until(() => client.acknowledged === payloads.length);

@@ -1,5 +1,3 @@
-// Acknowledged work as `tidegate init worker` sets it up, with a worker that crashes on one message.
-import { mkdtempSync } from 'node:fs';
 import { afterAll, afterEach, expect, test } from 'vitest';
 import { DRAFTS } from '../../src/cli/init/drafts.ts';
 import { Firehose } from '../harness/firehose.ts';
@@ -26,7 +24,7 @@ afterAll(async () => {
 /** Starts the gateway and queues the payloads. */
 async function queued(payloads: readonly string[]): Promise<void> {
   const here = DRAFTS.worker.text.replaceAll('ipc:///tmp', `ipc://${folder}`).replace(':1883', ':0');
-  gateway = await testGateway(here.replace(/^http_server.*$/m, '').replace('data/', `${mkdtempSync(`${folder}/`)}/`));
+  gateway = await testGateway(here.replace(/^http_server.*$/m, '').replace('data/', `${tempFolder()}/`));
   client = await Firehose.connect(gateway.port);
   await client.subscribe('result/kitchen', 0);
   await client.publish('sensor/kitchen', 1, payloads.length, (i) => Buffer.from(payloads[i]));

@@ -14,6 +14,7 @@ import { fakeIo } from '../harness/io.ts';
 import { onLoopback } from '../harness/loopback.ts';
 import { HEAD, peerOf } from '../harness/nng-gateway.ts';
 import { sendText } from '../harness/sp-sockets.ts';
+import { Conditions } from '../harness/wait.ts';
 
 let gateway: TestGateway;
 const clients: MqttClient[] = [];
@@ -33,19 +34,16 @@ async function listener(filter: string, version: 4 | 5 = 4): Promise<Seen> {
   const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${gateway.port}`, { protocolVersion: version });
   clients.push(client);
   const messages: Seen['messages'] = [];
-  let look = (): void => {};
+  const conditions = new Conditions();
   client.on('message', (topic, payload, packet) => {
     messages.push({ topic, text: payload.toString(), qos: packet.qos, retain: packet.retain, packet });
-    look();
+    conditions.check();
   });
   await client.subscribeAsync(filter, { qos: 2 });
-  const until = (count: number): Promise<string[]> =>
-    new Promise((resolve) => {
-      look = () => {
-        if (messages.length >= count) resolve(messages.map(({ topic, text }) => `${topic} ${text}`));
-      };
-      look();
-    });
+  const until = async (count: number): Promise<string[]> => {
+    await conditions.wait(() => messages.length >= count);
+    return messages.map(({ topic, text }) => `${topic} ${text}`);
+  };
   return { client, messages, until };
 }
 const start = async (conf: string): Promise<void> => {

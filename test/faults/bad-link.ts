@@ -8,6 +8,7 @@ import { json } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { KillClient } from '../harness/kill-client.ts';
 import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';
+import { poll } from '../harness/wait.ts';
 
 /** Packets sent to FAR arrive at NEAR. */
 const NEAR = '10.0.0.1';
@@ -50,10 +51,12 @@ const arrived = ({ from, to }: (typeof flows)[number]): number[] =>
 const bridgeIsUp = (): boolean => /"state":"connected"/.test(edge.gateway.log.match(/MQB-STATE.*/g)?.at(-1) ?? '');
 
 async function until(done: () => boolean): Promise<void> {
-  for (const endMs = performance.now() + PATIENCE_MS; !done(); await pause(50)) {
-    assert(performance.now() < endMs, `never happened: ${done}\n${edge.gateway.log}`);
+  const look = (): boolean => {
+    if (done()) return true;
     for (const { client, port } of clients) if (!client.connected) client.connect(port, FAR);
-  }
+    return false;
+  };
+  assert(await poll(look, { patienceMs: PATIENCE_MS, everyMs: 50 }), `never happened: ${done}\n${edge.gateway.log}`);
 }
 
 /** Until `more` messages beyond those sent so far have arrived in each flow. */

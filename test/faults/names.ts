@@ -13,6 +13,7 @@ import { Attempt } from '../../src/outbound/attempt.ts';
 import { lookupHost } from '../../src/outbound/lookup.ts';
 import { openSocket } from '../../src/outbound/socket.ts';
 import { tempFolder } from '../harness/folders.ts';
+import { until } from '../harness/wait.ts';
 
 export interface Row {
   readonly host: string;
@@ -200,7 +201,7 @@ const SCENES: Record<string, (rows: readonly Row[]) => Promise<unknown>> = {
     for (const host of ['localhost', 'login']) {
       const { stop } = await gateway(`auth.http_auth { timeout = 60s, connect_timeout = 60s }
         auth.http_auth.auth_req.url = "http://${host}:8080/"\n${bridges.join('\n')}`);
-      while (silentQueries < 128) await pause(50);
+      await until(() => silentQueries >= 128);
       await pause(300);
       logins.push(await logIn(1883), await logIn(1883));
       await stop();

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { tempFolder } from './folders.ts';
-import { Conditions } from './wait.ts';
+import { Conditions, until } from './wait.ts';
 
 export class NngPeers {
   /** Why these peers are unavailable, or null. */
@@ -87,7 +87,7 @@ export class NngPeer {
     this.child.kill('SIGSTOP');
     const isStopped = (thread: string): boolean =>
       readFileSync(`/proc/${this.child.pid}/task/${thread}/stat`, 'utf8').includes(') T ');
-    while (!readdirSync(`/proc/${this.child.pid}/task`).every(isStopped)) await new Promise(setImmediate);
+    await until(() => readdirSync(`/proc/${this.child.pid}/task`).every(isStopped));
   }
 
   resume(): void {

@@ -8,6 +8,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import pg from 'pg';
 import { tempFolder } from './folders.ts';
 import { freePort } from './port.ts';
+import { until } from './wait.ts';
 
 const ROOT = '/usr/lib/postgresql';
 const NOBODY = 65_534;
@@ -111,7 +112,7 @@ export class TestPostgres {
   async set(name: string, value: string): Promise<void> {
     await this.sql(`ALTER SYSTEM SET ${name} = '${value}'`);
     await this.sql('SELECT pg_reload_conf()');
-    while ((await this.sql('SELECT current_setting($1) AS value', [name]))[0].value !== value) await pause(20);
+    await until(async () => (await this.sql('SELECT current_setting($1) AS value', [name]))[0].value === value);
   }
 
   async up(): Promise<void> {

@@ -22,6 +22,7 @@ import { withPushback } from '../../src/transport/pushback.ts';
 import { LargeBuffers } from '../../src/transport/read-buffers.ts';
 import type { Connection, DialTarget, DnsRecord, HttpQuery } from '../../src/transport/transport.ts';
 import { FakeClock } from './clock.ts';
+import { turns } from './wait.ts';
 
 export function connectPacket(fields: Partial<ConnectPacket> = {}): ConnectPacket {
   return {
@@ -274,6 +275,6 @@ export async function memoryServer(network: MemoryNetwork, name: string): Promis
 }
 
 /** Runs all pending work: promises, immediates, memory connections. */
-export async function settled(turns = 8): Promise<void> {
-  for (let i = 0; i < turns; i++) await new Promise((resolve) => setImmediate(resolve));
+export function settled(count = 8): Promise<void> {
+  return turns(count);
 }

@@ -14,6 +14,7 @@ import { absenteesOf } from './absentees.ts';
 import { FakeClock } from './clock.ts';
 import type { Peer, Place } from './conversation.ts';
 import { LIMITS } from './session-limits.ts';
+import { turns } from './wait.ts';
 
 /** Default limits; a conversation can override them. */
 const TALK_LIMITS: SessionLimits = {
@@ -115,15 +116,10 @@ export async function talkPlace(limits: TalkLimits = {}, chunkBytes = 0): Promis
 const JUMP_MS = 250_000;
 
 async function advance(clock: FakeClock, ms: number): Promise<void> {
-  await settled();
+  await turns(4);
   if (ms <= JUMP_MS) return clock.advanceAsync(ms);
   clock.advance(ms);
-  await settled();
-}
-
-/** Waits until earlier writes have been read. */
-async function settled(): Promise<void> {
-  for (let turn = 0; turn < 4; turn++) await new Promise((resolve) => setImmediate(resolve));
+  await turns(4);
 }
 
 class MemoryPeer implements Peer {
@@ -162,6 +158,6 @@ class MemoryPeer implements Peer {
 
   async drop(): Promise<void> {
     this.connection.destroy(true);
-    await settled();
+    await turns(4);
   }
 }

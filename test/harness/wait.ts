@@ -43,3 +43,8 @@ export async function until<T>(look: Look<T>, what = String(look), patience?: Pa
   if (!found) throw new Error(`gave up waiting until ${what}`);
   return found;
 }
+
+/** Lets the event loop go round, so that connections in memory deliver what has been written. */
+export async function turns(count: number): Promise<void> {
+  for (let i = 0; i < count; i++) await new Promise((resolve) => setImmediate(resolve));
+}

@@ -11,6 +11,7 @@ import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { programPath } from '../harness/mosquitto.ts';
 import { freePort } from '../harness/port.ts';
 import { connectBytes } from '../harness/proxy-parts.ts';
+import { turns } from '../harness/wait.ts';
 
 const BASE = 'listeners.tcp { bind = "127.0.0.1:0" }\npersistence { enable = false }\n';
 const CONNACK = Buffer.from('20020000', 'hex');
@@ -53,7 +54,7 @@ async function drink(socket: Socket, bytes: number, pieces = Number.POSITIVE_INF
   for await (const chunk of socket.iterator({ destroyOnReturn: false })) {
     hash.update(chunk as Buffer);
     seen += (chunk as Buffer).length;
-    if (++sips % pieces === 0) for (let turn = 0; turn < 40; turn++) await new Promise((go) => setImmediate(go));
+    if (++sips % pieces === 0) await turns(40);
     if (seen >= bytes) break;
   }
   return hash.digest('hex');

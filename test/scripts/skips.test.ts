@@ -1,6 +1,6 @@
 // Skipped tests are listed with their reason; in CI, a skip without a valid reason fails the run.
 import { spawnSync } from 'node:child_process';
-import { mkdtempSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { tempFolder } from '../harness/folders.ts';
@@ -43,7 +43,7 @@ it('a reason in the title of a group applies to its tests', () => {
 });
 
 it('a missing program is a valid reason and its package is named; an installed one is not', () => {
-  const without = mkdtempSync(path.join(folder, 'path-'));
+  const without = tempFolder();
   expect(run(['with fish (skipped without fish)'], true, without)).toMatchObject({
     code: 0,
     text: expect.stringContaining('apt-get install fish'),

@@ -13,6 +13,7 @@ import type { ListenerOptions } from '../../src/transport/transport.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { placePeers } from '../harness/placed-connection.ts';
 import { SP_DEFAULTS, sendText, Watch } from '../harness/sp-sockets.ts';
+import { turns } from '../harness/wait.ts';
 
 async function listening(protocol: Protocol, overflow: Overflow) {
   const [network, clock] = [new MemoryNetwork(), new FakeClock()];
@@ -29,7 +30,7 @@ async function listening(protocol: Protocol, overflow: Overflow) {
   const watch = new Watch(socket);
   const pass = async (seconds: number) => {
     clock.advance(seconds * 1000);
-    for (let i = 0; i < 8; i++) await new Promise(setImmediate);
+    await turns(8);
   };
   const join = async (answers: boolean) => {
     const peer = { answers, isClosed: false, got: '' };

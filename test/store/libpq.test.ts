@@ -2,7 +2,7 @@
 // TLS, or nowhere. The few differences are listed as such.
 import { execFile, execFileSync } from 'node:child_process';
 import { createHash, createHmac, createPrivateKey, pbkdf2Sync } from 'node:crypto';
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { systemClock } from '../../src/base/clock.ts';
@@ -188,7 +188,7 @@ describe.skipIf(noPostgres() !== null || !hasOpenssl())('connecting as libpq doe
   });
 
   async function outcomes([template, , given = {}]: Row): Promise<{ psql: string; ours: string; error: string }> {
-    const home = mkdtempSync(path.join(folder, 'home-'));
+    const home = tempFolder();
     const fill = (text: string): string => text.replace(/\{(\w+)\}/g, (_, name) => String(values[name] ?? home));
     const env: Record<string, string> = { HOME: home };
     mkdirSync(path.join(home, '.postgresql'));

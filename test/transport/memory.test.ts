@@ -2,8 +2,9 @@
 import { describe, expect, it } from 'vitest';
 import { dial } from '../../src/transport/dial.ts';
 import { listenMemory, MemoryNetwork, memoryPair } from '../../src/transport/memory.ts';
-import { Catch, pattern, turns } from '../contract/transport.ts';
+import { Catch, pattern } from '../contract/transport.ts';
 import { Door } from '../harness/carrier.ts';
+import { until } from '../harness/wait.ts';
 
 describe('memoryPair', () => {
   it('delivers in pieces of the size that is asked for', async () => {
@@ -24,7 +25,7 @@ describe('memoryPair', () => {
     expect(near.queuedBytes).toBe(10);
     const got = new Catch(far);
     await got.when(() => got.bytes === 10);
-    await turns(() => done);
+    await until(() => done);
     expect(near.queuedBytes).toBe(0);
   });
 

@@ -4,6 +4,7 @@ import { memoryPair } from '../../src/transport/memory.ts';
 import { withPushback } from '../../src/transport/pushback.ts';
 import type { Connection } from '../../src/transport/transport.ts';
 import { Catch, describeTransport } from '../contract/transport.ts';
+import { turns } from '../harness/wait.ts';
 
 describeTransport(
   'pushed back (nothing)',
@@ -56,7 +57,7 @@ describe('withPushback', () => {
     const [, far] = await preread();
     far.pause();
     const got = new Catch(far);
-    for (let i = 0; i < 5; i++) await new Promise((next) => setImmediate(next));
+    await turns(5);
     expect(got.bytes).toBe(0);
     far.resume();
     await got.when(() => got.bytes === 12);
@@ -69,7 +70,7 @@ describe('withPushback', () => {
       chunks.push(String(chunk));
       far.pause();
     });
-    for (let i = 0; i < 5; i++) await new Promise((next) => setImmediate(next));
+    await turns(5);
     expect(chunks).toEqual(['first ']);
   });
 
@@ -78,7 +79,7 @@ describe('withPushback', () => {
     const got = new Catch(far);
     far.destroy();
     await got.closed();
-    for (let i = 0; i < 5; i++) await new Promise((next) => setImmediate(next));
+    await turns(5);
     expect(got.bytes).toBe(0);
   });
 

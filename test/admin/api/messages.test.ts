@@ -6,7 +6,7 @@ import type { LocalOptions, LocalSubscription } from '../../../src/broker/broker
 import { Publication } from '../../../src/mqtt/message.ts';
 import { matches } from '../../../src/mqtt/topic.ts';
 import { FakeClock } from '../../harness/clock.ts';
-import { Conditions } from '../../harness/wait.ts';
+import { Conditions, until } from '../../harness/wait.ts';
 import { ask, basic } from '../request.ts';
 import { ADMIN, ConsoleStage, OPERATOR, VIEWER } from '../stand-ins.ts';
 
@@ -148,7 +148,7 @@ test('a stream ends after its time, and its client with it', async () => {
   expect(stage.broker.attached).toBe(1);
   clock.advance(10 * 60_000);
   await reader.until(() => reader.ended);
-  while (stage.broker.attached > 0) await new Promise((resolve) => setImmediate(resolve));
+  await until(() => stage.broker.attached === 0);
 });
 
 test('viewers may not read messages', async () => {

@@ -10,6 +10,7 @@ import { Ledger } from '../../../src/base/flow/ledger.ts';
 import { Hold } from '../../../src/mqtt/message.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { tempFolder } from '../../harness/folders.ts';
+import { until } from '../../harness/wait.ts';
 import { ask, basic, raw } from '../request.ts';
 import { ADMIN, ConsoleStage } from '../stand-ins.ts';
 
@@ -465,7 +466,7 @@ describe('reserved capacity', () => {
     const join = async () => {
       const before = clock.waiting;
       const reply = ask(port, 'GET', '/api/v4/brokers');
-      while (clock.waiting === before) await new Promise(setImmediate);
+      await until(() => clock.waiting !== before);
       return { reply };
     };
     const early = await join();
@@ -506,7 +507,7 @@ test('a login body times out after five seconds', async () => {
     /"code":208/,
   );
   // One more timer: the body timeout.
-  while (clock.waiting === before) await new Promise((resolve) => setImmediate(resolve));
+  await until(() => clock.waiting !== before);
   clock.advance(5001);
   expect(statusOf(await answer)).toBe(408);
   await timed.stop();

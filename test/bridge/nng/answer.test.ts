@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { Pace } from '../../../src/base/flow/pace.ts';
 import { RepBench } from '../../harness/rep-bench.ts';
+import { until } from '../../harness/wait.ts';
 
 test.each([
   ['a number beyond a double', '1e999'],
@@ -28,7 +29,7 @@ test('a flood of searches that find nothing takes turns, and is answered with bu
   for (let i = 0; i < 1000; i++) rep.broker.store(`secret/${i}`, 'x');
   for (let i = 0; i < 65; i++) rep.request('{"topic":"#"}');
   expect(rep.replies.splice(0)).toEqual(['{"error":"busy"}']);
-  while (rep.replies.length < 64) await new Promise(setImmediate);
+  await until(() => rep.replies.length >= 64);
   expect(new Set(rep.replies)).toEqual(new Set(['{"messages":[]}']));
 });
 test('topics count towards the size of a list', () => {

@@ -5,6 +5,7 @@ import { HOLD_MS } from '../../../src/bridge/nng/retained.ts';
 import type { Protocol } from '../../../src/sp/sp.ts';
 import { BridgeBench, forward, pubBridge } from '../../harness/bridges.ts';
 import { FakeClock } from '../../harness/clock.ts';
+import { turns } from '../../harness/wait.ts';
 
 const TOPICS = 300;
 const EVERYTHING = new Uint8Array(0);
@@ -47,7 +48,7 @@ async function withState(count: number, more = {}) {
   for (let i = 0; i < count; i++) bench.broker.store(`s/${i}`, 'state');
   const pass = async (ms: number): Promise<void> => {
     for (let left = ms; left > 0; left -= 20) await clock.advanceAsync(20);
-    for (let i = 0; i < 6; i++) await new Promise(setImmediate);
+    await turns(6);
   };
   return { pass, join: async (kind: Protocol = 'sub0') => (await bench.peer(kind, 'inproc://p-pub')).watch.bodies };
 }

@@ -9,6 +9,7 @@ import { BridgeBench, COMMON, NO_LIMITS } from '../../harness/bridges.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { Random } from '../../harness/random.ts';
 import { CLIENT } from '../../harness/stub-broker.ts';
+import { turns } from '../../harness/wait.ts';
 
 const RULE: WorkOptions = {
   enable: true,
@@ -50,9 +51,7 @@ async function start(more: Partial<ReqBridgeOptions> = {}): Promise<ReqBridgeOpt
 }
 
 /** Lets everything arrive that is under way in the process. */
-async function settle(): Promise<void> {
-  for (let i = 0; i < 10; i++) await new Promise(setImmediate);
-}
+const settle = () => turns(10);
 
 /** A worker that keeps its jobs until the test answers them. */
 async function worker() {

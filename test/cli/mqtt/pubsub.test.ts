@@ -1,7 +1,7 @@
 // `tidegate pub` and `tidegate sub` against an in-process broker, partly compared with mosquitto's clients.
 
 import { EventEmitter } from 'node:events';
-import { mkdtempSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import path from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
@@ -502,6 +502,6 @@ it('pub stays within the Receive Maximum of the broker [MQTT-3.3.4-7]', async ()
 });
 
 it('--capath without certificates is an error, not trust in the public CAs', async () => {
-  const result = await pub('--capath', mkdtempSync(path.join(folder, 'ca-')), '-t', 'x', '-n');
+  const result = await pub('--capath', tempFolder(), '-t', 'x', '-n');
   expect(result).toMatchObject({ code: 1, err: expect.stringContaining('holds no certificate') });
 });

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { systemClock } from '../../../src/base/clock.ts';
 import { loadConfig } from '../../../src/config/load.ts';
 import { createGateway } from '../../../src/gateway/gateway.ts';
+import { until } from '../../harness/wait.ts';
 import type { Report, Request, Started } from './watch.ts';
 import { Watchdog } from './watchdog.ts';
 import { chargeWorkToClocks } from './work.ts';
@@ -29,7 +30,7 @@ async function main(): Promise<void> {
   const bound = (): (string | null)[] =>
     gateway.bridges.list().flatMap((bridge) => bridge.endpoints.map((endpoint) => endpoint.bound));
   // Bridges bind after the start.
-  while (bound().includes(null)) await new Promise((resolve) => setTimeout(resolve, 5));
+  await until(() => !bound().includes(null));
   const nng = bound().flatMap((url) => url ?? []);
   const started: Started = { kind: 'started', port: gateway.bound[0].port, nng };
   process.send?.(started);

@@ -9,6 +9,7 @@ import { build } from 'esbuild';
 import { MqttClient } from 'mqtt';
 import { type Built, built } from '../../harness/built-once.ts';
 import { KillGateway, type Program } from '../../harness/kill-gateway.ts';
+import { poll } from '../../harness/wait.ts';
 import type { Broken, PlaceCase } from './cases.ts';
 import { FAR, Hosts, NEAR } from './hosts.ts';
 
@@ -141,10 +142,8 @@ async function story(
     createInterface(child.stdout).on('line', (line) => hear(byPeer[index], line));
     return child;
   };
-  const until = async (isMet: () => boolean): Promise<boolean> => {
-    for (heardMs = performance.now(); !isMet() && performance.now() < heardMs + PROGRESS_MS; ) await sleep(100);
-    return isMet();
-  };
+  const until = (isMet: () => boolean): Promise<boolean> =>
+    poll(isMet, { patienceMs: PROGRESS_MS, progress: () => heardMs, everyMs: 100 });
   const publish = async (length: number, qos: 0 | 1 = 1, retain = false): Promise<void> => {
     const next = () =>
       device.publishAsync(`reading/${sent % topicCount}`, String(sent++).padEnd(bytes), { qos, retain });
@@ -212,6 +211,7 @@ async function story(
     byPeer.flat().some((number) => number % topicCount === topic && number > last - topicCount);
   const topics = [...Array(topicCount).keys()];
   const hasMoved = await until(() => topics.every(hasLastOf));
+  heardMs = performance.now();
   if (kind !== 'pull') await until(() => performance.now() > heardMs + 2000);
   const got = byPeer.flat();
   const [total, distinct] = [Math.max(last, ...got) + 1, new Set(got).size];

@@ -5,6 +5,7 @@ import { encodePacket } from '../../../../src/mqtt/codec/packet.ts';
 import type { ControlPacket, Qos } from '../../../../src/mqtt/packet.ts';
 import * as types from '../../../../src/mqtt/packet-type.ts';
 import { MqttBench, mqttForward, type Received, type RemoteCall } from '../../../harness/mqtt-remote.ts';
+import { turns } from '../../../harness/wait.ts';
 
 const STEP_MS = 20;
 const [CAMERA, READING] = [mqttForward('cam'), mqttForward('reading')];
@@ -78,7 +79,7 @@ export class Tunnel {
   async run(ms: number): Promise<void> {
     for (let left = ms; left > 0; left -= STEP_MS) {
       this.bench.clock.advance(STEP_MS);
-      for (let turns = 0; turns < 2; turns++) await new Promise(setImmediate);
+      await turns(2);
     }
   }
 
