@@ -1,6 +1,5 @@
 // Where mosquitto 2.0.11 and the model differ, as found by random scripts. Each row has the shrunk script that shows
 // it, and a rewrite that keeps other scripts clear of it, so that they can find further differences.
-// docs/contributing/reliability.md lists the same rows.
 import type { Action, Script, Step } from './script.ts';
 import type { Violation } from './violations.ts';
 import { a, b, loginA, loginB, publish, SHARED, subscribe } from './words.ts';

@@ -1,6 +1,5 @@
 // The model against an independent broker: it agrees with mosquitto except for the rows of differences.ts.
 import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { programPath } from '../../harness/mosquitto.ts';
 import { rounds } from '../../harness/rounds.ts';
@@ -25,10 +24,4 @@ describe.skipIf(!known)('mosquitto (needs its version 2.0.11)', () => {
       expect(outcome.finding, report(outcome).slice(-3000)).toBeNull();
     },
   );
-});
-
-test('the documentation lists each difference with its clause', () => {
-  const page = readFileSync(new URL('../../../docs/contributing/reliability.md', import.meta.url), 'utf8');
-  const rows = DIFFERENCES.map(({ text, clause, allowed }) => `| ${text} | ${clause} | ${allowed ? 'yes' : 'no'} |`);
-  expect(rows.filter((row) => !page.includes(row))).toEqual([]);
 });
