@@ -542,6 +542,28 @@ describe.for(['a gateway', title])('a transparent bridge to %s', (kind) => {
       }
     }
   });
+
+  test.skipIf(missing && kind === title).for([
+    ['cmd/1', 'cmd/#'],
+    ['cmd/#', 'cmd/1'],
+  ])('follows the retained value, although a rule for %s overlaps %s', async ([ruled, filter]) => {
+    const port = kind === title ? await freePort() : (await gatewayWith(QUIET)).port;
+    if (kind === title) await remoteOn(port);
+    const there = await client(port);
+    for (const topic of ['ready', 'cmd/1']) await there.client.publishAsync(topic, 'off', { qos: 1, retain: true });
+    const here = await gatewayWith(`${QUIET}bridges.mqtt.t { server = "mqtt-tcp://127.0.0.1:${port}", proto_ver = 5
+      clientid = t, transparent = true, subscription = [{ remote_topic = "${ruled}", qos = 1 }] }`);
+    const local = await client(here.port, {}, filter, 'ready');
+    await local.until(() => local.packets.some(({ topic }) => topic === 'ready'));
+    for (const value of ['on', '']) {
+      await there.client.publishAsync('cmd/1', value, { qos: 1, retain: true });
+      await there.client.publishAsync('ready', `after ${value}`, { qos: 1 });
+      await local.until(() => local.texts().includes(`after ${value}`));
+      const late = await client(here.port, {}, filter, 'ready');
+      await late.until(() => late.packets.some(({ topic }) => topic === 'ready'));
+      expect(late.texts().slice(0, -1).join()).toBe(value);
+    }
+  });
 });
 
 test('a transparent bridge keeps a filter at QoS 0, whose messages then take no room in the remote queue', async () => {

@@ -18,6 +18,7 @@ export function identifierOf(topicFilter: string): number {
 interface FirstCopy {
   readonly topic: string;
   readonly payload: Buffer;
+  readonly retain: boolean;
   readonly identifiers: Set<number>;
 }
 
@@ -26,18 +27,20 @@ export class CopyFilter {
   private readonly latest = new Map<Qos, FirstCopy>();
 
   /** Returns true, and counts the copy, if its message has been published already. */
-  absorb({ topic, qos, buffer, payloadStart, payloadEnd }: Publication, identifier: number): boolean {
+  absorb({ topic, qos, retain, buffer, payloadStart, payloadEnd }: Publication, identifier: number): boolean {
     const first = this.latest.get(qos);
     if (first?.topic !== topic || first.identifiers.has(identifier)) return false;
+    // A rule without Retain As Published gets its copy without the flag, which has not updated the retained value.
+    if (retain && !first.retain) return false;
     if (first.payload.compare(buffer, payloadStart, payloadEnd) !== 0) return false;
     first.identifiers.add(identifier);
     return true;
   }
 
-  published({ topic, qos, buffer, payloadStart, payloadEnd }: Publication, identifier: number): void {
+  published({ topic, qos, retain, buffer, payloadStart, payloadEnd }: Publication, identifier: number): void {
     // The buffer is valid only during the call.
     const payload = Buffer.from(buffer.subarray(payloadStart, payloadEnd));
-    this.latest.set(qos, { topic, payload, identifiers: new Set([identifier]) });
+    this.latest.set(qos, { topic, payload, retain, identifiers: new Set([identifier]) });
   }
 
   /** This filter comes or goes, so an equal message may arrive under other identifiers than the latest. */
