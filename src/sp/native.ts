@@ -282,7 +282,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
   requestFrom(pipe: PipeView, body: Uint8Array, asking: ReplyHandler): (() => void) | null {
     if (!this.takes(pipe, body.length + this.row.headerBytes)) return null;
     const cancel = this.pattern.requestFrom?.(pipe, body, asking) ?? null;
-    pipe.willRepeat();
+    pipe.resetIfCutOff();
     return cancel;
   }
 

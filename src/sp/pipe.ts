@@ -236,8 +236,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     return last === null ? LOST : this.queue.track();
   }
 
-  /** The last message is repeated if this connection ends, so it must not outlive it on a broken line. */
-  willRepeat(): void {
+  resetIfCutOff(): void {
     if (!this.isLocal && !this.mustHearClose) this.followOutput()?.watch();
   }
 

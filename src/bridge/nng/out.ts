@@ -344,6 +344,8 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   private spool(rule: ForwardRule, from: Publication, qos: Qos): boolean {
     const { queue } = this;
+    // QoS 0 from the first moments of an outage is in the kernel, and must not arrive behind the spool.
+    if (this.socket?.reachablePeers?.length === 0) for (const pipe of this.link.peers.keys()) pipe.resetIfCutOff?.();
     // With `block`, a full store makes publishers wait too.
     if (queue.limits.overflow === 'block' && !queue.accepting && !from.promised)
       return this.keepTransient(rule, from, qos);

@@ -39,6 +39,8 @@ export interface PlaceCase extends Omit<Cell, 'event'> {
   readonly drops?: 'with spool' | 'without spool';
   /** The line loses packets, and the readings come one by one. */
   readonly isLossy?: true;
+  /** The readings come one by one, so that the first are sent before the gateway knows of the outage. */
+  readonly trickles?: true;
   /** What the gateway reports at the end of the wait or the outage; by default, nothing. */
   readonly reports?: readonly PlaceReport[];
   /** mosquitto_sub has no stored session, so it must get everything before the stop ends. */
@@ -102,6 +104,7 @@ const OUTAGE = { ...USUAL, place: 'machine', event: 'outage' } as const;
 const SILENT = { ...OUTAGE, reports: ['silent'] } as const;
 const LAPTOP = { ...SILENT, kind: 'pub', peers: 'two peers', count: 1500, bytes: 400, outageMs: 40_000 } as const;
 const IDLE = { ...OUTAGE, idleMs: 55_000, outageMs: 25_000 } as const;
+const TRICKLE = { ...OUTAGE, dials: 'gateway', qos: 0, trickles: true, outageMs: 10_000 } as const;
 const HUNG = {
   ...USUAL,
   kind: 'push',
@@ -153,6 +156,9 @@ export const SIZED_CASES: readonly PlaceCase[] = [
   { ...HUNG, place: 'machine', bytes: 4000, reports: ['warning'] },
   { ...HUNG, place: 'container', manner: 'behind', workMs: 1500, reports: [] },
   { ...IDLE, kind: 'pair', idleMs: 1000, outageMs: 30_000, reports: ['silent'] },
+  { ...TRICKLE, kind: 'push', event: 'outage and restart' },
+  { ...TRICKLE, kind: 'pub', event: 'outage and kill', drops: 'with spool' },
+  { ...TRICKLE, kind: 'push' },
   { ...NODE, kind: 'work', count: 400 },
   { ...NODE, kind: 'push', count: 300, bytes: 1000, workMs: 10 },
   { ...ANSWERING, place: 'ipc', count: 400 },

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
+import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { build } from 'esbuild';
 import { MqttClient } from 'mqtt';
@@ -111,9 +112,10 @@ function hasOrphanedOutput({ near: [launcher, ...args] }: Hosts): boolean {
 /** What the log has said so far, and whether an updater would find the gateway degraded now. */
 async function reportsOf(hosts: Hosts, { log }: KillGateway, { main }: Program): Promise<string[]> {
   const words = 'ctl --url http://127.0.0.1:8081 wait --timeout 0 --for 0'.split(' ');
-  const [code] = await once(hosts.run([...hosts.near, process.execPath, main, ...words]), 'exit');
+  const child = hosts.run([...hosts.near, process.execPath, main, ...words]);
+  const [[code], complaint] = await Promise.all([once(child, 'exit'), text(child.stderr)]);
   const logged = Object.entries(LOG_IDS).flatMap(([name, id]) => (log.includes(id) ? name : []));
-  return code === 0 ? logged : [...logged, 'degraded'];
+  return code === 0 ? logged : [...logged, complaint.includes('bridges.nng') ? 'degraded' : complaint];
 }
 
 function isRising(numbers: readonly number[]): boolean {
@@ -163,7 +165,9 @@ async function story(
   await device.subscribeAsync('result', { qos: 1 });
   const [peer] = commands.map((_, i) => startPeer(i));
   if (kind !== 'mqtt') await until(() => gateway.log.split('"up":true').length > commands.length);
-  await publish(1, 1, true);
+  // A frame from the spool would make the gateway follow this connection's output before the outage.
+  if (one.trickles) await sleep(1000);
+  await publish(1, one.trickles ? 0 : 1, true);
   if (!(await until(() => byPeer.flat().length > 0))) throw new Error(`the peer never came\n${gateway.log}`);
   await sleep(idleMs ?? 1000);
 
@@ -172,9 +176,13 @@ async function story(
   if (event.startsWith('outage')) await hosts.unplug(one.link);
   if (one.losesPower) peer.kill('SIGKILL');
   await sleep(one.offMs ?? 0);
-  if (one.isLossy) {
-    await hosts.losePackets();
-    while (sent <= count) await publish(1, one.qos).then(() => sleep(STALL_MS / count));
+  if (one.isLossy) await hosts.losePackets();
+  if (one.isLossy || one.trickles) {
+    const [startMs, everyMs] = [performance.now(), (one.isLossy ? STALL_MS : outageMs) / count];
+    while (sent <= count) {
+      await sleep(Math.max(0, startMs + sent * everyMs - performance.now()));
+      await publish(1, one.qos);
+    }
   } else {
     if (idleMs === undefined) await publish(count, one.qos);
     await sleep(event === 'wait' ? STALL_MS : event.startsWith('outage') ? outageMs : 300);
@@ -197,7 +205,7 @@ async function story(
   }
   const dialsAgain =
     event.startsWith('outage and') && one.dials === 'gateway' && ['pub', 'push', 'work'].includes(kind);
-  const leavesOutput = dialsAgain && one.qos > 0 && hasOrphanedOutput(hosts);
+  const leavesOutput = dialsAgain && (one.qos > 0 || one.trickles) && hasOrphanedOutput(hosts);
   await hosts.plugIn();
   if (one.losesPower || event === 'close') startPeer(0);
   if (!one.isClean) await publish(10);
