@@ -36,7 +36,8 @@ const BANNER =
   "import { createRequire as tidegateRequire } from 'node:module';\nconst require = tidegateRequire(import.meta.url);";
 
 /** Users bundle `tidegate/nng` again, and their bundlers break createRequire(import.meta.url). */
-const NNG_BANNER = 'const require = process.getBuiltinModule;';
+const NNG_BANNER = `import { Module as TidegateModule } from 'node:module';
+const require = TidegateModule.createRequire(process.execPath);`;
 
 function sourcesOf(folder: string): string[] {
   return readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => path.join(folder, name));

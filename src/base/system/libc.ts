@@ -1,4 +1,5 @@
 // The calls of libc for what Node.js cannot do, mostly with sockets. Loads the optional package koffi on first use.
+import { Module } from 'node:module';
 import { constants } from 'node:os';
 import { type FeatureName, reportMissing } from './packages.ts';
 
@@ -60,9 +61,9 @@ export async function loadLibc(feature: FeatureName): Promise<Libc> {
   return libcOf(koffi);
 }
 
-/** A user's bundler must not follow this to the addon. If it writes CommonJS, there is no import.meta. */
+/** A user's bundler would follow an imported createRequire to the addon. In CommonJS, there is no import.meta. */
 function requireKoffi(): Koffi {
-  return process.getBuiltinModule('node:module').createRequire(import.meta.url ?? __filename)('koffi');
+  return Module.createRequire(import.meta.url ?? __filename)('koffi');
 }
 
 function libcOf(koffi: Koffi): Libc {

@@ -30,6 +30,11 @@ function project(program: string) {
   return { cwd, node: (...words: string[]) => promisify(execFile)(process.execPath, words, { cwd }) };
 }
 
+test('it does without process.getBuiltinModule(), which Node.js 21 to 22.2 lack', async () => {
+  const { node } = project(ECHO.replace('ipc://', 'abstract://'));
+  expect(await node('--import=data:text/javascript,delete process.getBuiltinModule', 'app.mjs')).toEqual(ECHOED);
+});
+
 test.for(['cjs', 'esm'] as const)('a bundle in the format %s runs with and without node_modules', async (format) => {
   const { cwd, node } = project(ECHO);
   const outfile = `${cwd}/bundle.${format === 'cjs' ? 'cjs' : 'mjs'}`;
