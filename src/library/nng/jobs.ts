@@ -2,7 +2,7 @@
 // rep0 disconnects, and its peer repeats all that are unanswered. So that a failure repeats no other work:
 //   1. After a job has thrown, no further job of its peer starts, and the running ones are answered first.
 //   2. A job that outlives its connection is an *orphan*. An equal request may be its repeat, and waits for its end.
-// `graceMs` limits both waits.
+// `graceMs` limits both waits, and a job that has outlasted one is not waited for again.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { systemClock, type Timer, waitWhile } from '../../base/clock.ts';
 import type { SpPeer } from '../../sp/pattern.ts';
@@ -77,7 +77,7 @@ export class JobRunner {
         while (peers.has(peer) && !peer.fits(bytes)) await sleep(ROOM_MS);
         if (peers.has(peer)) this.outbox.tryNow(answer, job.answer);
       } catch (error) {
-        if (socket.protocol === 'rep0') jobs.deadline ??= systemClock.after(graceMs, () => this.disconnect(peer));
+        if (socket.protocol === 'rep0') jobs.deadline ??= systemClock.after(graceMs, () => this.abandon(peer));
         this.report(error);
       }
       this.runningCount--;
@@ -98,6 +98,11 @@ export class JobRunner {
     await waitWhile(systemClock, graceMs, () => this.mayStart(job) && alike.some((one) => orphans.has(one)));
     // A job that hangs for good delays the equal ones only once.
     if (this.mayStart(job)) for (const one of alike) orphans.delete(one);
+  }
+
+  private abandon(peer: PipeView): void {
+    this.peers.get(peer)?.running.clear();
+    this.disconnect(peer);
   }
 
   private disconnect(peer: PipeView): void {

@@ -52,6 +52,19 @@ test('a job that hangs delays the others only for graceMs', async () => {
   await expect.poll(() => seen).toEqual(['hangs', 'throws', 'hangs', 'throws']);
 });
 
+test('a job that has outlasted graceMs does not delay its own repeat as well', async () => {
+  const rep = await listen('rep0', ipcUrl(), quietly);
+  const seen: string[] = [];
+  const work = async (job: Buffer) => {
+    if (seen.push(String(job)) === 1) await until(() => seen.length === 4);
+    else if (seen.length === 2) throw new Error('no');
+  };
+  void rep.serve(work, { concurrency: 3, graceMs: 300 });
+  const req = await dial('req0', rep.url);
+  await Promise.all([req.request('hangs'), req.request('throws')]);
+  expect(seen).toEqual(['hangs', 'throws', 'hangs', 'throws']);
+});
+
 test('the repeat of a job that has outlived its connection waits for it, and other jobs do not', async () => {
   const peerCounts: number[] = [];
   const rep = await listen('rep0', ipcUrl(), { onPeer: ({ peerCount }) => peerCounts.push(peerCount) });
