@@ -377,7 +377,9 @@ export class StreamConnection implements Connection {
     if (this.state !== 'open') return;
     this.state = 'shut';
     this.sendBuffer?.lift();
-    this.socket.end();
+    // Amid a read, OpenSSL would take the records that it has not decrypted yet for an error, and drop all input.
+    if (isEncrypted(this.socket)) setImmediate(() => this.socket.end());
+    else this.socket.end();
   }
 
   end(graceMs: number = GRACE_MS): void {

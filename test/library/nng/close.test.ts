@@ -3,8 +3,10 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import type { NngSocket } from '../../../src/library/nng/nng.ts';
 import { PROTOCOLS } from '../../../src/sp/protocol.ts';
 import { encodeGreeting } from '../../../src/sp/wire.ts';
+import { Authority, hasOpenssl } from '../../harness/certificates.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import { dial, embedded, ipcUrl, listen, quietly, URLS, urlOf } from './sockets.ts';
 
@@ -44,6 +46,25 @@ describe.for(URLS)('over %s', (url) => {
       await Promise.all([socket.close({ timeoutMs: isSlow ? 300 : 60_000 }), received]);
       expect(errors).toMatchObject(isSlow ? [{ code: 'SP-LOST' }] : []);
     }
+  });
+});
+
+describe.skipIf(!hasOpenssl()).for(['tls+tcp', 'wss'])('over %s (needs openssl)', (scheme) => {
+  test.for(['dials', 'listens'])('a pull0 that %s and closes amid a read gets the rest of it', async (mode) => {
+    const authority = new Authority();
+    const options = { ...quietly, tls: { ca: authority.ca, ...authority.issue({ name: 'localhost' }) } };
+    const listener = await listen(mode === 'dials' ? 'push0' : 'pull0', `${scheme}://localhost:0`, options);
+    const dialler = await dial(mode === 'dials' ? 'pull0' : 'push0', listener.url, options);
+    const [push, pull] = (mode === 'dials' ? [listener, dialler] : [dialler, listener]) as [
+      NngSocket<'push0'>,
+      NngSocket<'pull0'>,
+    ];
+    await push.connected();
+    const got: number[] = [];
+    const sent = Promise.all(NUMBERS.map((n) => push.send(String(n).padEnd(150))));
+    for await (const frame of pull) if (got.push(Number(String(frame))) === 5) void pull.close({ timeoutMs: 60_000 });
+    await sent;
+    expect(got).toEqual(NUMBERS);
   });
 });
 
