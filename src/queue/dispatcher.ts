@@ -151,6 +151,7 @@ export class Dispatcher implements QueueConsumer {
     const overloaded = failure !== 'silent' && this.mayBeOverloaded();
     const repeated = evidence.isCondemned(delivery.history);
     const hadStrike = delivery.history.strikes > 0;
+    const earlier = delivery.history.failure ?? failure;
     evidence.failed(delivery, failure, reason, explained);
     const { strikes, busyAnswers } = delivery.history;
     const usedUp = failure !== 'busy' && evidence.isUsedUp(delivery.history);
@@ -167,7 +168,8 @@ export class Dispatcher implements QueueConsumer {
     if (strikes > 0 && !hadStrike && failure === 'busy') this.target.deferred?.(delivery);
     // Attempts that lead to no verdict leave room for the deliveries that can.
     if (overloaded && repeated) budget.take(budget.available(nowMs) + CONFIRMING);
-    const trusted = certain || this.isFinal(failure);
+    // One lost answer must not complete the strikes from a receiver that refuses by chance.
+    const trusted = certain || (this.isFinal(failure) && (failure !== 'silent' || this.isFinal(earlier)));
     const needed = evidence.failuresLike(delivery.entry) === 1 || this.breaker?.retrying === delivery;
     if (usedUp && (strikes > 0 ? trusted : certain && this.isLastToTry()))
       delivery.history = { ...delivery.history, condemned: true };
