@@ -129,7 +129,7 @@ export function checkTree(tree: BlockNode, env: Variables, sink: Sink): { root: 
   const problems = sink.problems.filter((problem) => !pruned.excused.has(problem));
   if (problems.length > 0 || pruned.excused.size === 0) throw new ConfigError([...sorted(problems), ...sink.rest()]);
   rewind();
-  for (const { at, key, message } of pruned.warnings) sink.warn(at, key, message);
+  for (const { at, key, message } of pruned.warnings) sink.warn(at, key, message, { incomplete: true });
   return checkTree(pruned.tree, env, sink);
 }
 

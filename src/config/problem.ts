@@ -17,6 +17,8 @@ export interface Problem {
   readonly message: string;
   /** A warning about who gets in, or what they may do. */
   readonly access?: true;
+  /** A warning about a block that is switched off and incomplete, so that its name may be misspelt. */
+  readonly incomplete?: true;
   /** A warning about a kept change: it overrides a value of the files, or a lock has not settled it. */
   readonly kept?: 'overridden' | 'unsettled';
 }

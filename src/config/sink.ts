@@ -30,7 +30,7 @@ export class Sink {
     return undefined;
   }
 
-  warn(at: Position, key: string, message: string, kind?: Pick<Problem, 'access'>): void {
+  warn(at: Position, key: string, message: string, kind?: Pick<Problem, 'access' | 'incomplete'>): void {
     if (this.warnings.length < MAX_TOLD) this.warnings.push({ at, key, message, ...kind });
     else this.more++;
   }

@@ -1,5 +1,5 @@
 // Bridges to remote brokers added, changed, switched and removed while two gateways run: by REST, kept or not.
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { connectAsync, type MqttClient } from 'mqtt';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -122,6 +122,18 @@ test('a bridge is switched off and on', async () => {
   expect((await call('POST', '/mqtt/bridges/cloud/enable')).json).toEqual({ code: 0 });
   await until('connected');
   expect((await call('POST', '/mqtt/bridges/cloud/disable')).json).toEqual({ code: 0 });
+  await until('disabled');
+});
+
+test('a request cannot switch off a misspelt name, although a file can have such a block', async () => {
+  const switchOff = (name: string, query = '') =>
+    call('POST', `/config${query}`, { values: { [`${name}.enable`]: false } });
+  await call('POST', '/mqtt/bridges?keep=true', block());
+  writeFileSync(path.join(here.folder, 'tidegate.d', '10-own.conf'), 'bridges.mqtt.spare.enable = false');
+  for (const name of ['bridges.mqtt.clod', 'bridges.nng.push.p', 'listeners.ws.w'])
+    expect(await switchOff(name)).toMatchObject({ status: 400, text: expect.stringContaining(`${name}: `) });
+  expect((await switchOff('listeners.ws.w', '?keep=true')).status).toBe(400);
+  for (const name of ['webhook', 'bridges.mqtt.cloud']) expect((await switchOff(name)).status).toBe(200);
   await until('disabled');
 });
 

@@ -48,8 +48,9 @@ export function buildListeners(root: CheckedRoot, sink: Sink): OpenListener[] {
   for (const candidate of listenerBlocks(root)) {
     const { name, kind, block } = candidate;
     if (name !== kind && 'bind' in block && !sink.written(block, 'bind')) {
+      const ignored = 'is switched off and has no bind, so it is ignored';
       if (block.enable) sink.refuse(block, 'bind', 'is missing');
-      else sink.warn(sink.at(block), sink.path(block), 'is switched off and has no bind, so it is ignored');
+      else sink.warn(sink.at(block), sink.path(block), ignored, { incomplete: true });
     }
     if (!block.enable) continue;
     const listener = buildListener(candidate, root, sink);

@@ -23,7 +23,7 @@ import { checkDeskWay } from './desk-way.ts';
 import { checkLimits } from './limits.ts';
 import { checkStart } from './preflight.ts';
 import { differencesOf } from './preview.ts';
-import { type Proposal, proposeEdit, proposeKeys, proposePatch, type Values } from './proposals.ts';
+import { type Proposal, proposeEdit, proposeKeys, proposePatch, refuseIncomplete, type Values } from './proposals.ts';
 import { KeptFiles } from './saved.ts';
 import { belongsTo, type ConfigTrial, type TrialRequest, takes } from './trial.ts';
 import { type ChangesParts, type Current, type TrialRun, Trials, trialRequest, UNCONFIRMED } from './trials.ts';
@@ -242,6 +242,7 @@ export class ConfigChanges {
     if (paths === undefined) return;
     // What a person has changed in the files meanwhile is not the request's doing.
     const sides = [[reread ? this.reread().loaded : revision.loaded, next.loaded]];
+    refuseIncomplete(sides[0][0], next.loaded);
     if (keeps !== undefined) sides.push([this.reread(true).loaded, load([], next.kept)]);
     if (by !== undefined && by.via !== 'socket')
       for (const [before, after] of sides) checkLimits(before, after, paths, load);

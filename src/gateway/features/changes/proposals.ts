@@ -3,7 +3,7 @@
 // Changes and writes nothing. Every function throws like loadConfig, or with the reason for a refusal.
 import type { Caution, JsonObject } from '../../../admin/admin.ts';
 import { phrase } from '../../../base/text/phrases.ts';
-import type { Tree } from '../../../config/config.ts';
+import type { Loaded, Tree } from '../../../config/config.ts';
 import { keptText, readKept, same } from '../../../config/keep.ts';
 import { keptForm } from '../../../config/kept-digest.ts';
 import { diffConfig } from '../../../config/reload.ts';
@@ -116,6 +116,14 @@ export async function proposePatch(
   const isDone = upToDate && isExact && diffConfig(revision.loaded, next.loaded).length === 0;
   const report = { ...(dryRun ? { upToDate: isDone } : {}), ...(missing.length > 0 ? { missing } : {}) };
   return { next, reread: true, paths, keeps: dryRun && isDone ? undefined : paths.map(formatPath).join(' '), report };
+}
+
+/** A request that switches off a misspelt name must fail, because the block that it meant is still on. */
+export function refuseIncomplete(before: Loaded, after: Loaded): void {
+  const keysOf = ({ warnings }: Loaded): string[] => warnings.flatMap(({ incomplete, key }) => (incomplete ? key : []));
+  const known = keysOf(before);
+  const added = keysOf(after).find((key) => !known.includes(key));
+  if (added !== undefined) throw new Error(`${added}: there is no complete block of this name to switch off`);
 }
 
 function keptTree({ keptFile, revision }: Proposing): BlockNode {
