@@ -264,7 +264,9 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
   private warnOfUnapplied({ clientId, subscriptions }: Preset): void {
     const session = this.sessions.get(clientId);
     if (session?.outbox.resumable !== true) return;
-    const held = new Map([...session.subscriptions.values()].map((one) => [one.asked || one.topicFilter, one.qos]));
+    const held = new Map<string, number>();
+    for (const { asked, topicFilter, qos } of session.subscriptions.values())
+      held.set(topicFilter, qos).set(asked || topicFilter, qos);
     const topics = subscriptions.flatMap(({ topicFilter, qos }) =>
       (held.get(topicFilter) ?? -1) < qos ? topicFilter : [],
     );

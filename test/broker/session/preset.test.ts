@@ -2,6 +2,7 @@
 import { rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
+import { TestClient } from '../../harness/client.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { testGateway } from '../../harness/gateway.ts';
 import { storePath, testJournal } from '../../harness/journal.ts';
@@ -99,4 +100,17 @@ it('the log names the topics that a stored preset session lacks, and its advice 
   gateway.broker.kick('device', true);
   await gateway.reload();
   expect([...gateway.broker.subscriptions('device')].map(({ qos }) => qos)).toEqual([1, 2, 1]);
+});
+
+it('a preset topic that its device subscribes to under a rewritten name is not reported as missing', async () => {
+  const { gateway, port, messages, stop } = await testGateway(`listeners.tcp.bind = "127.0.0.1:0"
+    topics.rewrite = [{ from = "old/#", to = "new/{1}" }]
+    preset.session.d { clientid = device, topic = [{ remote_topic = "new/x" }] }`);
+  cleanups.push(stop);
+  const device = new TestClient(port);
+  await device.connect('device', null, true);
+  expect(await device.subscribe('old/x')).toBe('suback 1');
+  await device.end();
+  await gateway.reload();
+  expect(messages.filter(({ id }) => id === 'SES-PRESET')).toEqual([]);
 });
