@@ -33,7 +33,7 @@ export interface PipeView {
   readonly reachable?: boolean;
   /** It has been unreachable for so long that it no longer counts as a peer, although it is still connected. */
   readonly silent?: boolean;
-  /** The next connection would repeat or pass its output so far, so that must not outlive it on a broken line. */
+  /** The next connection would repeat or pass its output, so that must not outlive it on a broken line. */
   resetIfCutOff?(): void;
 }
 

@@ -227,6 +227,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.silent = silent;
     this.context.owner.pipeReachability(this, hasSilenceChanged);
     if (reachable) this.roomMade();
+    else if (this.mustReset) this.receipts.pending?.watch();
   }
 
   receipt(): Receipt {

@@ -124,7 +124,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   }
 
   peerUp(pipe: PipeView | null): void {
-    if (this.link.peers.size <= 1) this.policy();
+    this.policy();
     // Workers of a pipeline share the messages, so they get the retained ones only once.
     if (pipe !== null && (this.options.type !== 'push' || !this.greeted)) this.beginRetained(pipe);
     this.sender.peerUp(pipe);
@@ -344,8 +344,6 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   private spool(rule: ForwardRule, from: Publication, qos: Qos): boolean {
     const { queue } = this;
-    // QoS 0 from the first moments of an outage is in the kernel, and must not arrive behind the spool.
-    if (this.socket?.reachablePeers?.length === 0) for (const pipe of this.link.peers.keys()) pipe.resetIfCutOff?.();
     // With `block`, a full store makes publishers wait too.
     if (queue.limits.overflow === 'block' && !queue.accepting && !from.promised)
       return this.keepTransient(rule, from, qos);
@@ -425,6 +423,8 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     // Without a store, a connected peer's share of memory is not taken from the spool.
     queue.limits = queueLimits(options, queue.durable || this.link.away ? 0 : options.sendBuffer);
     this.sender.replayRate = options.type === 'pub' ? (options.replayRate ?? null) : 0;
+    // QoS 0 from the first moments of an outage is in the kernel, and must not arrive behind the spool.
+    if (this.spools && options.mode === 'dial') for (const pipe of this.link.peers.keys()) pipe.resetIfCutOff?.();
   }
 }
 

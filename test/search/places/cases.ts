@@ -157,7 +157,7 @@ export const SIZED_CASES: readonly PlaceCase[] = [
   { ...HUNG, place: 'container', manner: 'behind', workMs: 1500, reports: [] },
   { ...IDLE, kind: 'pair', idleMs: 1000, outageMs: 30_000, reports: ['silent'] },
   { ...TRICKLE, kind: 'push', event: 'outage and restart' },
-  { ...TRICKLE, kind: 'pub', event: 'outage and kill', drops: 'with spool' },
+  { ...TRICKLE, kind: 'pub', event: 'outage and kill', drops: 'with spool', count: 1 },
   { ...TRICKLE, kind: 'push' },
   { ...NODE, kind: 'work', count: 400 },
   { ...NODE, kind: 'push', count: 300, bytes: 1000, workMs: 10 },

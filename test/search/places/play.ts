@@ -180,8 +180,8 @@ async function story(
   if (one.isLossy || one.trickles) {
     const [startMs, everyMs] = [performance.now(), (one.isLossy ? STALL_MS : outageMs) / count];
     while (sent <= count) {
-      await sleep(Math.max(0, startMs + sent * everyMs - performance.now()));
       await publish(1, one.qos);
+      await sleep(Math.max(0, startMs + (sent - 1) * everyMs - performance.now()));
     }
   } else {
     if (idleMs === undefined) await publish(count, one.qos);
