@@ -24,6 +24,7 @@ export const RELEASES = [
   '9e4ef8ab',
   'c7925928',
   '59bf062e',
+  'c9b3c8da',
 ] as const;
 /** Those that have priorities, dead letters, acknowledged work and PostgreSQL (backlog.ts). */
 export const WITH_BACKLOG = RELEASES.slice(2);
