@@ -131,8 +131,8 @@ test('a request cannot switch off a misspelt name, although a file can have such
   await call('POST', '/mqtt/bridges?keep=true', block());
   writeFileSync(path.join(here.folder, 'tidegate.d', '10-own.conf'), 'bridges.mqtt.spare.enable = false');
   for (const name of ['bridges.mqtt.clod', 'bridges.nng.push.p', 'listeners.ws.w'])
-    expect(await switchOff(name)).toMatchObject({ status: 400, text: expect.stringContaining(`${name}: `) });
-  expect((await switchOff('listeners.ws.w', '?keep=true')).status).toBe(400);
+    for (const query of ['', '?keep=true'])
+      expect(await switchOff(name, query)).toMatchObject({ status: 400, text: expect.stringContaining(`${name}: `) });
   for (const name of ['webhook', 'bridges.mqtt.cloud']) expect((await switchOff(name)).status).toBe(200);
   await until('disabled');
 });

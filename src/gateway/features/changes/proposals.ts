@@ -50,7 +50,10 @@ export function proposeKeys(current: Proposing, load: LoadKept, values: Values, 
   const kept = keptText(tree);
   const written = load([], kept);
   refuseLocked(written, paths);
-  if (!same(written.tree, load(overridesOf(texts), kept).tree)) throw new Error(OVERRULED);
+  const asked = load(overridesOf(texts), kept);
+  // In the kept file, the switch of an unknown bridge passes for a leftover.
+  refuseIncomplete(written, asked);
+  if (!same(written.tree, asked.tree)) throw new Error(OVERRULED);
   // Keys that are written to the file no longer need their run-time overrides.
   const set = new Map([...revision.set].filter(([name]) => !texts.has(name)));
   return { next: current.read(set, revision.edits, kept), reread: true, paths, keeps: [...texts.keys()].join(' ') };
