@@ -158,7 +158,7 @@ export const SIZED_CASES: readonly PlaceCase[] = [
   { ...IDLE, kind: 'pair', idleMs: 1000, outageMs: 30_000, reports: ['silent'] },
   { ...TRICKLE, kind: 'push', event: 'outage and restart' },
   { ...TRICKLE, kind: 'pub', event: 'outage and kill', drops: 'with spool', count: 1 },
-  { ...TRICKLE, kind: 'push' },
+  { ...TRICKLE, kind: 'push', outageMs: 45_000, reports: ['silent', 'stalled', 'degraded'] },
   { ...NODE, kind: 'work', count: 400 },
   { ...NODE, kind: 'push', count: 300, bytes: 1000, workMs: 10 },
   { ...ANSWERING, place: 'ipc', count: 400 },
