@@ -2,6 +2,7 @@
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { connectAsync } from 'mqtt';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { openArchive } from '../../src/addons/archive/file.ts';
 import { QUOTA_EXCEEDED } from '../../src/mqtt/reason.ts';
@@ -62,6 +63,8 @@ describe.skipIf(!canMount())('a disk that fails (needs root and loop devices)', 
   it.for(['fill', 'fail'] as const)('%s: connected receivers get all, absent ones mean refusal', async (fault) => {
     // By default, a spool without a peer makes its publishers wait instead.
     const site = await begin(() => 'bridges.nng.push.spool.queue.overflow = drop_oldest');
+    // A message that shares the first failing write with the publisher's will is refused (exception 12).
+    await site.willIsStored();
     site.disk[fault]();
     for (let n = 0; n < 10; n++) expect(await site.publish('ruled')).toBe(0);
     await noticed(site);
@@ -81,6 +84,19 @@ describe.skipIf(!canMount())('a disk that fails (needs root and loop devices)', 
       expect(said).not.toContain('max_size');
     }
     await storesAgain(site);
+  });
+
+  it("refuses no message because another client's will cannot be written", async () => {
+    const site = await begin();
+    site.disk.fail();
+    await noticed(site);
+    const will = { topic: 'gone', payload: 'x' };
+    const other = await connectAsync(`mqtt://127.0.0.1:${site.gateway.port}`, { will, reconnectPeriod: 0 });
+    // The will of a clean session goes to the store after a second.
+    const endMs = performance.now() + 2000;
+    while (performance.now() < endMs) expect(await site.publish('local')).toBe(0);
+    await other.endAsync();
+    await allArrive(site);
   });
 
   it.for([

@@ -1,6 +1,7 @@
 // A gateway with all its files on a TestDisk, and one durable receiver of each kind that can leave and return. It keeps
 // the books on what was acknowledged and what has arrived.
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { connectAsync, type IClientPublishOptions, type MqttClient } from 'mqtt';
@@ -31,6 +32,7 @@ export const ALL_PATHS = Object.keys(PATHS) as SitePath[];
 
 /** In place of a reason code, when the connection has ended. */
 export const CLOSED = -1;
+const WILL = { topic: 'gone', payload: 'the publisher has gone' };
 
 export class SickSite {
   readonly disk = new TestDisk();
@@ -101,7 +103,7 @@ export class SickSite {
 
   async start(): Promise<void> {
     await this.gateway.start();
-    const options = { protocolVersion: 5, reconnectPeriod: 0, will: { topic: 'gone', payload: 'x' } } as const;
+    const options = { protocolVersion: 5, reconnectPeriod: 0, will: WILL } as const;
     const client = await connectAsync(`mqtt://127.0.0.1:${this.gateway.port}`, options);
     this.publisher = client.on('error', () => {}).setMaxListeners(0);
   }
@@ -159,6 +161,11 @@ export class SickSite {
   async storeIs(state: 'ok' | 'down'): Promise<void> {
     const text = async (): Promise<string> => (await this.get('/readyz')).text();
     await until(async () => (await text()).includes(`"store":"${state}"`), `the store is ${state}`);
+  }
+
+  async willIsStored(): Promise<void> {
+    const files = ['t.db', 't.db-wal'].map((name) => join(this.disk.folder, 'data', name));
+    await until(() => files.some((file) => readFileSync(file).includes(WILL.payload)), 'the will is stored');
   }
 
   async remove(): Promise<void> {

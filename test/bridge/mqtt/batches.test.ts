@@ -8,6 +8,7 @@ import { tempFolder } from '../../harness/folders.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 import { freePort } from '../../harness/port.ts';
 import { Random } from '../../harness/random.ts';
+import { poll } from '../../harness/wait.ts';
 
 const folder = tempFolder();
 const POLL = { timeout: 60_000 };
@@ -173,7 +174,8 @@ test.each([false, true])(
     for (const client of [hub.client, stuck]) await client.subscribeAsync('#', { qos: 1 });
     stuck.handleMessage = () => {};
     await boxWith(hub, batch('0'), `backlog-${stored}`);
-    await expect.poll(() => numbers(hub).at(-1), POLL).toBe(7999);
+    // The hub waits 500 turns of the event loop for the stuck reader, however long a busy machine makes them.
+    await poll(() => numbers(hub).at(-1) === 7999, { progress: () => hub.got.length });
     expect(numbers(hub)).toEqual(upTo(8000));
   },
 );
