@@ -9,7 +9,7 @@ import type { Cell } from '../base/metrics.ts';
 import { brief } from '../base/text/brief.ts';
 import type { BrokerEvent, ClientView } from '../broker/broker.ts';
 import type { BridgeView, ConsoleOptions, JsonObject } from './admin.ts';
-import { booksOf } from './api/books.ts';
+import { booksOf, bridgeBytes } from './api/books.ts';
 import { type Answer, fail } from './http/answer.ts';
 import { Latency } from './metrics/latency.ts';
 import { type ProcessMetrics, residentBytes } from './metrics/process.ts';
@@ -284,6 +284,7 @@ export class EventFeed {
   stats() {
     const { metrics } = this.options;
     const books = booksOf(this.options);
+    const bridged = bridgeBytes(this.options);
     return {
       uptime_ms: Math.round(this.process.uptimeMs()),
       clients: total(metrics, 'clients_connected'),
@@ -293,8 +294,11 @@ export class EventFeed {
       received: books.received,
       sent: books.delivered,
       dropped: books.dropped,
+      kept: books.kept,
       received_bytes: total(metrics, 'publish_received_bytes_total'),
       sent_bytes: total(metrics, 'publish_sent_bytes_total'),
+      bridge_received_bytes: bridged.received,
+      bridge_sent_bytes: bridged.sent,
       queued: books.queued,
       queued_bytes: total(metrics, 'queued_bytes'),
       connects: total(metrics, 'connections_total'),

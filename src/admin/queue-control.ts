@@ -8,6 +8,10 @@ export interface QueueView {
   readonly state: QueueState;
   /** The key that gives a full queue more room; otherwise null. */
   readonly key: string | null;
+  /** Its receiver is connected, but takes no message. `state` calls that offline. */
+  readonly paused: boolean;
+  /** Why no message leaves, if that is known. */
+  readonly problem: string | null;
   readonly oldestAgeMs: number;
   /** Bytes a second; null if not known yet. */
   readonly growth: number | null;

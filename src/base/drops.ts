@@ -1,6 +1,7 @@
 // The one table of reasons why a message was not delivered, and the one call that reports it: `metrics.drops.report()`.
 // Keeps a count for each reason and its latest cases. Memory is bounded, and reporting allocates nothing once a
-// reason's list is full. A drop is reported once, by the stage that gives the message up.
+// reason's list is full. A drop is reported once, by the stage that gives the message up. The exception is a source
+// that keeps a rejected message: each attempt is reported, and marked with `markKept()`.
 import { brief } from './text/brief.ts';
 
 interface ReasonRow {
@@ -99,6 +100,8 @@ export interface Drop {
   readonly source: string;
   readonly receiver: string;
   readonly count: number;
+  /** How many of `count` were only attempts, whose source has kept the message. */
+  readonly kept: number;
 }
 
 /** A topic of which a bridge has dropped messages lately. */
@@ -131,10 +134,12 @@ class Case {
   name = '';
   receiver = '';
   count = 0;
+  kept = 0;
 }
 
 interface History {
   count: number;
+  kept: number;
   /** A ring; `last` is the newest. */
   readonly cases: Case[];
   last: number;
@@ -179,6 +184,8 @@ export class Drops {
   watcher: ((reason: DropCause, topic: string, source: DropSource, receiver: string) => void) | null = null;
   /** Messages that a bridge or the webhook should have passed on, and has lost. */
   unforwarded = 0;
+  /** How many of `lost` were only attempts. */
+  keptCount = 0;
   /** Set by the store while its disk limits it, rather than max_size. */
   diskLimits = false;
   /** Set while the disk fails, or is so full that a queue may have used its share. */
@@ -199,7 +206,7 @@ export class Drops {
   report(reason: DropCause, topic: string, source: DropSource, receiver: string, count = 1): void {
     let history = this.histories.get(reason);
     if (history === undefined) {
-      history = { count: 0, cases: [], last: -1 };
+      history = { count: 0, kept: 0, cases: [], last: -1 };
       this.histories.set(reason, history);
     }
     history.count += count;
@@ -220,6 +227,16 @@ export class Drops {
     if (forwards && topic !== '' && SHED.has(reason)) this.noteTopic(receiver, reason, one, count);
   }
 
+  /** Call right after a message was rejected for `reason`, if its source keeps it for another attempt. */
+  markKept(reason: DropCause): void {
+    const history = this.histories.get(reason);
+    const one = history?.cases[history.last];
+    if (history === undefined || one === undefined || one.serial !== this.serial || one.kept === one.count) return;
+    one.kept++;
+    history.kept++;
+    this.keptCount++;
+  }
+
   /** The topics that a bridge has shed in the last minute because its receiver is slow, most drops first. */
   topicsOf(receiver: string): DroppedTopic[] {
     const since = this.now() - LATELY_MS;
@@ -237,6 +254,10 @@ export class Drops {
     return this.histories.get(reason)?.count ?? 0;
   }
 
+  kept(reason: DropCause): number {
+    return this.histories.get(reason)?.kept ?? 0;
+  }
+
   /** All drops except the intended ones. */
   get lost(): number {
     let sum = 0;
@@ -249,8 +270,8 @@ export class Drops {
     return [...this.histories]
       .flatMap(([reason, { cases }]) => cases.map((one) => ({ reason, one })))
       .sort((a, b) => b.one.serial - a.one.serial)
-      .map(({ reason, one: { time, topic, kind, name, receiver, count } }) => {
-        return { time, reason, topic, source: joined(kind, name), receiver, count };
+      .map(({ reason, one: { time, topic, kind, name, receiver, count, kept } }) => {
+        return { time, reason, topic, source: joined(kind, name), receiver, count, kept };
       });
   }
 
@@ -284,5 +305,6 @@ function caseFor(history: History, topic: string, kind: string, name: string, re
   one.name = name;
   one.receiver = receiver;
   one.count = 0;
+  one.kept = 0;
   return one;
 }

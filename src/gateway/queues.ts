@@ -173,10 +173,13 @@ export class QueuesPart implements Part, QueueControl {
 
   view(queue: Queue): QueueView {
     const { fullBy } = queue;
-    const online = queue.online && (queue.consumer?.problem ?? null) === null;
+    const problem = queue.consumer?.problem ?? null;
+    const online = queue.online && problem === null;
     return {
       state: this.isUnclaimed(queue) ? 'unclaimed' : fullBy !== null ? 'full' : online ? 'online' : 'offline',
       key: fullBy === null ? null : keyOf(queue.name, fullBy, this.common.metrics.drops.diskLimits),
+      paused: queue.online && problem !== null,
+      problem,
       oldestAgeMs: oldestAgeMs(queue, this.common.clock),
       ...this.forecaster.of(queue),
       movingTo: this.moving.get(queue) ?? null,

@@ -12,8 +12,8 @@ test('equal drops in a row are one case, and cases are listed newest first', () 
   drops.report('unmatched', 'junk', 'nng:in', '');
   drops.report('queue-full', 'a', SENSOR, 'client:x', 2);
   expect(drops.latest()).toEqual([
-    { time: 7, reason: 'queue-full', topic: 'a', source: 'client:sensor', receiver: 'client:x', count: 3 },
-    { time: 7, reason: 'unmatched', topic: 'junk', source: 'nng:in', receiver: '', count: 1 },
+    { time: 7, reason: 'queue-full', topic: 'a', source: 'client:sensor', receiver: 'client:x', count: 3, kept: 0 },
+    { time: 7, reason: 'unmatched', topic: 'junk', source: 'nng:in', receiver: '', count: 1, kept: 0 },
   ]);
 });
 
@@ -31,6 +31,18 @@ test('what the configuration asks for is counted, but not as lost', () => {
   drops.report('filtered', 't', SENSOR, 'rule:r');
   drops.report('no-peer', 't', SENSOR, 'nng:out');
   expect([drops.count('filtered'), drops.lost]).toEqual([1, 1]);
+});
+
+test('only the attempt that was just reported is marked as kept, and only once', () => {
+  const drops = new Drops();
+  drops.report('denied', 'valve', SENSOR, '');
+  drops.report('slow', 'a', SENSOR, 'client:x');
+  drops.markKept('denied');
+  drops.report('denied', 'result', 'nng:w', '');
+  drops.markKept('denied');
+  drops.markKept('denied');
+  expect(drops.latest().map(({ kept }) => kept)).toEqual([1, 0, 0]);
+  expect([drops.count('denied'), drops.kept('denied'), drops.keptCount]).toEqual([2, 1, 1]);
 });
 
 test('every reason has its Chinese text', () => {

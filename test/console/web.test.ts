@@ -13,6 +13,7 @@ import { bytes, count, duration, percent, short } from '../../src/console/web/li
 import { cut, cutPayload, indexOf, partAt } from '../../src/console/web/lib/frame.ts';
 import { SampleSeries } from '../../src/console/web/lib/rates.ts';
 import { KeyBook, settings } from '../../src/console/web/lib/settings.ts';
+import { agreeing, SINGULARS } from '../../src/console/web/lib/singulars.ts';
 import { isTopicFilter } from '../../src/console/web/lib/topic-filter.ts';
 import {
   addRetained,
@@ -326,7 +327,7 @@ describe('tracks', () => {
 describe('words', () => {
   const root = path.join(import.meta.dirname, '../../src/console/web');
   const sources = readdirSync(root, { recursive: true, encoding: 'utf8' })
-    .filter((name) => /\.tsx?$/.test(name) && !/chinese\w*\.ts$/.test(name))
+    .filter((name) => /\.tsx?$/.test(name) && !/(chinese\w*|singulars)\.ts$/.test(name))
     .map((name) => readFileSync(path.join(root, name), 'utf8'));
   const used = new Set(
     sources.flatMap((source) => [...source.matchAll(/\bt\(\s*'([^']+)'/g)].map((found) => found[1])),
@@ -335,6 +336,14 @@ describe('words', () => {
   test('every text of the pages has a Chinese translation', () => {
     expect([...used].filter((word) => !Object.hasOwn(CHINESE, word))).toEqual([]);
     expect(used.size).toBeGreaterThan(200);
+  });
+
+  test('a text that counts something has a singular', () => {
+    const neverOne = /busiest topics|topic filters at the same|next \{n\} seconds|\{n\} (is|gets|times) /;
+    const counting = [...used].filter((word) => /\{n\} (\w+ )?\w+s\b/.test(word) && !neverOne.test(word));
+    expect(counting.filter((word) => agreeing(word, 1) === word)).toEqual([]);
+    expect(Object.keys(SINGULARS).filter((word) => !used.has(word))).toEqual([]);
+    expect(['0', '1', '11'].map((n) => agreeing('{n} peers', n))).toEqual(['{n} peers', '1 peer', '{n} peers']);
   });
 
   test('translations have the same placeholders as the texts', () => {

@@ -7,7 +7,7 @@ import type { ConsoleOptions } from '../admin.ts';
 
 type Column = 'offered' | 'delivered' | 'queued' | 'dropped';
 export type ReceiverBookJson = { receiver: string } & Record<Column, number>;
-export type BooksJson = Record<'received' | Exclude<Column, 'offered'>, number> & {
+export type BooksJson = Record<'received' | 'kept' | Exclude<Column, 'offered'>, number> & {
   receivers: readonly ReceiverBookJson[];
 };
 
@@ -101,5 +101,17 @@ export function booksOf({ metrics, broker }: Pick<ConsoleOptions, 'metrics' | 'b
   const ends = receivers.filter(({ receiver }) => !receiver.startsWith('rule:'));
   const sum = (column: Column): number => ends.reduce((total, row) => total + row[column], 0);
   const delivered = sum('delivered') + deliveredByRemoved;
-  return { received, delivered, queued: sum('queued'), dropped: metrics.drops.lost, receivers };
+  const { lost: dropped, keptCount: kept } = metrics.drops;
+  return { received, delivered, queued: sum('queued'), dropped, kept, receivers };
+}
+
+/** The payload bytes of the messages that bridges have taken in and passed on, including removed bridges. */
+export function bridgeBytes({ metrics }: Pick<ConsoleOptions, 'metrics'>): { received: number; sent: number } {
+  const bytes = { received: 0, sent: 0 };
+  for (const { spec, series, retired } of metrics.all()) {
+    if (spec.name !== 'tidegate_bridge_forwarded_bytes_total') continue;
+    for (const one of series.values()) bytes[isInbound(one.labels) ? 'received' : 'sent'] += one.read();
+    for (const { labels, value } of retired.values()) bytes[isInbound(labels) ? 'received' : 'sent'] += value;
+  }
+  return bytes;
 }

@@ -8,7 +8,8 @@ import { arrayOf, FLAG, INT, MILLISECONDS, parameter, TEXT, type TypeOf, whole }
 import { booksOf } from './books.ts';
 import { searchIn } from './paging.ts';
 
-const REASON = v.object({ reason: TEXT, text: TEXT, intended: FLAG, count: INT });
+/** `kept`, here and below: how many of those counted were attempts whose message stays in its queue. */
+const REASON = v.object({ reason: TEXT, text: TEXT, intended: FLAG, count: INT, kept: INT });
 
 const DROP = v.object({
   time: MILLISECONDS,
@@ -20,11 +21,19 @@ const DROP = v.object({
   key: TEXT,
   intended: FLAG,
   count: INT,
+  kept: INT,
 });
 export type DropJson = TypeOf<typeof DROP>;
 
 const RECEIVER_BOOK = v.object({ receiver: TEXT, offered: INT, delivered: INT, queued: INT, dropped: INT });
-const BOOKS = v.object({ received: INT, delivered: INT, queued: INT, dropped: INT, receivers: arrayOf(RECEIVER_BOOK) });
+const BOOKS = v.object({
+  received: INT,
+  delivered: INT,
+  queued: INT,
+  dropped: INT,
+  kept: INT,
+  receivers: arrayOf(RECEIVER_BOOK),
+});
 
 const CAUSES = Object.keys(DROP_REASONS) as DropCause[];
 
@@ -109,6 +118,7 @@ export const DROP_ROUTES = [
         text: metrics.drops.explain(reason).text,
         intended: isIntended(reason),
         count: metrics.drops.count(reason),
+        kept: metrics.drops.kept(reason),
       })),
     }),
   }),

@@ -31,6 +31,8 @@ const FIGURES = [
   'dropped',
   'received_bytes',
   'sent_bytes',
+  'bridge_received_bytes',
+  'bridge_sent_bytes',
   'clients',
   'sessions',
   'queued',

@@ -36,6 +36,8 @@ const QUEUE = component(
     name: TEXT,
     state: v.picklist(['online', 'offline', 'full', 'unclaimed']),
     key: v.nullable(TEXT),
+    paused: FLAG,
+    problem: v.nullable(TEXT),
     durable: FLAG,
     messages: INT,
     bytes: INT,
@@ -80,12 +82,14 @@ const PURGED = v.object({ purged: INT });
 const MOVED = component('QueueMove', v.object({ moved: INT, left: INT, running: FLAG }));
 
 function queueRow(control: QueueControl, queue: Queue): QueueJson {
-  const { state, key, oldestAgeMs, growth, fullInMs, emptyInMs, movingTo } = control.view(queue);
+  const { state, key, paused, problem, oldestAgeMs, growth, fullInMs, emptyInMs, movingTo } = control.view(queue);
   const { limits, totals, roomBytes } = queue;
   return {
     name: queue.name,
     state,
     key,
+    paused,
+    problem,
     durable: queue.durable,
     messages: queue.depth,
     bytes: queue.depthBytes,

@@ -291,6 +291,7 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
       }
     } else {
       if (!this.replies.has(entry)) this.replies.set(entry, Buffer.from(reply));
+      if (outcome.kind === 'rejected') this.parts.metrics.drops.markKept(outcome.reason);
       if (outcome.kind === 'rejected' || outcome.ready === null)
         this.warn('warn', 'NNG-RESULT', {
           bridge: this.options.name,

@@ -6,7 +6,7 @@ import type { PathJson, PathStepJson } from '../../admin/api/follow.ts';
 import type { InputOf } from '../../admin/client.ts';
 import { sentEvents } from './event-stream.ts';
 import { type Column, column, facts, printable, table, timeColumn } from './table.ts';
-import { type Adder, LIMIT_OPTION, say, showList, type Work, wholeNumber } from './work.ts';
+import { type Adder, LIMIT_OPTION, say, type Work, wholeNumber } from './work.ts';
 
 interface FollowOptions {
   readonly client?: string;
@@ -14,6 +14,10 @@ interface FollowOptions {
   readonly seconds: number;
   readonly count: number;
 }
+
+/** More than the gateway remembers. */
+const ALL_DROPS = 100_000;
+const KEPT_NOTE = '\nResults of work were rejected, but their jobs were kept: see `tidegate ctl queue list`.\n';
 
 const DROP_COLUMNS: readonly Column<DropJson>[] = [
   timeColumn('TIME', 'time'),
@@ -70,8 +74,26 @@ async function follow(work: Work, options: FollowOptions, [topic]: readonly stri
 
 async function books(work: Work): Promise<void> {
   const { data } = await work.call('GET /books');
-  const { receivers, ...totals } = data;
-  say(work, data, `${facts(Object.entries(totals))}\n${table(BOOK_COLUMNS, receivers)}`);
+  // A site with an older release sends no `kept`.
+  const { receivers, kept = 0, ...totals } = data;
+  const lines = facts(Object.entries({ ...totals, dropped: totals.dropped - kept }));
+  say(work, data, `${lines}\n${table(BOOK_COLUMNS, receivers)}`);
+}
+
+function withoutKept({ kept = 0, ...drop }: DropJson): DropJson {
+  return { ...drop, count: drop.count - kept, kept: 0 };
+}
+
+/** Lists what is lost. Attempts whose message is kept only get a note. */
+async function drops(work: Work, options: InputOf<'GET /drops'> & { readonly limit: number }): Promise<void> {
+  let { data } = await work.call('GET /drops', options);
+  const anyKept = data.some(({ kept }) => kept > 0);
+  if (anyKept) ({ data } = await work.call('GET /drops', { ...options, limit: ALL_DROPS }));
+  const rows = data
+    .map(withoutKept)
+    .filter(({ count }) => count > 0)
+    .slice(0, options.limit);
+  say(work, rows, table(DROP_COLUMNS, rows) + (anyKept ? KEPT_NOTE : ''));
 }
 
 /** Adds `follow`, `drops` and `books`. */
@@ -81,9 +103,7 @@ export function addFollowCommands(ctl: Command, add: Adder): void {
     .option('--bridge <name>', 'only messages from or for this bridge')
     .option('--seconds <n>', 'stop after this time, at most 600', wholeNumber, 60)
     .option('--count <n>', 'stop after this many messages, at most 10000', wholeNumber, 1000);
-  add<InputOf<'GET /drops'>>(ctl, 'drops', 'the latest dropped messages and why, newest first', (work, options) =>
-    showList(work, work.call('GET /drops', options), DROP_COLUMNS),
-  )
+  add(ctl, 'drops', 'the latest dropped messages and why, newest first', drops)
     .option('--reason <reason>', 'only this reason')
     .option('--search <text>', 'part of the topic, source or receiver')
     .option(...LIMIT_OPTION, 50);

@@ -28,15 +28,15 @@ function spanText(ms: number | null): string {
   return ms === null ? '' : durationText(ms / 1000);
 }
 
-function noteOf({ state, key, moving_to: to }: QueueJson): string {
+function noteOf({ state, key, problem, moving_to: to }: QueueJson): string {
   if (to !== null) return `moving to ${to}`;
   if (state === 'unclaimed') return 'not configured: move or delete it';
-  return key === null ? '' : `see ${key}`;
+  return [key && `see ${key}`, problem].filter(Boolean).join('; ');
 }
 
 const QUEUES: readonly Column<QueueJson>[] = [
   column('QUEUE', 'name'),
-  column('STATE', 'state'),
+  { title: 'STATE', value: ({ state, paused }) => (state === 'offline' && paused ? 'paused' : state) },
   column('MESSAGES', 'messages', true),
   sizeColumn('BYTES', 'bytes'),
   { title: 'OLDEST', right: true, value: (row) => spanText(row.messages > 0 ? row.oldest_age_ms : null) },

@@ -58,8 +58,9 @@ export async function top(client: CtlClient, options: TopOptions, io: Io): Promi
   let before: StatsJson | null = null;
   let seen = 0;
   for await (const { data: text } of sentEvents(await client.stream('GET /events', { kinds: 'stats' }))) {
-    const now: StatsJson = JSON.parse(text);
-    if (options.json) io.stdout.write(`${JSON.stringify(now)}\n`);
+    const sample: StatsJson = JSON.parse(text);
+    const now = { ...sample, dropped: sample.dropped - (sample.kept ?? 0) };
+    if (options.json) io.stdout.write(`${JSON.stringify(sample)}\n`);
     // Cursor home, draw, then clear the rest: avoids flicker.
     else if (options.tty) {
       const drawn = screen(client.address, before, now) + (await busiest(client, options.topics));

@@ -38,6 +38,7 @@
 //   rates.ts            Counters over time as rates: a bounded series of samples for charts
 //   route.ts            Hash routing: the part of the URL after "#/" selects the page
 //   settings.ts         Compares the effective configuration with its defaults, key by key
+//   singulars.ts        The English texts that change when their {n} is 1, by their plural
 //   store.ts            An observable value
 //   templates.ts        Named message templates, stored in the browser
 //   theme.ts            The theme: light, dark or the system setting

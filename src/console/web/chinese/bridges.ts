@@ -139,7 +139,6 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   remove: '去除',
   add: '添加在前',
   '{n} dropped: {reason}': '丢弃 {n}：{reason}',
-  '1 peer': '1 个对端',
   '{n} peers': '{n} 个对端',
   delimiter: '分隔符',
   frame: '帧',

@@ -84,7 +84,18 @@ export interface Happening {
 /** Ten minutes at one sample every two seconds. */
 const SAMPLES = 300;
 const HAPPENINGS = 100;
-const COUNTERS = ['received', 'sent', 'dropped', 'received_bytes', 'sent_bytes', 'connects', 'refused', 'denied'];
+const COUNTERS = [
+  'received',
+  'sent',
+  'dropped',
+  'received_bytes',
+  'sent_bytes',
+  'bridge_received_bytes',
+  'bridge_sent_bytes',
+  'connects',
+  'refused',
+  'denied',
+];
 
 export const link = createStore<StreamState>('connecting');
 /** Date.now() of the last stats event; 0 = none yet. */
@@ -96,7 +107,8 @@ export const bridges = createStore<readonly BridgeActivity[] | null>(null);
 /** Counters of each rule over time, by its key (tracks.ts). */
 export const flows = new Map<string, SampleSeries>();
 
-function takeStats(next: StatsJson): void {
+function takeStats(sample: StatsJson): void {
+  const next = { ...sample, dropped: sample.dropped - sample.kept };
   heardAt.set(Date.now());
   const values: Record<string, number> = {};
   for (const [name, value] of Object.entries(next)) if (typeof value === 'number') values[name] = value;

@@ -4,6 +4,7 @@
 import { GAP } from '../../../base/text/phrases.ts';
 import { CHINESE } from '../chinese/chinese.ts';
 import { inChinese } from './answers.ts';
+import { agreeing } from './singulars.ts';
 import { createStore, remember, remembered } from './store.ts';
 
 export type Language = 'en' | 'zh';
@@ -24,7 +25,7 @@ export function setLanguage(next: Language): void {
 
 /** The text in the current language, with {names} filled in. */
 export function t(text: string, values: Readonly<Record<string, string | number>> = {}): string {
-  const found = language.get() === 'zh' ? (CHINESE[text] ?? text) : text;
+  const found = language.get() === 'zh' ? (CHINESE[text] ?? text) : agreeing(text, values.n);
   return found.replace(GAP, (whole, name: string) => String(values[name] ?? whole));
 }
 

@@ -140,7 +140,7 @@ function StagedBar({ staged, probation, onDone, onDrop }: StagedProps) {
   return (
     <section class="panel staged-bar" aria-label={t('Changes')}>
       <div class="line">
-        <b>{staged.size === 1 ? t('1 change') : t('{n} changes', { n: staged.size })}</b>
+        <b>{t('{n} changes', { n: staged.size })}</b>
         {!keep && <span class="muted">{t('They last until the next restart.')}</span>}
         <KeepCheck />
         <span class="spring" />

@@ -23,9 +23,14 @@ export function KeyLink({ name }: { readonly name: string }) {
   );
 }
 
+/** Without the attempts whose message is kept. */
+function lostOf<Row extends Pick<DropJson, 'count' | 'kept'>>(rows: readonly Row[]): Row[] {
+  return rows.map((row) => ({ ...row, count: row.count - row.kept })).filter((row) => row.count > 0);
+}
+
 function Reasons({ chosen, onChoose }: { readonly chosen: string; readonly onChoose: (reason: string) => void }) {
   const { value } = useData('GET /drops/reasons', {}, REFRESH_MS);
-  const seen = (value ?? []).filter((one) => one.count > 0);
+  const seen = lostOf(value ?? []);
   if (seen.length === 0) return null;
   seen.sort((a, b) => Number(a.intended) - Number(b.intended) || b.count - a.count);
   return (
@@ -100,7 +105,8 @@ function Books() {
 export function DropsPage() {
   const [reason, setReason] = useState('');
   const [search, setSearch] = useState('');
-  const { value: rows, error } = useData('GET /drops', { reason, search }, REFRESH_MS);
+  const { value, error } = useData('GET /drops', { reason, search }, REFRESH_MS);
+  const rows = value && lostOf(value);
   const empty = reason + search === '' ? t('Nothing has been dropped.') : t('No drop matches.');
   return (
     <>
@@ -108,6 +114,11 @@ export function DropsPage() {
         {t('A message that no subscription matches, or that a subscriber may not read, is not listed here.')}{' '}
         <a href={hrefOf('follow', '#')}>{t('Follow live messages')}</a>
       </p>
+      {value?.some(({ kept }) => kept > 0) && (
+        <p class="note">
+          {t('Results of work were rejected, but their jobs were kept.')} <a href={hrefOf('queues')}>{t('Queues')}</a>
+        </p>
+      )}
       <Reasons chosen={reason} onChoose={setReason} />
       <Panel
         title={t('Latest drops')}

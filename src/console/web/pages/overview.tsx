@@ -138,7 +138,12 @@ function Charts({ now }: { readonly now: StatsJson | null }) {
       </div>
       <div class="charts" key={range}>
         {chart(t('Messages per second'), count, inOut(rate('received'), rate('sent')))}
-        {chart(t('Bytes per second'), bytes, inOut(rate('received_bytes'), rate('sent_bytes')))}
+        {chart(t('Bytes per second'), bytes, [
+          { label: t('from clients'), colour: 'one', values: rate('received_bytes') },
+          { label: t('to clients'), colour: 'two', values: rate('sent_bytes') },
+          { label: t('from bridges'), colour: 'three', values: rate('bridge_received_bytes') },
+          { label: t('to bridges'), colour: 'four', values: rate('bridge_sent_bytes') },
+        ])}
         {chart(t('Connections'), count, [
           { label: t('connected'), colour: 'one', values: gauge('clients') },
           { label: t('sessions'), colour: 'three', values: gauge('sessions') },

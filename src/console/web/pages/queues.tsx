@@ -7,7 +7,7 @@ import { bytes, count, date, duration, short } from '../lib/format.ts';
 import { useData, useLoaded, useReply } from '../lib/live.ts';
 import { go, hrefOf, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
-import { t } from '../lib/words.ts';
+import { answerText, t } from '../lib/words.ts';
 import { Badge, Button, Choice, Confirm, Empty, Facts, Failed, Panel, SearchBox, SelectField } from '../ui/parts.tsx';
 import { Table, type TableColumn } from '../ui/table.tsx';
 import { tell } from '../ui/toast.tsx';
@@ -18,10 +18,10 @@ const LISTED = 200;
 
 type Contents = 'messages' | 'dead-letters';
 
-function State({ queue: { state } }: { readonly queue: QueueJson }) {
+function State({ queue: { state, paused } }: { readonly queue: QueueJson }) {
   const looks = {
     online: ['good', t('receiver online')],
-    offline: ['down', t('receiver offline')],
+    offline: paused ? ['warn', t('queue paused')] : ['down', t('receiver offline')],
     full: ['bad', t('queue full')],
     unclaimed: ['warn', t('no receiver')],
   };
@@ -39,9 +39,9 @@ function oldest({ messages, oldest_age_ms: ageMs }: QueueJson): string {
 }
 
 function tellMoved({ data: { moved, left, running } }: ReplyOf<'POST /queues/{name}/move'>): void {
-  const values = { moved: count(moved), left: count(left) };
-  if (running) tell(t('{moved} moved; {left} follow in the background.', values));
-  else tell(t('{moved} moved, {left} left.', values), left > 0);
+  const values = { moved: count(moved), n: count(left) };
+  if (running) tell(t('{moved} moved; {n} follow in the background.', values));
+  else tell(t('{moved} moved, {n} left.', values), left > 0);
 }
 
 function tellPurged({ data }: ReplyOf<'DELETE /queues/{name}'>): void {
@@ -168,6 +168,7 @@ function QueueDetail({ name }: { readonly name: string }) {
         <Facts
           rows={[
             [t('State'), <State key="state" queue={queue} />],
+            ...(queue.problem === null ? [] : [[t('Reason'), answerText(queue.problem)] as const]),
             ...(queue.key === null ? [] : [[t('For more room'), <KeyLink key="key" name={queue.key} />] as const]),
             [t('Size'), bytes(queue.bytes)],
             [t('Room left'), queue.room_bytes === null ? '–' : bytes(queue.room_bytes)],

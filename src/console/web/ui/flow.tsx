@@ -167,11 +167,7 @@ function Ends({ bridge, addresses }: { readonly bridge: BridgeActivity; readonly
           </span>
         </div>
       ))}
-      {!remote && (
-        <span class={peers.length > 0 ? 'peers some' : 'peers'}>
-          {peers.length === 1 ? t('1 peer') : t('{n} peers', { n: peers.length })}
-        </span>
-      )}
+      {!remote && <span class={peers.length > 0 ? 'peers some' : 'peers'}>{t('{n} peers', { n: peers.length })}</span>}
       <Waiting bridge={bridge} />
       <WireBytes bridge={bridge} />
     </div>

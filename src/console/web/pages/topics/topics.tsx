@@ -187,7 +187,7 @@ function Sum({ published }: { readonly published: Published }) {
   return (
     <>
       <p class="tree-sum">
-        <span>{topics === 1 ? t('1 topic with messages') : t('{n} topics with messages', { n: count(topics) })}</span>
+        <span>{t('{n} topics with messages', { n: count(topics) })}</span>
         <span class="branch-rates">
           <span>{count(sum.messages_rate)}/s</span>
           <span>{bytes(sum.bytes_rate)}/s</span>
