@@ -2,8 +2,9 @@
 // set at a limited rate, rather than tracking each change.
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Broker } from '../../broker/broker.ts';
+import { FilterSet } from '../../mqtt/filter-set.ts';
 import type { Qos } from '../../mqtt/packet.ts';
-import { isShared, matches } from '../../mqtt/topic.ts';
+import { isShared } from '../../mqtt/topic.ts';
 import { intersect } from '../../mqtt/topic-sets.ts';
 
 /** Minimum interval between reconciliations. */
@@ -24,6 +25,8 @@ export class Transparent {
   private readonly forget: () => void;
   /** The QoS that local clients want of each filter, and the one that the remote was asked for. */
   private readonly known = new Map<string, { readonly own: Qos; readonly asked: Qos }>();
+  /** The keys of `known`, for matching. */
+  private readonly mirrored = new FilterSet();
   private sink: FilterSink | null = null;
   private timer: Timer | null = null;
 
@@ -47,13 +50,14 @@ export class Transparent {
 
   /** Subscribes to the filter again if local clients want it: the rule that stood in for them is gone. */
   renew(topicFilter: string): void {
-    if (this.known.delete(topicFilter)) this.look(false);
+    if (!this.known.delete(topicFilter)) return;
+    this.mirrored.delete(topicFilter);
+    this.look(false);
   }
 
   /** Whether a mirrored subscription matches the topic. */
   wants(topic: string): boolean {
-    for (const topicFilter of this.known.keys()) if (matches(topicFilter, topic)) return true;
-    return false;
+    return this.mirrored.matches(topic);
   }
 
   close(): void {
@@ -85,6 +89,7 @@ export class Transparent {
     for (const topicFilter of [...known.keys()]) {
       if (wanted.has(topicFilter)) continue;
       known.delete(topicFilter);
+      this.mirrored.delete(topicFilter);
       sink.unsubscribe(topicFilter);
     }
     const aligned = sink.alignWith === undefined ? wanted : alignQos([...wanted, ...sink.alignWith()]);
@@ -93,6 +98,7 @@ export class Transparent {
       const before = all ? undefined : known.get(topicFilter);
       if (before?.own === own && before.asked === asked) continue;
       known.set(topicFilter, { own, asked });
+      this.mirrored.add(topicFilter);
       // Following the QoS of another filter must not fetch the retained messages again.
       sink.subscribe(topicFilter, asked, before?.own === own ? 1 : 0);
     }
