@@ -1,68 +1,138 @@
 // Warns in advance about bridges that lack permission to publish their incoming messages. Called by `tidegate check`.
-// Checks only the global ACL file and acl.rules, for the users in BRIDGE_USERS. Skips topics that depend on the
-// message.
-import { type AclFile, loadAclFile } from '../auth/acl/file.ts';
+// Checks only the global ACL file and acl.rules, for the users in BRIDGE_USERS. A rule whose topic depends on the
+// message is reported only if all the topics that it can make are denied.
+import { loadAclFile } from '../auth/acl/file.ts';
+import { PLACEHOLDERS } from '../auth/acl/placeholder.ts';
 import { AclRules } from '../auth/acl/rules.ts';
 import { WRITE } from '../auth/acl/tree.ts';
 import type { Identity } from '../auth/auth.ts';
-import type { Config } from '../config/config.ts';
+import { mapTopic } from '../bridge/mqtt/topic.ts';
+import type { MqttSubscriptionRule, NngBridgeConfig, SubscriptionRule } from '../config/bridges.ts';
+import { ruleStart } from '../config/build/bridges.ts';
+import type { AclRule, Config } from '../config/config.ts';
 import { nngBridges } from '../config/nng-bridges.ts';
 import type { Position, Problem } from '../config/problem.ts';
-import { isTopicName } from '../mqtt/topic.ts';
+import { sharedFilter } from '../mqtt/topic.ts';
+import { samplesOf, shapesOfFilter, shapesOfReply } from '../mqtt/topic-shape.ts';
 
 /** The user names under which bridges publish (bridge/nng/bridge.ts, bridge/mqtt/bridge.ts). */
 const BRIDGE_USERS = { nng: 'nngproxy_bridge', mqtt: 'mqtt_bridge' } as const;
+/** Stands for the client id that a bridge draws at its start. */
+const DRAWN_ID = '\u0002';
+const JSON_FIELD = /\{json:[^{}]+\}/g;
+
+/** Where one rule publishes. */
+interface Target {
+  /** As the user has written it. */
+  readonly text: string;
+  /** See mqtt/topic-shape.ts. */
+  readonly shapes: readonly string[];
+}
 
 interface Inbound {
   readonly key: string;
   readonly at: Position;
   readonly username: string;
   readonly clientId: string;
-  /** The literal topics in its rules. */
-  readonly topics: readonly string[];
+  readonly targets: readonly Target[];
 }
 
-/** Returns a warning for each receiving bridge that cannot publish at all, or on a topic in its rules. */
+/** Returns a warning for each bridge with a rule that may publish none of its messages. */
 export async function bridgeRights(config: Config): Promise<Problem[]> {
   const { aclFile, acl, noMatch } = config.auth;
   const file = aclFile === null ? null : await loadAclFile(aclFile).catch(() => null);
   const rules = acl === null ? null : new AclRules({ rules: acl, noMatch });
   if (file === null && rules === null) return [];
-  return inbound(config).flatMap((bridge) => {
-    const { username, clientId, key, at, topics } = bridge;
+  return inbound(config).flatMap(({ username, clientId, key, at, targets }) => {
     const who: Identity = { username, clientId, remoteAddress: '', listener: '', claims: null, internal: true };
-    const denied = topics.find((topic) => !mayPublish(who, topic, file, rules));
-    if (denied === undefined && (file === null || file.grantsWriting(who))) return [];
-    const what = denied === undefined ? 'anything' : `"${denied}"`;
-    return [{ at, key, message: `its messages will be denied: user ${username} may not publish ${what}` }];
+    const [ofFile, ofRules] = [file?.filtersOf(who) ?? [], filtersOf(acl ?? [], who)];
+    // Beyond the longest filter, one more level changes no verdict.
+    const depth = 1 + [...ofFile, ...ofRules].reduce((most, filter) => Math.max(most, filter.split('/').length), 0);
+    const mayPublish = (topic: string): boolean =>
+      file?.allows(who, topic, WRITE) !== false && rules?.allows(who, 'publish', topic) !== false;
+    const isGranted = (shape: string): boolean => {
+      const meeting = (filters: string[]): string[] =>
+        ['#', ...filters].filter((filter) => !samplesOf(shape, [filter], depth).next().done);
+      const others = meeting(ofRules);
+      return meeting(ofFile).some((one) =>
+        others.some((other) => [...samplesOf(shape, [one, other], depth)].some(mayPublish)),
+      );
+    };
+    const denied = targets.find(({ shapes }) => !shapes.some(isGranted));
+    if (denied === undefined) return [];
+    return [{ at, key, message: `its messages will be denied: user ${username} may not publish ${topicsOf(denied)}` }];
   });
 }
 
-function mayPublish(who: Identity, topic: string, file: AclFile | null, rules: AclRules | null): boolean {
-  if (file !== null && !file.allows(who, topic, WRITE)) return false;
-  return rules === null || rules.allows(who, 'publish', topic);
+function topicsOf({ text, shapes }: Target): string {
+  if (shapes.includes('#')) return 'anything';
+  return /[+#]/.test(shapes[0]) ? `any topic that "${text}" can become` : `"${shapes[0]}"`;
+}
+
+function filtersOf(rules: readonly AclRule[], who: Identity): string[] {
+  const filled = (topic: string): string =>
+    PLACEHOLDERS.reduce((text, { variable, nameOf }) => text.split(`\${${variable}}`).join(nameOf(who)), topic);
+  return [...new Set(rules.flatMap(({ topics }) => topics.map((topic) => filled(topic.replace(/^@/, '')))))];
 }
 
 function inbound({ bridges }: Config): Inbound[] {
-  const nng = nngBridges(bridges.nng).flatMap((bridge) => {
-    const results = 'work' in bridge ? bridge.work.map(({ resultTopic }) => resultTopic).filter(Boolean) : [];
-    const targets = 'subscription' in bridge ? bridge.subscription.map(({ localTopic }) => localTopic) : results;
-    if (!bridge.enable || targets.length === 0) return [];
-    const key = `bridges.nng.${bridge.type}.${bridge.name}`;
-    const topics = targets.filter(isPlain);
-    const clientId = bridge.clientId ?? '';
-    return [{ key, at: bridge.source, username: BRIDGE_USERS.nng, clientId, topics }];
-  });
-  const mqtt = bridges.mqtt.flatMap((bridge) => {
-    if (!bridge.enable || bridge.subscription.length === 0) return [];
-    const topics = bridge.subscription.map(({ localTopic }) => localTopic).filter(isPlain);
-    const key = `bridges.mqtt.${bridge.name}`;
-    return [{ key, at: bridge.source, username: BRIDGE_USERS.mqtt, clientId: bridge.clientId ?? '', topics }];
-  });
+  const nng = nngBridges(bridges.nng)
+    .filter(({ enable }) => enable)
+    .map((bridge) => ({
+      key: `bridges.nng.${bridge.type}.${bridge.name}`,
+      at: bridge.source,
+      username: BRIDGE_USERS.nng,
+      clientId: bridge.clientId ?? DRAWN_ID,
+      targets: nngTargets(bridge),
+    }));
+  const mqtt = bridges.mqtt
+    .filter(({ enable }) => enable)
+    .map((bridge) => ({
+      key: `bridges.mqtt.${bridge.name}`,
+      at: bridge.source,
+      username: BRIDGE_USERS.mqtt,
+      clientId: bridge.clientId || DRAWN_ID,
+      targets: [...bridge.subscription.map(mqttTarget), ...(bridge.transparent ? [{ text: '#', shapes: ['#'] }] : [])],
+    }));
   return [...nng, ...mqtt];
 }
 
-/** Whether the topic is a literal, independent of the message. */
-function isPlain(topic: string | null): topic is string {
-  return topic !== null && topic !== '' && isTopicName(topic) && !/[{}$]/.test(topic);
+function nngTargets(bridge: NngBridgeConfig): Target[] {
+  if ('subscription' in bridge) return bridge.subscription.filter(({ enable }) => enable).map(frameTarget);
+  if (bridge.type === 'rep')
+    return bridge.publish ? [{ text: bridge.topics.join('", "'), shapes: bridge.topics.flatMap(shapesOfFilter) }] : [];
+  if (bridge.type !== 'req') return [];
+  const results = bridge.work
+    .filter(({ enable, resultTopic }) => enable && resultTopic !== '')
+    .map(({ resultTopic, localTopic }) => ({ text: resultTopic, shapes: shapesOfReply(resultTopic, localTopic) }));
+  const replies = bridge.requests
+    .filter(({ enable }) => enable)
+    .map(({ responseTopic, responseFilter, localTopic }) => {
+      // Without a response_topic, each requester chooses where its reply goes.
+      const chosen = responseFilter ?? '#';
+      if (responseTopic === '') return { text: chosen, shapes: shapesOfFilter(chosen) };
+      return { text: responseTopic, shapes: shapesOfReply(responseTopic, localTopic) };
+    });
+  return [...results, ...replies];
+}
+
+function frameTarget({ frame, remoteTopic, nngDelimiter, localTopic, match }: SubscriptionRule): Target {
+  const { prefix, delimiter } = ruleStart(frame === 'topic' ? remoteTopic : '', nngDelimiter);
+  const isWhole = prefix !== '' && (delimiter === '/' || match === 'exact');
+  const rest = isWhole ? '' : '#';
+  const shape = (localTopic || '{topic}')
+    .replace(JSON_FIELD, '+')
+    .replace(/\{(topic|suffix)\}/g, (_, name) => (name === 'topic' ? prefix + rest : rest));
+  return { text: localTopic || prefix, shapes: [shape] };
+}
+
+function mqttTarget({ remoteTopic, localTopic, prefix, suffix }: MqttSubscriptionRule): Target {
+  // A mapped topic cannot have wildcards, so other characters take their place meanwhile.
+  const [plus, hash] = ['\u0003', '\u0004'];
+  const mapping = { filter: sharedFilter(remoteTopic), target: localTopic.replace(JSON_FIELD, plus), prefix, suffix };
+  const shapes = shapesOfFilter(remoteTopic).flatMap((shape) => {
+    const mapped = mapTopic(mapping, shape.replaceAll('+', plus).replaceAll('#', hash));
+    return mapped?.replaceAll(plus, '+').replaceAll(hash, '#') ?? [];
+  });
+  return { text: prefix + (localTopic || remoteTopic) + suffix, shapes: shapes.length > 0 ? shapes : ['#'] };
 }

@@ -1,10 +1,12 @@
 // Permissions for inbound bridge messages: `check` warns in advance; the log and the bridge state report denials.
 import { writeFileSync } from 'node:fs';
 import { afterEach, expect, it } from 'vitest';
+import { DRAFTS } from '../../src/cli/init/drafts.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { bridgeRights } from '../../src/gateway/bridge-rights.ts';
 import { build, Folder } from '../auth/support.ts';
 import { openRoom, type Room } from '../broker/room.ts';
+import { config as configOf } from '../harness/config-files.ts';
 
 let folder: Folder;
 let room: Room | null = null;
@@ -37,6 +39,71 @@ it('check warns of every bridge whose messages an ACL file will deny, and of non
   folder.done();
   const granted = 'user nngproxy_bridge\ntopic write in/#\nuser mqtt_bridge\ntopic write cmd\n';
   expect(await warnings(granted)).toEqual([]);
+});
+
+const work = (result: string, from = 'sensor/#'): string =>
+  `bridges.nng.req.b { enable = true, req_url = "inproc://b", work = [{ local_topic = "${from}", result_topic = "${result}" }] }`;
+const frames = (rule: string): string =>
+  `bridges.nng.sub.b { enable = true, sub_url = "inproc://b", subscription = [{ ${rule} }] }`;
+const remote = (rule: string): string =>
+  `bridges.mqtt.b { enable = true, server = "mqtt-tcp://127.0.0.1:1", subscription = [{ ${rule} }] }`;
+
+async function denials(bridge: string, acl: string | null): Promise<string[]> {
+  folder = new Folder();
+  const text = acl === null ? bridge : `auth.acl_file = "${folder.put('acl', acl)}"\n${bridge}`;
+  return (await bridgeRights(configOf(text))).map(({ key, message }) => `${key}: ${message}`);
+}
+
+it('check warns of both bridges of `init worker` under an ACL file that is written for devices', async () => {
+  const acl = 'user ops\ntopic readwrite #\n\npattern write device/%u/#\npattern read command/%u/#\n';
+  const denied = 'its messages will be denied: user nngproxy_bridge may not publish any topic that';
+  expect(await denials(DRAFTS.worker.text, acl)).toEqual([
+    `bridges.nng.req.worker: ${denied} "result/{1}" can become`,
+    `bridges.nng.rep.publish: ${denied} "result/#" can become`,
+  ]);
+});
+
+it.each([
+  [work('result/{1}'), 'write result/#', 'write result'],
+  [work('result/{1}'), 'write result/a/b/c', 'read result/#'],
+  [work('result/{1}'), 'write +/kitchen', 'write results/#'],
+  [work('result/{1}', 'sensor/+'), 'write result/kitchen', 'write result/a/b'],
+  [work('result/{1}'), 'write #, deny result/+', 'write #, deny result/#'],
+  [work('result/{1}'), 'write result/+, deny result/a', 'write result/a, deny result/+'],
+  [work('{topic}/done'), 'write sensor/a/b/done', 'write other/+/done'],
+  [work('{topic}/done'), 'write sensor/done', 'write sensor/+/failed'],
+  [work('out-{1}-{2}/x', 's/+/+'), 'write out-a-b/#', 'write out-a/#'],
+  [work('$out/{1}'), 'write $out/#', 'write #'],
+  [frames('remote_topic = "in", nng_delimiter = "#"'), 'write in/a', 'write out/#'],
+  [frames('remote_topic = "in"'), 'write in', 'write in/+'],
+  [frames('frame = payload, local_topic = "dev/{json:id}"'), 'write dev/7', 'write dev/7/state'],
+  [frames('remote_topic = "in/", nng_delimiter = "#", local_topic = "x/{suffix}"'), 'write x/a/b', 'write in/#'],
+  [remote('remote_topic = "down/#"'), 'write down', 'write up/#'],
+  [remote('remote_topic = "$share/g/down/+", local_topic = "cmd/+"'), 'write cmd/a', 'write down/#'],
+  [remote('remote_topic = "a", local_topic = "b", prefix = "site/"'), 'write site/b', 'write b'],
+  [
+    'bridges.nng.req.b { enable = true, req_url = "inproc://b", requests = [{ local_topic = "q/+", response_topic = "r/{1}" }] }',
+    'write r/a',
+    'write q/#',
+  ],
+])('%s is quiet with "%s", and warned of with "%s"', async (bridge, enough, tooLittle) => {
+  const aclOf = (rules: string): string =>
+    `user ${bridge.includes('.mqtt.') ? 'mqtt' : 'nngproxy'}_bridge\ntopic ${rules.replaceAll(', ', '\ntopic ')}\n`;
+  expect(await denials(bridge, aclOf(enough))).toEqual([]);
+  folder.done();
+  expect(await denials(bridge, aclOf(tooLittle))).toHaveLength(1);
+});
+
+it.each([
+  ['no_match = deny, acl.rules = [{ permit = allow, topics = "result/a/+" }]', null, 0],
+  [`no_match = deny, acl.rules = [{ permit = allow, topics = "result/\${username}" }]`, null, 0],
+  ['no_match = deny, acl.rules = [{ permit = allow, username = ops }]', null, 1],
+  ['acl.rules = [{ permit = deny, topics = "result/+" }]', null, 0],
+  ['acl.rules = [{ permit = deny, topics = "result/#" }]', null, 1],
+  ['no_match = deny, acl.rules = [{ permit = allow, topics = "result/+/b" }]', 'pattern write result/%u/+', 0],
+  ['no_match = deny, acl.rules = [{ permit = allow, topics = "result/a/b" }]', 'pattern write result/%u/+', 1],
+])('results under %s and the file %s get %i warnings', async (auth, acl, count) => {
+  expect(await denials(`auth { ${auth} }\n${work('result/{1}')}`, acl)).toHaveLength(count);
 });
 
 it('a bridge whose message is denied says so in the log once a minute, and for a minute in its state', async () => {

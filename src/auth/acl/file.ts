@@ -201,10 +201,11 @@ export class AclFile {
     return reachable(own, own, wanted, subject) || reachable(shared, [...own, ...shared], wanted, subject);
   }
 
-  /** Whether any rule lets the client write anything. */
-  grantsWriting(subject: Subject): boolean {
+  /** The filters of all rules that apply to the client, with its names filled in. */
+  filtersOf(subject: Subject): string[] {
     const patterns = this.patternsFor(subject) ? this.patterns.rules : [];
-    return [...(this.listOf(subject)?.rules ?? []), ...patterns].some(({ bits }) => (bits & WRITE) !== 0);
+    const rules = [...(this.listOf(subject)?.rules ?? []), ...patterns];
+    return rules.flatMap((rule) => ruleLevels(rule, subject)?.join('/') ?? []);
   }
 
   /** Finds the line that decides on a topic. Linear in the rules: for diagnostics, not for the data path. */
