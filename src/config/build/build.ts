@@ -18,6 +18,7 @@ import type { CheckedRoot } from '../schema/schema.ts';
 import { REMOTE_CHANGES, SITE, SITES } from '../schema/sites.ts';
 import { SPARKPLUG } from '../schema/sparkplug.ts';
 import type { Sink } from '../sink.ts';
+import { warnOfWear } from '../wear.ts';
 import { buildAuth } from './auth.ts';
 import { buildMqttBridges, buildNng, meetingPoint } from './bridges.ts';
 import {
@@ -85,6 +86,7 @@ export function buildConfig(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): Conf
       sink.expose(root.remote_changes, 'locked', `${pattern} is no key, so it locks nothing`);
   checkEngine(root, config.persistence.enable, sink);
   warnLoops(config.bridges.nng, sink);
+  warnOfWear(config, sink);
   return freeze(config);
 }
 
