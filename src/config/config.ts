@@ -23,6 +23,7 @@
 //   lock-outcome.ts  Applies the rulings of locks.ts, which judges each key alone, to the whole configuration
 //   locks.ts         The patterns of remote_changes.locked, and what a lock does to a change that was kept before it
 //   loops.ts         Loop detection for NNG bridges
+//   misplaced.ts     Finds keys that have slipped into a map with free names, such as auth.password or headers
 //   named-files.ts   The files that a configuration names, found by the `file` of their keys in the schema
 //   nng-bridges.ts   All NNG bridges of a configuration as one list, in the order in which they start
 //   overridden.ts    Finds the values in people's files that have no effect, because a kept change overrides them
@@ -32,6 +33,7 @@
 //   proxy.ts         Types of the effective proxy configuration: proxy.<name>, routes, filters, upstreams.<name>
 //   reload.ts        Diffs two configurations and determines what applying each change requires
 //   report.ts        The report of an import: settings changed, omitted, refused as less secure, or invalid
+//   resets.ts        Keeps a configuration starting that depends on a reset (text/assembly.ts) having no effect
 //   revocations.ts   Whether a change of a key could let somebody in again
 //   rules.ts         Types of the effective rule configuration, as exported by config.ts
 //   sink.ts          Collects configuration problems and tracks the source position of checked blocks
@@ -41,6 +43,7 @@
 //   topics.ts        Types of the effective configuration of topics, payload checks and quotas
 //   tree.ts          The effective configuration as a tree of plain values, shown by `check --print` and REST
 //   values.ts        Parsers for value syntax: sizes, durations, addresses, URLs, topic filters
+//   wear.ts          Warns where the results of workers go to an uplink at QoS 2 only because two defaults meet
 //   web-users.ts     Console and REST API users: http_server.username and http_server.users as one list
 // build/
 //   auth.ts           Builds AuthConfig from the checked tree: users, rights, tokens, limits, anonymous access
@@ -127,9 +130,11 @@
 //   webhook.ts       The keys of webhook, with type, default and description
 //   when.ts          The conditions under which a key has an effect
 // text/
+//   assembly.ts        What the texts of one configuration share while they are put together
 //   commented-toml.ts  Rewrites a commented HOCON text of our own as TOML, with each comment at its key
 //   grow.ts            Helpers for building a tree: intermediate blocks, values as nodes
 //   hocon.ts           Parses HOCON text into an unresolved tree; resolve.ts does the rest
+//   lost-rules.ts      Finds the rules that vanish because a later file assigns their list again
 //   node.ts            The parse tree shared by all dialects: scalars, lists and blocks with source positions
 //   pasted.ts          Names the cause of a syntax error in text that was copied from a web page
 //   raw.ts             Unresolved HOCON values, and how repeated assignments to a key are merged

@@ -8,7 +8,7 @@ import { change } from './nanomq/tidy.ts';
 import { fileError, isToml, type Problem } from './problem.ts';
 import type { DiskSnapshot } from './snapshot.ts';
 import { type BlockNode, blockNode, type Node } from './text/node.ts';
-import { put, type Raw, type RawBlock } from './text/raw.ts';
+import type { Raw, RawBlock } from './text/raw.ts';
 
 /** Beside the main file. */
 export const FOLDER = 'tidegate.d';
@@ -81,11 +81,6 @@ export function withoutOrphans(tree: BlockNode, warnings: Problem[]): BlockNode 
   return orphans.reduce((rest, path) => change(rest, path, () => null), tree);
 }
 
-/** Overlays `over` on `root`: blocks are merged, values override. */
-export function layOver(root: RawBlock, over: RawBlock): void {
-  for (const [key, field] of over.fields) for (const entry of field.entries) put(root, [key], entry, field.at);
-}
-
 /** Converts a resolved tree to the raw form used for overlaying files. */
 export function rawOf(block: BlockNode): RawBlock {
   const fields: RawBlock['fields'] = new Map();
@@ -114,5 +109,7 @@ export function rawLeaves({ fields }: RawBlock, above: readonly string[] = []): 
 export function removeRaw({ fields }: RawBlock, [key, ...rest]: readonly string[]): void {
   const entries = rest.length === 0 ? [] : (fields.get(key)?.entries ?? []);
   for (const entry of entries) if (entry.kind === 'block') removeRaw(entry, rest);
-  if (entries.every((entry) => entry.kind === 'block' && entry.fields.size === 0)) fields.delete(key);
+  const left = entries.filter((entry) => entry.kind !== 'block' || entry.fields.size > 0);
+  entries.splice(0, entries.length, ...left);
+  if (left.length === 0) fields.delete(key);
 }

@@ -5,7 +5,7 @@ import type { Tree, TreeValue } from './config.ts';
 import { readText, treeOf } from './load.ts';
 import { syntaxError } from './problem.ts';
 import { withNameLeftOpen } from './site-name.ts';
-import { type BlockNode, blockNode, type Member, type Node, type ScalarNode } from './text/node.ts';
+import { type BlockNode, blockNode, type Member, type Node, nodeAt, type ScalarNode } from './text/node.ts';
 import { writeHocon } from './text/write.ts';
 import { isTree } from './tree.ts';
 
@@ -53,10 +53,17 @@ export function isKeptText(text: string): boolean {
   }
 }
 
-/** The values, lists and empty blocks below a node. */
+/** The values, lists and empty blocks below a node. A block that replaces another begins with its null. */
 export function leavesOf(node: Node, path: readonly string[] = []): { path: readonly string[]; node: Node }[] {
-  if (node.kind !== 'block' || node.fields.size === 0) return path.length === 0 ? [] : [{ path, node }];
-  return [...node.fields].flatMap(([key, { value }]) => leavesOf(value, [...path, key]));
+  const reset = node.kind === 'block' && node.replaces ? [{ path, node: NULL_NODE }] : [];
+  if (node.kind !== 'block' || node.fields.size === 0) return path.length === 0 ? [] : [...reset, { path, node }];
+  return [...reset, ...[...node.fields].flatMap(([key, { value }]) => leavesOf(value, [...path, key]))];
+}
+
+/** Whether the tree has removed a block around this path, so that nothing of the files counts there. */
+export function hidesFiles(tree: BlockNode, path: readonly string[]): boolean {
+  const around = path.map((_, i) => nodeAt(tree, path.slice(0, i)));
+  return around.some((node) => node !== undefined && (node.kind !== 'block' || node.replaces));
 }
 
 export function flagNode(value: boolean): ScalarNode {
@@ -71,8 +78,9 @@ export function withoutNode(block: BlockNode, path: readonly string[]): BlockNod
   const fields = new Map(block.fields);
   const inner = below.kind === 'block' && rest.length > 0 ? withoutNode(below, rest) : null;
   if (rest.length > 0 && inner === null) return block;
-  if (inner === null || inner.fields.size === 0) fields.delete(key);
-  else fields.set(key, { at: PLACE, value: inner });
+  if (inner !== null && inner.fields.size > 0) fields.set(key, { at: PLACE, value: inner });
+  else if (inner?.replaces) fields.set(key, { at: PLACE, value: NULL_NODE });
+  else fields.delete(key);
   return { ...block, fields };
 }
 

@@ -23,6 +23,7 @@ function entriesOf(node: Node, path: readonly (string | number)[]): string[] {
     node.kind === 'list'
       ? [...node.items.entries()]
       : [...node.fields].map(([key, { value }]) => [key, value] as const);
-  if (members.length === 0 && path.length > 0) return [JSON.stringify([path, [node.kind]])];
-  return members.flatMap(([key, value]) => entriesOf(value, [...path, key]));
+  const reset = node.kind === 'block' && node.replaces ? [JSON.stringify([path, null])] : [];
+  if (members.length === 0 && path.length > 0) return [...reset, JSON.stringify([path, [node.kind]])];
+  return [...reset, ...members.flatMap(([key, value]) => entriesOf(value, [...path, key]))];
 }

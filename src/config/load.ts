@@ -14,7 +14,6 @@ import {
   dropInNames,
   FOLDER,
   KEPT_NAME,
-  layOver,
   rawLeaves,
   rawOf,
   removeRaw,
@@ -25,18 +24,22 @@ import { checkEffects } from './effects.ts';
 import { refuseForeign } from './foreign.ts';
 import { bypassWarnings, lockOutcome } from './lock-outcome.ts';
 import { type KeptLeaf, type KeptSides, lockPath, meets, rulingsOn } from './locks.ts';
+import { misplacedKeys } from './misplaced.ts';
 import { type Pass, withOrWithoutCommas } from './nanomq/commas.ts';
 import { applyNanomqEnvironment, nanomqFile, type Variables } from './nanomq/environment.ts';
 import { adaptNanomq } from './nanomq/nanomq.ts';
 import { overriddenWarnings } from './overridden.ts';
 import { applyOverrides } from './overrides.ts';
 import { ConfigError, fileError, type Position, type Problem, syntaxError } from './problem.ts';
+import { withUsableResets } from './resets.ts';
 import { type CheckedRoot, ROOT } from './schema/schema.ts';
 import { DEFAULTS, Sink } from './sink.ts';
 import { ANY_SITE, asAnySite, withNameLeftOpen, withSiteName } from './site-name.ts';
 import { DiskSnapshot } from './snapshot.ts';
 import { withoutIncomplete } from './switched-off.ts';
+import { Assembly } from './text/assembly.ts';
 import { type IncludeSource, parseHocon } from './text/hocon.ts';
+import { lostRules } from './text/lost-rules.ts';
 import {
   type BlockNode,
   blockAt,
@@ -48,7 +51,7 @@ import {
   textNode,
   withNode,
 } from './text/node.ts';
-import type { RawBlock } from './text/raw.ts';
+import { layOver, type RawBlock } from './text/raw.ts';
 import { type EnvLookup, resolveTree } from './text/resolve.ts';
 import { parseToml } from './text/toml.ts';
 
@@ -77,7 +80,17 @@ function commonTree(options: LoadOptions, { config, snapshot }: Loaded): Tree | 
 
 /** Like loadConfig, and also returns what was written, with its positions. A running gateway does not keep that. */
 export function loadWithSource(options: LoadOptions): { loaded: Loaded; source: BlockNode } {
-  const { env = {}, set = [], cwd = process.cwd(), nanomqDefaults = false, snapshot = new DiskSnapshot() } = options;
+  const { snapshot = new DiskSnapshot() } = options;
+  const { result, warnings } = withUsableResets((assembly) => loadOnce(options, snapshot, assembly));
+  return { ...result, loaded: { ...result.loaded, warnings: [...warnings, ...result.loaded.warnings] } };
+}
+
+function loadOnce(
+  options: LoadOptions,
+  snapshot: DiskSnapshot,
+  assembly: Assembly,
+): { loaded: Loaded; source: BlockNode } {
+  const { env = {}, set = [], cwd = process.cwd(), nanomqDefaults = false } = options;
   const files: string[] = [];
   const sink = new Sink();
   const source =
@@ -90,7 +103,7 @@ export function loadWithSource(options: LoadOptions): { loaded: Loaded; source: 
     const withVariables = applyNanomqEnvironment(written, env, nanomqDefaults, notes);
     return adaptNanomq(applyOverrides(withVariables, env, set, cwd, notes.problems, snapshot), notes, nanomqDefaults);
   };
-  const how = { ...options, cwd, env, snapshot, nanomqDefaults, complete };
+  const how = { ...options, cwd, env, snapshot, nanomqDefaults, complete, assembly };
   const {
     tree: written,
     shut = [],
@@ -119,6 +132,7 @@ export function loadWithSource(options: LoadOptions): { loaded: Loaded; source: 
  */
 export function checkTree(tree: BlockNode, env: Variables, sink: Sink): { root: CheckedRoot; config: Config } {
   const rewind = sink.mark();
+  misplacedKeys(ROOT, tree, sink);
   const root = ROOT.read(withListeners(withSiteName(tree)), '', sink);
   if (sink.problems.length === 0 && root !== undefined) {
     const config = buildConfig(root, (name) => own(env, name) !== undefined, sink);
@@ -141,7 +155,10 @@ type Path = readonly string[];
 type Completion = (written: BlockNode, sink: Sink) => BlockNode;
 
 type ReadOptions = LoadOptions &
-  Required<Pick<LoadOptions, 'cwd' | 'env' | 'snapshot' | 'nanomqDefaults'>> & { readonly complete: Completion };
+  Required<Pick<LoadOptions, 'cwd' | 'env' | 'snapshot' | 'nanomqDefaults'>> & {
+    readonly complete: Completion;
+    readonly assembly: Assembly;
+  };
 
 interface WrittenTree extends Pick<Loaded, 'lockedOut' | 'keptKeys'> {
   readonly tree: BlockNode;
@@ -151,14 +168,14 @@ interface WrittenTree extends Pick<Loaded, 'lockedOut' | 'keptKeys'> {
 
 /** Earlier warnings are reported with the first error: a value cut short by a comment is often the cause. */
 function readMain(main: Source, options: ReadOptions, into: Omit<Pass, 'commas'>): WrittenTree {
-  const { cwd, env, kept, snapshot, nanomqDefaults } = options;
+  const { cwd, env, kept, snapshot, nanomqDefaults, assembly } = options;
   const lookup: EnvLookup = (name) => own(env, name);
   try {
     const read = (text: string | undefined, onKept: (raw: RawBlock) => void, notes: typeof into): BlockNode =>
       withOrWithoutCommas(nameOf(main), nanomqDefaults, notes, (pass) =>
         typeof main === 'string'
-          ? wholeTree(main, cwd, lookup, pass, text, snapshot, onKept)
-          : oneTree(main, cwd, lookup, pass),
+          ? wholeTree(main, cwd, lookup, pass, text, snapshot, onKept, assembly.again())
+          : oneTree(main, cwd, lookup, pass, assembly.again()),
       );
     let leaves: KeptLeaf[] = [];
     const tree = read(
@@ -243,14 +260,20 @@ export function treeOf(source: Source, cwd: string, env: EnvLookup, files: strin
   return withOrWithoutCommas(nameOf(source), false, { files, warnings }, (pass) => oneTree(source, cwd, env, pass));
 }
 
-function oneTree(source: Source, cwd: string, env: EnvLookup, { files, warnings, commas }: Pass): BlockNode {
+function oneTree(
+  source: Source,
+  cwd: string,
+  env: EnvLookup,
+  { files, warnings, commas }: Pass,
+  assembly = new Assembly(),
+): BlockNode {
   const file = nameOf(source);
   const path = resolve(cwd, file);
   const reader = new Reader(path, file, files);
   const text = typeof source === 'string' ? decodeText(reader.main()) : plainLines(source.text);
   const dialect = typeof source === 'string' ? extname(path).toLowerCase().slice(1) : source.dialect;
   if (dialect === 'toml') return parseToml(text, file);
-  return resolveTree(parseHocon(text, path, reader, warnings, commas), env);
+  return resolveTree(parseHocon(text, path, reader, warnings, commas, assembly), env, assembly);
 }
 
 /**
@@ -266,6 +289,7 @@ function wholeTree(
   kept: string | undefined,
   snapshot: DiskSnapshot,
   onKept: (raw: RawBlock) => void,
+  assembly: Assembly,
 ): BlockNode {
   const path = resolve(cwd, file);
   const reader = new Reader(path, file, files, snapshot);
@@ -276,15 +300,19 @@ function wholeTree(
   const names = dropInNames(folder, kept, snapshot);
   warnings.push(...unreadFiles(path, snapshot));
   if (isToml && names.length === 0) return parseToml(text, file);
-  const root = isToml ? rawOf(parseToml(text, file)) : parseHocon(text, path, reader, warnings, commas);
+  const root = isToml
+    ? rawOf(parseToml(text, file, assembly))
+    : parseHocon(text, path, reader, warnings, commas, assembly);
   for (const name of names) {
     const dropIn = join(folder, name);
     const written = name === KEPT_NAME && kept !== undefined ? reader.given(dropIn, kept) : reader.dropIn(dropIn);
-    const raw = parseHocon(name === KEPT_NAME ? withNameLeftOpen(written) : written, dropIn, reader, warnings);
+    const open = name === KEPT_NAME ? withNameLeftOpen(written) : written;
+    const raw = parseHocon(open, dropIn, reader, warnings, undefined, assembly);
     if (name === KEPT_NAME) onKept(raw);
-    layOver(root, raw);
+    else for (const warning of lostRules(root, raw)) warnings.push(warning);
+    layOver(root, raw, assembly);
   }
-  return withoutOrphans(resolveTree(root, env), warnings);
+  return withoutOrphans(resolveTree(root, env, assembly), warnings);
 }
 
 /** Decodes a file within the size limit, but keeps its byte order mark for imports to report. Throws like treeOf(). */

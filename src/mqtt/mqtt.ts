@@ -7,6 +7,7 @@
 //   arrival.ts           Converts an Arrival (how a client connected) to and from JSON
 //   client-id.ts         Client Identifiers that no client can have
 //   filter-receiver.ts   The receiver for one of several topic filters that may overlap
+//   filter-set.ts        A set of Topic Filters that tells whether any of them matches a topic
 //   message-json.ts      The JSON form of a message: its one writer and its one reader
 //   message-property.ts  Validates message properties from REST, the library and hooks
 //   message.ts           An Application Message as Publication (borrowed) or Message (kept), and its Hold
@@ -24,6 +25,7 @@
 //   template.ts          Fills parts of a message into a topic template
 //   time-property.ts     The User Property that says when a gateway took a message, for one that may arrive days later
 //   topic-sets.ts        Topic Filters as sets of topics: containment and intersection
+//   topic-shape.ts       The topics that a template can become, for checks of a configuration
 //   topic.ts             Topic Names and Topic Filters: validation, levels, shared subscriptions and matching
 //   traceparent.ts       A message's W3C Trace Context, carried in the MQTT 5.0 User Property traceparent
 //   varint.ts            The Variable Byte Integer (MQTT 5.0 section 1.5.5)

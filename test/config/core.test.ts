@@ -424,3 +424,11 @@ test('the password in a discovery URL is masked', () => {
   const { masked } = load('upstreams.u.discover { type = http, url = "https://user:pw@host/sd" }');
   expect(masked).toMatchObject({ upstreams: { u: { discover: { url: 'https://user:***@host/sd' } } } });
 });
+
+test.each([
+  ['auth.jwt', 'auth.jwt { keyfile = k, AUDIENCE }'],
+  ['http_server.jwt', 'http_server { auth_type = jwt, jwt { public.keyfile = k, AUDIENCE } }'],
+])('%s without an audience gets a warning about access', (block, text) => {
+  expect(load(text.replace('AUDIENCE', '')).warnings).toMatchObject([{ key: `${block}.audience`, access: true }]);
+  expect(load(text.replace('AUDIENCE', 'audience = tidegate')).warnings).toEqual([]);
+});

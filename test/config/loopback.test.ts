@@ -13,7 +13,7 @@ test.each([
 ])('every warning of clear text agrees on whether %s is this machine', (host, isLocal) => {
   const keys = [
     ...warned(`tracing { url = "http://${host}:4318", headers { a = b } }`),
-    ...warned(`auth.jwt { jwks_url = "http://${host}/keys" }`),
+    ...warned(`auth.jwt { audience = a, jwks_url = "http://${host}/keys" }`),
     ...warned(`auth.ldap { url = "ldap://${host}", base_dn = "dc=a", start_tls = false }`),
   ];
   expect(keys).toEqual(isLocal ? [] : ['tracing.headers', 'auth.jwt.jwks_url', 'auth.ldap.start_tls']);

@@ -9,19 +9,20 @@ import { GatewayError } from '../../base/errors.ts';
 import { holdsPrivateKey } from '../../base/net/pem.ts';
 import { decodeText } from '../../base/text/user-text.ts';
 import { toNode } from '../../config/documents.ts';
-import { keptText, readKept } from '../../config/keep.ts';
+import { keptText, leavesOf, readKept } from '../../config/keep.ts';
 import { keptDigest } from '../../config/kept-digest.ts';
 import { treeOf } from '../../config/load.ts';
 import { applyOverrides } from '../../config/overrides.ts';
 import { ConfigError, isToml, type Problem } from '../../config/problem.ts';
 import { DEFAULTS, Sink } from '../../config/sink.ts';
-import { type BlockNode, blockNode, formatPath, type Node } from '../../config/text/node.ts';
+import { type BlockNode, blockAt, blockNode, formatPath, isNull, type Node } from '../../config/text/node.ts';
 import { SITE_NAME } from '../../mqtt/site-topics.ts';
 import { cannotRead, usage } from '../usage.ts';
 import { bytesIn } from './options.ts';
 
 const CERTIFICATE_FILE = /^(.+)\.(?:pem|crt)$/;
 const TEXTS_AND_COMMENTS = /"""[\s\S]*?"""|"(?:[^"\\\n]|\\.)*"|(?:#|\/\/).*/g;
+const NO_RESET = 'a roll-out cannot remove a block and fill it again; set each key that is to go to null instead';
 
 export interface ChangeSources {
   /** A part of a configuration, in HOCON or TOML. */
@@ -96,6 +97,11 @@ export class SiteChange {
     const written = file === undefined ? blockNode(DEFAULTS) : readPatch(file, warnings);
     const problems: Problem[] = [];
     const tree = applyOverrides(written, {}, [...set, ...more], process.cwd(), problems);
+    // A patch has one value for each key, so the site would merge the block and keep what the null was to remove.
+    for (const { path: keys, node } of leavesOf(tree)) {
+      const block = isNull(node) ? blockAt(tree, ...keys) : null;
+      if (block !== null) problems.push({ at: block.at, key: formatPath(keys), message: NO_RESET });
+    }
     if (problems.length > 0) throw new ConfigError(problems);
     return tree;
   }

@@ -5,6 +5,7 @@ import { isLoopback } from '../../base/net/networks.ts';
 import { hostOf } from '../../base/net/url.ts';
 import { PHRASES, phrase } from '../../base/text/phrases.ts';
 import type { AclRule, AclWho, AuthConfig, HttpAuthConfig, JwtConfig, RemoteKeysConfig } from '../auth.ts';
+import { isKeyOfAuth } from '../misplaced.ts';
 import { type ACL_RULE, AUTH, HTTP_AUTH, JWT, REMOTE_KEYS } from '../schema/auth.ts';
 import { effective, effectiveFields } from '../schema/effective.ts';
 import type { ValueOf } from '../schema/key.ts';
@@ -28,7 +29,7 @@ export function buildAuth(
   const jwt = buildJwt(root, sink);
   checkLdap(root, sink);
   checkGroupRules(root, sink);
-  // SCRAM sends no password.
+  // SCRAM sends no password. A misplaced key in auth.password counts, so that it does not open anonymous access.
   const hasPasswords =
     auth.password_file !== null ||
     auth.password.length > 0 ||
@@ -58,7 +59,7 @@ export function buildAuth(
   return {
     ...own,
     allowAnonymous,
-    users: auth.password.map(([username, password]) => ({ username, password })),
+    users: auth.password.flatMap(([username, password]) => (isKeyOfAuth(username) ? [] : { username, password })),
     acl,
     jwt,
     httpAuth,
@@ -97,7 +98,14 @@ function buildJwt(root: CheckedRoot, sink: Sink): JwtConfig | null {
   if (sources.filter((given) => given).length !== 1) {
     sink.problem(sink.at(jwt), sink.path(jwt), 'one of secret, keyfile, jwks_url and issuer_discovery is required');
   }
+  warnOfAnyAudience(jwt, sink);
   return { ...effectiveFields(JWT, jwt), remote: buildRemoteKeys(jwt, sink) };
+}
+
+export function warnOfAnyAudience(jwt: { readonly audience: string | null }, sink: Sink): void {
+  if (jwt.audience !== null) return;
+  const risk = 'is not set, so a token that was issued for another service is accepted too';
+  sink.expose(jwt, 'audience', `${risk}; set it to the claim aud of the tokens for this gateway`);
 }
 
 function buildRemoteKeys(jwt: JwtKeys, sink: Sink): RemoteKeysConfig | null {

@@ -27,6 +27,7 @@ import { TRACING } from '../schema/tracing.ts';
 import { WEBHOOK } from '../schema/webhook.ts';
 import type { Sink } from '../sink.ts';
 import { buildWebUsers } from '../web-users.ts';
+import { warnOfAnyAudience } from './auth.ts';
 import { address, checkHttpUrl, qos, tlsClient, tlsServer } from './values.ts';
 
 export function buildPersistence(root: CheckedRoot, sink: Sink): PersistenceConfig {
@@ -85,6 +86,7 @@ export function buildHttpServer(root: CheckedRoot, sink: Sink): HttpServerConfig
   const jwtPublicKeyfile = http.jwt?.public?.keyfile ?? null;
   if (http.auth_type === 'jwt' && jwtPublicKeyfile === null)
     sink.refuse(http, 'jwt', 'auth_type = jwt needs jwt.public.keyfile');
+  if (http.auth_type === 'jwt' && http.jwt !== null) warnOfAnyAudience(http.jwt, sink);
   const guarded = http.auth_type === 'jwt' || (http.auth_type === 'basic' && hasCredentials);
   const host = http.ip_addr === '*' ? '0.0.0.0' : http.ip_addr.replace(/^\[(.*)\]$/, '$1');
   const local = isLoopback(host);

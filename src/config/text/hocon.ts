@@ -6,9 +6,11 @@
 import { isAbsolute, resolve as resolvePath } from 'node:path';
 import { betweenQuotes } from '../../base/text/user-text.ts';
 import { ConfigError, type Position, type Problem } from '../problem.ts';
-import { FORBIDDEN_KEY, formatPath, MAX_DEPTH, MAX_KEY, MAX_NODES, type ScalarNode } from './node.ts';
+import { Assembly } from './assembly.ts';
+import { lostRules } from './lost-rules.ts';
+import { FORBIDDEN_KEY, formatPath, joinPath, MAX_DEPTH, MAX_KEY, type ScalarNode } from './node.ts';
 import { withPastedMark } from './pasted.ts';
-import { joinText, put, type Raw, type RawBlock, type RawList, type RawReference } from './raw.ts';
+import { joinText, layOver, put, type Raw, type RawBlock, type RawList, type RawReference } from './raw.ts';
 import { Scanner } from './scanner.ts';
 
 /** Opens included files: null = not found. Throws if a file is forbidden or unreadable. */
@@ -46,14 +48,15 @@ export function parseHocon(
   source: IncludeSource,
   warnings: Problem[],
   commas?: Commas,
+  assembly = new Assembly(),
 ): RawBlock {
-  return new Parser(text, path, { source, warnings, commas, nodes: 0 }, [], [], 0).parseRoot();
+  return new Parser(text, path, { source, warnings, commas, assembly }, [], [], 0).parseRoot();
 }
 
 /** Parses a key path as in `--set`: `a."b.c".d` -> [a, b.c, d]; null if invalid. */
 export function parsePath(text: string): string[] | null {
   const source: IncludeSource = { open: () => null, show: () => '' };
-  const parser = new Parser(text, '', { source, warnings: [], nodes: 0 }, [], [], 0);
+  const parser = new Parser(text, '', { source, warnings: [], assembly: new Assembly() }, [], [], 0);
   try {
     return parser.parseWholePath();
   } catch (error) {
@@ -67,8 +70,7 @@ interface Reading {
   readonly source: IncludeSource;
   readonly warnings: Problem[];
   readonly commas?: Commas;
-  /** Values so far. */
-  nodes: number;
+  readonly assembly: Assembly;
 }
 
 class Parser extends Scanner {
@@ -80,6 +82,8 @@ class Parser extends Scanner {
   private depth: number;
   /** The current key path from the root of the main file. */
   private readonly keys: string[];
+  /** The texts of its first levels. Thousands of values below one long path share them. */
+  private readonly keyTexts: string[] = [];
   /** Where the last value ended without a comma or a new line. */
   private gapAt = -1;
 
@@ -174,9 +178,17 @@ class Parser extends Scanner {
     else if (c !== '{')
       this.fail(`"=", ":" or "{" expected after ${formatPath(path)}, found ${this.found()}${this.keyAdvice()}`);
     const value = this.parseAssigned(at);
-    put(block, path, append ? this.appendTo(value, at) : value, at);
+    put(block, path, append ? this.appendTo(value, at) : value, at, this.reading.assembly);
     this.keys.length -= path.length;
+    this.keyTexts.length = Math.min(this.keyTexts.length, this.keys.length);
     this.depth -= path.length - 1;
+  }
+
+  /** The current key path, for messages. */
+  private keyText(): string {
+    const { keys, keyTexts } = this;
+    while (keyTexts.length < keys.length) keyTexts.push(joinPath(keyTexts.at(-1) ?? '', keys[keyTexts.length]));
+    return keyTexts.at(-1) ?? '';
   }
 
   /** The value of the key at `at`. It may begin on a later line, so a forgotten one makes the next key look like it. */
@@ -187,7 +199,7 @@ class Parser extends Scanner {
     if (this.line === line) return this.parseValue(NEXT_KEY);
     if (this.sees(INCLUDE)) {
       const message = 'has no value on its line, so the include below is taken as its text';
-      this.reading.warnings.push({ at, key: formatPath(this.keys), message });
+      this.reading.warnings.push({ at, key: this.keyText(), message });
     }
     const value = this.parseValue(NEXT_KEY);
     const isNamedBlock =
@@ -197,12 +209,12 @@ class Parser extends Scanner {
   }
 
   private failWithoutValue(at: Position): never {
-    throw new ConfigError([{ at, key: formatPath(this.keys), message: 'has no value; write "" for an empty text' }]);
+    throw new ConfigError([{ at, key: this.keyText(), message: 'has no value; write "" for an empty text' }]);
   }
 
   /** a += v stands for a = ${?a} [v]. */
   private appendTo(value: Raw, at: Position): Raw {
-    const key = formatPath(this.keys);
+    const key = this.keyText();
     const own = this.keys.slice();
     const before: RawReference = { kind: 'reference', path: own, name: '', optional: true, prefix: [], key, at };
     const added: RawList = { kind: 'list', items: [value], at };
@@ -287,7 +299,7 @@ class Parser extends Scanner {
       if (this.endsWithoutComma(parts.at(-1), blanks, next)) break;
       const part = this.parsePart();
       if (part === null) break;
-      if (++this.reading.nodes > MAX_NODES) this.failAt(partAt, `more than ${MAX_NODES} values`);
+      this.reading.assembly.count(partAt);
       if (blanks !== '' && parts.length > 0) {
         parts.push({ kind: 'scalar', value: blanks, text: blanks, quoted: false, at: partAt });
       }
@@ -296,7 +308,7 @@ class Parser extends Scanner {
     if (parts.length === 0) this.fail(`a value expected, found ${this.found()}${this.valueAdvice()}`);
     const value = parts.length === 1 ? parts[0] : joinText(parts, at);
     if (value?.kind === 'scalar' && this.text[from] !== '"') this.warnOfQuotes(value.text, at);
-    return value ?? { kind: 'concat', parts, key: formatPath(this.keys), at };
+    return value ?? { kind: 'concat', parts, key: this.keyText(), at };
   }
 
   private endsWithoutComma(last: Raw | undefined, blanks: string, next: RegExp): boolean {
@@ -305,7 +317,7 @@ class Parser extends Scanner {
     const twoTexts = last.kind === 'scalar' && last.quoted && this.peek() === '"';
     if (blanks === '' && last.kind === 'scalar' && !twoTexts) return false;
     if (!this.sees(next)) return false;
-    const problem = { at: this.here(), key: formatPath(this.keys) };
+    const problem = { at: this.here(), key: this.keyText() };
     if (commas?.optional !== true) {
       if (twoTexts)
         warnings.push({ ...problem, message: 'without a comma between them, these two texts are joined into one' });
@@ -321,7 +333,7 @@ class Parser extends Scanner {
   private warnOfQuotes(unquoted: string, at: Position): void {
     if (betweenQuotes(unquoted) === null) return;
     const message = 'these quotes are part of the text; write "straight double quotes"';
-    this.reading.warnings.push({ at, key: formatPath(this.keys), message });
+    this.reading.warnings.push({ at, key: this.keyText(), message });
   }
 
   private parsePart(): Raw | null {
@@ -353,7 +365,7 @@ class Parser extends Scanner {
     if (text === '') return null;
     if (this.atComment()) {
       const message = 'a comment begins inside this value and cuts it; put the value in quotes';
-      this.reading.warnings.push({ at, key: formatPath(this.keys), message });
+      this.reading.warnings.push({ at, key: this.keyText(), message });
     }
     return { kind: 'scalar', value: plainValue(text), text, quoted: false, at };
   }
@@ -391,7 +403,7 @@ class Parser extends Scanner {
     const name = this.text.slice(from, this.pos).trim();
     if (this.peek() !== '}') this.failAt(at, 'this ${ has no closing brace');
     this.pos++;
-    return { kind: 'reference', path, name, optional, prefix: this.prefix, key: formatPath(this.keys), at };
+    return { kind: 'reference', path, name, optional, prefix: this.prefix, key: this.keyText(), at };
   }
 
   // --- includes
@@ -447,7 +459,8 @@ class Parser extends Scanner {
       return;
     }
     const inner = new Parser(text, path, this.reading, this.stack, this.keys.slice(), this.depth).parseRoot();
-    for (const [k, field] of inner.fields) for (const entry of field.entries) put(block, [k], entry, field.at);
+    for (const warning of lostRules(block, inner, this.keys)) this.reading.warnings.push(warning);
+    layOver(block, inner, this.reading.assembly);
   }
 
   private enter(): void {

@@ -27,6 +27,8 @@ export interface BlockNode {
   readonly kind: 'block';
   readonly fields: Map<string, Member>;
   readonly at: Position;
+  /** It follows a null or another plain value, so it hides the blocks that it is laid over. */
+  readonly replaces?: true;
 }
 export type Node = ScalarNode | ListNode | BlockNode;
 
@@ -92,7 +94,7 @@ export function withNode(block: BlockNode, path: readonly string[], value: Node)
   const [key, ...rest] = path;
   const fields = new Map(block.fields);
   const below = fields.get(key)?.value;
-  const inner = below?.kind === 'block' ? below : blockNode(at);
+  const inner: BlockNode = below?.kind === 'block' ? below : { ...blockNode(at), ...(below && { replaces: true }) };
   fields.set(key, { at, value: rest.length === 0 ? value : withNode(inner, rest, value) });
-  return { kind: 'block', fields, at: block.at };
+  return { ...block, fields };
 }

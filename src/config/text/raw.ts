@@ -2,6 +2,7 @@
 // A block maps each key to all assigned values that may still matter.
 
 import type { Position } from '../problem.ts';
+import type { Assembly } from './assembly.ts';
 import type { Node, ScalarNode } from './node.ts';
 
 /** A value as written, with references not yet substituted. */
@@ -68,13 +69,36 @@ function settled(value: Raw): boolean {
 }
 
 /** block.path = value: blocks merge, a scalar or list overrides, a reference is left for resolve.ts. */
-export function put(block: RawBlock, path: readonly string[], value: Raw, at: Position): void {
-  for (let i = path.length - 1; i > 0; i--) {
-    value = { kind: 'block', fields: new Map([[path[i], { entries: [value], at }]]), at };
+export function put(block: RawBlock, path: readonly string[], value: Raw, at: Position, assembly: Assembly): void {
+  let inner = block;
+  for (const name of path.slice(0, -1)) {
+    const last = inner.fields.get(name)?.entries.at(-1);
+    const next: RawBlock = last?.kind === 'block' ? last : { kind: 'block', fields: new Map(), at };
+    if (next !== last) {
+      assembly.count(at);
+      assign(inner, name, next, at, assembly);
+    }
+    inner = next;
   }
-  const field = block.fields.get(path[0]);
+  const name = path[path.length - 1];
+  assign(inner, name, value, at, assembly);
+  // A += that has not joined a list remains as a concatenation, a reference and a list.
+  if (value.kind === 'concat' && value.added && inner.fields.get(name)?.entries.at(-1) === value) assembly.count(at, 3);
+}
+
+/** Assigns the keys of `over` in `block`, as if they stood at its end. */
+export function layOver(block: RawBlock, over: RawBlock, assembly: Assembly): void {
+  for (const [name, { entries, at }] of over.fields) {
+    const isReset = entries[1]?.kind === 'block' && definite(entries[0]);
+    const from = isReset && !assembly.hides(entries[0].at) && block.fields.has(name) ? 1 : 0;
+    for (const entry of entries.slice(from)) assign(block, name, entry, at, assembly);
+  }
+}
+
+function assign(block: RawBlock, name: string, value: Raw, at: Position, assembly: Assembly): void {
+  const field = block.fields.get(name);
   if (field === undefined) {
-    block.fields.set(path[0], { entries: [value], at });
+    block.fields.set(name, { entries: [value], at });
     return;
   }
   const last = field.entries[field.entries.length - 1];
@@ -82,15 +106,20 @@ export function put(block: RawBlock, path: readonly string[], value: Raw, at: Po
   if (value.kind === 'concat' && value.added?.items.every(settled)) {
     const list = last.kind === 'concat' ? last.added : last;
     if (list?.kind === 'list') {
-      list.items.push(...value.added.items);
+      for (const item of value.added.items) list.items.push(item);
       return;
     }
   }
   if (value.kind === 'block' && last.kind === 'block') {
-    for (const [key, from] of value.fields) for (const entry of from.entries) put(last, [key], entry, from.at);
+    layOver(last, value, assembly);
     return;
   }
-  if (definite(value) || (value.kind === 'block' && definite(last))) field.entries.length = 0;
-  if (definite(value)) field.at = at;
+  if (definite(value)) {
+    field.entries.length = 0;
+    // lost-rules.ts looks for a null before a list.
+    if (value.kind === 'list' && last.kind === 'scalar') field.entries.push(last);
+    field.at = at;
+  }
+  // A value before a block stays, since it also hides the blocks over which this one may yet be laid.
   field.entries.push(value);
 }

@@ -4,6 +4,7 @@
 
 import { oddCharacter } from '../../base/text/user-text.ts';
 import { ConfigError, type Position, type Problem, syntaxError } from '../problem.ts';
+import { Assembly } from './assembly.ts';
 import { type BlockNode, MAX_NODES, type Member, type Node, textAt, textNode } from './node.ts';
 import { joinText, type Raw, type RawBlock, type RawConcat, type RawField, type RawReference } from './raw.ts';
 
@@ -17,17 +18,22 @@ const MAX_STEPS = 2_000_000;
 export type EnvLookup = (name: string) => string | undefined;
 
 /** The resolved tree. Throws ConfigError listing every unresolved reference, or if the tree grows too large. */
-export function resolveTree(root: RawBlock, env: EnvLookup): BlockNode {
-  const resolver = new Resolver(root, env);
+export function resolveTree(root: RawBlock, env: EnvLookup, assembly = new Assembly()): BlockNode {
+  const resolver = new Resolver(root, env, assembly);
   const tree = resolver.block(root);
   if (resolver.problems.length > 0) throw new ConfigError(resolver.problems);
   return tree;
 }
 
+/** What a lookup finds where a later value has hidden the path, so that older blocks must not be asked. */
+const HIDDEN = Symbol('hidden');
+type Lookup = Node | typeof HIDDEN | null;
+
 class Resolver {
   readonly problems: Problem[] = [];
   private readonly root: RawBlock;
   private readonly env: EnvLookup;
+  private readonly assembly: Assembly;
   /** Fields being resolved and the entry they are at: a reference back to one means its older values. */
   private readonly active = new Map<RawField, number>();
   private readonly done = new Map<RawField, Node | null>();
@@ -39,7 +45,8 @@ class Resolver {
   private chain = 0;
   private steps = 0;
 
-  constructor(root: RawBlock, env: EnvLookup) {
+  constructor(root: RawBlock, env: EnvLookup, assembly: Assembly) {
+    this.assembly = assembly;
     this.root = root;
     this.env = env;
   }
@@ -74,10 +81,16 @@ class Resolver {
     for (let i = index; i >= 0; i--) {
       const value = this.entry(field, i);
       if (value === null) continue;
-      if (value.kind !== 'block') return result ?? value;
+      if (value.kind !== 'block' && result === null) return value;
+      if (value.kind !== 'block') return this.assembly.hides(field.entries[i].at) ? this.replacing(result) : result;
       result = result === null ? value : this.merge(value, result);
+      if (result.replaces) break;
     }
     return result;
+  }
+
+  private replacing<T extends Node | null>(node: T): T | BlockNode {
+    return node?.kind === 'block' ? this.sized<BlockNode>({ ...node, replaces: true }, this.size(node)) : node;
   }
 
   private entry(field: RawField, index: number): Node | null {
@@ -123,10 +136,10 @@ class Resolver {
   }
 
   private reference(raw: RawReference): Node | null {
-    let value: Node | null = null;
-    if (raw.prefix.length > 0) value = this.find(this.root, [...raw.prefix, ...raw.path], 0);
-    value ??= this.find(this.root, raw.path, 0);
-    if (value !== null) return value;
+    for (const path of raw.prefix.length > 0 ? [[...raw.prefix, ...raw.path], raw.path] : [raw.path]) {
+      const value = this.find(this.root, path, 0);
+      if (value !== null && value !== HIDDEN) return value;
+    }
     const text = raw.name === '' ? undefined : this.env(raw.path.join('.'));
     if (text !== undefined) return textNode(text, raw.at);
     if (!raw.optional && !this.reported.has(raw)) {
@@ -140,7 +153,7 @@ class Resolver {
   }
 
   /** Looks up path[k...] in a block without resolving siblings. */
-  private find(block: RawBlock, path: readonly string[], k: number): Node | null {
+  private find(block: RawBlock, path: readonly string[], k: number): Lookup {
     const field = block.fields.get(path[k]);
     if (field === undefined) return null;
     if (k === path.length - 1) return this.field(field);
@@ -148,17 +161,26 @@ class Resolver {
     const running = this.active.get(field);
     for (let i = field.entries.length - 1; i >= 0; i--) {
       const raw = field.entries[i];
-      if (raw.kind === 'scalar' || raw.kind === 'list') break;
+      if (raw.kind === 'scalar' || raw.kind === 'list')
+        return this.assembly.hides(raw.at) ? (this.replacing(result) ?? HIDDEN) : result;
       if (raw.kind !== 'block' && running !== undefined && i >= running) {
         this.loops++;
         continue;
       }
-      const value = raw.kind === 'block' ? this.find(raw, path, k + 1) : below(this.entry(field, i), path, k + 1);
+      const value = raw.kind === 'block' ? this.find(raw, path, k + 1) : this.below(this.entry(field, i), path, k + 1);
       if (value === null) continue;
-      if (value.kind !== 'block') return result ?? value;
+      if (value === HIDDEN || value.kind !== 'block') return this.replacing(result) ?? value;
       result = result === null ? value : this.merge(value, result);
     }
     return result;
+  }
+
+  /** Like find(), in a resolved value. */
+  private below(node: Node | null, path: readonly string[], k: number): Lookup {
+    if (node === null || k === path.length) return node;
+    if (node.kind !== 'block') return this.assembly.hides(node.at) ? HIDDEN : null;
+    const found = this.below(node.fields.get(path[k])?.value ?? null, path, k + 1);
+    return node.replaces && found !== HIDDEN ? (this.replacing(found) ?? HIDDEN) : found;
   }
 
   private concat(raw: RawConcat): Node | null {
@@ -209,16 +231,19 @@ class Resolver {
 
   /** `over` on top of `under`. */
   private merge(under: BlockNode, over: BlockNode): BlockNode {
+    if (over.replaces) return over;
     this.step(under.fields.size + over.fields.size, over.at);
     const fields = new Map(under.fields);
     for (const [key, member] of over.fields) {
       const below = fields.get(key)?.value;
-      const both = below?.kind === 'block' && member.value.kind === 'block';
-      fields.set(key, both ? { at: member.at, value: this.merge(below, member.value) } : member);
+      const { at, value } = member;
+      if (below === undefined || value.kind !== 'block') fields.set(key, member);
+      else if (below.kind === 'block') fields.set(key, { at, value: this.merge(below, value) });
+      else fields.set(key, this.assembly.hides(below.at) ? { at, value: this.replacing(value) } : member);
     }
     let size = 1;
     for (const member of fields.values()) size += this.size(member.value);
-    return this.sized({ kind: 'block', fields, at: over.at }, size);
+    return this.sized({ ...under, fields, at: over.at }, size);
   }
 
   private step(count: number, at: Position): void {
@@ -239,12 +264,4 @@ class Resolver {
   private tooLarge(at: Position): never {
     throw syntaxError(at, 'references make this configuration too large');
   }
-}
-
-function below(node: Node | null, path: readonly string[], from: number): Node | null {
-  for (let i = from; i < path.length; i++) {
-    if (node?.kind !== 'block') return null;
-    node = node.fields.get(path[i])?.value ?? null;
-  }
-  return node;
 }

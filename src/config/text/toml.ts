@@ -6,7 +6,8 @@
 import { createRequire } from 'node:module';
 import { NOT_UTF8, plainLines, undecodableAt } from '../../base/text/user-text.ts';
 import { ConfigError, type Position, syntaxError } from '../problem.ts';
-import { type BlockNode, FORBIDDEN_KEY, MAX_DEPTH, MAX_KEY, MAX_NODES, type Member, type Node } from './node.ts';
+import { Assembly } from './assembly.ts';
+import { type BlockNode, FORBIDDEN_KEY, MAX_DEPTH, MAX_KEY, type Member, type Node } from './node.ts';
 import { markIn, withPastedMark } from './pasted.ts';
 import { tomlAdvice } from './toml-advice.ts';
 
@@ -24,9 +25,9 @@ interface Spot {
 }
 
 /** Throws ConfigError with the position of the first error. */
-export function parseToml(text: string, file: string): BlockNode {
+export function parseToml(text: string, file: string, assembly = new Assembly()): BlockNode {
   const lines = plainLines(text);
-  const finder = new Finder(lines, file);
+  const finder = new Finder(lines, file, assembly);
   try {
     const root = finder.find();
     const value = parse(finder.safeText(), file);
@@ -141,11 +142,12 @@ class Finder {
   private lineEnd: number;
   /** Keys to rename: their range and replacement. */
   private readonly renamed: { readonly from: number; readonly to: number; readonly text: string }[] = [];
-  private values = 0;
+  private readonly assembly: Assembly;
   /** Whether the whole text was scanned. */
   finished = false;
 
-  constructor(text: string, file: string) {
+  constructor(text: string, file: string, assembly: Assembly) {
+    this.assembly = assembly;
     this.text = text;
     this.file = file;
     this.root = nowhere({ file, line: 1, column: 1 });
@@ -192,7 +194,7 @@ class Finder {
     for (const key of path.slice(0, -1)) spot = last(this.enter(spot, key, at));
     const end = this.enter(spot, path[path.length - 1], at);
     if (!double) return last(end);
-    end.items.push(nowhere(at));
+    end.items.push(this.spotAt(at));
     return last(end);
   }
 
@@ -212,12 +214,11 @@ class Finder {
 
   private value(spot: Spot, depth: number): void {
     spot.at = this.here();
-    if (++this.values > MAX_NODES) throw syntaxError(spot.at, `more than ${MAX_NODES} values`);
     const c = this.text[this.pos];
     if (depth > MAX_DEPTH) throw syntaxError(spot.at, `more than ${MAX_DEPTH} levels`);
     if (c === '[') {
       this.members(']', () => {
-        const item = nowhere(this.here());
+        const item = this.spotAt(this.here());
         spot.items.push(item);
         this.value(item, depth + 1);
       });
@@ -298,9 +299,14 @@ class Finder {
   private enter(spot: Spot, key: string, at: Position): Spot {
     const known = spot.keys.get(key);
     if (known !== undefined) return known;
-    const made = nowhere(at);
+    const made = this.spotAt(at);
     spot.keys.set(key, made);
     return made;
+  }
+
+  private spotAt(at: Position): Spot {
+    this.assembly.count(at);
+    return nowhere(at);
   }
 
   private match(pattern: RegExp): string {

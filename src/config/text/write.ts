@@ -34,6 +34,7 @@ export function writeHocon(tree: BlockNode): string {
 function hoconFields(block: BlockNode, indent: string): string {
   let out = '';
   for (const [name, { value }] of block.fields) {
+    if (value.kind === 'block' && value.replaces) out += `${indent}${key(name)} = null\n`;
     if (value.kind === 'block' && value.fields.size > 0) {
       out += `${indent}${key(name)} {\n${hoconFields(value, `${indent}  `)}${indent}}\n`;
     } else out += `${indent}${key(name)} = ${hoconValue(value, indent)}\n`;

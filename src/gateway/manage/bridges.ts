@@ -32,7 +32,7 @@ import {
   readNng,
   readSubscription,
 } from '../../config/documents.ts';
-import { difference, flagNode, same, valueAt, withoutNode } from '../../config/keep.ts';
+import { difference, flagNode, hidesFiles, same, valueAt, withoutNode } from '../../config/keep.ts';
 import { type BlockNode, blockNode, withNode } from '../../config/text/node.ts';
 import { isTree } from '../../config/tree.ts';
 import { bridgePath } from '../bridging.ts';
@@ -103,7 +103,8 @@ export class BridgesControl implements BridgeControl {
         plan: (kept, load) => {
           const before = valueAt(load([], '').tree, path);
           const tree = withoutNode(kept, path);
-          if (!isTree(before)) return { tree, holds: (next) => valueAt(next.tree, path) === undefined };
+          if (!isTree(before) || hidesFiles(kept, path))
+            return { tree, holds: (next) => valueAt(next.tree, path) === undefined };
           return {
             tree: withNode(tree, [...path, 'enable'], flagNode(false)),
             holds: (next) => same(valueAt(next.tree, path), { ...before, enable: false }),
@@ -253,7 +254,7 @@ async function probeBridge(
 /** @param base the configuration without the file being written */
 function planBlock(path: readonly string[], node: BlockNode, wanted: Tree, kept: BlockNode, base: Tree): EditPlan {
   const before = valueAt(base, path);
-  const block = isTree(before) ? difference(node, wanted, before) : node;
+  const block = isTree(before) && !hidesFiles(kept, path) ? difference(node, wanted, before) : node;
   return {
     tree: block.fields.size === 0 ? withoutNode(kept, path) : withNode(kept, path, block),
     holds: (next) => same(valueAt(next.tree, path), wanted),

@@ -1,0 +1,115 @@
+// A key that has slipped below a table with free names is never taken in silence.
+import { describe, expect, test } from 'vitest';
+import { toNode } from '../../src/config/documents.ts';
+import { checkTree, treeOf } from '../../src/config/load.ts';
+import { adaptNanomq } from '../../src/config/nanomq/nanomq.ts';
+import { ConfigError, type Problem } from '../../src/config/problem.ts';
+import type { BlockKeys, Key } from '../../src/config/schema/key.ts';
+import { SECTIONS } from '../../src/config/schema/schema.ts';
+import { DEFAULTS, Sink } from '../../src/config/sink.ts';
+import type { BlockNode } from '../../src/config/text/node.ts';
+import { writeHocon, writeToml } from '../../src/config/text/write.ts';
+import type { Tree, TreeValue } from '../../src/config/tree.ts';
+import { config, load, warnings } from '../harness/config-files.ts';
+
+/** A table with free names. 0 in its path is the first entry of a list. */
+interface Table {
+  readonly path: readonly (string | 0)[];
+  readonly around: readonly BlockKeys[];
+}
+
+function tablesIn({ doc, inside }: Pick<Key<unknown>, 'inside'> & Partial<Key<unknown>>, here: Table): Table[] {
+  const below = (key: Key<unknown>, name: string | 0, around = here.around): Table[] =>
+    key.doc.ignored ? [] : tablesIn(key, { path: [...here.path, name], around });
+  if (inside === null) return doc?.type === 'map of texts' ? [here] : [];
+  if (inside.kind === 'list') return below(inside.item, 0);
+  if (inside.kind === 'named') return [here, ...below(inside.item, 'x')];
+  return Object.entries(inside.fields).flatMap(([name, key]) => below(key, name, [inside.fields, ...here.around]));
+}
+
+/** A valid value of a key that is not a block. */
+function sampleOf(key: Key<unknown>): TreeValue | undefined {
+  if (key.doc.ignored || key.doc.type === 'map of texts' || (key.inside !== null && key.inside.kind !== 'list')) return;
+  const sink = new Sink();
+  const fallback = key.missing(DEFAULTS, '', sink);
+  return key.doc.example ?? (sink.problems.length === 0 ? (key.show(fallback, false) ?? undefined) : undefined);
+}
+
+function nested([name, ...rest]: Table['path'], value: TreeValue): TreeValue {
+  if (name === undefined) return value;
+  return name === 0 ? [nested(rest, value)] : { [name]: nested(rest, value) };
+}
+
+function messagesOf(tree: TreeValue, dialect: 'hocon' | 'toml'): readonly Problem[] {
+  const text = (dialect === 'toml' ? writeToml : writeHocon)(toNode(tree as Tree, '', 0, new Sink()) as BlockNode);
+  const sink = new Sink();
+  try {
+    checkTree(
+      adaptNanomq(
+        treeOf({ text, dialect }, '', () => undefined, [], []),
+        sink,
+      ),
+      {},
+      sink,
+    );
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+  }
+  return [...sink.problems, ...sink.warnings];
+}
+
+const TABLES = tablesIn({ inside: { kind: 'fields', fields: SECTIONS, optional: false } }, { path: [], around: [] });
+
+describe.each(['toml', 'hocon'] as const)('in %s', (dialect) => {
+  test.each(TABLES.map((table) => ({ ...table, name: table.path.join('.') })))(
+    'each key of the blocks around $name gets a message below it',
+    ({ path, around }) => {
+      const moves = around.flatMap((fields) =>
+        Object.entries(fields).flatMap(([name, key]) => {
+          const value = sampleOf(key);
+          return value === undefined ? [] : [{ name, value }];
+        }),
+      );
+      const table = path.join('.').replaceAll('.0', '[0]');
+      const silent = moves.filter(({ name, value }) => {
+        const said = messagesOf(nested([...path, name], value), dialect);
+        return !said.some(({ key }) => key.startsWith(`${table}.${name}`));
+      });
+      expect(silent).toEqual([]);
+    },
+  );
+});
+
+describe('below auth.password', () => {
+  const TEXT = '[auth.password]\nann = "pw"\nallow_anonymous = false\nacl_file = "acl"\n';
+
+  test('a key of auth makes no user, and its line and table are named', () => {
+    const loaded = load(TEXT, { ext: 'toml' });
+    expect(loaded.config.auth.users).toEqual([{ username: 'ann', password: 'pw' }]);
+    const message = expect.stringMatching(/makes no user; it belongs directly below \[auth\]$/);
+    expect(loaded.warnings).toMatchObject([
+      { at: { line: 3 }, key: 'auth.password.allow_anonymous', message, access: true },
+      { at: { line: 4 }, key: 'auth.password.acl_file', message, access: true },
+    ]);
+  });
+
+  test('it makes none from the environment either, and does not open anonymous access', () => {
+    const { auth } = config('', { env: { TIDEGATE__auth__password__allow_anonymous: 'false' } });
+    expect(auth).toMatchObject({ users: [], allowAnonymous: false });
+  });
+
+  test('other names stay users without a warning', () => {
+    const names = ['ldap', 'cache', 'password', 'system', 'log', 'pump_7'];
+    const { config: read, warnings: said } = load(`auth.password { ${names.map((name) => `${name} = pw`)} }`);
+    expect([read.auth.users.map(({ username }) => username), said]).toEqual([names, []]);
+  });
+});
+
+test('an entry of another map stays, and is quiet if it cannot be the key of its name', () => {
+  const rule = (set: string): string => `rules.r { from = a, to = b, set { ${set} } }`;
+  expect(warnings(rule('from = clientId, to = "payload.to", qos = qos, payload = payload'))).toEqual([]);
+  expect(warnings(rule('qos = 1'))).toEqual([
+    expect.stringMatching(/rules.r.set.qos: .* directly in the block rules.r$/),
+  ]);
+  expect(load(rule('qos = 1')).tree).toMatchObject({ rules: { r: { set: { qos: '1' } } } });
+});

@@ -1,0 +1,171 @@
+// However a configuration is spread over braces, includes, drop-ins and kept changes, it means what its lines say in
+// their order. The expected values follow lightbend/config, the reference implementation of HOCON.
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is HOCON here
+import fc from 'fast-check';
+import { describe, expect, test } from 'vitest';
+import { loadWithSource } from '../../src/config/load.ts';
+import { type Node, nodeAt } from '../../src/config/text/node.ts';
+import { config, load, problems, warnings } from '../harness/config-files.ts';
+import { tempFolder } from '../harness/folders.ts';
+import { rounds } from '../harness/rounds.ts';
+
+type Value = null | number | number[] | { [name: string]: Value };
+
+/** An assignment, and how it is written. */
+interface Line {
+  readonly path: readonly string[];
+  readonly value: Value;
+  /** What begins before it: nothing, an include, the next drop-in, or the end of the include. */
+  readonly cut: 'none' | 'include' | 'drop-in' | 'back';
+  /** Whether it shares the braces of its first name with the line before. */
+  readonly inBraces: boolean;
+}
+
+const isBlock = (value: Value | undefined): value is Record<string, Value> =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
+
+/** The model: a block is merged into a block, and anything else takes the place of what was there. */
+function assigned(old: Value | undefined, [name, ...rest]: readonly string[], value: Value): Value {
+  const block = isBlock(old) ? old : {};
+  if (name !== undefined) return { ...block, [name]: assigned(block[name], rest, value) };
+  return isBlock(value)
+    ? Object.entries(value).reduce<Value>((all, [key, one]) => assigned(all, [key], one), block)
+    : value;
+}
+
+function plain(node: Node | undefined): unknown {
+  if (node === undefined || node.kind === 'scalar') return node?.value;
+  if (node.kind === 'list') return node.items.map(plain);
+  return Object.fromEntries([...node.fields].map(([key, member]) => [key, plain(member.value)]));
+}
+
+function split(lines: readonly Line[]): Record<string, string> {
+  const files: Record<string, string> = { 'c.conf': '' };
+  const dropIns = ['10-a', '50-console', '60-b', '70-c'].map((name) => `tidegate.d/${name}.conf`);
+  let open = ['c.conf'];
+  for (const [i, { path, value, cut, inBraces }] of lines.entries()) {
+    if (cut === 'drop-in' && dropIns.length > 0) open = dropIns.splice(0, 1);
+    if (cut === 'back' && open.length > 1) open.pop();
+    if (cut === 'include') {
+      files[open[open.length - 1]] = `${files[open[open.length - 1]] ?? ''}include "${i}.inc"\n`;
+      open.push(open[0].replace(/[^/]*$/, `${i}.inc`));
+    }
+    const file = open[open.length - 1];
+    const [before, start] = [files[file] ?? '', `${path[0]} { `];
+    const rest = `${path.slice(1).join('.')} = ${JSON.stringify(value)}`;
+    if (!inBraces || path.length === 1) files[file] = `${before}${path.join('.')} = ${JSON.stringify(value)}\n`;
+    else if (before.split('\n').at(-2)?.startsWith(start)) files[file] = `${before.slice(0, -3)}, ${rest} }\n`;
+    else files[file] = `${before}${start}${rest} }\n`;
+  }
+  return files;
+}
+
+const oneOf = <T>(...values: T[]): fc.Arbitrary<T> => fc.constantFrom(...values);
+const NAME = oneOf('a', 'b');
+const NUMBER = fc.nat(99);
+const PAIRS = fc.dictionary(NAME, NUMBER, { noNullPrototype: true });
+const ASSIGNMENT: fc.Arbitrary<[string[], Value]> = fc.oneof(
+  fc.tuple(oneOf(['auth'], ['auth', 'password']), oneOf(null, {})),
+  fc.tuple(oneOf(['auth', 'password']), PAIRS),
+  fc.tuple(
+    NAME.map((name) => ['auth', 'password', name]),
+    fc.option(NUMBER),
+  ),
+  // A block of the user's own takes every kind of value.
+  {
+    arbitrary: fc.tuple(
+      fc.array(NAME, { minLength: 1, maxLength: 3 }).map((path) => ['mine', ...path]),
+      fc.oneof(oneOf(null), NUMBER, fc.array(NUMBER, { maxLength: 2 }), PAIRS),
+    ),
+    weight: 3,
+  },
+);
+const LINE: fc.Arbitrary<Line> = fc
+  .tuple(ASSIGNMENT, oneOf<Line['cut']>('none', 'none', 'none', 'include', 'drop-in', 'back'), fc.boolean())
+  .map(([[path, value], cut, inBraces]) => ({ path, value, cut, inBraces }));
+
+test('a drawn configuration that is split over files gives what the joined text gives', () => {
+  const meaning = (files: Record<string, string>): unknown => {
+    const { source } = loadWithSource({ file: 'c.conf', env: {}, cwd: tempFolder(files) });
+    return Object.fromEntries(['auth', 'mine'].map((key) => [key, plain(nodeAt(source, [key]))]));
+  };
+  const property = fc.property(fc.array(LINE, { maxLength: 12, size: 'max' }), (lines) => {
+    const joined = meaning(split(lines.map((line) => ({ ...line, cut: 'none', inBraces: false }))));
+    expect(joined).toEqual(lines.reduce<Value>((all, { path, value }) => assigned(all, path, value), {}));
+    expect(meaning(split(lines))).toEqual(joined);
+  });
+  fc.assert(property, { numRuns: rounds(150, 5000) });
+});
+
+describe('a null before a block', () => {
+  const OLD = 'auth.password { old = 1 }\n';
+  const RESET = 'auth.password = null\nauth.password { new = 2 }';
+  const names = (...given: Parameters<typeof config>): string[] =>
+    config(...given).auth.users.map((one) => one.username);
+
+  test.each([
+    ['in a drop-in', OLD, { files: { 'tidegate.d/a.conf': RESET } }],
+    ['over TOML', '[auth.password]\nold = "1"', { ext: 'toml', files: { 'tidegate.d/a.conf': RESET } }],
+    [
+      'in an include inside braces',
+      `${OLD}auth { include "x" }`,
+      { files: { x: 'password = null, password.new = 2' } },
+    ],
+    ['from a reference', `${OLD}mine.no = null\nauth.password = \${mine.no}\nauth.password.new = 2`, {}],
+    ['inside a block that is referred to', `${OLD}mine { password = null, password.new = 2 }\nauth = \${mine}`, {}],
+    ['inside joined blocks', 'auth = { password.old = 1 } { password = null, password.new = 2 }', {}],
+    ['before the environment', `${OLD}auth.password = null`, { env: { TIDEGATE__auth__password__new: '2' } }],
+    ['before --set', OLD, { files: { 'tidegate.d/a.conf': 'auth = null' }, set: ['auth.password.new=2'] }],
+  ])('%s removes the earlier users', (_, text, given) => {
+    expect(names(text, given)).toEqual(['new']);
+  });
+
+  test('hides the earlier keys from references', () => {
+    const text = `${OLD}auth = \${?none}\n${RESET}\nauth.password.copy = \${?auth.password.old}`;
+    expect(names(text)).toEqual(['new']);
+  });
+
+  test('is ignored, with a warning, only where the configuration would not start otherwise', () => {
+    const main = `${OLD}bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:1" }`;
+    const files = { 'tidegate.d/a.conf': `${RESET}\nbridges.mqtt.up = null\nbridges.mqtt.up.clientid = c` };
+    expect(names(main, { files })).toEqual(['new']);
+    expect(config(main, { files }).bridges.mqtt).toMatchObject([{ name: 'up', clientId: 'c' }]);
+    expect(warnings(main, { files })[0]).toMatch(/^3:19 bridges.mqtt.up.server: .*this line is ignored/);
+    expect(problems(OLD, { files })).toEqual([expect.stringContaining('bridges.mqtt.up.server')]);
+  });
+});
+
+describe('a list of rules in a later file', () => {
+  const rule = (topic: string): string => `{ local_topic = "${topic}", qos = 1 }`;
+  const KEY = 'bridges.mqtt.up.forwards';
+  const MAIN = `bridges.mqtt.up { enable = true, server = "mqtt-tcp://127.0.0.1:1", forwards = [\n${rule('a')}\n${rule('b')}] }\n`;
+  const outcome = (text: string, name = 'tidegate.d/x.conf', main = MAIN) => {
+    const loaded = load(main, { files: { [name]: text } });
+    const lost = loaded.warnings.filter(({ message }) => message.includes('replaces the whole list'));
+    const topics = loaded.config.bridges.mqtt[0].forwards.map(({ localTopic }) => localTopic).join('');
+    return [topics, ...lost.map(({ key, message }) => `${key}: ${message}`)];
+  };
+
+  test('replaces the earlier rules, which are named', () => {
+    const both = expect.stringMatching(/^bridges.mqtt.up.forwards: .*2 rules at c.conf:2, c.conf:3 .*forwards \+= /);
+    expect(outcome(`${KEY} = [${rule('c')}]`)).toEqual(['c', both]);
+    expect(outcome(`${KEY} = [${rule('c')}]`, 'x', `${MAIN}include "x"`)).toEqual(['c', both]);
+    expect(outcome(`mine.rules = [${rule('c')}]\n${KEY} = \${mine.rules}`)).toEqual(['c', both]);
+    const one = expect.stringContaining('the rule at c.conf:3 has');
+    expect(outcome(`${KEY} = [{ qos = 1, local_topic = a }]`)).toEqual(['a', one]);
+  });
+
+  test.each([
+    [`${KEY} += ${rule('c')}`, 'abc'],
+    [`${KEY} = [${rule('c')}] \${${KEY}}`, 'cab'],
+    [`${KEY} = [${rule('b')}, ${rule('a')}]`, 'ba'],
+    [`${KEY} = null\n${KEY} = [${rule('c')}]`, 'c'],
+    [`${KEY} = []`, ''],
+  ])('gets no warning as %s', (text, topics) => {
+    expect(outcome(text)).toEqual([topics]);
+  });
+
+  test('gets no such warning as a kept change', () => {
+    expect(outcome(`${KEY} = [${rule('c')}]`, 'tidegate.d/50-console.conf')).toEqual(['c']);
+  });
+});
