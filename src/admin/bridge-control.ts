@@ -35,6 +35,8 @@ export interface Trial {
   /** The bridge that the rule is meant for. */
   readonly type: NngDirection;
   readonly direction: 'pub' | 'sub';
+  /** The list of a req bridge that the rule is in; absent = `forwards` or `subscription`. */
+  readonly list?: 'work' | 'requests';
   readonly rule: JsonObject;
   /** direction sub: the frame's body. */
   readonly frame: Uint8Array;
@@ -48,7 +50,14 @@ export interface Trial {
 export type TrialResult =
   | { readonly ok: false; readonly problems: readonly ApiProblem[] }
   | { readonly ok: true; readonly matched: false; readonly reason: string }
-  | { readonly ok: true; readonly matched: true; readonly direction: 'pub'; readonly frame: Uint8Array }
+  | {
+      readonly ok: true;
+      readonly matched: true;
+      readonly direction: 'pub';
+      readonly frame: Uint8Array;
+      /** For a `work` rule: where the reply is published; an empty topic = nowhere. */
+      readonly result?: { readonly topic: string; readonly qos: number; readonly retain: boolean };
+    }
   | {
       readonly ok: true;
       readonly matched: true;

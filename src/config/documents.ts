@@ -8,6 +8,7 @@ import type {
   NngBridgeType,
   NngCompat,
   NngPubConfig,
+  NngReqConfig,
   NngSubConfig,
   SubscriptionRule,
 } from './bridges.ts';
@@ -137,6 +138,17 @@ export function readForward(rule: Tree, compat: NngCompat): Read<ForwardRuleConf
 export function readSubscription(rule: Tree, compat: NngCompat): Read<SubscriptionRule> {
   const whole = { enable: true, sub_url: 'inproc://trial', subscription: [rule] };
   return ofRule(readNngSub('trial', whole, compat, null), (bridge) => bridge.subscription[0]);
+}
+
+/** One entry of `work` or `requests` of a req bridge. */
+export function readReqRule(
+  list: 'work' | 'requests',
+  rule: Tree,
+  compat: NngCompat,
+): Read<NngReqConfig[typeof list][number]> {
+  const whole = { enable: true, req_url: 'inproc://trial', [list]: [rule] };
+  const bridge = read(NNG_REQ, whole, null, (block, sink) => buildReq('trial', block, compat, sink));
+  return ofRule(bridge, (built) => built[list][0]);
 }
 
 function ofRule<B, R>(whole: Read<B>, pick: (bridge: B) => R): Read<R> {

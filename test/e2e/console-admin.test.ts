@@ -203,6 +203,8 @@ describe.skipIf(missing !== null)(`changes in the console${missing === null ? ''
     const form = page.getByRole('dialog');
     await form.getByLabel('Direction').selectOption('req');
     await form.getByLabel('Name').fill('ask');
+    await form.getByRole('button', { name: 'Remove rule 1' }).click();
+    await form.getByRole('button', { name: 'Add a request rule' }).click();
     await form.getByLabel('Topic filter of requests').fill('ask/#');
     await picture(page, 'bridge-req');
     expect(await faults(page)).toEqual([]);

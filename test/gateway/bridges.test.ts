@@ -169,3 +169,16 @@ test.each([
   const { data } = (await call('POST', '/nng/test', { type, rule, frame: '' })).json;
   expect(data).toMatchObject(matched ? { matched, topic: 'in', payload: '' } : { matched, reason: 'unmatched' });
 });
+
+test.each([
+  ['work', {}, { frame: '21', result: { topic: '' } }],
+  ['work', { result_topic: 'out/{1}', result_qos: 1 }, { frame: '21', result: { topic: 'out/7', qos: 1 } }],
+  ['work', { frame: 'topic', remote_topic: '{1}:{job_id}' }, { frame: '7:JOBID/21' }],
+  ['work', { local_topic: 'other' }, { matched: false }],
+  ['requests', { timeout: '1s' }, { frame: '21' }],
+  [undefined, {}, { frame: 'job/7/21' }],
+])('the rule tester reads a rule in the list %s of a req bridge, with %o', async (list, keys, expected) => {
+  const body = { type: 'req', list, rule: { local_topic: 'job/+', ...keys }, topic: 'job/7', payload: '21' };
+  expect((await call('POST', '/nng/test', body)).json.data).toMatchObject(expected);
+  expect((await call('POST', '/nng/test', { ...body, type: 'pub' })).status).toBe(list === undefined ? 200 : 400);
+});

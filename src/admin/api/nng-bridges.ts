@@ -14,6 +14,7 @@ import {
   configBlock,
   FILLED,
   FLAG,
+  INT,
   open,
   QOS,
   refusal,
@@ -33,7 +34,7 @@ const SAMPLE = {
   frame_base64: v.optional(TEXT),
   traceparent: v.optional(TEXT),
 };
-const TRIED = v.object({ type: NNG_TYPE, rule: configBlock() });
+const TRIED = v.object({ type: NNG_TYPE, list: v.optional(v.picklist(['work', 'requests'])), rule: configBlock() });
 const TRIAL = annotated(v.object({ ...TRIED.entries, ...SAMPLE }), {
   ...requiredUnless(['topic'], 'frame', 'frame_base64'),
   example: { type: 'pub', rule: { local_topic: 'a/#' }, topic: 'a/1', payload: '21' },
@@ -45,7 +46,9 @@ const MESSAGE = v.object({
   traceparent: v.optional(TEXT),
 });
 
-const NNG_OUTCOME = open({ matched: FLAG, reason: v.optional(TEXT), ...SAMPLE });
+/** Where the reply to a job is published; an empty topic = nowhere. */
+const WORK_RESULT = v.object({ topic: TEXT, qos: INT, retain: FLAG });
+const NNG_OUTCOME = open({ matched: FLAG, reason: v.optional(TEXT), ...SAMPLE, result: v.optional(WORK_RESULT) });
 export type NngOutcomeJson = TypeOf<typeof NNG_OUTCOME>;
 
 /** Bytes of a test's input: as text under `name`, or in base64 under `<name>_base64`. Absent: `fallback`. */
@@ -60,7 +63,8 @@ function inputBytes(document: JsonObject, name: string, fallback: Uint8Array | A
 function readTrial(document: JsonObject): Trial | Answer {
   const tried = check(TRIED, document);
   if ('id' in tried) return refusal(tried);
-  const { type, rule } = tried.value;
+  const { type, list, rule } = tried.value;
+  if (list !== undefined && type !== 'req') return refuse([{ pointer: '/list', message: 'only a req bridge has it' }]);
   const none = new Uint8Array(0);
   // A pair has both kinds of rule; the input determines which is meant.
   if (type === 'sub' || type === 'pull' || (type === 'pair' && document.topic === undefined)) {
@@ -74,7 +78,9 @@ function readTrial(document: JsonObject): Trial | Answer {
   const properties: Properties | null =
     traceparent === undefined ? null : { userProperties: [['traceparent', traceparent]] };
   const payload = inputBytes(document, 'payload', none);
-  return 'status' in payload ? payload : { type, direction: 'pub', rule, frame: none, ...fields, payload, properties };
+  return 'status' in payload
+    ? payload
+    : { type, direction: 'pub', list, rule, frame: none, ...fields, payload, properties };
 }
 
 export const NNG_ROUTES = [
@@ -91,7 +97,8 @@ export const NNG_ROUTES = [
       const result = bridges.test(trial);
       if (!result.ok) return refuse(result.problems, '/rule');
       if (!result.matched) return { data: { matched: false, reason: result.reason } };
-      if (result.direction === 'pub') return { data: { matched: true, ...payloadFields(result.frame, 'frame') } };
+      if (result.direction === 'pub')
+        return { data: { matched: true, ...payloadFields(result.frame, 'frame'), result: result.result } };
       const { topic, qos, retain, payload, traceparent } = result;
       return { data: { matched: true, topic, qos, retain, ...payloadFields(payload, 'payload'), traceparent } };
     },

@@ -192,6 +192,8 @@ export interface FrameSample {
   readonly retain: boolean;
   readonly properties?: Properties | null;
   readonly timeMs?: number;
+  /** Only for a `work` rule. */
+  readonly jobId?: string;
 }
 
 /** Builds the complete frame for a message; does not check that `rule` matches it. */
@@ -204,7 +206,7 @@ export function buildFrame(rule: FrameRule, compat: Compat, sample: FrameSample)
   publication.arrived = sample.timeMs === undefined ? null : givenTime(sample.timeMs);
   publication.buffer = sample.payload;
   publication.payloadEnd = sample.payload.length;
-  const outgoing = new Outgoing(rule, compat);
-  outgoing.make(publication);
+  const outgoing = new Outgoing(rule, compat, GIVEN_TIMES, sample.jobId !== undefined);
+  outgoing.make(publication, sample.jobId);
   return joinFrame(outgoing.head, outgoing.bytes, outgoing.start, outgoing.end);
 }

@@ -19,6 +19,7 @@ import { snakeKeys } from '../../base/text/snake-keys.ts';
 import type { BridgeOptions, BridgeStatus, BridgeType } from '../../bridge/bridge.ts';
 import { publishOf } from '../../bridge/nng/incoming.ts';
 import { buildFrame } from '../../bridge/nng/outgoing.ts';
+import { ResultTopic } from '../../bridge/nng/results.ts';
 import { FALLBACK_TOPIC } from '../../bridge/nng/rules.ts';
 import { SKIP_TEXTS, whySkipped } from '../../bridge/nng/selection.ts';
 import type { Supervisor } from '../../bridge/supervisor.ts';
@@ -30,6 +31,7 @@ import {
   readForward,
   readMqttBridge,
   readNng,
+  readReqRule,
   readSubscription,
 } from '../../config/documents.ts';
 import { difference, flagNode, hidesFiles, same, valueAt, withoutNode } from '../../config/keep.ts';
@@ -53,6 +55,9 @@ const MISSING = { ok: false, why: 'missing' } as const;
 function typeOf(ref: BridgeRef): BridgeType | null {
   return ref.kind === 'mqtt' ? 'mqtt' : ref.direction;
 }
+
+/** Stands for {job_id} when a rule is tested. */
+const SAMPLE_JOB_ID = 'JOBID';
 
 export class BridgesControl implements BridgeControl {
   /** null until the bridges have started. */
@@ -144,7 +149,9 @@ export class BridgesControl implements BridgeControl {
 
   test(trial: Trial): TrialResult {
     if (trial.direction === 'pub') {
-      const read = readForward(trial.rule as Tree, this.compat);
+      const { list } = trial;
+      const tree = trial.rule as Tree;
+      const read = list === undefined ? readForward(tree, this.compat) : readReqRule(list, tree, this.compat);
       if (!read.ok) return { ok: false, problems: read.problems };
       const rule = read.value;
       const skipped = whySkipped(rule, '', { ...trial, origin: { bridge: null } });
@@ -155,8 +162,12 @@ export class BridgesControl implements BridgeControl {
         direction: 'pub',
         frame: buildFrame(rule, this.compat, {
           ...trial,
-          qos: trial.qos < rule.qos ? trial.qos : rule.qos,
+          qos: list === undefined && 'qos' in rule && rule.qos < trial.qos ? rule.qos : trial.qos,
           timeMs: Date.now(),
+          jobId: list === 'work' ? SAMPLE_JOB_ID : undefined,
+        }),
+        ...('resultTopic' in rule && {
+          result: { topic: new ResultTopic(rule).of(trial.topic), qos: rule.resultQos, retain: rule.resultRetain },
         }),
       };
     }

@@ -20,6 +20,7 @@ export const SINGULARS: Readonly<Record<string, string>> = {
   '{moved} moved; {n} follow in the background.': '{moved} moved; 1 follows in the background.',
   'expires in {n} days, on {date}': 'expires in 1 day, on {date}',
   'NNG subscribers receive this frame ({n} bytes):': 'NNG subscribers receive this frame (1 byte):',
+  'One worker receives this frame ({n} bytes):': 'One worker receives this frame (1 byte):',
   'Only the first {n} are shown.': 'Only the first is shown.',
   'Paused: {n} new lines': 'Paused: 1 new line',
 };

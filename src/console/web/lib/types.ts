@@ -19,8 +19,13 @@ type Shown<Block> = {
     : Block[Key];
 };
 
-/** A rule of a bridge. The pages read only keys that the receiving rule of an NNG bridge has too. */
-export type Rule = Shown<ValueOf<typeof nng.SUBSCRIPTION>>;
+/** A rule of a bridge. The pages read only keys of a receiving NNG rule, and those about the result of work. */
+export type Rule = Shown<
+  ValueOf<typeof nng.SUBSCRIPTION> & Pick<ValueOf<typeof nng.WORK>, 'result_topic' | 'result_qos'>
+>;
+
+/** The lists of rules in a req bridge. */
+export type ReqList = 'work' | 'requests';
 
 /** The pages do not count on the other fields of a status. */
 type BasicField = 'name' | 'enable' | 'state' | 'last_error';

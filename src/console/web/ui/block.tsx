@@ -136,6 +136,8 @@ export interface RuleListLook {
   readonly key: string;
   /** The label of the button that adds a rule. */
   readonly words: string;
+  /** Beside the button: what such a rule does. */
+  readonly note?: string;
   readonly direction?: string;
   /** The values of a new rule. */
   readonly starter: Draft;
@@ -187,9 +189,12 @@ export function RuleEditors({ block, look }: { readonly block: FormBlock; readon
     <>
       {rules.map(editor)}
       <Alert>{problems.find(({ pointer }) => pointer === '')?.message}</Alert>
-      <Button icon="plus" onClick={() => setRules([...rules, look.starter])}>
-        {look.words}
-      </Button>
+      <div class="line">
+        <Button icon="plus" onClick={() => setRules([...rules, look.starter])}>
+          {look.words}
+        </Button>
+        {look.note && <span class="muted">{look.note}</span>}
+      </div>
     </>
   );
 }

@@ -4,8 +4,11 @@ import { bytes, count } from '../lib/format.ts';
 import { DEFAULT_DELIMITER } from '../lib/frame.ts';
 import { flows } from '../lib/live.ts';
 import { trackKey, tracksOf, type Way } from '../lib/tracks.ts';
-import type { BridgeActivity, Rule } from '../lib/types.ts';
+import type { BridgeActivity, ReqList, Rule } from '../lib/types.ts';
 import { answerText, t } from '../lib/words.ts';
+
+/** In a req bridge, a rule comes with its list and its place there. */
+export type DrawnRule = Rule & { readonly list?: ReqList; readonly place?: number };
 
 interface ArrowProps {
   readonly rate: number | null;
@@ -59,10 +62,19 @@ function FramePattern({ rule }: { readonly rule: Rule }) {
   );
 }
 
+function ResultOf({ rule: { result_topic: topic, result_qos: qos } }: { readonly rule: Rule }) {
+  if (!topic) return <span class="muted">{t('no result is published')}</span>;
+  return (
+    <span class="muted">
+      {t('result on')} <code>{topic}</code> QoS {qos}
+    </span>
+  );
+}
+
 interface RowProps {
   readonly bridge: BridgeActivity;
   readonly way: Way;
-  readonly rule: Rule;
+  readonly rule: DrawnRule;
   readonly index: number;
   /** The remote side is on the left, so rows start there. */
   readonly mirrored: boolean;
@@ -70,7 +82,7 @@ interface RowProps {
 
 /** The rule's node between the two sides: the frame format, or the topic at the remote broker. */
 function RuleNode({ bridge, way, rule, index }: RowProps) {
-  const label = t('Rule {n}', { n: index + 1 });
+  const label = t('Rule {n}', { n: (rule.place ?? index) + 1 }) + (rule.list === undefined ? '' : ` · ${rule.list}`);
   if (bridge.kind === 'mqtt') {
     return (
       <Node kind="rule" label={label}>
@@ -81,6 +93,7 @@ function RuleNode({ bridge, way, rule, index }: RowProps) {
   return (
     <Node kind="rule" label={label}>
       <FramePattern rule={rule} />
+      {rule.list === 'work' && <ResultOf rule={rule} />}
       {way === 'in' && hasTopic(rule) && (
         <span class="muted">{t('match: {n}', { n: String(rule.match ?? 'prefix') })}</span>
       )}
@@ -183,7 +196,7 @@ export function Flow({
   readonly bridge: BridgeActivity;
   /** Shown when there are no endpoints. */
   readonly addresses: readonly string[];
-  readonly forwards: readonly Rule[];
+  readonly forwards: readonly DrawnRule[];
   readonly subscription: readonly Rule[];
 }) {
   // A receive-only bridge also reads left to right: peers first.

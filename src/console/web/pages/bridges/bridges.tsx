@@ -11,9 +11,9 @@ import { keeping, kept } from '../../lib/keep.ts';
 import { adoptBridges, bridges as liveBridges, useData, useLoaded } from '../../lib/live.ts';
 import { useStore } from '../../lib/store.ts';
 import { directionOf, shownState } from '../../lib/tracks.ts';
-import type { Bridge, BridgeActivity, Rule } from '../../lib/types.ts';
+import type { Bridge, BridgeActivity, ReqList, Rule } from '../../lib/types.ts';
 import { answerText, t } from '../../lib/words.ts';
-import { Flow } from '../../ui/flow.tsx';
+import { type DrawnRule, Flow } from '../../ui/flow.tsx';
 import { ConfirmRemove, type Removing } from '../../ui/form.tsx';
 import { KeepCheck } from '../../ui/keep-check.tsx';
 import {
@@ -46,10 +46,12 @@ function inputOf({ type, name }: Bridge): InputOf<'DELETE /nng/bridges/{name}'> 
 }
 
 /** The MQTT-to-peer side: rules, requests, or the topics that requests may access. */
-function sendingRules({ forwards, requests, work, topics }: Bridge): readonly Rule[] {
+function sendingRules({ forwards, requests, work, topics }: Bridge): readonly DrawnRule[] {
   if (forwards !== undefined) return forwards;
-  const asked: Rule[] = [requests, work].flatMap((list) => (Array.isArray(list) ? list : []));
-  if (asked.length > 0) return asked.map((rule) => ({ ...rule, frame: rule.frame ?? 'payload' }));
+  const listed = (list: ReqList, rules: unknown): DrawnRule[] =>
+    (Array.isArray(rules) ? rules : []).map((rule, place) => ({ frame: 'payload', ...rule, list, place }));
+  const asked = [...listed('requests', requests), ...listed('work', work)];
+  if (asked.length > 0) return asked;
   const filters = typeof topics === 'string' ? [topics] : Array.isArray(topics) ? topics : [];
   return filters.map((filter) => ({ local_topic: String(filter), frame: 'payload' }));
 }

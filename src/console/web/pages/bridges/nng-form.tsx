@@ -3,7 +3,7 @@
 import type { NngDirection } from '../../../../admin/admin.ts';
 import type * as schema from '../../../../config/schema/nng.ts';
 import type { KeysOf } from '../../lib/block.ts';
-import type { NngBridgeKey } from '../../lib/types.ts';
+import type { NngBridgeKey, ReqList, Rule } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import {
   type BridgeLook,
@@ -56,12 +56,33 @@ function ruleFields(
   ];
 }
 
-function requestFields(): KeyField<KeysOf<typeof schema.REQUEST>>[] {
+/** What a worker receives, under a rule of `work` or `requests`. */
+function reqFrameFields(rule: FormBlock): KeyField<KeysOf<typeof schema.WORK> & KeysOf<typeof schema.REQUEST>>[] {
+  const keys = ['frame', 'remote_topic', 'nng_delimiter', 'tag', 'payload', 'metadata'] as const;
+  const all = ruleFields('pub', rule);
+  return keys.flatMap((key) => all.filter((field) => field.key === key).map((field) => ({ ...field, key })));
+}
+
+function workFields(rule: FormBlock): KeyField<KeysOf<typeof schema.WORK>>[] {
+  const hidden = effective(rule, 'result_topic') === '';
+  return [
+    { key: 'local_topic', label: t('Topic filter of jobs'), placeholder: 'sensor/#' },
+    { key: 'result_topic', label: t('Topic of results'), placeholder: t('none'), hint: t('Such as result/{1}') },
+    { key: 'result_qos', label: t('QoS of results'), words: QOS_WORDS, hidden },
+    { key: 'result_retain', label: t('retain results'), hidden },
+    ...reqFrameFields(rule),
+    { key: 'priority', label: t('Priority') },
+    { key: 'conflate', label: t('newest job per topic') },
+  ];
+}
+
+function requestFields(rule: FormBlock): KeyField<KeysOf<typeof schema.REQUEST>>[] {
   return [
     { key: 'local_topic', label: t('Topic filter of requests'), placeholder: 'rpc/+/ask' },
     { key: 'response_topic', label: t('Topic of replies without Response Topic'), placeholder: 'rpc/{1}/answer' },
     { key: 'timeout', label: t('Time limit') },
     { key: 'qos', label: t('QoS of replies'), words: QOS_WORDS },
+    ...reqFrameFields(rule),
   ];
 }
 
@@ -78,11 +99,25 @@ function ruleList(type: Direction, bridge: NngDirection): RuleListLook {
   };
 }
 
+function reqList(key: ReqList, look: Pick<RuleListLook, 'words' | 'note' | 'fields'>): RuleListLook {
+  const tester = (rule: Rule) => <RuleTester type="pub" bridge="req" list={key} rule={{ frame: 'payload', ...rule }} />;
+  return { key, direction: key, starter: {}, tester, ...look };
+}
+
 export function nngLook(type: NngDirection): BridgeLook {
   const lists = [
     ruleList('pub', type),
     ruleList('sub', type),
-    { key: 'requests', words: t('Add a rule'), starter: {}, fields: requestFields },
+    reqList('work', {
+      words: t('Add a work rule'),
+      note: t('A message stays in the queue until a worker has replied.'),
+      fields: workFields,
+    }),
+    reqList('requests', {
+      words: t('Add a request rule'),
+      note: t('A client waits for the reply. A request that no worker answers in time is lost.'),
+      fields: requestFields,
+    }),
   ];
   const fields = (bridge: FormBlock): KeyField<NngBridgeKey>[] => [
     {
@@ -105,5 +140,7 @@ export function nngLook(type: NngDirection): BridgeLook {
     { key: 'topics', label: t('Topics that requests may use, one filter per line'), placeholder: 'state/#' },
     { key: 'publish', label: t('requests may publish') },
   ];
-  return { starter: Object.fromEntries(lists.map(({ key, starter }) => [key, [starter]])), fields, lists };
+  // A new req bridge starts with the kind of rule that loses nothing.
+  const started = lists.filter(({ key }) => key !== 'requests');
+  return { starter: Object.fromEntries(started.map(({ key, starter }) => [key, [starter]])), fields, lists };
 }

@@ -12,7 +12,7 @@ import { useForm } from '../../lib/form.ts';
 import { cut, cutPayload, DEFAULT_DELIMITER } from '../../lib/frame.ts';
 import { type Fetched, useData } from '../../lib/live.ts';
 import { sampleTopic } from '../../lib/topic-filter.ts';
-import type { Rule } from '../../lib/types.ts';
+import type { ReqList, Rule } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import { FrameBytes } from '../../ui/frame-bytes.tsx';
 import { Alert, Badge, Check, Choice, Facts, TextField } from '../../ui/parts.tsx';
@@ -35,12 +35,13 @@ interface TesterProps {
   readonly type: Direction;
   /** The bridge that the rule belongs to; by default the one named like its direction. */
   readonly bridge?: NngDirection;
+  readonly list?: ReqList;
   readonly rule: Rule;
 }
 
 function bodyOf(props: TesterProps, trial: Trial, bytes: Uint8Array): InputOf<'POST /nng/test'>['body'] {
-  const { type, bridge = type, rule } = props;
-  const document = { type: bridge, rule };
+  const { type, bridge = type, list, rule } = props;
+  const document = { type: bridge, list, rule };
   if (type === 'sub') return { ...document, frame_base64: toBase64(bytes) };
   return { ...document, topic: trial.topic, payload_base64: toBase64(bytes), retain: trial.retain };
 }
@@ -62,10 +63,21 @@ function Split({ frame, payload, rule }: { frame: Uint8Array; payload: Uint8Arra
   return <FrameBytes frame={frame} segments={segments} />;
 }
 
+function WorkResult({ topic, qos, retain }: NonNullable<NngOutcomeJson['result']>) {
+  if (topic === '') return <p>{t('Its reply acknowledges the job, and is not published.')}</p>;
+  return (
+    <p>
+      {t('Its reply, unless it is empty, is published on')} <code>{topic}</code> (QoS {qos}
+      {retain && `, ${t('retained')}`})
+    </p>
+  );
+}
+
 /** @param input the payload or frame that was tried */
-function Result({ tried, input, rule }: { tried: Fetched<NngOutcomeJson>; input: Uint8Array; rule: Rule }) {
+function Result({ tried, input, rule, list }: TesterProps & { tried: Fetched<NngOutcomeJson>; input: Uint8Array }) {
   const { value: outcome, error } = tried;
-  if (error !== null) return <Alert>{textOf(error).replace(/^.*(?:forwards|subscription)\[0\]\.?/, '')}</Alert>;
+  if (error !== null)
+    return <Alert>{textOf(error).replace(/^.*(?:forwards|subscription|work|requests)\[0\]\.?/, '')}</Alert>;
   if (outcome === null) return <p class="muted">…</p>;
   if (!outcome.matched)
     return (
@@ -79,9 +91,13 @@ function Result({ tried, input, rule }: { tried: Fetched<NngOutcomeJson>; input:
     return (
       <>
         <p>
-          {matches} {t('NNG subscribers receive this frame ({n} bytes):', { n: frame.length })}
+          {matches}{' '}
+          {list === undefined
+            ? t('NNG subscribers receive this frame ({n} bytes):', { n: frame.length })
+            : t('One worker receives this frame ({n} bytes):', { n: frame.length })}
         </p>
         <Split frame={frame} payload={input} rule={rule} />
+        {outcome.result && <WorkResult {...outcome.result} />}
       </>
     );
   }
@@ -150,7 +166,7 @@ export function RuleTester(props: TesterProps) {
         {type === 'pub' && <Check label="RETAIN" {...field('retain')} />}
       </div>
       <div class="outcome" aria-live="polite">
-        {input !== null && <Result tried={tried} input={input} rule={rule} />}
+        {input !== null && <Result {...props} tried={tried} input={input} />}
       </div>
     </div>
   );
