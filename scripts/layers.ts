@@ -99,6 +99,8 @@ const FOR_PAGES = [
   'admin/client.ts',
   'base/backoff.ts',
   'base/text/csv.ts',
+  'base/text/cut.ts',
+  'base/text/json-layout.ts',
   'base/text/frame-tag.ts',
   'base/text/phrases.ts',
 ];

@@ -51,7 +51,7 @@ export const LONG: readonly string[] = [
   'test/search/keys/sweep.test.ts',
   'test/docs/tours.test.ts',
   'test/e2e/{batches,proxy-topics,tls-scanner}.test.ts',
-  'test/e2e/console{,-admin,-changes,-operator,-past,-sparkplug,-stalls}.test.ts',
+  'test/e2e/console{,-admin,-changes,-operator,-past,-payloads,-sparkplug,-stalls,-work}.test.ts',
   'test/e2e/move-in{,-bridge}.test.ts',
   'test/e2e/{rehearsal,standby}.test.ts',
   'test/faults/*.test.ts',

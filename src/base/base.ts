@@ -74,11 +74,14 @@
 // text/
 //   brief.ts           Truncates untrusted text that is only stored or displayed
 //   csv.ts             Writes CSV (RFC 4180) that a spreadsheet opens without running any of its text as a formula
+//   cut.ts             Cuts text to a length without splitting a character
 //   frame-tag.ts       The notation of a tag, the fixed bytes at the start of an SP frame
+//   json-layout.ts     Lays JSON out for a reader without parsing its numbers, so that each keeps its digits
 //   json-reader.ts     A JSON parser for the two kinds of document that JSON.parse serves badly
 //   json-source.ts     The parts of a JSON document as they were written
 //   json.ts            JSON with exact integers
 //   linear-pattern.ts  A linear-engine regex with bounded run time
 //   phrases.ts         The sentences about a user's input that the console translates, by id
+//   plural.ts          A count with its English noun
 //   snake-keys.ts      Converts keys to the REST API's snake_case: `lastError` becomes `last_error`
 //   user-text.ts       Decodes the text files that users write: configurations, users, rights, keys, secrets, JSON

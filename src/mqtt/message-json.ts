@@ -8,6 +8,7 @@
 import { isUtf8 } from 'node:buffer';
 import { strictBase64 } from '../base/bytes/base64.ts';
 import { PLAUSIBLE_MS } from '../base/clock.ts';
+import { cutText } from '../base/text/cut.ts';
 import { isRecord, parseJson } from '../base/text/json.ts';
 import { compact, memberOf } from '../base/text/json-source.ts';
 import { jsonProblem } from '../base/text/user-text.ts';
@@ -159,5 +160,5 @@ function propertyValue({ type }: PropertyRow, member: unknown): unknown {
 
 /** The first of the ignored names, shortened for an answer or a line of the log. */
 export function shownNames(ignored: readonly string[]): string[] {
-  return ignored.slice(0, MOST_NAMES).map((name) => name.slice(0, NAME_CHARACTERS));
+  return ignored.slice(0, MOST_NAMES).map((name) => cutText(name, NAME_CHARACTERS));
 }

@@ -13,3 +13,14 @@ it.each(['=1+1', '-1+1', '-1e', '+A1', '@SUM(A1)', '-', '\t1', ' =1', '-Infinity
 it('a formula on a further line does not pass as a number', () => {
   expect(csvField('-1\n=1')).toBe(`"'-1\n=1"`);
 });
+
+it.each([
+  ['x;=1+1;', `"x;'=1+1;"`],
+  ['x; @A1;-1+1', `"x;' @A1;'-1+1"`],
+  ['x;"=1"', `"x;'""=1"""`],
+  [{ a: ';=1' }, `"{""a"":"";'=1""}"`],
+  ['x\t=1', '"x\t=1"'],
+  ['21;-18,5;+3;-;-1e-7', '"21;-18,5;+3;-;-1e-7"'],
+])('%j is quoted, and has no formula after a semicolon', (value, field) => {
+  expect(csvField(value)).toBe(field);
+});

@@ -24,9 +24,9 @@ export async function buildPages(): Promise<void> {
   execFileSync(path.join(root, 'node_modules/.bin/tsx'), ['scripts/build/web.ts'], { cwd: root, stdio: 'inherit' });
 }
 
-export function launch(): Promise<Browser> {
+export function launch(flags: readonly string[] = []): Promise<Browser> {
   mkdirSync(PICTURES, { recursive: true });
-  return chromium.launch({ executablePath: PROGRAM, args: ['--no-sandbox', '--disable-gpu'] });
+  return chromium.launch({ executablePath: PROGRAM, args: ['--no-sandbox', '--disable-gpu', ...flags] });
 }
 
 /** A page in its own session, with the errors from its console and scripts. */

@@ -5,6 +5,7 @@ import { type Clock, type Timer, within } from '../../base/clock.ts';
 import type { Ledger } from '../../base/flow/ledger.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
+import { cutText } from '../../base/text/cut.ts';
 import type { Broker, LocalClient, LocalSubscription } from '../../broker/broker.ts';
 import { FilterReceiver } from '../../mqtt/filter-receiver.ts';
 import type { Publication } from '../../mqtt/message.ts';
@@ -214,8 +215,8 @@ export class Recorder {
   private extraOf({ origin, properties }: Publication): string {
     const { clientId, username } = origin;
     if (properties === null && clientId === this.lastClientId && username === this.lastUsername) return this.lastExtra;
-    const from = clientId.slice(0, NAME_CHARACTERS);
-    const who = username === null ? { from } : { from, username: username.slice(0, NAME_CHARACTERS) };
+    const from = cutText(clientId, NAME_CHARACTERS);
+    const who = username === null ? { from } : { from, username: cutText(username, NAME_CHARACTERS) };
     if (properties !== null) {
       const text = JSON.stringify({ ...who, ...writeProperties(properties) });
       return text.length <= EXTRA_BYTES ? text : JSON.stringify({ ...who, properties_cut: true });

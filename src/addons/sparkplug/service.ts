@@ -6,6 +6,7 @@ import type { Ledger } from '../../base/flow/ledger.ts';
 import type { Turn } from '../../base/flow/turn.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
+import { cutText } from '../../base/text/cut.ts';
 import type { Broker, LocalClient } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Catalog } from './catalog.ts';
@@ -170,6 +171,6 @@ export class Sparkplug implements SparkplugControl {
   private report(reason: SparkplugProblem, of: string, detail?: string): void {
     const { count, warn } = this.problems[PROBLEMS.indexOf(reason)];
     count.value++;
-    warn('warn', 'SPB-PROBLEM', { reason, of: of.slice(0, LONGEST_TOPIC), detail });
+    warn('warn', 'SPB-PROBLEM', { reason, of: cutText(of, LONGEST_TOPIC), detail });
   }
 }

@@ -9,6 +9,7 @@ import { sleep, type Timer } from '../../base/clock.ts';
 import { Fifo } from '../../base/collections/fifo.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Cell } from '../../base/metrics.ts';
+import { cutText } from '../../base/text/cut.ts';
 import { parseJson } from '../../base/text/json.ts';
 import { HttpClient, type HttpResult } from '../../outbound/http.ts';
 import { retryAfterMs, verdictOf } from '../../outbound/retry.ts';
@@ -163,7 +164,7 @@ export class Exporter implements SpanTaker {
       if (this.backoff.failures === 0)
         this.warn('warn', 'OTLP-DOWN', { host: this.http.host, signal, error: answer.why });
     } else {
-      const error = `${answer.why} ${answer.body.toString().slice(0, LONGEST_WORD)}`.trim();
+      const error = `${answer.why} ${cutText(answer.body.toString(), LONGEST_WORD)}`.trim();
       this.warn('warn', 'OTLP-REFUSED', { host: this.http.host, signal, error });
     }
   }

@@ -2,6 +2,7 @@
 // Protobuf's JSON mapping with OTLP's exceptions: hex ids, 64-bit numbers as strings, enums as numbers, names in
 // lowerCamelCase. Source: the OTLP specification, "JSON Protobuf Encoding"; its .proto files.
 import type { Family, Histogram, Labels } from '../../base/metrics.ts';
+import { cutText } from '../../base/text/cut.ts';
 import type { Span } from './span.ts';
 
 /** Length limit for strings, which clients may control. */
@@ -49,7 +50,7 @@ export function nanoseconds(ms: number): string {
 }
 
 function text(key: string, value: string): Attribute {
-  return { key, value: { stringValue: value.length > LONGEST_TEXT ? value.slice(0, LONGEST_TEXT) : value } };
+  return { key, value: { stringValue: cutText(value, LONGEST_TEXT) } };
 }
 
 function int(key: string, value: number): Attribute {

@@ -1,5 +1,7 @@
 // Webhook request bodies in NanoMQ's format. Pure. Source: NanoMQ's webhook; base62 as in EMQX:
 // six bits per character, A-Z a-z 0-8, with 9 as an escape for the remaining values.
+
+import { cutText } from '../../base/text/cut.ts';
 import type { BrokerEvent, ClientView } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
 
@@ -43,7 +45,7 @@ function acceptedBody({ version, keepAlive, username, clientId }: ClientView): B
 
 function refusedBody({ clientId, username, reason }: Extract<BrokerEvent, { kind: 'refused' }>): Buffer {
   return bytes({
-    conn_ack: reason.slice(0, REASON_CHARS),
+    conn_ack: cutText(reason, REASON_CHARS),
     username: username ?? NOBODY,
     clientid: clientId,
     action: 'client_connack',
@@ -54,7 +56,7 @@ function disconnectedBody(event: BrokerEvent): Buffer | null {
   if (event.kind !== 'disconnected') return null;
   const { client, reason, reasonCode } = event;
   return bytes({
-    reason: reasonCode === 0 ? 'normal' : reason.slice(0, REASON_CHARS),
+    reason: reasonCode === 0 ? 'normal' : cutText(reason, REASON_CHARS),
     username: client.username ?? NOBODY,
     clientid: client.clientId,
     action: 'client_disconnected',

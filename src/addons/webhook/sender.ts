@@ -3,6 +3,7 @@
 import { type Clock, type Timer, within } from '../../base/clock.ts';
 import type { Log } from '../../base/log/log.ts';
 import type { Cell } from '../../base/metrics.ts';
+import { wholeCharacters } from '../../base/text/cut.ts';
 import type { HttpClient, HttpResult } from '../../outbound/http.ts';
 import { retryAfterMs, verdictOf } from '../../outbound/retry.ts';
 import type { Delivery, DeliveryFailure, DispatchTarget } from '../../queue/delivery.ts';
@@ -209,6 +210,6 @@ function failureOf(result: HttpResult, late: boolean): DeliveryFailure | null {
 }
 
 function reasonOf({ why, body }: HttpResult): string {
-  const answer = body.toString('utf8', 0, REASON_CHARACTERS).replace(/\s+/g, ' ').trim();
+  const answer = wholeCharacters(body.subarray(0, REASON_CHARACTERS)).toString().replace(/\s+/g, ' ').trim();
   return answer === '' ? why : `${why}: ${answer}`;
 }

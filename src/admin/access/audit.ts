@@ -2,6 +2,7 @@
 // they contain passwords and payloads.
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log/log.ts';
+import { cutText } from '../../base/text/cut.ts';
 
 /** Per kind, so that a script publishing through the API cannot evict configuration changes. */
 const KEPT = 500;
@@ -77,7 +78,7 @@ export class Audit {
 
   /** Stores an entry without logging it. */
   keep(kind: AuditKind, user: string, remote: string, method: string, path: string, status: number) {
-    const entry = { time: this.clock.now(), user, remote, method, path: path.slice(0, PATH_CHARACTERS), status };
+    const entry = { time: this.clock.now(), user, remote, method, path: cutText(path, PATH_CHARACTERS), status };
     this.restore([{ kind, entry }]);
     this.onEntry?.({ kind, entry });
     return entry;

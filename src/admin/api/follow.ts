@@ -48,7 +48,7 @@ function pathJson(options: ConsoleOptions, caller: Caller, path: MessagePath): P
     topic: topicFor(caller, steps[0]?.reason ?? null, topic),
     outcome,
     ...(message !== null && { qos: message.qos, retain: message.retain, bytes: message.bytes }),
-    ...(message !== null && reads && payloadFields(message.start, 'payload')),
+    ...(message !== null && reads && payloadFields(message.start, 'payload', message.bytes > message.start.length)),
     steps: steps.map(({ stage, result, party, detail, reason, frame }) => ({
       stage,
       result,

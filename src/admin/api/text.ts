@@ -1,4 +1,5 @@
 // Formats bytes and times for responses. Pure.
+import { wholeCharacters } from '../../base/text/cut.ts';
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
@@ -13,18 +14,21 @@ export function asText(bytes: Uint8Array): string | null {
 
 type PayloadFields<Name extends string> = Partial<Record<Name, string>> & Record<`${Name}_base64`, string>;
 
-/** A payload in an answer: as text under `name` where it is UTF-8, and always in base64 under `<name>_base64`. */
-export function payloadFields<Name extends string>(bytes: Uint8Array, name: Name): PayloadFields<Name> {
+/**
+ * A payload in an answer: as text under `name` where it is UTF-8, and always in base64 under `<name>_base64`.
+ * @param isCut they are only its first bytes, and may end within a character
+ */
+export function payloadFields<Name extends string>(bytes: Uint8Array, name: Name, isCut = false): PayloadFields<Name> {
   const base64 = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64');
-  const text = asText(bytes);
+  const text = asText(isCut ? wholeCharacters(bytes) : bytes);
   const fields = text === null ? { [`${name}_base64`]: base64 } : { [name]: text, [`${name}_base64`]: base64 };
   return fields as PayloadFields<Name>;
 }
 
 /** The size of a payload and up to `most` bytes of it; `cut` if there are more. */
 export function payloadStart(payload: Uint8Array, most: number) {
-  const cut = payload.length > most ? { cut: true } : {};
-  return { bytes: payload.length, ...cut, ...payloadFields(payload.subarray(0, most), 'payload') };
+  const cut = payload.length > most;
+  return { bytes: payload.length, ...(cut && { cut }), ...payloadFields(payload.subarray(0, most), 'payload', cut) };
 }
 
 /** "3 Hours, 2 minutes, 1 seconds", in NanoMQ's wording. */

@@ -1,6 +1,7 @@
 // REST: per-topic traffic and rates. The engine does the counting; this file keeps no state and works only on request.
 
 import * as v from 'valibot';
+import { wholeCharacters } from '../../base/text/cut.ts';
 import { PHRASES } from '../../base/text/phrases.ts';
 import type { TopicView } from '../../broker/router/router.ts';
 import { isTopicFilter, matches } from '../../mqtt/topic.ts';
@@ -113,8 +114,7 @@ function preview({ broker }: ConsoleOptions, topic: string): string | null {
   if (last === null) return null;
   const bytes = Buffer.from(last.payload);
   const cut = last.bytes > bytes.length;
-  // The cut may split a character.
-  const text = cut ? bytes.toString().replace(/\uFFFD$/, '') : bytes.toString();
+  const text = (cut ? wholeCharacters(bytes) : bytes).toString();
   const line = text.replace(/[\t\r\n]+/g, ' ');
   return `${/[\p{Cc}\uFFFD]/u.test(line) ? `0x${bytes.toString('hex')}` : line}${cut ? '…' : ''}`;
 }
@@ -179,7 +179,7 @@ export const TOPIC_ROUTES = [
       if (last === null) return fail('last');
       const { time, qos, retain, clientId: from, bytes, newer, payload } = last;
       const cut = bytes > payload.length;
-      return { data: { time, topic, qos, retain, from, bytes, cut, newer, ...payloadFields(payload, 'payload') } };
+      return { data: { time, topic, qos, retain, from, bytes, cut, newer, ...payloadFields(payload, 'payload', cut) } };
     },
   }),
 ];

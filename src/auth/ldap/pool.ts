@@ -4,6 +4,7 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Log } from '../../base/log/log.ts';
+import { cutText } from '../../base/text/cut.ts';
 import { type Asker, Gate } from '../gate.ts';
 import { SourceHealth } from '../source-health.ts';
 import { LdapConnection, type LdapWork, type Server } from './connection.ts';
@@ -67,7 +68,7 @@ export class LdapPool {
         this.preferred = index;
         return result;
       } catch (error) {
-        replica.health.failed(source, errorText(error).slice(0, REASON_CHARACTERS));
+        replica.health.failed(source, cutText(errorText(error), REASON_CHARACTERS));
       }
     }
     return 'source-down';

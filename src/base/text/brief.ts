@@ -1,6 +1,7 @@
 // Truncates untrusted text that is only stored or displayed. The result never references the long original string. In
 // tables and buffers, 64 KB names then cost no more than short ones.
 import { createHash } from 'node:crypto';
+import { cutText } from './cut.ts';
 
 /** Longest text used as a key without hashing. */
 const KEY_CHARACTERS = 64;
@@ -15,7 +16,7 @@ export function ownText(text: string): string {
 
 /** The text, or its first `most` characters and its length. */
 export function brief(text: string, most: number): string {
-  return text.length <= most ? text : `${ownText(text.slice(0, most))}... (${text.length} characters)`;
+  return text.length <= most ? text : `${ownText(cutText(text, most))}... (${text.length} characters)`;
 }
 
 /**

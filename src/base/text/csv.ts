@@ -3,13 +3,19 @@
 const FORMULA = /^[\t\r]|^\s*[=+\-@]/;
 /** Payloads are text, so a reading of -18.5 arrives here as a string. */
 const NUMBER = /^ *[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?\s*$/;
+/** What follows a semicolon, if it begins like a formula. Readings such as "-18,5" and a lone sign are none. */
+const INNER_FORMULA = /;(?=[\s"]*(?:[=@]|[+-](?![\d.,]*(?:[eE][+-]?\d+)? *(?:[;\r\n]|$))))/g;
 
-/** An RFC 4180 field; text that a spreadsheet would treat as a formula gets a leading apostrophe. */
+/**
+ * An RFC 4180 field; text that a spreadsheet would treat as a formula gets a leading apostrophe. So does such text
+ * after a semicolon: a spreadsheet that splits only at semicolons ignores our quotes, since they open within its cell.
+ */
 export function csvField(value: unknown): string {
   if (value === null || value === undefined) return '';
   const text = typeof value === 'object' ? JSON.stringify(value) : String(value);
-  const safe = typeof value === 'string' && FORMULA.test(text) && !NUMBER.test(text) ? `'${text}` : text;
-  return /[",\r\n]/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe;
+  const mark = typeof value === 'string' && FORMULA.test(text) && !NUMBER.test(text) ? "'" : '';
+  const safe = mark + text.replaceAll(INNER_FORMULA, ";'");
+  return /[",;\r\n]|\t *[=+\-@]/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe;
 }
 
 export function csvLine(fields: readonly unknown[]): string {

@@ -113,7 +113,7 @@ export const PHRASES = {
   notSp: 'no SP peer answers here',
   compatible: 'the peer is compatible',
   incompatible: 'a peer for {own} must be {wanted}',
-  listening: 'the bridge listens here, {n} peers are connected',
+  listening: 'the bridge listens here; connected peers: {n}',
   addressFree: 'the address is free',
   untested: 'not tested',
   untestedLate: 'not tested: no time left',

@@ -5,6 +5,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { errorText } from '../../base/errors.ts';
+import { cutText } from '../../base/text/cut.ts';
 import { PHRASES, phrase } from '../../base/text/phrases.ts';
 import { encodeConnect } from '../../mqtt/codec/connect.ts';
 import { PacketCutter } from '../../mqtt/codec/cutter.ts';
@@ -123,7 +124,7 @@ function send(connection: Connection, bytes: Buffer): void {
 function probeClientId({ clientId, protoVer }: Pick<MqttBridgeOptions, 'clientId' | 'protoVer'>): string {
   const end = `-test-${randomBytes(3).toString('hex')}`;
   const begin = clientId ?? 'tidegate';
-  return `${protoVer < 5 ? begin.slice(0, 23 - end.length) : begin}${end}`;
+  return `${protoVer < 5 ? cutText(begin, 23 - end.length) : begin}${end}`;
 }
 
 /**

@@ -11,6 +11,7 @@
 import type { Timer } from '../../base/clock.ts';
 import { Fifo } from '../../base/collections/fifo.ts';
 import { WINDOW_BYTES } from '../../base/flow/fair-backlog.ts';
+import { cutText } from '../../base/text/cut.ts';
 import type { Message } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../mqtt/packet-type.ts';
@@ -707,7 +708,7 @@ function mayResend(connection: RemoteConnection, { state, unreleased }: Exchange
 }
 
 function quoted(topic: string): string {
-  return JSON.stringify(topic.slice(0, TOPIC_CHARACTERS));
+  return JSON.stringify(cutText(topic, TOPIC_CHARACTERS));
 }
 
 /** Names the remote topic, if it is not the local one. */

@@ -6,6 +6,7 @@ import { Writer } from '../../base/bytes/writer.ts';
 import { errorText, ProtocolError } from '../../base/errors.ts';
 import { logRefusal } from '../../base/log/refusals.ts';
 import { brief } from '../../base/text/brief.ts';
+import { cutText } from '../../base/text/cut.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
 import { ConnectError, encodeRefusal } from '../../mqtt/codec/connect.ts';
 import { hintFor } from '../../mqtt/codec/hint.ts';
@@ -225,7 +226,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     this.withWill = withWill;
     if (this.served?.version === 5) {
       // A reason string is always allowed in DISCONNECT (MQTT 5.0 section 3.1.2.11.7), where it fits [MQTT-3.14.2-3].
-      const properties = reasonCode >= 0x80 ? { reasonString: why.slice(0, REASON_CHARACTERS) } : null;
+      const properties = reasonCode >= 0x80 ? { reasonString: cutText(why, REASON_CHARACTERS) } : null;
       const told = encodeDisconnect(5, { type: DISCONNECT, reasonCode, properties });
       const bare = encodeDisconnect(5, { type: DISCONNECT, reasonCode, properties: null });
       const packet = told.length > this.maximumPacketSize ? bare : told;

@@ -4,8 +4,9 @@ import type { ReceiverBookJson } from '../../admin/api/books.ts';
 import type { DropJson } from '../../admin/api/drops.ts';
 import type { PathJson, PathStepJson } from '../../admin/api/follow.ts';
 import type { InputOf } from '../../admin/client.ts';
+import { withNoun } from '../../base/text/plural.ts';
 import { sentEvents } from './event-stream.ts';
-import { type Column, column, facts, printable, table, timeColumn } from './table.ts';
+import { type Column, column, facts, printable, table, timeColumn, widthOf } from './table.ts';
 import { type Adder, LIMIT_OPTION, say, type Work, wholeNumber } from './work.ts';
 
 interface FollowOptions {
@@ -52,10 +53,10 @@ function stepText({ result, detail, text, key, frame_base64: frame }: PathStepJs
 }
 
 function pathText({ time, source, topic, qos, retain, bytes, payload, steps, omitted }: PathJson): string {
-  const about = qos === undefined ? '' : `  QoS ${qos}${retain ? ', retained' : ''}, ${bytes} bytes`;
+  const about = qos === undefined ? '' : `  QoS ${qos}${retain ? ', retained' : ''}, ${withNoun(bytes ?? 0, 'byte')}`;
   const head = `${new Date(time).toISOString()}  ${source} -> ${topic}${about}${payload ? `  ${payload}` : ''}`;
   const names = steps.map(({ stage, party }) => party || stage);
-  const width = Math.max(...names.map((name) => name.length));
+  const width = widthOf(names);
   const lines = steps.map((one, i) => `  ${names[i].padEnd(width)}  ${stepText(one)}`);
   if (omitted > 0) lines.push(`  and ${omitted} more receivers`);
   return `${[head, ...lines].map(printable).join('\n')}\n`;
@@ -68,7 +69,8 @@ async function follow(work: Work, options: FollowOptions, [topic]: readonly stri
     const value = JSON.parse(data);
     if (name === 'path') say(work, value, pathText(value));
     else if (name === 'open') work.io.stderr.write(`following for ${seconds} s\n`);
-    else if (name === 'skipped') work.io.stderr.write(`${Number(value.count)} messages skipped: too many to show\n`);
+    else if (name === 'skipped')
+      work.io.stderr.write(`${withNoun(Number(value.count), 'message')} skipped: too many to show\n`);
   }
 }
 

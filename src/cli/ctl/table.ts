@@ -36,12 +36,18 @@ export function shown(value: unknown): string {
   return printable(typeof value === 'object' ? JSON.stringify(value) : String(value));
 }
 
+/** A longer text is shown whole, but widens only its own line. */
+const WIDEST_COLUMN = 100;
+
+/** The width to which the texts of a column are padded. */
+export function widthOf(texts: readonly string[]): number {
+  return texts.reduce((max, { length }) => (length > WIDEST_COLUMN ? max : Math.max(max, length)), 0);
+}
+
 /** Renders a table with a header line and no trailing spaces. */
 export function table<Row>(columns: readonly Column<Row>[], rows: readonly Row[]): string {
   const cells = rows.map((row) => columns.map(({ value }) => shown(value(row))));
-  const widths = columns.map(({ title }, i) =>
-    cells.reduce((max, line) => Math.max(max, line[i].length), title.length),
-  );
+  const widths = columns.map(({ title }, i) => widthOf([title, ...cells.map((line) => line[i])]));
   const line = (texts: readonly string[]): string =>
     texts
       .map((text, i) => (columns[i].right ? text.padStart(widths[i]) : text.padEnd(widths[i])))
@@ -52,7 +58,7 @@ export function table<Row>(columns: readonly Column<Row>[], rows: readonly Row[]
 
 /** Lines of "name  value". */
 export function facts(pairs: readonly (readonly [string, unknown])[]): string {
-  const width = pairs.reduce((max, [name]) => Math.max(max, printable(name).length), 0);
+  const width = widthOf(pairs.map(([name]) => printable(name)));
   return pairs.map(([name, value]) => `${printable(name).padEnd(width)}  ${shown(value)}\n`).join('');
 }
 

@@ -4,6 +4,7 @@ import type { Command } from 'commander';
 import type { TopicMetaJson, TopicValueJson, TotalsJson, TrafficJson } from '../../admin/api/topics.ts';
 import type { InputOf } from '../../admin/client.ts';
 import { GatewayError } from '../../base/errors.ts';
+import { withNoun } from '../../base/text/plural.ts';
 import type { CtlClient } from './client.ts';
 import { type Column, column, sizeColumn, sizeText, table } from './table.ts';
 import { type Adder, LIMIT_OPTION, say } from './work.ts';
@@ -49,7 +50,7 @@ async function list(client: CtlClient, options: TopicOptions): Promise<{ rows: T
 
 function sumLine(title: string, sum: TotalsJson): string {
   const rates = `${perSecond(sum.messages_rate)} messages and ${sizeText(Math.round(sum.bytes_rate))} a second`;
-  return `${title}: ${rates}, ${String(sum.messages)} messages in all\n`;
+  return `${title}: ${rates}, ${withNoun(sum.messages, 'message')} in all\n`;
 }
 
 /** Adds `topics`. */
@@ -58,7 +59,7 @@ export function addTopicCommand(ctl: Command, add: Adder): void {
     const { rows, meta } = await list(work.client, options);
     const rest = meta.others.messages > 0 ? sumLine('topics not counted individually', meta.others) : '';
     const columns = options.values === true ? [...COLUMNS, column<TopicRow>('LAST VALUE', 'value')] : COLUMNS;
-    say(work, rows, `${table(columns, rows)}${sumLine(`${meta.count} topics`, meta.sum)}${rest}`);
+    say(work, rows, `${table(columns, rows)}${sumLine(withNoun(meta.count, 'topic'), meta.sum)}${rest}`);
   })
     .option('--values', "with the beginning of each topic's last message")
     .option('--filter <filter>', 'topic filter; "$SYS/#" for the gateway\'s own')

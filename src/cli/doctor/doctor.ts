@@ -2,6 +2,7 @@
 // does not disturb a running one. Exit codes: 0 no failures (warnings allowed), 1 failures, 78 invalid configuration.
 
 import type { Command } from 'commander';
+import { withNoun } from '../../base/text/plural.ts';
 import { loadConfig } from '../../config/load.ts';
 import { formatProblem } from '../../config/problem.ts';
 import { installationWarnings } from '../../gateway/manage/installation.ts';
@@ -76,7 +77,8 @@ function report(shown: readonly Finding[], all: readonly Finding[]): string {
     return advice === undefined ? [line] : [line, `${' '.repeat(width + 8)}-> ${advice}`];
   });
   const count = (wanted: Finding['state']): number => all.filter(({ state }) => state === wanted).length;
-  return `${[...lines, `${count('ok')} ok, ${count('warn')} warnings, ${count('fail')} failures`].join('\n')}\n`;
+  const sum = `${count('ok')} ok, ${withNoun(count('warn'), 'warning')}, ${withNoun(count('fail'), 'failure')}`;
+  return `${[...lines, sum].join('\n')}\n`;
 }
 
 export function registerDoctor(program: Command, context: Context): void {

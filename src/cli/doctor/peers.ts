@@ -2,6 +2,7 @@
 // console's "test connection". Sends no message.
 
 import type { ProbeStep } from '../../admin/admin.ts';
+import { withNoun } from '../../base/text/plural.ts';
 import type { Config, Loaded } from '../../config/config.ts';
 import { certificatesOf, daysLeft, SOON_MS } from '../../gateway/certificates.ts';
 import { probeNngBridge } from '../../gateway/features/probe/nng.ts';
@@ -28,7 +29,7 @@ export function checkCertificates({ tree }: Loaded, cwd: string, nowMs: number =
       found.fail(`${about} is valid from ${new Date(validFrom).toISOString().slice(0, 10)}`, 'set the clock, or wait');
     else if (validTo <= nowMs) found.fail(`${about}, for ${whom}, expired on ${day}`, RENEW);
     else if (validTo - nowMs < SOON_MS)
-      found.warn(`${about}, for ${whom}, expires in ${daysLeft(validTo, nowMs)} days, on ${day}`, RENEW);
+      found.warn(`${about}, for ${whom}, expires in ${withNoun(daysLeft(validTo, nowMs), 'day')}, on ${day}`, RENEW);
     else found.ok(`${about}, for ${whom}, is valid until ${day}`);
   }
   return found.list;

@@ -4,6 +4,8 @@
 
 import type { IPublishPacket } from 'mqtt';
 import { GatewayError } from '../../base/errors.ts';
+import { parseJson } from '../../base/text/json.ts';
+import { layOutJson } from '../../base/text/json-layout.ts';
 import { printable } from '../lines.ts';
 
 type Piece = (packet: IPublishPacket, timeMs: number) => string | Buffer;
@@ -64,15 +66,10 @@ function json(packet: IPublishPacket, timeMs: number, parsed: boolean, pretty: b
       'user-properties': properties.userProperties,
     };
   }
-  shown.payload = payload;
-  if (parsed) {
-    try {
-      shown.payload = JSON.parse(payload);
-    } catch {
-      throw new GatewayError('CLI-FAILED', `a payload on ${JSON.stringify(packet.topic)} is not JSON`);
-    }
-  }
-  return JSON.stringify(shown, null, pretty ? 2 : undefined);
+  if (!parsed) return JSON.stringify({ ...shown, payload }, null, pretty ? 2 : undefined);
+  if (parseJson(payload, false) === undefined)
+    throw new GatewayError('CLI-FAILED', `a payload on ${JSON.stringify(packet.topic)} is not JSON`);
+  return layOutJson(`${JSON.stringify(shown).slice(0, -1)},"payload":${payload}}`, pretty ? 2 : 0);
 }
 
 const CODES: ReadonlyMap<string, Piece> = new Map<string, Piece>([

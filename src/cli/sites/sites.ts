@@ -4,6 +4,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { SITE_STATES, type SiteRow } from '../../admin/sites/report.ts';
 import { GatewayError } from '../../base/errors.ts';
+import { cutText } from '../../base/text/cut.ts';
 import { escapeControls } from '../../base/text/json.ts';
 import { formatProblem, type Problem } from '../../config/problem.ts';
 import { parseDuration } from '../../config/values.ts';
@@ -39,7 +40,7 @@ interface RolloutOptions extends SitesOptions, ChangeSources {
 
 /** One site must not be able to stretch the whole table. */
 function cut(text: string | undefined, most: number): string | undefined {
-  return text !== undefined && text.length > most ? `${text.slice(0, most - 3)}...` : text;
+  return text !== undefined && text.length > most ? `${cutText(text, most - 3)}...` : text;
 }
 
 function problemsOf({ report, warnings }: SiteRow): string | undefined {

@@ -14,6 +14,7 @@ import { Metrics } from '../../base/metrics.ts';
 import { isPostgresUrl } from '../../base/net/postgres-url.ts';
 import { maskUrl } from '../../base/net/url.ts';
 import { systemErrorText } from '../../base/system/system-error.ts';
+import { withNoun } from '../../base/text/plural.ts';
 import { NOT_UTF8, undecodableAt } from '../../base/text/user-text.ts';
 import { Hold } from '../../mqtt/message.ts';
 import { PageDecoder } from '../../store/format/block.ts';
@@ -360,7 +361,7 @@ export function registerStore(program: Command, context: Context): void {
       const database = lines === undefined ? null : await mosquittoLines(lines);
       const input = database?.input ?? (lines === undefined ? io.stdin : await linesFrom(lines));
       const count = await importStore(placeOf(file, options, context), input, options.force === true);
-      io.stdout.write(`${count} lines imported\n`);
+      io.stdout.write(`${withNoun(count, 'line')} imported\n`);
       if (database !== null && database.expired > 0)
         io.stderr.write(`${database.expired} expired sessions and messages left out\n`);
     });

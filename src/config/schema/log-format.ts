@@ -1,5 +1,7 @@
 // The line format of a proxy's access log: text, json, a template, or a list of JSON keys. Data for proxy.ts in this
 // folder. Lines are produced in proxy/, which supplies every field of LOG_FIELDS. Source: docs/guides/proxy.md.
+
+import { cutText } from '../../base/text/cut.ts';
 import { isNull, type Node } from '../text/node.ts';
 import { nearest } from '../values.ts';
 import type { Key } from './key.ts';
@@ -28,7 +30,7 @@ function unknown(name: string): string | null {
   if (LOG_FIELDS.includes(name) || CAPTURED.test(name)) return null;
   const close = nearest(name, LOG_FIELDS);
   const hint = close === null ? `; valid names: ${LOG_FIELDS.join(', ')} and match.NAME` : `; did you mean ${close}?`;
-  return `unknown field ${JSON.stringify(name.slice(0, 40))}${hint}`;
+  return `unknown field ${JSON.stringify(cutText(name, 40))}${hint}`;
 }
 
 function wrongTemplate(text: string): string | null {

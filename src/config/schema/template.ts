@@ -1,4 +1,6 @@
 // The variables allowed in proxy templates. Values are filled in by proxy/. Pure.
+
+import { cutText } from '../../base/text/cut.ts';
 import { isCertificateVariable, TLS_VARIABLES } from '../../formats/tls-variables.ts';
 
 export const VARIABLE = /\$\{([^}]*)\}/g;
@@ -30,7 +32,7 @@ export function checkTemplate(template: string): string | null {
   for (const [, name] of template.matchAll(VARIABLE)) {
     if (CLIENT_VARIABLES.includes(name) || OTHER_VARIABLE.test(name)) continue;
     return (
-      `unknown variable \${${name.slice(0, 40)}}; ` +
+      `unknown variable \${${cutText(name, 40)}}; ` +
       `valid names: ${CLIENT_VARIABLES.join(', ')}, match.NAME and env.NAME`
     );
   }

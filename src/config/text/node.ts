@@ -1,5 +1,7 @@
 // The parse tree shared by all dialects: scalars, lists and blocks with source positions. Blocks are Maps, which keep
 // file order and prevent any name from reaching an object's prototype.
+
+import { cutText } from '../../base/text/cut.ts';
 import type { Position } from '../problem.ts';
 
 export interface ScalarNode {
@@ -56,7 +58,7 @@ const PLAIN = /^[\p{L}\p{N}_-]+$/u;
 
 /** `a` + `b.c` -> `a."b.c"`: key paths in messages read as they would be written. */
 export function joinPath(path: string, key: string): string {
-  const short = key.length > 80 ? `${key.slice(0, 77)}...` : key;
+  const short = key.length > 80 ? `${cutText(key, 77)}...` : key;
   const part = PLAIN.test(short) ? short : JSON.stringify(short);
   return path === '' ? part : `${path}.${part}`;
 }

@@ -5,6 +5,7 @@
 //   SELECT field [AS name] , ... | *  FROM "filter" , ...  [WHERE field op literal AND|OR ...]
 //   field: topic qos clientid username timestamp payload payload.a.b, in WHERE also a name given with AS;
 //   op: = != <> < <= > >=
+import { cutText } from '../../base/text/cut.ts';
 
 export interface SqlRule {
   readonly from: readonly string[];
@@ -75,7 +76,7 @@ function tokens(sql: string): Token[] {
   while (TOKEN.lastIndex < text.length) {
     const at = TOKEN.lastIndex;
     const match = TOKEN.exec(text);
-    if (match === null) throw new SqlError(`not understood: ${text.slice(at).trim().slice(0, 30)}`);
+    if (match === null) throw new SqlError(`not understood: ${cutText(text.slice(at).trim(), 30)}`);
     const [, quoted, number, word, sign] = match;
     if (quoted !== undefined) found.push({ kind: 'quoted', text: quoted });
     else if (number !== undefined) found.push({ kind: 'number', text: number });
@@ -205,7 +206,7 @@ class Reader {
   private unexpected(token: Token, wanted = ''): SqlError {
     if (token.kind === 'word' && NOT_SUPPORTED.has(token.text.toLowerCase()))
       return new SqlError(`${token.text.toUpperCase()} is not supported`);
-    return new SqlError(`${token.text.slice(0, 40)} where ${wanted === '' ? 'nothing' : wanted} was expected`);
+    return new SqlError(`${cutText(token.text, 40)} where ${wanted === '' ? 'nothing' : wanted} was expected`);
   }
 }
 

@@ -24,7 +24,7 @@
 //   answers.ts          Translates the details of a gateway's messages into Chinese
 //   api.ts              The REST client over fetch, and the login state
 //   bars.ts             A distribution as bars, one per bucket, from the first non-empty bucket to the last
-//   binary.ts           Payloads that are CBOR or MessagePack, as JSON text
+//   binary.ts           Payloads that are CBOR or MessagePack, in the notation of JSON
 //   block.ts            A block of the configuration in a form: a bridge, one of its rules, or a rule of the gateway
 //   bytes.ts            Payloads and frames as bytes: base64, hex, text, JSON
 //   delayed.ts          Requests that follow what the user types

@@ -1,6 +1,7 @@
 // Discovered servers and their validation: address, weight, metadata and count. One malformed entry fails the whole
 // response, so a partial list is never used.
 import { urlHost } from '../../base/net/url.ts';
+import { cutText } from '../../base/text/cut.ts';
 
 export interface DiscoveredServer {
   /** "host:port", host in brackets where it has colons. */
@@ -45,12 +46,12 @@ export function foundServer(
     readonly metadata?: Readonly<Record<string, string>>;
   } = {},
 ): DiscoveredServer {
-  if (!HOST.test(host)) throw new Error(`not a host name or address: ${JSON.stringify(host.slice(0, 100))}`);
-  if (!Number.isInteger(port) || port < 1 || port > 65_535) throw new Error(`not a port: ${String(port).slice(0, 20)}`);
+  if (!HOST.test(host)) throw new Error(`not a host name or address: ${JSON.stringify(cutText(host, 100))}`);
+  if (!Number.isInteger(port) || port < 1 || port > 65_535) throw new Error(`not a port: ${cutText(String(port), 20)}`);
   const { weight = 1, backup = false, metadata = {} } = extra;
   const parsed = typeof weight === 'string' && /^\d{1,5}$/.test(weight) ? Number(weight) : weight;
   if (typeof parsed !== 'number' || !Number.isInteger(parsed) || parsed < 1 || parsed > MAX_WEIGHT)
-    throw new Error(`not a weight from 1 to ${MAX_WEIGHT}: ${String(weight).slice(0, 20)}`);
+    throw new Error(`not a weight from 1 to ${MAX_WEIGHT}: ${cutText(String(weight), 20)}`);
   return {
     addr: `${urlHost(host)}:${port}`,
     host,
@@ -64,9 +65,9 @@ export function foundServer(
 /** Parses "host:port", "[v6]:port", or a bare host if `defaultPort` is set. Throws if invalid. */
 export function splitAddress(text: string, defaultPort: number | null): { host: string; port: number } {
   const match = text.match(/^\[([^\]]{2,60})\](?::(\d{1,5}))?$/) ?? text.match(/^([^:[\]]{1,255})(?::(\d{1,5}))?$/);
-  if (match === null) throw new Error(`not an address: ${JSON.stringify(text.slice(0, 100))}`);
+  if (match === null) throw new Error(`not an address: ${JSON.stringify(cutText(text, 100))}`);
   const port = match[2] === undefined ? defaultPort : Number(match[2]);
-  if (port === null) throw new Error(`an address without a port: ${JSON.stringify(text.slice(0, 100))}`);
+  if (port === null) throw new Error(`an address without a port: ${JSON.stringify(cutText(text, 100))}`);
   return { host: match[1], port };
 }
 
@@ -79,7 +80,7 @@ export function metadataOf(value: unknown): Record<string, string> {
     if (!['string', 'number', 'boolean'].includes(typeof text) || key.length > MAX_TEXT || key in Object.prototype)
       continue;
     if (++count > MAX_METADATA) break;
-    found[key] = String(text).slice(0, MAX_TEXT);
+    found[key] = cutText(String(text), MAX_TEXT);
   }
   return found;
 }

@@ -6,6 +6,7 @@ import { isIP, type Socket } from 'node:net';
 import { checkServerIdentity, connect } from 'node:tls';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { clientContext } from '../../base/net/tls-files.ts';
+import { cutText } from '../../base/text/cut.ts';
 import { distinguishedName } from '../../formats/distinguished-name.ts';
 import { cut, isCut } from '../../outbound/tls.ts';
 import type { CertificateFacts, TlsClientOptions } from '../transport.ts';
@@ -29,8 +30,8 @@ export function certificateFacts(certificate: X509Certificate): CertificateFacts
   // "DNS:a, IP Address:10.0.0.1"; others are of no use for a host.
   const names = [...alternatives.matchAll(/(?:DNS|IP Address):([^,"\s]{1,253})/g)].map((found) => found[1]);
   return {
-    subject: distinguishedName(certificate.subject, ', ').slice(0, MAX_TEXT),
-    issuer: distinguishedName(certificate.issuer, ', ').slice(0, MAX_TEXT),
+    subject: cutText(distinguishedName(certificate.subject, ', '), MAX_TEXT),
+    issuer: cutText(distinguishedName(certificate.issuer, ', '), MAX_TEXT),
     names: names.slice(0, MAX_NAMES),
     validFrom: Date.parse(certificate.validFrom),
     validTo: Date.parse(certificate.validTo),

@@ -6,7 +6,15 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { ProxyControl } from '../../../src/admin/admin.ts';
 import { registerCtl } from '../../../src/cli/ctl/ctl.ts';
 import type { Env } from '../../../src/cli/ctl/local.ts';
-import { durationText, mqttVersion, printable, sizeText, table, uptimeText } from '../../../src/cli/ctl/table.ts';
+import {
+  durationText,
+  facts,
+  mqttVersion,
+  printable,
+  sizeText,
+  table,
+  uptimeText,
+} from '../../../src/cli/ctl/table.ts';
 import { ADMIN, ConsoleStage } from '../../admin/stand-ins.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { tempFolder } from '../../harness/folders.ts';
@@ -484,6 +492,16 @@ describe('tables', () => {
         { a: null, n: 1000 },
       ]),
     ).toBe('A             N\nlong text     5\n-          1000\n');
+  });
+
+  test('a very long cell is shown whole, and pads no other line', () => {
+    const long = 'x'.repeat(60_000);
+    const columns = [
+      { title: 'ID', value: (id: string) => id },
+      { title: 'N', value: () => 1 },
+    ];
+    expect(table(columns, ['abc', long])).toBe(`ID   N\nabc  1\n${long}  1\n`);
+    expect(facts(['abc', long].map((name) => [name, 1]))).toBe(`abc  1\n${long}  1\n`);
   });
 
   test('an empty list prints only the header', () => {

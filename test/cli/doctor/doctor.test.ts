@@ -142,7 +142,7 @@ describe.skipIf(!hasOpenssl())('certificates', () => {
     const loaded = loadConfig({ text: { text: conf, dialect: 'hocon' } });
     const soon = checkCertificates(loaded, folder);
     expect(soon).toEqual([expect.objectContaining({ state: 'warn' })]);
-    expect(soon[0].text).toMatch(/listeners\.ssl\.certfile .*gateway\.example, expires in 1 days/);
+    expect(soon[0].text).toMatch(/listeners\.ssl\.certfile .*gateway\.example, expires in 1 day,/);
     const later = Date.now() + 3 * 86_400_000;
     expect(checkCertificates(loaded, folder, later)[0]).toMatchObject({ state: 'fail', text: /expired on/ });
     authority.remove();

@@ -488,6 +488,12 @@ describe('lines of standard input', () => {
   });
 });
 
+it('sub -F %J keeps the digits of the payload', async () => {
+  await watcher.publishAsync(`${topic}/t`, '{\n "t": 1780000000123456789\n}', { qos: 1, retain: true });
+  const { out } = await subscribe('-t', `${topic}/t`, '-C', '1', '-F', '%J');
+  expect(out).toMatch(/^\{"tst":.*,"payload":\{"t":1780000000123456789\}\}\n$/);
+});
+
 it('sub -F %J reports a payload that is not JSON and continues', async () => {
   await watcher.publishAsync(`${topic}/a`, 'text', { qos: 1, retain: true });
   await watcher.publishAsync(`${topic}/b`, '7', { qos: 1, retain: true });

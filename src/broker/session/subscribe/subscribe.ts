@@ -4,6 +4,7 @@
 
 import type { Access } from '../../../auth/auth.ts';
 import { ProtocolError } from '../../../base/errors.ts';
+import { cutText } from '../../../base/text/cut.ts';
 import type { Qos, SubscribePacket, SubscriptionRequest, UnsubscribePacket } from '../../../mqtt/packet.ts';
 import {
   MALFORMED_PACKET,
@@ -92,7 +93,7 @@ function placed(core: Checker, policy: ClientPolicy | null, asked: SubscriptionR
 
 /** An invalid Topic Filter makes the packet malformed; 0x8F is for a valid one that is not accepted. */
 function malformed(topicFilter: string): ProtocolError {
-  return new ProtocolError(MALFORMED_PACKET, `"${topicFilter.slice(0, SHOWN_CHARACTERS)}" is not a topic filter`);
+  return new ProtocolError(MALFORMED_PACKET, `"${cutText(topicFilter, SHOWN_CHARACTERS)}" is not a topic filter`);
 }
 
 /** A filter can be 64 KB long. */

@@ -1,4 +1,8 @@
 // Payloads and frames as bytes: base64, hex, text, JSON. Pure.
+import { layOutJson } from '../../../base/text/json-layout.ts';
+
+/** The most that any view shows of a payload. */
+export const VIEW_CHARACTERS = 200_000;
 
 export function fromBase64(text: string): Uint8Array {
   return Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
@@ -57,11 +61,16 @@ export function hexDump(bytes: Uint8Array, limit = 4096): string {
   return lines.join('\n');
 }
 
-/** Pretty-printed JSON; null if the text is not JSON. */
-export function prettyJson(text: string): string | null {
+export function isJson(text: string): boolean {
   try {
-    return JSON.stringify(JSON.parse(text), null, 2);
+    JSON.parse(text);
+    return true;
   } catch {
-    return null;
+    return false;
   }
+}
+
+/** Indented JSON, which ends soon after VIEW_CHARACTERS; null if the text is not JSON. */
+export function prettyJson(text: string): string | null {
+  return isJson(text) ? layOutJson(text, 2, VIEW_CHARACTERS) : null;
 }

@@ -1,4 +1,5 @@
 // Human-readable numbers, sizes and times. Pure.
+import { cutText } from '../../../base/text/cut.ts';
 
 /** A compact count: 1234 -> "1,234", 12345678 -> "12.3 M". */
 export function count(value: number): string {
@@ -19,6 +20,12 @@ const UNITS = [
 function three(value: number): string {
   const size = Math.abs(value);
   return value.toFixed(size < 10 ? 2 : size < 100 ? 1 : 0);
+}
+
+/** Five significant digits. A long number gets an exponent, because zeros would pass for its own digits. */
+export function rounded(value: number): string {
+  const near = Number(value.toPrecision(5));
+  return Math.abs(near) < 1e5 || (near === value && Math.abs(near) < 1e9) ? String(near) : near.toExponential();
 }
 
 const SIZES = ['B', 'KB', 'MB', 'GB', 'TB'];
@@ -82,7 +89,7 @@ export function percent(share: number): string {
 /** One line of text from any JSON value, short enough for a table. */
 export function short(value: unknown, limit = 120): string {
   const text = typeof value === 'string' ? value : (JSON.stringify(value) ?? '');
-  return text.length > limit ? `${text.slice(0, limit - 1)}…` : text;
+  return text.length > limit ? `${cutText(text, limit - 1)}…` : text;
 }
 
 /** The fields of a log line or an event: "name=value  name=value". */

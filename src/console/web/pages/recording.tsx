@@ -6,7 +6,7 @@ import { ApiError } from '../../../admin/client.ts';
 import { call, can, urlOf } from '../lib/api.ts';
 import { usePages, useSettled } from '../lib/delayed.ts';
 import { literalOptions } from '../lib/form.ts';
-import { bytes, count, date, duration, short } from '../lib/format.ts';
+import { bytes, count, date, duration, rounded, short } from '../lib/format.ts';
 import { useData } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
 import { SwitchOn } from '../ui/changes.tsx';
@@ -77,7 +77,7 @@ export function Messages({ wanted }: { readonly wanted: RecordingQuery }) {
                     ...Object.entries(row.properties).map(([name, value]) => [name, short(value, 200)] as const),
                   ]}
                 />
-                <Payload topic={row.topic} time={row.time} base64={row.payload_base64} />
+                <Payload topic={row.topic} time={row.time} base64={row.payload_base64} total={row.bytes} />
               </div>
             )}
           </li>
@@ -105,7 +105,7 @@ export function Series({ wanted, field }: { readonly wanted: RecordingQuery; rea
         key={JSON.stringify([wanted, field])}
         label={field === '' ? t('Payload') : field}
         times={times.map((time) => time / 1000)}
-        format={(value) => (Math.abs(value) >= 10_000 ? count(value) : String(Number(value.toPrecision(4))))}
+        format={rounded}
         lines={drawn}
         height={200}
         spans

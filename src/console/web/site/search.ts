@@ -1,6 +1,7 @@
 // Client-side search for the documentation site. Loads the index on the first key press and lists matching sections.
 // Bundled by scripts/site/site.ts. Contacts no other host.
 import MiniSearch from 'minisearch';
+import { cutText } from '../../../base/text/cut.ts';
 import { INDEX_OPTIONS, type Section } from './words.ts';
 
 const MOST_RESULTS = 20;
@@ -14,11 +15,11 @@ function start(input: HTMLInputElement, list: HTMLElement): void {
     return MiniSearch.loadJSON(await answer.text(), INDEX_OPTIONS);
   };
   const show = async (): Promise<void> => {
-    const wanted = input.value.trim().slice(0, 200);
+    const wanted = cutText(input.value.trim(), 200);
     loading ??= load();
     const index = await loading;
     // The input has changed meanwhile; the newer search shows its own results.
-    if (wanted !== input.value.trim().slice(0, 200)) return;
+    if (wanted !== cutText(input.value.trim(), 200)) return;
     const found = wanted === '' ? [] : index.search(wanted).slice(0, MOST_RESULTS);
     list.replaceChildren(
       ...found.map(({ url, page, heading }) => {

@@ -10,6 +10,8 @@ export interface ChartLine {
   /** Name of a colour of the style sheet: "one" for --line-one. */
   readonly colour: string;
   readonly values: (number | null)[];
+  /** The values as the legend shows them, if not in the chart's format. */
+  readonly texts?: readonly (string | null)[];
 }
 
 /** An event, drawn as a vertical line. */
@@ -132,7 +134,7 @@ type LegendProps = Required<Pick<ChartProps, 'times' | 'lines' | 'format' | 'mar
 
 /** @param at the index of the point to show; null for the newest */
 function Legend({ times, lines, format, marks, at }: LegendProps) {
-  const shownOf = (line: ChartLine): string => wordOf(at === null ? line.values.at(-1) : line.values[at], format);
+  const shownOf = (line: ChartLine): string => wordOf(line, at ?? -1, format);
   const near = at === null ? [] : nearTo(times, at, marks);
   return (
     <span class="legend">
@@ -200,7 +202,7 @@ export function Chart({
   useEffect(() => plot.current?.setData(latest.current), [length, last, marks.length]);
   // The newest values, or those under the pointer.
   const at = point !== null && point < length ? point : null;
-  const words = lines.map((line) => `${line.label}: ${wordOf(line.values.at(-1), format)}`).join(', ');
+  const words = lines.map((line) => `${line.label}: ${wordOf(line, -1, format)}`).join(', ');
   return (
     <figure class="chart">
       <figcaption>
@@ -213,8 +215,9 @@ export function Chart({
   );
 }
 
-function wordOf(value: number | null | undefined, format: Format): string {
-  return value === null || value === undefined ? '–' : format(value);
+function wordOf({ values, texts }: ChartLine, at: number, format: Format): string {
+  const value = values.at(at);
+  return value === null || value === undefined ? '–' : (texts?.at(at) ?? format(value));
 }
 
 const NO_MARKS: readonly Mark[] = [];

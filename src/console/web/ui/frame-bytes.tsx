@@ -1,5 +1,6 @@
 // A frame byte by byte, each in the colour of its part. Used by the rule tester.
 import { asText, hexByte, visible } from '../lib/bytes.ts';
+import { short } from '../lib/format.ts';
 import { partAt, type Segment } from '../lib/frame.ts';
 import { t } from '../lib/words.ts';
 
@@ -16,7 +17,7 @@ const NAMES = {
 
 function wordOf(bytes: Uint8Array): string {
   const text = asText(bytes);
-  return text === null ? [...bytes.subarray(0, 24)].map(hexByte).join(' ') : JSON.stringify(text);
+  return text === null ? [...bytes.subarray(0, 24)].map(hexByte).join(' ') : JSON.stringify(short(text, SHOWN));
 }
 
 export function FrameBytes({ frame, segments }: { readonly frame: Uint8Array; readonly segments: readonly Segment[] }) {

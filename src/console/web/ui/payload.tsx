@@ -1,8 +1,9 @@
 // A message payload, in the best-fitting or user-selected format.
 import { useEffect, useState } from 'preact/hooks';
+import { wholeCharacters } from '../../../base/text/cut.ts';
 import type { Packing } from '../lib/binary.ts';
-import { asText, fromBase64, hexDump, prettyJson } from '../lib/bytes.ts';
-import { bytes as sizeText } from '../lib/format.ts';
+import { asText, fromBase64, hexDump, prettyJson, VIEW_CHARACTERS } from '../lib/bytes.ts';
+import { short, bytes as sizeText } from '../lib/format.ts';
 import { t } from '../lib/words.ts';
 import { Choice, Scroll } from './parts.tsx';
 import { type Received, SparkplugMessage } from './sparkplug.tsx';
@@ -21,12 +22,13 @@ type View = 'text' | 'json' | 'hex' | 'base64' | 'sparkplug' | Packing;
 /** Shows bytes as text, JSON, hex, base64, CBOR, MessagePack or Sparkplug B; defaults to the best fit. */
 export function Payload({ base64, topic, time, total }: Received & { readonly total?: number }) {
   const raw = fromBase64(base64);
-  const text = asText(raw);
+  const isCut = (total ?? 0) > raw.length;
+  const text = asText(isCut ? wholeCharacters(raw) : raw);
   const json = text === null ? null : prettyJson(text);
   const [chosen, setChosen] = useState<View | null>(null);
   const best: View = text === null ? 'hex' : json !== null && /^\s*[[{]/.test(text) ? 'json' : 'text';
   const sparkplug = SPARKPLUG_TOPIC.test(topic);
-  const view = chosen ?? (sparkplug && (total ?? 0) <= raw.length ? 'sparkplug' : best);
+  const view = chosen ?? (sparkplug && !isCut ? 'sparkplug' : best);
   const packing = view === 'cbor' || view === 'msgpack' ? view : null;
   // The decoders are loaded on demand.
   const [unpack, setUnpack] = useState<Unpack | null>(null);
@@ -69,12 +71,10 @@ export function Payload({ base64, topic, time, total }: Received & { readonly to
         <SparkplugMessage base64={base64} topic={topic} time={time} />
       ) : (
         <Scroll look="payload-box" label={t('Payload')}>
-          <pre>{raw.length === 0 ? t('(empty)') : shown}</pre>
+          <pre>{raw.length === 0 ? t('(empty)') : short(shown, VIEW_CHARACTERS)}</pre>
         </Scroll>
       )}
-      {total !== undefined && total > raw.length && (
-        <p class="note">{t('Only the first {n} are shown.', { n: sizeText(raw.length) })}</p>
-      )}
+      {isCut && <p class="note">{t('Only the first {n} are shown.', { n: sizeText(raw.length) })}</p>}
     </div>
   );
 }

@@ -1,13 +1,14 @@
 // Sparkplug B metrics as a table, and one message decoded. The gateway decodes it, because only the gateway knows the
 // names that a birth gave its aliases.
 import type { MetricRow } from '../../../addons/sparkplug/sparkplug.ts';
-import { date } from '../lib/format.ts';
+import { date, short } from '../lib/format.ts';
 import { useData } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Failed } from './parts.tsx';
 import { Table, type TableColumn } from './table.tsx';
 
 const GOOD_QUALITY = 192;
+const VALUE_CHARACTERS = 4000;
 
 export type ShownMetric = MetricRow & { readonly stale?: boolean; readonly historical?: boolean };
 
@@ -20,7 +21,7 @@ export function timeText(ms: number | null): string {
 function valueText({ value, type, omitted }: ShownMetric): string {
   if (omitted) return t('too large or malformed');
   if (type === 'DateTime' && typeof value === 'number') return timeText(value);
-  return typeof value === 'string' ? value : JSON.stringify(value);
+  return short(value, VALUE_CHARACTERS);
 }
 
 function valueCell(metric: ShownMetric) {

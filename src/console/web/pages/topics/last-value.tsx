@@ -3,8 +3,8 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { LastMessageJson } from '../../../../admin/api/topics.ts';
 import { call, urlOf } from '../../lib/api.ts';
-import { bytes, count, date } from '../../lib/format.ts';
-import { type Leaf, leavesOf } from '../../lib/json-leaves.ts';
+import { bytes, count, date, rounded } from '../../lib/format.ts';
+import { type Leaf, leafText, leavesOf } from '../../lib/json-leaves.ts';
 import { Stream } from '../../lib/live.ts';
 import { t } from '../../lib/words.ts';
 import { Chart } from '../../ui/chart.tsx';
@@ -62,13 +62,13 @@ function Values({
   readonly onChoose: (path: string) => void;
 }) {
   const now = seen.at(-1)?.leaves ?? [];
-  const before = new Map((seen.at(-2)?.leaves ?? now).map(({ path, value }) => [path, value]));
+  const before = new Map((seen.at(-2)?.leaves ?? now).map((leaf) => [leaf.path, leafText(leaf)]));
   return (
     <Scroll look="values-box" label={t('Values')}>
       <table>
         <tbody>
-          {now.map(({ path, value }) => (
-            <tr key={path} class={before.get(path) === value ? '' : 'changed'}>
+          {now.map(({ path, value }, i) => (
+            <tr key={i} class={before.get(path) === leafText(now[i]) ? '' : 'changed'}>
               <td>
                 {typeof value === 'number' ? (
                   <button type="button" class="link" aria-pressed={chosen === path} onClick={() => onChoose(path)}>
@@ -78,7 +78,7 @@ function Values({
                   <code>{path === '' ? t('Payload') : path}</code>
                 )}
               </td>
-              <td>{String(value)}</td>
+              <td>{leafText(now[i])}</td>
             </tr>
           ))}
         </tbody>
@@ -95,9 +95,11 @@ export function LastValue({ topic, held }: { readonly topic: string; readonly he
   const numbers = (seen.at(-1)?.leaves ?? []).filter(({ value }) => typeof value === 'number');
   const chosen = numbers.find(({ path }) => path === asked)?.path ?? numbers[0]?.path ?? null;
   const points = seen.map(({ time, leaves }) => {
-    const value = leaves.find(({ path }) => path === chosen)?.value;
-    return { time: time / 1000, value: typeof value === 'number' ? value : null };
+    const leaf = leaves.findLast(({ path }) => path === chosen);
+    const value = Number.isFinite(leaf?.value) ? Number(leaf?.value) : null;
+    return { time: time / 1000, value, text: leaf === undefined || value === null ? null : leafText(leaf) };
   });
+  const line = { values: points.map(({ value }) => value), texts: points.map(({ text }) => text) };
   return (
     <>
       <Facts
@@ -118,8 +120,8 @@ export function LastValue({ topic, held }: { readonly topic: string; readonly he
           key={chosen}
           label={chosen === '' ? t('Payload') : chosen}
           times={points.map(({ time }) => time)}
-          format={(value) => String(Number(value.toPrecision(5)))}
-          lines={[{ label: t('value'), colour: 'one', values: points.map(({ value }) => value) }]}
+          format={rounded}
+          lines={[{ label: t('value'), colour: 'one', ...line }]}
           spans
         />
       )}

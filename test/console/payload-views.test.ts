@@ -1,0 +1,70 @@
+// The console's views of a payload: its own digits, and a bounded cost whatever it announces.
+import { execFileSync } from 'node:child_process';
+import { ExtData, encode } from '@msgpack/msgpack';
+import { expect, test } from 'vitest';
+import { unpacked } from '../../src/console/web/lib/binary.ts';
+import { VIEW_CHARACTERS } from '../../src/console/web/lib/bytes.ts';
+import { rounded } from '../../src/console/web/lib/format.ts';
+import { leafText, leavesOf } from '../../src/console/web/lib/json-leaves.ts';
+
+test.each([
+  ['msgpack', 'cf18b3d4d3b87c0d15', BigInt('0x18b3d4d3b87c0d15').toString()],
+  ['msgpack', 'd38000000000000001', '-9223372036854775807'],
+  ['msgpack', '81cf000000000000000701', '{\n  "7": 1\n}'],
+  ['msgpack', 'cb7ff8000000000000', 'NaN'],
+  ['msgpack', 'd7ff1d6f345400000001', '"1970-01-01T00:00:01.123456789Z"'],
+  ['cbor', '1bffffffffffffffff', '18446744073709551615'],
+] as const)('%s %s is shown as %s', (packing, hex, text) => {
+  expect(unpacked(Buffer.from(hex, 'hex'), packing)).toBe(text);
+});
+
+test('MessagePack of every format is accepted, and refused without its last byte', () => {
+  const sized = [0, 1, 2, 4, 8, 16, 31, 40, 300, 66_000].flatMap((n) => [
+    'x'.repeat(n),
+    new Uint8Array(n),
+    new ExtData(1, new Uint8Array(n)),
+    new Array(n).fill(null),
+    Object.fromEntries(Array.from({ length: n }, (_, i) => [i, true])),
+  ]);
+  const numbers = [1, 200, 300, 70_000, 2 ** 40, 0.5].flatMap((n) => [n, -n / 2, -n]);
+  for (const value of [...sized, ...numbers]) {
+    const bytes = encode([value, 1.5], { forceFloat32: typeof value === 'string' });
+    expect(unpacked(bytes, 'msgpack')).not.toBeNull();
+    expect(unpacked(bytes.subarray(0, -1), 'msgpack')).toBeNull();
+  }
+});
+
+test('a value keeps its digits in the list, and a rounded one on an axis does not pass for exact', () => {
+  const leaves = leavesOf('{"t":1780000000123456789,"v":[21.0,{},"x"]}') ?? [];
+  expect(leaves.map((leaf) => `${leaf.path}=${leafText(leaf)}`)).toEqual([
+    't=1780000000123456789',
+    'v.0=21.0',
+    'v.2=x',
+  ]);
+  expect([21.123456, 250_000, 1_234_567, 1.78e18].map(rounded)).toEqual(['21.123', '250000', '1.2346e+6', '1.78e+18']);
+});
+
+test('no view needs more than 64 MB of heap for a payload that is made to grow', () => {
+  const lib = new URL('../../src/console/web/lib/', import.meta.url);
+  const script = `
+    import { unpacked } from '${lib}binary.ts';
+    import { prettyJson } from '${lib}bytes.ts';
+    import { leavesOf } from '${lib}json-leaves.ts';
+    const hex = (text) => Buffer.from(text, 'hex');
+    const views = [
+      unpacked(hex('dd01ffffff'.repeat(40)), 'msgpack'),
+      unpacked(hex('dcffff'.repeat(20000) + '00'.repeat(70000)), 'msgpack'),
+      unpacked(hex('9a01ffffff'.repeat(40)), 'cbor'),
+      unpacked(hex('91'.repeat(16000) + '00'), 'msgpack'),
+      unpacked(hex('81'.repeat(1000) + '00'), 'cbor'),
+      unpacked(hex('a1'.repeat(60) + '6122' + '00'.repeat(60)), 'cbor'),
+      prettyJson('['.repeat(100000) + ']'.repeat(100000)),
+      prettyJson('['.repeat(15) + '0,'.repeat(400000) + '0' + ']'.repeat(15)),
+      JSON.stringify(leavesOf('{"' + 'k'.repeat(500000) + '":[' + '0,'.repeat(99) + '0]}')),
+    ];
+    console.log(JSON.stringify(views.map((view) => view && view.length)));`;
+  const flags = ['--max-old-space-size=64', '--import', 'tsx', '--input-type=module', '-e', script];
+  const lengths: (number | null)[] = JSON.parse(execFileSync(process.execPath, flags, { encoding: 'utf8' }));
+  expect(lengths.map((length) => length !== null)).toEqual([false, false, false, true, true, true, true, true, true]);
+  expect(Math.max(...lengths.map(Number))).toBeLessThan(VIEW_CHARACTERS + 100);
+});
