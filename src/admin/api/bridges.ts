@@ -113,6 +113,12 @@ const BRIDGE_STATUS = component(
     ),
   }),
 );
+/** The members of a status that say what holds a bridge up. */
+export const BRIDGE_TROUBLE = open(
+  v.partial(
+    v.pick(v.object(BRIDGE_STATUS.entries), ['stalled', 'oldest_age_ms', 'dropping', 'unmatched', 'last_unmatched']),
+  ).entries,
+);
 export type BridgeStatusJson = TypeOf<typeof BRIDGE_STATUS>;
 
 /** A bridge's configuration and state. Counters come first, so that they never overwrite a key of the block. */

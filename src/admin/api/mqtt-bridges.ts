@@ -10,6 +10,7 @@ import {
   arrayOf,
   check,
   checkedElsewhere,
+  component,
   configBlock,
   FLAG,
   INT,
@@ -18,14 +19,26 @@ import {
   pointerTo,
   refusal,
   TEXT,
+  type TypeOf,
 } from '../http/schema.ts';
 import { wantedBlock } from './bridge-document.ts';
-import { bridgeRoutes, NAME, ofBridge } from './bridges.ts';
+import { BRIDGE_TROUBLE, bridgeRoutes, NAME, ofBridge } from './bridges.ts';
 import { CHANGE, caution } from './keeping.ts';
 
 /** NanoMQ's form: the name of the bridge, then its block. */
 const NAMED_BLOCK = v.pipe(ANY_OBJECT, v.metadata({ schema: mapOf(configBlock('MqttBridge')) }));
-const NODES = v.object({ bridge: v.object({ nodes: arrayOf(ANY_OBJECT) }) });
+const BRIDGE_NODE = component(
+  'BridgeNode',
+  open({
+    name: TEXT,
+    connector: open({ server: v.nullable(v.union([TEXT, arrayOf(TEXT)])) }),
+    state: TEXT,
+    last_error: v.nullable(TEXT),
+    status: BRIDGE_TROUBLE,
+  }),
+);
+export type BridgeNodeJson = TypeOf<typeof BRIDGE_NODE>;
+const NODES = v.object({ bridge: v.object({ nodes: arrayOf(BRIDGE_NODE) }) });
 const REMOTE_RULE = open({ remote_topic: TEXT, local_topic: v.optional(TEXT), qos: v.optional(INT) });
 
 function reference(name: string): BridgeRef {
@@ -38,10 +51,10 @@ function seconds(value: Json | undefined): Json {
 }
 
 /** One bridge in NanoMQ's shape, plus its state. */
-function bridgeNode(view: BridgeView): JsonObject {
+function bridgeNode(view: BridgeView): BridgeNodeJson & JsonObject {
   const { config } = view;
   const connector = {
-    server: config.server ?? null,
+    server: (config.server ?? null) as BridgeNodeJson['connector']['server'],
     proto_ver: config.proto_ver ?? null,
     clientid: config.clientid ?? null,
     clean_start: config.clean_start ?? null,
@@ -65,7 +78,7 @@ function bridgeNode(view: BridgeView): JsonObject {
   };
 }
 
-export function bridgeNodes(views: Iterable<BridgeView>): { nodes: JsonObject[] } {
+export function bridgeNodes(views: Iterable<BridgeView>): { nodes: (BridgeNodeJson & JsonObject)[] } {
   return { nodes: [...views].filter(({ kind }) => kind === 'mqtt').map(bridgeNode) };
 }
 

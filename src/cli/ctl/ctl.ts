@@ -5,6 +5,7 @@ import { type Command, Option } from 'commander';
 import type { BridgeStatusJson } from '../../admin/api/bridges.ts';
 import type { ClientJson } from '../../admin/api/clients.ts';
 import type { DelayedJson } from '../../admin/api/delayed.ts';
+import type { BridgeNodeJson } from '../../admin/api/mqtt-bridges.ts';
 import type { UpstreamServerJson } from '../../admin/api/proxy.ts';
 import type { QuotaJson } from '../../admin/api/quotas.ts';
 import type { RetainedJson } from '../../admin/api/retained.ts';
@@ -27,17 +28,7 @@ import { addReloadCommands } from './reload.ts';
 import { addRuleCommands } from './rule.ts';
 import { addSparkplugCommands } from './sparkplug.ts';
 import { addStoreCommands } from './store.ts';
-import {
-  type Column,
-  column,
-  durationText,
-  facts,
-  mqttVersion,
-  sizeColumn,
-  sizeText,
-  type TableRow,
-  uptimeText,
-} from './table.ts';
+import { type Column, column, durationText, facts, mqttVersion, sizeColumn, sizeText, uptimeText } from './table.ts';
 import { top } from './top.ts';
 import { addTopicCommand } from './topics.ts';
 import { addUserCommands } from './user.ts';
@@ -56,8 +47,10 @@ import {
   wholeNumber,
 } from './work.ts';
 
+type BridgeRow = BridgeStatusJson | BridgeNodeJson;
+
 /** The last error of such a bridge is the mistake of a peer. */
-function isUp({ state }: TableRow): boolean {
+function isUp({ state }: BridgeRow): boolean {
   return state === 'listening' || state === 'connected';
 }
 
@@ -121,7 +114,7 @@ async function kick(work: Work, clientId: string, session: boolean): Promise<voi
 const SHOWN_TOPICS = 4;
 
 /** For example "cam/1 cam/2 (overflow)". */
-function droppingText(row: TableRow): string | undefined {
+function droppingText(row: BridgeRow): string | undefined {
   const dropping = statusOf(row).dropping ?? [];
   if (dropping.length === 0) return undefined;
   const topics = dropping.slice(0, SHOWN_TOPICS).map(({ topic }) => topic);
@@ -130,29 +123,32 @@ function droppingText(row: TableRow): string | undefined {
 }
 
 /** The row of an MQTT bridge has NanoMQ's shape, with the status inside. */
-function statusOf(row: TableRow): Partial<BridgeStatusJson> {
-  return Object(row.status ?? row);
+function statusOf(row: BridgeRow): BridgeNodeJson['status'] {
+  return 'connector' in row ? row.status : row;
 }
 
-function oldestText(row: TableRow): string | undefined {
+function oldestText(row: BridgeRow): string | undefined {
   const { oldest_age_ms: ms = 0 } = statusOf(row);
   return ms < 1000 ? undefined : durationText(ms / 1000);
 }
 
-function unmatchedText(row: TableRow): string | undefined {
+function unmatchedText(row: BridgeRow): string | undefined {
   const { unmatched, last_unmatched: begins } = statusOf(row);
   if (!unmatched) return undefined;
   return begins ? `${unmatched}, the last begins "${begins}"` : String(unmatched);
 }
 
-const BRIDGE_COLUMNS: readonly Column[] = [
+const BRIDGE_COLUMNS: readonly Column<BridgeRow & { kind: string }>[] = [
   column('NAME', 'name'),
   column('KIND', 'kind'),
   {
     title: 'STATE',
     value: (row) => (statusOf(row).stalled && (isUp(row) || row.last_error === null) ? 'stalled' : row.state),
   },
-  { title: 'ADDRESS', value: (row) => row[`${String(row.type)}_url`] ?? Object(row.connector).server },
+  {
+    title: 'ADDRESS',
+    value: (row) => ('connector' in row ? row.connector.server : Reflect.get(row, `${row.type}_url`)),
+  },
   column('ERROR', 'last_error'),
 ];
 
@@ -160,8 +156,8 @@ async function bridges(work: Work): Promise<void> {
   const { data: nng } = await work.call('GET /nng/bridges');
   const mqtt = (await work.call('GET /bridges')).data.bridge.nodes;
   const rows = [
-    ...nng.map((row): TableRow => ({ ...row, kind: `nng ${String(row.type)}` })),
-    ...mqtt.map((row): TableRow => ({ ...row, kind: 'mqtt' })),
+    ...nng.map((row) => ({ ...row, kind: `nng ${String(row.type)}` })),
+    ...mqtt.map((row) => ({ ...row, kind: 'mqtt' })),
   ];
   const dropping = rows.some(droppingText) ? [{ title: 'DROPPING', value: droppingText }] : [];
   const oldest = rows.some(oldestText) ? [{ title: 'OLDEST', right: true, value: oldestText }] : [];

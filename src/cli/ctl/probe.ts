@@ -1,11 +1,12 @@
 // `tidegate ctl bridge connect`: tests the connection of a bridge or bridge document. Exit code 1 if a step fails.
 // Changes nothing.
 
+import type { JsonObject } from '../../admin/admin.ts';
 import type { ProbeStepJson } from '../../admin/api/probe.ts';
 import type { InputOf } from '../../admin/client.ts';
 import { GatewayError } from '../../base/errors.ts';
 import type { Context } from '../command.ts';
-import { column, type TableRow } from './table.ts';
+import { column } from './table.ts';
 import { documentOf, show, type Work } from './work.ts';
 
 type Probed = InputOf<'POST /test_connection'>['body'];
@@ -35,7 +36,7 @@ export async function connectBridge(
 ): Promise<void> {
   const { file, publish } = options;
   if (name === '' && file === undefined) throw new GatewayError('CLI-USAGE', 'connect requires a name or --file');
-  const whole = file === undefined ? null : await documentOf<Partial<Probed> & TableRow>(file, work.io);
+  const whole = file === undefined ? null : await documentOf<Partial<Probed> & JsonObject>(file, work.io);
   const { type: told, name: called, ...document } = whole ?? {};
   const known = options.type ?? told ?? (document.server === undefined ? undefined : 'mqtt');
   const type = known ?? (await typeOf(work, name));

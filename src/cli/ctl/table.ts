@@ -1,16 +1,15 @@
 // Formats tables and values for human readers. Client ids, topics and errors are untrusted: control
 // characters are escaped, never sent to the terminal.
 
-export type TableRow = Readonly<Record<string, unknown>>;
-
-export interface Column<Row = TableRow> {
+/** `Row` is the type of a route's reply, so that a wrong field fails the type check. */
+export interface Column<Row> {
   readonly title: string;
   readonly right?: boolean;
   readonly value: (row: Row) => unknown;
 }
 
 /** A column that shows one field of a row. */
-export function column<Row = TableRow>(title: string, key: NoInfer<keyof Row>, right = false): Column<Row> {
+export function column<Row>(title: string, key: NoInfer<keyof Row>, right = false): Column<Row> {
   return { title, right, value: (row) => row[key] };
 }
 
@@ -63,7 +62,7 @@ export function facts(pairs: readonly (readonly [string, unknown])[]): string {
 }
 
 /** The fields of a log line or an event: "name=value name=value". */
-export function fieldsText(fields: TableRow): string {
+export function fieldsText(fields: object): string {
   return Object.entries(fields)
     .map(([name, value]) => `${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`)
     .join(' ');
@@ -81,7 +80,7 @@ export function sizeText(bytes: unknown): string {
 }
 
 /** A column of human-readable sizes. */
-export function sizeColumn<Row = TableRow>(title: string, key: NoInfer<keyof Row>): Column<Row> {
+export function sizeColumn<Row>(title: string, key: NoInfer<keyof Row>): Column<Row> {
   return { title, right: true, value: (row) => sizeText(row[key]) };
 }
 
@@ -90,7 +89,7 @@ export function timeText(ms: unknown): string | null {
   return typeof ms === 'number' ? new Date(ms).toJSON() : null;
 }
 
-export function timeColumn<Row = TableRow>(title: string, key: NoInfer<keyof Row>): Column<Row> {
+export function timeColumn<Row>(title: string, key: NoInfer<keyof Row>): Column<Row> {
   return { title, value: (row) => timeText(row[key]) };
 }
 

@@ -4,6 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { type Command, InvalidArgumentError, type OptionValues } from 'commander';
+import type { JsonObject } from '../../admin/admin.ts';
 import type { CutJson, DifferenceJson, KeptJson } from '../../admin/api/keeping.ts';
 import type { PageJson } from '../../admin/api/paging.ts';
 import type { ApiCall, InputOf } from '../../admin/client.ts';
@@ -14,7 +15,7 @@ import { decodeText, parseJsonText } from '../../base/text/user-text.ts';
 import { formatDuration } from '../../config/values.ts';
 import type { Io } from '../command.ts';
 import type { CtlClient } from './client.ts';
-import { type Column, printableLines, type TableRow, table } from './table.ts';
+import { type Column, printableLines, table } from './table.ts';
 
 /** Rows per request; longer lists are paged. */
 const PAGE_ROWS = 1000;
@@ -90,7 +91,7 @@ export async function printExport({ io, client }: Work, response: IncomingMessag
 }
 
 /** Reads a JSON document from a file, or from standard input for "-". The gateway checks that it is a `Document`. */
-export async function documentOf<Document = TableRow>(file: string, io: Io): Promise<NoInfer<Document>> {
+export async function documentOf<Document = JsonObject>(file: string, io: Io): Promise<NoInfer<Document>> {
   let text: string;
   try {
     text = decodeText(file === '-' ? await buffer(io.stdin) : await readFile(file));
@@ -181,7 +182,7 @@ export function outcome(word: string, data: KeptJson = {}): string {
 }
 
 /** Reports a change: as JSON `fields` and the response's `data`, else the outcome(). */
-export function sayChanged(work: Work, fields: TableRow, word: string, reply: { readonly data?: KeptJson }): void {
+export function sayChanged(work: Work, fields: object, word: string, reply: { readonly data?: KeptJson }): void {
   say(work, { ...fields, ...(reply.data ?? reply) }, outcome(word, reply.data));
 }
 
