@@ -203,6 +203,9 @@ docs: setup ## write etc/*.reference.*, docs/reference, the pages on moving in a
 	npx tsx scripts/maps.ts
 	npx tsx scripts/file-lists.ts
 
+untranslated: setup ## list what lacks its Chinese; a release must have nothing
+	npx tsx test/console/untranslated.ts
+
 translated: setup ## record that docs/zh is up to date with the English pages
 	npx tsx test/docs/translations.ts
 
@@ -216,7 +219,7 @@ drawings: ## render docs/drawings/*.dot as SVG (Graphviz)
 	scripts/docs/drawings.sh
 
 ##@ Release
-release: build ## build a full release in release/: archive, packages, bill of materials, checksums
+release: untranslated build ## build a full release in release/: archive, packages, bill of materials, checksums
 	rm -rf release
 	npx tsx scripts/release/dist.ts $(or $(ARCHS),amd64 arm64 armhf)
 	npx tsx scripts/release/deb.ts $(ARCHS)

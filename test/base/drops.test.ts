@@ -1,7 +1,6 @@
 // The record of drops: counts, the latest cases, and their bounds.
 import { expect, test } from 'vitest';
-import { DROP_REASONS, Drops } from '../../src/base/drops.ts';
-import { CHINESE } from '../../src/console/web/chinese/chinese.ts';
+import { Drops } from '../../src/base/drops.ts';
 
 const SENSOR = { kind: 'client', clientId: 'sensor', bridge: null } as const;
 
@@ -43,8 +42,4 @@ test('only the attempt that was just reported is marked as kept, and only once',
   drops.markKept('denied');
   expect(drops.latest().map(({ kept }) => kept)).toEqual([1, 0, 0]);
   expect([drops.count('denied'), drops.kept('denied'), drops.keptCount]).toEqual([2, 1, 1]);
-});
-
-test('every reason has its Chinese text', () => {
-  expect(Object.values(DROP_REASONS).filter(({ text }) => !Object.hasOwn(CHINESE, text))).toEqual([]);
 });

@@ -2,30 +2,33 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import * as v from 'valibot';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { NAME } from '../../src/admin/api/bridges.ts';
 import { check, FILLED, type Schema, TOPIC_FILTER, TOPIC_NAME, whole } from '../../src/admin/http/schema.ts';
 import { readText } from '../../src/base/net/tls-files.ts';
 import { listenErrorText, systemErrorText } from '../../src/base/system/system-error.ts';
 import { GAP, PHRASES, type PhraseId } from '../../src/base/text/phrases.ts';
 import { loadConfig } from '../../src/config/load.ts';
-import { REFUSALS, SYSTEM_ERRORS } from '../../src/console/web/chinese/errors.ts';
+import { SYSTEM_ERRORS } from '../../src/console/web/chinese/errors.ts';
 import { CHINESE_PHRASES } from '../../src/console/web/chinese/phrases.ts';
 import { inChinese } from '../../src/console/web/lib/answers.ts';
-import { connackText } from '../../src/gateway/features/probe/texts.ts';
-import { reasonText } from '../../src/mqtt/reason.ts';
 import { caught } from '../harness/thrown.ts';
 
 const HAN = /\p{Script=Han}/u;
 const IDS = Object.keys(PHRASES) as PhraseId[];
 
-test.each(IDS)('the phrase %s becomes its own translation, with the same values', (id) => {
-  const fill = (table: Readonly<Record<PhraseId, string>>) =>
-    table[id].replace(GAP, (_, gap) => (gap === 'what' ? table.number : gap === 'kind' ? table.list : `7${gap}`));
-  const gaps = (text: string) => text.match(GAP)?.sort();
-  expect(gaps(CHINESE_PHRASES[id])).toEqual(gaps(PHRASES[id]));
-  expect(inChinese(fill(PHRASES))).toBe(fill(CHINESE_PHRASES).trim());
-});
+test.each(IDS.filter((id) => id in CHINESE_PHRASES))(
+  'the phrase %s becomes its own translation, with the same values',
+  (id) => {
+    const fill = (table: typeof CHINESE_PHRASES) =>
+      String(table[id]).replace(GAP, (_, gap) =>
+        String(gap === 'what' ? table.number : gap === 'kind' ? table.list : `7${gap}`),
+      );
+    const gaps = (text = '') => text.match(GAP)?.sort();
+    expect(gaps(CHINESE_PHRASES[id])).toEqual(gaps(PHRASES[id]));
+    expect(inChinese(fill(PHRASES))).toBe(fill(CHINESE_PHRASES).trim());
+  },
+);
 
 test('every phrase is in use', () => {
   const root = path.join(import.meta.dirname, '../../src');
@@ -94,10 +97,11 @@ test.each(Object.keys(SYSTEM_ERRORS))('the system error %s is known by its code,
   expect(inChinese(systemErrorText(error))).toContain(code);
 });
 
-test('every refusal that a connection test explains is translated by its code', () => {
-  const codes = Array.from({ length: 0x80 }, (_, i) => 0x80 + i);
-  const explained = codes.filter((code) => connackText(code, 5).text !== reasonText(code));
-  expect([1, 2, 3, 4, 5, ...explained].filter((code) => !(code in REFUSALS))).toEqual([]);
+test('a phrase without a translation stays English', () => {
+  const { notThere } = CHINESE_PHRASES;
+  onTestFinished(() => void Object.assign(CHINESE_PHRASES, { notThere }));
+  Reflect.deleteProperty(CHINESE_PHRASES, 'notThere');
+  expect(inChinese('x does not exist')).toBe('x does not exist');
 });
 
 test('a PEM text of the wrong kind is reported in Chinese', () => {

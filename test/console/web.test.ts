@@ -1,12 +1,9 @@
 // The pure functions of the console pages: figures, payloads, frames, rates, trees, documents, words.
-import { readdirSync, readFileSync } from 'node:fs';
-import path from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { KeyInfo } from '../../src/admin/api/settings.ts';
 import { buildFrame } from '../../src/bridge/nng/outgoing.ts';
 import { CHINESE } from '../../src/console/web/chinese/chinese.ts';
-import { KEY_TEXTS } from '../../src/console/web/chinese/keys/keys.ts';
 import { barsOf } from '../../src/console/web/lib/bars.ts';
 import { asText, fromBase64, fromHex, hexDump, prettyJson, toBase64 } from '../../src/console/web/lib/bytes.ts';
 import { bytes, count, duration, percent, short } from '../../src/console/web/lib/format.ts';
@@ -25,8 +22,8 @@ import {
 } from '../../src/console/web/lib/topic-tree.ts';
 import { directionOf, tracksOf } from '../../src/console/web/lib/tracks.ts';
 import type { BridgeActivity, Traffic } from '../../src/console/web/lib/types.ts';
-import { configKeys } from '../../src/gateway/manage/keys.ts';
 import { isTopicFilter as isFilter } from '../../src/mqtt/topic.ts';
+import { pageSources, textsIn } from './untranslated.ts';
 
 const text = (value: string): Uint8Array => Buffer.from(value);
 
@@ -325,18 +322,8 @@ describe('tracks', () => {
 });
 
 describe('words', () => {
-  const root = path.join(import.meta.dirname, '../../src/console/web');
-  const sources = readdirSync(root, { recursive: true, encoding: 'utf8' })
-    .filter((name) => /\.tsx?$/.test(name) && !/(chinese\w*|singulars)\.ts$/.test(name))
-    .map((name) => readFileSync(path.join(root, name), 'utf8'));
-  const used = new Set(
-    sources.flatMap((source) => [...source.matchAll(/\bt\(\s*'([^']+)'/g)].map((found) => found[1])),
-  );
-
-  test('every text of the pages has a Chinese translation', () => {
-    expect([...used].filter((word) => !Object.hasOwn(CHINESE, word))).toEqual([]);
-    expect(used.size).toBeGreaterThan(200);
-  });
+  const sources = pageSources();
+  const used = textsIn(sources);
 
   test('a text that counts something has a singular', () => {
     const neverOne = /busiest topics|topic filters at the same|next \{n\} seconds|\{n\} (is|gets|times) /;
@@ -356,13 +343,5 @@ describe('words', () => {
 
   test('the pages name no address outside the gateway', () => {
     for (const source of sources) expect(source).not.toMatch(/https?:\/\/(?!www\.w3\.org)/);
-  });
-});
-
-describe('descriptions of configuration keys', () => {
-  test('exist in Chinese, and none is left for a removed key', () => {
-    const texts = new Set(configKeys().map(({ text: words }) => words));
-    expect([...texts].filter((words) => !Object.hasOwn(KEY_TEXTS, words))).toEqual([]);
-    expect(Object.keys(KEY_TEXTS).filter((words) => !texts.has(words))).toEqual([]);
   });
 });

@@ -1,4 +1,4 @@
-// The texts of the pages in Chinese, by the English ones. A test finds what is missing.
+// The texts of the pages in Chinese, by the English ones. `make untranslated` lists what is missing.
 
 import { ADMIN_WORDS } from './admin.ts';
 import { BRIDGE_WORDS } from './bridges.ts';

@@ -1,8 +1,8 @@
 // Errors in Chinese, by their stable id or code.
 import type { ErrorId } from '../../../admin/http/answer.ts';
 
-/** Of the REST API. A missing one fails the type check. */
-export const ERRORS: Readonly<Record<ErrorId, string>> = {
+/** Of the REST API. A missing one is shown in English. */
+export const ERRORS: Readonly<Partial<Record<ErrorId, string>>> = {
   internal: '网关内部出错，调用失败',
   section: '没有这个配置段',
   unavailable: '当前无法执行',

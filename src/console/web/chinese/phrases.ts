@@ -1,7 +1,7 @@
-// The gateway's phrases in Chinese, by their ids. A missing one fails the type check.
+// The gateway's phrases in Chinese, by their ids. A missing one is shown in English.
 import type { PhraseId } from '../../../base/text/phrases.ts';
 
-export const CHINESE_PHRASES: Readonly<Record<PhraseId, string>> = {
+export const CHINESE_PHRASES: Readonly<Partial<Record<PhraseId, string>>> = {
   expected: '应为{what}',
   expectedNotKind: '应为{what}，而不是{kind}',
   expectedNotValue: '应为{what}，而不是 {value}',

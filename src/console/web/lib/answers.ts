@@ -31,7 +31,7 @@ function translatePhrase(text: string): string | null {
     const values: Record<string, string | null> = { ...found.groups };
     for (const name of NESTED) if (name in values) values[name] = translatePhrase(values[name] ?? '');
     if (!Object.values(values).includes(null))
-      return CHINESE_PHRASES[id].replace(GAP, (_, name: string) => values[name] ?? '');
+      return CHINESE_PHRASES[id]?.replace(GAP, (_, name: string) => values[name] ?? '') ?? null;
   }
   return null;
 }

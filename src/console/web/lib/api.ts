@@ -93,7 +93,7 @@ export async function logout(): Promise<void> {
 
 /** The error message, in the page's language. */
 export function textOf(error: unknown): string {
-  if (error instanceof ApiError && error.id !== undefined && language.get() === 'zh')
+  if (error instanceof ApiError && error.id !== undefined && error.id in ERRORS && language.get() === 'zh')
     return ERRORS[error.id] + (error.detail === undefined ? '' : `：${answerText(error.detail)}`);
   return answerText(error instanceof Error ? error.message : String(error));
 }

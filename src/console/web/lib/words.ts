@@ -25,7 +25,7 @@ export function setLanguage(next: Language): void {
 
 /** The text in the current language, with {names} filled in. */
 export function t(text: string, values: Readonly<Record<string, string | number>> = {}): string {
-  const found = language.get() === 'zh' ? (CHINESE[text] ?? text) : agreeing(text, values.n);
+  const found = (language.get() === 'zh' ? CHINESE[text] : undefined) ?? agreeing(text, values.n);
   return found.replace(GAP, (whole, name: string) => String(values[name] ?? whole));
 }
 
