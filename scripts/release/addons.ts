@@ -5,6 +5,7 @@ import { chmodSync, cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, stat
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { OPTIONAL_FEATURES, type OptionalFeature } from '../../src/base/system/packages.ts';
+import { bundledPackages, extendNotices } from '../build/notices.ts';
 import { type Architecture, isBuiltFor } from './bundled-node.ts';
 
 const root = path.join(import.meta.dirname, '../..');
@@ -22,7 +23,10 @@ export function shippedPackages(hasSqlite: boolean): string[] {
   return [...new Set(features.flatMap(({ packages }) => packages))];
 }
 
-/** Fills `folder`/node_modules. Throws if a package is for another processor or not of its locked version. */
+/**
+ * Fills `folder`/node_modules, and adds its packages to the notices and the bill of materials in `folder`/dist. Throws
+ * if a package is for another processor or not of its locked version.
+ */
 export function installAddons(folder: string, arch: Architecture, hasSqlite: boolean): void {
   if (!Object.hasOwn(CPUS, arch)) throw new Error(`choose from: ${Object.keys(CPUS).join(', ')}`);
   const stage = mkdtempSync(path.join(tmpdir(), 'tidegate-addons-'));
@@ -38,6 +42,7 @@ export function installAddons(folder: string, arch: Architecture, hasSqlite: boo
     execFileSync('npm', words, { cwd: stage, stdio: ['ignore', 'ignore', 'inherit'] });
     checkVersions(stage);
     const from = path.join(stage, 'node_modules');
+    const shipped: string[] = [];
     for (const name of readdirSync(from, { recursive: true, encoding: 'utf8' })) {
       const file = path.join(from, name);
       if (LEFT_OUT.test(`/${name}`) || !KEPT.test(`/${name}`) || !statSync(file).isFile()) continue;
@@ -46,7 +51,9 @@ export function installAddons(folder: string, arch: Architecture, hasSqlite: boo
       // Some addons come as executable, which Debian forbids for a shared library.
       chmodSync(file, 0o644);
       cpSync(file, path.join(folder, 'node_modules', name));
+      shipped.push(path.join('node_modules', name));
     }
+    extendNotices(path.join(root, 'dist'), path.join(folder, 'dist'), bundledPackages(shipped, stage));
   } finally {
     rmSync(stage, { recursive: true, force: true });
   }

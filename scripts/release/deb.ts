@@ -151,7 +151,7 @@ async function fillDocuments(tree: string, target: Target): Promise<void> {
   for (const [page, text] of await manualPages(version))
     put(tree, `usr/share/man/man${page.at(-1)}/${page}.gz`, packed(text));
   const doc = `usr/share/doc/${name}`;
-  put(tree, `${doc}/copyright`, copyright(target));
+  put(tree, `${doc}/copyright`, copyright(tree, target));
   put(tree, `${doc}/changelog.gz`, packed(debianChangelog(name)));
   put(tree, `${doc}/NEWS.gz`, packed(readFileSync(path.join(root, 'CHANGELOG.md'), 'utf8')));
   put(tree, `usr/share/lintian/overrides/${name}`, overrides(target));
@@ -200,15 +200,13 @@ function packed(text: string): Buffer {
   return gzipSync(text, { level: 9 });
 }
 
-function copyright(target: Target): string {
+function copyright(tree: string, target: Target): string {
   const licence = readFileSync(path.join(root, 'LICENSE'), 'utf8').trim();
   const bundled = target.node === null || target.arch === 'all' ? null : nodeOf(target.node, target.arch);
   const nodeLicence = bundled === null ? '' : readFileSync(path.join(bundled.folder, 'LICENSE'), 'utf8').trim();
   const node = bundled === null ? '' : `\n\n${'-'.repeat(80)}\nNode.js ${bundled.version}\n\n${nodeLicence}`;
-  const notices = readFileSync(path.join(root, 'dist/THIRD-PARTY-NOTICES'), 'utf8').trim();
-  const addons =
-    target.arch === 'all' ? '' : '\n\nThe packages in /usr/lib/tidegate/node_modules have their own licences.';
-  return `${licence}${addons}${node}\n\n${'-'.repeat(80)}\n${notices}\n`;
+  const notices = readFileSync(path.join(tree, 'usr/lib/tidegate/dist/THIRD-PARTY-NOTICES'), 'utf8').trim();
+  return `${licence}${node}\n\n${'-'.repeat(80)}\n${notices}\n`;
 }
 
 function packageName(target: Target): string {

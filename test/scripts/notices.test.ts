@@ -1,8 +1,14 @@
 // Licence notices and bill of materials: every bundled package has its licence text, and the output is reproducible.
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, it } from 'vitest';
-import { billOfMaterials, bundledPackages, noticesText } from '../../scripts/build/notices.ts';
+import {
+  billOfMaterials,
+  bundledPackages,
+  extendNotices,
+  noticesText,
+  writeNotices,
+} from '../../scripts/build/notices.ts';
 import { tempFolder } from '../harness/folders.ts';
 
 /** A project folder with these packages installed: name to files. */
@@ -59,4 +65,28 @@ it('the bill of materials is CycloneDX, lists components by package URL, and is 
     components: [{ name: '@s/a', version: '1.2.3', purl: 'pkg:npm/%40s/a@1.2.3' }],
     dependencies: [{ ref: 'tidegate', dependsOn: ['pkg:npm/%40s/a@1.2.3'] }],
   });
+});
+
+it('a release lists the packages that it installs beside the bundled ones, with a text for each', () => {
+  const whole = { name: 'n', version: '1.2.3', license: 'MIT', optionalDependencies: { '@n/arm': '1.2.3' } };
+  const root = project({
+    b: { 'package.json': manifest('b', 'MIT'), LICENSE: 'licence of b' },
+    n: { 'package.json': JSON.stringify(whole), LICENSE: 'licence of n' },
+    '@n/arm': { 'package.json': manifest('@n/arm', 'MIT') },
+  });
+  const packagesOf = (...names: string[]) =>
+    bundledPackages(
+      names.map((name) => `node_modules/${name}/i.js`),
+      root,
+    );
+  const release = tempFolder();
+  writeNotices(root, '0.2.0', packagesOf('b'));
+  extendNotices(root, release, packagesOf('n', '@n/arm', 'b'));
+  const read = (name: string): string => readFileSync(path.join(release, name), 'utf8');
+  expect(read('sbom.cdx.json')).toBe(billOfMaterials('0.2.0', packagesOf('b', 'n', '@n/arm')));
+  expect(read('THIRD-PARTY-NOTICES').match(/^.* \(MIT\)\n\n.*/gm)).toEqual([
+    'b 1.2.3 (MIT)\n\nlicence of b',
+    '@n/arm 1.2.3 (MIT)\n\nlicence of n',
+    'n 1.2.3 (MIT)\n\nlicence of n',
+  ]);
 });
