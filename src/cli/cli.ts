@@ -188,6 +188,13 @@ const COMMANDS: readonly CommandRow[] = [
   },
 ];
 
+/** What to do instead of the commands of NanoMQ that do not exist here. */
+const INSTEAD: ReadonlyMap<string, string> = new Map([
+  ['reload', 'to reload a running gateway, run "tidegate ctl reload"'],
+  ['restart', 'to restart a running gateway, run "tidegate ctl restart"'],
+  ['stop', 'to stop a running gateway, send it SIGTERM, or run "systemctl stop tidegate"'],
+]);
+
 function commandNamed(argv: readonly string[]): CommandRow | undefined {
   const word = argv.find((arg) => !arg.startsWith('-'));
   // `tidegate help pub` shows what `tidegate pub --help` does.
@@ -288,6 +295,8 @@ export async function runCli(argv: readonly string[], io: Io): Promise<number> {
   try {
     // Only the requested command is loaded; the others are stubs.
     const wanted = commandNamed(argv);
+    const instead = INSTEAD.get(argv[0]);
+    if (instead !== undefined) throw new GatewayError('CLI-USAGE', `unknown command '${argv[0]}'; ${instead}`);
     program = await programWith((row) => row === wanted, context, argv);
     if (argv.length === 0) program.help({ error: true });
     await program.parseAsync([...argv], { from: 'user' });

@@ -23,6 +23,13 @@ describe('tidegate', () => {
     },
   );
 
+  it.each(['reload', 'restart'])("NanoMQ's command %s is a usage error that names ours", async (word) => {
+    expect(await run(word, '--conf', 'x')).toMatchObject({
+      code: 64,
+      err: expect.stringContaining(`"tidegate ctl ${word}"`),
+    });
+  });
+
   it('--version shows the version and exits with 0', async () => {
     const { code, out } = await run('--version');
     expect(code).toBe(0);

@@ -1,7 +1,7 @@
 // Following the advice of a warning must end that warning, and cause no other. Keys without an effect are covered by
 // test/search/keys/reverse.ts, and advice on placeholders and addresses by values.ts beside it.
 import { expect, test } from 'vitest';
-import { load } from '../harness/config-files.ts';
+import { load, warnings } from '../harness/config-files.ts';
 
 const USERS = 'auth.password.ann = pw';
 const OPEN_TCP = 'listeners.tcp.bind = "0.0.0.0:1883"';
@@ -76,4 +76,10 @@ test.each([
   const wanted = 'none unless all listeners are on loopback and there is no source of users';
   expect(warnings.map(({ message }) => message)).toContainEqual(expect.stringContaining(wanted));
   expect(config.listeners.map(({ allowAnonymous }) => allowAnonymous)).toEqual([isAdmitted]);
+});
+
+test('the warning about rules.sqlite names the sample that does its job', () => {
+  expect(warnings('rules.sqlite { path = "x.db" }')).toContainEqual(
+    expect.stringMatching(/rules.sqlite: .*etc\/examples\/database/),
+  );
 });

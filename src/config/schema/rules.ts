@@ -160,6 +160,9 @@ export const REPUBS = block(
 
 /** NanoMQ's rules that write to a database. */
 export const DATABASES: ReadonlySet<string> = new Set(['sqlite', 'mysql', 'postgresql', 'timescaledb']);
+const NO_DATABASE =
+  'rules that write to a database are not supported: this block has no effect; ' +
+  'the worker in etc/examples/database stores messages in SQLite';
 
 export interface CheckedRules {
   readonly named: ReadonlyMap<string, ValueOf<typeof RULE>>;
@@ -188,8 +191,7 @@ export const RULES: Key<CheckedRules> = {
       const inner = joinPath(path, name);
       if (isNull(value)) continue;
       if (name === 'repub') repub = REPUBS.read(value, inner, sink)?.rules ?? [];
-      else if (DATABASES.has(name))
-        sink.warn(at, inner, 'rules that write to a database are not supported: this block has no effect');
+      else if (DATABASES.has(name)) sink.warn(at, inner, NO_DATABASE);
       else if (!NAME.test(name)) sink.problem(at, inner, 'rule names may contain letters, digits and . : _ -');
       else rules.set(name, RULE.read(value, inner, sink) as ValueOf<typeof RULE>);
     }
