@@ -44,7 +44,7 @@ scratch := case $${TMPDIR:-} in '' | ????????????????*) TMPDIR=/tmp ;; esac; \
 # Keeps compiled modules between runs, by the hash of their source.
 cached := --experimental.fsModuleCache
 
-.PHONY: $(shell sed -nE '/: OPTIONS/!s/^([a-z-]+):.*/\1/p' Makefile)
+.PHONY: $(shell sed -nE 's/^([a-z-]+):.*/\1/p' Makefile)
 
 help:
 	@awk -F ':.*## ' '/^##@ / { print "\n" substr($$0, 5) } /^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' Makefile
@@ -114,7 +114,8 @@ test-all: setup peers build ## also floods, faults, models and browsers; runs ma
 test-full: export ALL_ROUNDS = 1
 test-full: setup peers build ## those with all their rounds, then fuzzing and a soak; runs make peers, an hour or more
 	@$(call vitest,$(all),$(TESTS))
-	$(if $(TESTS),,$(MAKE) fuzz churn FUZZ="--seed 1" CHURN="--rate 20 --topics 1000 --seed 1")
+	$(if $(TESTS),,$(MAKE) search NAME=fuzz OPTIONS="--seed 1")
+	$(if $(TESTS),,$(MAKE) search NAME=churn OPTIONS="--rate 20 --topics 1000 --seed 1")
 
 trynode: ## run all tests of the last commit on other versions of Node.js: NODES="26 24 22"
 	@failed=0; for version in $(NODES); do scripts/test/trynode.sh $$version $(TESTS) || failed=1; done; exit $$failed
@@ -159,20 +160,6 @@ search-limits: setup
 	FULL=1 FIGURES=1 VITEST_MAX_WORKERS=1 npx vitest run test/search/limits --testTimeout=1800000 $(OPTIONS)
 search-main-job: setup
 	ALL_ROUNDS=1 npx vitest run test/search/main-job $(OPTIONS)
-
-# Other names of the searches, and of their OPTIONS.
-fuzz keys model chaos simulate strand churn limits undo: %: search-%
-chaos-standby chaos-dispatch chaos-chains: chaos-%: search-%
-chaos-work: search-workers
-search-fuzz: OPTIONS = $(FUZZ)
-search-keys: OPTIONS = $(KEYS)
-search-model: OPTIONS = $(MODEL)
-search-chaos search-standby search-dispatch search-workers: OPTIONS = $(CHAOS)
-search-chains: OPTIONS = $(CHAINS)
-search-simulate: OPTIONS = $(SIMULATE)
-search-strand: OPTIONS = $(STRAND)
-search-churn: OPTIONS = $(if $(MINUTES),--minutes $(MINUTES)) $(CHURN)
-search-undo: OPTIONS = $(UNDO)
 
 ##@ Measure, on a quiet machine
 bench: setup peers build ## compare with mosquitto on this machine

@@ -32,19 +32,9 @@ it('make search names the searches if NAME is none of them', () => {
   expect(() => dryRun('search', 'NAME=chain')).toThrow(/NAME must be one of: .*chains/);
 });
 
-it.each([
-  ['chains', ['search', 'NAME=chains', 'OPTIONS=--seed 7']],
-  ['chains', ['chaos-chains', 'CHAINS=--seed 7']],
-  ['chains', ['search', 'NAME=chains', 'CHAINS=--seed 7']],
-  ['model', ['search', 'NAME=model', 'MODEL=--seed 7']],
-  ['workers', ['chaos-work', 'CHAOS=--seed 7']],
-  ['standby', ['chaos-standby', 'CHAOS=--seed 7']],
-  ...['fuzz', 'keys', 'model', 'chaos', 'simulate', 'strand', 'churn'].map((name): [string, string[]] => [
-    name,
-    [name, `${name.toUpperCase()}=--seed 7`],
-  ]),
-])('the search %s gets its options from make %j', (name, words) => {
-  expect(dryRun(...words).match(/test\/search\/.*/g)).toEqual([expect.stringMatching(`/${name}/run.ts +--seed 7$`)]);
+it.each(['chains', 'standby', 'strand'])('the search %s gets its OPTIONS', (name) => {
+  const started = dryRun('search', `NAME=${name}`, 'OPTIONS=--seed 7').match(/test\/search\/.*/g);
+  expect(started).toEqual([expect.stringMatching(`/${name}/run.ts +--seed 7$`)]);
 });
 
 it.each(targets)('$script declares the options that make $target passes or suggests', ({ target, help, script }) => {
