@@ -1,5 +1,6 @@
 // The built command as a process: start-up, signals, a busy port. Skipped when nothing has been built (`make test`
 // builds first).
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -7,6 +8,7 @@ import net from 'node:net';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { tempFolder } from '../harness/folders.ts';
+import { Conditions } from '../harness/wait.ts';
 
 const MAIN = path.join(import.meta.dirname, '../../dist/main.js');
 const CONF =
@@ -35,26 +37,20 @@ function tidegate(...argv: string[]): Running {
   const child = spawn(process.execPath, [MAIN, ...argv], { stdio: ['ignore', 'pipe', 'pipe'], cwd: folder });
   started.push(child);
   let text = '';
-  const waiting = new Set<() => void>();
+  const conditions = new Conditions();
   for (const stream of [child.stdout, child.stderr]) {
     stream?.setEncoding('utf8').on('data', (chunk: string) => {
       text += chunk;
-      for (const check of waiting) check();
+      conditions.check();
     });
   }
   const exit = once(child, 'close').then(([code]) => code as number | null);
-  const until = (pattern: RegExp): Promise<RegExpExecArray> =>
-    new Promise((resolve, reject) => {
-      const check = (): void => {
-        const found = pattern.exec(text);
-        if (found === null) return;
-        waiting.delete(check);
-        resolve(found);
-      };
-      waiting.add(check);
-      check();
-      exit.then(() => reject(new Error(`ended: ${text}`)));
-    });
+  const until = async (pattern: RegExp): Promise<RegExpExecArray> => {
+    await Promise.race([conditions.wait(() => pattern.test(text)), exit]);
+    const found = pattern.exec(text);
+    if (found === null) throw new Error(`it ended without writing ${pattern}: ${text}`);
+    return found;
+  };
   return { child, text: () => text, until, exit };
 }
 

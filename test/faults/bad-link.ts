@@ -8,7 +8,7 @@ import { json } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
 import { KillClient } from '../harness/kill-client.ts';
 import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';
-import { poll } from '../harness/wait.ts';
+import { until } from '../harness/wait.ts';
 
 /** Packets sent to FAR arrive at NEAR. */
 const NEAR = '10.0.0.1';
@@ -50,19 +50,19 @@ const arrived = ({ from, to }: (typeof flows)[number]): number[] =>
   to.received.filter((message) => message.from === from.options.clientId).map(({ n }) => n);
 const bridgeIsUp = (): boolean => /"state":"connected"/.test(edge.gateway.log.match(/MQB-STATE.*/g)?.at(-1) ?? '');
 
-async function until(done: () => boolean): Promise<void> {
+async function reconnectUntil(done: () => boolean): Promise<void> {
   const look = (): boolean => {
     if (done()) return true;
     for (const { client, port } of clients) if (!client.connected) client.connect(port, FAR);
     return false;
   };
-  assert(await poll(look, { patienceMs: PATIENCE_MS, everyMs: 50 }), `never happened: ${done}\n${edge.gateway.log}`);
+  await until(look, () => `${done}\n${edge.gateway.log}`, { patienceMs: PATIENCE_MS, everyMs: 50 });
 }
 
 /** Until `more` messages beyond those sent so far have arrived in each flow. */
 function progress(more: number): Promise<void> {
   const goals = flows.map(({ from }) => from.last + more);
-  return until(() => flows.every((flow, i) => arrived(flow).includes(goals[i])));
+  return reconnectUntil(() => flows.every((flow, i) => arrived(flow).includes(goals[i])));
 }
 
 const relay = path.join(hub.gateway.folder, 'badlink');
@@ -71,16 +71,16 @@ execSync(`ip link set lo up && ip tuntap add bad mode tun && ip address add ${NE
 const link = spawn(relay, ['1'], { stdio: ['pipe', 'pipe', 'inherit'] });
 try {
   for (const { gateway } of [hub, edge]) await gateway.start();
-  await until(() => clients.every(({ client }) => client.online));
+  await reconnectUntil(() => clients.every(({ client }) => client.online));
   // The bridge subscribes before it forwards anything.
   for (const publisher of edge.publishers) publisher.publish(true);
-  await until(() => hub.receiver.received.length > 0);
+  await reconnectUntil(() => hub.receiver.received.length > 0);
   for (const publisher of hub.publishers) publisher.publish(true);
   for (let outage = 0; outage < Number(process.argv[2]); outage++) {
     await progress(50);
-    await until(bridgeIsUp);
+    await reconnectUntil(bridgeIsUp);
     link.stdin.write('0');
-    await until(() => !bridgeIsUp());
+    await reconnectUntil(() => !bridgeIsUp());
     // Half of the clients give up too, unknown to their gateway; the others wait for TCP.
     for (const [i, { client }] of clients.entries()) if ((i + outage) % 2 === 0) client.cut();
     await pause(100);

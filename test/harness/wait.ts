@@ -2,12 +2,31 @@
 // with expect.poll(), and anything else with until().
 import { setTimeout as sleep } from 'node:timers/promises';
 
+/** The waits of all Conditions that have not ended. Each error was made where its wait began. */
+const open = new Set<Error>();
+
+/** Returns the open waits and forgets them. They have no time limit, so after-file.ts shows them if a test fails. */
+export function takeOpenWaits(): Error[] {
+  const waits = [...open];
+  open.clear();
+  return waits;
+}
+
 export class Conditions {
   private readonly waiting = new Map<() => void, () => boolean>();
 
   /** Resolves at once, or at the first check() at which `holds` is true. */
   wait(holds: () => boolean): Promise<void> {
-    return holds() ? Promise.resolve() : new Promise((resolve) => this.waiting.set(resolve, holds));
+    if (holds()) return Promise.resolve();
+    const wait = new Error(`still waiting until ${holds}`);
+    open.add(wait);
+    return new Promise((resolve) => {
+      const end = (): void => {
+        open.delete(wait);
+        resolve();
+      };
+      this.waiting.set(end, holds);
+    });
   }
 
   /** Call after each event. */
@@ -37,10 +56,17 @@ export async function poll<T>(look: Look<T>, { patienceMs = 120_000, progress, e
   }
 }
 
-/** Like poll(), but throws when the patience has run out. */
-export async function until<T>(look: Look<T>, what = String(look), patience?: Patience): Promise<NonNullable<T>> {
+/**
+ * Like poll(), but throws when the patience has run out.
+ * @param what is waited for; a function can add the state at that moment
+ */
+export async function until<T>(
+  look: Look<T>,
+  what: string | (() => string) = String(look),
+  patience?: Patience,
+): Promise<NonNullable<T>> {
   const found = await poll(look, patience);
-  if (!found) throw new Error(`gave up waiting until ${what}`);
+  if (!found) throw new Error(`gave up waiting until ${typeof what === 'string' ? what : what()}`);
   return found;
 }
 

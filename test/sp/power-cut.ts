@@ -9,7 +9,7 @@ import { TRIAL_MS } from '../../src/sp/receipts.ts';
 import { clientTls, type KeyPair } from '../harness/certificates.ts';
 import { KillGateway } from '../harness/kill-gateway.ts';
 import { SP_DEFAULTS, testDriver } from '../harness/sp-sockets.ts';
-import { poll } from '../harness/wait.ts';
+import { until } from '../harness/wait.ts';
 
 export interface Outage {
   readonly type: 'push' | 'pub' | 'pair';
@@ -73,9 +73,8 @@ function conf(more = ''): string {
 }
 
 async function runOutage(gateway: KillGateway): Promise<void> {
-  const until = async (isMet: () => boolean): Promise<void> => {
-    if (!(await poll(isMet, { patienceMs: 60_000 }))) throw new Error(`never ${isMet}; got ${got}\n${gateway.log}`);
-  };
+  const reach = (isMet: () => boolean): Promise<boolean> =>
+    until(isMet, () => `${isMet}; got ${got}\n${gateway.log}`, { patienceMs: 60_000 });
   let count = 0;
   const publish = async (total: number): Promise<void> => {
     const device = await connectAsync(`mqtt://127.0.0.1:${gateway.port}`);
@@ -88,25 +87,25 @@ async function runOutage(gateway: KillGateway): Promise<void> {
   const first = await boot(process, 2);
   await gateway.start();
   await publish(30);
-  await until(() => got.includes(29));
+  await reach(() => got.includes(29));
   await sleep(2 * TRIAL_MS);
 
   if (pauses) first.kill('SIGSTOP');
   else ip(first, 'address flush dev far');
   if (during !== 'silence') await publish(380);
   await sleep(2000);
-  if (during === 'stall') await until(() => gateway.log.includes('GW-STALLED'));
+  if (during === 'stall') await reach(() => gateway.log.includes('GW-STALLED'));
   if (during === 'reload') await gateway.reload(conf('recv_max_size = 1MB'));
   if (during === 'stop' || during === 'kill') await gateway[during]().then(() => gateway.start());
 
   if (pauses) first.kill('SIGCONT');
   else if (loses === 'cable') plugIn(first, 'far', 2);
   else await boot(first, loses === 'address' ? 3 : 2);
-  if (during === 'silence') await until(() => gateway.log.includes('ECONNRESET'));
+  if (during === 'silence') await reach(() => gateway.log.includes('ECONNRESET'));
   await publish(410);
-  await until(() => got.includes(409));
+  await reach(() => got.includes(409));
   // A closed socket that still has output would deliver it late.
-  await until(() => execFileSync('ss', ['-Ht', 'state', 'fin-wait-1']).length === 0);
+  await reach(() => execFileSync('ss', ['-Ht', 'state', 'fin-wait-1']).length === 0);
   await sleep(TRIAL_MS);
   console.log(JSON.stringify(got));
 }

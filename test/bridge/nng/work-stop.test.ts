@@ -1,5 +1,4 @@
 // What an orderly stop and a reload do to jobs, in a whole gateway on the fake clock.
-import { setTimeout as sleep } from 'node:timers/promises';
 import { connectAsync } from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
 import { loadConfig } from '../../../src/config/load.ts';
@@ -7,6 +6,7 @@ import { createGateway } from '../../../src/gateway/gateway.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import { SP_DEFAULTS, Watch } from '../../harness/sp-sockets.ts';
+import { until } from '../../harness/wait.ts';
 
 /** Jobs on `slow` take `slowMs`, and their results are jobs on `quick`, which take 100 ms. */
 async function plant(isStored: boolean, slowMs: number) {
@@ -20,12 +20,20 @@ async function plant(isStored: boolean, slowMs: number) {
   const load = () => loadConfig({ text: { text: conf(), dialect: 'hocon' }, env: {} });
   const clock = new FakeClock();
   const gateway = createGateway(load(), { log: () => {}, clock, load, relog: () => {} });
-  const until = async (isMet: () => boolean, each = () => {}) => {
-    for (; !isMet(); clock.advance(50)) await sleep(3).then(each);
+  const advanceUntil = (isMet: () => boolean, each = () => {}): Promise<boolean> => {
+    let round = 0;
+    const look = (): boolean => {
+      if (round++ > 0) {
+        each();
+        clock.advance(50);
+      }
+      return isMet();
+    };
+    return until(look, String(isMet), { everyMs: 3 });
   };
   const during = async (work: Promise<unknown>, each?: () => void) => {
     let isOver = false;
-    await Promise.all([work.finally(() => (isOver = true)), until(() => isOver, each)]);
+    await Promise.all([work.finally(() => (isOver = true)), advanceUntil(() => isOver, each)]);
   };
   await gateway.start();
   const workers = (['slow', 'quick'] as const).map((name) => {
@@ -47,8 +55,8 @@ async function plant(isStored: boolean, slowMs: number) {
     await during(Promise.all([gateway.stop(0), ...workers.map(({ socket }) => socket.stop(0))]));
   });
   device.publish('slow', 'job', { qos: 1 });
-  await until(() => state.slow.length > 0);
-  return { gateway, device, state, until, during, clock, slow: workers[0].watch };
+  await advanceUntil(() => state.slow.length > 0);
+  return { gateway, device, state, advanceUntil, during, clock, slow: workers[0].watch };
 }
 
 test('without a store, a stop serves all that it has acknowledged, the results of other jobs, and wills', async () => {
@@ -83,9 +91,9 @@ test.for([
   ['window = 2', 0],
   ['recv_max_size = 2MB', 1],
 ] as const)('a reload with %s lets a job of 4 s finish, and disconnects %i workers', async ([keys, disconnects]) => {
-  const { gateway, state, during, until, slow } = await plant(false, 4000);
+  const { gateway, state, during, advanceUntil, slow } = await plant(false, 4000);
   state.keys = keys;
   await during(gateway.reload({}));
-  await until(() => state.heard.length > 0 && slow.count('pipe-down') >= disconnects);
+  await advanceUntil(() => state.heard.length > 0 && slow.count('pipe-down') >= disconnects);
   expect([state.slow, slow.count('pipe-down')]).toEqual([['job'], disconnects]);
 });

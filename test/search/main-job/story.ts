@@ -1,12 +1,14 @@
 // Drawn stories of the main job, judged by the delivery ledger. A process and two devices publish, and a `pub` peer
 // comes late, pauses and resumes, while reloads change the priorities and the conflation of its rules.
+
 import { writeFileSync } from 'node:fs';
-import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
+import { setImmediate as turn } from 'node:timers/promises';
 import type { Qos } from '../../../src/mqtt/packet.ts';
 import { type Debt, DeliveryLedger } from '../../harness/delivery-ledger.ts';
 import { testGateway } from '../../harness/gateway.ts';
 import { Random } from '../../harness/random.ts';
 import { SP_DEFAULTS, sendText } from '../../harness/sp-sockets.ts';
+import { poll, until } from '../../harness/wait.ts';
 
 const RULES = ['cam', 'tag', 'alarm'] as const;
 const SIZES = { cam: 30_000, tag: 100, alarm: 100 };
@@ -41,10 +43,6 @@ function configurationOf(forwards: unknown): string {
     persistence: { enable: false },
     bridges: { nng },
   });
-}
-
-async function until(done: () => boolean): Promise<void> {
-  for (let i = 0; i < 10_000 && !done(); i++) await (i < 20 ? turn() : pause(2));
 }
 
 export async function playStory(seed: number): Promise<{ faults: string[]; dropped: number }> {
@@ -115,7 +113,8 @@ export async function playStory(seed: number): Promise<{ faults: string[]; dropp
       await turn();
     }
     peer.resume();
-    await until(() => counts.arrived + counts.dropped >= counts.sent);
+    // The ledger names what does not come.
+    await poll(() => counts.arrived + counts.dropped >= counts.sent, { patienceMs: 20_000, everyMs: 2 });
     return { faults: [...ledger.losses(), ...ledger.disorders], dropped: counts.dropped };
   } finally {
     await Promise.all([source.stop(0), peer.stop(0), made.stop()]);

@@ -144,7 +144,7 @@ async function story(
     createInterface(child.stdout).on('line', (line) => hear(byPeer[index], line));
     return child;
   };
-  const until = (isMet: () => boolean): Promise<boolean> =>
+  const happens = (isMet: () => boolean): Promise<boolean> =>
     poll(isMet, { patienceMs: PROGRESS_MS, progress: () => heardMs, everyMs: 100 });
   const publish = async (length: number, qos: 0 | 1 = 1, retain = false): Promise<void> => {
     const next = () =>
@@ -164,11 +164,11 @@ async function story(
   device.on('message', (_, payload) => (kind === 'pull' ? hear(byPeer[0], payload) : answers.add(String(payload))));
   await device.subscribeAsync('result', { qos: 1 });
   const [peer] = commands.map((_, i) => startPeer(i));
-  if (kind !== 'mqtt') await until(() => gateway.log.split('"up":true').length > commands.length);
+  if (kind !== 'mqtt') await happens(() => gateway.log.split('"up":true').length > commands.length);
   // A frame from the spool would make the gateway follow this connection's output before the outage.
   if (one.trickles) await sleep(1000);
   await publish(1, one.trickles ? 0 : 1, true);
-  if (!(await until(() => byPeer.flat().length > 0))) throw new Error(`the peer never came\n${gateway.log}`);
+  if (!(await happens(() => byPeer.flat().length > 0))) throw new Error(`the peer never came\n${gateway.log}`);
   await sleep(idleMs ?? 1000);
 
   const isBusy = kind === 'mqtt' && manner === 'behind';
@@ -195,7 +195,7 @@ async function story(
     return { broken: isReportRight ? [] : ['report'], detail: reports.join(', ') || 'healthy', log: gateway.log };
   if (event === 'close') {
     peer.kill('SIGTERM');
-    if (!(await until(() => peer.stdout?.closed === true)))
+    if (!(await happens(() => peer.stdout?.closed === true)))
       return { broken: ['progress'], detail: 'the process does not end', log: gateway.log };
   } else if (event.endsWith('reload')) await gateway.reload(confOf(one, 2));
   else if (!isSteady) {
@@ -218,9 +218,9 @@ async function story(
   const hasLastOf = (topic: number): boolean =>
     byPeer.flat().some((number) => number % topicCount === topic && number > last - topicCount);
   const topics = [...Array(topicCount).keys()];
-  const hasMoved = await until(() => topics.every(hasLastOf));
+  const hasMoved = await happens(() => topics.every(hasLastOf));
   heardMs = performance.now();
-  if (kind !== 'pull') await until(() => performance.now() > heardMs + 2000);
+  if (kind !== 'pull') await happens(() => performance.now() > heardMs + 2000);
   const got = byPeer.flat();
   const [total, distinct] = [Math.max(last, ...got) + 1, new Set(got).size];
   // Otherwise two peers share the readings, or the spool serves the subscriber that is back first.
@@ -231,7 +231,7 @@ async function story(
   const verdicts: Record<Broken, boolean> = {
     progress: hasMoved && areAllBack,
     loss: (kind === 'pull' && !isSteady) || (getsAll ? byPeer : [got]).every((some) => new Set(some).size === total),
-    answers: !one.keepsAnswers || (await until(() => answers.size === sent)),
+    answers: !one.keepsAnswers || (await happens(() => answers.size === sent)),
     order: series.every(isRising),
     // Neither a job that throws nor close() may make a finished job run again.
     repeats: kind !== 'work' || event !== 'close' || got.length === distinct,

@@ -5,7 +5,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { KillGateway, type Program } from '../../harness/kill-gateway.ts';
 import { threadCpuMs } from '../../harness/thread-time.ts';
-import { poll } from '../../harness/wait.ts';
+import { poll, until } from '../../harness/wait.ts';
 import { MqttPeer, type Peer, SpPeer } from './peers.ts';
 import { configurationOf, type Scene, type Stream } from './scene.ts';
 
@@ -20,7 +20,8 @@ const STUCK_MS = 60_000;
 const BLOCKED = { withinMs: 10_000, cpuMs: 200 };
 const QUIET_MS = 150;
 
-export function until(done: () => boolean, limitMs = STUCK_MS): Promise<boolean> {
+/** Whether it comes true in time. */
+export function happens(done: () => boolean, limitMs = STUCK_MS): Promise<boolean> {
   return poll(done, { patienceMs: limitMs, everyMs: 4 });
 }
 
@@ -69,7 +70,7 @@ class Stage {
     if (scene.stop) await (scene.stop === 'sleeps' ? stopped : pause(300));
     receiver.allow(Number.POSITIVE_INFINITY);
     await stopped;
-    if (scene.stop) await until(() => this.receivers.every(({ socket }) => socket.destroyed));
+    if (scene.stop) await happens(() => this.receivers.every(({ socket }) => socket.destroyed));
     else await this.drain(() => new Set(this.received).size === this.sent.length);
   }
 
@@ -103,7 +104,7 @@ class Stage {
     receiver.allow(bytes);
     for (let before = -1; !isDone() && receiver.readBytes > before; ) {
       before = receiver.readBytes;
-      await until(() => receiver.readBytes > before, 2000);
+      await happens(() => receiver.readBytes > before, 2000);
     }
     receiver.allow(0);
   }
@@ -143,11 +144,11 @@ class Stage {
       peer.socket.write(Buffer.concat([...packets, peer.encode('mark', payloadOf(-1), 0)]));
     for (let waitedMs = 0; waitedMs < STUCK_MS; waitedMs += BLOCKED.withinMs) {
       const usedMs = threadCpuMs(this.gateway.pid);
-      if (await until(() => numbers.length >= marks, BLOCKED.withinMs)) return;
+      if (await happens(() => numbers.length >= marks, BLOCKED.withinMs)) return;
       if (threadCpuMs(this.gateway.pid) - usedMs < BLOCKED.cpuMs) break;
     }
     this.receivers[0].allow(Number.POSITIVE_INFINITY);
-    if (!(await until(() => numbers.length >= marks))) throw new Error(`a publisher is stuck: ${this.gateway.log}`);
+    if (!(await happens(() => numbers.length >= marks))) throw new Error(`a publisher is stuck: ${this.gateway.log}`);
   }
 
   /** Ends when a mark of each QoS has followed all that waited. Marks go only into silence, and may be dropped. */

@@ -6,8 +6,9 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { KillGateway, type Program } from '../../harness/kill-gateway.ts';
 import { Random } from '../../harness/random.ts';
+import { until } from '../../harness/wait.ts';
 import { MqttPeer, type Peer, SpPeer } from './peers.ts';
-import { payloadOf, until } from './play.ts';
+import { payloadOf } from './play.ts';
 import { configurationOf, type Scene } from './scene.ts';
 
 export interface SteadySource extends Omit<Scene, 'steps'> {

@@ -7,8 +7,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Qos } from '../../../src/mqtt/packet.ts';
 import { KillGateway, type Program } from '../../harness/kill-gateway.ts';
 import { Random } from '../../harness/random.ts';
+import { until } from '../../harness/wait.ts';
 import { MqttPeer } from './peers.ts';
-import { payloadOf, until } from './play.ts';
+import { happens, payloadOf } from './play.ts';
 
 export interface ConnectStorm {
   /** They wait for `patienceMs`, hang up and try again. */
@@ -83,7 +84,7 @@ async function play(gateway: KillGateway, storm: ConnectStorm): Promise<Map<stri
   };
   for (let before = -1; missing() > 0 && witness.numbers.length > before; ) {
     before = witness.numbers.length;
-    await until(() => missing() === 0, 15_000);
+    await happens(() => missing() === 0, 15_000);
   }
   const faults = new Map<string, string>();
   if (missing() > 0) faults.set('whole', `${missing()} were not heard`);
