@@ -1,8 +1,8 @@
 // Checks how the folders of src/ depend on each other, in `make check`: values only from lower layers, types of other
 // stages only from their seam file, no cycles, no barrels, no state and no effects at import time, no two exported
 // types of one name. Prints file:line for each violation and exits 1. The table is the architecture in one place; a new
-// folder needs a row here. Also runs the checks of wording.ts, on src/, test/ and scripts/, of drawings.ts and
-// of keys.ts.
+// folder needs a row here. Also runs the checks of width.ts, on src/, test/ and scripts/, of drawings.ts, of
+// keys.ts and of prose-keys.ts.
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -12,7 +12,8 @@ import { checkEffects } from './check/effects.ts';
 import { checkHeads } from './check/heads.ts';
 import { undeclaredFiles, undeclaredKeys } from './check/keys.ts';
 import { importOf, isNode, type Module, read, text } from './check/modules.ts';
-import { checkLines, checkProse } from './check/wording.ts';
+import { checkProseKeys } from './check/prose-keys.ts';
+import { checkLines, checkProse } from './check/width.ts';
 
 interface Layer {
   /** The top-level folder that contains this one, if any. */
@@ -291,6 +292,14 @@ if (process.argv[1] !== undefined && import.meta.url === pathToFileURL(process.a
     const file = `docs/drawings/${name}`;
     found.push(...checkDrawing(file, readFileSync(path.join(root, file), 'utf8'), [...sources.keys()]));
   }
+  const words = new Set([...sources.values()].flatMap((source) => source.match(/\b[a-z]+_\w+/g) ?? []));
+  const pages = readdirSync(path.join(root, 'docs'), { recursive: true, encoding: 'utf8' }).map(
+    (name) => `docs/${name}`,
+  );
+  // The reference of keys is written from the schema.
+  for (const file of ['README.md', 'SECURITY.md', ...pages])
+    if (file.endsWith('.md') && file !== 'docs/reference/config.md')
+      found.push(...checkProseKeys(ROOT, words, file, readFileSync(path.join(root, file), 'utf8')));
   for (const key of undeclaredKeys(ROOT))
     found.push({
       file: 'src/config/schema/when.ts',

@@ -1,6 +1,6 @@
 // Checks that the source paths in a Graphviz drawing exist. A path is a word with a slash in a quoted label. It names a
 // folder or a file below src/, with or without ".ts". Called by layers.ts. Pure.
-import type { LineViolation } from './wording.ts';
+import type { LineViolation } from './width.ts';
 
 const QUOTED = /"(?:[^"\\]|\\.)*"/g;
 /** Graphviz's line breaks, whose letter would otherwise join the next word. */

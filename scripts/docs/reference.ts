@@ -259,7 +259,7 @@ function ignoredRows(fields: BlockKeys, path: string): string[] {
 export function referenceMarkdown(foreign: BlockKeys): string {
   const parts = [
     '# Configuration reference',
-    'Generated from the schema by `make docs`. HOCON (`.conf`, `.hocon`, `.json`) and TOML (`.toml`) give the same tree. Sizes: `512B 16KB 8MB 1GB`, in multiples of 1024. Durations: `500ms 5s 10m 1h 2d`; a bare number is in seconds unless the table says ms. For limits, 0 means no limit.',
+    'Generated from the schema by `make docs`. HOCON (`.conf`, `.hocon`, `.json`) and TOML 1.0 (`.toml`; not 1.1, so `{ ... }` must end on its line) give the same tree. Sizes: `512B 16KB 8MB 1GB`, in multiples of 1024. Durations: `500ms 5s 10m 1h 2d`; a bare number is in seconds unless the table says ms. For limits, 0 means no limit.',
     'Files may be UTF-8 or UTF-16, with or without a byte order mark, with LF, CRLF or CR line ends. This holds for every text file that the gateway reads. Comments may be in any encoding; other bytes that are not UTF-8 are an error with their line.',
     'Many keys have an effect only in one mode of their block, and the tables say so. If you set such a key where it has none, `tidegate check` and the start warn about it. They also warn about a placeholder that the key does not fill, such as `{1}` in an MQTT bridge, and give the form that works. Warnings about who gets in also appear in `tidegate doctor` and on the Overview of the console.',
     'Later values win: defaults, file, `tidegate.d/*.conf` beside the file, environment (`TIDEGATE__section__key=value`, or `TIDEGATE__section__key_FILE=path` to read the value from a file), `--set section.key=value`. Values from the environment and `--set` are literal.',

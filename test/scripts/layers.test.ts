@@ -175,10 +175,6 @@ it('a line wider than 120 columns is refused, except in the tables that translat
   expect(breaches({ 'base/a.ts': wide.replace('xx', 'x'), 'console/web/chinese/keys/keys.ts': wide })).toEqual([]);
 });
 
-it('phrases that do not read as plain technical English are refused', () => {
-  expect(one({ 'base/a.ts': '// top\n// Whoever calls it waits.\n' })).toContain('a.ts:2 "Whoever"');
-});
-
 it('a cycle of types may span three files, not four', () => {
   const ring = (size: number) =>
     Object.fromEntries(

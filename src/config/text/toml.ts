@@ -1,4 +1,4 @@
-// Parses TOML with @iarna/toml and adds source positions, which that package lacks. Format: https://toml.io, 0.5.
+// Parses TOML with @iarna/toml and adds source positions, which that package lacks. Format: https://toml.io, 1.0.
 // The package is loaded here, only for .toml files. The finder runs first: the package reads only as far as the finder
 // got, and keys inherited by every object (constructor, toString) are renamed beforehand, because the package would
 // write the table [constructor] into Object itself. Sources: the package's error has 0-based `line` and `col`; `col`

@@ -1,6 +1,6 @@
-// The check of width and wording in test/ and scripts/: it covers comments and test titles, but not test data.
+// The check of width in test/ and scripts/: it covers comments and test titles, but not test data.
 import { expect, it } from 'vitest';
-import { checkProse } from '../../scripts/check/wording.ts';
+import { checkProse } from '../../scripts/check/width.ts';
 
 const PROSE = [
   '// TEXT',
@@ -19,12 +19,6 @@ it.each(PROSE)('%j may have 120 columns, but not 121', (form) => {
   ]);
 });
 
-it.each(PROSE)('a banned phrase in %j is refused', (form) => {
-  expect(checkProse('a.ts', form.replace('TEXT', 'starts anew'))).toEqual([
-    { file: 'a.ts', line: 1, text: '"anew" is not plain technical English' },
-  ]);
-});
-
 it('code and test data are not checked', () => {
-  expect(checkProse('a.ts', `const anew = 'tcp://${'x'.repeat(120)}';`)).toEqual([]);
+  expect(checkProse('a.ts', `const url = 'tcp://${'x'.repeat(120)}';`)).toEqual([]);
 });

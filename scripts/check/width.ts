@@ -1,8 +1,7 @@
-// Checks line width and wording, since the formatter wraps neither comments nor strings. Called by layers.ts. Pure.
+// Checks the width of lines, since the formatter wraps neither comments nor strings. Called by layers.ts. Pure.
 
 /** Maximum columns per line. */
 const WIDTH = 120;
-const UNIDIOMATIC = /(?<= )(?:(?:is|are) told|whoever|anew|so many|has to be given)\b/i;
 /** A line with a comment in JavaScript, C or shell syntax. */
 const COMMENT = /(?:^|\s)\/\/ |^\s*(?:\/\*|\* |# )/;
 /** A line that opens a test or a group with its title. */
@@ -14,17 +13,13 @@ export interface LineViolation {
   readonly text: string;
 }
 
-function problemsOf(line: string): string[] {
-  const problems: string[] = [];
-  if (line.length > WIDTH) problems.push(`a line of ${line.length} columns; the limit is ${WIDTH}`);
-  const phrase = UNIDIOMATIC.exec(line)?.[0];
-  if (phrase !== undefined) problems.push(`"${phrase}" is not plain technical English`);
-  return problems;
-}
-
 /** Checks every line of a file. */
 export function checkLines(file: string, source: string): LineViolation[] {
-  return source.split('\n').flatMap((line, i) => problemsOf(line).map((text) => ({ file, line: i + 1, text })));
+  return source
+    .split('\n')
+    .flatMap(({ length }, i) =>
+      length > WIDTH ? { file, line: i + 1, text: `a line of ${length} columns; the limit is ${WIDTH}` } : [],
+    );
 }
 
 /** Checks only comments and test titles, because test data and page templates cannot always be wrapped. */
