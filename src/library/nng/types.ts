@@ -57,8 +57,8 @@ export type JobFunction = (frame: Buffer) => JobAnswer | Promise<JobAnswer>;
 interface NngServeOptions extends Abortable {
   readonly concurrency?: number;
   /**
-   * How long running jobs may delay the disconnect after another job has thrown (30,000), or delay their own
-   * repeats after a connection was lost. Choose more than your longest job takes, and less than `work_timeout`.
+   * How long a running job may delay the disconnect after another job has thrown (30,000), or delay its own
+   * repeat after a connection was lost. Choose more than your longest job takes, and less than `work_timeout`.
    */
   readonly graceMs?: number;
 }

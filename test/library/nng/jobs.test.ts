@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.ts';
 import { until } from '../../harness/wait.ts';
+import { playBystanders } from '../../search/workers/bystanders.ts';
 import { dial, embedded, ipcUrl, listen, quietly, URLS, urlOf } from './sockets.ts';
 
 /** A gateway with these jobs. The first word of a job is its topic. */
@@ -95,4 +96,51 @@ test('a worker dials again at once if it has answered a job, and backs off while
   await req.request('good');
   const redialsMs = after.mock.calls.map(([delayMs]) => delayMs).filter((delayMs) => delayMs < 500);
   expect(redialsMs.map((delayMs) => delayMs >= 75)).toEqual([false, true, true]);
+});
+
+test.for(['throw', 'orphan'] as const)('a job that hangs holds up no other request (%s)', async (event) => {
+  for (const concurrency of [2, 4, 16]) expect(await playBystanders({ listen, dial }, event, concurrency)).toEqual([]);
+});
+
+test('jobs that start after a throw get their own graceMs, and none is repeated', async () => {
+  const rep = await listen('rep0', ipcUrl(), quietly);
+  const after = vi.spyOn(systemClock, 'after');
+  onTestFinished(() => after.mockRestore());
+  const graces = () => after.mock.calls.filter(([delayMs]) => delayMs === 77_777);
+  const seen: string[] = [];
+  const work = async (job: Buffer) => {
+    const nth = seen.push(String(job));
+    if (nth === 1) await new Promise(() => {});
+    if (nth === 2) throw new Error('no');
+    if (nth === 3) await until(() => graces().length === 2).then(() => sleep(50));
+  };
+  void rep.serve(work, { concurrency: 4, graceMs: 77_777 });
+  const req = await dial('req0', rep.url);
+  const answers = ['hangs', 'throws'].map((job) => req.request(job));
+  await until(() => graces().length === 1);
+  answers.push(req.request('later'));
+  await until(() => seen.length === 3);
+  graces()[0][1]();
+  await Promise.all(answers);
+  expect(seen).toEqual(['hangs', 'throws', 'later', 'hangs', 'throws']);
+});
+
+test('an orphan delays the repeat of its repeat too', async () => {
+  const peerCounts: number[] = [];
+  const rep = await listen('rep0', ipcUrl(), { onPeer: ({ peerCount }) => peerCounts.push(peerCount) });
+  const steps: string[] = [];
+  const work = async (job: Buffer) => {
+    if (steps.push(String(job)) === 1) await until(() => steps.length === 4).then(() => steps.push('end'));
+  };
+  void rep.serve(work, { concurrency: 2 });
+  for (const round of [1, 2]) {
+    const killed = await dial('req0', rep.url);
+    killed.request('a').catch(() => {});
+    await killed.request('b');
+    await killed.close({ timeoutMs: 0 });
+    await expect.poll(() => peerCounts.length).toBe(2 * round);
+  }
+  const last = await dial('req0', rep.url);
+  await Promise.all([last.request('a'), last.request('b')]);
+  expect(steps).toEqual(['a', 'b', 'b', 'b', 'end', 'a']);
 });
