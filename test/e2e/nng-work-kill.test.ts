@@ -8,6 +8,7 @@ import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gatew
 import { NngPeers } from '../harness/nng-peer.ts';
 import { SP_DEFAULTS, testDriver, Watch } from '../harness/sp-sockets.ts';
 import { openJobsAt } from '../library/nng/sockets.ts';
+import { jobIdsUnderKills } from '../search/workers/job-ids.ts';
 import { libraryWork } from '../search/workers/library-work.ts';
 import { workUnderKills } from '../search/workers/work-kills.ts';
 
@@ -29,6 +30,11 @@ test.skipIf(workers.missing !== null)('each message has exactly one result (need
 
 test('workers on tidegate/nng commit each job in order, and twice only after a kill', async () => {
   expect(await libraryWork(program, 5, 1)).toMatchObject({ commits: 1500, complaints: [] });
+});
+
+test('each reading of a QoS 2 device has one job id, whenever the gateway is killed', async () => {
+  const { rows, readings } = await jobIdsUnderKills(program, 4, 1);
+  expect([rows, readings > 4]).toEqual([readings, true]);
 });
 
 test('a restored store repeats the ids of its jobs, and gives no used id to a new job', async () => {

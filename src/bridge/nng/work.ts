@@ -25,6 +25,7 @@ import {
 } from '../../queue/queue.ts';
 import type { PipeView, SpSocket } from '../../sp/sp.ts';
 import type { ReqBridgeOptions, RuleView, Waiting } from '../bridge.ts';
+import { serialIn } from '../mqtt/stamps.ts';
 import { type Forwarding, type ForwardRule, ForwardRules } from './forward.ts';
 import { type BridgeParts, type PeerWatcher, queueName, type SpLink } from './link.ts';
 import { QueuedFrames } from './outgoing.ts';
@@ -62,6 +63,8 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
   /** null before attach() and after quiet(). */
   private socket: SpSocket | null = null;
   private heldCount = 0;
+  /** By priority, the last job that need not wait for its commit any more; null while a commit is awaited. */
+  private committed: readonly number[] | null = [];
   /** Since the store is full: the size of the results, less that of their jobs. */
   private overdraftBytes = 0;
   private readonly released = (): void => {
@@ -229,8 +232,26 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
   }
 
   accepts(entry: Entry, together: number): boolean {
-    if (this.socket === null || this.heldCount >= MOST_HELD) return false;
+    if (this.socket === null || this.heldCount >= MOST_HELD || this.awaitsCommit(entry)) return false;
     return this.workers.hasRoomFor(entry, together) || this.replies.has(entry);
+  }
+
+  /**
+   * A QoS 2 job with an id is stored before it leaves: after a crash its publisher would repeat it, and it would get
+   * another id. A disk that fails ends the wait, or it would hold up all other jobs.
+   */
+  private awaitsCommit(entry: Entry): boolean {
+    const { queue } = this;
+    if (entry.message.qos < 2 || queue.isCommitted(entry) || serialIn(entry.label) === null) return false;
+    if (this.committed === null) return true;
+    if (entry.sequence <= (this.committed[entry.priority] ?? 0)) return false;
+    const sequences = queue.lastSequences();
+    this.committed = null;
+    queue.whenStored(() => {
+      this.committed = sequences;
+      this.readable();
+    }, true);
+    return this.committed === null;
   }
 
   send(delivery: Delivery, together: number): boolean {
