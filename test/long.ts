@@ -10,7 +10,7 @@ export const HEAVY: readonly string[] = [
   'test/config/{text/hocon,too-many}.test.ts',
   'test/docs/examples.test.ts',
   'test/e2e/{conversations,nng-backpressure,orderly-stop,overload}.test.ts',
-  'test/gateway/{cuts/drawn,probation,restarts,stalls/stalls,stalls/table,trials/model}.test.ts',
+  'test/gateway/{cuts/drawn,probation,restarts,stalls/stalls,stalls/table,stalls/waiting,trials/model}.test.ts',
   'test/library/aedes/programs.test.ts',
   'test/library/nng/{close,programs,samples}.test.ts',
   'test/mqtt/codec/roundtrip.test.ts',

@@ -73,6 +73,7 @@
 //   taps.ts        Listeners for incoming NNG messages by bridge name, whether or not the bridge is running
 //   throttle.ts    Back-pressure on a socket whose peers publish
 //   transients.ts  The messages that wait in a bridge's queue without being spooled
+//   way.ts         What a pub, push or pair bridge does with a message that cannot leave at once, as its options say
 //   work.ts        Acknowledged work
 //   workers.ts     The rep0 workers of a req bridge: chooses one for each job, and reports its reply, crash or timeout
 import type { DroppedTopic } from '../base/drops.ts';

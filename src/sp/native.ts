@@ -355,14 +355,14 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     this.pipeRoom();
   }
 
-  pipeLeft(pipe: Pipe, reason: string): void {
+  pipeLeft(pipe: Pipe, reason: string, unsent: number): void {
     const at = this.peers.indexOf(pipe);
     if (at < 0) return;
     this.peers.splice(at, 1);
     this.findReachable();
     const refusedBytes = reason === 'stopped' ? undefined : pipe.refusedBytes;
     const closedFirst = pipe.ending?.awaitsClose() === true;
-    this.tell({ kind: 'pipe-down', pipe, reason, refusedBytes, ...(closedFirst ? { closedFirst } : {}) });
+    this.tell({ kind: 'pipe-down', pipe, reason, refusedBytes, unsent, ...(closedFirst ? { closedFirst } : {}) });
     if (this.state === 'open') this.pattern.peerGone?.(pipe);
     // Its full queue may have been blocking sends to the others.
     this.pipeRoom();

@@ -35,7 +35,18 @@ export interface PipeView {
   readonly silent?: boolean;
   /** The next connection would repeat or pass its output, so that must not outlive it on a broken line. */
   resetIfCutOff?(): void;
+  /** Takes effect only if we have dialled the peer, and it is neither a pair nor on this machine. */
+  inOutage?(policy: OutagePolicy): void;
 }
+
+/**
+ * What happens to a peer's frames while its machine does not answer.
+ * hold: they wait in its backlog, or with their sender.
+ * write: unless another peer answers, they go to the kernel, which delivers them after the outage, even if we have
+ * stopped by then; the next connection waits for that. It is for a sender that could only make its sources wait.
+ * reset: as hold and resetIfCutOff(). The frames without a receipt that a reset discards count as dropped.
+ */
+export type OutagePolicy = 'hold' | 'write' | 'reset';
 
 /** A pattern's interface to a peer. */
 export interface SpPeer extends PipeView {

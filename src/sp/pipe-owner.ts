@@ -20,8 +20,11 @@ export interface PipeOwner {
   readonly waiting: boolean;
   readonly reachablePeers: readonly Pipe[];
   pipeUp(pipe: Pipe): void;
-  /** The pipe takes no more messages, although its connection may take a while to close. May be called again. */
-  pipeLeft(pipe: Pipe, reason: string): void;
+  /**
+   * The pipe takes no more messages, although its connection may take a while to close. May be called again.
+   * @param unsent the messages that it has dropped for that
+   */
+  pipeLeft(pipe: Pipe, reason: string, unsent: number): void;
   /** The pipe has closed, from any state, or has been set aside. In that case it is called again at the close. */
   pipeDown(pipe: Pipe, reason: string): void;
   /** Its `reachable` or its `silent` has changed. */

@@ -19,7 +19,7 @@ import type { CloseReason, Connection } from '../transport/transport.ts';
 import { CountingSink } from './counting-sink.ts';
 import { FrameQueue, type FrameQueueUser, LOST } from './frame-queue.ts';
 import { MessageWriter } from './message-writer.ts';
-import { type PipeView, type Receipt, type SpPeer, UNLABELLED } from './pattern.ts';
+import { type OutagePolicy, type PipeView, type Receipt, type SpPeer, UNLABELLED } from './pattern.ts';
 import { PendingOutput } from './pending-output.ts';
 import { PipeEnding } from './pipe-ending.ts';
 import type { Framing, PipeContext } from './pipe-owner.ts';
@@ -64,7 +64,10 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
    */
   reachable = true;
   silent = false;
-  private unreachableSinceMs = 0;
+  /** Since when its machine has not answered; null while it does. */
+  private muteSinceMs: number | null = null;
+  private outage: OutagePolicy = 'hold';
+  private awaitsOrphans = false;
   dirty = false;
   state: 'greeting' | 'up' | 'ending' | 'closed' = 'greeting';
   messagesSent = 0;
@@ -163,8 +166,12 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     return this.context.owner.reachablePeers.some((peer) => peer !== this);
   }
 
+  get answers(): boolean {
+    return this.muteSinceMs === null;
+  }
+
   get unreachableMs(): number {
-    return this.reachable ? 0 : this.context.clock.mono() - this.unreachableSinceMs;
+    return this.muteSinceMs === null ? 0 : this.context.clock.mono() - this.muteSinceMs;
   }
 
   /** For a peer that has just left: the size of the message that it seems to have refused. SP has no way to say so. */
@@ -218,11 +225,14 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   }
 
   checkReachable(): void {
-    const reachable = this.connection.peerState?.answers() !== false;
-    const silent = !reachable && this.unreachableMs >= SILENT_MS;
+    const answers = this.connection.peerState?.answers() !== false;
+    this.muteSinceMs = answers ? null : (this.muteSinceMs ?? this.context.clock.mono());
+    // A frame whose receipt is open may be sent again, and then this connection must end with a reset.
+    const writesThrough = this.outage === 'write' && !this.hasStandIn && !this.receipts.hasOpen;
+    const reachable = !this.awaitsOrphans && (answers || writesThrough);
+    const silent = this.unreachableMs >= SILENT_MS;
     const hasSilenceChanged = silent !== this.silent;
     if (reachable === this.reachable && !hasSilenceChanged) return;
-    if (this.reachable) this.unreachableSinceMs = this.context.clock.mono();
     this.reachable = reachable;
     this.silent = silent;
     this.context.owner.pipeReachability(this, hasSilenceChanged);
@@ -239,6 +249,21 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
 
   resetIfCutOff(): void {
     if (!this.isLocal && !this.mustHearClose) this.followOutput()?.watch();
+  }
+
+  inOutage(policy: OutagePolicy): void {
+    if (this.isLocal || this.mustHearClose) return;
+    const { peerState } = this.connection;
+    const isFirst = this.outage === 'hold' && this.messagesSent === 0;
+    this.outage = policy;
+    if (policy === 'reset') this.resetIfCutOff();
+    if (policy !== 'write' || !isFirst || peerState?.afterOrphans === undefined) return;
+    this.awaitsOrphans = true;
+    this.checkReachable();
+    void peerState.afterOrphans().then(() => {
+      this.awaitsOrphans = false;
+      if (this.state === 'up') this.checkReachable();
+    });
   }
 
   overtakes(priority: number): boolean {
@@ -347,8 +372,10 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     if (this.closing === '') this.closing = reason;
     // The kernel can be asked only while the socket is open.
     this.receipts.settled();
-    this.connection.destroy(this.mustReset);
-    this.leave(this.closing);
+    const { mustReset } = this;
+    const discarded = mustReset ? this.receipts.takeUntracked() : 0;
+    this.connection.destroy(mustReset);
+    this.leave(this.closing, discarded);
   }
 
   /** Gives up a peer whose machine no longer answers, but leaves its connection open. */
@@ -403,6 +430,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.noteSize(bytes);
     this.sentBytes += bytes;
     this.messagesSent++;
+    if (this.outage === 'reset') this.receipts.note(this.sentBytes);
     return tracked ? this.receipts.issue(this.sentBytes, bytes) : null;
   }
 
@@ -569,6 +597,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.sentBytes += bytes;
     this.last = bytes;
     this.messagesSent++;
+    if (this.outage === 'reset') this.receipts.note(this.sentBytes);
   }
 
   countDrops(count: number): void {
@@ -592,15 +621,15 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   }
 
   /** Stops being a peer as soon as writes would be lost, so that messages wait or go to others. */
-  private leave(reason: string): void {
-    const lost = this.queue.frames;
+  private leave(reason: string, discarded = 0): void {
+    const lost = this.queue.frames + discarded;
     this.ending?.cancel();
     this.withheld?.timer.cancel();
     this.withheld = null;
     this.queue.clear();
     if (typeof this.last !== 'number') this.last = null;
     if (lost > 0) this.countDrops(lost);
-    this.context.owner.pipeLeft(this, reason);
+    this.context.owner.pipeLeft(this, reason, lost);
   }
 
   private closed({ error, by }: CloseReason): void {

@@ -3,11 +3,15 @@
 // settled, and never changes back; after close() nothing is 'waiting'. Everything before the first message on trial is
 // settled as soon as the peer's machine has it, so a peer that has accepted messages of some size costs no delay.
 import type { Clock } from '../base/clock.ts';
+import { Fifo } from '../base/collections/fifo.ts';
 import type { Receipt } from './pattern.ts';
 import type { PendingOutput } from './pending-output.ts';
 
 /** A peer that refuses a message closes within this time of its arrival. */
 export const TRIAL_MS = 500;
+
+/** Spares the kernel a question for each noted message. */
+const NOTES_PER_LOOK = 256;
 
 /** A message larger than any before it on this pipe. */
 interface Trial {
@@ -28,6 +32,10 @@ export class Receipts {
   private askedMs = -1;
   private largestBytes: number;
   private readonly trials: Trial[] = [];
+  /** The end of the last message with a receipt. */
+  private issued = 0;
+  /** The ends of the noted messages that have no receipt. */
+  private readonly untracked = new Fifo<number>();
 
   /** @param tries whether messages go on trial at all */
   constructor(clock: Clock, tries: boolean) {
@@ -44,12 +52,38 @@ export class Receipts {
 
   /** The receipt of the message of `bytes` that ends at position `end`. */
   issue(end: number, bytes: number): PipeReceipt {
+    this.issued = end;
+    if (this.untracked.last() === end) this.untracked.pop();
     if (bytes > this.largestBytes) {
       this.largestBytes = bytes;
       const untilMs = end <= this.taken ? this.clock.mono() + TRIAL_MS : Number.POSITIVE_INFINITY;
       this.trials.push({ start: end - bytes, end, untilMs });
     }
     return new PipeReceipt(this, end);
+  }
+
+  /** Whether the peer's machine lacked a message with a receipt when that was last asked. */
+  get hasOpen(): boolean {
+    return this.issued > this.taken;
+  }
+
+  /** Notes the message that ends at position `end`, for takeUntracked(). */
+  note(end: number): void {
+    this.untracked.push(end);
+    if (this.untracked.length % NOTES_PER_LOOK === 0) this.forgetTaken();
+  }
+
+  /** Counts and forgets the noted messages that have no receipt, and that the peer's machine lacks. */
+  takeUntracked(): number {
+    this.forgetTaken();
+    const { length } = this.untracked;
+    this.untracked.clear();
+    return length;
+  }
+
+  private forgetTaken(): void {
+    this.advance();
+    while ((this.untracked.peek() ?? Number.POSITIVE_INFINITY) <= this.taken) this.untracked.shift();
   }
 
   /** The transport has accepted more bytes. */

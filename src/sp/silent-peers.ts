@@ -77,8 +77,8 @@ export class SilentPeers {
     this.tune(pipe, peer);
   }
 
-  private tune({ connection, dialed, reachable, mustHearClose }: Pipe, peer: WatchedPeer): void {
-    const isDoubted = !reachable || peer.doubtUntilMs > this.clock.mono();
+  private tune({ connection, dialed, answers, mustHearClose }: Pipe, peer: WatchedPeer): void {
+    const isDoubted = !answers || peer.doubtUntilMs > this.clock.mono();
     const idleMs = isDoubted ? IDLE_MS.doubt : this.context.row.single ? IDLE_MS.pair : IDLE_MS.usual;
     if (mustHearClose && idleMs !== peer.idleMs && connection.peerState?.probePatiently(idleMs) !== true)
       connection.probeAfter?.(isDoubted || dialed ? idleMs : 0);

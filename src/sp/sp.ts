@@ -110,6 +110,8 @@ export type SpEvent =
       readonly closedFirst?: boolean;
       /** The peer has left right after a frame of this size, which may be above its limit. */
       readonly refusedBytes?: number;
+      /** The messages that still waited for the peer, and are dropped. */
+      readonly unsent?: number;
     }
   /** A peer was refused: bad-greeting, wrong-protocol, greeting-timeout, too-large (size, limit), bad-frame ... */
   | {

@@ -140,6 +140,11 @@ export interface PeerState {
   probePatiently(idleMs: number): boolean;
   /** Whether a close, or the end of this process, resets the connection and discards its output. */
   discardOnClose(discards: boolean): void;
+  /**
+   * Resolves once the kernel has delivered or given up what an outage has left in closed connections to this address,
+   * which may be those of an earlier process.
+   */
+  afterOrphans?(): Promise<void>;
 }
 
 export interface Connection extends ByteSink {

@@ -9,6 +9,8 @@ export interface PeerPlace {
   /** Calls `arrive` when the peer gets a write, or never. */
   carry(arrive: () => void): void;
   answers?(): boolean;
+  /** The connection has been reset, so the kernel discards what it holds. */
+  reset?(): void;
   /** A write that does not fit into this much is done only when it has arrived. */
   readonly bufferBytes?: number;
 }
@@ -20,8 +22,15 @@ export function placePeers(network: MemoryNetwork, name: string, placeOf: () => 
     open(opened, opened === name ? { ...options, accept: (one) => options.accept(placed(one, placeOf())) } : options);
 }
 
+/** The same for each listener that is dialled under `name`. The dialer's end is placed. */
+export function placeListeners(network: MemoryNetwork, name: string, placeOf: () => PeerPlace): void {
+  const dial = network.dial.bind(network);
+  network.dial = (dialed) => (dialed === name ? placed(dial(dialed), placeOf()) : dial(dialed));
+}
+
 function placed(connection: Connection, place: PeerPlace): Connection {
   const [write, end] = [connection.write.bind(connection), connection.end.bind(connection)];
+  const destroy = connection.destroy.bind(connection);
   let [pending, sentBytes] = [0, 0];
   const peerState: PeerState = {
     hasClosed: false,
@@ -49,6 +58,10 @@ function placed(connection: Connection, place: PeerPlace): Connection {
       );
     },
     end: (graceMs) => place.carry(() => end(graceMs)),
+    destroy: (resets) => {
+      if (resets) place.reset?.();
+      destroy(resets);
+    },
   };
   return Object.defineProperty(Object.assign(connection, changes), 'sentBytes', { get: () => sentBytes });
 }

@@ -21,6 +21,7 @@ import type {
 import { BRIDGE_METRICS } from '../counters.ts';
 import { explainRefusal, LatestMistake } from './mistakes.ts';
 import type { Taps } from './taps.ts';
+import { isPlainPub } from './way.ts';
 
 /** Worker dependencies, shared by all bridges of a gateway. */
 export interface BridgeParts {
@@ -89,6 +90,7 @@ export class SpLink {
   /** Peers that have gone, except those that the bridge closed when it stopped or changed its URLs. */
   readonly disconnects: Cell;
   readonly mistake: LatestMistake;
+  private options: BridgeOptions;
   private readonly parts: BridgeParts;
   private readonly labels: { readonly bridge: string; readonly type: NngType };
   private readonly warn: Log;
@@ -102,6 +104,7 @@ export class SpLink {
   private turnedAway = false;
 
   constructor(options: BridgeOptions, parts: BridgeParts, outboxBytes: () => number) {
+    this.options = options;
     this.parts = parts;
     this.mistake = new LatestMistake(parts.clock);
     this.labels = { bridge: options.name, type: options.type };
@@ -129,6 +132,7 @@ export class SpLink {
   /** Applies new endpoints; unchanged ones keep their peers. */
   change(before: BridgeOptions, after: BridgeOptions): void {
     const { socket } = this;
+    this.options = after;
     if (socket === null) return;
     if (after.type === 'req') socket.limitRequests?.(after.window ?? 0, after.resendAfterMs ?? 0);
     const sameMode = before.mode === after.mode;
@@ -170,6 +174,8 @@ export class SpLink {
     if (endpoints.some((endpoint) => endpoint.mode === 'listen' && endpoint.state === 'retrying')) return 'error';
     if (this.present.length > 0) return 'connected';
     if (endpoints.some((endpoint) => endpoint.state === 'listening')) return 'listening';
+    // Nothing is promised to its subscribers, so one that is silent is no fault.
+    if (this.peers.size > 0 && isPlainPub(this.options)) return 'connected';
     if (this.peers.size > 0 || endpoints.some((endpoint) => endpoint.state === 'retrying')) return 'retrying';
     return 'starting';
   }

@@ -2,8 +2,8 @@
 //
 //   rule (forward.ts) -> direct     nothing waits and a peer has room: straight to the socket
 //                     -> spooled    the bridge has a spool and the rule a QoS: acknowledged once it is stored
-//                     -> transient  any other with a QoS that must wait: acknowledged once it is sent (transients.ts)
-//                     -> backlog    QoS 0 and conflated messages that must wait: acknowledged at once, but not safe
+//                     -> transient  it has a QoS and the bridge blocks: acknowledged once it is sent (transients.ts)
+//                     -> backlog    any other message that must wait: acknowledged at once, but not safe
 //                     -> dropped    there is no peer and the bridge keeps nothing, or there is no room
 //
 //   spooled, transient, backlog -> queue -> dispatcher -> sender.ts -> socket
@@ -33,6 +33,7 @@ import { RetainedSender } from './retained.ts';
 import { joinFrame } from './rules.ts';
 import { FrameSender } from './sender.ts';
 import { Transients } from './transients.ts';
+import { hasSpool, isPlain } from './way.ts';
 
 /**
  * Minimum limit for transient entries of QoS 1 and 2; beyond it publishers get "quota exceeded". Clients are paused
@@ -147,7 +148,9 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
       this.greeted = heir !== undefined;
       if (heir !== undefined) this.beginRetained(heir);
     }
-    this.reportPeerDrops(null);
+    const messages = this.reportPeerDrops(null);
+    // The counters end with the process.
+    if (this.stopping && messages > 0) this.parts.log('warn', 'NNG-DROPPED', { bridge, type, reason, messages });
     this.sender.peerDown();
     if (!this.link.away) return;
     this.policy();
@@ -354,7 +357,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     const { queue, options, transients } = this;
     const priority = queue.entryPriority(from.topic, rule.envelope);
     const bytes = from.payloadEnd - from.payloadStart + ENTRY_BYTES;
-    if (qos === 0 || rule.conflate) {
+    if (qos === 0 || rule.conflate || isPlain(options)) {
       const { sendBuffer: maxBytes, overflow } = options;
       const burstBytes = this.socket?.kernelBytes;
       const shedding = { maxBytes, burstBytes, dropsNewest: overflow === 'drop_newest', reason: 'overflow' } as const;
@@ -402,9 +405,9 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   }
 
   /** Reports the other drops of the socket: of the message `cause`, or without one, of what waited for a peer. */
-  private reportPeerDrops(cause: Publication | null): void {
+  private reportPeerDrops(cause: Publication | null): number {
     const count = (this.socket?.stats.dropped ?? this.reported) - this.reported;
-    if (count === 0) return;
+    if (count === 0) return 0;
     this.reported += count;
     const { drops } = this.parts.metrics;
     drops.report(
@@ -414,6 +417,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
       this.retained.party,
       count,
     );
+    return count;
   }
 
   private policy(): void {
@@ -423,14 +427,9 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     // Without a store, a connected peer's share of memory is not taken from the spool.
     queue.limits = queueLimits(options, queue.durable || this.link.away ? 0 : options.sendBuffer);
     this.sender.replayRate = options.type === 'pub' ? (options.replayRate ?? null) : 0;
-    // QoS 0 from the first moments of an outage is in the kernel, and must not arrive behind the spool.
-    if (this.spools && options.mode === 'dial') for (const pipe of this.link.peers.keys()) pipe.resetIfCutOff?.();
+    const outage = this.spools ? 'reset' : this.keeps ? 'write' : 'hold';
+    for (const pipe of this.link.peers.keys()) pipe.inOutage?.(outage);
   }
-}
-
-/** Whether the bridge keeps messages for peers that are away. */
-function hasSpool({ spool, queue }: SendingBridgeOptions): boolean {
-  return spool > 0 || (queue?.maxSize ?? queue?.maxCount ?? queue?.maxAgeMs ?? null) !== null;
 }
 
 function heldBytes({ sendBuffer }: SendingBridgeOptions): number {

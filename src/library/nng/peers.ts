@@ -76,7 +76,7 @@ export class SocketPeers {
     const limit = systemClock.after(timeoutMs, () => {
       for (const pipe of this.pipes) {
         // A peer that also sends gives up its unread frames at its next write, so only its own close is a receipt.
-        const isUnread = this.hasUnsent(pipe) || (wantsReceipt && this.user.receives && pipe.messagesSent > 0);
+        const isUnread = this.isLoss(pipe.queuedBytes) || (wantsReceipt && this.user.receives && pipe.messagesSent > 0);
         const loss = `${pipe.url}: close() ran out of time, so frames ${isUnread ? 'for' : 'from'} ${pipe.remote}`;
         if (isUnread || isBehind()) this.user.report(nngError('SP-LOST', `${loss} may be lost; raise its timeoutMs`));
       }
@@ -86,8 +86,9 @@ export class SocketPeers {
     limit.cancel();
   }
 
-  private hasUnsent({ dropped, queuedBytes }: PipeView): boolean {
-    return dropped + queuedBytes > 0 && this.socket.protocol !== 'req0';
+  /** A request that has not left is sent again, or fails by itself. */
+  private isLoss(unsent: number): boolean {
+    return unsent > 0 && this.socket.protocol !== 'req0';
   }
 
   private dialFailed(error: unknown): never {
@@ -112,10 +113,10 @@ export class SocketPeers {
       this.reported.clear();
       this.connecting.resolveAll();
     } else {
-      const { pipe, reason = '' } = event;
+      const { pipe, reason = '', unsent = 0 } = event;
       const isNews = this.pipes.delete(pipe as SpPeer);
       this.user.peerChanged(pipe, reason);
-      if (isNews && this.hasUnsent(pipe))
+      if (isNews && this.isLoss(unsent + pipe.queuedBytes))
         this.user.report(
           nngError('SP-LOST', `${pipe.url}: a connection ended before all its frames were sent (${reason})`),
         );

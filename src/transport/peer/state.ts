@@ -15,7 +15,7 @@ import { descriptorOf } from '../socket.ts';
 import type { PeerState } from '../transport.ts';
 import { hasHungUp, pendingOutput, setPatientKeepAlive, setResetOnClose, tcpInfo } from './own-socket.ts';
 import { unreadByPeer } from './sock-diag.ts';
-import { type TcpTable, tcpTable } from './tcp-table.ts';
+import { type TcpRow, type TcpTable, tcpTable } from './tcp-table.ts';
 
 /** A single retransmission or probe is common on a line that works. */
 const MISSES = 2;
@@ -96,6 +96,14 @@ export class SocketPeerState implements PeerState {
 
   discardOnClose(discards: boolean): void {
     setResetOnClose(descriptorOf(this.socket), discards);
+  }
+
+  async afterOrphans(): Promise<void> {
+    const { socket } = this;
+    const { localPort = 0, remotePort = 0 } = socket;
+    const orphan = async (): Promise<TcpRow['orphan']> => (await tcpTable())(localPort, remotePort)?.orphan;
+    if (this.isUnix || (await orphan()) !== 'stuck') return;
+    while (!socket.destroyed && (await orphan()) !== undefined);
   }
 
   /** Call at the end of the peer's output. The descriptor may close next. */

@@ -6,14 +6,17 @@ import { setTimeout as sleep } from 'node:timers/promises';
 const MIN_PAUSE_MS = 50;
 const MAX_PAUSE_MS = 500;
 const PAUSE_FACTOR = 10;
-/** Ports, queues, retransmissions and probes. It skips the state TIME_WAIT, which most rows of a busy machine have. */
-const ROW = /:(\w{4}) \w+:(\w{4}) (?!06)\w\w (\w+):(\w+) \S+ (\w+) +\d+ +(\d+)/g;
+/** Ports, peer, state, queues, retransmissions, probes. It skips TIME_WAIT, which most rows of a busy machine have. */
+const ROW = /:(\w{4}) (\w+):(\w{4}) (?!06)(\w\w) (\w+):(\w+) \S+ (\w+) +\d+ +(\d+)/g;
+const FIN_WAIT1 = 4;
 
 /** Sockets are identified by their ports only. If several have the same, each figure is the largest. */
 export interface TcpRow {
   readonly unacknowledged: number;
   readonly unread: number;
   readonly misses: number;
+  /** A closed socket to the same address and port still has output. It is `stuck` if that has gone unanswered. */
+  readonly orphan?: 'stuck' | 'draining';
 }
 
 export type TcpTable = (fromPort: number, toPort: number) => TcpRow | undefined;
@@ -36,16 +39,25 @@ export function tcpTable(): Promise<TcpTable> {
 }
 
 async function readTable(): Promise<TcpTable> {
-  const rows = new Map<string, TcpRow>();
+  const rows = new Map<string, TcpRow & { readonly peer: string }>();
+  const orphans = new Map<string, TcpRow['orphan']>();
   for (const file of ['/proc/net/tcp', '/proc/net/tcp6'])
     for (const match of (await readFile(file, 'latin1').catch(() => '')).matchAll(ROW)) {
-      const [from, to, output, input, retransmissions] = match.slice(1).map((field) => Number.parseInt(field, 16));
+      const [, from, , to, state, output, input, retransmissions] = match.map((field) => Number.parseInt(field, 16));
+      const [peer, misses] = [`${match[2]} ${to}`, Math.max(retransmissions, Number(match[8]))];
       const twin = rows.get(`${from} ${to}`);
+      // The FIN counts as one byte.
+      if (state === FIN_WAIT1 && output > 1 && orphans.get(peer) !== 'stuck')
+        orphans.set(peer, misses > 0 ? 'stuck' : 'draining');
       rows.set(`${from} ${to}`, {
+        peer,
         unacknowledged: Math.max(output, twin?.unacknowledged ?? 0),
         unread: Math.max(input, twin?.unread ?? 0),
-        misses: Math.max(retransmissions, Number(match[6]), twin?.misses ?? 0),
+        misses: Math.max(misses, twin?.misses ?? 0),
       });
     }
-  return (from, to) => rows.get(`${from} ${to}`);
+  return (from, to) => {
+    const row = rows.get(`${from} ${to}`);
+    return row && { ...row, orphan: orphans.get(row.peer) };
+  };
 }

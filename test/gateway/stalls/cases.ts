@@ -30,11 +30,15 @@ export class StallRig {
       const ticking = setInterval(() => this.clock.advance(100), 5);
       await this.site.remove().finally(() => clearInterval(ticking));
     });
-    return this.site.start(`${BASE}\n${conf}`);
+    return this.site.start(this.withBase(conf));
   }
 
   reload(conf: string): Promise<unknown> {
-    return this.site.reload(`${BASE}\n${conf}`);
+    return this.site.reload(this.withBase(conf));
+  }
+
+  withBase(conf: string): string {
+    return `${BASE}\n${conf}`;
   }
 
   /** The exit code, and what it prints. */

@@ -51,11 +51,12 @@ async function twoSubscribers(overflow?: 'drop_oldest') {
   const subscribers = [await dial('sub0', pub.url), await dial('sub0', pub.url)];
   await expect.poll(() => events).toHaveLength(2);
   for (const n of NUMBERS) void pub.send(String(n).padEnd(50_000));
-  return subscribers.map((socket) => async () => {
+  const [readSound, readHung] = subscribers.map((socket) => async () => {
     const got: number[] = [];
     while (got.at(-1) !== NUMBERS.at(-1)) got.push(Number(String(await socket.receive())));
     return got;
   });
+  return [readSound, readHung, pub] as const;
 }
 
 test('a subscriber that holds up another is named once, and neither loses a frame', async () => {
@@ -67,9 +68,11 @@ test('a subscriber that holds up another is named once, and neither loses a fram
 });
 
 test('with drop_oldest, the other subscriber gets everything, and the one that hung gets the newest', async () => {
-  const [readSound, readHung] = await twoSubscribers('drop_oldest');
+  const [readSound, readHung, pub] = await twoSubscribers('drop_oldest');
   expect(await readSound()).toEqual(NUMBERS);
   await pass(30);
   const late = await readHung();
   expect([late.length < NUMBERS.length, late.slice(-50), warnings]).toEqual([true, NUMBERS.slice(-50), []]);
+  await pub.close();
+  expect(watched.onError.mock.calls).toEqual([]);
 });

@@ -29,6 +29,26 @@ export interface CrashChain {
   readonly someRetained?: boolean;
   /** The peer of the spool is behind, and what it lacks is lost in a kill. On `ipc` it is the peer of a pair. */
   readonly place?: 'ipc' | 'machine';
+  readonly bystander?: ChainBystander;
+}
+
+/**
+ * The source also publishes `aside/reading` for a bridge whose peer's machine never answers, and `aside/alarm` for a
+ * live client. Neither that bridge nor an absent end of the chain may make the source wait.
+ */
+export interface ChainBystander {
+  readonly type: 'pub' | 'push';
+  readonly mode: 'listen' | 'dial';
+  readonly overflow: 'drop_oldest' | 'block';
+  readonly expirySeconds: number | undefined;
+  /** A stored session on `aside/#` whose client never returns. */
+  readonly abandoned: boolean;
+}
+
+export function drawBystander(random: Random): ChainBystander {
+  const [type, mode] = [random.pick(['pub', 'push'] as const), random.pick(['listen', 'dial'] as const)];
+  const overflow = type === 'push' && mode === 'dial' ? 'block' : 'drop_oldest';
+  return { type, mode, overflow, expirySeconds: random.pick([undefined, 5]), abandoned: random.below(2) === 0 };
 }
 
 /** What an operator has changed in the configuration of one gateway. No message takes another way because of it. */
@@ -213,6 +233,13 @@ export function configurationOf(
   const spooled = forwards.map((rule) => ({ ...rule, retain: chain.someRetained ? 'retained' : undefined }));
   const type = chain.someRetained ? 'pub' : chain.place === 'ipc' ? 'pair' : 'push';
   const spool = { ...socket, [`${type}_url`]: 'inproc://spool', spool: '1MB', forwards: spooled };
+  const nng: Record<string, object> = { req, [type]: ends.includes('spool') ? { s: spool } : {} };
+  if (chain.bystander !== undefined && gateway === 0) {
+    const { type, mode, overflow } = chain.bystander;
+    const forwards = [{ local_topic: 'aside/reading', qos: 1 }];
+    const aside = { enable: true, [`${type}_url`]: 'inproc://aside', reconnect_max: '1s', mode, overflow, forwards };
+    nng[type] = { ...nng[type], aside };
+  }
   return JSON.stringify({
     listeners: { tcp: { bind: '127.0.0.1:0' } },
     auth: { acl_file: `${places.folder}/acl` },
@@ -220,10 +247,7 @@ export function configurationOf(
     persistence: { path: `${places.folder}/${gateway}.db` },
     topics: { delayed: { enable: true }, unpack: ['batches/+'] },
     rules,
-    bridges: {
-      nng: { req, [type]: ends.includes('spool') ? { s: spool } : {} },
-      mqtt,
-    },
+    bridges: { nng, mqtt },
     webhook: ends.includes('webhook') ? webhook : undefined,
   });
 }

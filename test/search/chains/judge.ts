@@ -6,6 +6,7 @@
 //   older      a receiver's last message on a topic, and the retained value, is the newest
 //   overtaken  messages arrive in their order, also after a hub has refused their batches
 //   gaps       a hub reports as many messages missing as a queue has dropped
+//   held up    no absent receiver stops the source's other topics (site.ts)
 //   rights     nobody publishes beyond the rights of the first publisher
 // The player excuses single messages, each time by an exception of docs/concepts/promises.md.
 import type { Copy, Outgoing } from '../model/flows/device.ts';
@@ -27,6 +28,7 @@ export class ChainJudge {
   readonly mayBeLate = new Set<string>();
   /** Payloads whose delivery a failing disk may not have recorded before a kill [exception 13]. */
   readonly mayRepeatLate = new Set<string>();
+  heldUp = false;
   private readonly site: ChainSite;
 
   constructor(site: ChainSite) {
@@ -36,6 +38,7 @@ export class ChainJudge {
   /** Returns each invariant that does not hold. */
   async breaches(): Promise<string[]> {
     const { site } = this;
+    if (this.heldUp) return ['held up: the bystander waits'];
     const left = await site.settle();
     if (left !== undefined) return [`stuck: ${left}`];
     const found = site.copiesAt('watcher').map(({ topic }) => `rights: ${topic} was published`);

@@ -25,6 +25,7 @@ export function lossesAt(
     if (answer < 0x80 && !unpromised.has(payload)) ledger.owe({ receiver: end, id: payload });
   for (const { payload } of copies) ledger.found(ledger.debts(payload));
   for (const drop of site.drops) {
+    if (drop.receiver === 'nng:aside') continue;
     const sent = site.sent.slice(0, drop.sentCount);
     const concerned = sent.filter((one) => drop.topic === '' || nameOf(drop) === nameOf(one));
     const debts = concerned.flatMap(({ payload }) => ledger.debts(payload));

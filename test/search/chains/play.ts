@@ -4,7 +4,16 @@
 import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
 import { batched, batchOf } from '../../harness/batches.ts';
 import { Random } from '../../harness/random.ts';
-import { type ChainEdit, drawChain, drawEdit, drawPriorities, gatewayAfter, isHop, PICTURE } from './chain.ts';
+import {
+  type ChainEdit,
+  drawBystander,
+  drawChain,
+  drawEdit,
+  drawPriorities,
+  gatewayAfter,
+  isHop,
+  PICTURE,
+} from './chain.ts';
 import { ChainJudge } from './judge.ts';
 import { isPicture } from './losses.ts';
 import type { ChainNode } from './node.ts';
@@ -25,7 +34,9 @@ export function playChain(seed: number, world?: ChainWorld): Promise<string | nu
   const someRetained = drawn.ends.includes('spool') && random.below(2) === 0;
   const hasPlaces = world?.builds === undefined && !someRetained;
   const place = hasPlaces ? new Random(seed + 3).pick([undefined, 'ipc', 'machine'] as const) : undefined;
-  const chain = { ...drawn, affinity, someRetained, place };
+  const aside = new Random(seed + 4);
+  const hasBystander = drawn.source === 'client' && aside.below(3) === 0;
+  const chain = { ...drawn, affinity, someRetained, place, bystander: hasBystander ? drawBystander(aside) : undefined };
   const play = async (site: ChainSite): Promise<string | null> => {
     const player = new Player(site, random);
     for (let round = 0; round < ROUNDS; round++) {
@@ -148,6 +159,7 @@ class Player {
     await site.settle();
     for (const name of ['line', 'uplink', 'spool']) if (random.below(3) > 0) site.leave(name);
     await this.traffic(random.pick([2, 12]));
+    if (!(await site.passesBystander())) this.judge.heldUp = true;
   }
 
   private async lineFault(): Promise<void> {

@@ -16,7 +16,7 @@ import type { Entry } from '../../../src/queue/queue.ts';
 import { memoryPair } from '../../../src/transport/memory.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { tempFolder } from '../../harness/folders.ts';
-import { placePeers } from '../../harness/placed-connection.ts';
+import { placeListeners, placePeers } from '../../harness/placed-connection.ts';
 import { SP_DEFAULTS } from '../../harness/sp-sockets.ts';
 import { type Copy, Device, type Outgoing } from '../model/flows/device.ts';
 import { type Build, loadBuild } from './build.ts';
@@ -129,6 +129,34 @@ export class ChainSite {
       retain: retain || chain.ends.includes('retained'),
     });
     this.source.publish(sent.slice(-1));
+  }
+
+  /** Publishes the bystander's topics while its peer's machine is away. Returns whether all went on as it should. */
+  async passesBystander(): Promise<boolean> {
+    const { bystander } = this.chain;
+    if (bystander === undefined) return true;
+    const [node] = this.nodes;
+    const { gateway, hangUps } = node.life;
+    const peer = gateway.native.open(bystander.type === 'pub' ? 'sub0' : 'pull0', SP_DEFAULTS);
+    peer[bystander.mode === 'dial' ? 'listen' : 'dial']('inproc://aside');
+    hangUps.push(() => peer.stop(0));
+    const [siren, dashboard] = [false, true].map(
+      (stored): Client => ({ device: new Device(5, 'server'), node, filter: 'aside/#', stored }),
+    );
+    this.connect('siren', siren);
+    if (bystander.abandoned) this.connect('dashboard', dashboard);
+    await this.run(3000);
+    dashboard.hangUp?.();
+    this.away.add('aside');
+    await this.run(6000);
+    const content = { payload: '', qos: 1, retain: false, expirySeconds: bystander.expirySeconds } as const;
+    const messages: Outgoing[] = ['aside/reading', 'aside/alarm'].map((topic) => ({ ...content, topic }));
+    this.source.publish(messages);
+    await this.run(3000);
+    siren.hangUp?.();
+    this.away.delete('aside');
+    void peer.stop(0);
+    return messages.every(({ answer }) => answer === 0) && siren.device.received.length === messages.length;
   }
 
   /** Connects a further client to the last gateway. */
@@ -298,7 +326,10 @@ export class ChainSite {
 
   private async start(node: ChainNode): Promise<void> {
     const { chain, nodes } = this;
-    await node.start((life) => this.placePuller(life));
+    await node.start((life) => {
+      this.placePuller(life);
+      this.placeBystander(life);
+    });
     for (const [i, link] of chain.links.entries())
       if (link === 'work' && nodes[gatewayAfter(chain, i)] === node)
         for (let left = chain.affinity ? 3 : 1; left > 0; left--) this.startWorker(node.life, `inproc://w${i}`);
@@ -458,6 +489,12 @@ export class ChainSite {
     });
     socket.dial(url);
     life.hangUps.push(() => socket.stop(0));
+  }
+
+  private placeBystander({ gateway }: Life): void {
+    const answers = (): boolean => !this.away.has('aside');
+    const place = this.chain.bystander?.mode === 'dial' ? placeListeners : placePeers;
+    place(gateway.network, 'aside', () => ({ address: '10.0.0.3', carry: (arrive) => answers() && arrive(), answers }));
   }
 
   private placePuller(life: Life): void {

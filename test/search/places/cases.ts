@@ -64,25 +64,32 @@ function isPossible({ kind, dials, place, manner, event, qos, peers, link, libra
   return kind !== 'mqtt' || (dials === 'peer' && library === 'libnng');
 }
 
-export const ALL_CELLS = (
-  Object.entries(VALUES).reduce<object[]>(
+/** Every combination of these values. */
+export function cellsOf<T>(table: Readonly<Record<keyof T, readonly unknown[]>>): T[] {
+  return Object.entries<readonly unknown[]>(table).reduce<object[]>(
     (cells, [name, values]) => cells.flatMap((cell) => values.map((value) => ({ ...cell, [name]: value }))),
     [{}],
-  ) as Cell[]
-).filter(isPossible);
+  ) as T[];
+}
+
+export const ALL_CELLS = cellsOf<Cell>(VALUES).filter(isPossible);
+
+export function allPairs(random: Random): Cell[] {
+  return coveringPairs(ALL_CELLS, random);
+}
 
 /** Cells in which every possible pair of values occurs. Each seed gives others. */
-export function allPairs(random: Random): Cell[] {
-  const pairsOf = (cell: Cell): string[] =>
+export function coveringPairs<T extends object>(cells: readonly T[], random: Random): T[] {
+  const pairsOf = (cell: T): string[] =>
     Object.values(cell).flatMap((first, i, all) => all.slice(i + 1).map((second) => `${first}, ${second}`));
-  let lacking = ALL_CELLS.map(pairsOf);
+  let lacking = cells.map(pairsOf);
   const open = new Set(lacking.flat());
-  const chosen: Cell[] = [];
+  const chosen: T[] = [];
   while (open.size > 0) {
     lacking = lacking.map((pairs) => pairs.filter((pair) => open.has(pair)));
     const gains = lacking.map(({ length }) => length);
     const most = Math.max(...gains);
-    const cell = random.pick(ALL_CELLS.filter((_, i) => gains[i] === most));
+    const cell = random.pick(cells.filter((_, i) => gains[i] === most));
     for (const pair of pairsOf(cell)) open.delete(pair);
     chosen.push(cell);
   }

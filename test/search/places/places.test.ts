@@ -5,6 +5,8 @@ import type { Built } from '../../harness/built-once.ts';
 import { gatewayProgram, type Program } from '../../harness/kill-gateway.ts';
 import { Random } from '../../harness/random.ts';
 import { sampled } from '../../harness/rounds.ts';
+import { playBystander } from './bystander.ts';
+import { bystanderName, USUAL_BYSTANDERS } from './bystander-cases.ts';
 import { allPairs, excused, nameOf, SIZED_CASES } from './cases.ts';
 import { hasVeth } from './hosts.ts';
 import { compileTools, playPlace } from './play.ts';
@@ -31,6 +33,15 @@ describe.skipIf(!hasVeth() || !hasPeers)(
           broken.filter((promise) => !excused(one).includes(promise)),
           `${detail}\n${log}`,
         ).toEqual([]);
+      },
+    );
+
+    test.concurrent.for(USUAL_BYSTANDERS.map((one) => [bystanderName(one), one] as const))(
+      '%s',
+      { timeout: 400_000 },
+      async ([, one]) => {
+        const { broken, detail, log } = await playBystander(one, program, tools.folder);
+        expect(broken, `${detail}\n${log}`).toEqual([]);
       },
     );
   },

@@ -15,7 +15,7 @@ import type { Broken, PlaceCase } from './cases.ts';
 import { FAR, Hosts, NEAR } from './hosts.ts';
 
 const HERE = import.meta.dirname;
-const PROTOCOLS = { pub: 'sub0', push: 'pull0', pair: 'pair0', work: 'rep0', pull: 'push0' };
+export const PROTOCOLS = { pub: 'sub0', push: 'pull0', pair: 'pair0', work: 'rep0', pull: 'push0' };
 /** The promise of progress. */
 const PROGRESS_MS = 60_000;
 const STALL_MS = 36_000;
@@ -110,7 +110,7 @@ function hasOrphanedOutput({ near: [launcher, ...args] }: Hosts): boolean {
 }
 
 /** What the log has said so far, and whether an updater would find the gateway degraded now. */
-async function reportsOf(hosts: Hosts, { log }: KillGateway, { main }: Program): Promise<string[]> {
+export async function reportsOf(hosts: Hosts, { log }: KillGateway, { main }: Program): Promise<string[]> {
   const words = 'ctl --url http://127.0.0.1:8081 wait --timeout 0 --for 0'.split(' ');
   const child = hosts.run([...hosts.near, process.execPath, main, ...words]);
   const [[code], complaint] = await Promise.all([once(child, 'exit'), text(child.stderr)]);

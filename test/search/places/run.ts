@@ -1,4 +1,4 @@
-// Plays the table of places: the sized cases, and cells that cover all pairs of values.
+// Plays the tables of places and of bystanders: the sized cases, and cells that cover all pairs of values.
 //   --seed N      chooses the cells        --all         every cell, instead of all pairs
 //   --only REGEX  on the names of cases    --commit C    the gateway of that commit
 //   --jobs N      cases side by side       --log         prints the gateway's log for a failure
@@ -6,6 +6,8 @@ import { parseArgs } from 'node:util';
 import { gatewayProgram } from '../../harness/kill-gateway.ts';
 import { Random } from '../../harness/random.ts';
 import { checkOut } from '../../upgrade/checkout.ts';
+import { playBystander } from './bystander.ts';
+import { BYSTANDER_CELLS, bystanderName, bystanderPairs, USUAL_BYSTANDERS } from './bystander-cases.ts';
 import { ALL_CELLS, allPairs, excused, nameOf, SIZED_CASES } from './cases.ts';
 import { compileTools, playPlace } from './play.ts';
 
@@ -20,19 +22,31 @@ const { values } = parseArgs({
   },
 });
 const cells = values.all ? ALL_CELLS : allPairs(new Random(Number(values.seed)));
-const cases = [...SIZED_CASES, ...cells].filter((one) => new RegExp(values.only).test(nameOf(one)));
+const bystanders = values.all ? BYSTANDER_CELLS : bystanderPairs(new Random(Number(values.seed)));
 const program = await (values.commit === undefined ? gatewayProgram() : checkOut(values.commit));
 const tools = await compileTools();
+const cases = [
+  ...[...SIZED_CASES, ...cells].map((one) => ({
+    name: nameOf(one),
+    allowed: excused(one) as string[],
+    play: () => playPlace(one, program, tools.folder),
+  })),
+  ...[...USUAL_BYSTANDERS, ...bystanders].map((one) => ({
+    name: bystanderName(one),
+    allowed: [] as string[],
+    play: () => playBystander(one, program, tools.folder),
+  })),
+].filter(({ name }) => new RegExp(values.only).test(name));
 const counts = { passed: 0, excused: 0, FAILED: 0 };
 
 async function playRest(): Promise<void> {
   for (let one = cases.shift(); one !== undefined; one = cases.shift()) {
-    const { broken, detail, log } = await playPlace(one, program, tools.folder);
-    const allowed = excused(one);
+    const { broken, detail, log } = await one.play();
+    const { allowed } = one;
     const verdict =
       broken.length === 0 ? 'passed' : broken.every((name) => allowed.includes(name)) ? 'excused' : 'FAILED';
     counts[verdict]++;
-    console.log(`${verdict}\t${nameOf(one)}\t${[detail, ...broken].join(', ')}`);
+    console.log(`${verdict}\t${one.name}\t${[detail, ...broken].join(', ')}`);
     if (verdict === 'FAILED' && values.log) console.log(log);
   }
 }

@@ -3,6 +3,7 @@
 import type { Metrics } from '../../../base/metrics.ts';
 import type { BridgeStatus } from '../../../bridge/bridge.ts';
 import { BRIDGE_METRICS } from '../../../bridge/counters.ts';
+import { isPlainPub } from '../../../bridge/nng/way.ts';
 import type { Engine } from '../../../broker/broker.ts';
 import type { Config } from '../../../config/config.ts';
 import type { Queue } from '../../../queue/queue.ts';
@@ -88,7 +89,8 @@ export class ProgressSampler {
       // The backlog of a silent subscriber is only its own copy. That of a push or pair has the only one.
       const waitingBytes = this.parts.metrics.value(BRIDGE_METRICS.queued.name, { bridge: name, type }) ?? 0;
       const isStranded = (type === 'push' || type === 'pair') && reachable.length === 0 && waitingBytes > 0;
-      yield { ...queued, isWaiting: (queued.isWaiting && !isAllSent) || isStranded, moved, isHidden };
+      const isUnheard = isPlainPub(options) && reachable.length === 0 && !isHidden;
+      yield { ...queued, isWaiting: (queued.isWaiting && !isAllSent && !isUnheard) || isStranded, moved, isHidden };
       yield* lanes;
     }
   }

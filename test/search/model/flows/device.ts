@@ -20,6 +20,7 @@ export interface Outgoing extends Copy {
   answer?: number;
   /** It was sent again on a new connection. */
   repeated?: boolean;
+  readonly expirySeconds?: number;
 }
 
 interface Exchange {
@@ -87,8 +88,9 @@ export class Device {
     }
   }
 
-  private encode({ topic, payload, qos, retain }: Copy, packetId: number, dup: boolean): Buffer {
-    const content = { topic, payload: Buffer.from(payload), qos, retain, properties: null };
+  private encode({ topic, payload, qos, retain, expirySeconds }: Outgoing, packetId: number, dup: boolean): Buffer {
+    const properties = expirySeconds === undefined ? null : { messageExpiryInterval: expirySeconds };
+    const content = { topic, payload: Buffer.from(payload), qos, retain, properties };
     return encodePublish(this.version, { ...content, dup, packetId });
   }
 
