@@ -64,6 +64,16 @@ function hasDefaultQueues({ mqtt: { maxMqueueLen, maxMqueueBytes, queue } }: Con
   return isUsual && (queue.maxCount ?? queue.maxSize ?? queue.overflow) === null;
 }
 
+/** Whether the user has asked that sessions keep everything, by `block` or by lifting their limits. */
+function sessionsKeepAll({ mqtt: { maxMqueueLen, maxMqueueBytes, queue }, persistence }: Config): boolean {
+  const usual = MQTT.missing(DEFAULTS, '', new Sink());
+  const count = (queue.maxCount ?? maxMqueueLen) || Number.POSITIVE_INFINITY;
+  const bytes = (queue.maxSize ?? maxMqueueBytes) || Number.POSITIVE_INFINITY;
+  const raised = [count > (usual?.max_mqueue_len ?? 0), bytes > (usual?.max_mqueue_bytes ?? 0)];
+  const fillsStore = bytes >= (persistence.maxSize || Number.POSITIVE_INFINITY);
+  return queue.overflow === 'block' || (fillsStore ? raised.includes(true) : !raised.includes(false));
+}
+
 /** @param absorbsBursts see GatewayParts */
 export function sessionLimits(config: Config, absorbsBursts = false): SessionLimits {
   const { mqtt } = config;
@@ -84,6 +94,7 @@ export function sessionLimits(config: Config, absorbsBursts = false): SessionLim
       queueLength: mqtt.maxMqueueLen,
       queueBytes: mqtt.maxMqueueBytes,
       queue: mqtt.queue,
+      givesWay: !sessionsKeepAll(config),
       memoryQueueBytes: small ? SMALL_QUEUE_BYTES : undefined,
       // Half of the spare memory, so that a client that hangs leaves room for the others.
       burstBytes: absorbsBursts && hasDefaultQueues(config) ? Math.max(budget / 4, mqtt.maxMqueueBytes) : undefined,

@@ -4,6 +4,7 @@
 import type { QueueControl, QueueMove, QueueView } from '../admin/admin.ts';
 import { type Timer, within } from '../base/clock.ts';
 import type { MetricSpec } from '../base/metrics.ts';
+import { brief } from '../base/text/brief.ts';
 import { PHRASES, phrase } from '../base/text/phrases.ts';
 import type { Engine } from '../broker/broker.ts';
 import { ENDED } from '../broker/delivery/leftovers.ts';
@@ -20,6 +21,10 @@ const SESSIONS_LOOK_MS = 10_000;
 const REPEAT_MS = 300_000;
 /** A move that takes longer goes on in the background. */
 const MOVE_WAIT_MS = 10_000;
+
+/** The absent sessions that the status names, and how much of their client ids. */
+const NAMED_SESSIONS = 3;
+const NAME_CHARACTERS = 100;
 
 const CLIENT = 'client:';
 /** The label of all sessions together. */
@@ -77,6 +82,10 @@ function receiversOf(config: Config): Set<string> {
     type === 'mqtt' ? `mqtt:${name}` : `nng:${type}:${name}`,
   );
   return new Set(config.webhook === null ? names : [...names, 'webhook']);
+}
+
+function sizeOf(queues: readonly Queue[]): number {
+  return queues.reduce((sum, { depthBytes }) => sum + depthBytes, 0);
 }
 
 function heldBy({ depth, deadLetters }: Queue): number {
@@ -294,9 +303,18 @@ export class QueuesPart implements Part, QueueControl {
   private lookAtSessions(): void {
     const { full } = this.sessionSums();
     for (const [bound, { queue, count }] of full) this.logFull(`${CLIENTS} ${bound}`, queue, bound, count);
-    // A session at its own limit harms only itself; one at its share makes publishers fail.
-    const problem = phrase('queueFull', { key: keyOf(CLIENTS, 'share', this.common.metrics.drops.diskLimits) });
-    this.sessionFaults = full.has('share') ? [{ part: `queues.${CLIENTS}`, problem }] : [];
+    // A session at its own limit harms only itself; one at its share shows that room is short for all.
+    this.sessionFaults = full.has('share') ? [{ part: `queues.${CLIENTS}`, problem: this.whySessionsAreFull() }] : [];
+  }
+
+  private whySessionsAreFull(): string {
+    const key = keyOf(CLIENTS, 'share', this.common.metrics.drops.diskLimits);
+    const queues = [...(this.broker().sessionQueues?.() ?? [])].filter(({ depth }) => depth > 0);
+    const absent = queues.filter(({ online }) => !online).sort((a, b) => b.depthBytes - a.depthBytes);
+    const others = [...this.named(), ...queues.filter(({ online }) => online)];
+    if (sizeOf(absent) <= sizeOf(others)) return phrase('queueFull', { key });
+    const ids = absent.slice(0, NAMED_SESSIONS).map(({ name }) => brief(name.slice(CLIENT.length), NAME_CHARACTERS));
+    return phrase('absentSessions', { n: absent.length, ids: ids.map((id) => JSON.stringify(id)).join(', '), key });
   }
 
   private logFull(topic: string, queue: Queue, bound: QueueBound, sessions?: number): void {

@@ -9,6 +9,8 @@ import type { Entry, QueueBound, QueueLimits } from './queue.ts';
 const SHARE = 7;
 /** The last of the free part is shared out sparingly: room is freed a block at a time, and only after a commit. */
 const RESERVE_BYTES = 256 * 1024;
+/** Once the sessions have used their common share, each may still take this part of the rest, for a short absence. */
+const POOLED_PART = 1 / 256;
 /** A blocking queue refuses messages this far above its limit, since publishers may have many in flight. */
 const BLOCKED_BYTES = 256 * 1024 * 1024;
 /** With more parked entries than this, an eviction takes the first for the oldest. */
@@ -73,8 +75,9 @@ export class QueueCapacity {
   get fullBy(): QueueBound | null {
     const { usedCount, usedBytes, limits } = this;
     if (usedCount === 0) return null;
-    if (limits.maxCount > 0 && usedCount >= limits.maxCount) return 'count';
     const average = usedBytes / usedCount;
+    if (this.exceedsPool(average)) return 'share';
+    if (limits.maxCount > 0 && usedCount >= limits.maxCount) return 'count';
     if (usedBytes + average > this.maxBytes) return 'size';
     return this.laneBytes + average > this.share && !this.queue.diskFails ? 'share' : null;
   }
@@ -127,6 +130,16 @@ export class QueueCapacity {
     return store === null ? Number.POSITIVE_INFINITY : shareOf(store.freeBytes + (deadLetters?.bytes ?? 0));
   }
 
+  /** Each of countless sessions may stay within its limits, and still they could fill the store. */
+  private exceedsPool(size: number, shares = 1): boolean {
+    const { store, online, diskFails, parts } = this.queue;
+    if (this.limits.isPooled !== true || store === null || online || diskFails) return false;
+    if (this.laneBytes + size <= (store.freeBytes - RESERVE_BYTES) * POOLED_PART) return false;
+    // A message for many sessions counts for each of them, but is stored once.
+    const bytes = Math.min(parts.sessionBytes, store.usedBytes ?? parts.sessionBytes);
+    return bytes + size > shares * shareOf(store.freeBytes);
+  }
+
   private get weight(): number {
     return (
       this.laneBytes + this.queue.takenBytes + (this.queue.depth - this.queue.backlogLength) * PASS_THROUGH_ENTRY_BYTES
@@ -165,7 +178,8 @@ export class QueueCapacity {
 
   /** Whether there is no room for one more message of this size. */
   isFull(size: number): boolean {
-    return this.exceeds(1, size, this.maxBytes) || (this.limits.atShare === 'overflow' && this.pastShare);
+    if (this.exceeds(1, size, this.maxBytes)) return true;
+    return this.limits.atShare === 'overflow' && (this.pastShare || this.exceedsPool(size));
   }
 
   /** Whether the limits would be exceeded with `count` more messages of `bytes` in all. */
@@ -178,7 +192,8 @@ export class QueueCapacity {
     const { overflow } = this.limits;
     if (overflow === 'block' && hold !== null)
       return this.usedBytes > this.maxBytes + BLOCKED_BYTES || this.pastShare ? 'refuse' : 'block';
-    if (size > this.maxBytes) return 'drop_newest';
+    // Evicting reads the store, and with hundreds of sessions that can fall behind.
+    if (size > this.maxBytes || this.exceedsPool(size, size > this.laneBytes ? 1 : 2)) return 'drop_newest';
     const highest = overflow === 'drop_oldest' ? priority : priority - 1;
     return this.queue.lanes.some((other) => other.priority <= highest && other.evictable)
       ? 'drop_oldest'
@@ -191,7 +206,7 @@ export class QueueCapacity {
    */
   planEviction({ priority }: Lane, size: number): void {
     const planned = this.evictTo >= 0;
-    const shrinks = this.pastShare && !this.exceeds(1, size, this.maxBytes);
+    const shrinks = (this.pastShare || this.exceedsPool(size)) && !this.exceeds(1, size, this.maxBytes);
     if (shrinks) this.evictTo = Math.max(size, (planned ? this.evictTo : this.usedBytes) - size);
     else if (!planned) this.evictTo = this.pastShare ? Math.min(this.maxBytes, this.usedBytes) : this.maxBytes;
     this.evictUpTo = shrinks ? Math.max(priority, planned ? this.evictUpTo : 0) : Number.POSITIVE_INFINITY;

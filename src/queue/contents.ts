@@ -33,6 +33,8 @@ export interface QueueParts extends BacklogMemory {
   readonly pager: Pager;
   readonly tables: StateTables;
   readonly set: Pick<QueueSet, 'onGrown'>;
+  /** The size of the messages in all stored queues of sessions. */
+  sessionBytes: number;
   /** The byte limit of a queue that has neither a store nor a limit of its own. */
   memoryBytes(queue: QueueContents): number;
 }
@@ -47,6 +49,7 @@ export interface QueueSetup {
   readonly limits: QueueLimits;
   /** Holds dead letters: they keep their order, do not expire, and were counted as dropped when they came. */
   readonly dead?: boolean;
+  readonly isStoredSession?: boolean;
 }
 
 export abstract class QueueContents implements LaneOwner {
@@ -257,6 +260,7 @@ export abstract class QueueContents implements LaneOwner {
     this.length += count;
     this.bytes += bytes;
     this.totals.bytesIn += bytes;
+    this.resized(bytes);
     this.capacity.noteGrowth(this.diskFails);
     this.account.count(count);
   }
@@ -267,6 +271,7 @@ export abstract class QueueContents implements LaneOwner {
     this.length -= count;
     this.bytes -= bytes;
     this.totals.bytesOut += bytes;
+    this.resized(-bytes);
     this.account.count(-count);
     this.capacity.unblock(freed);
   }
@@ -275,6 +280,7 @@ export abstract class QueueContents implements LaneOwner {
     this.taken--;
     this.takenBytes -= entry.size;
     this.totals.bytesOut += entry.size;
+    this.resized(-entry.size);
     this.account.count(-1);
     const lane = this.lane(entry.priority);
     lane.remove(entry, handedOver);
@@ -283,6 +289,10 @@ export abstract class QueueContents implements LaneOwner {
     this.consumer?.left?.(entry);
     if (this.length > 0) for (let i = 0; i < this.lanes.length; i++) this.lanes[i].prefetch();
     if (this.capacity.limits.withTaken) this.capacity.unblock(1);
+  }
+
+  protected resized(bytes: number): void {
+    if (this.setup.isStoredSession === true) this.parts.sessionBytes += bytes;
   }
 
   demand(lane: Lane): void {

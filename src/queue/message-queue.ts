@@ -182,6 +182,7 @@ export class MessageQueue extends QueueContents implements SessionQueue {
     this.takenBytes += size;
     this.totals.offered++;
     this.totals.bytesIn += size;
+    this.resized(size);
     this.account.count(1);
     return entry;
   }

@@ -94,6 +94,8 @@ export interface QueueLimits {
   readonly overflow: QueueOverflow;
   /** What happens when it has used its share of the store: as for any other limit, or the publisher is refused. */
   readonly atShare: 'overflow' | 'refuse';
+  /** While its receiver is away, it has one share together with the queues of all sessions. */
+  readonly isPooled?: boolean;
   /** Dead letters kept; the oldest make room. 0 = none. null = as many as its share of the store or of memory holds. */
   readonly deadLetters: number | null;
 }

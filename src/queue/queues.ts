@@ -52,6 +52,7 @@ export class QueueRegistry implements QueueSet, QueueAccount {
       drops,
       tables: options.tables,
       set: this,
+      sessionBytes: 0,
       watch: (queue) => this.watch(queue),
       deadLettersOf: (queue) => this.deadLettersOf(queue),
     };
@@ -86,7 +87,9 @@ export class QueueRegistry implements QueueSet, QueueAccount {
 
   forSession(clientId: string, durable: boolean, account: QueueAccount, limits: QueueLimits): MessageQueue {
     const store = durable ? this.options.store : null;
-    return new MessageQueue(this.parts, { name: `client:${clientId}`, keyOf: () => clientId, store, account, limits });
+    const name = `client:${clientId}`;
+    const isStoredSession = store !== null;
+    return new MessageQueue(this.parts, { name, keyOf: () => clientId, store, account, limits, isStoredSession });
   }
 
   find(name: string): Queue | null {

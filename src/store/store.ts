@@ -196,6 +196,7 @@ export interface QueueStore {
   readonly accepting: boolean;
   /** How much more the store can take. */
   readonly freeBytes: number;
+  readonly usedBytes?: number;
 }
 
 /** A copy of the store as it was at one moment. Writes go on while it is read. */

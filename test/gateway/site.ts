@@ -50,8 +50,8 @@ export class Site {
   }
 
   /** A connection to this port, by default that of the first listener. */
-  wire(port = this.gateway.bound[0].port, host?: string): TestClient {
-    const wire = new TestClient(port, { host });
+  wire(port = this.gateway.bound[0].port, host?: string, version?: 4 | 5): TestClient {
+    const wire = new TestClient(port, { host, version });
     for (const old of this.wires) if (!old.open) this.wires.delete(old);
     this.wires.add(wire);
     return wire;

@@ -74,6 +74,9 @@ export const PHRASES = {
   nothingTaken: 'its peer has taken nothing for 30 seconds or more: it hangs or is very slow',
   peerSilent: 'the peer is silent: the machine of {peer} does not answer',
   queueFull: 'it is full: see {key}',
+  absentSessions:
+    'absent sessions fill the store ({n} in all, the largest first: {ids}). End one with ' +
+    '`tidegate ctl kick ID --session`, or all by lowering mqtt.max_session_expiry; for more room, see {key}',
   noCertificate: 'contains no certificate',
   holdsNo: 'holds no {what}',
   certificate: 'certificate',
@@ -143,6 +146,7 @@ export const PHRASES = {
   knowsHour: 'it knows less than an hour of traffic (topics: {n}), so it may miss cuts',
   knowsDay: 'it knows less than a day of traffic (topics: {n}), so it may miss cuts',
   ruleGoes: 'the rule for {rule} would be removed',
+  sessionsEndSooner: 'the absent sessions of {receivers} would end sooner, within {n} s',
   cutMore: 'and {n} more cuts',
   // Who gets in
   anybodyReachable: 'anybody who reaches a listener that is not on loopback can connect',

@@ -158,7 +158,9 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
   }
 
   override setLimits(limits: SessionLimits): void {
+    const { maxSessionExpiryMs } = this.core.limits;
     super.setLimits(withLimits(limits));
+    this.sessions.limitExpiry(maxSessionExpiryMs);
     const { aedes } = this.packets;
     if (aedes === null) return;
     aedes.maxInflightInbound = limits.maxAwaitingRel;

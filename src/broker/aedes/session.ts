@@ -39,7 +39,7 @@ export class AedesSession implements Receiver {
   listener = '';
   /** Wall-clock milliseconds of the last connect or disconnect. */
   since = 0;
-  /** Monotonic milliseconds of the last disconnect. */
+  /** Monotonic milliseconds from which its absence counts. */
   leftMs = 0;
   willTopic: string | null = null;
   /** CONNECT had the bridge bit set, so its own messages are not echoed back. */

@@ -285,6 +285,14 @@ export class AedesSessions {
       await persistence.outgoingClearMessageId(client, packet as EnginePacket);
   }
 
+  /** A lower max_session_expiry counts from now, so that no session ends at once. */
+  limitExpiry(beforeMs: number): void {
+    const { clock, limits } = this.core;
+    const lessMs = (beforeMs || Number.POSITIVE_INFINITY) - limits.maxSessionExpiryMs;
+    if (limits.maxSessionExpiryMs === 0 || lessMs <= 0) return;
+    for (const session of this.byId.values()) session.leftMs = Math.min(clock.mono(), session.leftMs + lessMs);
+  }
+
   /** Ends sessions that have been offline too long. */
   expire(): void {
     const { maxSessionExpiryMs } = this.core.limits;

@@ -172,6 +172,8 @@ export interface OutboxLimits {
   readonly queueBytes: number;
   /** Overrides these two and adds to them (mqtt.queue). */
   readonly queue?: QueueSettings;
+  /** The user has not lifted these limits, so a lack of room in the store is one more limit, and refuses nobody. */
+  readonly givesWay?: boolean;
   /** A lower limit on the bytes of a queue that is not stored. */
   readonly memoryQueueBytes?: number;
   /** Replaces the limits above for a connected client, while there is memory to spare. */

@@ -51,11 +51,16 @@ import { TracedSender } from './traced-sender.ts';
 const SCARCE = { writerBytes: 16 * 1024, backlogBytes: 64 * 1024 } as const;
 
 function queueLimits(
-  { queueLength, queueBytes, queue, memoryQueueBytes }: OutboxLimits,
+  { queueLength, queueBytes, queue, memoryQueueBytes, givesWay = false }: OutboxLimits,
   durable: boolean,
 ): QueueLimits {
-  const base = { maxCount: queueLength, maxBytes: queueBytes, overflow: 'drop_newest', atShare: 'refuse' } as const;
-  const limits = limitsOf(queue, base);
+  const limits = limitsOf(queue, {
+    maxCount: queueLength,
+    maxBytes: queueBytes,
+    overflow: 'drop_newest',
+    atShare: givesWay ? 'overflow' : 'refuse',
+    isPooled: givesWay,
+  });
   if (durable || memoryQueueBytes === undefined) return limits;
   return { ...limits, maxBytes: Math.min(limits.maxBytes || memoryQueueBytes, memoryQueueBytes) };
 }

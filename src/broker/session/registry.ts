@@ -58,6 +58,7 @@ export class Registry {
     if (known !== undefined && !cleanStart && this.mayContinue(known, identity)) {
       known.expiryTimer?.cancel();
       known.expiryTimer = null;
+      known.expiresAt = 0;
       // Routes cache read permissions, which may differ for another listener, address, user or token.
       if (known.subscriptions.size > 0 && !sameArrival(known.identity, identity)) this.core.router.invalidate();
       known.adopt(identity, version, cleanStart);
@@ -201,9 +202,14 @@ export class Registry {
       const expiresAt = stored.expiresAt === 0 ? this.expiresAt(session) : stored.expiresAt;
       if (will !== null) this.wills.restore(session, will, now, expiresAt);
       if (expiresAt <= now) this.end(session, 'expired');
-      else if (stored.expiresAt === 0) this.schedule(session, expiresAt);
-      else this.arm(session, expiresAt);
+      else this.schedule(session, expiresAt, stored.expiresAt);
     }
+  }
+
+  /** Call when max_session_expiry has changed. Absent sessions end within it from now on, or at their own time. */
+  limitExpiry(): void {
+    for (const session of this.sessions.values())
+      if (session.client === null && session.expiresAt > 0) this.schedule(session, session.expiresAt);
   }
 
   /**
@@ -271,17 +277,17 @@ export class Registry {
       : this.core.clock.steady() + session.expiryInterval * 1000;
   }
 
-  private schedule(session: Session, expiresAt: number): void {
-    if (session.outbox.durable) this.tell(session, expiresAt);
-    this.arm(session, expiresAt);
-  }
-
-  private arm(session: Session, expiresAt: number): void {
-    if (expiresAt === Number.POSITIVE_INFINITY) return;
+  /** @param storedAt the end that the store has, if that is known */
+  private schedule(session: Session, expiresAt: number, storedAt = 0): void {
+    const { clock, limits } = this.core;
+    const nowMs = clock.steady();
+    const endsAt = Math.min(expiresAt, nowMs + (limits.maxSessionExpiryMs || Number.POSITIVE_INFINITY));
+    session.expiresAt = expiresAt;
+    if (session.outbox.durable && endsAt !== storedAt) this.tell(session, endsAt);
     session.expiryTimer?.cancel();
-    session.expiryTimer = this.core.clock.after(Math.max(0, expiresAt - this.core.clock.steady()), () =>
-      this.end(session, 'expired'),
-    );
+    session.expiryTimer = null;
+    if (endsAt === Number.POSITIVE_INFINITY) return;
+    session.expiryTimer = clock.after(Math.max(0, endsAt - nowMs), () => this.end(session, 'expired'));
   }
 
   private tell(session: Session, expiresAt: number): void {

@@ -35,6 +35,8 @@ export class Session implements OutboxOwner {
   keepAlive = 0;
   /** Seconds; NEVER = does not end. */
   expiryInterval = 0;
+  /** While it is absent: the steady time of its end, unless max_session_expiry has been lowered since it was set. */
+  expiresAt = 0;
   client: ClientLink | null = null;
   /** Preset by the configuration: the first user to resume it becomes its owner. */
   unclaimed = false;

@@ -89,7 +89,7 @@ export const MQTT = block(
     max_session_expiry: duration({
       default: '7d',
       max: MAX_EXPIRY_MS,
-      text: 'Longest time the session of an offline client is kept. 0 = no limit.',
+      text: 'Longest time the session of an offline client is kept. A change counts from then on. 0 = no limit.',
       when: ALWAYS,
     }),
     max_qos: digit([0, 1, 2], { default: 2, text: 'Highest QoS of publishes and subscriptions.', when: ALWAYS }),

@@ -257,6 +257,10 @@ export class Committer {
     return Math.max(0, this.stats.space.roomBytes - this.pendingBytes);
   }
 
+  get usedBytes(): number {
+    return this.stats.usedBytes + this.pendingBytes;
+  }
+
   /** Reads committed blocks of a slot; null = one that has none. */
   read(slot: number | null, from: number, maxBytes: number, then: (page: BlockPage) => void): void {
     this.reads.add(slot, from, maxBytes, then);

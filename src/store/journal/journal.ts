@@ -89,6 +89,10 @@ export class DurableJournal implements Journal {
     return this.committer.freeBytes;
   }
 
+  get usedBytes(): number {
+    return this.committer.usedBytes;
+  }
+
   get pendingBytes(): number {
     return this.committer.pendingBytes;
   }

@@ -70,6 +70,9 @@ export const CHINESE_PHRASES: Readonly<Partial<Record<PhraseId, string>>> = {
   nothingTaken: '对端至少 30 秒没有取走任何消息：它已挂起或处理极慢',
   peerSilent: '对端静默：{peer} 所在的机器没有应答',
   queueFull: '队列已满：请查看 {key}',
+  absentSessions:
+    '离线会话占满了存储（共 {n} 个，最大的是：{ids}）。可用 `tidegate ctl kick ID --session` 结束单个会话，' +
+    '或调低 mqtt.max_session_expiry 结束全部；如需更多空间，请查看 {key}',
   noCertificate: '其中没有证书',
   holdsNo: '其中没有{what}',
   certificate: '证书',
@@ -135,6 +138,7 @@ export const CHINESE_PHRASES: Readonly<Partial<Record<PhraseId, string>>> = {
   knowsHour: '已知流量不足一小时（{n} 个主题），可能遗漏中断项',
   knowsDay: '已知流量不足一天（{n} 个主题），可能遗漏中断项',
   ruleGoes: '规则 {rule} 将被移除',
+  sessionsEndSooner: '{receivers} 的离线会话将提前在 {n} 秒内结束',
   cutMore: '另有 {n} 项中断',
   anybodyReachable: '任何能访问非回环监听器的人都可以连接',
   anybodyHere: '任何能访问此监听器的人都可以连接',

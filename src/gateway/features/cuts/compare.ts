@@ -13,7 +13,7 @@ import { phrase } from '../../../base/text/phrases.ts';
 import type { Config } from '../../../config/config.ts';
 import { authOptions } from '../../options.ts';
 import { buildPolicies } from '../../policies.ts';
-import { cutOf } from './list.ts';
+import { cutOf, namesOf } from './list.ts';
 import { Lockouts } from './lockouts.ts';
 import { Losses } from './losses.ts';
 import { ruleNames } from './outlets.ts';
@@ -67,6 +67,7 @@ export async function compare(
         ...(traffic?.isPartial === true ? [PARTIAL] : []),
         ...shortMemory(parts),
         ...removedRules(current.config, next),
+        ...shortenedSessions(parts, next),
       ],
     };
   } finally {
@@ -87,4 +88,15 @@ function shortMemory({ broker }: CompareParts): string[] {
 function removedRules(before: Config, after: Config): string[] {
   const staying = new Set(ruleNames(after));
   return ruleNames(before).flatMap((rule) => (staying.has(rule) ? [] : phrase('ruleGoes', { rule })));
+}
+
+/** A warning and not a cut, since nothing ends at once, and a client that returns in time loses nothing. */
+function shortenedSessions({ broker, clock, current }: CompareParts, { mqtt }: Config): string[] {
+  const limitMs = mqtt.maxSessionExpiryMs;
+  if (limitMs === 0 || limitMs >= (current.config.mqtt.maxSessionExpiryMs || Number.POSITIVE_INFINITY)) return [];
+  const receivers = [...broker().clients()]
+    .filter((one) => !one.connected && one.since + one.sessionExpiryInterval * 1000 > clock.now() + limitMs)
+    .map(({ clientId }) => `client:${clientId}`);
+  const n = Math.ceil(limitMs / 1000);
+  return receivers.length === 0 ? [] : [phrase('sessionsEndSooner', { receivers: namesOf(receivers), n })];
 }

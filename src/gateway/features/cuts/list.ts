@@ -37,8 +37,8 @@ export function cutOf(draft: CutDraft, logins: ReadonlyMap<string, string> = new
     .slice(0, 10);
   const named = {
     topics: series(topics, String),
-    sources: series(sources, nameOf),
-    receivers: series(receivers, nameOf),
+    sources: namesOf(sources),
+    receivers: namesOf(receivers),
   };
   const [someTopics, someSources, someReceivers] = [topics, sources, receivers].map((list) => list.slice(0, LISTED));
   return { id, kind, text: draft.sentence(named), topics: someTopics, sources: someSources, receivers: someReceivers };
@@ -54,6 +54,11 @@ export function listed(cuts: readonly CutJson[]): CutJson[] {
   if (cuts.length <= MOST_CUTS) return [...cuts];
   const sentence = (): string => phrase('cutMore', { n: cuts.length - MOST_CUTS });
   return [...cuts.slice(0, MOST_CUTS), cutOf({ kind: 'more', sentence })];
+}
+
+/** The first few of these sources or receivers, for a sentence. */
+export function namesOf(parties: readonly string[]): string {
+  return series(parties, nameOf);
 }
 
 function series(list: readonly string[], shown: (one: string) => string): string {

@@ -85,7 +85,8 @@ export const BROKER_KEYS: Readonly<Record<string, string>> = {
   'Keep QoS 0 messages for sessions that are offline.': '为离线会话保留 QoS 0 消息。',
   'QoS 1 and 2 messages from one client in progress at the same time; sent to MQTT 5 clients as Receive Maximum. 0 = no limit.':
     '一个客户端同时处理中的 QoS 1 和 2 消息数；作为 Receive Maximum 发给 MQTT 5 客户端。0 = 不限。',
-  'Longest time the session of an offline client is kept. 0 = no limit.': '离线客户端的会话最长保留时间。0 = 不限。',
+  'Longest time the session of an offline client is kept. A change counts from then on. 0 = no limit.':
+    '离线客户端的会话最长保留时间；调低后从修改时算起。0 = 不限。',
   'Highest QoS of publishes and subscriptions.': '发布和订阅的最高 QoS。',
   'Whether retained messages are accepted.': '是否接受保留消息。',
   'Whether subscriptions may contain + and #.': '订阅是否可以包含 + 和 #。',

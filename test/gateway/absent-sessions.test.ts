@@ -1,0 +1,154 @@
+// Stored sessions whose clients never return: what they may take of the store, how they are named, and how they end.
+import { describe, expect, test } from 'vitest';
+import { until } from '../harness/wait.ts';
+import { StallRig } from './stalls/cases.ts';
+
+const PICTURE = 'x'.repeat(150_000);
+const WORK = 'bridges.nng.req.w { enable = true, req_url = "inproc://w", work = [{ local_topic = reading }] }';
+const storeOf = (size: string) =>
+  `persistence { enable = true, path = "{dir}/t.db", max_size = ${size}, ack_delay = 0, sync = off }`;
+
+async function started(conf: string) {
+  const rig = new StallRig();
+  const { site } = rig;
+  await rig.start(conf);
+  const connect = async (clientId: string, kept = true) => {
+    const wire = site.wire();
+    await wire.connect(clientId, null, kept, { properties: { sessionExpiryInterval: kept ? 86_400 : 0 } });
+    return wire;
+  };
+  return {
+    rig,
+    connect,
+    has: (clientId: string) => site.gateway.broker.client(clientId) !== undefined,
+    async abandon(clientId: string, filter = '#'): Promise<void> {
+      const wire = await connect(clientId);
+      await wire.subscribe(filter);
+      await wire.end();
+      await until(() => site.gateway.broker.client(clientId)?.connected === false);
+    },
+    /** The store knows its size once it has written everything. */
+    async flush(): Promise<void> {
+      await rig.pass(2);
+      await until(() => site.gateway.metrics.value('tidegate_store_batches_underway') === 0);
+    },
+  };
+}
+
+describe('dashboards that leave a session on # at each visit', () => {
+  async function visits(count: number, mqtt: string) {
+    const made = await started(`${storeOf('8MB')}, mqtt { ${mqtt} }, ${WORK}`);
+    const camera = await made.connect('camera', false);
+    const accepted = await camera.publish('reading', '');
+    const answers = new Set<boolean>();
+    for (let visit = 0; visit < count; visit++) {
+      await made.abandon(`dashboard-${visit}`);
+      for (const topic of [...Array(7).fill('picture'), 'reading']) {
+        const answer = await camera.publish(topic, topic === 'picture' ? PICTURE : '1');
+        answers.add(answer.split(' ').at(-1) === accepted.split(' ').at(-1));
+      }
+      await made.flush();
+    }
+    return { ...made, camera, isRefused: answers.has(false) };
+  }
+
+  test.for([
+    'max_mqueue_bytes = 1MB',
+    '',
+    'max_mqueue_len = 0, max_mqueue_bytes = 1MB',
+    'queue.overflow = drop_oldest',
+  ])('leave room for the worker and for a short absence, with { %s }', async (mqtt) => {
+    const { rig, abandon, connect, camera, isRefused } = await visits(30, mqtt);
+    expect([isRefused, rig.site.gateway.broker.queues.find('nng:req:w')?.depth]).toEqual([false, 31]);
+    await abandon('valve', 'command');
+    for (const command of ['open', 'close']) await camera.publish('command', command);
+    expect(await rig.site.drain(await connect('valve'), 'valve')).toHaveLength(2);
+  });
+
+  test.for([
+    'max_mqueue_len = 0, max_mqueue_bytes = 0',
+    'max_mqueue_len = 200000, max_mqueue_bytes = 256MB',
+    'max_mqueue_len = 0',
+    'queue { max_count = 0, max_size = 0 }',
+  ])('lose nothing and make the gateway refuse, with { %s }', async (mqtt) => {
+    const { rig, isRefused } = await visits(10, mqtt);
+    const full = rig.site.gateway.metrics.value('tidegate_dropped_total', { reason: 'queue-full' }) ?? 0;
+    expect([isRefused, full]).toEqual([true, 0]);
+  });
+
+  test('are named in the status, until they are ended', async () => {
+    const { rig } = await visits(12, 'max_mqueue_bytes = 1MB');
+    await rig.pass(10);
+    expect(await rig.ctl('status')).toMatch(
+      /absent sessions fill the store \(\d+ in all.*"dashboard-0".*kick ID --session/,
+    );
+    for (let visit = 0; visit < 12; visit++) await rig.ctl(`kick dashboard-${visit} --session`);
+    await rig.pass(10);
+    expect(await rig.ctl('status')).not.toContain('absent');
+  });
+});
+
+test('a message for many absent sessions counts once against their share', async () => {
+  const { rig, abandon, connect, flush } = await started(storeOf('8MB'));
+  for (let i = 0; i < 100; i++) await abandon(`device-${i}`);
+  const server = await connect('server', false);
+  for (let i = 0; i < 10; i++) await server.publish('firmware', PICTURE).then(flush);
+  expect(rig.site.gateway.broker.client('device-99')?.queued).toBe(10);
+});
+
+describe.for(['native', 'aedes'])('a lower max_session_expiry, with the %s engine,', (engine) => {
+  const confOf = (limit: string) => `broker.engine = ${engine}, mqtt.max_session_expiry = ${limit}`;
+
+  test.for(['7d', '0'])('ends absent sessions within it, counted from the change (from %s)', async (before) => {
+    const { rig, has } = await started(confOf(before));
+    const wire = rig.site.wire(undefined, undefined, 4);
+    await wire.connect('old', null, true);
+    await wire.subscribe('#');
+    await wire.end();
+    await rig.clock.advanceAsync(3_600_000);
+    const result = await rig.site.reload(rig.withBase(confOf('10m')), { dryRun: true });
+    expect(result.ok && result.report?.warnings).toContain(
+      'the absent sessions of client "old" would end sooner, within 600 s',
+    );
+    await rig.reload(confOf('10m'));
+    await rig.clock.advanceAsync(599_000);
+    expect(has('old')).toBe(true);
+    await rig.clock.advanceAsync(62_000);
+    expect(has('old')).toBe(false);
+  });
+});
+
+describe('a lower max_session_expiry', () => {
+  const confOf = (limit: string) => `${storeOf('8MB')}, mqtt.max_session_expiry = ${limit}`;
+
+  test('counts from the first start that has it', async () => {
+    const { rig, abandon, has } = await started(confOf('7d'));
+    await abandon('old');
+    await rig.clock.advanceAsync(3_600_000);
+    for (const isThere of [true, true, false]) {
+      await rig.site.start(rig.withBase(confOf('10m')));
+      await rig.clock.advanceAsync(240_000);
+      expect(has('old')).toBe(isThere);
+    }
+  });
+
+  test('that is taken back in time costs nothing, also after a restart', async () => {
+    const { rig, abandon, has } = await started(confOf('7d'));
+    await abandon('old');
+    for (const limit of ['1m', '7d']) await rig.reload(confOf(limit));
+    await rig.site.start();
+    await rig.clock.advanceAsync(3_600_000);
+    expect(has('old')).toBe(true);
+  });
+
+  test('applies to a connected client once it leaves', async () => {
+    const { rig, connect, has } = await started(confOf('7d'));
+    const wire = await connect('here');
+    await rig.reload(confOf('1m'));
+    await rig.clock.advanceAsync(120_000);
+    await wire.end();
+    await until(() => rig.site.gateway.broker.client('here')?.connected === false);
+    await rig.clock.advanceAsync(61_000);
+    expect(has('here')).toBe(false);
+  });
+});
