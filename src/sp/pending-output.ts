@@ -3,6 +3,7 @@
 // nothing more will ever be known, and the pipe's orderly end is the only protection.
 import type { Clock, Timer } from '../base/clock.ts';
 import type { Connection, PeerState } from '../transport/transport.ts';
+import type { Reachability } from './reachability.ts';
 import { TCP_HEADER_BYTES } from './wire.ts';
 
 /** About TCP's shortest retransmission timeout. */
@@ -20,7 +21,7 @@ interface FollowedPipe {
   readonly receiving: boolean;
   readonly reachable: boolean;
   readonly hasStandIn: boolean;
-  checkReachable(): void;
+  readonly reach: Pick<Reachability, 'check'>;
 }
 
 export class PendingOutput {
@@ -62,7 +63,7 @@ export class PendingOutput {
   private check(): void {
     const { pipe } = this;
     this.timer = null;
-    pipe.checkReachable();
+    pipe.reach.check();
     // After a close or a kill, old output could reach a listener behind the newer messages of the next connection.
     if (!pipe.mustHearClose) this.peer.discardOnClose(!pipe.reachable);
     if (pipe.reachable) this.bytes();

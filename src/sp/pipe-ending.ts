@@ -4,6 +4,7 @@
 import type { Clock, Timer } from '../base/clock.ts';
 import type { Connection } from '../transport/transport.ts';
 import type { ProtocolRow } from './pattern.ts';
+import type { Reachability } from './reachability.ts';
 import type { SpOptions } from './sp.ts';
 
 const POLL_MS = 10;
@@ -16,7 +17,7 @@ interface EndingPipe {
   readonly queuedBytes: number;
   readonly paused: boolean;
   readonly mustReset: boolean;
-  checkReachable(): void;
+  readonly reach: Pick<Reachability, 'check'>;
 }
 
 /** See PipeContext. */
@@ -62,7 +63,7 @@ export class PipeEnding {
     const { connection, dependsOnReading, queuedBytes } = this.pipe;
     if (this.timer !== null || this.hasEndedOutput) return;
     const unread = hasReceipts && dependsOnReading ? (connection.peerState?.unreadBytes() ?? null) : null;
-    if (this.pipe.mustReset) this.pipe.checkReachable();
+    if (this.pipe.mustReset) this.pipe.reach.check();
     // Node.js cannot reset a connection whose output has ended.
     if (this.pipe.mustReset || (unread !== null && unread + queuedBytes > 0)) {
       // A peer that cannot get rid of its answers would stop reading.

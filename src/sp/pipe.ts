@@ -24,6 +24,7 @@ import { PendingOutput } from './pending-output.ts';
 import { PipeEnding } from './pipe-ending.ts';
 import type { Framing, PipeContext } from './pipe-owner.ts';
 import { PipeReader } from './pipe-reader.ts';
+import { Reachability } from './reachability.ts';
 import { Receipts } from './receipts.ts';
 import type { EndpointView } from './sp.ts';
 import { IPC_HEADER_BYTES, TCP_HEADER_BYTES, writeFrameHeader } from './wire.ts';
@@ -43,8 +44,6 @@ const STOCK_LIMIT_BYTES = 1 << 20;
 const ANNOUNCE_MS = 100;
 /** A peer that leaves within this time of its largest frame has probably refused it. */
 const REFUSAL_MS = 3000;
-/** A lossy line that works leaves a peer unreachable for moments, so only this much of it counts as silence. */
-const SILENT_MS = 15_000;
 
 export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   readonly id: number;
@@ -58,16 +57,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
    * all unread frames when a write fails. A listening pull0 would mix them with those of our next connection.
    */
   readonly dependsOnReading: boolean;
-  /**
-   * See PipeView. Nothing is written to an unreachable peer: it could be lost uncounted, and if our own link is down,
-   * the kernel ends a connection that gets output after many unanswered probes.
-   */
-  reachable = true;
-  silent = false;
-  /** Since when its machine has not answered; null while it does. */
-  private muteSinceMs: number | null = null;
-  private outage: OutagePolicy = 'hold';
-  private awaitsOrphans = false;
+  readonly reach: Reachability;
   dirty = false;
   state: 'greeting' | 'up' | 'ending' | 'closed' = 'greeting';
   messagesSent = 0;
@@ -120,6 +110,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.framing = framing;
     this.since = context.clock.now();
     this.isLocal = connection.remoteAddress === '' || isLoopback(connection.remoteAddress);
+    this.reach = new Reachability(this, context.clock);
     // Inside the process nothing is lost unseen.
     this.receipts = new Receipts(context.clock, connection.kind !== 'memory');
     const { row } = context;
@@ -166,12 +157,17 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     return this.context.owner.reachablePeers.some((peer) => peer !== this);
   }
 
-  get answers(): boolean {
-    return this.muteSinceMs === null;
+  /** A frame whose receipt is open may be sent again, and then this connection must end with a reset. */
+  get hasAlternative(): boolean {
+    return this.hasStandIn || this.receipts.hasOpen;
   }
 
-  get unreachableMs(): number {
-    return this.muteSinceMs === null ? 0 : this.context.clock.mono() - this.muteSinceMs;
+  get reachable(): boolean {
+    return this.reach.isWritable;
+  }
+
+  get silent(): boolean {
+    return this.reach.state === 'silent';
   }
 
   /** For a peer that has just left: the size of the message that it seems to have refused. SP has no way to say so. */
@@ -224,17 +220,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.reader.start(connection, dialed);
   }
 
-  checkReachable(): void {
-    const answers = this.connection.peerState?.answers() !== false;
-    this.muteSinceMs = answers ? null : (this.muteSinceMs ?? this.context.clock.mono());
-    // A frame whose receipt is open may be sent again, and then this connection must end with a reset.
-    const writesThrough = this.outage === 'write' && !this.hasStandIn && !this.receipts.hasOpen;
-    const reachable = !this.awaitsOrphans && (answers || writesThrough);
-    const silent = this.unreachableMs >= SILENT_MS;
-    const hasSilenceChanged = silent !== this.silent;
-    if (reachable === this.reachable && !hasSilenceChanged) return;
-    this.reachable = reachable;
-    this.silent = silent;
+  reachabilityChanged(hasSilenceChanged: boolean): void {
+    const { reachable } = this;
     this.context.owner.pipeReachability(this, hasSilenceChanged);
     if (reachable) this.roomMade();
     else if (this.mustReset) this.receipts.pending?.watch();
@@ -253,17 +240,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
 
   inOutage(policy: OutagePolicy): void {
     if (this.isLocal || this.mustHearClose) return;
-    const { peerState } = this.connection;
-    const isFirst = this.outage === 'hold' && this.messagesSent === 0;
-    this.outage = policy;
+    this.reach.adopt(policy, () => this.state === 'up');
     if (policy === 'reset') this.resetIfCutOff();
-    if (policy !== 'write' || !isFirst || peerState?.afterOrphans === undefined) return;
-    this.awaitsOrphans = true;
-    this.checkReachable();
-    void peerState.afterOrphans().then(() => {
-      this.awaitsOrphans = false;
-      if (this.state === 'up') this.checkReachable();
-    });
   }
 
   overtakes(priority: number): boolean {
@@ -430,7 +408,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.noteSize(bytes);
     this.sentBytes += bytes;
     this.messagesSent++;
-    if (this.outage === 'reset') this.receipts.note(this.sentBytes);
+    if (this.reach.policy === 'reset') this.receipts.note(this.sentBytes);
     return tracked ? this.receipts.issue(this.sentBytes, bytes) : null;
   }
 
@@ -597,7 +575,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.sentBytes += bytes;
     this.last = bytes;
     this.messagesSent++;
-    if (this.outage === 'reset') this.receipts.note(this.sentBytes);
+    if (this.reach.policy === 'reset') this.receipts.note(this.sentBytes);
   }
 
   countDrops(count: number): void {

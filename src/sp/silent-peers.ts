@@ -77,8 +77,8 @@ export class SilentPeers {
     this.tune(pipe, peer);
   }
 
-  private tune({ connection, dialed, answers, mustHearClose }: Pipe, peer: WatchedPeer): void {
-    const isDoubted = !answers || peer.doubtUntilMs > this.clock.mono();
+  private tune({ connection, dialed, reach, mustHearClose }: Pipe, peer: WatchedPeer): void {
+    const isDoubted = reach.state !== 'answering' || peer.doubtUntilMs > this.clock.mono();
     const idleMs = isDoubted ? IDLE_MS.doubt : this.context.row.single ? IDLE_MS.pair : IDLE_MS.usual;
     if (mustHearClose && idleMs !== peer.idleMs && connection.peerState?.probePatiently(idleMs) !== true)
       connection.probeAfter?.(isDoubted || dialed ? idleMs : 0);
@@ -96,9 +96,9 @@ export class SilentPeers {
   private look(): void {
     this.timer = null;
     for (const pipe of this.setAside) if (pipe.connection.peerState?.answers() !== false) this.close(pipe);
-    for (const pipe of this.watched.keys()) pipe.checkReachable();
+    for (const pipe of this.watched.keys()) pipe.reach.check();
     for (const [pipe, peer] of this.watched) {
-      if (pipe.mustHearClose && pipe.unreachableMs >= this.patienceMs(pipe, peer)) this.putAside(pipe);
+      if (pipe.mustHearClose && pipe.reach.muteMs >= this.patienceMs(pipe, peer)) this.putAside(pipe);
       else this.tune(pipe, peer);
     }
     if (this.setAside.size > 0) this.lookWithin(LOOK_MS);
