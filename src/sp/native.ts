@@ -360,7 +360,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     if (at < 0) return;
     this.peers.splice(at, 1);
     this.findReachable();
-    const refusedBytes = reason === 'stopped' ? undefined : pipe.refusedBytes;
+    const refusedBytes = reason === 'stopped' ? undefined : pipe.announcement.refusedBytes;
     const closedFirst = pipe.ending?.awaitsClose() === true;
     this.tell({ kind: 'pipe-down', pipe, reason, refusedBytes, unsent, ...(closedFirst ? { closedFirst } : {}) });
     if (this.state === 'open') this.pattern.peerGone?.(pipe);

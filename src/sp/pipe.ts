@@ -16,6 +16,7 @@ import {
 import type { Flushable } from '../base/flow/turn.ts';
 import { isLoopback } from '../base/net/networks.ts';
 import type { CloseReason, Connection } from '../transport/transport.ts';
+import { Announcement } from './announcement.ts';
 import { CountingSink } from './counting-sink.ts';
 import { FrameQueue, type FrameQueueUser, LOST } from './frame-queue.ts';
 import { MessageWriter } from './message-writer.ts';
@@ -35,15 +36,6 @@ const TURN_BYTES = 1_048_576;
 const RESET_MS = 100;
 /** Where the kernel shows only whole writes, this many frames in each tell a slow peer from one that hangs. */
 const FRAMES_PER_WRITE = 8;
-/**
- * A dialer of nanomsg 1.1 that refuses a frame keeps what it had read ahead of the body, and takes that for the
- * greeting of its next connections. So the first frame above its default limit is announced: the body follows the
- * header only after this time, in which such a peer closes.
- */
-const STOCK_LIMIT_BYTES = 1 << 20;
-const ANNOUNCE_MS = 100;
-/** A peer that leaves within this time of its largest frame has probably refused it. */
-const REFUSAL_MS = 3000;
 
 export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   readonly id: number;
@@ -58,6 +50,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
    */
   readonly dependsOnReading: boolean;
   readonly reach: Reachability;
+  readonly announcement: Announcement;
   dirty = false;
   state: 'greeting' | 'up' | 'ending' | 'closed' = 'greeting';
   messagesSent = 0;
@@ -95,12 +88,6 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   ending: PipeEnding | null = null;
   /** Whether writes are limited to FRAMES_PER_WRITE; null until one has more than a single frame. */
   private writesSmall: boolean | null = null;
-  /** The largest message above the usual limit of peers, and when it was written. */
-  private largestBytes = STOCK_LIMIT_BYTES;
-  private largestMs = Number.NEGATIVE_INFINITY;
-  /** A longer frame is announced. 0 while a body is withheld, so that send() needs only this one check. */
-  private plainBytes = Number.POSITIVE_INFINITY;
-  private withheld: { readonly body: Buffer; readonly timer: Timer } | null = null;
 
   constructor(id: number, { url, mode }: EndpointView, connection: Connection, framing: Framing, context: PipeContext) {
     this.id = id;
@@ -116,6 +103,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     const { row } = context;
     this.dialed = mode === 'dial';
     this.dependsOnReading = row.single || (this.dialed && row.word === 'push');
+    this.announcement = new Announcement(context.clock, !this.dialed && ['tcp', 'unix'].includes(connection.kind));
     this.hopBytes = row.hops ? 4 : 0;
     this.overhead = (framing === 'ipc' ? IPC_HEADER_BYTES : TCP_HEADER_BYTES) + this.hopBytes;
     this.window = Math.min(WINDOW_BYTES, context.options.sendBuffer);
@@ -139,7 +127,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
 
   /** Bytes pending for this peer, excluding those the kernel has taken. */
   get queuedBytes(): number {
-    return this.queue.bytes + this.unconfirmed() + (this.withheld?.body.length ?? 0);
+    return this.queue.bytes + this.unconfirmed() + this.announcement.withheldBytes;
   }
 
   /** Whether a close that is lost on the line would cut the peer off for good: see silent-peers.ts. */
@@ -168,11 +156,6 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
 
   get silent(): boolean {
     return this.reach.state === 'silent';
-  }
-
-  /** For a peer that has just left: the size of the message that it seems to have refused. SP has no way to say so. */
-  get refusedBytes(): number | undefined {
-    return this.context.clock.mono() - this.largestMs < REFUSAL_MS ? this.largestBytes : undefined;
   }
 
   get keepsUp(): boolean {
@@ -213,8 +196,6 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   /** Sends the greeting and starts reading. */
   start(): void {
     const { connection, dialed } = this;
-    if (!dialed && (connection.kind === 'tcp' || connection.kind === 'unix'))
-      this.plainBytes = STOCK_LIMIT_BYTES + this.overhead - this.hopBytes;
     connection.onClose((reason) => this.closed(reason));
     connection.onEnd(() => this.peerEnded());
     this.reader.start(connection, dialed);
@@ -255,7 +236,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
 
   /** The same for sendAhead(). */
   takesAhead(bytes: number): boolean {
-    if ((this.queue.frames > 0 && !this.held) || this.withheld !== null) return false;
+    if ((this.queue.frames > 0 && !this.held) || this.isWithholding) return false;
     // hasRoom() may empty the writer. No later event would then wake a sender whose frame is larger than the window.
     return this.unconfirmed() === 0 || this.hasRoom(bytes + this.overhead, 0) || this.unconfirmed() === 0;
   }
@@ -269,7 +250,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   pass(): 'sent' | 'full' | 'empty' {
     const { frames } = this.queue;
     if (frames === 0) return 'empty';
-    if (this.withheld === null) this.drain(1);
+    if (!this.isWithholding) this.drain(1);
     return this.queue.frames < frames ? 'sent' : 'full';
   }
 
@@ -288,7 +269,10 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     }
     const total = this.overhead + head.length + end - start;
     this.hurry(Number.POSITIVE_INFINITY);
-    if (total <= this.plainBytes || !this.announces(head, body, start, end, label))
+    if (
+      !this.announcement.concerns(total - this.overhead + this.hopBytes) ||
+      !this.announces(head, body, start, end, label)
+    )
       this.write(total, head, body, start, end, shared);
   }
 
@@ -312,7 +296,12 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   ): void {
     const total = this.overhead + head.length + end - start;
     const mayWrite = !this.held && this.reachable;
-    if (total > this.plainBytes && mayWrite && this.announces(head, body, start, end, label)) return;
+    if (
+      this.announcement.concerns(total - this.overhead + this.hopBytes) &&
+      mayWrite &&
+      this.announces(head, body, start, end, label)
+    )
+      return;
     // Nothing in the writer can be replaced, so a conflated message goes there only if it will not wait.
     const direct =
       this.queue.frames === 0 &&
@@ -323,12 +312,9 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   }
 
   hurry(bytes: number): void {
-    const { withheld } = this;
-    if (withheld === null || this.queue.bytes + bytes <= this.window) return;
-    this.withheld = null;
-    this.plainBytes = Number.POSITIVE_INFINITY;
-    withheld.timer.cancel();
-    this.writer?.append(withheld.body, 0, withheld.body.length);
+    const body = this.queue.bytes + bytes > this.window ? this.announcement.release() : null;
+    if (body === null) return;
+    this.writer?.append(body, 0, body.length);
     this.context.turn.touch(this);
   }
 
@@ -392,7 +378,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
 
   /** Sends queued messages; called by the turn after the transport has taken bytes. */
   flush(): void {
-    if (this.state === 'closed' || this.withheld !== null) return;
+    if (this.state === 'closed' || this.isWithholding) return;
     const { queue, writer } = this;
     // At the end the kernel gets the backlog of an unreachable peer too, since it goes on trying after the close.
     if (queue.frames > 0 && !this.held && (this.reachable || this.state === 'ending'))
@@ -405,7 +391,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   }
 
   moved(bytes: number, tracked: boolean): Receipt | null {
-    this.noteSize(bytes);
+    this.announcement.noteSize(bytes - this.overhead);
     this.sentBytes += bytes;
     this.messagesSent++;
     if (this.reach.policy === 'reset') this.receipts.note(this.sentBytes);
@@ -415,6 +401,10 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   displaced(topic: string, cause: 'full' | 'conflated'): void {
     if (cause === 'full') this.countDrops(1);
     this.context.owner.pipeDisplaced(topic, cause);
+  }
+
+  private get isWithholding(): boolean {
+    return this.announcement.state === 'withheld';
   }
 
   private followOutput(): PendingOutput | null {
@@ -522,10 +512,10 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   private announces(head: Uint8Array, body: Uint8Array, start: number, end: number, label: FlowLabel): boolean {
     const { writer } = this;
     const total = this.overhead + head.length + end - start;
-    if (this.withheld !== null) {
+    if (this.isWithholding) {
       this.hurry(total);
-      if (this.withheld !== null) this.enqueue(head, body, start, end, null, label);
-      return this.withheld !== null;
+      if (this.isWithholding) this.enqueue(head, body, start, end, null, label);
+      return this.isWithholding;
     }
     // A peer that is behind would read both parts at once.
     if (writer === null || this.queue.frames > 0 || !this.keepsUp) return false;
@@ -533,9 +523,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     const headerBytes = this.overhead - this.hopBytes;
     this.put(frame, 0, head, body, start, end);
     writer.append(frame, 0, headerBytes);
-    const timer = this.context.clock.after(ANNOUNCE_MS, () => this.hurry(Number.POSITIVE_INFINITY));
-    this.withheld = { body: frame.subarray(headerBytes), timer };
-    this.plainBytes = 0;
+    this.announcement.withhold(frame.subarray(headerBytes), () => this.hurry(Number.POSITIVE_INFINITY));
     this.wrote(total);
     return true;
   }
@@ -564,14 +552,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.last = queue.push(block, copied, shared, start, end, label, this.limits) ? 'queued' : null;
   }
 
-  private noteSize(frameBytes: number): void {
-    if (frameBytes - this.overhead <= this.largestBytes) return;
-    this.largestBytes = frameBytes - this.overhead;
-    this.largestMs = this.context.clock.mono();
-  }
-
   private wrote(bytes: number): void {
-    this.noteSize(bytes);
+    this.announcement.noteSize(bytes - this.overhead);
     this.sentBytes += bytes;
     this.last = bytes;
     this.messagesSent++;
@@ -602,8 +584,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   private leave(reason: string, discarded = 0): void {
     const lost = this.queue.frames + discarded;
     this.ending?.cancel();
-    this.withheld?.timer.cancel();
-    this.withheld = null;
+    this.announcement.release();
     this.queue.clear();
     if (typeof this.last !== 'number') this.last = null;
     if (lost > 0) this.countDrops(lost);

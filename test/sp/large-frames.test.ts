@@ -1,4 +1,4 @@
-// The first frame above the default limit of stock peers is announced by its header (src/sp/pipe.ts).
+// The first frame above the default limit of stock peers is announced by its header (src/sp/announcement.ts).
 import { spawn, spawnSync } from 'node:child_process';
 import { expect, onTestFinished, test } from 'vitest';
 import { BlockPool } from '../../src/base/bytes/writer.ts';
