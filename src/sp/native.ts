@@ -186,7 +186,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     // A waiting sender must not be offered the pipes that are about to go.
     const { waiting } = this;
     this.waiting = false;
-    for (const [pipe, owner] of [...this.all]) if (owner === endpoint) pipe.destroy('stopped');
+    for (const [pipe, owner] of [...this.all]) if (owner === endpoint) pipe.life.destroy('stopped');
     this.waiting ||= waiting;
     this.pipeRoom();
     await stopped;
@@ -196,8 +196,8 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     if (!(pipe instanceof Pipe)) return;
     const endpoint = this.all.get(pipe);
     if (endpoint instanceof DialEndpoint) endpoint.redialsAtOnce = pipe.messagesSent > 0;
-    pipe.finish(deadlineMs);
-    this.clock.after(deadlineMs, () => pipe.destroy('stopped'));
+    pipe.life.finish(deadlineMs);
+    this.clock.after(deadlineMs, () => pipe.life.destroy('stopped'));
   }
 
   send(
@@ -320,9 +320,9 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     this.pattern.stop?.();
     const endpoints = [...this.byUrl.values()];
     const stopped = Promise.all(endpoints.map((endpoint) => endpoint.stop()));
-    for (const pipe of [...this.all.keys()]) pipe.finish(deadlineMs);
+    for (const pipe of [...this.all.keys()]) pipe.life.finish(deadlineMs);
     if (this.all.size > 0) await this.untilEmpty(deadlineMs);
-    for (const pipe of [...this.all.keys()]) pipe.destroy('stopped');
+    for (const pipe of [...this.all.keys()]) pipe.life.destroy('stopped');
     this.silent.closeSetAside();
     await stopped;
     this.state = 'stopped';
@@ -361,7 +361,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     this.peers.splice(at, 1);
     this.findReachable();
     const refusedBytes = reason === 'stopped' ? undefined : pipe.announcement.refusedBytes;
-    const closedFirst = pipe.ending?.awaitsClose() === true;
+    const closedFirst = pipe.life.ending?.awaitsClose() === true;
     this.tell({ kind: 'pipe-down', pipe, reason, refusedBytes, unsent, ...(closedFirst ? { closedFirst } : {}) });
     if (this.state === 'open') this.pattern.peerGone?.(pipe);
     // Its full queue may have been blocking sends to the others.

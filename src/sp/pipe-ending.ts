@@ -10,7 +10,7 @@ import type { SpOptions } from './sp.ts';
 const POLL_MS = 10;
 
 /** See Pipe. */
-interface EndingPipe {
+export interface EndingPipe {
   readonly connection: Connection;
   readonly dependsOnReading: boolean;
   readonly messagesSent: number;
@@ -21,7 +21,7 @@ interface EndingPipe {
 }
 
 /** See PipeContext. */
-interface EndingContext {
+export interface EndingContext {
   readonly row: ProtocolRow;
   readonly clock: Clock;
   readonly options: SpOptions;

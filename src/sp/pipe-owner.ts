@@ -9,33 +9,23 @@ import type { BacklogLimits } from '../base/flow/fair-backlog.ts';
 import type { Turn } from '../base/flow/turn.ts';
 import type { ProtocolRow } from './pattern.ts';
 import type { Pipe } from './pipe.ts';
+import type { LifeEvents } from './pipe-life.ts';
 import type { SpOptions } from './sp.ts';
 
 /** A byte stream with or without the ipc type byte, or a message-based transport. */
 export type Framing = 'tcp' | 'ipc' | 'message';
 
 /** Callbacks from a pipe to its socket. */
-export interface PipeOwner {
+export interface PipeOwner extends LifeEvents<Pipe> {
   /** Whether a sender is waiting for pipeRoom(). */
   readonly waiting: boolean;
   readonly reachablePeers: readonly Pipe[];
-  pipeUp(pipe: Pipe): void;
-  /**
-   * The pipe takes no more messages, although its connection may take a while to close. May be called again.
-   * @param unsent the messages that it has dropped for that
-   */
-  pipeLeft(pipe: Pipe, reason: string, unsent: number): void;
-  /** The pipe has closed, from any state, or has been set aside. In that case it is called again at the close. */
-  pipeDown(pipe: Pipe, reason: string): void;
   /** Its `reachable` or its `silent` has changed. */
   pipeReachability(pipe: Pipe, hasSilenceChanged: boolean): void;
-  pipeRefused(pipe: Pipe, reason: string, size?: number, hint?: string): void;
   /** Whether messages above the size limit are skipped and reported to pipeOversize(); if not, they close the pipe. */
   readonly skipsOversize: boolean;
-  pipeOversize(pipe: Pipe, word: number | null): void;
   /** A dialed peer has not greeted in time, but the pipe keeps waiting. */
   pipeSilent(pipe: Pipe): void;
-  handlerFailed(pipe: Pipe, error: unknown): void;
   pipeMessage(pipe: Pipe, bytes: Uint8Array, start: number, end: number): void;
   /** The pipe dropped `count` messages. */
   pipeDropped(count: number): void;

@@ -79,13 +79,12 @@ export class PipeReader {
   private up(): void {
     this.greetingTimer?.cancel();
     this.greetingTimer = null;
-    this.pipe.state = 'up';
-    this.context.owner.pipeUp(this.pipe);
+    this.pipe.life.greeted();
   }
 
   private chunk(buffer: Buffer, bytes: number): void {
     let at = 0;
-    if (this.pipe.state === 'greeting') {
+    if (this.pipe.life.state === 'greeting') {
       const had = this.greeting.have;
       const result = this.greeting.push(buffer.subarray(0, bytes), 0);
       if (result === 'more') return;
@@ -111,7 +110,7 @@ export class PipeReader {
     const seen = this.chunks;
     this.frameTimer = this.context.clock.after(FRAME_TIMEOUT_MS, () => {
       this.frameTimer = null;
-      if (this.pipe.state === 'closed' || !this.reader.midFrame) return;
+      if (this.pipe.life.state === 'closed' || !this.reader.midFrame) return;
       if (this.chunks === seen && !this.pipe.paused) this.pipe.refuse('frame-timeout');
       else this.watchFrame();
     });
@@ -134,7 +133,7 @@ export class PipeReader {
       turn.leave();
     } catch (error) {
       turn.unwind(outside);
-      this.pipe.fail(error);
+      this.pipe.life.fail(error);
     }
     return fault;
   }

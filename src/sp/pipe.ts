@@ -1,11 +1,24 @@
-// One peer of a native socket: reads frames (pipe-reader.ts), sends with a bounded queue. Made by native.ts for each
-// connection. Patterns (protocols/) are left to the socket. Fast path: a message goes straight into the writer's block.
-// Only while the writer is backed up do messages wait in the queue, where they can still be overtaken or dropped.
+// One peer of a native socket: frames in, frames out, and a backlog.
+//
+//   in    connection -> pipe-reader.ts -> the socket
+//   out   send() -> writer -> connection        the fast path: straight into the writer's block
+//         send() -> backlog -> writer           while the peer is behind; here frames can be overtaken or dropped
+//
+// Three state machines, each with its own file and drawing, decide whether a frame may be written:
+//
+//   life           pipe-life.ts      greeting -> up -> ending -> closed
+//   reach          reachability.ts   answering <-> mute -> silent
+//   announcement   announcement.ts   due -> withheld -> over
+//
+// Invariants:
+//   1. A frame goes to the writer only while the peer is writable, no body is withheld and the gate is open. An orderly
+//      end writes the backlog all the same, since the kernel goes on trying after the close.
+//   2. Only sendAhead() passes a frame that is in the backlog.
+//   3. Every frame that the backlog gives up, other than for a newer one of its topic, is counted in `dropped`.
 
 import type { SharedBytes } from '../base/bytes/shared-bytes.ts';
 import { copyWords, WordView } from '../base/bytes/words.ts';
 import { copyBytes, Writer } from '../base/bytes/writer.ts';
-import type { Timer } from '../base/clock.ts';
 import {
   type BacklogLimits,
   type FlowLabel,
@@ -15,14 +28,14 @@ import {
 } from '../base/flow/fair-backlog.ts';
 import type { Flushable } from '../base/flow/turn.ts';
 import { isLoopback } from '../base/net/networks.ts';
-import type { CloseReason, Connection } from '../transport/transport.ts';
+import type { Connection } from '../transport/transport.ts';
 import { Announcement } from './announcement.ts';
 import { CountingSink } from './counting-sink.ts';
 import { FrameQueue, type FrameQueueUser, LOST } from './frame-queue.ts';
 import { MessageWriter } from './message-writer.ts';
 import { type OutagePolicy, type PipeView, type Receipt, type SpPeer, UNLABELLED } from './pattern.ts';
 import { PendingOutput } from './pending-output.ts';
-import { PipeEnding } from './pipe-ending.ts';
+import { PipeLife } from './pipe-life.ts';
 import type { Framing, PipeContext } from './pipe-owner.ts';
 import { PipeReader } from './pipe-reader.ts';
 import { Reachability } from './reachability.ts';
@@ -32,8 +45,6 @@ import { IPC_HEADER_BYTES, TCP_HEADER_BYTES, writeFrameHeader } from './wire.ts'
 
 /** Extra allowance per turn for a caught-up peer whose transport reports progress only after the turn. */
 const TURN_BYTES = 1_048_576;
-/** How long after a peer's end of output its reset may follow, which tells that it left data unread. */
-const RESET_MS = 100;
 /** Where the kernel shows only whole writes, this many frames in each tell a slow peer from one that hangs. */
 const FRAMES_PER_WRITE = 8;
 
@@ -49,10 +60,10 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
    * all unread frames when a write fails. A listening pull0 would mix them with those of our next connection.
    */
   readonly dependsOnReading: boolean;
+  readonly life: PipeLife<Pipe>;
   readonly reach: Reachability;
   readonly announcement: Announcement;
   dirty = false;
-  state: 'greeting' | 'up' | 'ending' | 'closed' = 'greeting';
   messagesSent = 0;
   messagesReceived = 0;
   dropped = 0;
@@ -79,13 +90,9 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   /** The last message: its size if the writer has it, null if it was dropped. */
   private last: number | 'queued' | null = 0;
   private readonly receipts: Receipts;
-  private resetTimer: Timer | null = null;
   /** The last turn that exceeded the window, and its extra allowance. */
   private overTurn = -1;
   private overBytes = 0;
-  private closing = '';
-  /** Set by finish(). */
-  ending: PipeEnding | null = null;
   /** Whether writes are limited to FRAMES_PER_WRITE; null until one has more than a single frame. */
   private writesSmall: boolean | null = null;
 
@@ -100,6 +107,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.reach = new Reachability(this, context.clock);
     // Inside the process nothing is lost unseen.
     this.receipts = new Receipts(context.clock, connection.kind !== 'memory');
+    this.life = new PipeLife<Pipe>(this, this.receipts, context);
     const { row } = context;
     this.dialed = mode === 'dial';
     this.dependsOnReading = row.single || (this.dialed && row.word === 'push');
@@ -108,7 +116,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.overhead = (framing === 'ipc' ? IPC_HEADER_BYTES : TCP_HEADER_BYTES) + this.hopBytes;
     this.window = Math.min(WINDOW_BYTES, context.options.sendBuffer);
     const whole = framing === 'message';
-    const sink = new CountingSink(connection, (bytes, error) => this.took(bytes, error));
+    const sink = new CountingSink(connection, (bytes, error) => this.life.took(bytes, error));
     this.writer = whole ? null : new Writer(context.turn, context.pool, sink, () => this.roomMade());
     this.messages = whole ? new MessageWriter(connection, this.hopBytes, (bytes, e) => this.confirmed(bytes, e)) : null;
     this.queue = new FrameQueue(context.pool, this);
@@ -120,9 +128,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     return this.connection.remote;
   }
 
-  /** Whether incoming messages are still delivered. */
   get receiving(): boolean {
-    return (this.state === 'up' && this.closing === '') || this.ending?.hearsAnswers === true;
+    return this.life.receiving;
   }
 
   /** Bytes pending for this peer, excluding those the kernel has taken. */
@@ -195,10 +202,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
 
   /** Sends the greeting and starts reading. */
   start(): void {
-    const { connection, dialed } = this;
-    connection.onClose((reason) => this.closed(reason));
-    connection.onEnd(() => this.peerEnded());
-    this.reader.start(connection, dialed);
+    this.life.start();
+    this.reader.start(this.connection, this.dialed);
   }
 
   reachabilityChanged(hasSilenceChanged: boolean): void {
@@ -221,7 +226,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
 
   inOutage(policy: OutagePolicy): void {
     if (this.isLocal || this.mustHearClose) return;
-    this.reach.adopt(policy, () => this.state === 'up');
+    this.reach.adopt(policy, () => this.life.state === 'up');
     if (policy === 'reset') this.resetIfCutOff();
   }
 
@@ -231,7 +236,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
 
   /** Whether a body of `bytes` would be sent immediately: the queue is empty and the window has room. */
   takes(bytes: number): boolean {
-    return this.state === 'up' && !this.held && this.reachable && this.takesAhead(bytes);
+    return this.life.state === 'up' && !this.held && this.reachable && this.takesAhead(bytes);
   }
 
   /** The same for sendAhead(). */
@@ -269,10 +274,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     }
     const total = this.overhead + head.length + end - start;
     this.hurry(Number.POSITIVE_INFINITY);
-    if (
-      !this.announcement.concerns(total - this.overhead + this.hopBytes) ||
-      !this.announces(head, body, start, end, label)
-    )
+    if (!this.needsAnnouncement(total) || !this.announces(head, body, start, end, label))
       this.write(total, head, body, start, end, shared);
   }
 
@@ -296,12 +298,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   ): void {
     const total = this.overhead + head.length + end - start;
     const mayWrite = !this.held && this.reachable;
-    if (
-      this.announcement.concerns(total - this.overhead + this.hopBytes) &&
-      mayWrite &&
-      this.announces(head, body, start, end, label)
-    )
-      return;
+    if (this.needsAnnouncement(total) && mayWrite && this.announces(head, body, start, end, label)) return;
     // Nothing in the writer can be replaced, so a conflated message goes there only if it will not wait.
     const direct =
       this.queue.frames === 0 &&
@@ -318,52 +315,12 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.context.turn.touch(this);
   }
 
-  /** Drains the queue, then ends the connection. The socket destroys it after `graceMs`. */
-  finish(graceMs: number): void {
-    if (this.state === 'greeting') this.destroy('stopped');
-    if (this.state !== 'up') return;
-    this.hurry(Number.POSITIVE_INFINITY);
-    this.ending = new PipeEnding(this, this.context, graceMs);
-    this.held = false;
-    this.state = 'ending';
-    this.closing = 'stopped';
-    this.flush();
-  }
-
-  /** Closes at once. */
-  destroy(reason: string): void {
-    if (this.state === 'closed') return;
-    if (this.closing === '') this.closing = reason;
-    // The kernel can be asked only while the socket is open.
-    this.receipts.settled();
-    const { mustReset } = this;
-    const discarded = mustReset ? this.receipts.takeUntracked() : 0;
-    this.connection.destroy(mustReset);
-    this.leave(this.closing, discarded);
-  }
-
-  /** Gives up a peer whose machine no longer answers, but leaves its connection open. */
   setAside(): void {
-    this.closing ||= 'the peer no longer answers';
-    this.receipts.close(false);
-    this.leave(this.closing);
-    this.context.owner.pipeDown(this, this.closing);
+    this.life.setAside();
   }
 
-  /** Closes the peer for invalid input. */
   refuse(reason: string, size?: number, hint?: string): void {
-    if (this.state === 'closed' || (this.closing !== '' && !this.receiving)) return;
-    this.closing = hint === undefined ? reason : `${reason}: ${hint}`;
-    this.context.owner.pipeRefused(this, reason, size, hint);
-    // Our own greeting may not have left yet, and the peer needs it to name the mistake too.
-    if (reason === 'wrong-protocol') this.connection.end(RESET_MS);
-    else this.destroy(reason);
-  }
-
-  /** Closes the peer because the handler of its message has thrown. */
-  fail(error: unknown): void {
-    this.context.owner.handlerFailed(this, error);
-    this.destroy('internal-error');
+    this.life.refuse(reason, size, hint);
   }
 
   pause(): void {
@@ -376,19 +333,51 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.connection.resume();
   }
 
-  /** Sends queued messages; called by the turn after the transport has taken bytes. */
+  /** Sends from the backlog; called by the turn after the transport has taken bytes. */
   flush(): void {
-    if (this.state === 'closed' || this.isWithholding) return;
-    const { queue, writer } = this;
-    // At the end the kernel gets the backlog of an unreachable peer too, since it goes on trying after the close.
-    if (queue.frames > 0 && !this.held && (this.reachable || this.state === 'ending'))
+    const { queue, life } = this;
+    if (life.state === 'closed' || this.isWithholding) return;
+    if (queue.frames > 0 && !this.held && (this.reachable || life.state === 'ending'))
       this.drain(Number.POSITIVE_INFINITY);
-    if (this.state === 'up') this.context.owner.pipeRoom();
-    else if (this.state === 'ending' && queue.frames === 0) {
-      writer?.flush();
-      this.ending?.endOutput(this.receipts.pending !== null);
+    if (life.state === 'up') this.context.owner.pipeRoom();
+    else if (life.state === 'ending' && queue.frames === 0) {
+      this.flushWriter();
+      life.ending?.endOutput(this.receipts.pending !== null);
     }
   }
+
+  // ---- for pipe-life.ts
+
+  /** An orderly end has begun. */
+  sendRest(): void {
+    this.held = false;
+    this.flush();
+  }
+
+  flushWriter(): void {
+    this.writer?.flush();
+  }
+
+  /** Returns the number of frames that it had. */
+  clearBacklog(): number {
+    const { frames } = this.queue;
+    this.announcement.release();
+    this.queue.clear();
+    if (typeof this.last !== 'number') this.last = null;
+    return frames;
+  }
+
+  releaseBuffers(): void {
+    this.reader.close();
+    this.writer?.close();
+  }
+
+  countDrops(count: number): void {
+    this.dropped += count;
+    this.context.owner.pipeDropped(count);
+  }
+
+  // ---- from the backlog
 
   moved(bytes: number, tracked: boolean): Receipt | null {
     this.announcement.noteSize(bytes - this.overhead);
@@ -403,8 +392,14 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.context.owner.pipeDisplaced(topic, cause);
   }
 
+  // ---- inside
+
   private get isWithholding(): boolean {
     return this.announcement.state === 'withheld';
+  }
+
+  private needsAnnouncement(frameBytes: number): boolean {
+    return this.announcement.concerns(frameBytes - this.overhead + this.hopBytes);
   }
 
   private followOutput(): PendingOutput | null {
@@ -461,20 +456,9 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     return this.writesSmall;
   }
 
-  /** @param error set if the bytes were lost with the connection */
-  private took(bytes: number, error: unknown): void {
-    if (error !== undefined && error !== null) {
-      this.receipts.close(false);
-      this.leave('a write failed');
-      return;
-    }
-    // After a local close, bytes count as taken only during a graceful finish().
-    if (this.state !== 'closed' && (this.closing === '' || this.state === 'ending')) this.receipts.took(bytes);
-  }
-
   /** Write callback for message framing. */
   private confirmed(bytes: number, error: unknown): void {
-    this.took(bytes, error);
+    this.life.took(bytes, error);
     this.roomMade();
   }
 
@@ -505,7 +489,8 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
 
   private roomMade(): void {
     // Deferred, because this runs inside the writer's own flush.
-    if (this.queue.frames > 0 || this.state === 'ending' || this.context.owner.waiting) this.context.turn.touch(this);
+    if (this.queue.frames > 0 || this.life.state === 'ending' || this.context.owner.waiting)
+      this.context.turn.touch(this);
   }
 
   /** Sends only the header of a frame, or queues the frame behind one like that. Returns false if it did neither. */
@@ -558,48 +543,5 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.last = bytes;
     this.messagesSent++;
     if (this.reach.policy === 'reset') this.receipts.note(this.sentBytes);
-  }
-
-  countDrops(count: number): void {
-    this.dropped += count;
-    this.context.owner.pipeDropped(count);
-  }
-
-  /** SP has no half close: what has been written still goes out, but nothing more. */
-  private peerEnded(): void {
-    if (this.closing === '') this.closing = 'closed by peer';
-    this.writer?.flush();
-    if (this.receipts.peerEnded() && this.ending?.hasEndedOutput !== true)
-      this.resetTimer = this.context.clock.after(RESET_MS, () => this.end());
-    else this.end();
-    this.leave(this.closing);
-  }
-
-  private end(): void {
-    if (this.connection.discarded?.() === true) this.receipts.close(false);
-    this.connection.end();
-  }
-
-  /** Stops being a peer as soon as writes would be lost, so that messages wait or go to others. */
-  private leave(reason: string, discarded = 0): void {
-    const lost = this.queue.frames + discarded;
-    this.ending?.cancel();
-    this.announcement.release();
-    this.queue.clear();
-    if (typeof this.last !== 'number') this.last = null;
-    if (lost > 0) this.countDrops(lost);
-    this.context.owner.pipeLeft(this, reason, lost);
-  }
-
-  private closed({ error, by }: CloseReason): void {
-    const reason = this.closing !== '' ? this.closing : (error ?? `closed by ${by}`);
-    this.reader.close();
-    this.resetTimer?.cancel();
-    this.receipts.close(by !== 'error');
-    if (error === 'ws-too-large') this.context.owner.pipeOversize(this, null);
-    this.state = 'closed';
-    this.writer?.close();
-    this.leave(reason);
-    this.context.owner.pipeDown(this, reason);
   }
 }
