@@ -23,7 +23,7 @@ import { explainRefusal, LatestMistake } from './mistakes.ts';
 import type { Taps } from './taps.ts';
 import { isPlainPub } from './way.ts';
 
-/** Worker dependencies, shared by all bridges of a gateway. */
+/** What all bridges of a gateway share. */
 export interface BridgeParts {
   readonly broker: Pick<Broker, 'attach'>;
   /** Like `retained`, but whatever the rights of their publishers are now. */
@@ -39,7 +39,7 @@ export interface BridgeParts {
   readonly turn: Turn;
   readonly log: Log;
   readonly metrics: Metrics;
-  /** The queues of the bridges, which outlive workers and, with a store, processes. */
+  /** The queues of the bridges, which outlive their instances and, with a store, processes. */
   readonly queues: QueueSet;
   readonly journal?: Pick<Journal, 'durable' | 'writing' | 'barrierAll'>;
   /** Factory for MQTT bridges; absent if they are not supported. */
@@ -50,7 +50,7 @@ export interface BridgeParts {
   readonly peersChanged?: () => void;
 }
 
-/** Creates MQTT bridge workers and owns their queues, which outlive the workers. */
+/** Creates the instances of MQTT bridges and owns their queues, which outlive them. */
 export interface MqttWorkers {
   make(options: MqttBridgeOptions): Promise<BridgeInstance>;
   /** A bridge is gone. `deleted`: on purpose, so its queue goes too; otherwise it is only missing from the file. */

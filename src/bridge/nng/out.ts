@@ -1,12 +1,8 @@
-// The way from MQTT to the peers of pub, push and pair bridges. Decides for each message how it leaves:
+// The path from MQTT to the peers of pub, push and pair bridges. way.ts chooses how each message leaves:
 //
-//   rule (forward.ts) -> direct     nothing waits and a peer has room: straight to the socket
-//                     -> spooled    the bridge has a spool and the rule a QoS: acknowledged once it is stored
-//                     -> transient  it has a QoS and the bridge blocks: acknowledged once it is sent (transients.ts)
-//                     -> backlog    any other message that must wait: acknowledged at once, but not safe
-//                     -> dropped    there is no peer and the bridge keeps nothing, or there is no room
-//
-//   spooled, transient, backlog -> queue -> dispatcher -> sender.ts -> socket
+//   rule (forward.ts) -> direct ----------------------------------------------------------> socket
+//                     -> spooled, transient, backlog -> queue -> dispatcher -> sender.ts -> socket
+//                     -> dropped
 import type { DropCause } from '../../base/drops.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { LocalClient } from '../../broker/broker.ts';
@@ -33,7 +29,7 @@ import { RetainedSender } from './retained.ts';
 import { joinFrame } from './rules.ts';
 import { FrameSender } from './sender.ts';
 import { Transients } from './transients.ts';
-import { hasSpool, isPlain } from './way.ts';
+import { type BridgeKeeping, keepingOf, keepsForAbsent, type MessageWay, type PeerReadiness, wayOf } from './way.ts';
 
 /**
  * Minimum limit for transient entries of QoS 1 and 2; beyond it publishers get "quota exceeded". Clients are paused
@@ -58,9 +54,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   private readonly retained: RetainedSender;
   private client: LocalClient | null = null;
   private socket: SpSocket | null = null;
-  private spools = false;
-  /** Whether messages wait while no peer is connected. Otherwise they are dropped, as by any SP publisher. */
-  keeps = false;
+  private keeping: BridgeKeeping = 'plain';
   private greeted = false;
   private stopping = false;
   /** The socket's count of drops, as far as it has been reported. */
@@ -87,6 +81,10 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     this.policy();
   }
 
+  get keeps(): boolean {
+    return keepsForAbsent(this.keeping);
+  }
+
   get stores(): boolean {
     return this.spools && this.queue.durable && this.queue.limits.overflow !== 'block';
   }
@@ -111,7 +109,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     this.rules.subscribe(client, this.options.forwards);
   }
 
-  /** Takes the queue over from the previous worker, which has stopped. */
+  /** Takes the queue over from the bridge's previous instance, which has stopped. */
   adopt(): void {
     this.queue.user = this;
     this.policy();
@@ -126,7 +124,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   peerUp(pipe: PipeView | null): void {
     this.policy();
-    // Workers of a pipeline share the messages, so they get the retained ones only once.
+    // The peers of a push share the messages, so they get the retained ones only once.
     if (pipe !== null && (this.options.type !== 'push' || !this.greeted)) this.beginRetained(pipe);
     this.sender.peerUp(pipe);
     if (pipe === null && !this.greeted && this.client !== null)
@@ -237,33 +235,16 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   // ---- from the rules
 
   forward(rule: ForwardRule, from: Publication, qos: Qos): void {
-    const spooled = this.spools && rule.options.qos > 0 && !rule.conflate;
-    const { outgoing, counters } = rule;
-    // What was acknowledged stays in the queue until a peer has it.
-    const socket = spooled && qos > 0 ? null : this.clearSocket();
-    if (this.retained.active) this.lineUpWithRetained(from, rule.priority, socket !== null);
-    if (socket !== null || from.trail !== null) outgoing.make(from);
-    const { head, bytes, start, end } = outgoing;
-    // Nothing expires in the send queue of a peer. Peers that share the messages must not each keep a newest one.
-    const perishable =
-      from.expiresAt > 0 || this.queue.limits.maxAgeMs > 0 || (rule.conflate && this.options.type !== 'pub');
-    if (
-      socket !== null &&
-      (!perishable || socket.ready(head.length + end - start, rule.priority)) &&
-      socket.send(head, bytes, start, end, outgoing.shared, rule.labelFor(from))
-    ) {
-      counters.forwarded.value++;
-      counters.bytes.value += end - start;
-      from.trail?.note('sent', joinFrame(head, bytes, start, end));
-      if (socket.stats.dropped !== this.reported) this.reportPeerDrops(from);
-    } else if (this.link.away && !this.keeps) rule.drop('no-peer', from);
-    else {
-      if (rule.options.retain === 'retained')
-        rule.stamp(from, `.${from.retain ? '' : this.retained.versionOf(from.topic)}`);
-      if (!(spooled ? this.spool(rule, from, qos) : this.keepTransient(rule, from, qos))) return;
-      from.trail?.note('queued', joinFrame(head, bytes, start, end));
-      this.sender.appended();
+    const keeping = this.isSpoolFullFor(from) ? 'full spool' : this.keeping;
+    let way = wayOf(keeping, rule.options, qos, this.readiness);
+    if (this.retained.active) this.lineUpWithRetained(from, rule.priority, way === 'direct');
+    if (way === 'direct' || from.trail !== null) rule.outgoing.make(from);
+    if (way === 'direct') {
+      if (this.sendDirectly(rule, from)) return;
+      way = wayOf(keeping, rule.options, qos, this.link.away ? 'away' : 'busy');
     }
+    if (way === 'dropped') rule.drop('no-peer', from);
+    else this.enqueue(way, rule, from, qos);
   }
 
   // ---- from the queue
@@ -296,7 +277,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   // ---- from the sender
 
   private frameOf(entry: Entry): FrameBytes | null {
-    // After leave(), an unknown transient entry is the next worker's.
+    // After leave(), an unknown transient entry is the next instance's.
     if (this.client === null && entry.qos === 0 && this.transients.of(entry) === undefined) return null;
     return this.frames.of(entry, this.rules.list[0]?.outgoing ?? null);
   }
@@ -321,9 +302,49 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   // ---- inside
 
-  /** The socket, if a message sent now would pass none that waits. */
-  private clearSocket(): SpSocket | null {
-    return this.queue.length === 0 && !this.link.away && !(this.keeps && this.sender.holdsBack) ? this.socket : null;
+  private get spools(): boolean {
+    return this.keeping === 'spool';
+  }
+
+  private get readiness(): PeerReadiness {
+    if (this.link.away) return 'away';
+    return this.socket === null || this.queue.length > 0 || (this.keeps && this.sender.holdsBack) ? 'busy' : 'ready';
+  }
+
+  private isSpoolFullFor({ promised }: Publication): boolean {
+    return this.spools && this.queue.limits.overflow === 'block' && !promised && !this.queue.accepting;
+  }
+
+  private isPerishable(from: Publication): boolean {
+    return from.expiresAt > 0 || this.queue.limits.maxAgeMs > 0;
+  }
+
+  /** Sends the frame that the rule has just made. Returns false if it has to wait. */
+  private sendDirectly(rule: ForwardRule, from: Publication): boolean {
+    const { socket } = this;
+    const { head, bytes, start, end, shared } = rule.outgoing;
+    // Nothing expires in the backlog of a peer. Peers that share the messages must not each keep a newest one.
+    const needsRoom = this.isPerishable(from) || (rule.conflate && this.options.type !== 'pub');
+    if (socket === null || (needsRoom && !socket.ready(head.length + end - start, rule.priority))) return false;
+    if (!socket.send(head, bytes, start, end, shared, rule.labelFor(from))) return false;
+    rule.counters.forwarded.value++;
+    rule.counters.bytes.value += end - start;
+    from.trail?.note('sent', joinFrame(head, bytes, start, end));
+    if (socket.stats.dropped !== this.reported) this.reportPeerDrops(from);
+    return true;
+  }
+
+  private enqueue(way: MessageWay, rule: ForwardRule, from: Publication, qos: Qos): void {
+    const { head, bytes, start, end } = rule.outgoing;
+    if (rule.options.retain === 'retained')
+      rule.stamp(from, `.${from.retain ? '' : this.retained.versionOf(from.topic)}`);
+    let isQueued: boolean;
+    if (way === 'spooled') isQueued = this.spool(rule, from, qos);
+    else if (way === 'transient') isQueued = this.keepTransient(rule, from, qos);
+    else isQueued = this.keepInBacklog(rule, from);
+    if (!isQueued) return;
+    from.trail?.note('queued', joinFrame(head, bytes, start, end));
+    this.sender.appended();
   }
 
   private beginRetained(pipe: PipeView): void {
@@ -338,33 +359,33 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   private lineUpWithRetained(from: Publication, priority: number, direct: boolean): void {
     const { socket, retained } = this;
     if (socket === null) return;
-    // A message that can expire does not wait.
-    const perishable = from.expiresAt > 0 || this.queue.limits.maxAgeMs > 0;
     const bytes = from.topic.length + from.payloadEnd - from.payloadStart + ENTRY_BYTES;
-    retained.arrives(socket, from, bytes, perishable ? Number.POSITIVE_INFINITY : priority);
+    // A message that can expire does not wait.
+    retained.arrives(socket, from, bytes, this.isPerishable(from) ? Number.POSITIVE_INFINITY : priority);
     if (direct) retained.leaves(socket, from.topic, !from.retain, priority);
   }
 
   private spool(rule: ForwardRule, from: Publication, qos: Qos): boolean {
     const { queue } = this;
-    // With `block`, a full store makes publishers wait too.
-    if (queue.limits.overflow === 'block' && !queue.accepting && !from.promised)
-      return this.keepTransient(rule, from, qos);
     return (qos > 0 ? queue.offer(from, rule.envelope) : queue.append(from.message(), rule.envelope)) === 'queued';
+  }
+
+  private keepInBacklog(rule: ForwardRule, from: Publication): boolean {
+    const { queue } = this;
+    const { sendBuffer: maxBytes, overflow } = this.options;
+    const priority = queue.entryPriority(from.topic, rule.envelope);
+    const bytes = from.payloadEnd - from.payloadStart + ENTRY_BYTES;
+    const burstBytes = this.socket?.kernelBytes;
+    const shedding = { maxBytes, burstBytes, dropsNewest: overflow === 'drop_newest', reason: 'overflow' } as const;
+    // First, since the backlog may drop it at once.
+    this.transients.add({ priority, sequence: queue.lastSequence(priority) + 1 }, { rule, bytes, hold: null });
+    return queue.appendToBacklog(from.message(), rule.transientEnvelope, rule.conflate, shedding);
   }
 
   private keepTransient(rule: ForwardRule, from: Publication, qos: Qos): boolean {
     const { queue, options, transients } = this;
     const priority = queue.entryPriority(from.topic, rule.envelope);
     const bytes = from.payloadEnd - from.payloadStart + ENTRY_BYTES;
-    if (qos === 0 || rule.conflate || isPlain(options)) {
-      const { sendBuffer: maxBytes, overflow } = options;
-      const burstBytes = this.socket?.kernelBytes;
-      const shedding = { maxBytes, burstBytes, dropsNewest: overflow === 'drop_newest', reason: 'overflow' } as const;
-      // First, since the backlog may drop it at once.
-      transients.add({ priority, sequence: queue.lastSequence(priority) + 1 }, { rule, bytes, hold: null });
-      return queue.appendToBacklog(from.message(), rule.transientEnvelope, rule.conflate, shedding);
-    }
     const hold = from.hold();
     hold.add();
     if (transients.heldBytes > 0 && transients.heldBytes + bytes > heldBytes(options)) {
@@ -385,7 +406,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     return outcome === 'queued';
   }
 
-  /** Drops this worker's transient entries from the front of the queue. */
+  /** Drops this instance's transient entries from the front of the queue. */
   private dropTransient(reason: DropReason, reasonCode: number): void {
     const { queue, transients } = this;
     for (let entry = queue.peek(); entry !== null; entry = queue.peek()) {
@@ -422,8 +443,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   private policy(): void {
     const { options, queue } = this;
-    this.spools = hasSpool(options);
-    this.keeps = this.spools || (options.type !== 'pub' && (options.queue?.overflow ?? options.overflow) === 'block');
+    this.keeping = keepingOf(options);
     // Without a store, a connected peer's share of memory is not taken from the spool.
     queue.limits = queueLimits(options, queue.durable || this.link.away ? 0 : options.sendBuffer);
     this.sender.replayRate = options.type === 'pub' ? (options.replayRate ?? null) : 0;
@@ -439,7 +459,8 @@ function heldBytes({ sendBuffer }: SendingBridgeOptions): number {
 function queueLimits(options: SendingBridgeOptions, extraBytes: number): QueueLimits {
   const { spool, overflow, queue } = options;
   // Without a spool, keepTransient() bounds the queue.
-  if (!hasSpool(options)) return { ...limitsOf(queue), maxBytes: 2 * heldBytes(options), overflow: 'drop_newest' };
+  if (keepingOf(options) !== 'spool')
+    return { ...limitsOf(queue), maxBytes: 2 * heldBytes(options), overflow: 'drop_newest' };
   const limits = limitsOf(queue, { maxBytes: spool, overflow, atShare: spool > 0 ? 'refuse' : 'overflow' });
   return limits.maxBytes > 0 ? { ...limits, maxBytes: limits.maxBytes + extraBytes } : limits;
 }

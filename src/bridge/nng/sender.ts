@@ -30,7 +30,7 @@ const BURST_MS = 32;
 const WARN_EVERY_MS = 1000;
 
 export interface SenderUser {
-  /** null if the entry is the next worker's to send. */
+  /** null if the entry is the next instance's to send. */
   frameOf(entry: Entry): FrameBytes | null;
   /** The entry is about to be given to the socket. */
   sending(socket: SpSocket, entry: Entry): void;

@@ -1,16 +1,53 @@
-// What a pub, push or pair bridge does with a message that cannot leave at once, as its options say. Pure.
+// Chooses the way by which a message leaves a pub, push or pair bridge. Pure, and creates nothing.
+//
+//   direct      straight to the socket
+//   spooled     into the spool: acknowledged once it is stored
+//   transient   into the queue, but not the store: acknowledged once it is sent (transients.ts)
+//   backlog     acknowledged at once, and dropped if too much waits
+//   dropped     there is no peer, and the bridge keeps nothing for one
+//
+// Only `transient` and a spool with `block` make a publisher wait: see the table in docs/concepts/promises.md.
+import type { Qos } from '../../mqtt/packet.ts';
 import type { BridgeOptions, SendingBridgeOptions } from '../bridge.ts';
 
-/** Whether the bridge keeps messages for peers that are away. */
-export function hasSpool({ spool, queue }: SendingBridgeOptions): boolean {
-  return spool > 0 || (queue?.maxSize ?? queue?.maxCount ?? queue?.maxAgeMs ?? null) !== null;
+export type MessageWay = 'direct' | 'spooled' | 'transient' | 'backlog' | 'dropped';
+
+/**
+ * What a bridge does with a message that cannot leave at once.
+ * plain: it has neither a spool nor `block`. paced: publishers wait for a slow peer. blocking: also for an absent one.
+ * spool: it keeps them. full spool: it has `block`, and the store takes nothing now.
+ */
+export type BridgeKeeping = 'plain' | 'paced' | 'blocking' | 'spool' | 'full spool';
+
+/** ready: a message sent now would pass none that waits. */
+export type PeerReadiness = 'ready' | 'busy' | 'away';
+
+/** @param qos of the message, capped by that of its rule */
+export function wayOf(
+  keeping: BridgeKeeping,
+  rule: { readonly qos: Qos; readonly conflate?: boolean },
+  qos: Qos,
+  peers: PeerReadiness,
+): MessageWay {
+  const isSpoolsRule = (keeping === 'spool' || keeping === 'full spool') && rule.qos > 0 && rule.conflate !== true;
+  // What a spool has acknowledged stays there until a peer has it.
+  if (peers === 'ready' && !(isSpoolsRule && qos > 0)) return 'direct';
+  if (peers === 'away' && !keepsForAbsent(keeping)) return 'dropped';
+  if (isSpoolsRule && keeping === 'spool') return 'spooled';
+  return qos === 0 || rule.conflate === true || keeping === 'plain' ? 'backlog' : 'transient';
 }
 
-/** A plain bridge has neither a spool nor `block`. It drops what its peers do not take, and no publisher waits. */
-export function isPlain(options: SendingBridgeOptions): boolean {
-  return !hasSpool(options) && options.overflow !== 'block' && options.queue?.overflow !== 'block';
+export function keepingOf({ type, spool, overflow, queue }: SendingBridgeOptions): BridgeKeeping {
+  if (spool > 0 || (queue?.maxSize ?? queue?.maxCount ?? queue?.maxAgeMs ?? null) !== null) return 'spool';
+  if (type !== 'pub' && (queue?.overflow ?? overflow) === 'block') return 'blocking';
+  return overflow === 'block' || queue?.overflow === 'block' ? 'paced' : 'plain';
+}
+
+/** Whether messages wait while no peer is connected. Otherwise they are dropped, as by any SP publisher. */
+export function keepsForAbsent(keeping: BridgeKeeping): boolean {
+  return keeping !== 'plain' && keeping !== 'paced';
 }
 
 export function isPlainPub(options: BridgeOptions): boolean {
-  return options.type === 'pub' && isPlain(options);
+  return options.type === 'pub' && keepingOf(options) === 'plain';
 }

@@ -98,7 +98,7 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     );
   }
 
-  /** Takes the queue over from the previous worker, which has stopped. */
+  /** Takes the queue over from the bridge's previous instance, which has stopped. */
   adopt(): void {
     this.queue.user = this;
   }
@@ -241,17 +241,20 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
    * another id. A disk that fails ends the wait, or it would hold up all other jobs.
    */
   private awaitsCommit(entry: Entry): boolean {
-    const { queue } = this;
-    if (entry.message.qos < 2 || queue.isCommitted(entry) || serialIn(entry.label) === null) return false;
+    if (entry.message.qos < 2 || this.queue.isCommitted(entry) || serialIn(entry.label) === null) return false;
     if (this.committed === null) return true;
     if (entry.sequence <= (this.committed[entry.priority] ?? 0)) return false;
-    const sequences = queue.lastSequences();
+    this.commit();
+    return this.committed === null;
+  }
+
+  private commit(): void {
+    const sequences = this.queue.lastSequences();
     this.committed = null;
-    queue.whenStored(() => {
+    this.queue.whenStored(() => {
       this.committed = sequences;
       this.readable();
     }, true);
-    return this.committed === null;
   }
 
   send(delivery: Delivery, together: number): boolean {
