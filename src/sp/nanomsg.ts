@@ -12,11 +12,20 @@ import type { Turn } from '../base/flow/turn.ts';
 import { parseSpUrl, type SpUrl } from '../base/net/sp-url.ts';
 import { urlHost } from '../base/net/url.ts';
 import { lookupHost } from '../outbound/lookup.ts';
-import { SocketHandlers } from './handlers.ts';
+import { BasicSocket } from './basic-socket.ts';
 import { hasProtocol, type Library, loadLibrary, protocolNumber } from './libnanomsg.ts';
 import { Prefixes } from './prefixes.ts';
 import { PROTOCOLS } from './protocol.ts';
-import type { EndpointState, EndpointView, PipeView, Protocol, Receipt, SpDriver, SpOptions, SpSocket } from './sp.ts';
+import type {
+  DriverSocket,
+  EndpointState,
+  EndpointView,
+  PipeView,
+  Protocol,
+  Receipt,
+  SpDriver,
+  SpOptions,
+} from './sp.ts';
 
 const SCHEMES: readonly string[] = ['tcp', 'ipc', 'inproc', 'ws'];
 const FIRST_RETRY_MS = 100;
@@ -65,7 +74,7 @@ class NanomsgEndpoint implements EndpointView {
   }
 }
 
-class NanomsgSocket extends SocketHandlers implements SpSocket {
+class NanomsgSocket extends BasicSocket implements DriverSocket {
   readonly protocol: Protocol;
   readonly knowsPeers = false;
   private readonly nn: Library;

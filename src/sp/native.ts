@@ -21,6 +21,7 @@ import type { Framing, PipeContext, PipeOwner } from './pipe-owner.ts';
 import { PROTOCOLS } from './protocol.ts';
 import { SilentPeers } from './silent-peers.ts';
 import type {
+  DriverSocket,
   EndpointView,
   OnDisplaced,
   OnRequest,
@@ -32,7 +33,6 @@ import type {
   ReplyHandler,
   SpDriver,
   SpOptions,
-  SpSocket,
 } from './sp.ts';
 import type { Transports } from './transports.ts';
 
@@ -94,7 +94,7 @@ export function nativeDriver(parts: NativeParts): SpDriver {
   };
 }
 
-class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
+class NativeSocket extends SocketHandlers implements DriverSocket, PipeOwner, Host {
   readonly protocol: Protocol;
   readonly knowsPeers = true;
   waiting = false;

@@ -271,10 +271,13 @@ export interface SpSocket {
   stop(deadlineMs: number): Promise<void>;
 }
 
+/** A socket as a driver makes it, with every optional member; basic-socket.ts has the defaults. */
+export type DriverSocket = Required<SpSocket>;
+
 /** A driver's socket factory. Loading fails with a one-line GatewayError SP-DRIVER if the addon is missing. */
 export interface SpDriver {
   readonly name: 'native' | 'nanomsg';
-  open(protocol: Protocol, options: SpOptions): SpSocket;
+  open(protocol: Protocol, options: SpOptions): DriverSocket;
   /** Whether the driver supports a URL scheme; used to validate the configuration. */
   supports(scheme: string, protocol: Protocol): boolean;
 }

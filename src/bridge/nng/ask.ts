@@ -12,7 +12,7 @@ import { failureLabel } from '../../mqtt/outcome.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { capturesOf, fillTemplate, parseTemplate, wildcardCount } from '../../mqtt/template.ts';
 import { matches } from '../../mqtt/topic.ts';
-import type { ReplyHandler, RequestEnd, SpSocket } from '../../sp/sp.ts';
+import type { DriverSocket, ReplyHandler, RequestEnd } from '../../sp/sp.ts';
 import type { ReqBridgeOptions, RequestOptions, RuleView } from '../bridge.ts';
 import { BRIDGE_METRICS, DROPS, type DropReason, RuleCounters } from '../counters.ts';
 import { DelimiterCheck } from './delimiter.ts';
@@ -58,7 +58,7 @@ export class NngAsk {
   private options: ReqBridgeOptions;
   private readonly parts: BridgeParts;
   private client: LocalClient | null = null;
-  private socket: SpSocket | null = null;
+  private socket: DriverSocket | null = null;
   private rules: Running[] = [];
   private readonly warn: Log;
   private readonly open: Cell;
@@ -92,7 +92,7 @@ export class NngAsk {
     }
   }
 
-  attach(socket: SpSocket): void {
+  attach(socket: DriverSocket): void {
     this.socket = socket;
   }
 
@@ -201,7 +201,7 @@ export class NngAsk {
       },
     };
     const sent =
-      this.fits(request) && this.socket?.request?.(body, request.rule.timeoutMs, handler, request.startWithinMs);
+      this.fits(request) && this.socket?.request(body, request.rule.timeoutMs, handler, request.startWithinMs);
     if (sent) this.pendingBytes += request.bytes;
     else this.fail(request, 'busy');
   }

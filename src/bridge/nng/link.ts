@@ -8,7 +8,7 @@ import type { Cell, Metrics } from '../../base/metrics.ts';
 import { phrase } from '../../base/text/phrases.ts';
 import type { Broker, Engine } from '../../broker/broker.ts';
 import type { QueueSet } from '../../queue/queue.ts';
-import type { PipeView, Protocol, SpDriver, SpEvent, SpOptions, SpSocket } from '../../sp/sp.ts';
+import type { DriverSocket, PipeView, Protocol, SpDriver, SpEvent, SpOptions } from '../../sp/sp.ts';
 import type { Journal } from '../../store/store.ts';
 import type {
   BridgeInstance,
@@ -83,7 +83,7 @@ const REFUSALS = [
 
 export class SpLink {
   /** null until the driver is loaded, and after stop(). */
-  socket: SpSocket | null = null;
+  socket: DriverSocket | null = null;
   /** Connected peers, silent ones included, oldest first, with the monotonic time of their greeting. */
   readonly peers = new Map<PipeView, number>();
   watcher: PeerWatcher | null = null;
@@ -117,7 +117,7 @@ export class SpLink {
   }
 
   /** Opens the socket and its endpoints. Waits for each listener's first attempt, not for dialers. Never rejects. */
-  async open(options: BridgeOptions, prepare: (socket: SpSocket) => void): Promise<void> {
+  async open(options: BridgeOptions, prepare: (socket: DriverSocket) => void): Promise<void> {
     try {
       const driver = this.parts.driver(options.driver);
       this.opened(driver instanceof Promise ? await driver : driver, options, prepare);
@@ -134,7 +134,7 @@ export class SpLink {
     const { socket } = this;
     this.options = after;
     if (socket === null) return;
-    if (after.type === 'req') socket.limitRequests?.(after.window ?? 0, after.resendAfterMs ?? 0);
+    if (after.type === 'req') socket.limitRequests(after.window ?? 0, after.resendAfterMs ?? 0);
     const sameMode = before.mode === after.mode;
     for (const url of before.urls) {
       if (sameMode && after.urls.includes(url)) continue;
@@ -190,11 +190,11 @@ export class SpLink {
     return views.map(({ url, state, bound, lastError }) => ({ url, state, bound, lastError }));
   }
 
-  private opened(driver: SpDriver, options: BridgeOptions, prepare: (socket: SpSocket) => void): void {
+  private opened(driver: SpDriver, options: BridgeOptions, prepare: (socket: DriverSocket) => void): void {
     if (this.stopped) return;
     const socket = driver.open(protocolOf(options), spOptions(options));
     socket.onEvent((event) => this.happened(event));
-    socket.onSilence?.((pipe) => this.silenceChanged(pipe));
+    socket.onSilence((pipe) => this.silenceChanged(pipe));
     this.socket = socket;
     prepare(socket);
     this.connect(options);

@@ -19,7 +19,7 @@ import {
   type QueueUser,
 } from '../../queue/queue.ts';
 import type { QueuePosition } from '../../queue/sorted.ts';
-import type { PipeView, SpSocket } from '../../sp/sp.ts';
+import type { DriverSocket, PipeView } from '../../sp/sp.ts';
 import type { ForwardOptions, RuleView, SendingBridgeOptions, Waiting } from '../bridge.ts';
 import type { DropReason } from '../counters.ts';
 import { describe, type Forwarding, type ForwardRule, ForwardRules } from './forward.ts';
@@ -53,7 +53,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   private readonly transients = new Transients();
   private readonly retained: RetainedSender;
   private client: LocalClient | null = null;
-  private socket: SpSocket | null = null;
+  private socket: DriverSocket | null = null;
   private keeping: BridgeKeeping = 'plain';
   private greeted = false;
   private stopping = false;
@@ -116,9 +116,9 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   }
 
   /** The socket is open. */
-  attach(socket: SpSocket): void {
+  attach(socket: DriverSocket): void {
     this.socket = socket;
-    socket.onDisplaced?.((topic, cause) => this.displaced(topic, cause));
+    socket.onDisplaced((topic, cause) => this.displaced(topic, cause));
     this.sender.attach(socket);
   }
 
@@ -171,7 +171,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     if (this.client !== null) rules.subscribe(this.client, options.forwards);
     // A frame in a peer's backlog does not know its rule. At the highest priority of its topic, none can pass it.
     if (rules.precedence !== precedence)
-      this.socket?.reprioritize?.((topic, before) =>
+      this.socket?.reprioritize((topic, before) =>
         Math.max(before, ...rules.matching(topic).map(({ priority }) => priority)),
       );
   }
@@ -188,7 +188,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     this.queue.releasePublishers();
     if (this.socket !== null) this.retained.stop(this.socket);
     // What a durable spool keeps is safer there than in the kernel.
-    if (!this.isStored) this.socket?.liftSendLimits?.();
+    if (!this.isStored) this.socket?.liftSendLimits();
     return this.sender.finish(deadlineMs);
   }
 
@@ -282,7 +282,7 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     return this.frames.of(entry, this.rules.list[0]?.outgoing ?? null);
   }
 
-  private sending(socket: SpSocket, entry: Entry): void {
+  private sending(socket: DriverSocket, entry: Entry): void {
     const { retained } = this;
     if (retained.active) retained.leaves(socket, entry.message.topic, retained.isNewer(entry), entry.priority);
   }

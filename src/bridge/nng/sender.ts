@@ -12,7 +12,7 @@ import { labelOf } from '../../queue/backlog.ts';
 import type { Delivery, DispatchTarget } from '../../queue/delivery.ts';
 import { Dispatcher } from '../../queue/dispatcher.ts';
 import type { Entry, Queue } from '../../queue/queue.ts';
-import type { PipeView, Receipt, SpSocket } from '../../sp/sp.ts';
+import type { DriverSocket, PipeView, Receipt } from '../../sp/sp.ts';
 import { type BridgeParts, PROBATION_MS, type SpLink, STOCK_LIMIT_BYTES } from './link.ts';
 import type { FrameBytes } from './outgoing.ts';
 import type { RetainedSender } from './retained.ts';
@@ -33,7 +33,7 @@ export interface SenderUser {
   /** null if the entry is the next instance's to send. */
   frameOf(entry: Entry): FrameBytes | null;
   /** The entry is about to be given to the socket. */
-  sending(socket: SpSocket, entry: Entry): void;
+  sending(socket: DriverSocket, entry: Entry): void;
   /** The entry was given to the socket, perhaps not for the first time. */
   sent(entry: Entry): void;
   delivered(entry: Entry): void;
@@ -63,7 +63,7 @@ export class FrameSender implements DispatchTarget {
   private readonly parts: BridgeParts;
   private readonly user: SenderUser;
   private readonly warn: Log;
-  private socket: SpSocket | null = null;
+  private socket: DriverSocket | null = null;
   /** The frame of the entry just accepted. */
   private frame: FrameBytes | null = null;
   private unconfirmed = new Fifo<SentFrame>();
@@ -93,10 +93,10 @@ export class FrameSender implements DispatchTarget {
 
   /** Whether a message sent now, past the queue, could be lost with its peer or pass one that was. */
   get holdsBack(): boolean {
-    return this.undecided || this.quietUntilMs > 0 || this.socket?.reachablePeers?.length === 0;
+    return this.undecided || this.quietUntilMs > 0 || this.socket?.reachablePeers.length === 0;
   }
 
-  attach(socket: SpSocket): void {
+  attach(socket: DriverSocket): void {
     this.socket = socket;
     socket.onRoom(() => this.dispatcher.pump());
     this.dispatcher.start();
@@ -244,8 +244,8 @@ export class FrameSender implements DispatchTarget {
   }
 
   /** To the oldest peer that takes it and is past its probation; all peers of a publisher get it. */
-  private sendAlone(socket: SpSocket, frame: FrameBytes, entry: Entry): Receipt | null {
-    if (socket.protocol === 'pub0' || socket.sendTo === undefined) return sendToAny(socket, frame, entry);
+  private sendAlone(socket: DriverSocket, frame: FrameBytes, entry: Entry): Receipt | null {
+    if (socket.protocol === 'pub0' || !socket.knowsPeers) return sendToAny(socket, frame, entry);
     for (const [pipe, upMs] of this.link.peers) {
       if (this.wakeUp.waitsUntil(upMs + PROBATION_MS)) break;
       const receipt = socket.sendTo(pipe, frame.head, frame.bytes, frame.start, frame.end, frame.shared);
@@ -320,6 +320,10 @@ function sizeOf({ head, start, end }: FrameBytes): number {
   return head.length + end - start;
 }
 
-function sendToAny(socket: SpSocket, { head, bytes, start, end, shared }: FrameBytes, entry: Entry): Receipt | null {
+function sendToAny(
+  socket: DriverSocket,
+  { head, bytes, start, end, shared }: FrameBytes,
+  entry: Entry,
+): Receipt | null {
   return socket.send(head, bytes, start, end, shared, labelOf(entry, entry.flow !== null)) ? socket.receipt() : null;
 }

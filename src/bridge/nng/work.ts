@@ -23,7 +23,7 @@ import {
   type QueueUser,
   type Shedding,
 } from '../../queue/queue.ts';
-import type { PipeView, SpSocket } from '../../sp/sp.ts';
+import type { DriverSocket, PipeView } from '../../sp/sp.ts';
 import type { ReqBridgeOptions, RuleView, Waiting } from '../bridge.ts';
 import { serialIn } from '../mqtt/stamps.ts';
 import { type Forwarding, type ForwardRule, ForwardRules } from './forward.ts';
@@ -61,7 +61,7 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
   private resultTopics = new ResultTopics([]);
   private client: LocalClient | null = null;
   /** null before attach() and after quiet(). */
-  private socket: SpSocket | null = null;
+  private socket: DriverSocket | null = null;
   private heldCount = 0;
   /** By priority, the last job that need not wait for its commit any more; null while a commit is awaited. */
   private committed: readonly number[] | null = [];
@@ -103,7 +103,7 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     this.queue.user = this;
   }
 
-  attach(socket: SpSocket): void {
+  attach(socket: DriverSocket): void {
     this.socket = socket;
     socket.onRoom(() => this.readable());
     this.configureWorkers();

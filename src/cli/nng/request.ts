@@ -45,7 +45,7 @@ function askOnce(station: Station, body: Uint8Array, options: NngAskOptions, io:
   return new Promise((resolve) => {
     let answers = 0;
     // Socket timers do not keep the process alive; the station's ticks do while the command runs.
-    const cancel = station.socket.request?.(body, options.waitMs, {
+    const cancel = station.socket.request(body, options.waitMs, {
       reply: (bytes, start, end) => {
         answers++;
         printBody(bytes, start, end, options, io);
@@ -61,7 +61,7 @@ async function nngAnswer(options: NngAnswerOptions, io: Io): Promise<number> {
   const fixed = options.data === null ? null : bodyOf(options.data, options.hex);
   const station = new Station(options, io);
   let left = options.count > 0 ? options.count : Number.POSITIVE_INFINITY;
-  station.socket.onRequest?.((bytes, start, end, answer) => {
+  station.socket.onRequest((bytes, start, end, answer) => {
     if (left <= 0) return;
     left--;
     printBody(bytes, start, end, options, io);

@@ -7,7 +7,7 @@ import { errorText } from '../../base/errors.ts';
 import { Turn } from '../../base/flow/turn.ts';
 import { spTransports } from '../../gateway/transports.ts';
 import { nativeDriver } from '../../sp/native.ts';
-import type { SpOptions, SpSocket } from '../../sp/sp.ts';
+import type { DriverSocket, SpOptions } from '../../sp/sp.ts';
 import { MemoryNetwork } from '../../transport/memory.ts';
 import type { Io } from '../command.ts';
 import { usage } from '../usage.ts';
@@ -31,7 +31,7 @@ const REFUSALS: ReadonlyMap<string, string> = new Map([
 
 /** A socket and its endpoints, reduced to what a script needs: whether peers are connected. */
 export class Station {
-  readonly socket: SpSocket;
+  readonly socket: DriverSocket;
   peers = 0;
   private changed: (() => void)[] = [];
   private readonly io: Io;

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { systemClock, type Timer } from '../../base/clock.ts';
 import type { SpPeer } from '../../sp/pattern.ts';
 import { PROTOCOLS } from '../../sp/protocol.ts';
-import type { PipeView, SendReply, SpSocket } from '../../sp/sp.ts';
+import type { DriverSocket, PipeView, SendReply } from '../../sp/sp.ts';
 import { bytesOf, NO_BYTES } from './frames.ts';
 import { FrameInbox } from './inbox.ts';
 import type { FrameOutbox } from './outbox.ts';
@@ -43,14 +43,14 @@ interface WaitingRepeat {
 export class JobRunner {
   readonly inbox: FrameInbox<ReceivedJob>;
   runningCount = 0;
-  private readonly socket: SpSocket;
+  private readonly socket: DriverSocket;
   private readonly outbox: FrameOutbox;
   private readonly report: (error: unknown) => void;
   /** The peers that can be answered. */
   private readonly peers = new Map<PipeView, PeerJobs>();
   private readonly orphans = new Map<ReceivedJob, WaitingRepeat | null>();
 
-  constructor(socket: SpSocket, outbox: FrameOutbox, report: (error: unknown) => void) {
+  constructor(socket: DriverSocket, outbox: FrameOutbox, report: (error: unknown) => void) {
     this.inbox = new FrameInbox(socket);
     this.socket = socket;
     this.outbox = outbox;
@@ -111,7 +111,7 @@ export class JobRunner {
     for (const overdue of jobs.awaited) jobs.running.delete(overdue);
     if (jobs.running.size === 0) {
       this.peerDown(peer);
-      this.socket.disconnect?.(peer, FLUSH_MS);
+      this.socket.disconnect(peer, FLUSH_MS);
       return;
     }
     jobs.state = jobs.state === 'serving' ? 'failing' : 'draining';

@@ -8,7 +8,7 @@ import { SYSTEM_TLS } from '../../base/net/system-tls.ts';
 import { spTransports } from '../../gateway/transports.ts';
 import { nativeDriver } from '../../sp/native.ts';
 import type { SpPeer } from '../../sp/pattern.ts';
-import type { EndpointView, PipeView, SpEvent, SpOptions, SpSocket } from '../../sp/sp.ts';
+import type { DriverSocket, EndpointView, PipeView, SpEvent, SpOptions } from '../../sp/sp.ts';
 import type { Transports } from '../../sp/transports.ts';
 import { processNetwork } from '../inproc.ts';
 import { nngError, printWarning } from './errors.ts';
@@ -33,7 +33,7 @@ export interface PeersUser {
 }
 
 export class SocketPeers {
-  readonly socket: SpSocket;
+  readonly socket: DriverSocket;
   readonly turn = new Turn();
   readonly pool = new BlockPool();
   readonly pipes = new Set<SpPeer>();

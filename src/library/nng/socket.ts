@@ -4,7 +4,7 @@ import { setImmediate as nextRound } from 'node:timers/promises';
 import { systemClock, waitWhile } from '../../base/clock.ts';
 import { parseSpUrl } from '../../base/net/sp-url.ts';
 import type { SpPeer } from '../../sp/pattern.ts';
-import type { ReplyHandler, RequestEnd, SpSocket } from '../../sp/sp.ts';
+import type { DriverSocket, ReplyHandler, RequestEnd } from '../../sp/sp.ts';
 import { nngError, printError, printWarning, usageError } from './errors.ts';
 import { bytesOf, NO_BYTES, ownedFrame } from './frames.ts';
 import { FrameInbox } from './inbox.ts';
@@ -62,7 +62,7 @@ interface CallOptions {
 
 export class PromiseSocket {
   url: string;
-  private readonly socket: SpSocket;
+  private readonly socket: DriverSocket;
   private readonly peers: SocketPeers;
   private readonly frames: FrameInbox<Buffer>;
   private readonly jobs: JobRunner;
@@ -136,7 +136,7 @@ export class PromiseSocket {
     this.jobs = new JobRunner(this.socket, this.outbox, report);
     this.socket.onRoom(() => this.outbox.pump());
     this.socket.onMessage((bytes, start, end) => this.frames.put(ownedFrame(spare, bytes, start, end)));
-    this.socket.onRequest?.((bytes, start, end, answer, { peer }) =>
+    this.socket.onRequest((bytes, start, end, answer, { peer }) =>
       this.jobs.inbox.put({
         frame: ownedFrame(spare, bytes, start, end),
         length: end - start,
@@ -254,7 +254,7 @@ export class PromiseSocket {
       };
       let cancel: (() => void) | null | undefined;
       const offer: FrameOffer = (bytes) => {
-        if (this.hasRoom(bytes)) cancel = this.socket.request?.(bytes, openMs, handler);
+        if (this.hasRoom(bytes)) cancel = this.socket.request(bytes, openMs, handler);
         return typeof cancel === 'function';
       };
       const withdraw = outbox.tryNow(body, offer) ? null : outbox.keep(body, offer);

@@ -9,17 +9,17 @@ import { Taps } from '../../../src/bridge/nng/taps.ts';
 import type { LocalClient } from '../../../src/broker/broker.ts';
 import { type Hold, Message, Publication } from '../../../src/mqtt/message.ts';
 import type { Queue } from '../../../src/queue/queue.ts';
-import {
-  noStats,
-  type OnDisplaced,
-  type OnMessage,
-  type PipeGate,
-  type PipeView,
-  type Protocol,
-  type Receipt,
-  type SpDriver,
-  type SpEvent,
-  type SpSocket,
+import { BasicSocket } from '../../../src/sp/basic-socket.ts';
+import type {
+  OnDisplaced,
+  OnMessage,
+  PipeGate,
+  PipeView,
+  Protocol,
+  Receipt,
+  SpDriver,
+  SpEvent,
+  SpSocket,
 } from '../../../src/sp/sp.ts';
 import type { QueueStore } from '../../../src/store/store.ts';
 import { BridgeBench, pubBridge } from '../../harness/bridges.ts';
@@ -74,9 +74,8 @@ class ScriptedPeer implements PipeView, PipeGate {
 }
 
 /** Sends each frame to all its peers, whatever its protocol is. */
-class ScriptedSocket implements SpSocket {
+class ScriptedSocket extends BasicSocket implements SpSocket {
   readonly protocol: Protocol;
-  readonly stats = noStats();
   readonly knowsPeers: boolean = true;
   /** All that send() has accepted. */
   readonly frames: string[] = [];
@@ -87,20 +86,19 @@ class ScriptedSocket implements SpSocket {
   receipts: ReturnType<Receipt['state']> = 'waiting';
   paused = false;
   displace: OnDisplaced = nothing;
-  readonly reprioritize = vi.fn<(priorityOf: Reprioritize) => void>();
-  readonly liftSendLimits = vi.fn();
+  override readonly reprioritize = vi.fn<(priorityOf: Reprioritize) => void>();
+  override readonly liftSendLimits = vi.fn();
   readonly subscribe = vi.fn();
   readonly unsubscribe = nothing;
   readonly listen = nothing;
-  readonly onRoom = nothing;
   readonly dial = nothing;
-  readonly sendMany = () => 0;
   readonly endpoints = () => [];
   private peers: ScriptedPeer[] = [];
   private emit: (event: SpEvent) => void = nothing;
   deliver: OnMessage = nothing;
 
   constructor(protocol: Protocol) {
+    super();
     this.protocol = protocol;
   }
 
@@ -130,17 +128,17 @@ class ScriptedSocket implements SpSocket {
 
   // ---- for the bridge
 
-  onEvent(handler: (event: SpEvent) => void): void {
+  override onEvent(handler: (event: SpEvent) => void): void {
     this.emit = handler;
   }
 
-  onMessage(handler: OnMessage): void {
+  override onMessage(handler: OnMessage): void {
     this.deliver = handler;
   }
 
-  onDisplaced(handler: OnDisplaced): void {
+  override readonly onDisplaced = (handler: OnDisplaced): void => {
     this.displace = handler;
-  }
+  };
 
   send(head: Uint8Array, body: Uint8Array, start: number, end: number, _shared?: unknown, label?: FlowLabel): boolean {
     if (this.roomBytes === 0) return false;
@@ -159,9 +157,7 @@ class ScriptedSocket implements SpSocket {
     return { state: () => this.receipts };
   }
 
-  gateOf(pipe: PipeView): PipeGate | undefined {
-    return this.peers.find((peer) => peer === pipe);
-  }
+  override readonly gateOf = (pipe: PipeView): PipeGate | undefined => this.peers.find((peer) => peer === pipe);
 
   pipes(): PipeView[] {
     return this.peers;
@@ -185,9 +181,9 @@ class ScriptedSocket implements SpSocket {
 /** What sets the socket of `driver = nanomsg` apart. */
 export const BASIC_DRIVER: Partial<SpSocket> = {
   knowsPeers: false,
-  onDisplaced: undefined,
-  reprioritize: undefined,
-  liftSendLimits: undefined,
+  onDisplaced: nothing,
+  reprioritize: nothing,
+  liftSendLimits: nothing,
 };
 
 interface Surroundings {

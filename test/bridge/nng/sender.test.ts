@@ -4,7 +4,7 @@ import { type BridgeParts, PROBATION_MS, type SpLink } from '../../../src/bridge
 import { FrameSender } from '../../../src/bridge/nng/sender.ts';
 import { Delivery } from '../../../src/queue/delivery.ts';
 import type { Entry, Queue } from '../../../src/queue/queue.ts';
-import type { SpSocket } from '../../../src/sp/sp.ts';
+import type { DriverSocket } from '../../../src/sp/sp.ts';
 import { FakeClock } from '../../harness/clock.ts';
 
 test('a frame that goes alone is not given to a peer that has only just come', () => {
@@ -13,6 +13,8 @@ test('a frame that goes alone is not given to a peer that has only just come', (
   const offered: string[] = [];
   const socket = {
     protocol: 'push0',
+    knowsPeers: true,
+    ready: () => true,
     onRoom: () => {},
     sendTo: (pipe: string) => {
       offered.push(pipe);
@@ -32,7 +34,7 @@ test('a frame that goes alone is not given to a peer that has only just come', (
       retained: { active: false, holds: false, send: () => 0 },
     },
   );
-  sender.attach(socket as unknown as SpSocket);
+  sender.attach(socket as unknown as DriverSocket);
   const delivery = new Delivery({} as Entry, null);
   const offer = (): boolean => sender.accepts(delivery.entry, 1) && sender.send(delivery, 1);
   expect([offer(), offered.splice(0)]).toEqual([false, ['stalled']]);
