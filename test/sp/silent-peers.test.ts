@@ -135,3 +135,11 @@ test.for(['full', 'descriptors'])('a listener that refuses with "%s" closes its 
   await pass(0);
   expect(peers.map(({ isClosed }) => isClosed)).toEqual([true, false]);
 });
+
+test('an endpoint is retrying while its listener has a problem, and listening after it', async () => {
+  const { socket, listener } = await listening('pub0', 'drop_oldest');
+  listener.changed?.('its socket file is gone');
+  expect(socket.endpoints()).toMatchObject([{ state: 'retrying', lastError: 'its socket file is gone' }]);
+  listener.changed?.(null);
+  expect(socket.endpoints()).toMatchObject([{ state: 'listening', lastError: null }]);
+});
