@@ -62,7 +62,7 @@
 //   link.ts        The SP side of a bridge: its socket and endpoints, with their state, logs and metrics
 //   metadata.ts    The time and the properties of a message
 //   mistakes.ts    The latest mistake of a bridge's peers, as a sentence for its status
-//   out.ts         The way from MQTT to the peers of pub, push and pair bridges
+//   out.ts         The path from MQTT to the peers of pub, push and pair bridges
 //   outgoing.ts    Builds a frame's head and payload from a message under one `forwards` rule
 //   results.ts     Where the result of a job is published
 //   retained.ts    Sends the retained messages of rules with `retain = retained` to each new peer, and to no other
@@ -73,7 +73,7 @@
 //   taps.ts        Listeners for incoming NNG messages by bridge name, whether or not the bridge is running
 //   throttle.ts    Back-pressure on a socket whose peers publish
 //   transients.ts  The messages that wait in a bridge's queue without being spooled
-//   way.ts         What a pub, push or pair bridge does with a message that cannot leave at once, as its options say
+//   way.ts         Chooses the way by which a message leaves a pub, push or pair bridge
 //   work.ts        Acknowledged work
 //   workers.ts     The rep0 workers of a req bridge: chooses one for each job, and reports its reply, crash or timeout
 import type { DroppedTopic } from '../base/drops.ts';

@@ -4,6 +4,8 @@
 // 53 50 00 <protocol u16> 00 00, then frames u64 length + body; ipc puts 01 before each.
 //
 // Map (made by `make docs`):
+//   announcement.ts    What a pipe does about frames that may exceed the size limit of its peer
+//   basic-socket.ts    The defaults of a driver that knows neither its peers nor requests, such as nanomsg.ts
 //   counting-sink.ts   Wraps a pipe's transport for its writer, counting bytes accepted and bytes lost
 //   endpoint.ts        Listeners and dialers of a native socket: they retry indefinitely and report their state
 //   frame-queue.ts     The wire frames that wait for one slow pipe
@@ -15,11 +17,13 @@
 //   pattern.ts         The interface of a Scalability Protocol: a row of constants and a pattern
 //   pending-output.ts  How much of a pipe's output could still be lost, although our kernel has taken it
 //   pipe-ending.ts     The orderly end of a pipe, once its queue is empty
+//   pipe-life.ts       The connection of one pipe from its greeting to its close, and every way in which it can end
 //   pipe-owner.ts      The interface between a pipe and its socket: context and callbacks
 //   pipe-reader.ts     The receiving half of a pipe: reads the greeting, then turns frames into messages
-//   pipe.ts            One peer of a native socket: reads frames (pipe-reader.ts), sends with a bounded queue
+//   pipe.ts            One peer of a native socket: frames in, frames out, and a backlog
 //   prefixes.ts        The subscribed prefixes of a sub0 socket; an empty set matches nothing
 //   protocol.ts        The table of Scalability Protocols by name
+//   reachability.ts    Whether the machine of one peer answers, and what follows from that for its frames
 //   receipts.ts        Decides which messages sent on one pipe count as delivered (Receipt in pattern.ts)
 //   silent-peers.ts    Watches whether the machines of a socket's peers answer
 //   socket-types.ts    Says what is wrong when the socket types of two peers do not fit
