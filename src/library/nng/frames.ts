@@ -1,6 +1,7 @@
 // Frames as a program sees them: text or bytes going out, and a Buffer of its own coming in.
 import { SHARE_BYTES, type SpareBuffers } from '../../base/bytes/shared-bytes.ts';
 import { copyBytes } from '../../base/bytes/writer.ts';
+import { wholeCharacters } from '../../base/text/cut.ts';
 import { nngError, usageError } from './errors.ts';
 
 export const NO_BYTES = new Uint8Array(0);
@@ -31,7 +32,8 @@ export function splitFrame(frame: Uint8Array, delimiter: string = DELIMITER): { 
   const bytes = Buffer.from(buffer, byteOffset, length);
   const at = bytes.indexOf(delimiter);
   if (at < 0 || delimiter === '') {
-    const [wanted, begins] = [delimiter, bytes.toString('utf8', 0, 40)].map((text) => JSON.stringify(text));
+    const start = bytes.length > 40 ? wholeCharacters(bytes.subarray(0, 40)) : bytes;
+    const [wanted, begins] = [delimiter, start.toString()].map((text) => JSON.stringify(text));
     // The default delimiter of a rule is "/", at which a topic would be cut behind its first level.
     const advice = `set frame = topic and nng_delimiter = "${DELIMITER}" in the rule, and split at "${DELIMITER}"`;
     throw nngError('SP-DELIMITER', `the frame that begins with ${begins} has no ${wanted}: ${advice}`, RangeError);

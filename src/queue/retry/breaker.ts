@@ -6,6 +6,8 @@
 //   4. a few of those that have failed least.
 import { backoffMs } from '../../base/backoff.ts';
 import type { Clock } from '../../base/clock.ts';
+import { cutText } from '../../base/text/cut.ts';
+import { withNoun } from '../../base/text/plural.ts';
 import type { WakeUp } from '../../base/wake-up.ts';
 import { Delivery, type DeliveryFailure, isCostly } from '../delivery.ts';
 import type { Entry, Queue } from '../queue.ts';
@@ -240,5 +242,6 @@ export class Breaker {
 }
 
 function describe({ entry: { message } }: Delivery): string {
-  return `a message to ${JSON.stringify(message.topic.slice(0, TOPIC_CHARACTERS))} (${message.payloadBytes} bytes)`;
+  const topic = JSON.stringify(cutText(message.topic, TOPIC_CHARACTERS));
+  return `a message to ${topic} (${withNoun(message.payloadBytes, 'byte')})`;
 }
