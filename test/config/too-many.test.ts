@@ -14,6 +14,8 @@ const dotted = (count: number, name = 'k'): string => lines(count, (i) => `${nam
 const CASES: readonly (readonly [string, () => Record<string, string>])[] = [
   ['dotted keys in HOCON', () => ({ 'c.conf': dotted(16_000) })],
   ['dotted keys in TOML', () => ({ 'c.toml': dotted(16_000) })],
+  ['dotted keys just below the limit', () => ({ 'c.conf': dotted(8000) })],
+  ['the same in TOML', () => ({ 'c.toml': dotted(8000) })],
   ['+= on many keys', () => ({ 'c.conf': `x${DEEP} {\n${lines(490_000, (i) => `k${i} += 1`)}\n}` })],
   ['dotted headers', () => ({ 'c.toml': lines(16_000, (i) => `[k${i}${DEEP}]`) })],
   [
@@ -26,7 +28,7 @@ const CASES: readonly (readonly [string, () => Record<string, string>])[] = [
   ['empty entries of a list of tables', () => ({ 'c.toml': '[[a]]\n'.repeat(2_000_000) })],
 ];
 
-test.each([...CASES.slice(0, 2), ...sampled(CASES.slice(2), 4, 2)])('%s count as values', async (_, make) => {
+test.each([...CASES.slice(0, 3), ...sampled(CASES.slice(3), 4, 2)])('%s count as values', async (_, make) => {
   const files = make();
   const args = ['--max-old-space-size=256', (await gatewayProgram()).main, 'check', '-c', Object.keys(files)[0]];
   const { status, stderr } = spawnSync(process.execPath, args, { cwd: tempFolder(files), encoding: 'utf8' });

@@ -300,6 +300,7 @@ class Parser extends Scanner {
       const part = this.parsePart();
       if (part === null) break;
       this.reading.assembly.count(partAt);
+      if (part.kind === 'block') this.reading.assembly.countBlock(partAt);
       if (blanks !== '' && parts.length > 0) {
         parts.push({ kind: 'scalar', value: blanks, text: blanks, quoted: false, at: partAt });
       }

@@ -76,6 +76,7 @@ export function put(block: RawBlock, path: readonly string[], value: Raw, at: Po
     const next: RawBlock = last?.kind === 'block' ? last : { kind: 'block', fields: new Map(), at };
     if (next !== last) {
       assembly.count(at);
+      assembly.countBlock(at);
       assign(inner, name, next, at, assembly);
     }
     inner = next;

@@ -299,6 +299,7 @@ class Finder {
   private enter(spot: Spot, key: string, at: Position): Spot {
     const known = spot.keys.get(key);
     if (known !== undefined) return known;
+    if (spot.keys.size === 0) this.assembly.countBlock(at);
     const made = this.spotAt(at);
     spot.keys.set(key, made);
     return made;
