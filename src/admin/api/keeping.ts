@@ -70,7 +70,7 @@ export const TRIAL_QUERY = {
     ),
   ),
   allow_lockout: parameter('over the uplink of a site: accept what the dry run lists as cut', FLAG, false),
-  accept: parameter('limits allow_lockout to the cuts with these ids, separated by commas', TEXT),
+  accept: parameter('limits allow_lockout to these ids of cuts (traffic that would stop), separated by commas', TEXT),
 };
 
 export const CHANGE_QUERY = { keep: KEEP, ...TRIAL_QUERY };

@@ -54,7 +54,7 @@ export const MESSAGES = {
   'SES-DELAYED-DENIED': 'a delayed message is not published: its publisher no longer has the right',
   'CLI-AUTO-SUBSCRIBE': 'an automatic subscription was refused',
   'BAT-REFUSED': 'a batch cannot be read, or one of its messages is refused; none of them was published',
-  'BAT-GAP': 'messages are missing from the batches of a box',
+  'BAT-GAP': 'messages are missing from the batches of a gateway',
   'MSG-REJECTED': 'message from a bridge, a rule or the API not published',
   'SES-LIMIT': 'refused: a limit of sessions, subscriptions or retained messages is reached, or the store accepts none',
   'AUTH-WARNING': 'warning about a file of users or permissions',

@@ -40,7 +40,7 @@ export const UNPACK_METRICS = {
   },
   missing: {
     name: 'tidegate_unpacked_missing_messages',
-    text: 'Messages in the gaps of all boxes that send batches; falls when one comes late',
+    text: 'Messages in the gaps of all gateways that send batches; falls when one comes late',
     type: 'gauge',
     unit: 'messages',
   },

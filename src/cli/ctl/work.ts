@@ -207,7 +207,10 @@ export type Adder = <Options extends OptionValues>(
 ) => Command;
 
 export const KEEP_OPTION = ['--keep', 'write it to tidegate.d, so that it survives a restart'] as const;
-export const LOCKOUT_OPTION = ['--allow-lockout', 'on a site: accept what the dry run lists as cut'] as const;
+export const LOCKOUT_OPTION = [
+  '--allow-lockout',
+  'on a site: accept the traffic that the dry run says would stop',
+] as const;
 export const LIMIT_OPTION = ['--limit <rows>', 'maximum number of rows', wholeNumber] as const;
 export const SEARCH_OPTION = ['--search <text>', 'part of the name'] as const;
 

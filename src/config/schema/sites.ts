@@ -103,5 +103,5 @@ export const REMOTE_CHANGES = block(
       when: ALWAYS,
     }),
   },
-  { unknown: 'error', text: 'Limits on changes over REST and from a desk: docs/guides/changes.md.' },
+  { unknown: 'error', text: 'Limits on changes over REST and over the uplink of a site: docs/guides/changes.md.' },
 );
