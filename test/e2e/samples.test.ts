@@ -29,10 +29,10 @@ for (const { extension, needs, missing } of LANGUAGES)
     test('the worker converts, and gives no result for a bad payload', async () => {
       const site = await SampleSite.start(DRAFTS.worker.text);
       const results = await site.watch('result/kitchen');
-      const payloads = ['25\r\n', ...BAD_PAYLOADS, ...burstOf('100')];
+      const payloads = ['25\r\n', '25\0', '25\n'.padEnd(100, '\0'), '\0', ...BAD_PAYLOADS, ...burstOf('100')];
       await site.burst('sensor/kitchen', payloads);
       site.run(`worker/worker.${extension}`);
-      await expect.poll(() => results.map(({ text }) => text), SOON).toEqual(['77', ...burstOf('212')]);
+      await expect.poll(() => results.map(({ text }) => text), SOON).toEqual(['77', '77', '77', ...burstOf('212')]);
       expect(site.gateway.gateway.bridges.get('req', 'worker')).toMatchObject({
         rules: [{ forwarded: payloads.length }],
         waiting: { spooled: 0 },
@@ -107,7 +107,7 @@ describe.skipIf(LANGUAGES[0].missing)(`analytics in Python (${LANGUAGES[0].needs
   test.for([
     ['vibration/monitor', 'vibration/a', Buffer.alloc(64), 'health/a', '"rms": 0.0,'],
     ['camera/detector', 'alarm/a', 'open', 'handled/a', '"alarm": "open"'],
-    ['average/average', 'machine/a/load', '7', 'average/a', '7.00'],
+    ['average/average', 'machine/a/load', '7\0', 'average/a', '7.00'],
   ] as const)('%s.py answers each of many equal values behind bad payloads', async ([name, topic, value, to, sign]) => {
     const site = await siteOf(name.split('/')[0]);
     const results = await site.watch(to);

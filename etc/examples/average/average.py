@@ -11,7 +11,7 @@ with pynng.Rep0(dial="ipc:///tmp/tidegate-average.ipc", block_on_dial=False) as 
     while True:
         topic, _, payload = socket.recv().partition(b"#")
         try:
-            load = float(payload)
+            load = float(payload.rstrip(b"\0"))  # Devices written in C may send a closing NUL.
             if not abs(load) < 1e300:  # Such a value, or "nan", would spoil ten averages.
                 raise ValueError(load)
             readings[topic].append(load)

@@ -15,7 +15,7 @@ await gateway.start();
 
 const socket = await dial('rep0', 'inproc://fahrenheit');
 const serving = socket.serve((celsius) => {
-  const fahrenheit = Number(String(celsius).trim() || Number.NaN) * 1.8 + 32;
+  const fahrenheit = Number(String(celsius).replace(/\0+$/, '').trim() || Number.NaN) * 1.8 + 32;
   return Number.isFinite(fahrenheit) ? String(fahrenheit) : '';
 });
 

@@ -12,9 +12,14 @@ int main(void) {
   if (error == 0) error = nng_dial(socket, "ipc:///tmp/tidegate-work.ipc", NULL, NNG_FLAG_NONBLOCK);
   while (error == 0) {
     char text[64], *end;
-    size_t size = sizeof text - 1;
-    if ((error = nng_recv(socket, text, &size, 0)) != 0) break;
-    text[size < sizeof text ? size : sizeof text - 1] = '\0';
+    nng_msg *request;
+    if ((error = nng_recvmsg(socket, &request, 0)) != 0) break;
+    const char *payload = nng_msg_body(request);
+    size_t size = nng_msg_len(request);
+    /* Devices written in C may send a closing NUL. */
+    while (size > 0 && payload[size - 1] == '\0') size--;
+    snprintf(text, sizeof text, "%.*s", (int) size, payload);
+    nng_msg_free(request);
     double fahrenheit = strtod(text, &end) * 1.8 + 32;
     int valid = end > text && (size_t) (end - text) + strspn(end, " \t\r\n") == size && isfinite(fahrenheit);
     /* Reply to every request. An empty reply publishes nothing. */

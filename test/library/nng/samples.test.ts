@@ -16,7 +16,7 @@ test('the inproc sample prints its result and ends', async () => {
 });
 
 test('the inproc sample converts each of many equal values, and no bad payload', async () => {
-  const payloads = JSON.stringify(['', 'warm', '21,5', '1e999', ...burstOf('25')]);
+  const payloads = JSON.stringify(['', '\0', 'warm', '21,5', '1e999', ...burstOf('25').fill('25\0', 250)]);
   const text = sampleText('inproc/inproc.mts').replace(/await (.*)'25'/, `for (const one of ${payloads}) await $1one`);
   const [node, ...words] = typeScriptCommand(text);
   expect((await promisify(execFile)(node, words)).stdout).toBe(burstOf('result/kitchen 77\n').join(''));
@@ -43,6 +43,22 @@ test.for([
   await expect.poll(() => bridge()?.waiting?.spooled).toBe(0);
   const stored = database.prepare('SELECT lower(hex(payload)) FROM readings').raw().all().flat();
   expect(stored.sort()).toEqual(payloads.map((payload) => payload.toString('hex')).sort());
+});
+
+test("the writer reports a full disk in SQLite's words, and its query compares numbers", async () => {
+  const site = await SampleSite.start(sampleText('database/tidegate.conf'));
+  const file = `${site.gateway.folder}/readings.db`;
+  const sample = sampleText('database/writer.mts');
+  const cramped = sample.replace('PRAGMA synchronous', 'PRAGMA max_page_count = 8; $&');
+  const writer = site.runText('.mts', `console.error = console.log;\n${cramped}`, ['writer', file]);
+  await site.burst('sensor/a', ['9.5', '31', '100', 'warm']);
+  await expect.poll(() => site.gateway.gateway.bridges.get('req', 'database')?.waiting?.spooled).toBe(0);
+  await site.burst('sensor/a', ['x'.repeat(100_000)]);
+  await expect.poll(() => writer.lines.join()).toContain('database or disk is full');
+  const database = new Database(file);
+  onTestFinished(() => void database.close());
+  const found = database.prepare(/SELECT .*/.exec(sample)?.[0] ?? '').all();
+  expect(found).toMatchObject([{ payload: '31' }, { payload: '100' }]);
 });
 
 test('the database gets each of many equal readings once, although its writer and the gateway are killed', async () => {
@@ -94,12 +110,13 @@ test('beside `make start`, one sample prints all frames, and one raises alarms f
   await expect.poll(() => alarms.map(({ text }) => text)).toEqual(burstOf('35'));
   await expect.poll(() => printer.lines.slice(2 + BAD_PAYLOADS.length)).toEqual(burstOf('sensors 35'));
   expect(printer.lines.slice(0, 2)).toEqual(['event/door/count 99', 'sensors 21.5']);
+  await site.burst('sensor/a', ['36\0']);
+  await expect.poll(() => alarms.at(-1)?.text).toBe('36');
 });
 
 test.for([
   ['README.md', 'alarm.mts'],
   ['docs/guides/typescript.md', 'print.mts'],
-  ['docs/guides/typescript.md', 'database/writer.mts'],
 ])('%s quotes %s', ([page, sample]) => {
   expect(sampleText(`../../${page}`)).toContain(sampleText(sample));
 });
