@@ -52,7 +52,7 @@ help:
 ##@ Run and build
 start: dist/main.js ## set up, build and run the gateway with etc/tidegate.conf (CONF=file for another)
 	@scripts/setup.sh driver $(CONF)
-	exec node dist/main.js start -c $(CONF)
+	MALLOC_ARENA_MAX=$${MALLOC_ARENA_MAX:-1} exec node dist/main.js start -c $(CONF)
 
 build: dist/.npmignore ## build dist/: the command dist/main.js, the library with its types, the console, the manual
 

@@ -15,6 +15,7 @@ const { setFlagsFromString } = await import('node:v8');
 setFlagsFromString('--enable-experimental-regexp-engine-on-excessive-backtracks');
 // Let the heap double between full collections. By default V8 collects a heap of queued messages each time it grows by
 // a third. At 10,000 durable messages a second, that doubled the number of 20 ms pauses and the p99 PUBACK latency.
+// Under light load, gateway/tidy.ts chooses smaller steps.
 setFlagsFromString('--heap-growing-percent=100');
 // Startup code runs only once, so do not optimise it or grow the young generation for it; this saves 8 MB. cli/start.ts
 // lifts these limits when there is work to do (gateway/tidy.ts).

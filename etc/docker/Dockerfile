@@ -44,6 +44,8 @@ COPY --from=build /out/tidegate /usr/lib/tidegate
 COPY etc/docker/tidegate.conf /etc/tidegate/tidegate.conf
 COPY --chmod=0755 etc/docker/entrypoint.sh /usr/local/bin/tidegate-entrypoint
 RUN ln -s /usr/lib/tidegate/dist/main.js /usr/local/bin/tidegate
+# By default, glibc keeps freed memory for each thread, which adds about 7 MB.
+ENV MALLOC_ARENA_MAX=1
 USER 10001:10001
 WORKDIR /var/lib/tidegate
 VOLUME ["/var/lib/tidegate", "/run/tidegate"]

@@ -124,7 +124,8 @@ async function fill(tree: string, target: Target): Promise<void> {
   }
   evenRights(tree);
   const node = target.node === null ? '/usr/bin/node' : `/${lib}/bin/node`;
-  put(tree, 'usr/bin/tidegate', `#!/bin/sh\nexec ${node} /${lib}/dist/main.js "$@"\n`, 0o755);
+  const arenas = `export MALLOC_ARENA_MAX="\${MALLOC_ARENA_MAX:-1}"`;
+  put(tree, 'usr/bin/tidegate', `#!/bin/sh\n${arenas}\nexec ${node} /${lib}/dist/main.js "$@"\n`, 0o755);
   put(tree, 'etc/tidegate/tidegate.conf', readFileSync(path.join(root, 'etc/debian/tidegate.conf')), 0o640);
   put(tree, 'etc/logrotate.d/tidegate', readFileSync(path.join(root, 'etc/logrotate/tidegate')));
   const unit = readFileSync(path.join(root, 'etc/systemd/tidegate.service'), 'utf8');

@@ -155,6 +155,11 @@ export function thrift(): void {
   setFlagsFromString('--heap-growing-percent=20');
 }
 
+/** Lets the heap double between full collections, as main.ts does. */
+function letHeapDouble(): void {
+  setFlagsFromString('--heap-growing-percent=100');
+}
+
 /** By version of Node.js. Later ones have a middle tier (Maglev), which begins early by itself. */
 const THRESHOLDS: Readonly<Record<number, { flag: string; early: number; usual: number } | undefined>> = {
   20: { flag: '--interrupt-budget', early: 1024, usual: 67_584 },
@@ -182,6 +187,7 @@ function optimiseLargeMessagesEarly(): void {
 /**
  * Turns on the optimiser, which main.ts has turned off. The young generation may grow only while the event loop is
  * saturated, and never in the small profile or during a burst of new connections, for which V8 would grow it to 32 MB.
+ * Under light load, full collections are rare anyway, so the old generation grows in small steps.
  * @param connectionBytes the memory of all connections
  */
 export function fullSpeed(small: boolean, connectionBytes: () => number): void {
@@ -196,11 +202,18 @@ export function fullSpeed(small: boolean, connectionBytes: () => number): void {
   process.on('worker', (worker) => worker.once('online', apply));
   if (small) return;
   optimiseLargeMessagesEarly();
+  let wasLoaded = false;
   setInterval(() => {
-    // The pauses of broker.coalesce count as utilisation, but take no processor time.
-    const works = processCpuMs() - cpuMs > LOOK_MS / 2;
+    const cpu = (processCpuMs() - cpuMs) / LOOK_MS;
+    const busy = performance.eventLoopUtilization(before).utilization;
+    const isLoaded = cpu >= LITTLE || busy > SATURATED;
+    // Of two checks in a row, so that a reload or a short backlog does not raise the peak.
+    if (isLoaded && wasLoaded) letHeapDouble();
+    else thrift();
+    wasLoaded = isLoaded;
     const isBurst = connectionBytes() - connected > BURST_BYTES;
-    const isSaturated = works && !isBurst && performance.eventLoopUtilization(before).utilization > SATURATED;
+    // The pauses of broker.coalesce count as utilisation, but take no processor time.
+    const isSaturated = cpu > BUSY && !isBurst && busy > SATURATED;
     cpuMs = processCpuMs();
     connected = connectionBytes();
     before = performance.eventLoopUtilization();
