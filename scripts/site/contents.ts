@@ -20,7 +20,7 @@ export const CHAPTERS: readonly Chapter[] = [
   {
     title: 'Guides: connect',
     pages: [
-      ...within('guides', 'analytics typescript local-workers requests local-analytics cameras'),
+      ...within('guides', 'whole-site analytics typescript local-workers requests local-analytics cameras'),
       ...within('guides', 'central-broker metered-lines cloud webhooks proxy proxy-topics rest-api embedding'),
     ],
   },

@@ -1,5 +1,5 @@
 // An MQTT 3.1.1 client light enough for 14,000 instances; it counts received packets. Used by crowds.ts, variants.ts,
-// rest.ts, fleet-load.ts and jobs-load.ts.
+// rest.ts and the files of loads.
 import { setImmediate as nextRound, setTimeout as pause } from 'node:timers/promises';
 import { Wire } from '../../src/cli/bench/wire.ts';
 import { type Frame, newFrame } from '../../src/mqtt/codec/codec.ts';
@@ -43,11 +43,12 @@ export class Device {
     keepAlive = 300,
     cleanStart = true,
     take?: TakeMessage,
+    login?: { username: string; password: Buffer },
   ): Promise<Device> {
     const nothing = { bridge: false, username: null, password: null, will: null, properties: null };
     const device = new Device(
       target,
-      encodeConnect({ type: CONNECT, version: 4, clientId, cleanStart, keepAlive, ...nothing }),
+      encodeConnect({ type: CONNECT, version: 4, clientId, cleanStart, keepAlive, ...nothing, ...login }),
     );
     if (take !== undefined) device.receive(take);
     await device.packets(1);

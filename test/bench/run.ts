@@ -3,8 +3,8 @@
 //   npx tsx test/bench/run.ts [--only NAME[,NAME]] [--rounds N] [--seconds N] [--gateway-only] [--node="ARGS"]
 //   [--broker "NAME=COMMAND {port}"]... [--write]
 // --only fleet runs all fleet loads (fleet.ts), to which --broker adds other brokers.
-// --node passes options to the gateway's node (--cpu-prof); --write puts the tables into docs/benchmarks.md. The load
-// generator is `tidegate bench` in its own process; its CPU usage is shown, because it must not be the bottleneck.
+// --node passes options to the gateway's node (--cpu-prof); --write puts the fleet's table into docs/benchmarks.md.
+// The load generator is `tidegate bench` in its own process; its CPU usage is shown, as it must not be the bottleneck.
 import { spawnSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
@@ -19,6 +19,7 @@ import { loopLines } from './loop.ts';
 import { restLines } from './rest.ts';
 import { measure, median, PAIRS, perMessageUs, type Sample, SCENARIOS, type Scenario, value } from './scenarios.ts';
 import { Server } from './server.ts';
+import { SITE_MINUTES, siteLines } from './site.ts';
 import { standbyLines } from './standby.ts';
 import { startVariant, type Variant, type VariantName } from './variants.ts';
 import { wearLines } from './wear.ts';
@@ -84,8 +85,8 @@ const HEAD = [
 
 const PAGE = path.join(root, 'docs/benchmarks.md');
 
-function writePage(part: 'figures' | 'fleet', lines: readonly string[]): void {
-  const [begin, end] = [`<!-- ${part}: written by make bench -->`, `<!-- end of ${part} -->`];
+function writeFleet(lines: readonly string[]): void {
+  const [begin, end] = ['<!-- fleet: written by make bench -->', '<!-- end of fleet -->'];
   const page = readFileSync(PAGE, 'utf8');
   const [from, to] = [page.indexOf(begin), page.indexOf(end)];
   if (from < 0 || to < from) throw new Error(`docs/benchmarks.md lacks ${begin}`);
@@ -132,12 +133,10 @@ const KILLS = 'kills';
 const STANDBY = 'standby';
 const WEAR = 'wear';
 const METERED = 'metered';
+const SITE = 'site';
 /** The --only names of all fleet loads, and of everything but them. */
 const FLEET = 'fleet';
 const OTHERS = 'others';
-/** The --only name of the rows that docs/benchmarks.md shows beside the fleet's. */
-const PAGE_ROWS = 'page';
-const ON_PAGE = ['topics', 'qos1', '16k', 'single', 'mqtt2nng', 'nngtopics', 'durable-200', 'latency'];
 
 async function main(): Promise<void> {
   const [load] = os.loadavg();
@@ -152,8 +151,9 @@ async function main(): Promise<void> {
       write: { type: 'boolean', default: false },
     },
   });
-  const asked = (values.only?.split(',') ?? [FLEET, OTHERS]).flatMap((name) => (name === PAGE_ROWS ? ON_PAGE : name));
-  const others = [...SCENARIOS.map((s) => s.name), REST, CROWDS, WORK, LOOP, JOBS, KILLS, STANDBY, WEAR, METERED];
+  const asked = values.only?.split(',') ?? [FLEET, OTHERS];
+  const tables = [REST, CROWDS, WORK, LOOP, JOBS, KILLS, STANDBY, WEAR, METERED, SITE];
+  const others = [...SCENARIOS.map((s) => s.name), ...tables];
   const names = [FLEET, ...FLEET_LOADS.map(({ name }) => name), OTHERS, ...others];
   const unknown = asked.filter((name) => !names.includes(name));
   if (unknown.length > 0) throw new Error(`no such scenario: ${unknown.join(', ')}; there are ${names.join(', ')}`);
@@ -171,7 +171,7 @@ async function main(): Promise<void> {
     const lines = await fleetLines([shipped(root, nodeArgs), ...peers], fleets, rounds, seconds);
     lines.push('', `Rounds: ${rounds} of ${seconds} s, interleaved, medians; ${machine(load)}.`);
     console.log(`${lines.join('\n')}\n`);
-    if (values.write) writePage('fleet', lines);
+    if (values.write) writeFleet(lines);
   }
   if (wanted.length === 0) return;
   const gateway = await Server.gateway(root, nodeArgs, PAIRS);
@@ -241,10 +241,10 @@ async function main(): Promise<void> {
       lines.push('', ...(await standbyLines(root, Number(values.rounds), Number(values.seconds))));
     if (wanted.includes(WEAR)) lines.push('', ...(await wearLines(root)));
     if (wanted.includes(METERED)) lines.push('', meteredTable());
+    if (wanted.includes(SITE)) lines.push('', ...(await siteLines({ build: root, minutes: SITE_MINUTES })));
     if (wanted.includes(CROWDS)) lines.push('', ...(await crowdLines(root, program)));
     if (wanted.includes(REST)) lines.push('', ...(await restLines(process.execPath, Number(values.rounds))));
     console.log(lines.join('\n'));
-    if (values.write) writePage('figures', lines);
   } finally {
     await stop();
   }

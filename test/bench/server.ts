@@ -122,15 +122,21 @@ ${withPorts(more, { tls })}
   /** Any other broker; {port} in the command line becomes its MQTT port. Words are split at spaces. */
   static async command(name: string, line: string): Promise<Server> {
     const port = await freePort();
-    const [program, ...args] = withPorts(line, { port }).trim().split(/ +/);
+    return Server.program(name, port, withPorts(line, { port }).trim().split(/ +/));
+  }
+
+  /** Any program. With port 0, start() does not wait for it. */
+  static program(name: string, port: number, [program, ...args]: readonly string[]): Server {
     return new Server(name, [port], program, () => args);
   }
 
   async start(): Promise<void> {
     const begin = performance.now();
-    const child = spawn(this.command, this.args, { stdio: ['ignore', 'ignore', 'inherit'] });
+    // As `make start`, the service and the image set it. 0 is glibc's default.
+    const env = this.name === 'tidegate' ? { MALLOC_ARENA_MAX: '1', ...process.env } : process.env;
+    const child = spawn(this.command, this.args, { env, stdio: ['ignore', 'ignore', 'inherit'] });
     this.child = child;
-    while (!(await connects(this.port))) {
+    while (this.port !== 0 && !(await connects(this.port))) {
       if (child.exitCode !== null) throw new Error(`${this.name} ended with ${child.exitCode}`);
       if (performance.now() - begin > READY_MS) throw new Error(`${this.name} does not listen`);
       await new Promise((resolve) => setTimeout(resolve, 2));
@@ -177,6 +183,14 @@ ${withPorts(more, { tls })}
     return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${this.child?.pid}/io`, 'utf8'))?.[1]);
   }
 
+  get isRunning(): boolean {
+    return this.child !== null && this.child.exitCode === null && this.child.signalCode === null;
+  }
+
+  reload(): void {
+    this.child?.kill('SIGHUP');
+  }
+
   /** Ends the process at once; start() may follow. */
   async kill(): Promise<void> {
     const gone = new Promise((resolve) => this.child?.once('exit', resolve));
@@ -186,7 +200,7 @@ ${withPorts(more, { tls })}
 
   async stop(): Promise<void> {
     const child = this.child;
-    if (child !== null && child.exitCode === null && child.signalCode === null) {
+    if (child !== null && this.isRunning) {
       const gone = new Promise((resolve) => child.once('exit', resolve));
       child.kill('SIGTERM');
       const late = setTimeout(() => child.kill('SIGKILL'), 5000);

@@ -67,6 +67,7 @@ listeners.tcp { bind = "127.0.0.1:1883" }
 ${STORE}${CONSOLE}
 # Workers dial this address with a rep0 socket. A message stays in the queue until one of them has replied.
 # Workers in C, Python and Node.js: etc/examples/worker. See docs/guides/analytics.md.
+# With a database and an uplink: docs/guides/whole-site.md.
 bridges.nng.req.worker {
   enable  = true
   req_url = "ipc:///tmp/tidegate-work.ipc"
@@ -404,7 +405,7 @@ export const DRAFTS: Readonly<Record<DraftKind, StarterConfig>> = {
     about: 'the central broker for many gateways',
     text: HUB,
     next: [
-      'make ca.pem, hub.pem and hub.key: docs/guides/central-broker.md',
+      'make ca.pem, hub.pem and hub.key: docs/guides/whole-site.md',
       'tidegate passwd -c passwd backend',
       'tidegate passwd passwd desk',
       ...CHECKED,
