@@ -51,6 +51,17 @@ function sections(parent: Command, words: string): string[] {
   });
 }
 
+/** `sub` connects as `pub` does, so its section only names the options that the two have in common. */
+function subAsPub(all: readonly string[]): string[] {
+  const pub = all.find((section) => section.startsWith('## tidegate pub\n')) ?? '';
+  const ofPub = new Set(pub.match(OPTION)?.map(oneLine));
+  return all.map((section) => {
+    if (!section.startsWith('## tidegate sub\n')) return section;
+    const short = section.replaceAll(OPTION, (whole, flags) => (ofPub.has(oneLine(whole)) ? `  ${flags}` : whole));
+    return `${short}\nIts options without a description are those of [pub](#tidegate-pub).`;
+  });
+}
+
 /** The whole page. */
 export async function cliMarkdown(): Promise<string> {
   const program = await wholeProgram();
@@ -58,7 +69,7 @@ export async function cliMarkdown(): Promise<string> {
     `[${one.name()}](#tidegate-${one.name()})`,
     cell(one.description().split('\n')[0]),
   ]);
-  const body = sections(program, 'tidegate').join('\n\n');
+  const body = subAsPub(sections(program, 'tidegate')).join('\n\n');
   const shared = sharedTexts([...body.matchAll(OPTION)].map(([, flags, text]) => [flags, oneLine(text)]));
   return `${[
     '# Command line reference',
