@@ -311,8 +311,10 @@ export class QueuesPart implements Part, QueueControl {
     const key = keyOf(CLIENTS, 'share', this.common.metrics.drops.diskLimits);
     const queues = [...(this.broker().sessionQueues?.() ?? [])].filter(({ depth }) => depth > 0);
     const absent = queues.filter(({ online }) => !online).sort((a, b) => b.depthBytes - a.depthBytes);
-    const others = [...this.named(), ...queues.filter(({ online }) => online)];
-    if (sizeOf(absent) <= sizeOf(others)) return phrase('queueFull', { key });
+    const othersBytes = sizeOf([...this.named(), ...queues.filter(({ online }) => online)]);
+    // A message for many sessions counts for each of them, but is stored once.
+    const restBytes = (this.broker().journal.usedBytes ?? Number.POSITIVE_INFINITY) - othersBytes;
+    if (Math.min(sizeOf(absent), restBytes) <= othersBytes) return phrase('queueFull', { key });
     const ids = absent.slice(0, NAMED_SESSIONS).map(({ name }) => brief(name.slice(CLIENT.length), NAME_CHARACTERS));
     return phrase('absentSessions', { n: absent.length, ids: ids.map((id) => JSON.stringify(id)).join(', '), key });
   }

@@ -136,7 +136,8 @@ export class QueueCapacity {
     if (this.limits.isPooled !== true || store === null || online || diskFails) return false;
     if (this.laneBytes + size <= (store.freeBytes - RESERVE_BYTES) * POOLED_PART) return false;
     // A message for many sessions counts for each of them, but is stored once.
-    const bytes = Math.min(parts.sessionBytes, store.usedBytes ?? parts.sessionBytes);
+    const { sessions, named } = parts.stored;
+    const bytes = Math.min(sessions.bytes, (store.usedBytes ?? Number.POSITIVE_INFINITY) - named.bytes);
     return bytes + size > shares * shareOf(store.freeBytes);
   }
 

@@ -25,6 +25,12 @@ function lanesWithout(lanes: readonly Lane[], bits: number): Lane[] {
   return lanes.filter(({ priority }) => (bits & (1 << priority)) === 0);
 }
 
+/** The size of the messages in all stored queues, by their kind. A message counts for each queue that has it. */
+export interface StoredBytes {
+  readonly sessions: { bytes: number };
+  readonly named: { bytes: number };
+}
+
 /** What the queues of a gateway share. */
 export interface QueueParts extends BacklogMemory {
   readonly clock: Clock;
@@ -33,8 +39,7 @@ export interface QueueParts extends BacklogMemory {
   readonly pager: Pager;
   readonly tables: StateTables;
   readonly set: Pick<QueueSet, 'onGrown'>;
-  /** The size of the messages in all stored queues of sessions. */
-  sessionBytes: number;
+  readonly stored: StoredBytes;
   /** The byte limit of a queue that has neither a store nor a limit of its own. */
   memoryBytes(queue: QueueContents): number;
 }
@@ -49,7 +54,8 @@ export interface QueueSetup {
   readonly limits: QueueLimits;
   /** Holds dead letters: they keep their order, do not expire, and were counted as dropped when they came. */
   readonly dead?: boolean;
-  readonly isStoredSession?: boolean;
+  /** Its part of StoredBytes. */
+  readonly sum?: { bytes: number };
 }
 
 export abstract class QueueContents implements LaneOwner {
@@ -292,7 +298,7 @@ export abstract class QueueContents implements LaneOwner {
   }
 
   protected resized(bytes: number): void {
-    if (this.setup.isStoredSession === true) this.parts.sessionBytes += bytes;
+    if (this.store !== null && this.setup.sum !== undefined) this.setup.sum.bytes += bytes;
   }
 
   demand(lane: Lane): void {

@@ -52,7 +52,7 @@ export class QueueRegistry implements QueueSet, QueueAccount {
       drops,
       tables: options.tables,
       set: this,
-      sessionBytes: 0,
+      stored: { sessions: { bytes: 0 }, named: { bytes: 0 } },
       watch: (queue) => this.watch(queue),
       deadLettersOf: (queue) => this.deadLettersOf(queue),
     };
@@ -78,7 +78,7 @@ export class QueueRegistry implements QueueSet, QueueAccount {
     if (queue === undefined) {
       const keyOf = (priority: number): string => laneKey(name, priority);
       const store = durable ? this.options.store : null;
-      queue = new MessageQueue(this.parts, { name, keyOf, store, account: this, limits });
+      queue = new MessageQueue(this.parts, { name, keyOf, store, account: this, limits, sum: this.parts.stored.named });
       this.named.set(name, queue);
     }
     queue.limits = limits;
@@ -88,8 +88,8 @@ export class QueueRegistry implements QueueSet, QueueAccount {
   forSession(clientId: string, durable: boolean, account: QueueAccount, limits: QueueLimits): MessageQueue {
     const store = durable ? this.options.store : null;
     const name = `client:${clientId}`;
-    const isStoredSession = store !== null;
-    return new MessageQueue(this.parts, { name, keyOf: () => clientId, store, account, limits, isStoredSession });
+    const sum = this.parts.stored.sessions;
+    return new MessageQueue(this.parts, { name, keyOf: () => clientId, store, account, limits, sum });
   }
 
   find(name: string): Queue | null {
@@ -131,7 +131,8 @@ export class QueueRegistry implements QueueSet, QueueAccount {
     // A dead letter takes the room that its message had, so only new messages displace any.
     const limits = limitsOf(null, { maxCount, maxBytes, atShare: 'refuse' });
     const keyOf = (): string => laneKey(name, DEAD);
-    queue.deadLetters ??= new MessageQueue(this.parts, { name, keyOf, store, account: this, limits, dead: true });
+    const sum = this.parts.stored.named;
+    queue.deadLetters ??= new MessageQueue(this.parts, { name, keyOf, store, account: this, limits, sum, dead: true });
     queue.deadLetters.limits = limits;
     return queue.deadLetters;
   }

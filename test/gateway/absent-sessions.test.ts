@@ -88,12 +88,17 @@ describe('dashboards that leave a session on # at each visit', () => {
   });
 });
 
-test('a message for many absent sessions counts once against their share', async () => {
-  const { rig, abandon, connect, flush } = await started(storeOf('8MB'));
-  for (let i = 0; i < 100; i++) await abandon(`device-${i}`);
+test.for([0, 100])('a message for many absent sessions counts once, beside %i pictures in a spool', async (count) => {
+  const { rig, abandon, connect, flush } = await started(`${storeOf('16MB')}
+    bridges.nng.push.p { enable = true, push_url = "inproc://p", queue { max_size = 1GB, overflow = drop_oldest }
+      forwards = [{ local_topic = picture, qos = 1 }] }`);
+  for (let i = 0; i < 100; i++) await abandon(`device-${i}`, 'firmware');
   const server = await connect('server', false);
-  for (let i = 0; i < 10; i++) await server.publish('firmware', PICTURE).then(flush);
-  expect(rig.site.gateway.broker.client('device-99')?.queued).toBe(10);
+  for (let i = 0; i < count; i++) await server.publish('picture', PICTURE).then(flush);
+  for (let i = 0; i < 5; i++) await server.publish('firmware', PICTURE).then(flush);
+  await rig.pass(10);
+  expect(rig.site.gateway.broker.client('device-99')?.queued).toBe(5);
+  expect(await rig.ctl('status')).not.toContain('absent');
 });
 
 describe.for(['native', 'aedes'])('a lower max_session_expiry, with the %s engine,', (engine) => {
@@ -139,6 +144,18 @@ describe('a lower max_session_expiry', () => {
     await rig.site.start();
     await rig.clock.advanceAsync(3_600_000);
     expect(has('old')).toBe(true);
+  });
+
+  test('that a restart takes back in time costs nothing, and counts from the start if it returns', async () => {
+    const { rig, abandon, has } = await started(confOf('7d'));
+    await abandon('old');
+    for (const limit of ['1m', '7d', '1m']) {
+      await rig.site.start(rig.withBase(confOf(limit)));
+      await rig.clock.advanceAsync(limit === '1m' ? 50_000 : 3_600_000);
+      expect(has('old')).toBe(true);
+    }
+    await rig.clock.advanceAsync(11_000);
+    expect(has('old')).toBe(false);
   });
 
   test('applies to a connected client once it leaves', async () => {

@@ -67,7 +67,7 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     super(options, (ledger) => newRoutes?.(journal, clock, ledger) ?? new Routes(journal, clock, ledger));
     this.core.router.maxMatching = options.limits.maxMatching;
     this.core.router.onCrowded = (receiver, topic, excess) => this.crowded(receiver.clientId, topic, excess);
-    this.sessions = new Registry(this.core);
+    this.sessions = new Registry(this.core, this.tables);
     declareSessionBooks(options.metrics, this.core);
   }
 

@@ -3,8 +3,9 @@
 import type { Access, Identity } from '../../auth/auth.ts';
 import type { Version } from '../../mqtt/packet.ts';
 import { isShared } from '../../mqtt/topic.ts';
-import type { RestoredSession, StoredSession, StoredSubscription, StoredWill } from '../../store/store.ts';
+import type { RestoredSession, StateTables, StoredSession, StoredSubscription, StoredWill } from '../../store/store.ts';
 import { CleanWills } from './clean-wills.ts';
+import { ExpiryLimit } from './expiry-limit.ts';
 import { capExpiry, NEVER } from './limits.ts';
 import { isOwner, sameArrival } from './origin.ts';
 import { enterScopes, leaveScopes } from './quotas.ts';
@@ -17,11 +18,13 @@ import { Wills } from './wills.ts';
 export class Registry {
   private readonly sessions = new Map<string, Session>();
   private readonly cleanWills: CleanWills;
+  private readonly expiryLimit: ExpiryLimit;
   private readonly core: Core;
   readonly wills: Wills;
 
-  constructor(core: Core) {
+  constructor(core: Core, tables: StateTables) {
     this.core = core;
+    this.expiryLimit = new ExpiryLimit(core.clock, tables);
     this.wills = new Wills(core, (session) => this.weigh(session));
     this.cleanWills = new CleanWills(core, this.wills, (session) => this.tell(session, 0));
   }
@@ -134,7 +137,7 @@ export class Registry {
       this.end(session, 'closed');
       return;
     }
-    if (!takenOver && lives) this.schedule(session, this.expiresAt(session));
+    if (!takenOver && lives) this.schedule(session, this.startExpiry(session));
     this.weigh(session);
   }
 
@@ -191,6 +194,7 @@ export class Registry {
   /** Second half of restore(), before clients connect: ends expired sessions and starts the timers of the others. */
   resume(restored: readonly RestoredSession[]): void {
     const now = this.core.clock.steady();
+    this.expiryLimit.set(this.core.limits.maxSessionExpiryMs);
     for (const { session: stored, will } of restored) {
       if (this.isCleanWill(stored, will)) {
         this.cleanWills.restore(this.absentSession(stored), will as StoredWill);
@@ -199,17 +203,19 @@ export class Registry {
       const session = this.sessions.get(stored.clientId);
       if (session === undefined) continue;
       // For a session that was connected when the gateway died, expiry starts now.
-      const expiresAt = stored.expiresAt === 0 ? this.expiresAt(session) : stored.expiresAt;
+      const expiresAt = stored.expiresAt === 0 ? this.startExpiry(session) : stored.expiresAt;
       if (will !== null) this.wills.restore(session, will, now, expiresAt);
-      if (expiresAt <= now) this.end(session, 'expired');
-      else this.schedule(session, expiresAt, stored.expiresAt);
+      if (this.expiryLimit.endOf(session.expiryInterval, expiresAt) <= now) this.end(session, 'expired');
+      else if (stored.expiresAt === 0) this.schedule(session, expiresAt);
+      else this.arm(session, expiresAt);
     }
   }
 
   /** Call when max_session_expiry has changed. Absent sessions end within it from now on, or at their own time. */
   limitExpiry(): void {
+    this.expiryLimit.set(this.core.limits.maxSessionExpiryMs);
     for (const session of this.sessions.values())
-      if (session.client === null && session.expiresAt > 0) this.schedule(session, session.expiresAt);
+      if (session.client === null && session.expiresAt > 0) this.arm(session, session.expiresAt);
   }
 
   /**
@@ -235,7 +241,7 @@ export class Registry {
     session.outbox.durable = this.core.journal.durable;
     this.sessions.set(clientId, session);
     this.weigh(session);
-    this.schedule(session, this.expiresAt(session));
+    this.schedule(session, this.startExpiry(session));
     for (const subscription of subscriptions) {
       put(this.core, session, subscription);
       this.core.emit({ kind: 'subscribed', clientId, topicFilter: subscription.topicFilter });
@@ -271,23 +277,28 @@ export class Registry {
     return session;
   }
 
-  private expiresAt(session: Session): number {
+  /** Begins the absence of a session. The limit may have been lowered while its client was connected. */
+  private startExpiry(session: Session): number {
+    session.expiryInterval = Math.min(session.expiryInterval, capExpiry(this.core.limits, NEVER) || 1);
     return session.expiryInterval >= NEVER
       ? Number.POSITIVE_INFINITY
       : this.core.clock.steady() + session.expiryInterval * 1000;
   }
 
-  /** @param storedAt the end that the store has, if that is known */
-  private schedule(session: Session, expiresAt: number, storedAt = 0): void {
-    const { clock, limits } = this.core;
-    const nowMs = clock.steady();
-    const endsAt = Math.min(expiresAt, nowMs + (limits.maxSessionExpiryMs || Number.POSITIVE_INFINITY));
+  private schedule(session: Session, expiresAt: number): void {
+    if (session.outbox.durable) this.tell(session, expiresAt);
+    this.arm(session, expiresAt);
+  }
+
+  private arm(session: Session, expiresAt: number): void {
+    const endsAt = this.expiryLimit.endOf(session.expiryInterval, expiresAt);
     session.expiresAt = expiresAt;
-    if (session.outbox.durable && endsAt !== storedAt) this.tell(session, endsAt);
     session.expiryTimer?.cancel();
     session.expiryTimer = null;
     if (endsAt === Number.POSITIVE_INFINITY) return;
-    session.expiryTimer = clock.after(Math.max(0, endsAt - nowMs), () => this.end(session, 'expired'));
+    session.expiryTimer = this.core.clock.after(Math.max(0, endsAt - this.core.clock.steady()), () =>
+      this.end(session, 'expired'),
+    );
   }
 
   private tell(session: Session, expiresAt: number): void {

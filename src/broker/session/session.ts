@@ -5,25 +5,26 @@
 //                 \-> refused: CONNACK, close       \-> ProtocolError: (5.0) DISCONNECT, will, close
 //
 // Map (made by `make docs`):
-//   bad-packet.ts   Names a packet that has ended the connection of a client, in the log and among the drops
-//   caps.ts         Counts and logs refusals caused by global limits
-//   clean-wills.ts  Keeps the wills of sessions that are not stored through a crash
-//   client.ts       One MQTT connection: dispatches each packet to its current phase
-//   denials.ts      Counts and logs what the rights deny a client, with the rule that decided
-//   intake.ts       The read buffer shared by all connections of a broker
-//   limits.ts       The configured limits that sessions obey
-//   origin.ts       The client identity stored with messages and sessions, for offline authorization
-//   peer.ts         The connection interfaces for the rest of session/
-//   quotas.ts       The quota scopes that a session counts towards (policy/policy.ts)
-//   reader.ts       Splits a connection's input into packets, in order
-//   registry.ts     A broker's sessions by client id: opening, disconnect handling and expiry
-//   served.ts       An admitted client's state: session, pending acknowledgements and packet handlers
-//   shutdown.ts     The end of all connections at an orderly stop
-//   stall.ts        Handles a client that does not read its output
-//   state.ts        One session: the MQTT state of a client id, connected or not
-//   verdicts.ts     Per-client caches of authorizer verdicts, which replace rule evaluation with a lookup
-//   weight.ts       Memory estimates for sessions and connections, and their limits
-//   wills.ts        Wills from disconnect until published or cancelled: delay, authorization, persistence
+//   bad-packet.ts    Names a packet that has ended the connection of a client, in the log and among the drops
+//   caps.ts          Counts and logs refusals caused by global limits
+//   clean-wills.ts   Keeps the wills of sessions that are not stored through a crash
+//   client.ts        One MQTT connection: dispatches each packet to its current phase
+//   denials.ts       Counts and logs what the rights deny a client, with the rule that decided
+//   expiry-limit.ts  Ends the absent sessions that were granted more than today's max_session_expiry
+//   intake.ts        The read buffer shared by all connections of a broker
+//   limits.ts        The configured limits that sessions obey
+//   origin.ts        The client identity stored with messages and sessions, for offline authorization
+//   peer.ts          The connection interfaces for the rest of session/
+//   quotas.ts        The quota scopes that a session counts towards (policy/policy.ts)
+//   reader.ts        Splits a connection's input into packets, in order
+//   registry.ts      A broker's sessions by client id: opening, disconnect handling and expiry
+//   served.ts        An admitted client's state: session, pending acknowledgements and packet handlers
+//   shutdown.ts      The end of all connections at an orderly stop
+//   stall.ts         Handles a client that does not read its output
+//   state.ts         One session: the MQTT state of a client id, connected or not
+//   verdicts.ts      Per-client caches of authorizer verdicts, which replace rule evaluation with a lookup
+//   weight.ts        Memory estimates for sessions and connections, and their limits
+//   wills.ts         Wills from disconnect until published or cancelled: delay, authorization, persistence
 // connect/
 //   attempts.ts      Keeps the connections of one client in their order
 //   checks.ts        CONNECT checks that run before any takeover; each returns a refusal or null

@@ -35,7 +35,7 @@ export class Session implements OutboxOwner {
   keepAlive = 0;
   /** Seconds; NEVER = does not end. */
   expiryInterval = 0;
-  /** While it is absent: the steady time of its end, unless max_session_expiry has been lowered since it was set. */
+  /** While it is absent: the steady time of its end, unless expiry-limit.ts ends it sooner. */
   expiresAt = 0;
   client: ClientLink | null = null;
   /** Preset by the configuration: the first user to resume it becomes its owner. */
