@@ -7,7 +7,8 @@
 // Invariants:
 //   1. Nothing is written unless `isWritable`. It could be lost uncounted, and if our own link is down, the kernel ends
 //      a connection that gets output after many unanswered probes.
-//   2. Only the policy `write` makes a mute or silent peer writable (OutagePolicy in pattern.ts).
+//   2. Only the policy `write` keeps a mute or silent peer writable (OutagePolicy in pattern.ts). A peer that was once
+//      passed over needs an answer first.
 //   3. Under that policy, a new connection is not writable while the kernel still delivers an earlier one.
 import type { Clock } from '../base/clock.ts';
 import type { Connection } from '../transport/transport.ts';
@@ -50,7 +51,8 @@ export class Reachability {
     const answers = pipe.connection.peerState?.answers() !== false;
     if (before === 'answering') this.muteSinceMs = this.clock.mono();
     this.state = answers ? 'answering' : this.muteMs >= SILENT_MS ? 'silent' : 'mute';
-    this.isWritable = !this.awaitsOrphans && (answers || (this.policy === 'write' && !pipe.hasAlternative));
+    const writesThrough = this.policy === 'write' && wasWritable && !pipe.hasAlternative;
+    this.isWritable = !this.awaitsOrphans && (answers || writesThrough);
     const hasSilenceChanged = (this.state === 'silent') !== (before === 'silent');
     if (this.isWritable !== wasWritable || hasSilenceChanged) pipe.reachabilityChanged(hasSilenceChanged);
   }

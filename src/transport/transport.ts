@@ -141,8 +141,8 @@ export interface PeerState {
   /** Whether a close, or the end of this process, resets the connection and discards its output. */
   discardOnClose(discards: boolean): void;
   /**
-   * Resolves once the kernel has delivered or given up what an outage has left in closed connections to this address,
-   * which may be those of an earlier process.
+   * Resolves once the kernel has delivered, or no longer sends, what an outage has left in closed connections to this
+   * address, which may be those of an earlier process.
    */
   afterOrphans?(): Promise<void>;
 }

@@ -447,7 +447,9 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     // Without a store, a connected peer's share of memory is not taken from the spool.
     queue.limits = queueLimits(options, queue.durable || this.link.away ? 0 : options.sendBuffer);
     this.sender.replayRate = options.type === 'pub' ? (options.replayRate ?? null) : 0;
-    const outage = this.spools ? 'reset' : this.keeps ? 'write' : 'hold';
+    // No publisher waits for a conflated message, and the kernel could not replace one.
+    const wouldBlock = this.keeps && options.forwards.some(({ enable, conflate }) => enable && conflate !== true);
+    const outage = this.spools ? 'reset' : wouldBlock ? 'write' : 'hold';
     for (const pipe of this.link.peers.keys()) pipe.inOutage?.(outage);
   }
 }

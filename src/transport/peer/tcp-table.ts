@@ -6,16 +6,21 @@ import { setTimeout as sleep } from 'node:timers/promises';
 const MIN_PAUSE_MS = 50;
 const MAX_PAUSE_MS = 500;
 const PAUSE_FACTOR = 10;
-/** Ports, peer, state, queues, retransmissions, probes. It skips TIME_WAIT, which most rows of a busy machine have. */
-const ROW = /:(\w{4}) (\w+):(\w{4}) (?!06)(\w\w) (\w+):(\w+) \S+ (\w+) +\d+ +(\d+)/g;
+/**
+ * Ports, peer, state, queues, retransmissions, probes and the retransmission timeout. It skips the state TIME_WAIT,
+ * which most rows of a busy machine have.
+ */
+const ROW = /:(\w{4}) (\w+):(\w{4}) (?!06)(\w\w) (\w+):(\w+) \S+ (\w+) +\d+ +(\d+)(?: \d+ \d+ \w+ (\d+))?/g;
 const FIN_WAIT1 = 4;
+/** In hundredths of a second. With a longer timeout, Linux gives a closed socket up before it retransmits again. */
+const LAST_TIMEOUT = 3000;
 
 /** Sockets are identified by their ports only. If several have the same, each figure is the largest. */
 export interface TcpRow {
   readonly unacknowledged: number;
   readonly unread: number;
   readonly misses: number;
-  /** A closed socket to the same address and port still has output. It is `stuck` if that has gone unanswered. */
+  /** A closed socket to the same address and port still sends output. It is `stuck` if that has gone unanswered. */
   readonly orphan?: 'stuck' | 'draining';
 }
 
@@ -47,7 +52,7 @@ async function readTable(): Promise<TcpTable> {
       const [peer, misses] = [`${match[2]} ${to}`, Math.max(retransmissions, Number(match[8]))];
       const twin = rows.get(`${from} ${to}`);
       // The FIN counts as one byte.
-      if (state === FIN_WAIT1 && output > 1 && orphans.get(peer) !== 'stuck')
+      if (state === FIN_WAIT1 && output > 1 && Number(match[9] ?? 0) <= LAST_TIMEOUT && orphans.get(peer) !== 'stuck')
         orphans.set(peer, misses > 0 ? 'stuck' : 'draining');
       rows.set(`${from} ${to}`, {
         peer,

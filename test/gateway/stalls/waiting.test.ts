@@ -75,6 +75,15 @@ describe('a push that dials, without a spool', () => {
     expect([got(), told()]).toEqual([upTo(26).slice(1), ['SILENT', 'ANSWERING']]);
   });
 
+  test('keeps only the newest message through an outage if its rule conflates', async () => {
+    const conflating = 'forwards = [{ local_topic = "s/#", qos = 1, frame = payload, conflate = true }]';
+    const { rig, offer, peer, got } = await inOutage('push', `${DIAL}, ${conflating}`);
+    for (let i = 0; i < 3; i++) expect(offer()()).toBe(true);
+    peer.catchUp();
+    await rig.pass(2);
+    expect(got()).toEqual([3]);
+  });
+
   test('leaves its frames to the kernel when it goes', async () => {
     const { rig, publish, peer } = await inOutage('push', DIAL);
     publish(3, 0);
