@@ -309,7 +309,7 @@ function wholeTree(
     const open = name === KEPT_NAME ? withNameLeftOpen(written) : written;
     const raw = parseHocon(open, dropIn, reader, warnings, undefined, assembly);
     if (name === KEPT_NAME) onKept(raw);
-    else for (const warning of lostRules(root, raw)) warnings.push(warning);
+    else for (const warning of lostRules(root, raw, assembly)) warnings.push(warning);
     layOver(root, raw, assembly);
   }
   return withoutOrphans(resolveTree(root, env, assembly), warnings);

@@ -3,11 +3,14 @@
 // findings go to the sink.
 //
 // An entry is taken for a key of a block around the map if that key would accept its value and is not written there.
+// Its name must also be an unlikely one for an entry: see isSuspect().
 // It stays an entry, with one exception: see isKeyOfAuth().
+import { decidesAccess, guardOf } from './guards.ts';
 import { isToml } from './problem.ts';
 import { AUTH } from './schema/auth.ts';
 import type { BlockKeys, Key } from './schema/key.ts';
 import { ACCESS, Sink } from './sink.ts';
+import { parsePath } from './text/hocon.ts';
 import { type BlockNode, isNull, joinPath, type Member, type Node } from './text/node.ts';
 
 interface OuterBlock {
@@ -42,7 +45,7 @@ function visit({ doc, inside }: Key<unknown>, node: Node, path: string, around: 
 function checkEntry(name: string, { at, value }: Member, path: string, around: OuterBlock[], sink: Sink): void {
   if (isNull(value)) return;
   const isNoUser = path === 'auth.password' && isKeyOfAuth(name);
-  const owner = isNoUser ? around[0] : around.find((block) => lacks(block, name, value));
+  const owner = isNoUser ? around[0] : around.find((block) => lacks(block, name, value) && isSuspect(block, name));
   if (owner === undefined) return;
   const place = placeIn(owner, isToml(at.file));
   const taken = path === 'auth.password' ? 'a user' : 'an entry of this map';
@@ -50,6 +53,14 @@ function checkEntry(name: string, { at, value }: Member, path: string, around: O
     ? `has no effect here, and makes no user; it belongs ${place}`
     : `is taken as ${taken}; the key of this name belongs ${place}`;
   sink.warn(at, joinPath(path, name), message, path.startsWith('auth.') ? ACCESS : undefined);
+}
+
+/** Plain words such as `to` or `username` are ordinary entries, so they count only if the key decides who gets in. */
+function isSuspect({ path }: OuterBlock, name: string): boolean {
+  if (name.includes('_')) return true;
+  // These say how a service is asked, and are common names of its parameters.
+  if (name === 'method' || name === 'url') return false;
+  return decidesAccess(guardOf([...(parsePath(path) ?? []), name]));
 }
 
 function lacks({ fields, node }: OuterBlock, name: string, value: Node): boolean {

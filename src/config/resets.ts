@@ -1,15 +1,24 @@
-// Keeps a configuration starting that depends on a reset (text/assembly.ts) having no effect. Up to version 1.0.0, a
-// reset did not reach beyond its own braces or file, so the block after it may lack keys that it still inherited. Only
-// the resets that would stop the start are ignored, and each gets a warning.
-import { ConfigError, type Problem } from './problem.ts';
+// Ignores a reset (text/assembly.ts) that would stop the start, and warns of what others remove. Up to version 1.0.0, a
+// reset did not reach beyond its own braces or file, so the block after it may lack keys that it still inherited. Each
+// ignored reset gets a warning, and so does one that takes away a server, a restriction or the rules of a bridge.
+import { KEPT_NAME } from './drop-ins.ts';
+import { admitsNoMore, decidesAccess, guardOf, parsedAt } from './guards.ts';
+import { ConfigError, type Position, type Problem } from './problem.ts';
 import { ACCESS } from './sink.ts';
 import { Assembly } from './text/assembly.ts';
+import { type BlockNode, formatPath, isNull, type Node, nodeAt } from './text/node.ts';
 
 /** The configuration is loaded once for each reset. */
 const MAX_RESETS = 100;
+const MAX_NAMED = 10;
+const IGNORED = '; until you correct that, this line is ignored and the earlier keys of its block stay in force';
+
+type Path = readonly string[];
 
 /** Throws the error of the first reading if ignoring resets does not cure it. */
-export function withUsableResets<T>(load: (assembly: Assembly) => T): { result: T; warnings: Problem[] } {
+export function withUsableResets<T extends { readonly source: BlockNode }>(
+  load: (assembly: Assembly) => T,
+): { result: T; warnings: Problem[] } {
   const attempt = (assembly: Assembly): T | ConfigError => {
     try {
       return load(assembly);
@@ -20,8 +29,13 @@ export function withUsableResets<T>(load: (assembly: Assembly) => T): { result: 
   };
   const first = new Assembly();
   const strict = attempt(first);
-  if (!(strict instanceof ConfigError)) return { result: strict, warnings: [] };
   const { resets } = first;
+  const losses = ({ source }: T, ignored: Iterable<string>): Problem[] => {
+    const byHand = [...resets].flatMap(([place, at]) => (isKept(at) ? [] : place));
+    const merged = byHand.length === 0 ? null : attempt(new Assembly(new Set([...byHand, ...ignored])));
+    return merged === null || merged instanceof ConfigError ? [] : lossWarnings(merged.source, source, source, []);
+  };
+  if (!(strict instanceof ConfigError)) return { result: strict, warnings: losses(strict, []) };
   if (resets.size === 0 || resets.size > MAX_RESETS) throw strict;
   const ignored = new Set(resets.keys());
   const lenient = attempt(new Assembly(ignored));
@@ -34,9 +48,52 @@ export function withUsableResets<T>(load: (assembly: Assembly) => T): { result: 
     if (next instanceof ConfigError) {
       ignored.add(place);
       const [{ key, message }] = next.problems;
-      const meanwhile = 'until you correct that, this line is ignored and the earlier keys of its block stay in force';
-      warnings.push({ at, key, message: `${message}; ${meanwhile}`, ...ACCESS });
+      warnings.push({ at, key, message: message + IGNORED, ...ACCESS });
     } else result = next;
   }
-  return { result, warnings };
+  return { result, warnings: [...warnings, ...losses(result, ignored)] };
+}
+
+/** Why resets among the kept changes are ignored, as "key: problem". */
+export function ignoredKeptResets(warnings: readonly Problem[]): string[] {
+  return warnings.flatMap(({ at, key, message }) =>
+    isKept(at) && message.endsWith(IGNORED) ? `${key}: ${message.slice(0, -IGNORED.length)}` : [],
+  );
+}
+
+function isKept({ file }: Position): boolean {
+  return file.endsWith(KEPT_NAME);
+}
+
+/** @param merged the tree as it would be without the resets */
+function lossWarnings(merged: BlockNode, tree: BlockNode, node: Node, path: Path): Problem[] {
+  if (node.kind !== 'block') return [];
+  if (!node.replaces)
+    return [...node.fields].flatMap(([name, { value }]) => lossWarnings(merged, tree, value, [...path, name]));
+  const lost = lostKeys(merged, tree, path).map(formatPath);
+  if (lost.length === 0) return [];
+  const message =
+    `replaces the whole block, which removes ${lost.slice(0, MAX_NAMED).join(', ')}` +
+    `${lost.length > MAX_NAMED ? ' ...' : ''}; ` +
+    'repeat in the new block what is to stay, and set to null there what is to go';
+  return [{ at: node.at, key: formatPath(path), message, ...ACCESS }];
+}
+
+/** The outermost keys that only `merged` has, and whose loss matters. */
+function lostKeys(merged: BlockNode, tree: BlockNode, path: Path): Path[] {
+  const [was, is] = [nodeAt(merged, path), nodeAt(tree, path)];
+  if (was?.kind === 'block' && is?.kind === 'block')
+    return [...was.fields.keys()].flatMap((name) => lostKeys(merged, tree, [...path, name]));
+  const isShorter = was?.kind === 'list' && is?.kind === 'list' && is.items.length < was.items.length;
+  return (is === undefined || isShorter) && matters(merged, tree, path) ? [path] : [];
+}
+
+function matters(merged: BlockNode, tree: BlockNode, path: Path): boolean {
+  const [was, { key, kind }] = [nodeAt(merged, path), guardOf(path)];
+  if (was === undefined || isNull(was) || key === undefined || key.doc.ignored || kind === 'login') return false;
+  if (kind === 'server') return true;
+  if (was.kind === 'block') return [...was.fields.keys()].some((name) => matters(merged, tree, [...path, name]));
+  const isRules = key.inside?.kind === 'list' && key.inside.item.inside !== null;
+  if (isRules && (path[0] === 'bridges' || decidesAccess({ kind }))) return true;
+  return !admitsNoMore(path, parsedAt(tree, path), parsedAt(merged, path));
 }

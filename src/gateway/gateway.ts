@@ -22,22 +22,23 @@
 //   tidy.ts               Releases memory after a load peak
 //   transports.ts         Adapts the transports for the listeners, sp/, bridge/ and proxy/
 // features/changes/
-//   changes.ts       The way of every request that changes the configuration, after the model of A/B updates
-//   desk-way.ts      A trial proves that the desk reaches the configuration that runs
-//   fallback.ts      A start that goes back
-//   file-access.ts   The files that a change over REST or from a desk may name
-//   left-out.ts      A start without the kept changes that cannot work at present
-//   limits.ts        What a change over REST or from a desk may not do
-//   machine.ts       Trials and the way back, as one pure state machine
-//   patch.ts         A patch: a part of a configuration that is laid over the kept changes
-//   preflight.ts     Tries out what only a start would find, for the keys that wait for one
-//   preview.ts       The keys that a dry run would change
-//   proposals.ts     Turns a request into the revision that it asks for: keys that are set
-//   recorder.ts      Holds the state of machine.ts and makes the disk follow it
-//   restart-keys.ts  The keys in which two texts of 50-console.conf differ and that require a restart
-//   saved.ts         The disk of machine.ts: 50-console.conf, and the record in tidegate.d/.previous.json
-//   trial.ts         One trial, as a part of the state of machine.ts: whose it is, and whether it has passed
-//   trials.ts        Runs machine.ts in a gateway: turns requests
+//   changes.ts         The way of every request that changes the configuration, after the model of A/B updates
+//   desk-way.ts        A trial proves that the desk reaches the configuration that runs
+//   fallback.ts        A start that goes back
+//   file-access.ts     The files that a change over REST or from a desk may name
+//   left-out.ts        A start without the kept changes that cannot work at present
+//   limits.ts          What a change over REST or from a desk may not do
+//   machine.ts         Trials and the way back, as one pure state machine
+//   patch.ts           A patch: a part of a configuration that is laid over the kept changes
+//   preflight.ts       Tries out what only a start would find, for the keys that wait for one
+//   preview.ts         The keys that a dry run would change
+//   proposals.ts       Turns a request into the revision that it asks for: keys that are set
+//   recorder.ts        Holds the state of machine.ts and makes the disk follow it
+//   removed-blocks.ts  What a kept change means for a block that an earlier one has removed
+//   restart-keys.ts    The keys in which two texts of 50-console.conf differ and that require a restart
+//   saved.ts           The disk of machine.ts: 50-console.conf, and the record in tidegate.d/.previous.json
+//   trial.ts           One trial, as a part of the state of machine.ts: whose it is, and whether it has passed
+//   trials.ts          Runs machine.ts in a gateway: turns requests
 // features/cluster/
 //   comparison.ts  What the gateways of a broker must agree on
 //   files.ts       The files that move with the owner: kept changes, run-time accounts

@@ -16,11 +16,17 @@ it('a formula on a further line does not pass as a number', () => {
 
 it.each([
   ['x;=1+1;', `"x;'=1+1;"`],
-  ['x; @A1;-1+1', `"x;' @A1;'-1+1"`],
-  ['x;"=1"', `"x;'""=1"""`],
+  ['x; =A1', `"x;' =A1"`],
   [{ a: ';=1' }, `"{""a"":"";'=1""}"`],
   ['x\t=1', '"x\t=1"'],
   ['21;-18,5;+3;-;-1e-7', '"21;-18,5;+3;-;-1e-7"'],
 ])('%j is quoted, and has no formula after a semicolon', (value, field) => {
   expect(csvField(value)).toBe(field);
 });
+
+it.each(['{"raw":"21.5;-3.2"}', '21.5;-3.2 C', '"a";"-3.2"', 'dev1;--;5', 'a;-inf;3', '2027-01-03;+01:00', 'a;@b;c=1'])(
+  '%j is only quoted',
+  (value) => {
+    expect(csvField(value)).toBe(`"${value.replaceAll('"', '""')}"`);
+  },
+);

@@ -1,6 +1,7 @@
-// A key that has slipped below a table with free names is never taken in silence.
+// A key that has slipped below a table with free names is not taken in silence, unless its name is an ordinary one.
 import { describe, expect, test } from 'vitest';
 import { toNode } from '../../src/config/documents.ts';
+import { decidesAccess } from '../../src/config/guards.ts';
 import { checkTree, treeOf } from '../../src/config/load.ts';
 import { adaptNanomq } from '../../src/config/nanomq/nanomq.ts';
 import { ConfigError, type Problem } from '../../src/config/problem.ts';
@@ -16,12 +17,13 @@ import { config, load, warnings } from '../harness/config-files.ts';
 interface Table {
   readonly path: readonly (string | 0)[];
   readonly around: readonly BlockKeys[];
+  readonly isMap?: true;
 }
 
 function tablesIn({ doc, inside }: Pick<Key<unknown>, 'inside'> & Partial<Key<unknown>>, here: Table): Table[] {
   const below = (key: Key<unknown>, name: string | 0, around = here.around): Table[] =>
     key.doc.ignored ? [] : tablesIn(key, { path: [...here.path, name], around });
-  if (inside === null) return doc?.type === 'map of texts' ? [here] : [];
+  if (inside === null) return doc?.type === 'map of texts' ? [{ ...here, isMap: true }] : [];
   if (inside.kind === 'list') return below(inside.item, 0);
   if (inside.kind === 'named') return [here, ...below(inside.item, 'x')];
   return Object.entries(inside.fields).flatMap(([name, key]) => below(key, name, [inside.fields, ...here.around]));
@@ -62,12 +64,14 @@ const TABLES = tablesIn({ inside: { kind: 'fields', fields: SECTIONS, optional: 
 
 describe.each(['toml', 'hocon'] as const)('in %s', (dialect) => {
   test.each(TABLES.map((table) => ({ ...table, name: table.path.join('.') })))(
-    'each key of the blocks around $name gets a message below it',
-    ({ path, around }) => {
+    'each unlikely name from the blocks around $name gets a message below it',
+    ({ path, around, isMap }) => {
       const moves = around.flatMap((fields) =>
         Object.entries(fields).flatMap(([name, key]) => {
           const value = sampleOf(key);
-          return value === undefined ? [] : [{ name, value }];
+          const isGuard = key.doc.access !== undefined && decidesAccess(key.doc.access);
+          const isOrdinary = isMap && !name.includes('_') && !isGuard;
+          return value === undefined || isOrdinary ? [] : [{ name, value }];
         }),
       );
       const table = path.join('.').replaceAll('.0', '[0]');
@@ -108,8 +112,20 @@ describe('below auth.password', () => {
 test('an entry of another map stays, and is quiet if it cannot be the key of its name', () => {
   const rule = (set: string): string => `rules.r { from = a, to = b, set { ${set} } }`;
   expect(warnings(rule('from = clientId, to = "payload.to", qos = qos, payload = payload'))).toEqual([]);
-  expect(warnings(rule('qos = 1'))).toEqual([
-    expect.stringMatching(/rules.r.set.qos: .* directly in the block rules.r$/),
+  expect(warnings(rule('to_webhook = true'))).toEqual([
+    expect.stringMatching(/rules.r.set.to_webhook: .* directly in the block rules.r$/),
   ]);
-  expect(load(rule('qos = 1')).tree).toMatchObject({ rules: { r: { set: { qos: '1' } } } });
+  expect(load(rule('to_webhook = true')).tree).toMatchObject({ rules: { r: { set: { to_webhook: 'true' } } } });
+});
+
+test.each([
+  ['rules.r { from = a, to_webhook = true, set { changed = now, where = "payload.room", to = "payload.to" } }', []],
+  ['bridges.mqtt.b { server = "mqtt-tcp://h:1", conn_properties.user_property { clientid = a, username = b } }', []],
+  ['auth.http_auth.auth_req { url = "http://h/", params { method = get, timeout = 5s } }', []],
+  ['auth.http_auth.auth_req { url = "http://h/", params { enable = false } }', ['enable']],
+])('in %s, the names %j are taken for misplaced keys', (text, names) => {
+  const found = load(`webhook.url = "http://h/"\n${text}`).warnings.filter(({ message }) =>
+    message.includes('belongs'),
+  );
+  expect(found.map(({ key }) => key.split('.').at(-1))).toEqual(names);
 });

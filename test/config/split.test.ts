@@ -135,6 +135,35 @@ describe('a null before a block', () => {
   });
 });
 
+describe('a null that removes more than users', () => {
+  const MAIN = `auth { password.a = x, no_match = deny, acl.rules = [{ permit = allow, topics = [a] }] }
+    listeners { tcp.bind = "127.0.0.1:1", ws.bind = "127.0.0.1:2" }, mqtt.max_qos = 1
+    bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:3", keepalive = 9, forwards = [{ local_topic = a }] }`;
+  const AUTH = 'auth = null\nauth.password.b = y\n';
+  const BRIDGE = 'bridges.mqtt.up = null\nbridges.mqtt.up.server = "mqtt-tcp://127.0.0.1:4"\n';
+  const removed = (text: string, name = 'x'): string[] =>
+    warnings(MAIN, { files: { [`tidegate.d/${name}.conf`]: text } }).flatMap(
+      (line) => /which removes (.*);/.exec(line)?.[1] ?? [],
+    );
+
+  test.each([
+    [AUTH, ['auth.no_match, auth.acl']],
+    ['listeners = null\nlisteners.tcp.bind = "127.0.0.1:5"', ['listeners.ws']],
+    [BRIDGE, ['bridges.mqtt.up.forwards']],
+    [`${BRIDGE}bridges.mqtt.up.forwards += { local_topic = b }`, ['bridges.mqtt.up.forwards']],
+    [`${BRIDGE}bridges.mqtt.up.forwards = [{ local_topic = b }]`, []],
+    [`${AUTH}auth { no_match = null, acl = null }`, []],
+    ['auth.password = null\nauth.password.b = y', []],
+    ['mqtt = null\nmqtt.max_inflight_window = 5', []],
+  ])('in %j is said to remove %j', (text, keys) => {
+    expect(removed(text)).toEqual(keys);
+  });
+
+  test('gets no warning as a kept change', () => {
+    expect(removed(AUTH, '50-console')).toEqual([]);
+  });
+});
+
 describe('a list of rules in a later file', () => {
   const rule = (topic: string): string => `{ local_topic = "${topic}", qos = 1 }`;
   const KEY = 'bridges.mqtt.up.forwards';
@@ -163,6 +192,40 @@ describe('a list of rules in a later file', () => {
     [`${KEY} = []`, ''],
   ])('gets no warning as %s', (text, topics) => {
     expect(outcome(text)).toEqual([topics]);
+  });
+
+  test('replaces those of an include before it, which are named', () => {
+    const named = expect.stringMatching(/2 rules at \S*x:2, \S*x:3/);
+    expect(outcome(MAIN, 'x', `include "x"\n${KEY} = [${rule('c')}]`)).toEqual(['c', named]);
+    expect(outcome(MAIN, 'x', `include "x"\n${KEY} += ${rule('c')}`)).toEqual(['abc']);
+    expect(outcome('', 'x', `include "x"\n${MAIN}${KEY} = [${rule('c')}]`)).toEqual(['c']);
+  });
+
+  describe.each([
+    ['', 'auth.acl.rules', ''],
+    ['auth {\n', 'acl.rules', '\n}'],
+    ['auth { acl { ', 'rules', ' } }'],
+  ])('written as %j %s', (open, key, close) => {
+    const NEW = '{ permit = allow, topics = [new] }';
+    const OLD = 'auth.acl.rules = [{ permit = allow, topics = [old] }]\nrules.r { from = a, to = b }';
+    const TOML = '[[auth.acl.rules]]\npermit = "allow"\ntopics = ["old"]\n[rules.r]\nfrom = "a"\nto = "b"';
+    test.each<[string, (text: string) => ReturnType<typeof load>]>([
+      ['in a drop-in', (text) => load(OLD, { files: { 'tidegate.d/x.conf': text } })],
+      ['over TOML', (text) => load(TOML, { ext: 'toml', files: { 'tidegate.d/x.conf': text } })],
+      ['in an include', (text) => load(`${OLD}\ninclude "x"`, { files: { x: text } })],
+      ['after an include', (text) => load(`include "x"\n${text}`, { files: { x: OLD } })],
+    ])('%s, gets advice that works as it is typed', (_, read) => {
+      const line = `${key} = [${NEW}]`;
+      const [{ message }, ...more] = read(open + line + close).warnings;
+      expect(more).toEqual([]);
+      const [add, reset] = [...message.matchAll(/write (\S+ (?:\+= \{ ... \}|= null))/g)].map((found) => found[1]);
+      const followed = (text: string): unknown[] => {
+        const { config: built, warnings: said } = read(open + text + close);
+        return [JSON.stringify(built.auth.acl).match(/\b(?:old|new)\b/g), built.rules.length, said];
+      };
+      expect(followed(add.replace('{ ... }', NEW))).toEqual([['old', 'new'], 1, []]);
+      expect(followed(`${reset}\n${line}`)).toEqual([['new'], 1, []]);
+    });
   });
 
   test('gets no such warning as a kept change', () => {

@@ -22,6 +22,7 @@ test.each([
   ['local_topic = "result/a/b"', '', STORE],
   ['local_topic = "result/#", qos = 1', '', STORE],
   ['local_topic = "result/#", qos = 2', '', STORE],
+  ['local_topic = "result/#", qos = 2', 'result_qos = 2', STORE],
   ['local_topic = "result/#", max_qos = 1', '', STORE],
   ['local_topic = "result/#", conflate = true', '', STORE],
   ['local_topic = "result/#"', 'result_qos = 1', STORE],

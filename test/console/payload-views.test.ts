@@ -34,14 +34,15 @@ test('MessagePack of every format is accepted, and refused without its last byte
   }
 });
 
-test('a value keeps its digits in the list, and a rounded one on an axis does not pass for exact', () => {
+test('a value keeps its digits in the list, and an axis has plain digits as far as they are exact', () => {
   const leaves = leavesOf('{"t":1780000000123456789,"v":[21.0,{},"x"]}') ?? [];
   expect(leaves.map((leaf) => `${leaf.path}=${leafText(leaf)}`)).toEqual([
     't=1780000000123456789',
     'v.0=21.0',
     'v.2=x',
   ]);
-  expect([21.123456, 250_000, 1_234_567, 1.78e18].map(rounded)).toEqual(['21.123', '250000', '1.2346e+6', '1.78e+18']);
+  const values = [21.123456, 101_321, -101_321.5, 1_234_567.89, 1_780_000_000_123, 1.78e18];
+  expect(values.map(rounded).join(' ')).toBe('21.123 101321 -101321.5 1234567.9 1780000000123 1.78e+18');
 });
 
 test('no view needs more than 64 MB of heap for a payload that is made to grow', () => {

@@ -1,4 +1,4 @@
-// A block that a kept change has removed stays removed when a later change puts a key into it.
+// A key that is kept inside a removed block brings back the block of the files, but never users or other servers.
 import { expect, onTestFinished, test } from 'vitest';
 import { SiteChange } from '../../src/cli/sites/change.ts';
 import { Site } from './site.ts';
@@ -42,6 +42,34 @@ test('a bridge that is added again takes nothing from the removed ones, and can 
   expect(await site.call('DELETE', '/nng/bridges/a?keep=true')).toMatchObject({ status: 200 });
   await site.start();
   expect((await shown()).bridges.nng.pub).toEqual({});
+});
+
+test('a key brings back the removed bridge or will that it names, and later changes take nothing away', async () => {
+  const { site, change, shown } = await given(`bridges.nng.pub.a { pub_url = "inproc://a" }
+    bridges.mqtt.up { enable = false, server = "mqtt-tcp://127.0.0.1:1", forwards = [{ local_topic = a }]
+      will { topic = w, payload = gone, qos = 1 } }`);
+  const up = (value: object | null): Promise<void> => change({ patch: { bridges: { mqtt: { up: value } } } });
+  await up(null);
+  await up({ keepalive: 20 });
+  await up({ server: 'mqtt-tcp://127.0.0.1:2', will: null });
+  await up({ will: { payload: 'x' } });
+  await up({ will: { topic: 'v' } });
+  await change({ patch: { bridges: { nng: { pub: { a: null } } } } });
+  await change({ patch: { bridges: { nng: { pub: { a: { enable: true } } } } } });
+  await site.start();
+  expect((await shown()).bridges).toMatchObject({
+    mqtt: { up: { forwards: [{ local_topic: 'a' }], will: { topic: 'v', payload: 'x', qos: 1 } } },
+    nng: { pub: { a: { enable: true } } },
+  });
+});
+
+test('a change is refused if it could only work by bringing back removed users', async () => {
+  const { site, change, shown } = await given(`auth { password.old = pw, jwt.secret = ${'s'.repeat(40)} }`);
+  await change({ patch: { auth: null } });
+  const answer = await site.call('POST', '/config/patch', { patch: { auth: { jwt: { audience: 'a' } } } });
+  expect(JSON.stringify(answer)).toContain('a kept change has removed this block');
+  await site.start();
+  expect((await shown()).auth.password).toEqual({});
 });
 
 test('a roll-out, which cannot carry a null and a block for one key, refuses them', () => {

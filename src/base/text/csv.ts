@@ -3,11 +3,11 @@
 const FORMULA = /^[\t\r]|^\s*[=+\-@]/;
 /** Payloads are text, so a reading of -18.5 arrives here as a string. */
 const NUMBER = /^ *[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?\s*$/;
-/** What follows a semicolon, if it begins like a formula. Readings such as "-18,5" and a lone sign are none. */
-const INNER_FORMULA = /;(?=[\s"]*(?:[=@]|[+-](?![\d.,]*(?:[eE][+-]?\d+)? *(?:[;\r\n]|$))))/g;
+/** After a semicolon only "=" is marked, since signs and dashes there are ordinary readings. */
+const INNER_FORMULA = /;(?= *=)/g;
 
 /**
- * An RFC 4180 field; text that a spreadsheet would treat as a formula gets a leading apostrophe. So does such text
+ * An RFC 4180 field; text that a spreadsheet would treat as a formula gets a leading apostrophe. So does "="
  * after a semicolon: a spreadsheet that splits only at semicolons ignores our quotes, since they open within its cell.
  */
 export function csvField(value: unknown): string {

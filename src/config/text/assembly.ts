@@ -14,6 +14,8 @@ export function placeOf({ file, line, column }: Position): string {
 export class Assembly {
   /** The resets that have been met, by placeOf(). */
   readonly resets: Map<string, Position>;
+  /** For advice: the key of each value that may be a list, as it is written in its own braces. */
+  readonly writtenKeys = new WeakMap<object, readonly string[]>();
   private readonly ignored: ReadonlySet<string>;
   private nodes = 0;
   private blocksLeft = getHeapStatistics().heap_size_limit / BLOCK_BYTES;

@@ -7,7 +7,7 @@ import { isAbsolute, resolve as resolvePath } from 'node:path';
 import { betweenQuotes } from '../../base/text/user-text.ts';
 import { ConfigError, type Position, type Problem } from '../problem.ts';
 import { Assembly } from './assembly.ts';
-import { lostRules } from './lost-rules.ts';
+import { lostByAssignment, lostRules } from './lost-rules.ts';
 import { FORBIDDEN_KEY, formatPath, joinPath, MAX_DEPTH, MAX_KEY, type ScalarNode } from './node.ts';
 import { withPastedMark } from './pasted.ts';
 import { joinText, layOver, put, type Raw, type RawBlock, type RawList, type RawReference } from './raw.ts';
@@ -86,6 +86,8 @@ class Parser extends Scanner {
   private readonly keyTexts: string[] = [];
   /** Where the last value ended without a comma or a new line. */
   private gapAt = -1;
+  /** From then on, an assignment can replace the rules of another file. */
+  private hasIncluded = false;
 
   constructor(
     text: string,
@@ -178,7 +180,13 @@ class Parser extends Scanner {
     else if (c !== '{')
       this.fail(`"=", ":" or "{" expected after ${formatPath(path)}, found ${this.found()}${this.keyAdvice()}`);
     const value = this.parseAssigned(at);
-    put(block, path, append ? this.appendTo(value, at) : value, at, this.reading.assembly);
+    const { assembly, warnings } = this.reading;
+    if (value.kind !== 'scalar' && value.kind !== 'block') assembly.writtenKeys.set(value, path);
+    if (this.hasIncluded && !append && value.kind !== 'scalar') {
+      const above = this.keys.slice(0, -path.length);
+      for (const lost of lostByAssignment(block, path, { entries: [value], at }, assembly, above)) warnings.push(lost);
+    }
+    put(block, path, append ? this.appendTo(value, at) : value, at, assembly);
     this.keys.length -= path.length;
     this.keyTexts.length = Math.min(this.keyTexts.length, this.keys.length);
     this.depth -= path.length - 1;
@@ -460,7 +468,9 @@ class Parser extends Scanner {
       return;
     }
     const inner = new Parser(text, path, this.reading, this.stack, this.keys.slice(), this.depth).parseRoot();
-    for (const warning of lostRules(block, inner, this.keys)) this.reading.warnings.push(warning);
+    for (const warning of lostRules(block, inner, this.reading.assembly, this.keys))
+      this.reading.warnings.push(warning);
+    this.hasIncluded = true;
     layOver(block, inner, this.reading.assembly);
   }
 

@@ -22,10 +22,11 @@ function three(value: number): string {
   return value.toFixed(size < 10 ? 2 : size < 100 ? 1 : 0);
 }
 
-/** Five significant digits. A long number gets an exponent, because zeros would pass for its own digits. */
+/** At least five significant digits, and all before the point. An exponent only where a double lacks some. */
 export function rounded(value: number): string {
-  const near = Number(value.toPrecision(5));
-  return Math.abs(near) < 1e5 || (near === value && Math.abs(near) < 1e9) ? String(near) : near.toExponential();
+  const [size, near] = [Math.abs(value), Number(value.toPrecision(5))];
+  if (size > Number.MAX_SAFE_INTEGER) return near.toExponential();
+  return String(size < 1e4 ? near : Number(value.toFixed(1)));
 }
 
 const SIZES = ['B', 'KB', 'MB', 'GB', 'TB'];

@@ -85,7 +85,7 @@ function optionsOf(probe: HTMLElement, width: number, height: number, drawing: D
         ...axis,
         grid,
         ticks: { show: false },
-        size: 58,
+        size: axisWidth,
         space: 32,
         ...(steps === undefined ? {} : { incrs: steps }),
         values: (_, ticks) => ticks.map((tick) => format(tick)),
@@ -99,6 +99,11 @@ function optionsOf(probe: HTMLElement, width: number, height: number, drawing: D
       }),
     ],
   };
+}
+
+/** In pixels, with room for the longest label. uPlot first asks without labels. */
+function axisWidth(_: uPlot, labels: string[] | null): number {
+  return Math.max(58, ...(labels ?? []).map((label) => label.length * 7 + 8));
 }
 
 /** 1, 2, 4 ... bytes: steps that are whole numbers of KB and MB. */

@@ -24,6 +24,7 @@ import {
 } from '../../../config/text/node.ts';
 import type { Revision } from '../../manage/edits.ts';
 import type { LoadKept } from '../../manage/kept.ts';
+import { openedFor } from './removed-blocks.ts';
 
 /** The configuration is loaded once for each key. */
 const MAX_KEYS = 256;
@@ -74,7 +75,8 @@ export async function patched(
   });
   for (const { path, node } of leaves) {
     if (node.kind === 'scalar' && node.value === '***') throw new Error(`${formatPath(path)}: *** is a masked secret`);
-    if (node.kind !== 'block' || blockAt(tree, ...path) === null) tree = withNode(tree, path, node);
+    if (node.kind !== 'block' || blockAt(tree, ...path) === null)
+      tree = withNode(openedFor(tree, path, load), path, node);
   }
   const result = load([], keptText(tree));
   for (const { path, node } of leaves) {

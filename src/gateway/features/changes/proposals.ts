@@ -11,6 +11,7 @@ import { type BlockNode, formatPath, textNode, withNode } from '../../../config/
 import { type EditRequest, edited, overridesOf, type Revision } from '../../manage/edits.ts';
 import type { LoadKept } from '../../manage/kept.ts';
 import { checkRevocations, overlap, patched, refuseLocked, replaced } from './patch.ts';
+import { openedFor, refuseIgnoredResets } from './removed-blocks.ts';
 
 const OVERRULED = 'the environment, --set or a later file of tidegate.d overrides it: it would not survive a restart';
 const NO_FILE = 'changes can be kept only by a gateway that was started with a configuration file';
@@ -46,10 +47,14 @@ export function proposeKeys(current: Proposing, load: LoadKept, values: Values, 
   const paths = [...texts.keys()].map((name) => name.split('.'));
   if (!keep) return { next: current.read(new Map([...revision.set, ...texts]), revision.edits), reread: true, paths };
   let tree = keptTree(current);
-  for (const [name, text] of texts) tree = withNode(tree, name.split('.'), textNode(text, tree.at));
+  for (const [name, text] of texts) {
+    const path = name.split('.');
+    tree = withNode(openedFor(tree, path, load), path, textNode(text, tree.at));
+  }
   const kept = keptText(tree);
   const written = load([], kept);
   refuseLocked(written, paths);
+  refuseIgnoredResets(revision.lasting, written);
   const asked = load(overridesOf(texts), kept);
   // In the kept file, the switch of an unknown bridge passes for a leftover.
   refuseIncomplete(written, asked);
@@ -70,9 +75,11 @@ export function proposeEdit(current: Proposing, load: LoadKept, request: EditReq
       ...common,
       next: { ...revision, edits: [...edits, edit], loaded: edited(revision.loaded, edit) },
     };
-  const planned = plan(keptTree(current), (set, kept = revision.kept) => load(set, kept));
+  const tree = edit.block === null ? keptTree(current) : openedFor(keptTree(current), edit.path, load);
+  const planned = plan(tree, (set, kept = revision.kept) => load(set, kept));
   const kept = keptText(planned.tree);
   const written = load([], kept);
+  refuseIgnoredResets(revision.lasting, written);
   if (!planned.holds(written)) {
     refuseLocked(written, [edit.path]);
     throw new Error(OVERRULED);
@@ -112,6 +119,7 @@ export async function proposePatch(
     );
   const kept = keptText(tree);
   const next = current.read(set, edits, kept);
+  refuseIgnoredResets(revision.lasting, next.lasting);
   if (exact) checkRevocations(keptTree(current), revision, next, load);
   const upToDate = kept === keptText(keptTree(current)) || same(load([], revision.kept).tree, load([], kept).tree);
   // A kept key that has the value of the file still hides a later edit of that file.
