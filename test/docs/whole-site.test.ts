@@ -23,7 +23,7 @@ test.skipIf(PYTHON === undefined || !hasSqlite || !canIsolate)(
   () => {
     const place = tempFolder();
     cpSync(path.join(ROOT, 'etc/examples/site'), place, { recursive: true });
-    const env = { ...process.env, PATH: `${ROOT}/.python/bin:${process.env.PATH}` };
+    const env = { ...process.env, TIDEGATE_RUN: tempFolder(), PATH: `${ROOT}/.python/bin:${process.env.PATH}` };
     const script = 'ip link set lo up && node --import tsx test/docs/tour.ts "$0" "$1"';
     const options = { cwd: ROOT, env, encoding: 'utf8', timeout: 170_000, killSignal: 'SIGKILL' } as const;
     const { stdout, stderr, status } = spawnSync('unshare', [...UNSHARE, 'sh', '-c', script, PAGE, place], options);
