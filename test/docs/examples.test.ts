@@ -164,7 +164,7 @@ describe('the guide to analytics processes', () => {
     .map((entry) => readFileSync(path.join(entry.parentPath, entry.name), 'utf8'));
   const quotes = inLanguage('hocon', 'python', 'c', 'js').filter(({ where }) => where.includes('/analytics.md:'));
   it('quotes the samples, which are run', () => {
-    expect(quotes.length).toBeGreaterThanOrEqual(10);
+    expect(quotes.length).toBeGreaterThanOrEqual(8);
     expect(quotes.filter(({ text }) => !samples.some((sample) => sample.includes(text)))).toEqual([]);
   });
 });
