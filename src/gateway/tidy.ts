@@ -36,6 +36,8 @@ const STEP_BYTES = 1024 * 1024;
 const TRIM_BYTES = 24 * 1024 * 1024;
 /** A used heap of this size is collected in about 100 ms. */
 const SMALL_BYTES = 64 * 1024 * 1024;
+/** A larger heap always doubles: on a slow box, each of its collections holds up messages for half a second. */
+const THRIFTY_BYTES = SMALL_BYTES / 2;
 /** The pause after a collection doubles while peaks recur: they are then the ordinary traffic. */
 const PAUSES = { firstMs: 30_000, maxMs: 600_000 };
 
@@ -208,7 +210,7 @@ export function fullSpeed(small: boolean, connectionBytes: () => number): void {
     const busy = performance.eventLoopUtilization(before).utilization;
     const isLoaded = cpu >= LITTLE || busy > SATURATED;
     // Of two checks in a row, so that a reload or a short backlog does not raise the peak.
-    if (isLoaded && wasLoaded) letHeapDouble();
+    if ((isLoaded && wasLoaded) || getHeapStatistics().used_heap_size > THRIFTY_BYTES) letHeapDouble();
     else thrift();
     wasLoaded = isLoaded;
     const isBurst = connectionBytes() - connected > BURST_BYTES;

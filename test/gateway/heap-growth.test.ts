@@ -3,8 +3,9 @@ import { readFileSync } from 'node:fs';
 import { afterEach, expect, test, vi } from 'vitest';
 import { fullSpeed, thrift } from '../../src/gateway/tidy.ts';
 
-const engine = vi.hoisted(() => ({ percent: 100, cpuMs: 0, busy: 0 }));
+const engine = vi.hoisted(() => ({ percent: 100, cpuMs: 0, busy: 0, usedMb: 0 }));
 vi.mock('node:v8', () => ({
+  getHeapStatistics: () => ({ used_heap_size: engine.usedMb * 2 ** 20 }),
   setFlagsFromString: (flag: string) => {
     engine.percent = Number(/^--heap-growing-percent=(\d+)$/.exec(flag)?.[1] ?? engine.percent);
   },
@@ -14,9 +15,9 @@ vi.mock('node:perf_hooks', () => ({ performance: { eventLoopUtilization: () => (
 afterEach(() => void vi.useRealTimers());
 
 /** The growth in percent after each five seconds with these shares of a core. */
-function growthUnder(shares: readonly number[], { small = false, busy = 0 } = {}): number[] {
+function growthUnder(shares: readonly number[], { small = false, busy = 0, usedMb = 25 } = {}): number[] {
   vi.useFakeTimers();
-  Object.assign(engine, { percent: 100, busy });
+  Object.assign(engine, { percent: 100, busy, usedMb });
   if (small) thrift();
   fullSpeed(small, () => 0);
   return shares.map((share) => {
@@ -37,6 +38,10 @@ test('the heap may double while a load lasts, long before the event loop is satu
 test('the heap of a starved process may double, although it gets little processor time', () => {
   expect(growthUnder([0.1, 0.1], { busy: 1 })).toEqual([20, 100]);
   expect(growthUnder([0.1, 0.1], { busy: 0.7 })).toEqual([20, 20]);
+});
+
+test('a large heap may double under any load', () => {
+  expect(growthUnder([0, 0], { usedMb: 40 })).toEqual([100, 100]);
 });
 
 test('the heap never doubles in the small profile', () => {
