@@ -129,7 +129,8 @@ export function limitsOf(settings: QueueSettings | null | undefined, base: Parti
     maxBytes: settings.maxSize ?? limits.maxBytes,
     maxAgeMs: settings.maxAgeMs ?? limits.maxAgeMs,
     overflow: settings.overflow ?? limits.overflow,
-    atShare: settings.overflow === null ? limits.atShare : 'overflow',
+    // A queue that blocks must refuse before any other receiver has the message.
+    atShare: settings.overflow === null ? limits.atShare : settings.overflow === 'block' ? 'refuse' : 'overflow',
     deadLetters: settings.deadLetters ?? limits.deadLetters,
   };
 }

@@ -257,6 +257,7 @@ describe('a spool', () => {
   test.each([
     [SPOOL, 'refuse'],
     [{ queue: { ...NO_LIMITS, maxSize: MB } }, 'overflow'],
+    [{ queue: { ...NO_LIMITS, maxSize: MB, overflow: 'block' as const } }, 'refuse'],
   ])('set by %j that has used its share of the store will %s', async (more, atShare) => {
     const { queue } = await scripted(pushBridge(RULES, more));
     expect(queue.limits.atShare).toBe(atShare);
