@@ -1,5 +1,6 @@
 // Stored sessions whose clients never return: what they may take of the store, how they are named, and how they end.
 import { describe, expect, test } from 'vitest';
+import { freePort } from '../harness/port.ts';
 import { until } from '../harness/wait.ts';
 import { StallRig } from './stalls/cases.ts';
 
@@ -101,6 +102,16 @@ test.for([0, 100])('a message for many absent sessions counts once, beside %i pi
   expect(await rig.ctl('status')).not.toContain('absent');
 });
 
+test('a reading that a blocking uplink refuses at its share of the store becomes no job', async () => {
+  const { rig, connect, flush } = await started(`${storeOf('4MB')}, ${WORK}
+    bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${await freePort()}", queue.overflow = block
+      forwards = [{ local_topic = "+", qos = 1 }] }`);
+  const device = await connect('device', false);
+  for (let i = 0; i < 40; i++) await device.publish('picture', PICTURE).then(flush);
+  expect(await device.publish('reading', '1')).toContain('151');
+  expect(rig.site.gateway.broker.queues.find('nng:req:w')?.depth).toBe(0);
+});
+
 describe.for(['native', 'aedes'])('a lower max_session_expiry, with the %s engine,', (engine) => {
   const confOf = (limit: string) => `broker.engine = ${engine}, mqtt.max_session_expiry = ${limit}`;
 
@@ -158,14 +169,22 @@ describe('a lower max_session_expiry', () => {
     expect(has('old')).toBe(false);
   });
 
-  test('applies to a connected client once it leaves', async () => {
-    const { rig, connect, has } = await started(confOf('7d'));
-    const wire = await connect('here');
+  test.for([
+    ['7d', '1m', false],
+    ['0', '1m', false],
+    ['7d', '7d', true],
+  ] as const)('applies to a connected client once it leaves (%s, 1m, %s)', async ([before, after, stays]) => {
+    const { rig, has } = await started(confOf(before));
+    const wire = rig.site.wire(undefined, undefined, 4);
+    await wire.connect('here', null, true);
     await rig.reload(confOf('1m'));
     await rig.clock.advanceAsync(120_000);
     await wire.end();
     await until(() => rig.site.gateway.broker.client('here')?.connected === false);
-    await rig.clock.advanceAsync(61_000);
-    expect(has('here')).toBe(false);
+    await rig.site.start(rig.withBase(confOf(after)));
+    await rig.clock.advanceAsync(50_000);
+    expect(has('here')).toBe(true);
+    await rig.clock.advanceAsync(11_000);
+    expect(has('here')).toBe(stays);
   });
 });

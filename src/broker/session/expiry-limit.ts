@@ -1,5 +1,6 @@
 // Ends the absent sessions that were granted more than today's max_session_expiry. The limit counts from its change,
-// which the store remembers. The sessions keep their own ends, so a limit that is taken back in time costs nothing.
+// which the store remembers, or from a later disconnect. The sessions keep their own ends, so a limit that is taken
+// back in time costs nothing.
 import type { Clock } from '../../base/clock.ts';
 import type { StateTables } from '../../store/store.ts';
 
@@ -29,9 +30,11 @@ export class ExpiryLimit {
   /** When a session with this Session Expiry Interval and this end of its own ends. */
   endOf(seconds: number, expiresAt: number): number {
     const { limitMs, sinceMs } = this;
-    if (limitMs === 0 || seconds <= Math.ceil(limitMs / 1000) || expiresAt <= sinceMs + limitMs) return expiresAt;
+    const leftMs = Number.isFinite(expiresAt) ? expiresAt - seconds * 1000 : sinceMs;
+    const endsAt = Math.max(sinceMs, leftMs) + limitMs;
+    if (limitMs === 0 || seconds <= Math.ceil(limitMs / 1000) || expiresAt <= endsAt) return expiresAt;
     if (this.row === undefined) this.tables.put(TABLE, ROW, `${limitMs} ${sinceMs}`);
-    return sinceMs + limitMs;
+    return endsAt;
   }
 
   private get row(): string | undefined {

@@ -277,9 +277,9 @@ export class Registry {
     return session;
   }
 
-  /** Begins the absence of a session. The limit may have been lowered while its client was connected. */
+  /** Begins the absence of a session. Under a limit its end is finite, since that tells when it has left. */
   private startExpiry(session: Session): number {
-    session.expiryInterval = Math.min(session.expiryInterval, capExpiry(this.core.limits, NEVER) || 1);
+    if (this.core.limits.maxSessionExpiryMs > 0) session.expiryInterval = Math.min(session.expiryInterval, NEVER - 1);
     return session.expiryInterval >= NEVER
       ? Number.POSITIVE_INFINITY
       : this.core.clock.steady() + session.expiryInterval * 1000;
