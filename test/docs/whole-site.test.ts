@@ -40,7 +40,9 @@ test.skipIf(PYTHON === undefined)('the worker stores any payload, and answers nu
   const file = `${site.gateway.folder}/readings.db`;
   await site.burst('sensor/a b/t', [...BAD_PAYLOADS, ...burstOf('31\0')]);
   await site.burst('sensor/c', ['1']);
-  site.runText('.py', sampleText('site/worker.py').replace('"readings.db"', `"${file}"`));
+  // Analytics that fail on these payloads must not end the worker.
+  const failing = sampleText('site/worker.py').replace('return b"" if value is None', 'return 1 / 0 if value is None');
+  site.runText('.py', failing.replace('"readings.db"', `"${file}"`));
   await expect
     .poll(() => results)
     .toEqual([

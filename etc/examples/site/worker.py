@@ -1,9 +1,11 @@
 """Stores each job once in readings.db, and answers with a result. Needs: pip install pynng
 Configuration: site/tidegate.toml"""
+import contextlib
 import json
 import math
 import sqlite3
 import time
+import traceback
 
 import pynng
 
@@ -24,14 +26,22 @@ def number(payload):
     return value if math.isfinite(value) else None
 
 
-def work(frame):
+def analyse(device, payload, value):
     """Returns the result. An empty one publishes nothing."""
+    return b"" if value is None else json.dumps({"value": value, "alarm": value > LIMIT}).encode()
+
+
+def work(frame):
     head, _, payload = frame.partition(b"#")
     job_id, arrived, topic = head.decode().split(" ", 2)
     device, value = topic.removeprefix("sensor/").split("/")[0], number(payload)
     database.execute("INSERT INTO readings VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (job_id) DO NOTHING",
                      (job_id or None, arrived or None, device, topic, payload, value))
-    return b"" if value is None else json.dumps({"value": value, "alarm": value > LIMIT}).encode()
+    try:
+        return analyse(device, payload, value)
+    except Exception:  # The reading is stored. If the worker ended here, it would get it again and again.
+        traceback.print_exc()
+        return b""
 
 
 def gather(contexts):
@@ -46,9 +56,9 @@ def gather(contexts):
             return
 
 
-with pynng.Rep0(recv_max_size=0, recv_timeout=GATHER_MS) as socket:
+with pynng.Rep0(recv_max_size=0, recv_timeout=GATHER_MS) as socket, contextlib.ExitStack() as stack:
     socket.dial("ipc:///tmp/tidegate-site.ipc", block=False)
-    contexts = [socket.new_context() for _ in range(100)]  # As many as the bridge's window.
+    contexts = [stack.enter_context(socket.new_context()) for _ in range(100)]  # As many as the bridge's window.
     while True:
         replies = [(context, work(frame)) for context, frame in gather(contexts)]
         database.commit()  # If this fails, the worker ends, and the gateway keeps the jobs.
