@@ -11,6 +11,8 @@ const SHARE = 7;
 const RESERVE_BYTES = 256 * 1024;
 /** Once the sessions have used their common share, each may still take this part of the rest, for a short absence. */
 const POOLED_PART = 1 / 256;
+/** What the entries of a message's other receivers take in the store, beside the message and its retained copy. */
+const COPIES_BYTES = 4096;
 /** A blocking queue refuses messages this far above its limit, since publishers may have many in flight. */
 const BLOCKED_BYTES = 256 * 1024 * 1024;
 /** With more parked entries than this, an eviction takes the first for the oldest. */
@@ -58,6 +60,14 @@ export class QueueCapacity {
     if (store === null) return true;
     if (store.accepting) return this.limits.atShare !== 'refuse' || !this.pastShare;
     return store.canPassThrough === true && this.queue.online && this.weight - this.soundWeight < PASS_THROUGH_BYTES;
+  }
+
+  /** `accepting`, unless only this message has ended that: its other receivers may have stored it a moment ago. */
+  admits(messageBytes: number): boolean {
+    if (this.accepting) return true;
+    const { store, deadLetters } = this.queue;
+    if (store?.accepting !== true) return false;
+    return this.laneBytes <= shareOf(store.freeBytes + (deadLetters?.bytes ?? 0) + 2 * messageBytes + COPIES_BYTES);
   }
 
   get blocking(): boolean {

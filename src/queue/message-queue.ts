@@ -132,7 +132,7 @@ export class MessageQueue extends QueueContents implements SessionQueue {
     const way = !oversized && capacity.isFull(size) ? capacity.overflowFor(given.priority, size, hold) : null;
     if (way === 'drop_newest') return this.turnAway('queue-full', message, envelope, 'dropped');
     if (way === 'refuse') return this.turnAway('queue-full', message, envelope, 'refused');
-    if (!promised && (durable || lane.spills) && !capacity.accepting)
+    if (!promised && (durable || lane.spills) && !capacity.admits(message.bytes))
       return this.turnAway('store-full', message, envelope, durable ? 'refused' : 'dropped');
     if (way === 'drop_oldest') capacity.planEviction(lane, size);
     if (oversized) capacity.oversized = { lane, sequence: lane.nextSequence, size };

@@ -107,9 +107,11 @@ test('a reading that a blocking uplink refuses at its share of the store becomes
     bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${await freePort()}", queue.overflow = block
       forwards = [{ local_topic = "+", qos = 1 }] }`);
   const device = await connect('device', false);
-  for (let i = 0; i < 40; i++) await device.publish('picture', PICTURE).then(flush);
-  expect(await device.publish('reading', '1')).toContain('151');
-  expect(rig.site.gateway.broker.queues.find('nng:req:w')?.depth).toBe(0);
+  await device.publish('picture', PICTURE.repeat(10)).then(flush);
+  const answers: string[] = [];
+  for (let i = 0; i < 40; i++) answers.push(await device.publish('reading', PICTURE).finally(flush));
+  const accepted = answers.filter((answer) => !answer.includes('151')).length;
+  expect([accepted < 40, rig.site.gateway.broker.queues.find('nng:req:w')?.depth]).toEqual([true, accepted]);
 });
 
 describe.for(['native', 'aedes'])('a lower max_session_expiry, with the %s engine,', (engine) => {
