@@ -25,6 +25,7 @@ export const RELEASES = [
   'c7925928',
   '59bf062e',
   'c9b3c8da',
+  '10c17f4a',
 ] as const;
 /** Those that have priorities, dead letters, acknowledged work and PostgreSQL (backlog.ts). */
 export const WITH_BACKLOG = RELEASES.slice(2);
