@@ -69,6 +69,8 @@ export class Receipts {
 
   /** Notes the message that ends at position `end`, for takeUntracked(). */
   note(end: number): void {
+    // Nobody asks after such a message, and an outage must be known before the next stop or kill.
+    this.pending?.watch();
     this.untracked.push(end);
     if (this.untracked.length % NOTES_PER_LOOK === 0) this.forgetTaken();
   }
