@@ -3,13 +3,13 @@
 // message is reported only if all the topics that it can make are denied.
 import { loadAclFile } from '../auth/acl/file.ts';
 import { PLACEHOLDERS } from '../auth/acl/placeholder.ts';
-import { AclRules } from '../auth/acl/rules.ts';
+import { type AclRuleOptions, AclRules, rulesFor } from '../auth/acl/rules.ts';
 import { WRITE } from '../auth/acl/tree.ts';
 import type { Identity } from '../auth/auth.ts';
 import { mapTopic } from '../bridge/mqtt/topic.ts';
 import type { MqttSubscriptionRule, NngBridgeConfig, SubscriptionRule } from '../config/bridges.ts';
 import { ruleStart } from '../config/build/bridges.ts';
-import type { AclRule, Config } from '../config/config.ts';
+import type { Config } from '../config/config.ts';
 import { nngBridges } from '../config/nng-bridges.ts';
 import type { Position, Problem } from '../config/problem.ts';
 import { sharedFilter } from '../mqtt/topic.ts';
@@ -41,11 +41,13 @@ interface Inbound {
 export async function bridgeRights(config: Config): Promise<Problem[]> {
   const { aclFile, acl, noMatch } = config.auth;
   const file = aclFile === null ? null : await loadAclFile(aclFile).catch(() => null);
-  const rules = acl === null ? null : new AclRules({ rules: acl, noMatch });
-  if (file === null && rules === null) return [];
+  if (file === null && acl === null) return [];
   return inbound(config).flatMap(({ username, clientId, key, at, targets }) => {
     const who: Identity = { username, clientId, remoteAddress: '', listener: '', claims: null, internal: true };
-    const [ofFile, ofRules] = [file?.filtersOf(who) ?? [], filtersOf(acl ?? [], who)];
+    // Each filter is tried against all rules, and a fleet can have thousands for its devices.
+    const own = rulesFor({ rules: acl ?? [], noMatch }, who);
+    const rules = acl === null ? null : new AclRules({ rules: own, noMatch });
+    const [ofFile, ofRules] = [file?.filtersOf(who) ?? [], filtersOf(own, who)];
     // Beyond the longest filter, one more level changes no verdict.
     const depth = 1 + [...ofFile, ...ofRules].reduce((most, filter) => Math.max(most, filter.split('/').length), 0);
     const mayPublish = (topic: string): boolean =>
@@ -69,7 +71,7 @@ function topicsOf({ text, shapes }: Target): string {
   return /[+#]/.test(shapes[0]) ? `any topic that "${text}" can become` : `"${shapes[0]}"`;
 }
 
-function filtersOf(rules: readonly AclRule[], who: Identity): string[] {
+function filtersOf(rules: readonly AclRuleOptions[], who: Identity): string[] {
   const filled = (topic: string): string =>
     PLACEHOLDERS.reduce((text, { variable, nameOf }) => text.split(`\${${variable}}`).join(nameOf(who)), topic);
   return [...new Set(rules.flatMap(({ topics }) => topics.map((topic) => filled(topic.replace(/^@/, '')))))];

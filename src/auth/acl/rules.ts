@@ -86,6 +86,11 @@ function subjectTest(options: AclRuleOptions, { groupsOf }: RulesOptions, where:
   return tests.length === 0 ? null : (subject) => tests.every((test) => test(subject));
 }
 
+/** The rules that apply to this client. */
+export function rulesFor(options: RulesOptions, subject: RuleSubject): AclRuleOptions[] {
+  return options.rules.filter((rule) => subjectTest(rule, options, '')?.(subject) ?? true);
+}
+
 /** Splits a rule's topic into text and placeholders. An unknown variable stays text. */
 function piecesOf(text: string): (string | Placeholder)[] {
   return text
