@@ -345,10 +345,9 @@ export class MessageQueue extends QueueContents implements SessionQueue {
     return this.store === null || this.store.isCommitted?.(this.lane(priority).key, sequence) === true;
   }
 
-  whenStored(then: () => void, orFailed?: boolean): void {
+  whenStored(then: () => void, orFailed?: boolean, shared = this.length === 0): void {
     if (this.store === null) then();
-    // With entries waiting, the receiver's window is full, and a delay would slow it down.
-    else this.store.whenDurable(then, this.length === 0, orFailed);
+    else this.store.whenDurable(then, shared, orFailed);
   }
 
   // ---- for operators

@@ -356,8 +356,10 @@ export interface Queue {
   /**
    * Calls `then` once all changes so far are durable, however long the store fails; at once if they are.
    * @param orFailed the wait also ends once writes have failed for a few seconds
+   * @param shared it may wait for a shared commit. By default not if entries wait: the receiver's window is then
+   *   full, and a delay would slow it down.
    */
-  whenStored(then: () => void, orFailed?: boolean): void;
+  whenStored(then: () => void, orFailed?: boolean, shared?: boolean): void;
 
   /** All entries, without taking them. Those that leave meanwhile may be missing. */
   browse(): AsyncIterable<Entry>;

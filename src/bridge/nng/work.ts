@@ -65,6 +65,8 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
   private heldCount = 0;
   /** By priority, the last job that need not wait for its commit any more; null while a commit is awaited. */
   private committed: readonly number[] | null = [];
+  /** Since the last commit that was asked for. */
+  private gotJobWithoutId = false;
   /** Since the store is full: the size of the results, less that of their jobs. */
   private overdraftBytes = 0;
   private readonly released = (): void => {
@@ -200,6 +202,8 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
       if (!queue.appendToBacklog(from.message(), envelope, true, CONFLATED_ONLY)) return;
     } else if ((qos > 0 ? queue.offer(from, envelope) : queue.append(from.message(), envelope)) !== 'queued') return;
     from.trail?.note('queued for a worker');
+    this.gotJobWithoutId ||= !rule.outgoing.hasJobId;
+    if (this.gotJobWithoutId && this.committed === null) this.commit();
     if (queue.online) this.readable();
   }
 
@@ -250,11 +254,15 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
 
   private commit(): void {
     const sequences = this.queue.lastSequences();
-    this.committed = null;
-    this.queue.whenStored(() => {
+    const stored = (): void => {
       this.committed = sequences;
       this.readable();
-    }, true);
+    };
+    // A shared commit spares the flash, but a job of another rule that waits behind must not pay for that.
+    const isShared = !this.gotJobWithoutId;
+    this.gotJobWithoutId = false;
+    this.committed = null;
+    this.queue.whenStored(stored, true, isShared);
   }
 
   send(delivery: Delivery, together: number): boolean {
