@@ -1,6 +1,6 @@
 // Ignores a reset (text/assembly.ts) that would stop the start, and warns of what others remove. Up to version 1.0.0, a
 // reset did not reach beyond its own braces or file, so the block after it may lack keys that it still inherited. Each
-// ignored reset gets a warning, and so does one that takes away a server, a restriction or the rules of a bridge.
+// ignored reset gets a warning, and so does one that takes away something that `matters()`.
 import { KEPT_NAME } from './drop-ins.ts';
 import { admitsNoMore, decidesAccess, guardOf, parsedAt } from './guards.ts';
 import { ConfigError, type Position, type Problem } from './problem.ts';
@@ -8,7 +8,7 @@ import { ACCESS } from './sink.ts';
 import { Assembly } from './text/assembly.ts';
 import { type BlockNode, formatPath, isNull, type Node, nodeAt } from './text/node.ts';
 
-/** The configuration is loaded once for each reset. */
+/** The configuration is loaded once for each of so many resets. If it needs that, further ones are ignored untried. */
 const MAX_RESETS = 100;
 const MAX_NAMED = 10;
 const IGNORED = '; until you correct that, this line is ignored and the earlier keys of its block stay in force';
@@ -36,15 +36,15 @@ export function withUsableResets<T extends { readonly source: BlockNode }>(
     return merged === null || merged instanceof ConfigError ? [] : lossWarnings(merged.source, source, source, []);
   };
   if (!(strict instanceof ConfigError)) return { result: strict, warnings: losses(strict, []) };
-  if (resets.size === 0 || resets.size > MAX_RESETS) throw strict;
+  if (resets.size === 0) throw strict;
   const ignored = new Set(resets.keys());
   const lenient = attempt(new Assembly(ignored));
   if (lenient instanceof ConfigError) throw strict;
   let result: T = lenient;
   const warnings: Problem[] = [];
-  for (const [place, at] of resets) {
+  for (const [i, [place, at]] of [...resets].entries()) {
     ignored.delete(place);
-    const next = attempt(new Assembly(ignored));
+    const next = i < MAX_RESETS ? attempt(new Assembly(ignored)) : strict;
     if (next instanceof ConfigError) {
       ignored.add(place);
       const [{ key, message }] = next.problems;
@@ -58,6 +58,13 @@ export function withUsableResets<T extends { readonly source: BlockNode }>(
 export function ignoredKeptResets(warnings: readonly Problem[]): string[] {
   return warnings.flatMap(({ at, key, message }) =>
     isKept(at) && message.endsWith(IGNORED) ? `${key}: ${message.slice(0, -IGNORED.length)}` : [],
+  );
+}
+
+/** Where the user's own files have a reset that is ignored, as "file:line". */
+export function ignoredFileResets(warnings: readonly Problem[]): string[] {
+  return warnings.flatMap(({ at, message }) =>
+    !isKept(at) && message.endsWith(IGNORED) ? `${at.file}:${at.line}` : [],
   );
 }
 
@@ -88,12 +95,23 @@ function lostKeys(merged: BlockNode, tree: BlockNode, path: Path): Path[] {
   return (is === undefined || isShorter) && matters(merged, tree, path) ? [path] : [];
 }
 
+/** A server, the store, a restriction, the rules of a bridge, or the last login, without which anybody may get in. */
 function matters(merged: BlockNode, tree: BlockNode, path: Path): boolean {
   const [was, { key, kind }] = [nodeAt(merged, path), guardOf(path)];
-  if (was === undefined || isNull(was) || key === undefined || key.doc.ignored || kind === 'login') return false;
-  if (kind === 'server') return true;
+  if (was === undefined || isNull(was) || key === undefined || key.doc.ignored) return false;
+  if (namesUsers(merged, path) && !namesUsers(tree, path.slice(0, 1))) return true;
+  if (kind === 'login') return false;
+  if (kind === 'server' || kind === 'store') return true;
   if (was.kind === 'block') return [...was.fields.keys()].some((name) => matters(merged, tree, [...path, name]));
   const isRules = key.inside?.kind === 'list' && key.inside.item.inside !== null;
   if (isRules && (path[0] === 'bridges' || decidesAccess({ kind }))) return true;
   return !admitsNoMore(path, parsedAt(tree, path), parsedAt(merged, path));
+}
+
+/** Whether a login or a source of logins is written at this path, or below it. */
+function namesUsers(tree: BlockNode, path: Path): boolean {
+  const node = nodeAt(tree, path);
+  if (node?.kind === 'block') return [...node.fields.keys()].some((name) => namesUsers(tree, [...path, name]));
+  const { kind } = guardOf(path);
+  return node !== undefined && !isNull(node) && (kind === 'login' || kind === 'credentials');
 }

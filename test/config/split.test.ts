@@ -133,11 +133,19 @@ describe('a null before a block', () => {
     expect(warnings(main, { files })[0]).toMatch(/^3:19 bridges.mqtt.up.server: .*this line is ignored/);
     expect(problems(OLD, { files })).toEqual([expect.stringContaining('bridges.mqtt.up.server')]);
   });
+
+  test('lets a configuration start with more of these than are tried one by one', () => {
+    const keys = Array.from({ length: 101 }, (_, i) => `bridges.mqtt.b${i}`);
+    const main = keys.map((key) => `${key}.server = "mqtt-tcp://127.0.0.1:1"`).join('\n');
+    const files = { 'tidegate.d/a.conf': keys.map((key) => `${key} = null, ${key}.keepalive = 9`).join('\n') };
+    expect(warnings(main, { files }).filter((line) => line.includes('this line is ignored'))).toHaveLength(101);
+  });
 });
 
 describe('a null that removes more than users', () => {
   const MAIN = `auth { password.a = x, no_match = deny, acl.rules = [{ permit = allow, topics = [a] }] }
-    listeners { tcp.bind = "127.0.0.1:1", ws.bind = "127.0.0.1:2" }, mqtt.max_qos = 1
+    listeners { tcp.bind = "127.0.0.1:1", ws.bind = "127.0.0.1:2" }, mqtt.max_qos = 1, persistence.path = s.db
+    http_server { port = 6, username = a, password = long-enough-1, users.b.password = long-enough-2 }
     bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:3", keepalive = 9, forwards = [{ local_topic = a }] }`;
   const AUTH = 'auth = null\nauth.password.b = y\n';
   const BRIDGE = 'bridges.mqtt.up = null\nbridges.mqtt.up.server = "mqtt-tcp://127.0.0.1:4"\n';
@@ -155,6 +163,11 @@ describe('a null that removes more than users', () => {
     [`${AUTH}auth { no_match = null, acl = null }`, []],
     ['auth.password = null\nauth.password.b = y', []],
     ['mqtt = null\nmqtt.max_inflight_window = 5', []],
+    ['auth = null\nauth { no_match = null, acl = null }', ['auth.password']],
+    ['auth = null\nauth { no_match = null, acl = null, password = null }', []],
+    ['http_server = null\nhttp_server.port = 7', ['http_server.username, http_server.password, http_server.users']],
+    ['http_server = null\nhttp_server { port = 7, users.c.password = long-enough-3 }', []],
+    ['persistence = null\npersistence.max_size = 100MB', ['persistence.path']],
   ])('in %j is said to remove %j', (text, keys) => {
     expect(removed(text)).toEqual(keys);
   });

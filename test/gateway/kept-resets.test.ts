@@ -1,6 +1,9 @@
 // A key that is kept inside a removed block brings back the block of the files, but never users or other servers.
 import { expect, onTestFinished, test } from 'vitest';
 import { SiteChange } from '../../src/cli/sites/change.ts';
+import { readKept } from '../../src/config/keep.ts';
+import { keptDigest } from '../../src/config/kept-digest.ts';
+import type { Problem } from '../../src/config/problem.ts';
 import { Site } from './site.ts';
 
 const BASE = 'listeners.tcp.bind = "127.0.0.1:0", http_server.port = 0, auth.allow_anonymous = false\n';
@@ -72,9 +75,52 @@ test('a change is refused if it could only work by bringing back removed users',
   expect((await shown()).auth.password).toEqual({});
 });
 
-test('a roll-out, which cannot carry a null and a block for one key, refuses them', () => {
+test('a roll-out, which cannot carry a null and a block for one key, warns and sends the block', () => {
   const site = new Site();
   onTestFinished(() => site.remove());
   const file = site.write('change', 'auth.password = null\nauth.password.new = pw');
-  expect(() => SiteChange.read({ file, set: [], unset: [] }, [])).toThrow(/auth.password: a roll-out cannot remove/);
+  const warnings: Problem[] = [];
+  const change = SiteChange.read({ file, set: [], unset: [] }, warnings);
+  expect(warnings).toMatchObject([{ key: 'auth.password', message: expect.stringContaining('is ignored') }]);
+  expect(change.patchFor('a', 'up')).toEqual({ auth: { password: { new: 'pw' } } });
+});
+
+test.for([
+  ['a user', (value: unknown) => ({ auth: { password: { bob: value } } }), 'pw'],
+  ['all users', (value: unknown) => ({ auth: { password: value } }), { bob: 'pw' }],
+  ['tokens', (value: unknown) => ({ auth: { jwt: value } }), { secret: 's'.repeat(40) }],
+] as const)('removing %s that the files lack, and rolling out the same again, gives the same digest', async (row) => {
+  const [, patchOf, value] = row;
+  const { site, change } = await given('');
+  const digest = (): string => keptDigest(readKept(`${site.folder}/tidegate.d/50-console.conf`));
+  await change({ patch: patchOf(value) });
+  const before = digest();
+  await change({ patch: patchOf(null) });
+  expect(digest()).not.toBe(before);
+  await change({ patch: patchOf(value) });
+  expect(digest()).toBe(before);
+});
+
+test('switching on one of several removed bridges is refused with the true cause', async () => {
+  const { site, change } = await given('bridges.nng.pub { a.pub_url = "inproc://a", b.pub_url = "inproc://b" }');
+  await change({ patch: { bridges: { nng: { pub: null } } } });
+  const answer = await site.call('POST', '/config?keep=true', { values: { 'bridges.nng.pub.a.enable': true } });
+  expect(JSON.stringify(answer)).toContain('a kept change has removed this block');
+});
+
+test('no change of one key makes an ignored null count', async () => {
+  const { site, shown } =
+    await given(`bridges.mqtt.up { enable = false, keepalive = 9, server = "mqtt-tcp://127.0.0.1:1" }
+    bridges.mqtt.up.forwards = [{ local_topic = a }]
+    bridges.mqtt { up = null, up.enable = true }`);
+  const server = 'mqtt-tcp://127.0.0.1:2';
+  for (const [route, body] of [
+    ['/config', { values: { 'bridges.mqtt.up.server': server } }],
+    ['/config?keep=true', { values: { 'bridges.mqtt.up.server': server } }],
+    ['/config/patch', { patch: { bridges: { mqtt: { up: { server } } } } }],
+  ] as const)
+    expect(JSON.stringify(await site.call('POST', route, body))).toContain(':4: the ignored null would now remove');
+  const other = { values: { 'bridges.mqtt.up.keepalive': 20 } };
+  expect(await site.call('POST', '/config?keep=true', other)).toMatchObject({ status: 200 });
+  expect((await shown()).bridges.mqtt.up.forwards).toHaveLength(1);
 });

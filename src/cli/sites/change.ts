@@ -22,7 +22,8 @@ import { bytesIn } from './options.ts';
 
 const CERTIFICATE_FILE = /^(.+)\.(?:pem|crt)$/;
 const TEXTS_AND_COMMENTS = /"""[\s\S]*?"""|"(?:[^"\\\n]|\\.)*"|(?:#|\/\/).*/g;
-const NO_RESET = 'a roll-out cannot remove a block and fill it again; set each key that is to go to null instead';
+const NO_RESET =
+  'the null before this block is ignored, so a site keeps its other keys; set each that is to go to null';
 
 export interface ChangeSources {
   /** A part of a configuration, in HOCON or TOML. */
@@ -97,10 +98,10 @@ export class SiteChange {
     const written = file === undefined ? blockNode(DEFAULTS) : readPatch(file, warnings);
     const problems: Problem[] = [];
     const tree = applyOverrides(written, {}, [...set, ...more], process.cwd(), problems);
-    // A patch has one value for each key, so the site would merge the block and keep what the null was to remove.
+    // A patch has one value for each key, so it cannot carry both a null and a block.
     for (const { path: keys, node } of leavesOf(tree)) {
       const block = isNull(node) ? blockAt(tree, ...keys) : null;
-      if (block !== null) problems.push({ at: block.at, key: formatPath(keys), message: NO_RESET });
+      if (block !== null) warnings.push({ at: block.at, key: formatPath(keys), message: NO_RESET });
     }
     if (problems.length > 0) throw new ConfigError(problems);
     return tree;

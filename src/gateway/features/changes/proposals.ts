@@ -4,14 +4,14 @@
 import type { Caution, JsonObject } from '../../../admin/admin.ts';
 import { phrase } from '../../../base/text/phrases.ts';
 import type { Loaded, Tree } from '../../../config/config.ts';
-import { keptText, readKept, same } from '../../../config/keep.ts';
+import { hidesFiles, keptText, readKept, same, valueAt } from '../../../config/keep.ts';
 import { keptForm } from '../../../config/kept-digest.ts';
 import { diffConfig } from '../../../config/reload.ts';
 import { type BlockNode, formatPath, textNode, withNode } from '../../../config/text/node.ts';
 import { type EditRequest, edited, overridesOf, type Revision } from '../../manage/edits.ts';
 import type { LoadKept } from '../../manage/kept.ts';
 import { checkRevocations, overlap, patched, refuseLocked, replaced } from './patch.ts';
-import { openedFor, refuseIgnoredResets } from './removed-blocks.ts';
+import { openedFor, REMOVED_BLOCK, refuseIgnoredResets, refuseRevivedResets } from './removed-blocks.ts';
 
 const OVERRULED = 'the environment, --set or a later file of tidegate.d overrides it: it would not survive a restart';
 const NO_FILE = 'changes can be kept only by a gateway that was started with a configuration file';
@@ -45,7 +45,11 @@ export function proposeKeys(current: Proposing, load: LoadKept, values: Values, 
   const { revision } = current;
   const texts = new Map([...values].map(([name, value]) => [name, String(value)]));
   const paths = [...texts.keys()].map((name) => name.split('.'));
-  if (!keep) return { next: current.read(new Map([...revision.set, ...texts]), revision.edits), reread: true, paths };
+  if (!keep) {
+    const next = current.read(new Map([...revision.set, ...texts]), revision.edits);
+    refuseRevivedResets(revision.files, next.files);
+    return { next, reread: true, paths };
+  }
   let tree = keptTree(current);
   for (const [name, text] of texts) {
     const path = name.split('.');
@@ -55,8 +59,10 @@ export function proposeKeys(current: Proposing, load: LoadKept, values: Values, 
   const written = load([], kept);
   refuseLocked(written, paths);
   refuseIgnoredResets(revision.lasting, written);
+  // In the kept file, the switch of a removed or unknown bridge passes for a leftover.
+  const isLeftover = (path: string[]): boolean => path.at(-1) === 'enable' && valueAt(written.tree, path) === undefined;
+  if (paths.some((path) => hidesFiles(tree, path) && isLeftover(path))) throw new Error(REMOVED_BLOCK);
   const asked = load(overridesOf(texts), kept);
-  // In the kept file, the switch of an unknown bridge passes for a leftover.
   refuseIncomplete(written, asked);
   if (!same(written.tree, asked.tree)) throw new Error(OVERRULED);
   // Keys that are written to the file no longer need their run-time overrides.
