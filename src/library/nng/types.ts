@@ -58,7 +58,7 @@ interface NngServeOptions extends Abortable {
   readonly concurrency?: number;
   /**
    * How long a running job may delay the disconnect after another job has thrown (30,000), or delay its own
-   * repeat after a connection was lost. Choose more than your longest job takes, and less than `work_timeout`.
+   * repeat after a connection was lost. Choose more than your longest job takes, and at most half of `work_timeout`.
    */
   readonly graceMs?: number;
 }
