@@ -25,7 +25,8 @@ function isFree(port: number): Promise<boolean> {
 
 /** A free port on 127.0.0.1, never one that another running test file has got. */
 export async function freePort(): Promise<number> {
-  for (let tries = 0; tries < 1000; tries++) {
+  // Another process may hold thousands in a row.
+  for (let tries = 0; tries < END - FIRST; tries++) {
     const port = next;
     next = next + 1 === END ? FIRST : next + 1;
     if ((await reserve(port)) && (await isFree(port))) return port;
