@@ -6,7 +6,8 @@ import { admitsNoMore, decidesAccess, guardOf, parsedAt } from './guards.ts';
 import { ConfigError, type Position, type Problem } from './problem.ts';
 import { ACCESS } from './sink.ts';
 import { Assembly } from './text/assembly.ts';
-import { type BlockNode, formatPath, isNull, type Node, nodeAt } from './text/node.ts';
+import { parsePath } from './text/hocon.ts';
+import { type BlockNode, blockAt, formatPath, isNull, type Node, nodeAt } from './text/node.ts';
 
 /** The configuration is loaded once for each of so many resets. If it needs that, further ones are ignored untried. */
 const MAX_RESETS = 100;
@@ -15,8 +16,13 @@ const IGNORED = '; until you correct that, this line is ignored and the earlier 
 
 type Path = readonly string[];
 
+interface Reading {
+  readonly source: BlockNode;
+  readonly loaded: { readonly warnings: readonly Problem[] };
+}
+
 /** Throws the error of the first reading if ignoring resets does not cure it. */
-export function withUsableResets<T extends { readonly source: BlockNode }>(
+export function withUsableResets<T extends Reading>(
   load: (assembly: Assembly) => T,
 ): { result: T; warnings: Problem[] } {
   const attempt = (assembly: Assembly): T | ConfigError => {
@@ -28,7 +34,8 @@ export function withUsableResets<T extends { readonly source: BlockNode }>(
     }
   };
   const first = new Assembly();
-  const strict = attempt(first);
+  const reading = attempt(first);
+  const strict = usable(reading);
   const { resets } = first;
   const losses = ({ source }: T, ignored: Iterable<string>): Problem[] => {
     const byHand = [...resets].flatMap(([place, at]) => (isKept(at) ? [] : place));
@@ -36,15 +43,14 @@ export function withUsableResets<T extends { readonly source: BlockNode }>(
     return merged === null || merged instanceof ConfigError ? [] : lossWarnings(merged.source, source, source, []);
   };
   if (!(strict instanceof ConfigError)) return { result: strict, warnings: losses(strict, []) };
-  if (resets.size === 0) throw strict;
   const ignored = new Set(resets.keys());
-  const lenient = attempt(new Assembly(ignored));
+  const lenient = resets.size === 0 ? reading : attempt(new Assembly(ignored));
   if (lenient instanceof ConfigError) throw strict;
   let result: T = lenient;
   const warnings: Problem[] = [];
   for (const [i, [place, at]] of [...resets].entries()) {
     ignored.delete(place);
-    const next = i < MAX_RESETS ? attempt(new Assembly(ignored)) : strict;
+    const next = i < MAX_RESETS ? usable(attempt(new Assembly(ignored))) : strict;
     if (next instanceof ConfigError) {
       ignored.add(place);
       const [{ key, message }] = next.problems;
@@ -54,6 +60,15 @@ export function withUsableResets<T extends { readonly source: BlockNode }>(
   return { result, warnings: [...warnings, ...losses(result, ignored)] };
 }
 
+/** A block that lacks keys after its reset loads while it is switched off, but its switch must not decide the reset. */
+function usable<T extends Reading>(reading: T | ConfigError): T | ConfigError {
+  if (reading instanceof ConfigError) return reading;
+  const lack = reading.loaded.warnings.find(
+    ({ incomplete, key }) => incomplete && blockAt(reading.source, ...(parsePath(key) ?? []))?.replaces,
+  );
+  return lack === undefined ? reading : new ConfigError([{ ...lack, message: 'lacks keys that it needs' }]);
+}
+
 /** Why resets among the kept changes are ignored, as "key: problem". */
 export function ignoredKeptResets(warnings: readonly Problem[]): string[] {
   return warnings.flatMap(({ at, key, message }) =>
@@ -61,10 +76,10 @@ export function ignoredKeptResets(warnings: readonly Problem[]): string[] {
   );
 }
 
-/** Where the user's own files have a reset that is ignored, as "file:line". */
-export function ignoredFileResets(warnings: readonly Problem[]): string[] {
-  return warnings.flatMap(({ at, message }) =>
-    !isKept(at) && message.endsWith(IGNORED) ? `${at.file}:${at.line}` : [],
+/** The problems for which resets in the user's own files are ignored. */
+export function ignoredFileResets(warnings: readonly Problem[]): Problem[] {
+  return warnings.flatMap(({ at, key, message }) =>
+    !isKept(at) && message.endsWith(IGNORED) ? { at, key, message: message.slice(0, -IGNORED.length) } : [],
   );
 }
 
@@ -98,9 +113,9 @@ function lostKeys(merged: BlockNode, tree: BlockNode, path: Path): Path[] {
 /** A server, the store, a restriction, the rules of a bridge, or the last login, without which anybody may get in. */
 function matters(merged: BlockNode, tree: BlockNode, path: Path): boolean {
   const [was, { key, kind }] = [nodeAt(merged, path), guardOf(path)];
-  if (was === undefined || isNull(was) || key === undefined || key.doc.ignored) return false;
+  if (was === undefined || isNull(was) || key?.doc.ignored) return false;
   if (namesUsers(merged, path) && !namesUsers(tree, path.slice(0, 1))) return true;
-  if (kind === 'login') return false;
+  if (key === undefined || kind === 'login') return false;
   if (kind === 'server' || kind === 'store') return true;
   if (was.kind === 'block') return [...was.fields.keys()].some((name) => matters(merged, tree, [...path, name]));
   const isRules = key.inside?.kind === 'list' && key.inside.item.inside !== null;

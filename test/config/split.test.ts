@@ -134,6 +134,10 @@ describe('a null before a block', () => {
     expect(problems(OLD, { files })).toEqual([expect.stringContaining('bridges.mqtt.up.server')]);
   });
 
+  test('lets a configuration start whose block is switched off and has no earlier keys', () => {
+    expect(config('bridges.mqtt { up = null, up.enable = false }').bridges.mqtt).toEqual([]);
+  });
+
   test('lets a configuration start with more of these than are tried one by one', () => {
     const keys = Array.from({ length: 101 }, (_, i) => `bridges.mqtt.b${i}`);
     const main = keys.map((key) => `${key}.server = "mqtt-tcp://127.0.0.1:1"`).join('\n');
@@ -167,6 +171,9 @@ describe('a null that removes more than users', () => {
     ['auth = null\nauth { no_match = null, acl = null, password = null }', []],
     ['http_server = null\nhttp_server.port = 7', ['http_server.username, http_server.password, http_server.users']],
     ['http_server = null\nhttp_server { port = 7, users.c.password = long-enough-3 }', []],
+    ['auth.password = null\nauth.password {}', ['auth.password.a']],
+    ['bridges.mqtt = null\nbridges.mqtt.new.server = "mqtt-tcp://127.0.0.1:4"', ['bridges.mqtt.up']],
+    ['bridges = null\nbridges.mqtt.new.server = "mqtt-tcp://127.0.0.1:4"', ['bridges.mqtt.up']],
     ['persistence = null\npersistence.max_size = 100MB', ['persistence.path']],
   ])('in %j is said to remove %j', (text, keys) => {
     expect(removed(text)).toEqual(keys);

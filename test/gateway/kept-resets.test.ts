@@ -1,4 +1,5 @@
 // A key that is kept inside a removed block brings back the block of the files, but never users or other servers.
+import { mkdirSync } from 'node:fs';
 import { expect, onTestFinished, test } from 'vitest';
 import { SiteChange } from '../../src/cli/sites/change.ts';
 import { readKept } from '../../src/config/keep.ts';
@@ -109,7 +110,7 @@ test('switching on one of several removed bridges is refused with the true cause
 });
 
 test('no change of one key makes an ignored null count', async () => {
-  const { site, shown } =
+  const { site, change, shown } =
     await given(`bridges.mqtt.up { enable = false, keepalive = 9, server = "mqtt-tcp://127.0.0.1:1" }
     bridges.mqtt.up.forwards = [{ local_topic = a }]
     bridges.mqtt { up = null, up.enable = true }`);
@@ -122,5 +123,28 @@ test('no change of one key makes an ignored null count', async () => {
     expect(JSON.stringify(await site.call('POST', route, body))).toContain(':4: the ignored null would now remove');
   const other = { values: { 'bridges.mqtt.up.keepalive': 20 } };
   expect(await site.call('POST', '/config?keep=true', other)).toMatchObject({ status: 200 });
+  for (const enable of [false, true]) {
+    const values = { 'bridges.mqtt.up.enable': enable };
+    expect(await site.call('POST', '/config?keep=true', { values })).toMatchObject({ status: 200 });
+  }
   expect((await shown()).bridges.mqtt.up.forwards).toHaveLength(1);
+  await change({ patch: { bridges: { mqtt: { up: null } } } });
+});
+
+test('no change of one key makes a null be ignored, and its users come back', async () => {
+  const { site, shown } = await given(`auth { password.old = pw, jwt.secret = ${'s'.repeat(40)} }`);
+  mkdirSync(`${site.folder}/tidegate.d`, { recursive: true });
+  site.write('tidegate.d/10.conf', 'auth = null\nauth.password.new = pw');
+  await site.start();
+  for (const route of ['/config', '/config?keep=true'])
+    expect(await site.call('POST', route, { values: { 'auth.jwt.audience': 'a' } })).toMatchObject({ status: 400 });
+  expect(Object.keys((await shown()).auth.password)).toEqual(['new']);
+});
+
+test('an empty block does not bring back removed users', async () => {
+  const { site, change, shown } = await given('auth.password.old = pw');
+  await change({ patch: { auth: { password: null } } });
+  await change({ patch: { auth: { password: {} } } });
+  await site.start();
+  expect((await shown()).auth.password).toEqual({});
 });

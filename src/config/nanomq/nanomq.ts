@@ -98,7 +98,7 @@ function dropValues(tree: BlockNode, path: readonly string[], sink: Sink): Block
       if (inner.value.kind === 'block') fields.set(name, inner);
       else sink.warn(inner.at, joinPath(path.join('.'), name), 'not a bridge block; it has no effect');
     }
-    return { at: member.at, value: { kind: 'block', fields, at: member.value.at } };
+    return { at: member.at, value: { ...member.value, fields } };
   });
 }
 

@@ -20,7 +20,7 @@ export function change(block: BlockNode, path: readonly string[], edit: (member:
   const fields = new Map(block.fields);
   if (changed === null) fields.delete(name);
   else fields.set(name, changed);
-  return { kind: 'block', fields, at: block.at };
+  return { ...block, fields };
 }
 
 /** In a list, applies to every block. */

@@ -20,7 +20,7 @@ export function adaptFirstForm(given: BlockNode, sink: Sink): BlockNode {
 function without(block: BlockNode, key: string): BlockNode {
   const fields = new Map(block.fields);
   fields.delete(key);
-  return { kind: 'block', fields, at: block.at };
+  return { ...block, fields };
 }
 
 // ---- mqtt.session
@@ -72,7 +72,7 @@ function withShortNames(tree: BlockNode): BlockNode {
     const fields = new Map(
       [...value.fields].map(([key, inner]) => [isShort(key, inner) ? (SHORT.get(key) ?? key) : key, inner]),
     );
-    return { at: member.at, value: { kind: 'block', fields, at: value.at } };
+    return { at: member.at, value: { ...value, fields } };
   });
 }
 

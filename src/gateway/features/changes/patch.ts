@@ -75,8 +75,12 @@ export async function patched(
   });
   for (const { path, node } of leaves) {
     if (node.kind === 'scalar' && node.value === '***') throw new Error(`${formatPath(path)}: *** is a masked secret`);
-    if (node.kind !== 'block' || blockAt(tree, ...path) === null)
-      tree = withNode(openedFor(tree, path, load), path, node);
+    if (node.kind !== 'block') tree = withNode(openedFor(tree, path, load), path, node);
+    else if (blockAt(tree, ...path) === null) {
+      // An empty block brings back no more than a key inside it would.
+      tree = openedFor(tree, [...path, ''], load);
+      tree = withNode(tree, path, nodeAt(tree, path) === undefined ? node : { ...node, replaces: true });
+    }
   }
   const result = load([], keptText(tree));
   for (const { path, node } of leaves) {

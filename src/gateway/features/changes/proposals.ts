@@ -11,7 +11,7 @@ import { type BlockNode, formatPath, textNode, withNode } from '../../../config/
 import { type EditRequest, edited, overridesOf, type Revision } from '../../manage/edits.ts';
 import type { LoadKept } from '../../manage/kept.ts';
 import { checkRevocations, overlap, patched, refuseLocked, replaced } from './patch.ts';
-import { openedFor, REMOVED_BLOCK, refuseIgnoredResets, refuseRevivedResets } from './removed-blocks.ts';
+import { openedFor, REMOVED_BLOCK, refuseIgnoredResets, refuseShiftedResets } from './removed-blocks.ts';
 
 const OVERRULED = 'the environment, --set or a later file of tidegate.d overrides it: it would not survive a restart';
 const NO_FILE = 'changes can be kept only by a gateway that was started with a configuration file';
@@ -47,7 +47,7 @@ export function proposeKeys(current: Proposing, load: LoadKept, values: Values, 
   const paths = [...texts.keys()].map((name) => name.split('.'));
   if (!keep) {
     const next = current.read(new Map([...revision.set, ...texts]), revision.edits);
-    refuseRevivedResets(revision.files, next.files);
+    refuseShiftedResets(revision.files, next.files, load);
     return { next, reread: true, paths };
   }
   let tree = keptTree(current);
@@ -58,7 +58,7 @@ export function proposeKeys(current: Proposing, load: LoadKept, values: Values, 
   const kept = keptText(tree);
   const written = load([], kept);
   refuseLocked(written, paths);
-  refuseIgnoredResets(revision.lasting, written);
+  refuseIgnoredResets(revision.lasting, written, load);
   // In the kept file, the switch of a removed or unknown bridge passes for a leftover.
   const isLeftover = (path: string[]): boolean => path.at(-1) === 'enable' && valueAt(written.tree, path) === undefined;
   if (paths.some((path) => hidesFiles(tree, path) && isLeftover(path))) throw new Error(REMOVED_BLOCK);
@@ -85,7 +85,7 @@ export function proposeEdit(current: Proposing, load: LoadKept, request: EditReq
   const planned = plan(tree, (set, kept = revision.kept) => load(set, kept));
   const kept = keptText(planned.tree);
   const written = load([], kept);
-  refuseIgnoredResets(revision.lasting, written);
+  refuseIgnoredResets(revision.lasting, written, load);
   if (!planned.holds(written)) {
     refuseLocked(written, [edit.path]);
     throw new Error(OVERRULED);
@@ -125,7 +125,7 @@ export async function proposePatch(
     );
   const kept = keptText(tree);
   const next = current.read(set, edits, kept);
-  refuseIgnoredResets(revision.lasting, next.lasting);
+  refuseIgnoredResets(revision.lasting, next.lasting, load);
   if (exact) checkRevocations(keptTree(current), revision, next, load);
   const upToDate = kept === keptText(keptTree(current)) || same(load([], revision.kept).tree, load([], kept).tree);
   // A kept key that has the value of the file still hides a later edit of that file.

@@ -3,8 +3,9 @@
 import type { Loaded, Tree, TreeValue } from '../../../config/config.ts';
 import { decidesAccess, guardOf } from '../../../config/guards.ts';
 import { hidesFiles, valueAt, withoutNode } from '../../../config/keep.ts';
-import { ConfigError } from '../../../config/problem.ts';
+import { ConfigError, type Problem } from '../../../config/problem.ts';
 import { ignoredFileResets, ignoredKeptResets } from '../../../config/resets.ts';
+import { parsePath } from '../../../config/text/hocon.ts';
 import { type BlockNode, nodeAt, withNode } from '../../../config/text/node.ts';
 import { isTree } from '../../../config/tree.ts';
 import type { LoadKept } from '../../manage/kept.ts';
@@ -27,16 +28,22 @@ export function openedFor(kept: BlockNode, path: Path, load: LoadKept): BlockNod
   return !hidesNothing && bringsAccess(block, removed, path) ? kept : withoutNode(kept, removed);
 }
 
-/** null if the files do not load by themselves. */
-function blockOfFiles(path: Path, load: LoadKept): Tree | null {
+/** null if they do not load without the kept changes, to which they may refer. */
+function filesAlone(load: LoadKept): Loaded | null {
   try {
-    const block = valueAt(load([], '').tree, path);
-    return isTree(block) ? block : {};
+    return load([], '');
   } catch (error) {
-    // The files may refer to a kept value.
     if (error instanceof ConfigError) return null;
     throw error;
   }
+}
+
+/** null if it is not known. */
+function blockOfFiles(path: Path, load: LoadKept): Tree | null {
+  const files = filesAlone(load);
+  if (files === null) return null;
+  const block = valueAt(files.tree, path);
+  return isTree(block) ? block : {};
 }
 
 function bringsAccess(block: Tree | null, removed: Path, named: Path): boolean {
@@ -58,17 +65,27 @@ function hasOtherServer(block: TreeValue | undefined, path: Path, named: Path): 
 }
 
 /** Throws if a block that starts empty is incomplete: its null would be ignored, and all that it removed be back. */
-export function refuseIgnoredResets(before: Loaded, after: Loaded): void {
+export function refuseIgnoredResets(before: Loaded, after: Loaded, load: LoadKept): void {
   const known = ignoredKeptResets(before.warnings);
   const added = ignoredKeptResets(after.warnings).find((problem) => !known.includes(problem));
   if (added !== undefined) throw new Error(`${added}; ${REMOVED_BLOCK}`);
-  refuseRevivedResets(before, after);
+  refuseShiftedResets(before, after, load);
 }
 
-/** Throws if a change completes the block after an ignored null: that null would count, and remove other keys. */
-export function refuseRevivedResets(before: Loaded, after: Loaded): void {
-  const left = ignoredFileResets(after.warnings);
-  const place = ignoredFileResets(before.warnings).find((one) => !left.includes(one));
-  if (place !== undefined)
-    throw new Error(`${place}: the ignored null would now remove its block; correct that file and reload first`);
+/** Throws if a change decides whether a null of the files counts: other keys of its block would go, or come back. */
+export function refuseShiftedResets(before: Loaded, after: Loaded, load: LoadKept): void {
+  const [was, is] = [ignoredFileResets(before.warnings), ignoredFileResets(after.warnings)];
+  const without = (some: Problem[], others: Problem[]): Problem[] =>
+    some.filter(({ key }) => !others.some((other) => other.key === key));
+  if (is.length > was.length) {
+    const [broken] = without(is, [...was, ...ignoredFileResets(filesAlone(load)?.warnings ?? [])]);
+    if (broken !== undefined) throw new ConfigError([broken]);
+  } else if (is.length < was.length) {
+    // A block that is removed has not become complete.
+    const { at } = without(was, is).find(({ key }) => valueAt(after.tree, parsePath(key) ?? [])) ?? {};
+    if (at !== undefined)
+      throw new Error(
+        `${at.file}:${at.line}: the ignored null would now remove its block; correct and reload it first`,
+      );
+  }
 }
