@@ -10,6 +10,7 @@ import type { DiskSnapshot } from './snapshot.ts';
 import { type BlockNode, blockNode, type Node } from './text/node.ts';
 import type { Raw, RawBlock } from './text/raw.ts';
 
+export const ONLY_A_SWITCH = 'a null has removed this bridge; its switch is ignored';
 /** Beside the main file. */
 export const FOLDER = 'tidegate.d';
 /** Written by the gateway for persistent changes; files that sort later override it. */
@@ -74,7 +75,8 @@ export function withoutOrphans(tree: BlockNode, warnings: Problem[]): BlockNode 
       for (const [key, { value }] of node.fields) visit(value, [...path, key]);
     else if (enable?.at.file.endsWith(KEPT_NAME)) {
       orphans.push(path);
-      warnings.push({ at: enable.at, key: path.join('.'), message: 'no file defines this bridge; it is ignored' });
+      const message = node.replaces ? ONLY_A_SWITCH : 'no file defines this bridge; it is ignored';
+      warnings.push({ at: enable.at, key: path.join('.'), message });
     }
   };
   visit(tree.fields.get('bridges')?.value, ['bridges']);

@@ -1,7 +1,7 @@
 // Ignores a reset (text/assembly.ts) that would stop the start, and warns of what others remove. Up to version 1.0.0, a
 // reset did not reach beyond its own braces or file, so the block after it may lack keys that it still inherited. Each
 // ignored reset gets a warning, and so does one that takes away something that `matters()`.
-import { KEPT_NAME } from './drop-ins.ts';
+import { KEPT_NAME, ONLY_A_SWITCH } from './drop-ins.ts';
 import { admitsNoMore, decidesAccess, guardOf, parsedAt } from './guards.ts';
 import { ConfigError, type Position, type Problem } from './problem.ts';
 import { ACCESS } from './sink.ts';
@@ -34,39 +34,46 @@ export function withUsableResets<T extends Reading>(
     }
   };
   const first = new Assembly();
-  const reading = attempt(first);
-  const strict = usable(reading);
+  const strict = attempt(first);
   const { resets } = first;
   const losses = ({ source }: T, ignored: Iterable<string>): Problem[] => {
     const byHand = [...resets].flatMap(([place, at]) => (isKept(at) ? [] : place));
     const merged = byHand.length === 0 ? null : attempt(new Assembly(new Set([...byHand, ...ignored])));
     return merged === null || merged instanceof ConfigError ? [] : lossWarnings(merged.source, source, source, []);
   };
-  if (!(strict instanceof ConfigError)) return { result: strict, warnings: losses(strict, []) };
+  const problemOf = (reading: T | ConfigError, known: readonly Problem[]): Problem | undefined =>
+    reading instanceof ConfigError
+      ? reading.problems[0]
+      : emptiedBlocks(reading).find(({ key }) => !known.some((other) => other.key === key));
+  if (!(strict instanceof ConfigError) && problemOf(strict, []) === undefined)
+    return { result: strict, warnings: losses(strict, []) };
   const ignored = new Set(resets.keys());
-  const lenient = resets.size === 0 ? reading : attempt(new Assembly(ignored));
-  if (lenient instanceof ConfigError) throw strict;
+  const lenient = resets.size === 0 ? strict : attempt(new Assembly(ignored));
+  if (lenient instanceof ConfigError) {
+    if (strict instanceof ConfigError) throw strict;
+    return { result: strict, warnings: [] };
+  }
   let result: T = lenient;
   const warnings: Problem[] = [];
   for (const [i, [place, at]] of [...resets].entries()) {
     ignored.delete(place);
-    const next = i < MAX_RESETS ? usable(attempt(new Assembly(ignored))) : strict;
-    if (next instanceof ConfigError) {
+    const next = i < MAX_RESETS ? attempt(new Assembly(ignored)) : strict;
+    const problem = problemOf(next, emptiedBlocks(lenient));
+    if (problem !== undefined) {
       ignored.add(place);
-      const [{ key, message }] = next.problems;
-      warnings.push({ at, key, message: message + IGNORED, ...ACCESS });
-    } else result = next;
+      warnings.push({ at, key: problem.key, message: problem.message + IGNORED, ...ACCESS });
+    } else if (!(next instanceof ConfigError)) result = next;
   }
   return { result, warnings: [...warnings, ...losses(result, ignored)] };
 }
 
-/** A block that lacks keys after its reset loads while it is switched off, but its switch must not decide the reset. */
-function usable<T extends Reading>(reading: T | ConfigError): T | ConfigError {
-  if (reading instanceof ConfigError) return reading;
-  const lack = reading.loaded.warnings.find(
-    ({ incomplete, key }) => incomplete && blockAt(reading.source, ...(parsePath(key) ?? []))?.replaces,
-  );
-  return lack === undefined ? reading : new ConfigError([{ ...lack, message: 'lacks keys that it needs' }]);
+/** The blocks that are left out because a reset leaves them little but their switch, which must not decide the reset. */
+function emptiedBlocks({ source, loaded }: Reading): Problem[] {
+  return loaded.warnings
+    .filter(({ incomplete, key, message }) =>
+      incomplete ? blockAt(source, ...(parsePath(key) ?? []))?.replaces : message === ONLY_A_SWITCH,
+    )
+    .map((warning) => ({ ...warning, message: 'lacks keys that it needs' }));
 }
 
 /** Why resets among the kept changes are ignored, as "key: problem". */

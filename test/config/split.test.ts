@@ -134,8 +134,22 @@ describe('a null before a block', () => {
     expect(problems(OLD, { files })).toEqual([expect.stringContaining('bridges.mqtt.up.server')]);
   });
 
-  test('lets a configuration start whose block is switched off and has no earlier keys', () => {
-    expect(config('bridges.mqtt { up = null, up.enable = false }').bridges.mqtt).toEqual([]);
+  const UP = 'bridges.mqtt.up.server = "mqtt-tcp://127.0.0.1:1"';
+  test.each([
+    ['', 'up = null, up.enable = false', null, []],
+    ['', 'up = null, up.enable = false', true, []],
+    [UP, 'up = null', true, []],
+    [UP, 'up = null, up.enable = false', null, [false]],
+    [UP, 'up = null, up.enable = false', true, [true]],
+    [UP, 'up = null, up.enable = true', false, [false]],
+    [UP, 'up = null, up.keepalive = 9', false, [false]],
+  ])('removes users beside %j, %j and a kept switch of %s', (main, text, kept, enabled) => {
+    const files = {
+      'tidegate.d/10.conf': `${RESET}\nbridges.mqtt { ${text} }`,
+      'tidegate.d/50-console.conf': kept === null ? '' : `bridges.mqtt.up.enable = ${kept}`,
+    };
+    expect(names(OLD + main, { files })).toEqual(['new']);
+    expect(config(OLD + main, { files }).bridges.mqtt.map(({ enable }) => enable)).toEqual(enabled);
   });
 
   test('lets a configuration start with more of these than are tried one by one', () => {
