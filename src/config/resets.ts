@@ -67,7 +67,7 @@ export function withUsableResets<T extends Reading>(
   return { result, warnings: [...warnings, ...losses(result, ignored)] };
 }
 
-/** The blocks that are left out because a reset leaves them little but their switch, which must not decide the reset. */
+/** The blocks that are left out because a reset leaves them incomplete. Their switch must not decide the reset. */
 function emptiedBlocks({ source, loaded }: Reading): Problem[] {
   return loaded.warnings
     .filter(({ incomplete, key, message }) =>
