@@ -5,6 +5,8 @@ import net from 'node:net';
 export class FlappyLink {
   /** Connections made so far. */
   made = 0;
+  /** Returns true for a chunk that ends its connection instead of passing. */
+  cutsAt: (chunk: Buffer) => boolean = () => false;
   private readonly server: net.Server;
   private readonly pairs = new Set<[net.Socket, net.Socket]>();
   private held = false;
@@ -53,7 +55,8 @@ export class FlappyLink {
       from.setNoDelay(true);
       from.on('error', () => {});
       from.on('data', (chunk) => {
-        if (!to.write(chunk)) from.pause();
+        if (this.cutsAt(chunk)) this.drop(pair);
+        else if (!to.write(chunk)) from.pause();
       });
       to.on('drain', () => {
         if (!this.held) from.resume();

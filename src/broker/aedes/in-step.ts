@@ -20,6 +20,8 @@ export interface InStepParts {
   readonly log: Log;
   /** Whether all connections to Redis are up. */
   readonly ready: () => boolean;
+  /** Subscribes to all that gateways send each other. */
+  readonly listen: () => Promise<unknown>;
   /** Client ids with persistent subscriptions, across all gateways. */
   readonly clients: () => Promise<readonly string[]>;
   readonly subscriptions: (clientId: string) => Promise<readonly EngineSubscription[]>;
@@ -69,11 +71,13 @@ export class InStep {
    * arrives.
    */
   async catchUp(): Promise<void> {
-    const { ready, clients, subscriptions, tell, log } = this.parts;
+    const { ready, listen, clients, subscriptions, tell, log } = this.parts;
     if (this.now || this.reading || !ready()) return;
     this.reading = true;
     const attempt = ++this.attempts;
     try {
+      // ioredis forgets its subscriptions if a connection breaks before Redis has confirmed them again.
+      await listen();
       for (const clientId of await clients()) {
         const subs = await subscriptions(clientId);
         if (subs.length > 0) await tell(ADDED, JSON.stringify({ clientId, subs }));

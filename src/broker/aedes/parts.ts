@@ -142,6 +142,7 @@ export interface Redis {
   connect(): Promise<void>;
   disconnect(): void;
   ping(): Promise<unknown>;
+  psubscribe(pattern: string): Promise<unknown>;
   defineCommand(name: string, script: { numberOfKeys: number; lua: string }): void;
   smembers(key: string): Promise<string[]>;
   get(key: string): Promise<string | null>;

@@ -50,6 +50,8 @@ export interface SharedStore {
   readonly queues: Queues;
   /** Resolves when everything that gateways have sent each other before this call has arrived here. */
   heardAll(): Promise<unknown>;
+  /** Subscribes to every channel. The emitter hands each message to its own handlers, once. */
+  listen(): Promise<unknown>;
   /** Client ids with persistent subscriptions, across all gateways. */
   clients(): Promise<string[]>;
   /** Whether all connections are up. */
@@ -125,6 +127,7 @@ export async function openShared(options: SharedOptions): Promise<SharedStore> {
     // On the emitter's connection: messages with and without a queue keep their order.
     queues: new Queues(pubConn, packages.encode, options.keepSeconds),
     heardAll: barrier(subConn),
+    listen: () => subConn.psubscribe('*'),
     // The key under which aedes-persistence-redis lists its clients.
     clients: () => conn.smembers('clients'),
     ready: () => up === CONNECTIONS,

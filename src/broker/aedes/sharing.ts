@@ -82,6 +82,7 @@ export class Sharing {
       clock,
       log,
       ready: () => this.store.ready(),
+      listen: () => this.store.listen(),
       clients: () => this.store.clients(),
       subscriptions: (id) => aedes.persistence.subscriptionsByClient({ id }),
       tell: (topic, payload) => tell(aedes, topic, Buffer.from(payload)),

@@ -13,6 +13,7 @@ class Place {
     clock: this.clock,
     log: () => {},
     ready: () => this.up,
+    listen: async () => {},
     clients: () => this.reading.then(() => ['kept']),
     subscriptions: async () => [{ topic: 't', qos: 1 }],
     tell: async (topic, payload) => {
@@ -62,6 +63,7 @@ test('catching up may take longer than the time between two attempts', async () 
   place.reading = new Promise((resolve) => place.clock.after(2500, resolve));
   place.inStep.lost();
   const first = place.inStep.catchUp();
+  await place.clock.advanceAsync(0);
   place.reading = new Promise(() => {});
   await place.clock.advanceAsync(2500);
   await first;

@@ -1,8 +1,9 @@
 // Several gateways as one broker through a real Redis: messages reach clients of every gateway, queues and retained
 // messages are shared, and a Redis outage loses nothing that was acknowledged.
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Elsewhere } from '../../../src/broker/aedes/elsewhere.ts';
 import { PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../../src/mqtt/packet-type.ts';
+import { FlappyLink } from '../../harness/flappy-link.ts';
 import { noRedis, startRedis, type TestRedis } from '../../harness/redis.ts';
 import { until } from '../../harness/wait.ts';
 import type { Room, RoomOptions } from '../room.ts';
@@ -253,6 +254,29 @@ describe.skipIf(missing !== null)(`gateways that share a broker${missing === nul
     await until(() => a.metric('redis_in_step') === 1);
     const again = await a.client('p', V4);
     expect(await again.published('t', '1', 1)).toBe(0);
+  });
+
+  test.each([
+    ['before Redis has confirmed its subscriptions', /psubscribe/],
+    ['under its first look at the sessions', /smembers/],
+    ['under its own marker', /in-step/],
+  ])('a gateway hears the others again if its next connection breaks %s', async (_, command) => {
+    const link = new FlappyLink(Number(new URL(redis.url).port));
+    onTestFinished(() => link.stop());
+    const far = await openAedesRoom({}, `redis://127.0.0.1:${await link.start()}`);
+    let cuts = 0;
+    link.cutsAt = (chunk) => command.test(chunk.toString()) && ++cuts <= 3;
+    link.cut();
+    await until(() => cuts > 3 && far.metric('redis_in_step') === 1, 'the gateway is in sync');
+    const subscriber = await far.client('s', KEEP);
+    await subscriber.subscribe('t', 1);
+    const publisher = await a.client('p', V4);
+    for (const payload of ['1', '2']) {
+      await publisher.published('t', payload, 1);
+      expect((await subscriber.message()).payload).toBe(payload);
+    }
+    expect(await subscriber.messages()).toEqual([]);
+    await far.stop();
   });
 });
 
