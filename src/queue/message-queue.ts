@@ -191,7 +191,12 @@ export class MessageQueue extends QueueContents implements SessionQueue {
     this.promotion?.cancel();
     this.promotion = new Promotion(this, rules);
     this.promotion.start();
-    if (this.promotion.searching) this.watch();
+    this.pausePriorities(this.pausedBits);
+    if (this.promotion.pending) this.watch();
+  }
+
+  override pausePriorities(bits: number): void {
+    super.pausePriorities(this.promotion?.withFollowers(bits) ?? bits);
   }
 
   entryPriority(topic: string, envelope: Envelope): number {
@@ -508,7 +513,7 @@ export class MessageQueue extends QueueContents implements SessionQueue {
   sweep(): boolean {
     dropAllStale(this);
     this.promotion?.retry();
-    this.watched &&= this.length > 0 || this.promotion?.searching === true;
+    this.watched &&= this.length > 0 || this.promotion?.pending === true;
     return this.watched;
   }
 

@@ -1,5 +1,6 @@
 // When a rule gets a higher priority, its waiting entries move up. Otherwise its newer messages would pass them, and
-// the receiver would end on an old value. A lowered priority moves nothing, since later messages follow anyway.
+// the receiver would end on an old value. A lowered priority moves nothing, since later messages follow anyway, unless
+// the lane of the older ones is paused. So the pause of such a lane also holds for the lanes below it.
 //
 // A rule is *settled* if none of its entries waits below its priority. The store lists the settled rules, and for all
 // others the lanes are searched. So a start, a reload and a crash in between come out alike.
@@ -30,6 +31,8 @@ export class Promotion {
   private unsearched: Lane[] = [];
   /** The sequence from which a search that waits goes on. */
   private waitsAt: number | null = null;
+  /** The lanes that may have entries of a rule whose priority is lower now, and the sequence at which those end. */
+  private readonly lowered = new Map<Lane, number>();
 
   constructor(queue: QueueContents, rules: PriorityRules) {
     this.queue = queue;
@@ -38,6 +41,11 @@ export class Promotion {
 
   get searching(): boolean {
     return this.unsearched.length > 0;
+  }
+
+  /** Whether retry() has anything left to do. */
+  get pending(): boolean {
+    return this.searching || this.lowered.size > 0;
   }
 
   start(): void {
@@ -53,7 +61,10 @@ export class Promotion {
       if (rows.get(digest)?.[0] === SETTLED && !inherits) continue;
       unsettled.add(rule);
       highest = Math.max(highest, rule.priority);
+      if (!inherits) continue;
+      for (const lane of queue.lanes) if (lane.priority > rule.priority) this.lowered.set(lane, lane.nextSequence);
     }
+    this.forgetDrained();
     this.unsearched = queue.lanes.filter(({ priority }) => priority < highest);
     if (this.searching) this.record();
     this.search(0);
@@ -63,11 +74,20 @@ export class Promotion {
     this.unsearched = [];
   }
 
-  /** Lets a search that waits try again. */
+  /** Lets a search that waits try again, and notices when the entries of lowered rules have left. */
   retry(): void {
+    if (this.forgetDrained()) this.record();
     const { waitsAt } = this;
     this.waitsAt = null;
     if (waitsAt !== null) this.resume(waitsAt);
+  }
+
+  /** Adds to the bits of paused priorities those whose entries could pass an older one of their rule. */
+  withFollowers(paused: number): number {
+    let bits = paused;
+    for (const { priority } of this.searching ? this.queue.lanes : this.lowered.keys())
+      if (paused & (1 << priority)) bits |= (1 << priority) - 1;
+    return bits;
   }
 
   /** The priority with which a new message enters the queue. */
@@ -75,6 +95,20 @@ export class Promotion {
     const { priority } = envelope;
     const lowest = this.unsearched.at(-1)?.priority ?? priority;
     return lowest < priority && this.unsettledPriority(topic, envelope) >= priority ? lowest : priority;
+  }
+
+  /** Returns whether that has emptied `lowered`. */
+  private forgetDrained(): boolean {
+    const { lowered, queue } = this;
+    if (lowered.size === 0) return false;
+    for (const [lane, end] of lowered) {
+      const isOlder = (entry: Entry): boolean => entry.priority === lane.priority && entry.sequence < end;
+      const remains =
+        Math.min(lane.freshSequence, lane.returned.peek()?.sequence ?? end, lane.shelf?.oldest?.sequence ?? end) <
+          end || [...(queue.consumer?.held() ?? []), ...(queue.backlog?.line ?? [])].some(isOlder);
+      if (!remains) lowered.delete(lane);
+    }
+    return lowered.size === 0;
   }
 
   /** The priority that a waiting entry should have. */
@@ -195,6 +229,10 @@ export class Promotion {
       if (stale.get(digest) !== row) tables.put(table, digest, row);
       stale.delete(digest);
     }
-    for (const digest of stale.keys()) tables.delete(table, digest);
+    // The next start learns of a lowered priority only from the row of the rule that is gone.
+    for (const [digest, row] of stale) {
+      if (this.lowered.size === 0) tables.delete(table, digest);
+      else if (row[0] === SETTLED) tables.put(table, digest, UNSETTLED + row.slice(1));
+    }
   }
 }

@@ -40,6 +40,57 @@ describe.each([4, 5] as const)('over version %i', (version) => {
     });
   });
 
+  test.each([[['reload']], [['restart']], [['crash']], [['reload', 'crash']], [['restart', 'restart']]] as const)(
+    'a priority that is lowered while the hub refuses it keeps its order, by %j',
+    async (steps) => {
+      const [before, after] = [9, 0].map((b) => ({ a: 9, b, picture: 0 }));
+      await ChainSite.with({ ...CHAIN, version, qos: 2, priorities: before }, async (site) => {
+        site.answerMs = 1;
+        site.last.disk.set('failing');
+        for (const name of 'aabab') site.publish(name);
+        await site.run(1000);
+        site.edit(0, { priorities: after });
+        for (const step of steps) await site[step]();
+        await site.run(8000);
+        site.last.disk.set('ok');
+        for (let count = 0; count < 30; count++) {
+          site.publish('b');
+          await site.run(200);
+        }
+        expect(await site.settle()).toBeUndefined();
+        for (const name of 'ab') expect(named(site.copiesAt('live'), name)).toEqual(named(site.sent, name));
+      });
+    },
+  );
+
+  test.each([
+    ['a restart with the same rules', 0],
+    ['the older messages of a lowered priority have left', 5],
+  ])('a refused priority holds up no lower one after %s', async (_, a) => {
+    await ChainSite.with({ ...CHAIN, version, priorities: { a, b: 5, picture: 0 } }, async (site) => {
+      site.answerMs = 1;
+      site.join('archive', true, '1/b');
+      await site.run(500);
+      site.leave('archive');
+      site.leave('line');
+      for (const name of 'ab') site.publish(name);
+      await site.run(1000);
+      site.edit(0, { priorities: { a: 0, b: 5, picture: 0 } });
+      if (a === 0) site.last.disk.set('full');
+      await site.restart();
+      site.comeBack();
+      site.leave('archive');
+      await site.run(8000);
+      site.last.disk.set('full');
+      for (let second = 1; second <= 20; second++) {
+        for (const name of 'ba') site.publish(name);
+        await site.run(1500);
+        expect(named(site.copiesAt('live'), 'a')).toEqual(named(site.sent, 'a'));
+      }
+      expect(site.nodes[0].life.gateway.broker.queues?.find('mqtt:next')?.consumer?.problem).toMatch(/hub's disk/);
+    });
+  });
+
   test('a line that breaks under one to six batches in a row changes no order', async () => {
     await ChainSite.with({ ...CHAIN, version }, async (site) => {
       for (let breaks = 1; breaks <= 6; breaks++) {
