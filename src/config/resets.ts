@@ -51,14 +51,15 @@ export function withUsableResets<T extends Reading>(
   const lenient = resets.size === 0 ? strict : attempt(new Assembly(ignored));
   if (lenient instanceof ConfigError) {
     if (strict instanceof ConfigError) throw strict;
-    return { result: strict, warnings: [] };
+    return { result: strict, warnings: losses(strict, []) };
   }
+  const emptiedAnyway = emptiedBlocks(lenient);
   let result: T = lenient;
   const warnings: Problem[] = [];
   for (const [i, [place, at]] of [...resets].entries()) {
     ignored.delete(place);
     const next = i < MAX_RESETS ? attempt(new Assembly(ignored)) : strict;
-    const problem = problemOf(next, emptiedBlocks(lenient));
+    const problem = problemOf(next, emptiedAnyway);
     if (problem !== undefined) {
       ignored.add(place);
       warnings.push({ at, key: problem.key, message: problem.message + IGNORED, ...ACCESS });
@@ -76,18 +77,11 @@ function emptiedBlocks({ source, loaded }: Reading): Problem[] {
     .map((warning) => ({ ...warning, message: 'lacks keys that it needs' }));
 }
 
-/** Why resets among the kept changes are ignored, as "key: problem". */
-export function ignoredKeptResets(warnings: readonly Problem[]): string[] {
-  return warnings.flatMap(({ at, key, message }) =>
-    isKept(at) && message.endsWith(IGNORED) ? `${key}: ${message.slice(0, -IGNORED.length)}` : [],
-  );
-}
-
-/** The problems for which resets in the user's own files are ignored. */
-export function ignoredFileResets(warnings: readonly Problem[]): Problem[] {
-  return warnings.flatMap(({ at, key, message }) =>
-    !isKept(at) && message.endsWith(IGNORED) ? { at, key, message: message.slice(0, -IGNORED.length) } : [],
-  );
+/** The problems for which resets are ignored, among the kept changes or in the user's own files. */
+export function ignoredResets(warnings: readonly Problem[], where: 'kept' | 'files'): Problem[] {
+  return warnings
+    .filter(({ at, message }) => isKept(at) === (where === 'kept') && message.endsWith(IGNORED))
+    .map(({ at, key, message }) => ({ at, key, message: message.slice(0, -IGNORED.length) }));
 }
 
 function isKept({ file }: Position): boolean {

@@ -4,7 +4,7 @@ import type { Loaded, Tree, TreeValue } from '../../../config/config.ts';
 import { decidesAccess, guardOf } from '../../../config/guards.ts';
 import { hidesFiles, valueAt, withoutNode } from '../../../config/keep.ts';
 import { ConfigError, type Problem } from '../../../config/problem.ts';
-import { ignoredFileResets, ignoredKeptResets } from '../../../config/resets.ts';
+import { ignoredResets } from '../../../config/resets.ts';
 import { parsePath } from '../../../config/text/hocon.ts';
 import { type BlockNode, nodeAt, withNode } from '../../../config/text/node.ts';
 import { isTree } from '../../../config/tree.ts';
@@ -66,19 +66,21 @@ function hasOtherServer(block: TreeValue | undefined, path: Path, named: Path): 
 
 /** Throws if a block that starts empty is incomplete: its null would be ignored, and all that it removed be back. */
 export function refuseIgnoredResets(before: Loaded, after: Loaded, load: LoadKept): void {
-  const known = ignoredKeptResets(before.warnings);
-  const added = ignoredKeptResets(after.warnings).find((problem) => !known.includes(problem));
+  const [was, is] = [before, after].map(({ warnings }) =>
+    ignoredResets(warnings, 'kept').map(({ key, message }) => `${key}: ${message}`),
+  );
+  const added = is.find((problem) => !was.includes(problem));
   if (added !== undefined) throw new Error(`${added}; ${REMOVED_BLOCK}`);
   refuseShiftedResets(before, after, load);
 }
 
 /** Throws if a change decides whether a null of the files counts: other keys of its block would go, or come back. */
 export function refuseShiftedResets(before: Loaded, after: Loaded, load: LoadKept): void {
-  const [was, is] = [ignoredFileResets(before.warnings), ignoredFileResets(after.warnings)];
+  const [was, is] = [before, after].map(({ warnings }) => ignoredResets(warnings, 'files'));
   const without = (some: Problem[], others: Problem[]): Problem[] =>
     some.filter(({ key }) => !others.some((other) => other.key === key));
   if (is.length > was.length) {
-    const [broken] = without(is, [...was, ...ignoredFileResets(filesAlone(load)?.warnings ?? [])]);
+    const [broken] = without(is, [...was, ...ignoredResets(filesAlone(load)?.warnings ?? [], 'files')]);
     if (broken !== undefined) throw new ConfigError([broken]);
   } else if (is.length < was.length) {
     // A block that is removed has not become complete.
