@@ -98,6 +98,18 @@ describe('the list', () => {
     );
   }
 
+  test('counts no attempt as dropped whose message is kept', async () => {
+    const fleet = await Fleet.start();
+    const { drops } = (await fleet.site('a')).gateway.metrics;
+    drops.report('denied', 'lost', 'client:c', '', 20);
+    drops.report('denied', 'result', 'nng:work', '');
+    drops.markKept('denied');
+    fleet.hub.gateway.broker.kick('a', false);
+    const dropped = async () => (await fleet.hub.call('GET', '/sites')).data[0].report?.dropped;
+    await expect.poll(dropped, PATIENT).toBeGreaterThan(0);
+    expect(await dropped()).toBe(20);
+  });
+
   test('and the metrics follow a site until it is forgotten', async () => {
     const fleet = await Fleet.start('sites.max_sites = 2');
     const up = (site: string) => fleet.hub.gateway.metrics.value('tidegate_site_up', { site });

@@ -62,7 +62,7 @@ export class SiteFacts {
       bridge: current.config.site?.bridge ?? '',
       degraded: faults().map(({ part, problem }) => ({ part, problem })),
       lock_conflicts: conflicts.length === 0 ? undefined : conflicts.map(({ key, message }) => ({ key, message })),
-      dropped: metrics.drops.lost,
+      dropped: metrics.drops.lost - metrics.drops.keptCount,
       queued: total.messages,
       oldest_age_ms: total.oldest_age_ms,
       dead_letters: total.dead_letters,
