@@ -234,17 +234,11 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
 
   // ---- from the rules
 
+  /** Kept small, so that V8 inlines it into the loop over the messages of one read. */
   forward(rule: ForwardRule, from: Publication, qos: Qos): void {
-    const keeping = this.isSpoolFullFor(from) ? 'full spool' : this.keeping;
-    let way = wayOf(keeping, rule.options, qos, this.readiness);
-    if (this.retained.active) this.lineUpWithRetained(from, rule.priority, way === 'direct');
-    if (way === 'direct' || from.trail !== null) rule.outgoing.make(from);
-    if (way === 'direct') {
-      if (this.sendDirectly(rule, from)) return;
-      way = wayOf(keeping, rule.options, qos, this.link.away ? 'away' : 'busy');
-    }
-    if (way === 'dropped') rule.drop('no-peer', from);
-    else this.enqueue(way, rule, from, qos);
+    const isDirect = wayOf(this.keeping, rule.options, qos, this.readiness) === 'direct';
+    if (this.retained.active) this.lineUpWithRetained(from, rule.priority, isDirect);
+    if (!isDirect || !this.sendDirectly(rule, from)) this.keepOrDrop(rule, from, qos);
   }
 
   // ---- from the queue
@@ -319,9 +313,10 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     return from.expiresAt > 0 || this.queue.limits.maxAgeMs > 0;
   }
 
-  /** Sends the frame that the rule has just made. Returns false if it has to wait. */
+  /** Makes the message's frame and sends it. Returns false if it has to wait. */
   private sendDirectly(rule: ForwardRule, from: Publication): boolean {
     const { socket } = this;
+    rule.outgoing.make(from);
     const { head, bytes, start, end, shared } = rule.outgoing;
     // Nothing expires in the backlog of a peer. Peers that share the messages must not each keep a newest one.
     const needsRoom = this.isPerishable(from) || (rule.conflate && this.options.type !== 'pub');
@@ -334,7 +329,15 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
     return true;
   }
 
+  private keepOrDrop(rule: ForwardRule, from: Publication, qos: Qos): void {
+    const keeping = this.isSpoolFullFor(from) ? 'full spool' : this.keeping;
+    const way = wayOf(keeping, rule.options, qos, this.link.away ? 'away' : 'busy');
+    if (way === 'dropped') rule.drop('no-peer', from);
+    else this.enqueue(way, rule, from, qos);
+  }
+
   private enqueue(way: MessageWay, rule: ForwardRule, from: Publication, qos: Qos): void {
+    if (from.trail !== null) rule.outgoing.make(from);
     const { head, bytes, start, end } = rule.outgoing;
     if (rule.options.retain === 'retained')
       rule.stamp(from, `.${from.retain ? '' : this.retained.versionOf(from.topic)}`);
