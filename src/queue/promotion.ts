@@ -1,6 +1,5 @@
 // When a rule gets a higher priority, its waiting entries move up. Otherwise its newer messages would pass them, and
-// the receiver would end on an old value. A lowered priority moves nothing, since later messages follow anyway, unless
-// the lane of the older ones is paused. So the pause of such a lane also holds for the lanes below it.
+// the receiver would end on an old value. A lowered priority moves nothing: see lowered.ts.
 //
 // A rule is *settled* if none of its entries waits below its priority. The store lists the settled rules, and for all
 // others the lanes are searched. So a start, a reload and a crash in between come out alike.
@@ -14,6 +13,7 @@ import { intersect } from '../mqtt/topic-sets.ts';
 import type { Envelope } from '../store/store.ts';
 import type { QueueContents } from './contents.ts';
 import type { Lane } from './lane.ts';
+import { LoweredRules } from './lowered.ts';
 import type { Entry, PriorityRule, PriorityRules } from './queue.ts';
 
 /** Each queue with priorities has a table. A row is the digest of a rule -> SETTLED or UNSETTLED, and its filter. */
@@ -31,8 +31,7 @@ export class Promotion {
   private unsearched: Lane[] = [];
   /** The sequence from which a search that waits goes on. */
   private waitsAt: number | null = null;
-  /** The lanes that may have entries of a rule whose priority is lower now, and the sequence at which those end. */
-  private readonly lowered = new Map<Lane, number>();
+  private lowered: LoweredRules | null = null;
 
   constructor(queue: QueueContents, rules: PriorityRules) {
     this.queue = queue;
@@ -45,7 +44,7 @@ export class Promotion {
 
   /** Whether retry() has anything left to do. */
   get pending(): boolean {
-    return this.searching || this.lowered.size > 0;
+    return this.searching || this.lowered !== null;
   }
 
   start(): void {
@@ -55,16 +54,17 @@ export class Promotion {
     const digests = new Set(rules.values());
     const gone = [...rows].flatMap(([digest, row]) => (digests.has(digest) ? [] : [levels(row.slice(1))]));
     let highest = 0;
+    let lowestHeir = Number.POSITIVE_INFINITY;
     for (const [rule, digest] of rules) {
       // The entries of a rule that is gone pass to those that match their topics now.
       const inherits = gone.some((filter) => intersect(filter, levels(rule.localTopic)) !== null);
       if (rows.get(digest)?.[0] === SETTLED && !inherits) continue;
       unsettled.add(rule);
       highest = Math.max(highest, rule.priority);
-      if (!inherits) continue;
-      for (const lane of queue.lanes) if (lane.priority > rule.priority) this.lowered.set(lane, lane.nextSequence);
+      if (inherits) lowestHeir = Math.min(lowestHeir, rule.priority);
     }
-    this.forgetDrained();
+    const lowered = new LoweredRules(queue, this.rules, lowestHeir);
+    if (lowered.update()) this.lowered = lowered;
     this.unsearched = queue.lanes.filter(({ priority }) => priority < highest);
     if (this.searching) this.record();
     this.search(0);
@@ -76,7 +76,10 @@ export class Promotion {
 
   /** Lets a search that waits try again, and notices when the entries of lowered rules have left. */
   retry(): void {
-    if (this.forgetDrained()) this.record();
+    if (this.lowered?.update() === false) {
+      this.lowered = null;
+      this.record();
+    }
     const { waitsAt } = this;
     this.waitsAt = null;
     if (waitsAt !== null) this.resume(waitsAt);
@@ -84,9 +87,10 @@ export class Promotion {
 
   /** Adds to the bits of paused priorities those whose entries could pass an older one of their rule. */
   withFollowers(paused: number): number {
-    let bits = paused;
-    for (const { priority } of this.searching ? this.queue.lanes : this.lowered.keys())
-      if (paused & (1 << priority)) bits |= (1 << priority) - 1;
+    let bits = paused | (this.lowered?.followersOf(paused) ?? 0);
+    for (const { priority } of this.unsettled)
+      if (paused & (1 << priority))
+        for (const lane of this.unsearched) if (lane.priority < priority) bits |= 1 << lane.priority;
     return bits;
   }
 
@@ -95,20 +99,6 @@ export class Promotion {
     const { priority } = envelope;
     const lowest = this.unsearched.at(-1)?.priority ?? priority;
     return lowest < priority && this.unsettledPriority(topic, envelope) >= priority ? lowest : priority;
-  }
-
-  /** Returns whether that has emptied `lowered`. */
-  private forgetDrained(): boolean {
-    const { lowered, queue } = this;
-    if (lowered.size === 0) return false;
-    for (const [lane, end] of lowered) {
-      const isOlder = (entry: Entry): boolean => entry.priority === lane.priority && entry.sequence < end;
-      const remains =
-        Math.min(lane.freshSequence, lane.returned.peek()?.sequence ?? end, lane.shelf?.oldest?.sequence ?? end) <
-          end || [...(queue.consumer?.held() ?? []), ...(queue.backlog?.line ?? [])].some(isOlder);
-      if (!remains) lowered.delete(lane);
-    }
-    return lowered.size === 0;
   }
 
   /** The priority that a waiting entry should have. */
@@ -231,7 +221,7 @@ export class Promotion {
     }
     // The next start learns of a lowered priority only from the row of the rule that is gone.
     for (const [digest, row] of stale) {
-      if (this.lowered.size === 0) tables.delete(table, digest);
+      if (this.lowered === null) tables.delete(table, digest);
       else if (row[0] === SETTLED) tables.put(table, digest, UNSETTLED + row.slice(1));
     }
   }

@@ -22,6 +22,7 @@
 //   expiry.ts         Drops the waiting entries that are stale: expired
 //   forecast.ts       How fast queues grow, and when they will be full or empty at that rate
 //   lane.ts           The entries of one priority of a queue: a head in memory, the rest in the store
+//   lowered.ts        Keeps the order of a rule whose priority was lowered
 //   message-queue.ts  One queue, as its receiver and operators use it
 //   order.ts          Which entry leaves a queue next: first those that were sent before
 //   pager.ts          Shares memory and the store's reads among the heads of all queues

@@ -91,6 +91,57 @@ describe.each([4, 5] as const)('over version %i', (version) => {
     });
   });
 
+  test.each([
+    ['its own priority is raised', { a: 1, b: 5 }, { a: 2, b: 5 }],
+    ['its own priority is lowered', { a: 3, b: 5 }, { a: 1, b: 5 }],
+    ['the refused rule is lowered below it', { a: 3, b: 5 }, { a: 3, b: 0 }],
+    ['the refused rule is lowered, and stays above it', { a: 1, b: 5 }, { a: 1, b: 3 }],
+  ])('a rule passes a refused one after %s', async (_, before, after) => {
+    for (const step of ['reload', 'restart'] as const)
+      await ChainSite.with({ ...CHAIN, version, priorities: { ...before, picture: 0 } }, async (site) => {
+        site.answerMs = 1;
+        const archive = site.join('archive', true, '1/b');
+        await site.run(500);
+        site.leave('archive');
+        site.last.disk.set('full');
+        for (const name of 'bbb') site.publish(name);
+        await site.run(3000);
+        site.edit(0, { priorities: { ...after, picture: 0 } });
+        await site[step]();
+        await site.run(5000);
+        for (let round = 0; round < 5; round++) {
+          for (const name of 'ba') site.publish(name);
+          await site.run(2500);
+          expect(named(site.copiesAt('live'), 'a')).toEqual(named(site.sent, 'a'));
+        }
+        site.last.disk.set('ok');
+        site.comeBack();
+        expect(await site.settle()).toBeUndefined();
+        expect(named(archive.received, 'b')).toEqual(named(site.sent, 'b'));
+      });
+  });
+
+  test('a priority that is lowered twice while the hub refuses it keeps its order', async () => {
+    await ChainSite.with({ ...CHAIN, version, qos: 2, priorities: { a: 0, b: 9, picture: 0 } }, async (site) => {
+      site.answerMs = 1;
+      site.last.disk.set('failing');
+      for (const b of [5, 0]) {
+        for (const name of 'bb') site.publish(name);
+        await site.run(3000);
+        site.edit(0, { priorities: { a: 0, b, picture: 0 } });
+        await site.restart();
+      }
+      await site.run(8000);
+      site.last.disk.set('ok');
+      for (let count = 0; count < 30; count++) {
+        site.publish('b');
+        await site.run(200);
+      }
+      expect(await site.settle()).toBeUndefined();
+      expect(named(site.copiesAt('live'), 'b')).toEqual(named(site.sent, 'b'));
+    });
+  });
+
   test('a line that breaks under one to six batches in a row changes no order', async () => {
     await ChainSite.with({ ...CHAIN, version }, async (site) => {
       for (let breaks = 1; breaks <= 6; breaks++) {
