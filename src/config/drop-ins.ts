@@ -10,11 +10,14 @@ import type { DiskSnapshot } from './snapshot.ts';
 import { type BlockNode, blockNode, type Node } from './text/node.ts';
 import type { Raw, RawBlock } from './text/raw.ts';
 
-export const ONLY_A_SWITCH = 'a null has removed this bridge; its switch is ignored';
 /** Beside the main file. */
 export const FOLDER = 'tidegate.d';
 /** Written by the gateway for persistent changes; files that sort later override it. */
 export const KEPT_NAME = '50-console.conf';
+const ORPHANS = {
+  removed: 'a null has removed this bridge; its switch is ignored',
+  undefined: 'no file defines this bridge; it is ignored',
+} as const;
 /** A folder with more files was probably meant for something else. */
 const MAX_FILES = 100;
 /** Not JSON: the gateway keeps its accounts in this folder. */
@@ -75,8 +78,8 @@ export function withoutOrphans(tree: BlockNode, warnings: Problem[]): BlockNode 
       for (const [key, { value }] of node.fields) visit(value, [...path, key]);
     else if (enable?.at.file.endsWith(KEPT_NAME)) {
       orphans.push(path);
-      const message = node.replaces ? ONLY_A_SWITCH : 'no file defines this bridge; it is ignored';
-      warnings.push({ at: enable.at, key: path.join('.'), message });
+      const orphan = node.replaces ? 'removed' : 'undefined';
+      warnings.push({ at: enable.at, key: path.join('.'), message: ORPHANS[orphan], orphan });
     }
   };
   visit(tree.fields.get('bridges')?.value, ['bridges']);

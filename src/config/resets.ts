@@ -1,7 +1,7 @@
 // Ignores a reset (text/assembly.ts) that would stop the start, and warns of what others remove. Up to version 1.0.0, a
 // reset did not reach beyond its own braces or file, so the block after it may lack keys that it still inherited. Each
 // ignored reset gets a warning, and so does one that takes away something that `matters()`.
-import { KEPT_NAME, ONLY_A_SWITCH } from './drop-ins.ts';
+import { KEPT_NAME } from './drop-ins.ts';
 import { admitsNoMore, decidesAccess, guardOf, parsedAt } from './guards.ts';
 import { ConfigError, type Position, type Problem } from './problem.ts';
 import { ACCESS } from './sink.ts';
@@ -53,13 +53,13 @@ export function withUsableResets<T extends Reading>(
     if (strict instanceof ConfigError) throw strict;
     return { result: strict, warnings: losses(strict, []) };
   }
-  const emptiedAnyway = emptiedBlocks(lenient);
+  const leftOutAnyway = lenient.loaded.warnings.filter(({ incomplete, orphan }) => incomplete || orphan);
   let result: T = lenient;
   const warnings: Problem[] = [];
   for (const [i, [place, at]] of [...resets].entries()) {
     ignored.delete(place);
     const next = i < MAX_RESETS ? attempt(new Assembly(ignored)) : strict;
-    const problem = problemOf(next, emptiedAnyway);
+    const problem = problemOf(next, leftOutAnyway);
     if (problem !== undefined) {
       ignored.add(place);
       warnings.push({ at, key: problem.key, message: problem.message + IGNORED, ...ACCESS });
@@ -71,8 +71,8 @@ export function withUsableResets<T extends Reading>(
 /** The blocks that are left out because a reset leaves them incomplete. Their switch must not decide the reset. */
 function emptiedBlocks({ source, loaded }: Reading): Problem[] {
   return loaded.warnings
-    .filter(({ incomplete, key, message }) =>
-      incomplete ? blockAt(source, ...(parsePath(key) ?? []))?.replaces : message === ONLY_A_SWITCH,
+    .filter(({ incomplete, key, orphan }) =>
+      incomplete ? blockAt(source, ...(parsePath(key) ?? []))?.replaces : orphan === 'removed',
     )
     .map((warning) => ({ ...warning, message: 'lacks keys that it needs' }));
 }

@@ -152,6 +152,19 @@ describe('a null before a block', () => {
     expect(config(OLD + main, { files }).bridges.mqtt.map(({ enable }) => enable)).toEqual(enabled);
   });
 
+  test.each(['enable = false', 'enable = true', 'enable = false, keepalive = 9'])(
+    'is not called ignored if it has removed a bridge of which %s is kept',
+    (kept) => {
+      const files = {
+        'tidegate.d/10.conf': 'bridges.mqtt.up = null',
+        'tidegate.d/50-console.conf': `bridges.mqtt.up { ${kept} }`,
+      };
+      const { config, warnings } = load(UP, { files });
+      expect(config.bridges.mqtt).toEqual([]);
+      expect(warnings.filter(({ message }) => message.includes('this line is ignored'))).toEqual([]);
+    },
+  );
+
   test('lets a configuration start with more of these than are tried one by one', () => {
     const keys = Array.from({ length: 101 }, (_, i) => `bridges.mqtt.b${i}`);
     const main = keys.map((key) => `${key}.server = "mqtt-tcp://127.0.0.1:1"`).join('\n');
