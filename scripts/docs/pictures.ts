@@ -4,6 +4,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { connect, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
@@ -50,6 +51,7 @@ proxy.front { bind = "127.0.0.1:0", default = "servers" }
 interface Gateway {
   readonly port: number;
   readonly http: string;
+  readonly nng: readonly string[];
   stop(): Promise<void>;
 }
 
@@ -60,7 +62,7 @@ async function start(folder: string, name: string, conf: string): Promise<Gatewa
   const child = spawn(process.execPath, words, { cwd: folder, stdio: ['ignore', 'pipe', 'inherit'] });
   process.once('exit', () => child.kill());
   const exited = once(child, 'exit');
-  const ready = await new Promise<{ mqtt: string[]; http?: string }>((resolve, reject) => {
+  const ready = await new Promise<{ mqtt: string[]; nng: string[]; http?: string }>((resolve, reject) => {
     createInterface(child.stdout).on('line', (line) => line.includes('GW-READY') && resolve(JSON.parse(line)));
     void exited.then(() => reject(new Error(`the gateway of ${name} did not start`)));
   });
@@ -68,7 +70,7 @@ async function start(folder: string, name: string, conf: string): Promise<Gatewa
     child.kill();
     await exited;
   };
-  return { port: Number(new URL(ready.mqtt[0]).port), http: ready.http ?? '', stop };
+  return { port: Number(new URL(ready.mqtt[0]).port), http: ready.http ?? '', nng: ready.nng, stop };
 }
 
 /** Devices that publish until stopped. */
@@ -89,6 +91,13 @@ async function devices(port: number): Promise<{ clients: MqttClient[]; timer: No
     if (n % 4 === 0) clients[1].publish('plant/line1/pressure', (4 + Math.random() / 5).toFixed(2));
   }, 20);
   return { clients, timer };
+}
+
+/** An NNG subscriber that reads everything. */
+function subscriber(url: string): Socket {
+  const socket = connect(Number(new URL(url).port), '127.0.0.1');
+  socket.write('\0SP\0\0\x21\0\0');
+  return socket.on('error', () => {}).resume();
 }
 
 async function call(http: string, method: string, target: string, body: unknown): Promise<void> {
@@ -174,8 +183,14 @@ const far = await start(folder, 'far.conf', 'listeners.tcp { bind = "127.0.0.1:0
 const near = await start(folder, 'edge.conf', CONF.replaceAll('{far}', String(far.port)));
 await accounts(near.http);
 const { clients, timer } = await devices(near.port);
+let analytics = subscriber(near.nng[0]);
 await new Promise((resolve) => setTimeout(resolve, WARM_S * 1000));
-await pages(near.http, picture);
+await pages(near.http, async (page, name) => {
+  await picture(page, name);
+  // It is away for the page of the queues only. Any longer, and the gateway would be shown as degraded.
+  if (name === 'messages') analytics.destroy();
+  if (name === 'queues') analytics = subscriber(near.nng[0]);
+});
 // Phone screenshots are for review only and are not kept.
 const phones = process.env.PICTURES_PHONE;
 if (phones !== undefined) {
