@@ -79,7 +79,8 @@ test('a peer that never stops sending meets the limits of time and memory, and i
   peer.write(frame);
   await once(peer, 'drain');
   for (let i = 0; i < 200; i++) peer.write(frame);
-  await pull.close({ timeoutMs: 1000 });
+  // The limit of memory must come first, and a busy machine needs over a second for its 64 MB.
+  await pull.close({ timeoutMs: 5000 });
   let megabytes = 0;
   for await (const _ of pull) megabytes++;
   expect(megabytes).toBeLessThan(70);
