@@ -56,16 +56,17 @@
 //   wait.ts          `tidegate ctl wait`: waits until the gateway is healthy
 //   work.ts          Helpers shared by the `tidegate ctl` subcommands: paging, documents, changes and output
 // doctor/
-//   database.ts    `tidegate doctor` for persistence.url: whether PostgreSQL answers
-//   doctor.ts      `tidegate doctor [-c FILE]`: checks that this machine can run a configuration
-//   files.ts       `tidegate doctor`, files: writable folders, readable files, permissions, disk speed
-//   finding.ts     A `tidegate doctor` finding: its severity, text and advice
-//   flash.ts       Finds out whether a folder lies on an SD card or eMMC, also through partitions, dm-crypt, LVM
-//   interfaces.ts  `tidegate doctor`, interfaces
-//   machine.ts     `tidegate doctor`, machine: file descriptors, memory, clock and service limits
-//   peers.ts       `tidegate doctor`, peers and certificates: bridge connectivity and certificate expiry
-//   ports.ts       `tidegate doctor`, ports: checks that each configured address can be bound
-//   running.ts     `tidegate doctor`, gateway
+//   certificates.ts  `tidegate doctor`, certificates
+//   database.ts      `tidegate doctor` for persistence.url: whether PostgreSQL answers
+//   doctor.ts        `tidegate doctor [-c FILE]`: checks that this machine can run a configuration
+//   files.ts         `tidegate doctor`, files: writable folders, readable files, permissions, disk speed
+//   finding.ts       A `tidegate doctor` finding: its severity, text and advice
+//   flash.ts         Finds out whether a folder lies on an SD card or eMMC, also through partitions, dm-crypt, LVM
+//   interfaces.ts    `tidegate doctor`, interfaces
+//   machine.ts       `tidegate doctor`, machine: file descriptors, memory, clock and service limits
+//   peers.ts         `tidegate doctor`, peers: whether each bridge reaches its peer
+//   ports.ts         `tidegate doctor`, ports: checks that each configured address can be bound
+//   running.ts       `tidegate doctor`, gateway
 // init/
 //   drafts.ts  The commented configuration templates of `tidegate init`, with next steps
 //   init.ts    `tidegate init KIND [-o FILE]`: writes a commented starter configuration

@@ -10,11 +10,12 @@ import { type CheckPlace, thisProcess } from '../check.ts';
 import type { Context, Io } from '../command.ts';
 import { localGateways } from '../ctl/local.ts';
 import { configOptions, type StartOptions } from '../start.ts';
+import { checkCertificates } from './certificates.ts';
 import { checkDisk, checkFiles } from './files.ts';
 import { type Finding, Findings } from './finding.ts';
 import { checkInterfaces } from './interfaces.ts';
 import { checkClock, checkLimits, checkMemory, checkService } from './machine.ts';
-import { checkCertificates, checkPeers } from './peers.ts';
+import { checkPeers } from './peers.ts';
 import { checkPorts } from './ports.ts';
 import { checkRunning, runningOtherFiles } from './running.ts';
 
