@@ -324,7 +324,7 @@ export class QueuesPart implements Part, QueueControl {
     if (clock.mono() - (this.loggedMs.get(topic) ?? Number.NEGATIVE_INFINITY) < REPEAT_MS) return;
     this.loggedMs.set(topic, clock.mono());
     const { name, depth: messages, depthBytes: bytes, limits } = queue;
-    const refuses = bound === 'share' && (limits.atShare === 'refuse' || limits.overflow === 'block');
+    const refuses = bound === 'share' && (queue.atShare === 'refuse' || limits.overflow === 'block');
     const fields = {
       queue: name,
       key: keyOf(name, bound, this.common.metrics.drops.diskLimits),

@@ -58,7 +58,7 @@ export class QueueCapacity {
   get accepting(): boolean {
     const { store } = this.queue;
     if (store === null) return true;
-    if (store.accepting) return this.limits.atShare !== 'refuse' || !this.pastShare;
+    if (store.accepting) return !this.pastShare || this.atShare() !== 'refuse';
     return store.canPassThrough === true && this.queue.online && this.weight - this.soundWeight < PASS_THROUGH_BYTES;
   }
 
@@ -140,10 +140,21 @@ export class QueueCapacity {
     return store === null ? Number.POSITIVE_INFINITY : shareOf(store.freeBytes + (deadLetters?.bytes ?? 0));
   }
 
+  /** What happens at its share now, for a message of this size. */
+  atShare(size = 0): QueueLimits['atShare'] {
+    return this.givesWay(size) ? 'overflow' : this.limits.atShare;
+  }
+
+  /** An absent session drops only for the sake of others that hold more. They may have stored this message already. */
+  private givesWay(size: number): boolean {
+    const { online, depthBytes, parts } = this.queue;
+    return this.limits.isPooled === true && !online && parts.stored.sessions.bytes - depthBytes > depthBytes + size;
+  }
+
   /** Each of countless sessions may stay within its limits, and still they could fill the store. */
   private exceedsPool(size: number, shares = 1): boolean {
-    const { store, online, diskFails, parts } = this.queue;
-    if (this.limits.isPooled !== true || store === null || online || diskFails) return false;
+    const { store, diskFails, parts } = this.queue;
+    if (store === null || diskFails || !this.givesWay(size)) return false;
     if (this.laneBytes + size <= (store.freeBytes - RESERVE_BYTES) * POOLED_PART) return false;
     // A message for many sessions counts for each of them, but is stored once.
     const { sessions, named } = parts.stored;
@@ -190,7 +201,7 @@ export class QueueCapacity {
   /** Whether there is no room for one more message of this size. */
   isFull(size: number): boolean {
     if (this.exceeds(1, size, this.maxBytes)) return true;
-    return this.limits.atShare === 'overflow' && (this.pastShare || this.exceedsPool(size));
+    return this.atShare(size) === 'overflow' && (this.pastShare || this.exceedsPool(size));
   }
 
   /** Whether the limits would be exceeded with `count` more messages of `bytes` in all. */

@@ -95,6 +95,10 @@ export class MessageQueue extends QueueContents implements SessionQueue {
     return this.capacity.roomBytes;
   }
 
+  get atShare(): QueueLimits['atShare'] {
+    return this.capacity.atShare();
+  }
+
   get fullBy(): QueueBound | null {
     return this.capacity.fullBy;
   }

@@ -95,7 +95,7 @@ export interface QueueLimits {
   readonly overflow: QueueOverflow;
   /** What happens when it has used its share of the store: as for any other limit, or the publisher is refused. */
   readonly atShare: 'overflow' | 'refuse';
-  /** While its receiver is away, it has one share together with the queues of all sessions. */
+  /** While its receiver is away and the other sessions hold more, it has one share with them, and overflows there. */
   readonly isPooled?: boolean;
   /** Dead letters kept; the oldest make room. 0 = none. null = as many as its share of the store or of memory holds. */
   readonly deadLetters: number | null;
@@ -268,6 +268,8 @@ export interface Queue {
   readonly roomBytes: number;
   /** The limit that leaves no room for a message of average size; null if there is room. */
   readonly fullBy: QueueBound | null;
+  /** `limits.atShare`, unless `limits.isPooled` applies now. */
+  readonly atShare: QueueLimits['atShare'];
   /** Whether publishers are waiting for room. */
   readonly blocking: boolean;
   readonly totals: Readonly<QueueTotals>;

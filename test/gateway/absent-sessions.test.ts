@@ -77,6 +77,14 @@ describe('dashboards that leave a session on # at each visit', () => {
     expect([isRefused, full]).toEqual([true, 0]);
   });
 
+  test("refuse no reading while the worker's own queue grows beside them", async () => {
+    const { rig, camera, flush } = await visits(30, '');
+    const answers: string[] = [];
+    for (let i = 0; i < 40; i++) answers.push(await camera.publish('reading', 'x'.repeat(10_000)).finally(flush));
+    expect(answers.filter((answer) => answer.includes('151'))).toEqual([]);
+    expect(rig.site.gateway.broker.queues.find('nng:req:w')?.depth).toBe(71);
+  });
+
   test('are named in the status, until they are ended', async () => {
     const { rig } = await visits(12, 'max_mqueue_bytes = 1MB');
     await rig.pass(10);
@@ -86,6 +94,37 @@ describe('dashboards that leave a session on # at each visit', () => {
     for (let visit = 0; visit < 12; visit++) await rig.ctl(`kick dashboard-${visit} --session`);
     await rig.pass(10);
     expect(await rig.ctl('status')).not.toContain('absent');
+  });
+});
+
+describe('in a store that is smaller than the limit of a session,', () => {
+  test.for([1, 2])('%i absent with the same messages get all that was acknowledged, and are named', async (count) => {
+    const { rig, abandon, connect, flush } = await started(storeOf('12MB'));
+    const ids = ['backend', 'twin'].slice(0, count);
+    for (const id of ids) await abandon(id);
+    const device = await connect('device', false);
+    let acknowledged = 0;
+    for (let i = 0; i < 1000; i++) {
+      if (!(await device.publish('reading', 'x'.repeat(15_000))).includes('151')) acknowledged++;
+      if (i % 20 === 0) await flush();
+    }
+    await rig.pass(10);
+    expect(acknowledged).toBeGreaterThan(500);
+    expect(acknowledged).toBeLessThan(1000);
+    expect(ids.map((id) => rig.site.gateway.broker.client(id)?.queued)).toEqual(ids.map(() => acknowledged));
+    expect(await rig.ctl('status')).toMatch(/absent sessions fill the store.*"backend"/);
+  });
+
+  test('a connected session that acknowledges nothing loses nothing either', async () => {
+    const { rig, connect, flush } = await started(`${storeOf('8MB')}, mqtt.max_inflight_window = 1`);
+    const slow = await connect('slow');
+    await slow.subscribe('#');
+    slow.stream.pause();
+    const device = await connect('device', false);
+    const answers: string[] = [];
+    for (let i = 0; i < 80; i++) answers.push(await device.publish('picture', PICTURE).finally(flush));
+    const dropped = rig.site.gateway.metrics.value('tidegate_dropped_total', { reason: 'queue-full' }) ?? 0;
+    expect([answers.some((answer) => answer.includes('151')), dropped]).toEqual([true, 0]);
   });
 });
 

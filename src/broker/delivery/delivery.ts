@@ -172,7 +172,7 @@ export interface OutboxLimits {
   readonly queueBytes: number;
   /** Overrides these two and adds to them (mqtt.queue). */
   readonly queue?: QueueSettings;
-  /** The user has not lifted these limits, so a lack of room in the store is one more limit, and refuses nobody. */
+  /** The user has not lifted these limits, so absent sessions share their room in the store (QueueLimits.isPooled). */
   readonly givesWay?: boolean;
   /** A lower limit on the bytes of a queue that is not stored. */
   readonly memoryQueueBytes?: number;

@@ -58,7 +58,7 @@ function queueLimits(
     maxCount: queueLength,
     maxBytes: queueBytes,
     overflow: 'drop_newest',
-    atShare: givesWay ? 'overflow' : 'refuse',
+    atShare: 'refuse',
     isPooled: givesWay,
   });
   if (durable || memoryQueueBytes === undefined) return limits;
@@ -434,11 +434,11 @@ export class Outbox implements SessionOutbox, FlightOwner {
   /** Whether the queue would keep the message within 1/`divisor` of its limits. An empty one takes any size. */
   private hasQueueRoom(message: Message, divisor: number): boolean {
     if (!this.journaled && this.tally.isMemoryScarce(this.current.totalBytes ?? 0)) return false;
-    const { length, bytes, durable, limits, fullBy } = this.ownQueue();
+    const { length, bytes, durable, limits, fullBy, atShare } = this.ownQueue();
     const size = durable ? storedSize(message) : message.bytes;
     const maxBytes = limits.maxBytes || Number.POSITIVE_INFINITY;
     if (length === 0) return true;
-    if (fullBy === 'count' || (fullBy === 'share' && limits.atShare === 'overflow')) return false;
+    if (fullBy === 'count' || (fullBy === 'share' && atShare === 'overflow')) return false;
     const tooMany = divisor > 1 && limits.maxCount > 0 && (length + 1) * divisor > limits.maxCount;
     return !tooMany && (bytes + size) * divisor <= maxBytes;
   }
