@@ -189,7 +189,7 @@ function optimiseLargeMessagesEarly(): void {
 /**
  * Turns on the optimiser, which main.ts has turned off. The young generation may grow only while the event loop is
  * saturated, and never in the small profile or during a burst of new connections, for which V8 would grow it to 32 MB.
- * Under light load, full collections are rare anyway, so the old generation grows in small steps.
+ * Under a light load of small messages, full collections are rare anyway, so the old generation grows in small steps.
  * @param connectionBytes the memory of all connections
  */
 export function fullSpeed(small: boolean, connectionBytes: () => number): void {
@@ -205,14 +205,21 @@ export function fullSpeed(small: boolean, connectionBytes: () => number): void {
   if (small) return;
   optimiseLargeMessagesEarly();
   let wasLoaded = false;
+  // Each large message is a buffer that counts towards the next full collection, so a camera would cause many.
+  let hadLargeMessage = false;
+  subscribe(LARGE_MESSAGES, () => {
+    hadLargeMessage = true;
+  });
   setInterval(() => {
     const cpu = (processCpuMs() - cpuMs) / LOOK_MS;
     const busy = performance.eventLoopUtilization(before).utilization;
     const isLoaded = cpu >= LITTLE || busy > SATURATED;
     // Of two checks in a row, so that a reload or a short backlog does not raise the peak.
-    if ((isLoaded && wasLoaded) || getHeapStatistics().used_heap_size > THRIFTY_BYTES) letHeapDouble();
+    if ((isLoaded && wasLoaded) || hadLargeMessage || getHeapStatistics().used_heap_size > THRIFTY_BYTES)
+      letHeapDouble();
     else thrift();
     wasLoaded = isLoaded;
+    hadLargeMessage = false;
     const isBurst = connectionBytes() - connected > BURST_BYTES;
     // The pauses of broker.coalesce count as utilisation, but take no processor time.
     const isSaturated = cpu > BUSY && !isBurst && busy > SATURATED;

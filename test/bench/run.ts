@@ -12,6 +12,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { programPath } from '../harness/mosquitto.ts';
+import { cameraLines } from './camera.ts';
 import { crowdLines } from './crowds.ts';
 import { byCommand, FLEET_LOADS, fleetLines, mosquittoAt, shipped } from './fleet.ts';
 import { jobLines, killLines, waysOf } from './jobs.ts';
@@ -134,6 +135,7 @@ const STANDBY = 'standby';
 const WEAR = 'wear';
 const METERED = 'metered';
 const SITE = 'site';
+const CAMERA = 'camera';
 /** The --only names of all fleet loads, and of everything but them. */
 const FLEET = 'fleet';
 const OTHERS = 'others';
@@ -152,7 +154,7 @@ async function main(): Promise<void> {
     },
   });
   const asked = values.only?.split(',') ?? [FLEET, OTHERS];
-  const tables = [REST, CROWDS, WORK, LOOP, JOBS, KILLS, STANDBY, WEAR, METERED, SITE];
+  const tables = [REST, CROWDS, WORK, LOOP, JOBS, KILLS, STANDBY, WEAR, METERED, SITE, CAMERA];
   const others = [...SCENARIOS.map((s) => s.name), ...tables];
   const names = [FLEET, ...FLEET_LOADS.map(({ name }) => name), OTHERS, ...others];
   const unknown = asked.filter((name) => !names.includes(name));
@@ -242,6 +244,7 @@ async function main(): Promise<void> {
     if (wanted.includes(WEAR)) lines.push('', ...(await wearLines(root)));
     if (wanted.includes(METERED)) lines.push('', meteredTable());
     if (wanted.includes(SITE)) lines.push('', ...(await siteLines({ build: root, minutes: SITE_MINUTES })));
+    if (wanted.includes(CAMERA)) lines.push('', ...(await cameraLines([root])));
     if (wanted.includes(CROWDS)) lines.push('', ...(await crowdLines(root, program)));
     if (wanted.includes(REST)) lines.push('', ...(await restLines(process.execPath, Number(values.rounds))));
     console.log(lines.join('\n'));

@@ -1,6 +1,8 @@
 // How fast the heap may grow under each load, and who limits glibc's arenas.
+import { channel } from 'node:diagnostics_channel';
 import { readFileSync } from 'node:fs';
 import { afterEach, expect, test, vi } from 'vitest';
+import { LARGE_MESSAGES } from '../../src/base/bytes/partial-message.ts';
 import { fullSpeed, thrift } from '../../src/gateway/tidy.ts';
 
 const engine = vi.hoisted(() => ({ percent: 100, cpuMs: 0, busy: 0, usedMb: 0 }));
@@ -15,12 +17,13 @@ vi.mock('node:perf_hooks', () => ({ performance: { eventLoopUtilization: () => (
 afterEach(() => void vi.useRealTimers());
 
 /** The growth in percent after each five seconds with these shares of a core. */
-function growthUnder(shares: readonly number[], { small = false, busy = 0, usedMb = 25 } = {}): number[] {
+function growthUnder(shares: readonly number[], { small = false, busy = 0, usedMb = 25, pictures = 0 } = {}): number[] {
   vi.useFakeTimers();
   Object.assign(engine, { percent: 100, busy, usedMb });
   if (small) thrift();
   fullSpeed(small, () => 0);
-  return shares.map((share) => {
+  return shares.map((share, i) => {
+    if (i < pictures) channel(LARGE_MESSAGES).publish(300_000);
     engine.cpuMs += share * 5000;
     vi.advanceTimersByTime(5000);
     return engine.percent;
@@ -38,6 +41,11 @@ test('the heap may double while a load lasts, long before the event loop is satu
 test('the heap of a starved process may double, although it gets little processor time', () => {
   expect(growthUnder([0.1, 0.1], { busy: 1 })).toEqual([20, 100]);
   expect(growthUnder([0.1, 0.1], { busy: 0.7 })).toEqual([20, 20]);
+});
+
+test('the heap may double while large messages arrive, and grows in small steps again after them', () => {
+  expect(growthUnder([0, 0, 0, 0], { pictures: 2 })).toEqual([100, 100, 20, 20]);
+  expect(growthUnder([0, 0], { pictures: 2, small: true })).toEqual([20, 20]);
 });
 
 test('a large heap may double under any load', () => {
