@@ -44,7 +44,8 @@ export interface PipeView {
  * hold: they wait in its backlog, or with their sender.
  * write: unless another peer answers, they go to the kernel, which delivers them after the outage, even if we have
  * stopped by then; the next connection waits for that. It is for a sender that could only make its sources wait.
- * reset: as hold and resetIfCutOff(). The frames without a receipt that a reset discards count as dropped.
+ * reset: as hold and resetIfCutOff().
+ * Under the last two, the frames without a receipt that are lost with the connection count as dropped.
  */
 export type OutagePolicy = 'hold' | 'write' | 'reset';
 

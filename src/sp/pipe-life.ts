@@ -127,7 +127,7 @@ export class PipeLife<P extends LivingPipe> {
   took(bytes: number, error: unknown): void {
     if (error !== undefined && error !== null) {
       this.receipts.close(false);
-      this.leave('a write failed');
+      this.leave('a write failed', this.receipts.takeUntracked());
       return;
     }
     // After a local close, bytes count as taken only during a graceful finish().
@@ -167,7 +167,7 @@ export class PipeLife<P extends LivingPipe> {
     if (error === 'ws-too-large') context.owner.pipeOversize(pipe, null);
     this.state = 'closed';
     pipe.releaseBuffers();
-    this.leave(reason);
+    this.leave(reason, by === 'error' ? this.receipts.takeUntracked() : 0);
     context.owner.pipeDown(pipe, reason);
   }
 }

@@ -227,7 +227,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
   inOutage(policy: OutagePolicy): void {
     if (this.isLocal || this.mustHearClose) return;
     this.reach.adopt(policy, () => this.life.state === 'up');
-    if (policy === 'reset') this.resetIfCutOff();
+    if (policy !== 'hold') this.followOutput()?.watch();
   }
 
   overtakes(priority: number): boolean {
@@ -383,7 +383,7 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.announcement.noteSize(bytes - this.overhead);
     this.sentBytes += bytes;
     this.messagesSent++;
-    if (this.reach.policy === 'reset') this.receipts.note(this.sentBytes);
+    if (this.reach.policy !== 'hold') this.receipts.note(this.sentBytes);
     return tracked ? this.receipts.issue(this.sentBytes, bytes) : null;
   }
 
@@ -542,6 +542,6 @@ export class Pipe implements SpPeer, Flushable, FrameQueueUser {
     this.sentBytes += bytes;
     this.last = bytes;
     this.messagesSent++;
-    if (this.reach.policy === 'reset') this.receipts.note(this.sentBytes);
+    if (this.reach.policy !== 'hold') this.receipts.note(this.sentBytes);
   }
 }

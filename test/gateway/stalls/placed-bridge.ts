@@ -26,6 +26,8 @@ class PlacedPeer {
   reads = true;
   text = '';
   isReset = false;
+  /** Its machine comes back without the connection, and answers with a reset. */
+  reboot = (): void => {};
   /** The writes that the gateway's kernel holds. */
   readonly underway: (() => void)[] = [];
 
@@ -61,6 +63,7 @@ export async function bridgeOf(kind: Kind, more = '', address = '10.0.0.2') {
     async join(): Promise<PlacedPeer> {
       const peer = peers[peers.push(new PlacedPeer()) - 1];
       const accept = (connection: Connection): void => {
+        peer.reboot = () => connection.destroy(true);
         connection.onData((bytes) => {
           // A request is its own reply.
           if (kind === 'req' && peer.text !== '') connection.write(Buffer.from(bytes), () => {});

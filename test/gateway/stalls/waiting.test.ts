@@ -75,6 +75,32 @@ describe('a push that dials, without a spool', () => {
     expect([got(), told()]).toEqual([upTo(26).slice(1), ['SILENT', 'ANSWERING']]);
   });
 
+  test.for([5, 700])("counts what is lost when its peer's machine reboots, after %i frames", async (count) => {
+    const { rig, join, publish, offer } = await bridgeOf('push', DIAL);
+    const peer = await join();
+    publish(count);
+    await rig.pass(1);
+    peer.answers = false;
+    for (let second = 0; second < 30; second++) {
+      for (let i = 0; i < 5; i++) expect(offer()()).toBe(true);
+      await rig.pass(1);
+    }
+    peer.reboot();
+    await rig.pass(1);
+    const counted = rig.site.gateway.metrics.value('tidegate_dropped_total', { reason: 'no-peer' });
+    expect([peer.got.length, counted]).toEqual([count, 150]);
+  });
+
+  test('counts nothing if the peer had every frame before its machine rebooted', async () => {
+    const { rig, join, publish } = await bridgeOf('push', DIAL);
+    const peer = await join();
+    publish(20);
+    await rig.pass(1);
+    peer.reboot();
+    await rig.pass(1);
+    expect(rig.site.gateway.metrics.value('tidegate_dropped_total', { reason: 'no-peer' }) ?? 0).toBe(0);
+  });
+
   test('keeps only the newest message through an outage if its rule conflates', async () => {
     const conflating = 'forwards = [{ local_topic = "s/#", qos = 1, frame = payload, conflate = true }]';
     const { rig, offer, peer, got } = await inOutage('push', `${DIAL}, ${conflating}`);
