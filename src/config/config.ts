@@ -15,6 +15,7 @@
 //   effects.ts       Reports every written key that does not do what it says where it stands: its `when` does not hold
 //   engine.ts        Refuses settings that the aedes engine does not support, at their position
 //   foreign.ts       Detects formats that only `tidegate convert` reads: mosquitto.conf, NanoMQ's old key=value
+//   frame-shape.ts   The topics that the frames of a `subscription` rule can become, as a shape (mqtt/topic-shape.ts)
 //   guards.ts        Finds the part that a key plays in who gets in (schema/access.ts), and compares its parsed values
 //   keep.ts          tidegate.d/50-console.conf as a tree: computes what to write to persist a change
 //   kept-digest.ts   The digest by which a desk sees whether the kept changes of a site are those of a file
@@ -43,7 +44,7 @@
 //   topics.ts        Types of the effective configuration of topics, payload checks and quotas
 //   tree.ts          The effective configuration as a tree of plain values, shown by `check --print` and REST
 //   values.ts        Parsers for value syntax: sizes, durations, addresses, URLs, topic filters
-//   wear.ts          Warns where the results of workers go to an uplink at QoS 2 only because two defaults meet
+//   wear.ts          Warns where messages are written to disk because they have QoS 2
 //   web-users.ts     Console and REST API users: http_server.username and http_server.users as one list
 // build/
 //   auth.ts           Builds AuthConfig from the checked tree: users, rights, tokens, limits, anonymous access

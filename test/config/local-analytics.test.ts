@@ -117,6 +117,23 @@ describe('overflow = block', () => {
       expect.stringContaining('bridges.nng.push.p.overflow: block holds publishers'),
     ]);
   });
+  const dialling = (url: string, more = ''): string[] =>
+    warnings(push(`mode = dial, ${more}`).replace('"ipc:///tmp/x"', url));
+  test.each(['"tcp://analytics.example:5555"', '["ipc:///tmp/x", "ws://[2001:db8::1]:80/in"]'])(
+    'a push that dials %s is warned of the loss that a reboot of its peer causes',
+    (url) => {
+      expect(dialling(url)).toEqual([
+        expect.stringMatching(/push\.p\.spool: .*acknowledged messages are lost.*reboots/),
+      ]);
+      expect(dialling(url, 'spool = 1MB,')).toEqual([]);
+    },
+  );
+  test.each(['"tcp://localhost:5555"', '"tcp://[::1]:5555"', '"ipc:///tmp/x"'])('one that dials %s waits', (url) => {
+    expect(dialling(url)).toEqual([expect.stringContaining('block holds publishers')]);
+  });
+  test('a mistake in the address of a push that dials is an error of the configuration', () => {
+    expect(() => dialling('"tcp://no-port"')).toThrow(/push_url/);
+  });
   test.each(['overflow = drop_oldest,', 'spool = 1MB,'])('%s bounds it', (more) => {
     expect(warnings(push(more))).toEqual([]);
   });

@@ -1,4 +1,4 @@
-// The warning about results that reach an uplink at QoS 2.
+// The warnings about messages that reach an uplink, or a rule with {job_id}, at QoS 2.
 import { expect, test } from 'vitest';
 import { warnings } from '../harness/config-files.ts';
 
@@ -32,4 +32,35 @@ test.each([
   ['local_topic = "result/#"', '', ''],
 ])('there is no warning for { %s } and { %s } with "%s"', (forward, work, more) => {
   expect(said(forward, work, more)).toEqual([]);
+});
+
+const WORKER =
+  'req.w { enable = true, req_url = "inproc://w", work = [{ local_topic = "s/+", result_topic = "in/{1}", @ }] }';
+const FRAMES =
+  'pull.p { enable = true, pull_url = "inproc://p", subscription = [{ remote_topic = in, nng_delimiter = ":", @ }] }';
+
+function saidOfJobs(source: string, keys: string, rule = 'remote_topic = "{job_id}"', more = STORE): string[] {
+  return warnings(`bridges.nng.${source.replace('@', keys)}
+    bridges.nng.req.db { enable = true, req_url = "inproc://db", work = [{ local_topic = "in/#", frame = topic, ${rule} }] }
+    ${more}`).filter((line) => line.includes('wears'));
+}
+
+test.each([
+  [WORKER, '', /db.work\[0\].remote_topic: .*results of bridges.nng.req.w.work\[0\].*set result_qos = 1/],
+  [FRAMES, 'qos = 2', /db.work\[0\].remote_topic: .*frames of bridges.nng.pull.p.subscription\[0\].*set qos = 1/],
+])('a rule with {job_id} is named if %s with { %s } feeds it', (source, keys, text) => {
+  expect(saidOfJobs(source, keys)).toEqual([expect.stringMatching(text)]);
+});
+
+test.each([
+  [WORKER, 'result_qos = 1', undefined, STORE],
+  [WORKER, 'result_topic = "out/{1}"', undefined, STORE],
+  [WORKER, '', 'remote_topic = "{time}"', STORE],
+  [WORKER, '', 'remote_topic = "{job_id}", from = mqtt', STORE],
+  [WORKER, '', undefined, ''],
+  [WORKER, 'result_qos = 1', 'remote_topic = "{job_id}", result_topic = "in/again"', STORE],
+  [FRAMES, 'qos = 1', undefined, STORE],
+  [FRAMES, 'qos = 2, local_topic = out', undefined, STORE],
+])('there is no warning for %s with { %s } before { %s } with "%s"', (source, keys, rule, more) => {
+  expect(saidOfJobs(source, keys, rule, more)).toEqual([]);
 });

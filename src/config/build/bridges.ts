@@ -3,7 +3,8 @@
 // MQTT bridge keys.
 
 import { type BrokerUrl, parseBrokerUrl } from '../../base/net/broker-url.ts';
-import { spScheme } from '../../base/net/sp-url.ts';
+import { isLoopback } from '../../base/net/networks.ts';
+import { parseSpUrl, spScheme } from '../../base/net/sp-url.ts';
 import { SYSTEM_TLS } from '../../base/net/system-tls.ts';
 import { maskUrl } from '../../base/net/url.ts';
 import { hexTag, tagBytes } from '../../base/text/frame-tag.ts';
@@ -197,6 +198,12 @@ function hasSpool({ spool, queue }: PubKeys | PushKeys | PairKeys): boolean {
   return spool > 0 || (queue.max_size ?? queue.max_count ?? queue.max_age) !== null;
 }
 
+/** Whether it is a push that dials another machine, and so writes through an outage (OutagePolicy in sp/pattern.ts). */
+function writesThrough(block: PubKeys | PushKeys | PairKeys): boolean {
+  if (!('push_url' in block) || block.mode !== 'dial' || block.driver === 'nanomsg') return false;
+  return block.push_url.map(parseSpUrl).some((url) => 'host' in url && !isLoopback(url.host));
+}
+
 function sending(block: PubKeys | PushKeys | PairKeys, needed: boolean, sink: Sink): ForwardRuleConfig[] {
   if (needed && block.forwards.length === 0) sink.doubt(block, 'forwards', 'there are no rules, so nothing is sent');
   const spools = hasSpool(block);
@@ -207,12 +214,22 @@ function sending(block: PubKeys | PushKeys | PairKeys, needed: boolean, sink: Si
       'driver = nanomsg does not report whether a peer is connected, so nothing can be kept for it',
     );
   const holds = block.forwards.some((rule) => rule.enable && rule.qos > 0);
-  if (block.overflow === 'block' && !spools && holds && 'enable' in block && block.enable !== false)
-    sink.doubt(
-      block,
-      'overflow',
-      'block holds publishers of QoS 1 and 2 for as long as no peer takes the frames; a spool or drop_oldest bounds it',
-    );
+  if (block.overflow === 'block' && !spools && holds && 'enable' in block && block.enable !== false) {
+    if (writesThrough(block))
+      sink.doubt(
+        block,
+        'spool',
+        'is not set, so acknowledged messages are lost if the machine of the peer reboots, and publishers wait while ' +
+          'the peer refuses the connection; a spool keeps the messages',
+      );
+    else
+      sink.doubt(
+        block,
+        'overflow',
+        'block holds publishers of QoS 1 and 2 for as long as no peer takes the frames; ' +
+          'a spool or drop_oldest bounds it',
+      );
+  }
   for (const rule of block.forwards) checkFrame(rule, sink);
   return block.forwards.map((rule) => sendingRule(effective(FORWARD, rule), sink.at(rule)));
 }
