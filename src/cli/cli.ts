@@ -67,6 +67,7 @@
 //   peers.ts         `tidegate doctor`, peers: whether each bridge reaches its peer
 //   ports.ts         `tidegate doctor`, ports: checks that each configured address can be bound
 //   running.ts       `tidegate doctor`, gateway
+//   uplinks.ts       `tidegate doctor`: asks the gateways of this machine about their MQTT bridges
 // init/
 //   drafts.ts  The commented configuration templates of `tidegate init`, with next steps
 //   init.ts    `tidegate init KIND [-o FILE]`: writes a commented starter configuration

@@ -68,9 +68,10 @@
 //   trust.ts       Verifies that only root and the process user can modify a plugin's code
 //   try-out.ts     Finds out whether a start could load the plugins of a configuration, without running their hooks
 // features/probe/
-//   nng.ts    "Test connection" for an NNG bridge: connect, TLS and peer greeting for each URL
-//   probe.ts  "Test connection" for a bridge: name lookup, connect, TLS and the remote's responses
-//   texts.ts  Texts for connection test results: certificate errors, CONNACK, SUBACK and PUBACK codes
+//   existing.ts  What a connection test must know of the MQTT bridges that exist
+//   nng.ts       "Test connection" for an NNG bridge: connect, TLS and peer greeting for each URL
+//   probe.ts     "Test connection" for a bridge: name lookup, connect, TLS and the remote's responses
+//   texts.ts     Texts for connection test results: certificate errors, CONNACK, SUBACK and PUBACK codes
 // features/sites/
 //   agent.ts     A gateway as a site: joins its reporter and its responder to the side channel of its uplink
 //   digest.ts    The digest by which a desk sees whether sites have the same settings

@@ -1,5 +1,5 @@
 // REST: tests a bridge's connection, before or after it is added. Admins only: the gateway connects to the address in
-// the document, as it would for a real bridge. Changes nothing.
+// the document, as it would for a real bridge.
 
 import * as v from 'valibot';
 import { PHRASES } from '../../base/text/phrases.ts';
@@ -58,7 +58,7 @@ function stepRow({ certificate, ...step }: ProbeStep): ProbeStepJson {
 
 export const PROBE_ROUTES = [
   route('POST /test_connection', {
-    text: 'tests the connection of a bridge: name, connection, TLS, handshake',
+    text: "tests a bridge's connection; with `publish_to` or edited settings, the remote may disconnect it",
     role: 'admin',
     body: REQUEST,
     reply: { data: arrayOf(PROBE_STEP) },

@@ -1,7 +1,12 @@
 // Tests a bridge's settings against the remote broker over a separate connection. Collects CONNACK, SUBACK for each
-// filter and, optionally, PUBACK for one message. Uses its own client id, so a running bridge keeps its session, unless
-// a preset binds rights to the id. Must not acknowledge messages, since it discards them. Sources: MQTT 5.0 sections
-// 3.2, 3.9, 3.4; 3.1.1 section 3.2.2.3.
+// filter and, optionally, PUBACK for one message. Sources: MQTT 5.0 sections 3.1.2.4, 3.2, 3.9, 3.4; 3.1.1 section
+// 3.2.2.
+//
+// The test has a client id of its own, unless a preset binds rights to the id. That does not keep it away from the
+// bridge's session, because a remote may replace every id with the user name. Invariants:
+//   1. It asks for a clean session only after the remote has said that it has no stored one for this login.
+//   2. It acknowledges no message, and has no will.
+//   3. Under its own id it subscribes only in a clean session, so a test that is cut short leaves no subscription.
 
 import { randomBytes } from 'node:crypto';
 import { errorText } from '../../base/errors.ts';
@@ -13,35 +18,47 @@ import { decodePacket } from '../../mqtt/codec/packet.ts';
 import { encodePublish } from '../../mqtt/codec/publish.ts';
 import { encodeDisconnect } from '../../mqtt/codec/session.ts';
 import { encodeSubscribe } from '../../mqtt/codec/subscribe.ts';
-import type { AckPacket, ControlPacket } from '../../mqtt/packet.ts';
+import type { AckPacket, ConnackPacket, ControlPacket } from '../../mqtt/packet.ts';
 import { CONNACK, DISCONNECT, PUBACK, PUBLISH, SUBACK, SUBSCRIBE } from '../../mqtt/packet-type.ts';
+import type { Properties } from '../../mqtt/property.ts';
 import { UNSUPPORTED_PROTOCOL_VERSION } from '../../mqtt/reason.ts';
 import { isShared } from '../../mqtt/topic.ts';
 import type { Connection } from '../../transport/transport.ts';
-import { connectPacket, refusesVersion, remoteTarget, unansweredText, wantsBridgeBit } from './connect.ts';
+import {
+  connectPacket,
+  maxIncomingBytes,
+  refusesVersion,
+  remoteTarget,
+  unansweredText,
+  wantsBridgeBit,
+} from './connect.ts';
+import { PUBLISH_IDS } from './connection.ts';
 import { certificateDoubt } from './lockout.ts';
 import type { MqttBridgeOptions } from './options.ts';
 import { credentialsOf, dialectOf } from './presets.ts';
 
 /** Bytes read before giving up: subscribing may trigger retained messages. */
 const MAX_READ_BYTES = 16 * 1024 * 1024;
-const MAX_PACKET_BYTES = 8 * 1024 * 1024;
 /** Limit on filters tested. */
 const MAX_FILTERS = 64;
+const NEVER_EXPIRES = 0xffff_ffff;
+/** The bridge's session may hold any lower id for a message that it has not released yet. */
+const FIRST_ID = PUBLISH_IDS + 1;
 
 export interface FilterAnswer {
   /** Index in `subscription`. */
   readonly index: number;
   readonly filter: string;
-  /** shared: not tested, as that would take messages from other subscribers. closes: the broker hung up on it. */
-  readonly code: number | 'shared' | 'closes';
+  /**
+   * shared: not tested, as that would take messages from other subscribers. stored: not tested, as that would change
+   * the bridge's session. closes: the broker hung up on it.
+   */
+  readonly code: number | 'shared' | 'stored' | 'closes';
 }
 
 export interface MqttAnswers {
   readonly clientId: string;
   readonly connack: number;
-  /** The broker's Maximum QoS; 2 if it advertises none. */
-  readonly maximumQos: number;
   /** The broker was asked again without the bridge bit. */
   readonly withoutBit: boolean;
   readonly filters: readonly FilterAnswer[];
@@ -55,7 +72,7 @@ class Answers {
   closed = false;
   private readonly connection: Connection;
   private readonly version: 3 | 4 | 5;
-  private readonly cutter = new PacketCutter(MAX_PACKET_BYTES);
+  private readonly cutter = new PacketCutter(MAX_READ_BYTES);
   private readonly waiting: {
     type: number;
     resolve: (packet: ControlPacket) => void;
@@ -127,28 +144,87 @@ function probeClientId({ clientId, protoVer }: Pick<MqttBridgeOptions, 'clientId
   return `${protoVer < 5 ? cutText(begin, 23 - end.length) : begin}${end}`;
 }
 
-/**
- * Runs the test, and once more without the bridge bit if the broker does not take it. Rejects if a connection fails or
- * `signal` aborts.
- * @param dial opens a connection to `server`
- * @param publishTo topic for one empty, non-retained message; null = send none
- */
-export async function askBroker(
-  dial: () => Promise<Connection>,
-  server: string,
+/** For how long the remote keeps the session of a bridge that resumes it; 0 = the bridge has no stored session. */
+export function keptSeconds({ cleanStart, protoVer, connProperties }: MqttBridgeOptions): number {
+  if (cleanStart) return 0;
+  return protoVer < 5 ? NEVER_EXPIRES : connProperties.sessionExpiryIntervalSeconds;
+}
+
+export interface BrokerQuestion {
+  /** Opens a connection to `server`. */
+  readonly dial: () => Promise<Connection>;
+  readonly server: string;
+  readonly options: MqttBridgeOptions;
+  /** See keptSeconds(). While a bridge is being edited, this is of the settings that it has now. */
+  readonly keptSeconds: number;
+  /** Topic for one empty, non-retained message; null = send none. */
+  readonly publishTo: string | null;
+  readonly signal: AbortSignal;
+}
+
+/** A connection on which the remote has answered CONNECT. */
+interface Login {
+  readonly connection: Connection;
+  readonly answers: Answers;
+  readonly connack: ConnackPacket;
+  readonly options: MqttBridgeOptions;
+  readonly clientId: string;
+  readonly withoutBit: boolean;
+}
+
+/** Runs the test. Rejects if a connection fails or the signal aborts. */
+export async function askBroker(question: BrokerQuestion): Promise<MqttAnswers> {
+  const { options, keptSeconds: kept } = question;
+  const resuming = withSession(options, kept);
+  const boundId = dialectOf(options).boundId ? options.clientId : null;
+  if (boundId !== null) return logIn(question, kept > 0 ? resuming : options, boundId, (one) => ask(question, one));
+  const clientId = probeClientId(options);
+  const stored = kept > 0 ? await askStoredSession(question, resuming, clientId) : null;
+  // This also ends the empty session that the first login has made.
+  return stored ?? logIn(question, withSession(options, 0), clientId, (one) => ask(question, one));
+}
+
+function withSession(options: MqttBridgeOptions, seconds: number): MqttBridgeOptions {
+  // A resumed session sends its backlog at once, and the bridge will have to fetch it again.
+  const connProperties = { ...options.connProperties, sessionExpiryIntervalSeconds: seconds, receiveMaximum: 1 };
+  return { ...options, connProperties, cleanStart: seconds === 0 };
+}
+
+/** Session Present under a new id proves that the session is the bridge's. Returns null if the remote has none. */
+async function askStoredSession(
+  question: BrokerQuestion,
   options: MqttBridgeOptions,
-  publishTo: string | null,
-  signal: AbortSignal,
-): Promise<MqttAnswers> {
-  const dialect = dialectOf(options);
+  clientId: string,
+): Promise<MqttAnswers | null> {
+  // MQTT 3.1 has no Session Present. A broker that speaks nothing newer does not replace ids either.
+  const isOldest = options.protoVer === 3;
+  const asked = logIn(question, isOldest ? { ...options, protoVer: 4 } : options, clientId, async (login) => {
+    const { reasonCode, sessionPresent } = login.connack;
+    if (isOldest && reasonCode === 1) return null;
+    if (reasonCode !== 0 || sessionPresent) return ask(question, login, sessionPresent);
+    leave(login, { sessionExpiryInterval: 0 });
+    return null;
+  });
+  return asked.catch((error: unknown) => {
+    if (isOldest && error instanceof UnansweredLogin && !question.signal.aborted) return null;
+    throw error;
+  });
+}
+
+/** The remote has sent no CONNACK. */
+class UnansweredLogin extends Error {}
+
+/** Logs in, once more without the bridge bit if the broker does not take it, and closes after `use`. */
+async function logIn<Result>(
+  { dial, server, signal }: BrokerQuestion,
+  options: MqttBridgeOptions,
+  clientId: string,
+  use: (login: Login) => Promise<Result>,
+): Promise<Result> {
   const version = options.protoVer;
-  const own = dialect.boundId ? options.clientId : null;
-  const clientId = own ?? probeClientId(options);
-  // Under an id of its own, a session that ends with the connection.
-  const connProperties = { ...options.connProperties, sessionExpiryIntervalSeconds: 0 };
-  const session = own === null ? { connProperties, cleanStart: true } : {};
   const { username, password } = credentialsOf(options, server, Date.now());
-  const asked = { ...options, ...session, username, password };
+  // A remote discards what waits in a session and is larger than its client takes [MQTT-3.1.2-25].
+  const maxBytes = maxIncomingBytes(options);
   const bit = wantsBridgeBit(options);
   for (let bridge = bit; ; bridge = false) {
     const connection = await dial();
@@ -156,27 +232,45 @@ export async function askBroker(
     const onAbort = (): void => answers.fail(new Error(PHRASES.timedOut));
     signal.addEventListener('abort', onAbort, { once: true });
     try {
-      send(connection, encodeConnect({ ...connectPacket(asked, clientId, MAX_PACKET_BYTES, bridge), will: null }));
+      const connect = connectPacket({ ...options, username, password }, clientId, maxBytes, bridge);
+      send(connection, encodeConnect({ ...connect, will: null }));
       const connack = await answers.next(CONNACK).catch((error: unknown) => {
         if (bridge && !signal.aborted) return null;
         const reason = errorText(error);
         const doubt = certificateDoubt(remoteTarget(server, options), reason, Date.now());
-        throw new Error(unansweredText({ kind: 'closed', reason }, version, false, doubt));
+        throw new UnansweredLogin(unansweredText({ kind: 'closed', reason }, version, false, doubt));
       });
       if (connack?.type !== CONNACK || (bridge && connack.reasonCode === 1)) continue;
-      const found = { clientId, maximumQos: connack.properties?.maximumQos ?? 2, withoutBit: bit && !bridge };
-      if (connack.reasonCode !== 0) return { ...found, connack: connack.reasonCode, filters: [], publish: null };
-      const filters = await askFilters(connection, answers, options);
-      if (filters.some(({ code }) => code === 'closes')) return { ...found, connack: 0, filters, publish: null };
-      const topic = publishTo === null ? null : dialect.topic(publishTo, clientId);
-      const publish = topic === null ? null : await askPublish(connection, answers, version, topic);
-      send(connection, encodeDisconnect(version, { type: DISCONNECT, reasonCode: 0, properties: null }));
-      return { ...found, connack: 0, filters, publish };
+      return await use({ connection, answers, connack, options, clientId, withoutBit: bit && !bridge });
     } finally {
       signal.removeEventListener('abort', onAbort);
       connection.end();
     }
   }
+}
+
+/** @param isBridgesSession a subscription would stay in the session, so no filter is tried */
+async function ask({ publishTo }: BrokerQuestion, login: Login, isBridgesSession = false): Promise<MqttAnswers> {
+  const { connection, answers, connack, options, clientId, withoutBit } = login;
+  const found = { clientId, withoutBit, connack: connack.reasonCode };
+  if (connack.reasonCode !== 0) return { ...found, filters: [], publish: null };
+  const filters = isBridgesSession ? untriedFilters(options) : await askFilters(connection, answers, options);
+  if (filters.some(({ code }) => code === 'closes')) return { ...found, filters, publish: null };
+  const topic = publishTo === null ? null : dialectOf(options).topic(publishTo, clientId);
+  const publish = topic === null ? null : await askPublish(connection, answers, options.protoVer, topic);
+  leave(login, null);
+  return { ...found, filters, publish };
+}
+
+function leave({ connection, options: { protoVer } }: Login, properties: Properties | null): void {
+  const packet = { type: DISCONNECT, reasonCode: 0, properties: protoVer === 5 ? properties : null } as const;
+  send(connection, encodeDisconnect(protoVer, packet));
+}
+
+function untriedFilters({ subscription }: MqttBridgeOptions): FilterAnswer[] {
+  return subscription
+    .slice(0, MAX_FILTERS)
+    .map(({ remoteTopic: filter }, index) => ({ index, filter, code: 'stored' }));
 }
 
 /** One filter at a time, so that the one on which a broker closes the connection is known. */
@@ -195,7 +289,7 @@ async function askFilters(
     const subscriptions = [{ topicFilter: filter, qos, noLocal, retainAsPublished, retainHandling: 2 as const }];
     send(
       connection,
-      encodeSubscribe(version, { type: SUBSCRIBE, packetId: 3 + index, subscriptions, properties: null }),
+      encodeSubscribe(version, { type: SUBSCRIBE, packetId: FIRST_ID + 1 + index, subscriptions, properties: null }),
     );
     const suback = await answers.next(SUBACK).catch((error: unknown) => {
       if (answers.closed) return null;
@@ -213,7 +307,7 @@ async function askPublish(
   version: 3 | 4 | 5,
   topic: string,
 ): Promise<number> {
-  const message = { topic, payload: Buffer.alloc(0), qos: 1 as const, retain: false, dup: false, packetId: 2 };
+  const message = { topic, payload: Buffer.alloc(0), qos: 1 as const, retain: false, dup: false, packetId: FIRST_ID };
   send(connection, encodePublish(version, { ...message, properties: null }));
   const { reasonCode } = (await answers.next(PUBACK)) as AckPacket;
   return reasonCode;

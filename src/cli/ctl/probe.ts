@@ -1,5 +1,5 @@
 // `tidegate ctl bridge connect`: tests the connection of a bridge or bridge document. Exit code 1 if a step fails.
-// Changes nothing.
+// It says beforehand if the test may have to log in beside a connected bridge.
 
 import type { JsonObject } from '../../admin/admin.ts';
 import type { ProbeStepJson } from '../../admin/api/probe.ts';
@@ -28,6 +28,14 @@ function wordsOf({ text, certificate }: ProbeStepJson): string {
   return `${text}: ${certificate.subject}, for ${certificate.names.join(' ')}, until ${until}`;
 }
 
+async function warnOfDisconnect({ call, io }: Work): Promise<void> {
+  const { data } = await call('GET /mqtt/bridges');
+  if (data.some(({ endpoints }) => endpoints.some(({ state }) => state === 'connected')))
+    io.stderr.write(
+      'note: this test may log in a second time, and the remote may then disconnect the running bridge\n',
+    );
+}
+
 export async function connectBridge(
   work: Work,
   options: ConnectOptions,
@@ -41,6 +49,7 @@ export async function connectBridge(
   const known = options.type ?? told ?? (document.server === undefined ? undefined : 'mqtt');
   const type = known ?? (await typeOf(work, name));
   const body = { type, name: name || called, document: whole && document, publish_to: publish };
+  if (type === 'mqtt' && (file ?? publish) !== undefined) await warnOfDisconnect(work);
   const { data: steps } = await work.call('POST /test_connection', { body });
   show<ProbeStepJson>(work, steps, [
     column('STEP', 'step'),

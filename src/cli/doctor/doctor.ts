@@ -15,9 +15,10 @@ import { checkDisk, checkFiles } from './files.ts';
 import { type Finding, Findings } from './finding.ts';
 import { checkInterfaces } from './interfaces.ts';
 import { checkClock, checkLimits, checkMemory, checkService } from './machine.ts';
-import { checkPeers } from './peers.ts';
-import { checkPorts } from './ports.ts';
+import { checkPeers, type PeersContext } from './peers.ts';
+import { checkPorts, hasUnknownGateway } from './ports.ts';
 import { checkRunning, runningOtherFiles } from './running.ts';
+import { runningUplinks } from './uplinks.ts';
 
 export interface DoctorOptions extends StartOptions {
   readonly json?: boolean;
@@ -28,7 +29,11 @@ export interface DoctorOptions extends StartOptions {
 }
 
 /** Returns the exit code. Throws ConfigError and CFG-READ like loadConfig. */
-export async function doctor(options: DoctorOptions, io: Pick<Io, 'stdout'>, place: CheckPlace): Promise<number> {
+export async function doctor(
+  options: DoctorOptions,
+  io: Pick<Io, 'stdout' | 'stderr'>,
+  place: CheckPlace,
+): Promise<number> {
   const { config: file, set, nanomqDefaults } = options;
   const { env, cwd } = place;
   const loaded = loadConfig({ file, set, nanomqDefaults, env, cwd });
@@ -46,6 +51,11 @@ export async function doctor(options: DoctorOptions, io: Pick<Io, 'stdout'>, pla
   if (failure)
     configuration.fail(`a start would fail: ${failure}`, 'correct the key or the file that the message names');
   else if (warnings.length === 0) configuration.ok(loaded.file ?? 'built-in defaults');
+  const peersContext = async (): Promise<PeersContext> => ({
+    running: pids.length > 0,
+    uplinks: hasUnknownGateway(config, pids) ? null : await runningUplinks(loaded, gateways, others, set ?? []),
+    announce: (text) => io.stderr.write(`note: ${text}\n`),
+  });
   const findings: Finding[] = [
     ...access.list,
     ...configuration.list,
@@ -60,7 +70,7 @@ export async function doctor(options: DoctorOptions, io: Pick<Io, 'stdout'>, pla
     ...(await checkClock()),
     ...checkCertificates(loaded, cwd),
     ...(await checkInterfaces(config)),
-    ...(options.peers === false ? [] : await checkPeers(config, pids.length > 0)),
+    ...(options.peers === false ? [] : await checkPeers(config, await peersContext())),
     ...(await checkService(config)),
   ];
   const shown =

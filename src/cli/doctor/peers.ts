@@ -2,7 +2,10 @@
 // connection". Sends no message.
 
 import type { ProbeStep } from '../../admin/admin.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
+import type { MqttBridgeOptions } from '../../bridge/bridge.ts';
 import type { Config } from '../../config/config.ts';
+import { type ExistingUplink, endangered, provingLink } from '../../gateway/features/probe/existing.ts';
 import { probeNngBridge } from '../../gateway/features/probe/nng.ts';
 import { probeMqttBridge } from '../../gateway/features/probe/probe.ts';
 import { bridgeOptions } from '../../gateway/options.ts';
@@ -11,7 +14,16 @@ import { type Finding, Findings } from './finding.ts';
 /** Concurrent tests. */
 const AT_ONCE = 8;
 
-export async function checkPeers(config: Config, running: boolean): Promise<Finding[]> {
+export interface PeersContext {
+  /** Whether a gateway runs on this machine. */
+  readonly running: boolean;
+  /** Its MQTT bridges; null = it cannot be asked. */
+  readonly uplinks: readonly ExistingUplink[] | null;
+  /** Shows a note at once, while the findings come at the end. */
+  readonly announce: (text: string) => void;
+}
+
+export async function checkPeers(config: Config, context: PeersContext): Promise<Finding[]> {
   const wanted = bridgeOptions(config).filter((one) => one.enable);
   const all: Finding[][] = [];
   for (let i = 0; i < wanted.length; i += AT_ONCE) {
@@ -20,14 +32,20 @@ export async function checkPeers(config: Config, running: boolean): Promise<Find
         options.type === 'mqtt' ? `bridges.mqtt.${options.name}` : `bridges.nng.${options.type}.${options.name}`;
       const isOurs = options.type !== 'mqtt' && options.mode === 'listen';
       // Listening bridges are covered by the ports check.
-      if (isOurs || (running && options.type === 'pair')) return [];
-      const steps =
-        options.type === 'mqtt' ? await probeMqttBridge(options, null) : await probeNngBridge(options, null);
-      return findingsOf(key, steps);
+      if (isOurs || (context.running && options.type === 'pair')) return [];
+      const steps = options.type === 'mqtt' ? probeUplink(key, options, context) : probeNngBridge(options, null);
+      return findingsOf(key, await steps);
     });
     all.push(...(await Promise.all(some)));
   }
   return all.flat();
+}
+
+function probeUplink(key: string, options: MqttBridgeOptions, context: PeersContext): Promise<ProbeStep[]> {
+  const { uplinks, announce } = context;
+  if (uplinks !== null && provingLink(options, uplinks) === null && endangered(options, uplinks).length > 0)
+    announce(`${key} differs from the running bridge, so the test logs in, and the remote may disconnect that bridge`);
+  return probeMqttBridge(options, null, uplinks);
 }
 
 const ADVICE: Readonly<Record<ProbeStep['step'], string>> = {
@@ -47,6 +65,7 @@ function findingsOf(key: string, steps: readonly ProbeStep[]): Finding[] {
     const words = `${key}: ${step}${about === undefined ? '' : ` ${about}`}: ${text}`;
     if (outcome === 'failed') found.fail(words, ADVICE[step]);
     else if (outcome === 'warning') found.warn(words, ADVICE[step]);
+    else if (text === PHRASES.untestedLogin) found.skip(`${words}; run doctor as the gateway's user`);
   }
   const last = steps.findLast(({ outcome }) => outcome === 'ok');
   if (found.list.length === 0 && last !== undefined) found.ok(`${key}: reached (${last.about ?? last.text})`);

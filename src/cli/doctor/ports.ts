@@ -69,6 +69,14 @@ export async function checkPorts(
   return found.list;
 }
 
+/** Whether a gateway other than these has an address of this configuration. */
+export function hasUnknownGateway(config: Config, pids: readonly number[]): boolean {
+  return wantedPorts(config).some((address) => {
+    const owner = listenerOf(address);
+    return owner !== null && !pids.includes(owner.pid) && isGateway(owner.pid);
+  });
+}
+
 function adviceFor(code: string, port: number, owner: { pid: number; name: string } | null): string {
   if (code === 'EADDRINUSE') {
     const who =

@@ -201,7 +201,7 @@ export class BridgesControl implements BridgeControl {
     if (this.probing >= MOST_PROBES) return { ok: false, why: 'busy' };
     this.probing++;
     try {
-      return { ok: true, steps: await probeBridge(options, running, publishTo) };
+      return { ok: true, steps: await probeBridge(options, running, publishTo, this.supervisor()?.list() ?? []) };
     } finally {
       this.probing--;
     }
@@ -257,9 +257,12 @@ async function probeBridge(
   options: BridgeOptions,
   running: BridgeStatus | null,
   publishTo: string | null,
+  all: readonly BridgeStatus[],
 ): Promise<readonly ProbeStep[]> {
-  if (options.type === 'mqtt') return (await import('../features/probe/probe.ts')).probeMqttBridge(options, publishTo);
-  return (await import('../features/probe/nng.ts')).probeNngBridge(options, running);
+  if (options.type !== 'mqtt') return (await import('../features/probe/nng.ts')).probeNngBridge(options, running);
+  const { existingUplink } = await import('../features/probe/existing.ts');
+  const existing = all.flatMap((one) => (one.options.type === 'mqtt' ? existingUplink(one.options, one) : []));
+  return (await import('../features/probe/probe.ts')).probeMqttBridge(options, publishTo, existing);
 }
 
 /** @param base the configuration without the file being written */

@@ -16,6 +16,8 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   duration: '时长',
   'Test connection': '测试连接',
   'Testing …': '正在测试…',
+  'With a test message or edited settings, the remote may briefly disconnect the running bridge.':
+    '发送测试消息或修改了设置时，远端可能短暂断开正在运行的桥接。',
   'Test message to topic': '向此主题发送测试消息',
   'empty = none is sent': '留空则不发送',
   'Result of the test': '测试结果',

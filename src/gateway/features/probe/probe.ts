@@ -10,7 +10,7 @@ import { systemErrorText } from '../../../base/system/system-error.ts';
 import { PHRASES } from '../../../base/text/phrases.ts';
 import type { MqttBridgeOptions } from '../../../bridge/bridge.ts';
 import { remoteTarget } from '../../../bridge/mqtt/connect.ts';
-import { askBroker, type MqttAnswers } from '../../../bridge/mqtt/probe.ts';
+import { askBroker, type BrokerQuestion, type MqttAnswers } from '../../../bridge/mqtt/probe.ts';
 import { Attempt } from '../../../outbound/attempt.ts';
 import { lookupHost } from '../../../outbound/lookup.ts';
 import type { Destination } from '../../../outbound/outbound.ts';
@@ -18,6 +18,7 @@ import { openSocket } from '../../../outbound/socket.ts';
 import { dial } from '../../../transport/dial.ts';
 import { lookAtTls, type TlsLook } from '../../../transport/tls/examine.ts';
 import type { DialTarget, TlsClientOptions } from '../../../transport/transport.ts';
+import { type ExistingUplink, provingLink, serversOf, sessionSeconds, type UplinkLink } from './existing.ts';
 import { connackText, filterText, type Keys, publishText, tlsTrouble } from './texts.ts';
 
 /** Overall timeout. */
@@ -27,6 +28,8 @@ const CONNECT_MS = 6000;
 
 /** Pointers to the server and TLS keys of an MQTT bridge document. */
 const MQTT_KEYS: Keys = { place: '/server', ca: '/ssl/cacertfile', cert: '/ssl/certfile', name: '/ssl/servername' };
+
+const UNTESTED_PUBLISH: ProbeStep = { step: 'publish', outcome: 'skipped', text: PHRASES.untestedPublish };
 
 /** Resolves a host, unless a proxy does. Returns false on failure. */
 export async function resolveStep({ host, proxy }: Destination, keys: Keys, steps: ProbeStep[]): Promise<boolean> {
@@ -105,20 +108,40 @@ function tlsFinding(look: TlsLook, tls: TlsClientOptions, host: string, keys: Ke
   return { ...base, outcome: 'failed', text, pointer };
 }
 
-/** Runs all steps for an MQTT bridge, against its primary server only. */
-export async function probeMqttBridge(options: MqttBridgeOptions, publishTo: string | null): Promise<ProbeStep[]> {
+/** The steps that follow once the server is reached. */
+type LoginSteps = (server: string, target: DialTarget, steps: ProbeStep[]) => Promise<void> | void;
+
+/**
+ * Runs all steps for an MQTT bridge, until one of its servers accepts it. If a bridge is connected with these settings
+ * and nothing is to be published, the test does not log in, and reports what that bridge knows.
+ * @param existing the MQTT bridges of the running gateway; null = one may be running, but cannot be asked
+ */
+export async function probeMqttBridge(
+  options: MqttBridgeOptions,
+  publishTo: string | null,
+  existing: readonly ExistingUplink[] | null = [],
+): Promise<ProbeStep[]> {
   const signal = AbortSignal.timeout(PROBE_MS);
+  const link = publishTo === null ? provingLink(options, existing ?? []) : null;
+  const keptSeconds = sessionSeconds(options, existing ?? []);
+  const logIn: LoginSteps = (server, target, steps) => {
+    if (link !== null) return tellLink(link, options, steps);
+    if (existing === null) return void steps.push({ step: 'mqtt', outcome: 'skipped', text: PHRASES.untestedLogin });
+    const open = () => dial(target, { timeoutMs: CONNECT_MS, signal });
+    return askStep({ dial: open, server, options, keptSeconds, publishTo, signal }, steps);
+  };
   const tried: ProbeStep[] = [];
   const lastStartMs = performance.now() + PROBE_MS - CONNECT_MS;
-  for (const [index, server] of [options.server, ...options.hybridServers].entries()) {
+  for (const [index, server] of serversOf(options).entries()) {
+    if (link !== null && index !== link.serverIndex) continue;
     const pointer = index === 0 ? MQTT_KEYS.place : `/hybrid_servers/${index - 1}`;
     if (performance.now() > lastStartMs) {
       tried.push({ step: 'connect', outcome: 'skipped', text: PHRASES.untestedLate, pointer });
       continue;
     }
-    const found = await probeServer(server, options, publishTo, signal);
+    const found = await probeServer(server, options, logIn);
     const steps = found.map((one) => (one.pointer === MQTT_KEYS.place ? { ...one, pointer } : one));
-    if (steps.some(({ step, outcome }) => step === 'mqtt' && outcome === 'ok'))
+    if (steps.some(({ step, outcome }) => step === 'mqtt' && outcome !== 'failed'))
       return [...tried.map(asWarning), ...steps];
     tried.push(...steps);
   }
@@ -130,12 +153,7 @@ function asWarning(step: ProbeStep): ProbeStep {
   return step.outcome === 'failed' ? { ...step, outcome: 'warning' } : step;
 }
 
-async function probeServer(
-  server: string,
-  options: MqttBridgeOptions,
-  publishTo: string | null,
-  signal: AbortSignal,
-): Promise<ProbeStep[]> {
+async function probeServer(server: string, options: MqttBridgeOptions, logIn: LoginSteps): Promise<ProbeStep[]> {
   const steps: ProbeStep[] = [];
   const target = remoteTarget(server, options);
   if (target === null) {
@@ -151,7 +169,7 @@ async function probeServer(
     const alpn = target.kind === 'tls' ? target.alpn : ['http/1.1'];
     if (!(await tlsStep(socket, target.tls, place.host, alpn, MQTT_KEYS, steps))) return steps;
   } else socket.destroy();
-  await askStep(server, target, options, publishTo, signal, steps);
+  await logIn(server, target, steps);
   return steps;
 }
 
@@ -163,19 +181,24 @@ export function placeOf(target: DialTarget): Destination | null {
   return { host: hostOf(url), port: portOf(url), interface: target.interface, proxy: target.proxy };
 }
 
-async function askStep(
-  server: string,
-  target: DialTarget,
-  options: MqttBridgeOptions,
-  publishTo: string | null,
-  signal: AbortSignal,
-  steps: ProbeStep[],
-): Promise<void> {
+function tellLink({ clientId, refusals }: UplinkLink, options: MqttBridgeOptions, steps: ProbeStep[]): void {
+  steps.push({ step: 'mqtt', outcome: 'ok', about: clientId, text: PHRASES.bridgeConnected });
+  for (const [index, { remoteTopic: about }] of options.subscription.entries()) {
+    const text = refusals.get(about) ?? null;
+    if (text === null) steps.push({ step: 'subscribe', outcome: 'ok', about, text: PHRASES.bridgeSubscribed });
+    else steps.push({ step: 'subscribe', outcome: 'failed', about, text, pointer: filterPointer(index) });
+  }
+  if (options.forwards.length > 0) steps.push(UNTESTED_PUBLISH);
+}
+
+function filterPointer(index: number): string {
+  return `/subscription/${index}/remote_topic`;
+}
+
+async function askStep(question: BrokerQuestion, steps: ProbeStep[]): Promise<void> {
   const startedMs = performance.now();
   try {
-    const open = () => dial(target, { timeoutMs: CONNECT_MS, signal });
-    const answers = await askBroker(open, server, options, publishTo, signal);
-    tellAnswers(answers, options, publishTo, since(startedMs), steps);
+    tellAnswers(await askBroker(question), question.options, question.publishTo, since(startedMs), steps);
   } catch (error) {
     const distrusted = error instanceof GatewayError && error.code === 'TRANSPORT-TLS';
     const pointer = distrusted ? MQTT_KEYS.cert : MQTT_KEYS.place;
@@ -201,9 +224,10 @@ function tellAnswers(
     steps.push({ step: 'mqtt', outcome: 'warning', text: PHRASES.noBridgeBit, pointer: '/no_local_v4' });
   }
   for (const { index, filter, code } of answers.filters) {
-    const pointer = `/subscription/${index}/remote_topic`;
-    if (code === 'shared') {
-      steps.push({ step: 'subscribe', outcome: 'skipped', about: filter, text: PHRASES.untestedShared });
+    const pointer = filterPointer(index);
+    if (code === 'shared' || code === 'stored') {
+      const text = code === 'shared' ? PHRASES.untestedShared : PHRASES.untestedStored;
+      steps.push({ step: 'subscribe', outcome: 'skipped', about: filter, text });
     } else if (code === 'closes') {
       steps.push({ step: 'subscribe', outcome: 'failed', about: filter, text: PHRASES.closesOnFilter, pointer });
     } else {
@@ -215,7 +239,5 @@ function tellAnswers(
   if (publishTo !== null && answers.publish !== null) {
     const { outcome, text } = publishText(answers.publish, protoVer);
     steps.push({ step: 'publish', outcome, about: publishTo, text });
-  } else if (forwards.length > 0) {
-    steps.push({ step: 'publish', outcome: 'skipped', text: PHRASES.untestedPublish });
-  }
+  } else if (forwards.length > 0) steps.push(UNTESTED_PUBLISH);
 }

@@ -114,6 +114,11 @@ export function ConnectionTest({ tested, onProblems }: ConnectionTestProps) {
           />
         )}
       </div>
+      {tested.type === 'mqtt' && (
+        <p class="muted small">
+          {t('With a test message or edited settings, the remote may briefly disconnect the running bridge.')}
+        </p>
+      )}
       <Failed error={error} />
       <div aria-live="polite">{steps !== null && <Steps steps={steps} />}</div>
     </div>

@@ -1,0 +1,76 @@
+// What a connection test must know of the MQTT bridges that exist. A remote may give one session to all logins of a
+// user, so a second login can disconnect a bridge, and a clean one can erase what waits for it. Pure.
+
+import type { BridgeStatus, MqttBridgeOptions } from '../../../bridge/bridge.ts';
+import { connectPacket, remoteTarget, wantsBridgeBit } from '../../../bridge/mqtt/connect.ts';
+import { keptSeconds } from '../../../bridge/mqtt/probe.ts';
+
+export interface ExistingUplink {
+  readonly options: MqttBridgeOptions;
+  /** null unless the remote has accepted it. */
+  readonly link: UplinkLink | null;
+  /** Its secrets may differ from those in `options`. */
+  readonly hasOtherSecrets?: boolean;
+}
+
+export interface UplinkLink {
+  /** Index in serversOf(). */
+  readonly serverIndex: number;
+  readonly clientId: string;
+  /** Why the remote has not granted a filter, by the filter; null if it has. */
+  readonly refusals: ReadonlyMap<string, string | null>;
+}
+
+/** The part of a bridge's status that REST shows too. */
+interface ShownStatus extends Pick<BridgeStatus, 'clientId'> {
+  readonly endpoints: readonly { readonly state: string }[];
+  readonly remote?: { readonly fetching: readonly { readonly index: number; readonly refused?: unknown }[] };
+}
+
+export function existingUplink(options: MqttBridgeOptions, status: ShownStatus): ExistingUplink {
+  // The state of the bridge itself is `error` while it is connected and stalled.
+  const serverIndex = status.endpoints.findIndex(({ state }) => state === 'connected');
+  const refusals = new Map(
+    options.subscription.map(({ remoteTopic }, i) => {
+      const refused = status.remote?.fetching[i]?.refused;
+      return [remoteTopic, typeof refused === 'string' ? refused : null];
+    }),
+  );
+  return { options, link: serverIndex < 0 ? null : { serverIndex, clientId: status.clientId, refusals } };
+}
+
+export function serversOf({ server, hybridServers }: MqttBridgeOptions): string[] {
+  return [server, ...hybridServers];
+}
+
+/** The connection of a bridge that has already sent all that the test would. */
+export function provingLink(options: MqttBridgeOptions, existing: readonly ExistingUplink[]): UplinkLink | null {
+  const login = loginOf(options);
+  const proves = ({ options: own, link, hasOtherSecrets }: ExistingUplink): boolean =>
+    link !== null &&
+    hasOtherSecrets !== true &&
+    loginOf(own) === login &&
+    options.subscription.every(({ remoteTopic }) => link.refusals.has(remoteTopic));
+  return existing.find(proves)?.link ?? null;
+}
+
+/** The names of the connected bridges that the remote may disconnect if the test logs in. */
+export function endangered(options: MqttBridgeOptions, existing: readonly ExistingUplink[]): string[] {
+  return existing.flatMap((one) => (one.link !== null && isRelated(options, one.options) ? one.options.name : []));
+}
+
+/** See keptSeconds(). A session that exists decides, whatever the settings under test would make of it. */
+export function sessionSeconds(options: MqttBridgeOptions, existing: readonly ExistingUplink[]): number {
+  const related = existing.filter((one) => isRelated(options, one.options));
+  return Math.max(0, ...related.map((one) => keptSeconds(one.options))) || keptSeconds(options);
+}
+
+function isRelated(a: MqttBridgeOptions, b: MqttBridgeOptions): boolean {
+  return a.name === b.name || serversOf(a).some((server) => serversOf(b).includes(server));
+}
+
+function loginOf(options: MqttBridgeOptions): string {
+  const connect = connectPacket(options, options.clientId ?? '', 0, wantsBridgeBit(options));
+  const targets = serversOf(options).map((server) => remoteTarget(server, options));
+  return JSON.stringify([targets, { ...connect, will: null }, options.preset, options.sas]);
+}
