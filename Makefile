@@ -140,24 +140,31 @@ size-standby := --rounds 20
 size-strand := --runs 40
 size-undo := --draws 4
 size-workers := --messages 30000 --worker-kills 15 --gateway-kills 3
+# SEED has no default of its own here, because the tests read it too. A seed in OPTIONS takes its place.
+first-seed = $(if $(findstring --seed,$(OPTIONS)),,$(or $(SEED),1))
+# The option for the search $(1), if that draws anything.
+seed-of = $(and $(first-seed),$(shell grep -l -e --seed test/search/$(1)/run.ts),--seed $(first-seed))
 
-search: ## all searches for faults, one to two hours on a quiet machine, or one at full size: NAME=chains OPTIONS="--seed 7"
+search: ## all searches for faults, one to two hours on a quiet machine, or one at full size: NAME=chains; SEED=7 draws other cases
 	$(if $(filter-out $(searches),$(NAME)),$(error NAME must be one of: $(searches)))
 	$(if $(NAME),,$(if $(OPTIONS),$(error OPTIONS needs a NAME, because each search has its own)))
+	$(if $(first-seed),@echo 'First seed: $(first-seed). SEED=N starts at another.')
 	@code=0; report=; $(foreach name,$(or $(NAME),$(searches)), \
 	  SECONDS=0; verdict=passed; \
 	  $(MAKE) --no-print-directory search-$(name) $(if $(NAME),,OPTIONS='$(size-$(name))') || { verdict=FAILED; code=1; }; \
 	  report+="\n$(name): $$verdict in $$SECONDS s";) \
-	echo -e "$$report"; exit $$code
+	echo -e "$$report$(if $(first-seed),\nfirst seed: $(first-seed))"; exit $$code
 
 search-%: setup peers
-	npx tsx test/search/$*/run.ts $(OPTIONS)
+	npx tsx test/search/$*/run.ts $(call seed-of,$*) $(OPTIONS)
 search-standby: setup peers
-	npx tsx test/search/standby/run.ts $(or $(OPTIONS),--rounds 300)
+	npx tsx test/search/standby/run.ts $(call seed-of,standby) $(or $(OPTIONS),--rounds 300)
 search-strand: build
-	unshare -rnm node --import tsx test/search/strand/run.ts $(OPTIONS)
+	unshare -rnm node --import tsx test/search/strand/run.ts $(call seed-of,strand) $(OPTIONS)
 search-limits: setup
 	FULL=1 FIGURES=1 VITEST_MAX_WORKERS=1 npx vitest run test/search/limits --testTimeout=1800000 $(OPTIONS)
+search-known: setup
+	npx vitest run test/search/known $(OPTIONS)
 search-main-job: setup
 	ALL_ROUNDS=1 npx vitest run test/search/main-job $(OPTIONS)
 

@@ -37,6 +37,15 @@ it.each(['chains', 'standby', 'strand'])('the search %s gets its OPTIONS', (name
   expect(started).toEqual([expect.stringMatching(`/${name}/run.ts +--seed 7$`)]);
 });
 
+it.each([
+  [[], 1],
+  [['SEED=7'], 7],
+])('make search %j names its first seed, and gives it to the searches', (words, seed) => {
+  const output = dryRun('search', 'NAME=dispatch', ...words);
+  expect(output).toContain(`First seed: ${seed}.`);
+  expect(output).toMatch(new RegExp(`dispatch/run.ts --seed ${seed} *$`, 'm'));
+});
+
 it.each(targets)('$script declares the options that make $target passes or suggests', ({ target, help, script }) => {
   const passed = dryRun(target).split(script)[1];
   expect(passed).toBeDefined();

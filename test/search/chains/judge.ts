@@ -24,6 +24,8 @@ export class ChainJudge {
   readonly interrupted = new Set<string>();
   /** Dead letters that an operator has retried. The hub may have kept their first copies [exception 10]. */
   readonly retried = new Set<string>();
+  /** Payloads that a hub had passed on without storing or acknowledging them when it restarted [exception 12]. */
+  readonly passedUnstored = new Set<string>();
   /** Payloads that a hub may have refused or left unanswered [exception 9], or a worker's results [exception 11]. */
   readonly mayBeLate = new Set<string>();
   /** Payloads whose delivery a failing disk may not have recorded before a kill [exception 13]. */
@@ -85,8 +87,9 @@ export class ChainJudge {
       const count = copies.filter((copy) => copy.payload === payload).length;
       const isFinal = answer >= 0x80 && chain.qos === 2 && !this.interrupted.has(payload);
       if (count > 0 && isFinal) found.push(`refused: ${end} has ${payload}`);
+      const most = 1 + Number(this.retried.has(payload)) + Number(this.passedUnstored.has(payload));
       // A conflated message travels with QoS 1 at most [exception 3].
-      if (count > (this.retried.has(payload) ? 2 : 1) && !isConflated({ topic }) && this.arrivesOnce(end, payload))
+      if (count > most && !isConflated({ topic }) && this.arrivesOnce(end, payload))
         found.push(`twice: ${end} has ${payload} again`);
     }
     // A message that its publisher repeats may go to another member of a group [exception 7].

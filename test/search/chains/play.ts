@@ -92,22 +92,27 @@ class Player {
     await this.traffic(random.below(4));
     node.disk.set('ok');
     site.comeBack();
-    if (this.makesDeadLetters(node, fault))
-      for (const payload of await site.retryDeadLetters(site.nodes[site.nodes.indexOf(node) - 1]))
+    const mayBeDead = this.deadLettersOf(node, fault);
+    if (mayBeDead !== null)
+      for (const payload of await site.retryDeadLetters(site.nodes[site.nodes.indexOf(node) - 1], mayBeDead))
         this.judge.retried.add(payload);
     if (fault === 'failing' || fault === 'full') this.excuseRefusals(node);
     return [`${fault} at ${site.nodes.indexOf(node)}${healed ? ' and healed' : ''}`, ...this.interruptions].join(', ');
   }
 
   /**
-   * Over 3.1.1, a hub that refuses only some messages makes dead letters of them [exception 10]. A full
-   * disk refuses some topics. A failing one refuses QoS 2, and lets the pictures pass, which have QoS 1.
+   * Over 3.1.1, a hub that refuses only some messages makes dead letters of them [exception 10]. A full disk refuses
+   * some topics. A failing one refuses QoS 2, and lets the pictures pass, which have QoS 1. At QoS 1, it refuses the
+   * retained messages, which it would have to store. Returns which payloads may be dead letters; null = none.
    */
-  private makesDeadLetters(node: ChainNode, fault: string): boolean {
-    const { chain, nodes } = this.site;
+  private deadLettersOf(node: ChainNode, fault: string): ((payload: string) => boolean) | null {
+    const { chain, nodes, sent } = this.site;
     const entrance = chain.links.filter(isHop)[nodes.indexOf(node) - 1];
     const isMixed = chain.qos === 2 && chain.priorities !== undefined;
-    return chain.version === 4 && entrance === 'bridge' && (fault === 'full' || (fault === 'failing' && isMixed));
+    if (chain.version !== 4 || entrance !== 'bridge') return null;
+    if (fault === 'full' || (fault === 'failing' && isMixed)) return () => true;
+    const refusesRetained = fault === 'failing' && chain.qos === 1 && chain.someRetained === true;
+    return refusesRetained ? (payload) => sent[Number(payload)].retain : null;
   }
 
   /** Batches keep their order whatever the disk does. Single messages and unordered results may not. */
@@ -228,10 +233,24 @@ class Player {
     if (node === site.last && (node.disk.state !== 'failing' || !node.degraded)) this.excuseLatest();
     if (node.disk.state === 'failing' || (node.disk.state === 'full' && node.postgres !== null))
       this.excuseRound(judge.mayRepeatLate);
+    if (node.disk.state === 'failing') this.excusePassedUnstored(node);
     await site[how](node);
     // After a start, the gateway has to learn of the fault again [exception 12].
     if (node === site.last && node.disk.state !== 'ok' && site.chain.links.filter(isHop).at(-1) !== 'batch')
       for (let n = this.first; n < site.sent.length + 12; n++) judge.liveMayRepeat.add(String(n));
+  }
+
+  /**
+   * A hub delivers the messages of the first write that fails, but refuses them. If it restarts before its disk is
+   * back, it has no record of them, and takes the bridge's next attempt for a new message [exception 12].
+   */
+  private excusePassedUnstored(node: ChainNode): void {
+    const { site, judge } = this;
+    const at = site.nodes.indexOf(node);
+    if (site.chain.links.filter(isHop)[at - 1] !== 'bridge') return;
+    const arrived = site.chain.ends.flatMap((end) => (end === 'retained' ? [] : site.copiesAt(end)));
+    for (const payload of site.unacknowledgedAt(site.nodes[at - 1]))
+      if (arrived.some((copy) => copy.payload === payload)) judge.passedUnstored.add(payload);
   }
 
   /** The latest deliveries may not have been recorded [exception 14]. */

@@ -63,6 +63,10 @@ interface Client {
   hangUp?: () => void;
 }
 
+function payloadOf({ message }: Entry): string {
+  return Buffer.from(message.payload).toString();
+}
+
 export class ChainSite {
   /** How long receivers and workers take to answer. */
   answerMs = 60;
@@ -251,12 +255,18 @@ export class ChainSite {
     return this.unfinished;
   }
 
+  /** The payloads that the bridge to the next gateway has sent, and for which it has had no PUBACK or PUBREC. */
+  unacknowledgedAt({ life }: ChainNode): string[] {
+    const held = [...(life.gateway.broker.queues?.find('mqtt:next')?.consumer?.held() ?? [])];
+    return held.filter(({ state }) => state === 'sent').map(payloadOf);
+  }
+
   /** Retries the dead letters of the bridge to the next gateway, once that has settled, and returns their payloads. */
-  async retryDeadLetters({ life }: ChainNode): Promise<string[]> {
+  async retryDeadLetters({ life }: ChainNode, isChosen: (payload: string) => boolean = () => true): Promise<string[]> {
     await this.settle();
     const queue = life.gateway.broker.queues?.find('mqtt:next');
     const payloads: string[] = [];
-    const note = ({ message }: Entry): boolean => payloads.push(Buffer.from(message.payload).toString()) > 0;
+    const note = (entry: Entry): boolean => isChosen(payloadOf(entry)) && payloads.push(payloadOf(entry)) > 0;
     await this.until(Promise.resolve(queue?.deadLetters?.moveTo(queue, note)));
     return payloads;
   }

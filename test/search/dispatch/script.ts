@@ -27,6 +27,11 @@ const LIMITS: readonly WorldSettings['queue'][] = [
 /** The time for the pause and the timeouts that an outage leaves behind, and for each bad message. */
 const RECOVERY_MS = 90_000;
 const EACH_MS = { quick: 5000, timeout: 15 * TIMEOUT_MS };
+/**
+ * With batches, the timeout keeps doubling until a batch passes, up to 32 times cancel_timeout for a ping and 8 times
+ * ack_timeout for a batch. A bad message right behind another may take three attempts of that length [exception 19].
+ */
+const EACH_IN_A_ROW_MS: Partial<Record<Fault, number>> = { mute: 3 * 32 * TIMEOUT_MS, ignores: 3 * 8 * TIMEOUT_MS };
 
 class Script {
   readonly steps: string[] = [];
@@ -146,27 +151,45 @@ class Script {
   /** Good messages arrive unaided. The bad ones before them become dead letters once another good one has passed. */
   private async drain({ fault, code = 0 }: Behaviour): Promise<void> {
     const { world } = this;
-    const bad = (await world.exported()).filter((number) => world.marked.has(number)).length;
+    const attemptsOf = (number: number): number => world.far.attempts.get(number)?.length ?? 0;
+    const earlierAttempts = world.topics.map((_, number) => attemptsOf(number));
+    const areBad = (await world.exported()).map((number) => world.marked.has(number));
+    const bad = areBad.filter((isBad) => isBad).length;
+    const inARow = areBad.filter((isBad, i) => isBad && areBad[i - 1]).length;
     const harmless = fault === 'none' || fault === 'slow';
     const timesOut = fault === 'mute' || fault === 'ignores';
-    const boundMs =
-      RECOVERY_MS + bad * (timesOut ? EACH_MS.timeout : EACH_MS.quick) * (world.settings.ordered ? bad : 1);
-    const until = async (what: string, isLeft: (number: number) => boolean): Promise<void> => {
-      for (const endMs = world.clock.mono() + boundMs; ; await this.wait(1000)) {
-        const left = (await world.exported()).filter(isLeft);
-        if (left.length === 0) return;
-        if (world.clock.mono() >= endMs) throw new Error(`stuck: ${what} ${left} after ${boundMs} ms, with ${bad} bad`);
-      }
+    const eachMs = (timesOut ? EACH_MS.timeout : EACH_MS.quick) * (world.settings.ordered ? bad : 1);
+    const inARowMs = (world.settings.batchDelayMs === undefined ? undefined : EACH_IN_A_ROW_MS[fault]) ?? eachMs;
+    const boundMs = RECOVERY_MS + (bad - inARow) * eachMs + inARow * inARowMs;
+    const check = (what: string, left: readonly number[]): void => {
+      if (left.length > 0) throw new Error(`stuck: ${what} ${left} after ${boundMs} ms, with ${bad} bad`);
     };
-    await until('good', (number) => harmless || !world.marked.has(number));
+    check('good', await this.leftAfter(boundMs, (number) => harmless || !world.marked.has(number)));
     // Bad messages alone may fill a small queue, which then takes no witness.
     if (world.queue.fullBy !== null) return;
     world.store.accepting = true;
     // A message that was only put off must meet the fault before the witness passes, or an outage could explain it.
     if (this.wasPutOff) await this.wait(6000);
-    const last = world.publish('job/a/last');
     const stays = fault === 'refuses' && BUSY.includes(code) && (world.kind === 'webhook' || world.kind === 'mqtt');
-    await until('left', (number) => !stays || number === last);
+    const witness = (): Promise<number[]> => {
+      const last = world.publish('job/a/last');
+      return this.leftAfter(boundMs, (number) => !stays || number === last);
+    };
+    // A witness says nothing about a message whose first failure is still to come, so that message gets a second one.
+    // A failure comes late after a timeout, and with batches, whose first breaks are put down to the line.
+    const failsLate = timesOut || world.settings.batchDelayMs !== undefined;
+    const undecided = [...world.marked].filter((number) => attemptsOf(number) - earlierAttempts[number] < 2);
+    const left = await witness();
+    check('left', failsLate && left.some((number) => undecided.includes(number)) ? await witness() : left);
+  }
+
+  /** Waits until the queue holds none of the chosen messages, or for `ms`. Returns those that it still holds. */
+  private async leftAfter(ms: number, isChosen: (number: number) => boolean): Promise<number[]> {
+    const { world } = this;
+    for (const endMs = world.clock.mono() + ms; ; await this.wait(1000)) {
+      const left = (await world.exported()).filter(isChosen);
+      if (left.length === 0 || world.clock.mono() >= endMs) return left;
+    }
   }
 
   private async checkAccounts(): Promise<void> {

@@ -10,6 +10,7 @@ import type { Log } from '../../../src/base/log/log.ts';
 import { Metrics } from '../../../src/base/metrics.ts';
 import type { BridgeOptions, WorkOptions } from '../../../src/bridge/bridge.ts';
 import { MqttBridges } from '../../../src/bridge/mqtt/bridges.ts';
+import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
 import { Supervisor } from '../../../src/bridge/supervisor.ts';
 import { BootClock } from '../../../src/broker/boot-clock.ts';
 import type { LocalClient, LocalOptions } from '../../../src/broker/broker.ts';
@@ -47,6 +48,8 @@ export interface WorldSettings {
   readonly mistyped: boolean;
   /** MQTT: the max_delay of its batches; absent = it sends none. */
   readonly batchDelayMs?: number;
+  /** MQTT: these replace the short timeouts of a script. */
+  readonly timeouts?: Pick<MqttBridgeOptions, 'ackTimeoutMs' | 'cancelTimeoutMs' | 'resendIntervalMs'>;
   /** Webhook: events a request. */
   readonly batch: number;
   readonly poolSize: number;
@@ -338,6 +341,7 @@ export class World {
         batch: batchDelayMs === undefined ? null : { topic: BATCHES, maxDelayMs: batchDelayMs, maxSize: 128 * 1024 },
         ...{ enable, queue, protoVer: version, cleanStart: !session, keepaliveMs: 60_000 + 1000 * generation },
         ...{ maxSendQueueLen: null, ackTimeoutMs: TIMEOUT_MS, cancelTimeoutMs: TIMEOUT_MS, resendIntervalMs: 1000 },
+        ...this.settings.timeouts,
         forwards: [mqttForward('job/a/#'), mqttForward('job/b/#', '', { prefix: mistyped ? FORBIDDEN : '' })],
         loopGuard: false,
       });

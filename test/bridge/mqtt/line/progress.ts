@@ -1,14 +1,16 @@
 // Draws an uplink, a line, traffic, and answers that the remote drops or delays. Once the faults have ended:
-//   stuck      all that waits arrives within RECOVERY_MS, beyond twice the time that it takes without the faults
+//   stuck      all that waits arrives within the bridge's timeouts, beyond twice the time that it takes without the faults
 //   slow       a later burst takes about as long as it does on a connection that has had no faults
 //   lost       every message has arrived, except QoS 0 that came between two connections [exception 2]
 //   overtaken  the messages of a topic have arrived in order
 import { PINGRESP } from '../../../../src/mqtt/packet-type.ts';
 import { Random } from '../../../harness/random.ts';
-import { Tunnel, UPLINKS } from './tunnel.ts';
+import { Tunnel, type TunnelLine, UPLINKS } from './tunnel.ts';
 
 /** After a lost acknowledgement, the bridge may wait for resend_interval and ack_timeout, and then reconnect. */
-const RECOVERY_MS = { ping: 10_000, acknowledgement: 60_000 } as const;
+const ACKNOWLEDGEMENT_MS = 60_000;
+/** The longest that pings.ts waits for an answer beyond two round trips, and the tick that notices it. */
+const PING_MS = 4000 + 250;
 const SECONDS = 6;
 
 function drawStory(seed: number) {
@@ -27,15 +29,23 @@ function drawStory(seed: number) {
   };
 }
 
+/**
+ * After lost pings, one deadline passes until a repeat is answered, and another until the lost answers are made up for.
+ * As long as no ping has been answered, the only round trip that the bridge knows is that of CONNECT, with the login.
+ */
+function pingRecoveryMs({ roundTripMs, loginMs = 0 }: TunnelLine): number {
+  return 2 * (PING_MS + 2 * (roundTripMs + loginMs));
+}
+
 async function play(story: ReturnType<typeof drawStory>, faulty: boolean) {
   const { uplink, options, line, bytes, load, readingQos, fault } = story;
   const tunnel = await Tunnel.open({ ...UPLINKS[uplink], ...options }, line);
   let answers = 0;
-  let recoveryMs: number = RECOVERY_MS.ping;
+  let recoveryMs = pingRecoveryMs(line);
   tunnel.delayOf = (type) => {
     const number = answers++ - fault.from;
     if (!faulty || number < 0 || number >= fault.count) return 0;
-    if (type !== PINGRESP) recoveryMs = RECOVERY_MS.acknowledgement;
+    if (type !== PINGRESP) recoveryMs = ACKNOWLEDGEMENT_MS;
     return fault.delayMs ?? Number.POSITIVE_INFINITY;
   };
   for (let [tenths, sent] = [1, 0]; tenths <= 10 * SECONDS; tenths++) {
