@@ -58,6 +58,11 @@ export function writesThrough({ kind, dials, overflow, keeps, peers }: Bystander
   return kind === 'push' && dials === 'gateway' && overflow === 'block' && keeps === 'no spool' && peers === 'one peer';
 }
 
+/** After a restart in an outage, the kernel may still deliver old frames of the earlier connection [exception 18]. */
+export function mayBeLate({ dials, overflow, keeps, event }: BystanderCase): boolean {
+  return dials === 'gateway' && event === 'outage and restart' && keeps === 'no spool' && overflow !== 'block';
+}
+
 /** The table "Who can make a publisher wait" of docs/concepts/promises.md. No queue gets full here. */
 export function mayMakeWait(one: BystanderCase): boolean {
   const hasNoPeer = one.peers === 'one peer' && (!writesThrough(one) || one.event === 'outage and restart');

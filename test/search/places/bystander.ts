@@ -5,7 +5,7 @@
 //   refused     the device is never refused
 //   loss        all readings arrive, where that is promised
 //   progress    the peer gets new readings after the outage
-//   order       they arrive in their order
+//   order       they arrive in their order, but for those that a restart leaves behind in the kernel
 //   expired     none that has waited beyond its expiry is sent
 //   degraded    a plain `pub` is not
 import { connect } from 'node:net';
@@ -14,9 +14,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type IClientOptions, MqttClient } from 'mqtt';
 import { KillGateway, type Program } from '../../harness/kill-gateway.ts';
 import { poll, until } from '../../harness/wait.ts';
-import { type BystanderCase, mayMakeWait, writesThrough } from './bystander-cases.ts';
+import { type BystanderCase, mayBeLate, mayMakeWait, writesThrough } from './bystander-cases.ts';
 import { FAR, Hosts, NEAR } from './hosts.ts';
-import { PROTOCOLS, reportsOf } from './play.ts';
+import { isRising, PROTOCOLS, reportsOf } from './play.ts';
 
 const [SECONDS, READINGS_A_SECOND, WINDOW] = [25, 5, 20];
 const READINGS = SECONDS * READINGS_A_SECOND;
@@ -174,7 +174,8 @@ async function story(
   };
   const hasMoved = await poll(isBack, { everyMs: 500 });
   await poll(() => countOf(got()) === READINGS, { patienceMs: isOwed ? 60_000 : 1000, progress });
-  const firsts = [...new Set(far)];
+  const isOld = (number: number): boolean => mayBeLate(one) && number <= STALE.first;
+  const series = [far.filter(isOld), far.filter((number) => !isOld(number))];
   const mayBeStale = one.expiry !== 'short expiry' || writesThrough(one) || near !== undefined || mayMakeWait(one);
   const verdicts = {
     alarms: alarmCount === SECONDS || mayMakeWait(one),
@@ -182,7 +183,7 @@ async function story(
     refused: device.refusals === 0,
     loss: !isOwed || countOf(got()) === READINGS,
     progress: hasMoved,
-    order: kind === 'work' || firsts.every((number, i) => i === 0 || number > firsts[i - 1]),
+    order: kind === 'work' || series.every(isRising),
     expired: mayBeStale || !far.some((number) => number > STALE.first && number < STALE.last),
     degraded: reports.every((report) => report === 'silent'),
   };

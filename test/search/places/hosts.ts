@@ -41,7 +41,7 @@ export class Hosts {
   losePackets(): Promise<unknown> {
     const [command, ...args] = this.far;
     const rules = 'table ip line { chain in { type filter hook input priority 0; numgen inc mod 7 < 2 drop; }; }';
-    return promisify(execFile)(command, [...args, 'nft', rules]);
+    return promisify(execFile)(command, [...args, '/usr/sbin/nft', rules]);
   }
 
   run([command, ...args]: readonly string[]): ChildProcessWithoutNullStreams {

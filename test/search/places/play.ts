@@ -19,6 +19,13 @@ export const PROTOCOLS = { pub: 'sub0', push: 'pull0', pair: 'pair0', work: 'rep
 /** The promise of progress. */
 const PROGRESS_MS = 60_000;
 const STALL_MS = 36_000;
+/** From how long an outage has lasted the gateway may report it, as docs/guides/monitoring.md says. */
+const REPORTED_MS: Readonly<Record<string, number>> = { silent: 15_000, stalled: 30_000, degraded: 30_000 };
+/**
+ * TCP retransmits after 51 s, and next after 102 s. So a machine that is away for longer than 51 s stays unheard for
+ * the minute after which a peer that holds up others loses its backlog.
+ */
+const HEARD_IN_TIME_MS = 51_000;
 const LOG_IDS = { silent: 'NNG-SILENT', warning: 'GW-NOTHING-TAKEN', stalled: 'GW-STALLED' };
 
 export interface PlaceOutcome {
@@ -118,7 +125,7 @@ export async function reportsOf(hosts: Hosts, { log }: KillGateway, { main }: Pr
   return code === 0 ? logged : [...logged, complaint.includes('bridges.nng') ? 'degraded' : complaint];
 }
 
-function isRising(numbers: readonly number[]): boolean {
+export function isRising(numbers: readonly number[]): boolean {
   return [...new Set(numbers)].every((number, i, firsts) => i === 0 || number > firsts[i - 1]);
 }
 
@@ -173,6 +180,7 @@ async function story(
 
   const isBusy = kind === 'mqtt' && manner === 'behind';
   if (manner === 'hung' || isBusy) peer.kill('SIGSTOP');
+  const unpluggedMs = performance.now();
   if (event.startsWith('outage')) await hosts.unplug(one.link);
   if (one.losesPower) peer.kill('SIGKILL');
   await sleep(one.offMs ?? 0);
@@ -190,7 +198,12 @@ async function story(
   if (isBusy) setTimeout(() => peer.kill('SIGCONT'), 1500);
   const isSteady = event === 'wait' || event === 'outage';
   const reports = isSteady ? await reportsOf(hosts, gateway, program) : [];
-  const isReportRight = String(reports) === String(one.reports ?? []);
+  // A busy machine takes longer to publish and to ask, so the outage may have outlasted the plan.
+  const [plannedMs, lastedMs] = [(one.offMs ?? 0) + outageMs, performance.now() - unpluggedMs];
+  const isOverrun = (limitMs: number): boolean => event === 'outage' && plannedMs < limitMs && lastedMs >= limitMs;
+  const expected: readonly string[] = one.reports ?? [];
+  const judged = reports.filter((report) => expected.includes(report) || !isOverrun(REPORTED_MS[report]));
+  const isReportRight = String(judged) === String(expected);
   if (event === 'wait' && !one.isLossy)
     return { broken: isReportRight ? [] : ['report'], detail: reports.join(', ') || 'healthy', log: gateway.log };
   if (event === 'close') {
@@ -228,9 +241,11 @@ async function story(
   const series = (getsAll ? byPeer : []).flatMap((numbers) =>
     topics.map((topic) => numbers.filter((number) => number % topicCount === topic)),
   );
+  // The spool of a `pub` protects only one subscriber, so the one that stayed must still have everything.
+  const owed = !getsAll ? [got] : !isAlone && isOverrun(HEARD_IN_TIME_MS) ? byPeer.slice(1) : byPeer;
   const verdicts: Record<Broken, boolean> = {
     progress: hasMoved && areAllBack,
-    loss: (kind === 'pull' && !isSteady) || (getsAll ? byPeer : [got]).every((some) => new Set(some).size === total),
+    loss: (kind === 'pull' && !isSteady) || owed.every((some) => new Set(some).size === total),
     answers: !one.keepsAnswers || (await happens(() => answers.size === sent)),
     order: series.every(isRising),
     // Neither a job that throws nor close() may make a finished job run again.
@@ -240,6 +255,7 @@ async function story(
   };
   const repeats = (kind === 'pub' ? byPeer : [got]).reduce((sum, some) => sum + some.length - new Set(some).size, 0);
   const counts = [`${distinct} of ${total}`, `${repeats} repeats`];
+  if (event === 'outage') counts.push(`away for ${Math.round(lastedMs / 1000)} s`);
   return {
     broken: (Object.keys(verdicts) as Broken[]).filter((name) => !verdicts[name]),
     detail: [...counts, ...(answers.size > 0 ? [`${answers.size} answers`] : []), ...reports].join(', '),
