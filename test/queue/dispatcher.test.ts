@@ -195,6 +195,24 @@ test.each(KINDS)('%s: publishers that wait for room are released when the receiv
   }),
 );
 
+test('once a reload has mended its rule, a topic no longer waits for the pause that another has caused', () =>
+  World.with('mqtt', { mistyped: true }, async (world) => {
+    await world.behave({ fault: 'refuses', code: 0x87, on: 'marked' });
+    world.publish('job/b/1');
+    await world.run(2000);
+    await world.finish(world.queue.purgeUnsent());
+    await world.reload({ mistyped: false });
+    world.publish('job/a/1', true);
+    await world.run(30_000);
+    // A pause of 5 s begins after the next attempt.
+    const attempts = (): number | undefined => world.far.attempts.get(1)?.length;
+    const before = attempts();
+    await world.run(10_000, () => attempts() !== before);
+    const mended = world.publish('job/b/1');
+    await world.run(1000);
+    expect(world.far.taken).toEqual([mended]);
+  }));
+
 test('the result of a job whose rule has been removed has its own topic', () =>
   World.with('work', {}, async (world) => {
     await world.behave({ fault: 'away', on: 'all' });

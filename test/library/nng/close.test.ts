@@ -2,15 +2,19 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { systemClock } from '../../../src/base/clock.ts';
+import { FrameInbox } from '../../../src/library/nng/inbox.ts';
 import type { NngSocket } from '../../../src/library/nng/nng.ts';
 import { PROTOCOLS } from '../../../src/sp/protocol.ts';
 import { encodeGreeting } from '../../../src/sp/wire.ts';
 import { Authority, hasOpenssl } from '../../harness/certificates.ts';
 import { tempFolder } from '../../harness/folders.ts';
+import { until } from '../../harness/wait.ts';
 import { dial, embedded, ipcUrl, listen, quietly, URLS, urlOf } from './sockets.ts';
 
 const NUMBERS = [...Array(300).keys()];
+const HOUR_MS = 3_600_000;
 
 describe.for(URLS)('over %s', (url) => {
   test.for([
@@ -79,8 +83,13 @@ test('a peer that never stops sending meets the limits of time and memory, and i
   peer.write(frame);
   await once(peer, 'drain');
   for (let i = 0; i < 200; i++) peer.write(frame);
-  // The limit of memory must come first, and a busy machine needs over a second for its 64 MB.
-  await pull.close({ timeoutMs: 5000 });
+  // The limit of memory must come first, however busy the machine is. So the test decides when the time runs out.
+  const [timers, widen] = [vi.spyOn(systemClock, 'after'), vi.spyOn(FrameInbox.prototype, 'widen')];
+  onTestFinished(() => void vi.restoreAllMocks());
+  const closed = pull.close({ timeoutMs: HOUR_MS });
+  await until(() => (widen.mock.contexts[0] as FrameInbox<Buffer> | undefined)?.isPaused === true, 'the inbox is full');
+  for (const [, runOut] of timers.mock.calls.filter(([ms]) => ms > HOUR_MS / 2)) runOut();
+  await closed;
   let megabytes = 0;
   for await (const _ of pull) megabytes++;
   expect(megabytes).toBeLessThan(70);

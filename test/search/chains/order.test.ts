@@ -171,6 +171,28 @@ test.each([
   });
 });
 
+test('after a failing disk, a box that gets no notice goes on with its oldest message', async () => {
+  await ChainSite.with({ ...CHAIN, links: [] }, async (site) => {
+    const reader = site.join('reader', false, 'batches/x/y');
+    const send = async (...serials: number[]): Promise<void> => {
+      const content = { topic: 'batches/x', qos: 1, retain: false, properties: null, dup: false } as const;
+      for (const serial of serials) {
+        const payload = await batchOf([batched(serial, { topic: 'batches/x/y' })]);
+        await site.intrude([encodePublish(5, { ...content, payload, packetId: 1 })], null);
+      }
+    };
+    await site.run(500);
+    await send(1);
+    site.last.disk.set('failing');
+    await send(2);
+    site.last.disk.set('ok');
+    await site.settle();
+    // The disk has recovered in the middle of the box's round of probes.
+    await send(3, 2, 3);
+    expect(reader.received.map(({ payload }) => payload)).toEqual(['1', '2', '3']);
+  });
+});
+
 test('a box also gets that notice if the disk fails only after its batch has been accepted', async () => {
   await ChainSite.with({ ...CHAIN, links: [] }, async (site) => {
     const payload = await batchOf([batched(1, { topic: 'batches/x/y' })]);
