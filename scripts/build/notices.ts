@@ -1,6 +1,6 @@
 // Lists the third-party code in the build: dist/THIRD-PARTY-NOTICES with the licence of each bundled package, and
 // dist/sbom.cdx.json, a software bill of materials. Called by build.ts with the files that went into the bundles, and
-// by release/addons.ts with the packages that it installs; fails for a package without a licence text. Sources:
+// by release/addons.ts and deb.ts with what they install; fails for a package without a licence text. Sources:
 // CycloneDX 1.6 (https://cyclonedx.org/docs/1.6/json/), package URLs (https://github.com/package-url/purl-spec).
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -11,6 +11,8 @@ interface Component {
   readonly version: string;
   /** SPDX expression. */
   readonly license: string;
+  /** It is Node.js itself, and no npm package. */
+  readonly isRuntime?: true;
 }
 
 interface Manifest extends Component {
@@ -99,12 +101,14 @@ export function noticesText(packages: readonly BundledPackage[], head = HEAD): s
 /** A reproducible CycloneDX document. */
 export function billOfMaterials(version: string, packages: readonly Component[]): string {
   const components = packages.map((one) => ({
-    type: 'library',
+    type: one.isRuntime ? 'platform' : 'library',
     'bom-ref': purl(one),
     name: one.name,
     version: one.version,
     licenses: [{ license: { id: one.license } }],
     purl: purl(one),
+    // Databases of vulnerabilities know Node.js only by this name.
+    ...(one.isRuntime ? { cpe: `cpe:2.3:a:nodejs:node.js:${one.version}:*:*:*:*:*:*:*` } : {}),
   }));
   const digest = createHash('sha256')
     .update(JSON.stringify([version, components]))
@@ -129,8 +133,8 @@ export function billOfMaterials(version: string, packages: readonly Component[])
   return `${JSON.stringify(document, null, 2)}\n`;
 }
 
-function purl({ name, version }: Component): string {
-  return `pkg:npm/${name.replace('@', '%40')}@${version}`;
+function purl({ name, version, isRuntime }: Component): string {
+  return `pkg:${isRuntime ? 'generic' : 'npm'}/${name.replace('@', '%40')}@${version}`;
 }
 
 /** Writes both documents into `folder`. */
@@ -141,12 +145,28 @@ export function writeNotices(folder: string, version: string, packages: readonly
 
 /** Writes the documents of the build in `from` into `folder`, with the packages that are installed beside it. */
 export function extendNotices(from: string, folder: string, installed: readonly BundledPackage[]): void {
-  const { metadata, components } = JSON.parse(readFileSync(path.join(from, BILL), 'utf8')) as {
+  const { version, packages: bundled } = readBill(from);
+  const added = installed.filter((one) => !bundled.some((other) => purl(other) === purl(one)));
+  writeFileSync(path.join(folder, NOTICES), noticesText(added, readFileSync(path.join(from, NOTICES), 'utf8')));
+  writeFileSync(path.join(folder, BILL), billOfMaterials(version, inOrder([...bundled, ...added])));
+}
+
+/** Adds the Node.js that a release brings to the bill of materials in `folder`. Call it after extendNotices(). */
+export function addRuntime(folder: string, nodeVersion: string): void {
+  const { version, packages } = readBill(folder);
+  const node: Component = { name: 'node', version: nodeVersion, license: 'MIT', isRuntime: true };
+  writeFileSync(path.join(folder, BILL), billOfMaterials(version, [...packages, node]));
+}
+
+function readBill(folder: string): { readonly version: string; readonly packages: Component[] } {
+  const { metadata, components } = JSON.parse(readFileSync(path.join(folder, BILL), 'utf8')) as {
     metadata: { component: { version: string } };
     components: { name: string; version: string; licenses: [{ license: { id: string } }] }[];
   };
-  const bundled = components.map(({ name, version, licenses }) => ({ name, version, license: licenses[0].license.id }));
-  const added = installed.filter((one) => !bundled.some((other) => purl(other) === purl(one)));
-  writeFileSync(path.join(folder, NOTICES), noticesText(added, readFileSync(path.join(from, NOTICES), 'utf8')));
-  writeFileSync(path.join(folder, BILL), billOfMaterials(metadata.component.version, inOrder([...bundled, ...added])));
+  const packages = components.map(({ name, version, licenses }) => ({
+    name,
+    version,
+    license: licenses[0].license.id,
+  }));
+  return { version: metadata.component.version, packages };
 }

@@ -21,6 +21,7 @@ import path from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { wholeProgram } from '../../src/cli/cli.ts';
 import { completionScript, type Shell } from '../../src/cli/completion.ts';
+import { addRuntime } from '../build/notices.ts';
 import { copyShipped, shippedFiles } from '../build/shipped.ts';
 import { manualPages } from '../docs/manual.ts';
 import { installAddons } from './addons.ts';
@@ -119,8 +120,10 @@ async function fill(tree: string, target: Target): Promise<void> {
   if (target.node !== null && target.arch !== 'all') {
     const file = path.join(tree, lib, 'bin/node');
     mkdirSync(path.dirname(file), { recursive: true });
-    cpSync(path.join(nodeOf(target.node, target.arch).folder, 'bin/node'), file);
+    const node = nodeOf(target.node, target.arch);
+    cpSync(path.join(node.folder, 'bin/node'), file);
     chmodSync(file, 0o755);
+    addRuntime(path.join(tree, lib, 'dist'), node.version);
   }
   evenRights(tree);
   const node = target.node === null ? '/usr/bin/node' : `/${lib}/bin/node`;

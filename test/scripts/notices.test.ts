@@ -3,6 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, it } from 'vitest';
 import {
+  addRuntime,
   billOfMaterials,
   bundledPackages,
   extendNotices,
@@ -64,6 +65,20 @@ it('the bill of materials is CycloneDX, lists components by package URL, and is 
     metadata: { component: { name: 'tidegate', version: '0.2.0' } },
     components: [{ name: '@s/a', version: '1.2.3', purl: 'pkg:npm/%40s/a@1.2.3' }],
     dependencies: [{ ref: 'tidegate', dependsOn: ['pkg:npm/%40s/a@1.2.3'] }],
+  });
+});
+
+it('a package that brings its own Node.js lists it, under the name that scanners know', () => {
+  const folder = tempFolder();
+  writeNotices(folder, '0.2.0', [{ name: 'b', version: '1.2.3', license: 'ISC', texts: ['licence of b'] }]);
+  addRuntime(folder, '24.1.0');
+  expect(JSON.parse(readFileSync(path.join(folder, 'sbom.cdx.json'), 'utf8'))).toMatchObject({
+    metadata: { component: { version: '0.2.0' } },
+    components: [
+      { type: 'library', purl: 'pkg:npm/b@1.2.3', licenses: [{ license: { id: 'ISC' } }] },
+      { type: 'platform', name: 'node', version: '24.1.0', cpe: 'cpe:2.3:a:nodejs:node.js:24.1.0:*:*:*:*:*:*:*' },
+    ],
+    dependencies: [{ dependsOn: ['pkg:npm/b@1.2.3', 'pkg:generic/node@24.1.0'] }],
   });
 });
 
