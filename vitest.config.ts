@@ -29,6 +29,9 @@ function filesOf(suites: readonly TestSuite[], alone?: boolean): string[] {
 const { NODE_EXTRA_CA_CERTS = '' } = process.env;
 delete process.env.NODE_EXTRA_CA_CERTS;
 
+// Debian has nft, tc and the servers in a folder that is only on root's path.
+process.env.PATH += ':/usr/sbin';
+
 export default defineConfig({
   plugins: [fastSources()],
   resolve: { alias: [{ find: /^fast-check$/, replacement: SEEDED }] },

@@ -5,7 +5,7 @@
 #   setup.sh driver F   compiles the package nanomsg, which `start` leaves for later, if the configuration F uses it
 #   setup.sh prepare    the packages and a build, for `npm pack` and for an install from a git URL; called by npm
 #   setup.sh peers      Debian packages of programs that tests and benchmarks talk to. Also a Python with the
-#                       libraries of the samples, if micromamba is there. Never fails: without root, apt or network,
+#                       libraries of the samples, by micromamba or pip. Never fails: without root, apt or network,
 #                       the tests that need them are skipped
 # Must not stop or start any service, leave one enabled that it has brought, or reinstall anything that is up to date.
 # Must run in bash 3.2, which macOS has.
@@ -15,7 +15,7 @@ cd "$(dirname "$0")/.."
 # program:package, in the order they are checked
 peers=(mosquitto:mosquitto mosquitto_pub:mosquitto-clients nngcat:nng-utils nanocat:nanomsg-utils openssl:openssl redis-server:redis-server
   chromium:chromium promtool:prometheus gcc:gcc groff:groff fish:fish zsh:zsh faketime:faketime slapd:slapd
-  nft:nftables sqlite3:sqlite3
+  nft:nftables ip:iproute2 sqlite3:sqlite3
   tinyproxy:tinyproxy-bin microsocks:microsocks pgbouncer:pgbouncer bindfs:bindfs mkfs.ext4:e2fsprogs
   rabbitmq-server:rabbitmq-server nats-server:nats-server)
 # files that identify packages without a program
@@ -145,6 +145,7 @@ peers() {
   done
   for row in "${headers[@]}"; do [ -e "${row%%:*}" ] || missing+=("${row##*:}"); done
   compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || missing+=(postgresql)
+  command -v micromamba >/dev/null || python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
   ((${#missing[@]} == 0)) && return 0
   if ! command -v apt-get >/dev/null || [ "$(id -u)" != 0 ]; then
     say "not installed: ${missing[*]} (root and apt are needed); tests that need them are skipped"
@@ -170,14 +171,14 @@ peers() {
 python_libraries() {
   local python
   for python in .python/bin/python python3; do "$python" -c 'import pynng, numpy, paho.mqtt' 2>/dev/null && return 0; done
-  if ! command -v micromamba >/dev/null; then
-    say "not installed: pynng numpy paho-mqtt (micromamba or pip installs them); tests that need them are skipped"
-    return 0
-  fi
-  say "installing Python with pynng, numpy and paho-mqtt in .python/, about 280 MB (micromamba.log)"
+  local libraries=(pynng numpy 'paho-mqtt>=2') limited=(node scripts/test/time-limit.mjs 600)
+  say "installing Python with pynng, numpy and paho-mqtt in .python/, up to 280 MB (python.log)"
   rm -rf .python
-  node scripts/test/time-limit.mjs 600 micromamba create -y -q -p "$PWD/.python" -c conda-forge python pynng numpy 'paho-mqtt>=2' </dev/null >micromamba.log 2>&1 ||
-    say "pynng could not be installed (micromamba.log); tests that need it are skipped"
+  if command -v micromamba >/dev/null; then
+    "${limited[@]}" micromamba create -y -q -p "$PWD/.python" -c conda-forge python "${libraries[@]}"
+  else
+    python3 -m venv .python && "${limited[@]}" .python/bin/python -m pip install -q "${libraries[@]}"
+  fi </dev/null >python.log 2>&1 || say "pynng could not be installed (python.log); tests that need it are skipped"
 }
 
 case "${1:-}" in

@@ -1,4 +1,4 @@
-# All steps are in .ci/run, so that a contributor can run the same check.
+# The check itself is .ci/run, so that a contributor can run the same check.
 name: CI
 
 on:
@@ -17,10 +17,13 @@ jobs:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
-    # `make peers` installs Debian packages, and needs root for that.
     container:
-      image: node:24-trixie
-      options: --init
+      # The tests know the peers of Debian 12, such as mosquitto 2.0.11. `make peers` installs them, as root.
+      image: node:24-bookworm
+      # Tests make network namespaces, and mount file systems on loop devices, which appear only in the host's /dev.
+      options: --init --privileged
+      volumes:
+        - /dev:/dev
     env:
       # The checkout belongs to another user than the container's.
       GIT_CONFIG_COUNT: 1
@@ -32,4 +35,6 @@ jobs:
           # Some tests build earlier releases from their commits.
           fetch-depth: 0
           persist-credentials: false
+      # .ci/run skips the tests for which a machine lacks something. This one must not lack these.
+      - run: make peers && .python/bin/python -c 'import pynng' && unshare -rnm ip link add type veth
       - run: .ci/run

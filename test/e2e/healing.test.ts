@@ -119,7 +119,7 @@ test.skipIf(!existsSync('/dev/full'))('it serves on, degraded, with its output o
 });
 
 const canUnshare = works('unshare', '--net', 'ip', 'link', 'set', 'lo', 'up') && works('nsenter', '--version');
-test.skipIf(!canUnshare)('it waits for an address that does not exist yet (needs unshare, nsenter, ip)', async () => {
+test.skipIf(!canUnshare)('it waits for an address that does not exist yet (needs root and unshare)', async () => {
   const conf = `${PLAIN}listeners.tcp.late.bind = "192.0.2.1:1883"
     proxy.edge { bind = "192.0.2.1:1884", default = local }
     metrics.bind = "192.0.2.1:9100"

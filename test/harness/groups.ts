@@ -9,7 +9,7 @@ export function otherGroup(context: TestContext): { name: string; gid: number } 
     const mayGive = process.geteuid?.() === 0 || process.getgroups?.().includes(gid);
     if (mayGive && gid !== process.getegid?.()) return { name, gid };
   }
-  const lacks = 'root or a second group';
-  Object.assign(context.task.meta, { lacks });
-  return context.skip(`needs ${lacks}`);
+  const reason = 'needs root or a second group';
+  Object.assign(context.task.meta, { reason });
+  return context.skip(reason);
 }

@@ -29,3 +29,19 @@ test('it names the packages, starts no service, and disables only those that it 
   expect(readFileSync(`${root}/apt.log`, 'utf8')).toBe('policy 101\npolicy 101\nprometheus disable\n');
   expect([readdirSync(`${root}/${WANTS}`), readdirSync(`${root}/usr/sbin`)]).toEqual([['ssh.service'], []]);
 });
+
+test('without micromamba, pip installs the libraries of the samples into .python', () => {
+  const root = tempFolder({});
+  mkdirSync(`${root}/bin`);
+  const venv = `mkdir -p $3/bin; printf '#!/bin/sh\\necho "$@"' >$3/bin/python; chmod +x $3/bin/python`;
+  const standIns = { id: 'echo 1000', node: 'shift 2; exec "$@"', python3: `[ "$2" = venv ] || exit 1; ${venv}` };
+  const tools = [...TOOLS, 'mkdir'].map((name) => [name, `exec "$(command -pv ${name})" "$@"`]);
+  for (const [name, text] of [...Object.entries(standIns), ...tools])
+    writeFileSync(`${root}/bin/${name}`, `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+  cpSync(new URL('../../scripts/setup.sh', import.meta.url), `${root}/scripts/setup.sh`);
+  const { status } = spawnSync('bash', ['scripts/setup.sh', 'peers'], { cwd: root, env: { PATH: `${root}/bin` } });
+  expect([status, readFileSync(`${root}/python.log`, 'utf8')]).toEqual([
+    0,
+    '-m pip install -q pynng numpy paho-mqtt>=2\n',
+  ]);
+});

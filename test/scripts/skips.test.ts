@@ -42,6 +42,19 @@ it('a reason in the title of a group applies to its tests', () => {
   expect(run(['a driver (the library is not here)', 'sends']).code).toBe(0);
 });
 
+it('the rights that a test needs are tried, so a contributor without them passes, and a machine with them does not', () => {
+  const isRoot = process.getuid?.() === 0;
+  expect(run(['as others (needs root)']).code).toBe(isRoot ? 1 : 0);
+  expect(run(['a test'], true, undefined, { reason: 'needs root or a second group' }).code).toBe(isRoot ? 1 : 0);
+  expect(run(['is refused (skipped as root, who can write everywhere)']).code).toBe(isRoot ? 0 : 1);
+  for (const code of [0, 1]) {
+    const programs = tempFolder();
+    writeFileSync(path.join(programs, 'nngcat'), '#!/bin/sh\n', { mode: 0o755 });
+    writeFileSync(path.join(programs, 'unshare'), `#!/bin/sh\nexit ${code}\n`, { mode: 0o755 });
+    expect(run(['a tour (needs nngcat and unshare -rn)'], true, `${programs}:/usr/bin:/bin`).code).toBe(1 - code);
+  }
+});
+
 it('a missing program is a valid reason and its package is named; an installed one is not', () => {
   const without = tempFolder();
   expect(run(['with fish (skipped without fish)'], true, without)).toMatchObject({

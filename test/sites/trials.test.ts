@@ -175,29 +175,32 @@ describe('a trial', SLOW, () => {
     expect([(await box.ctl('confirm')).code, await box.carries(), keptBy(box)]).toEqual([1, true, '']);
   });
 
-  test.skipIf(!canMount())('leaves no bad change in the file when the disk fills (needs root)', async (context) => {
-    const { expect } = context;
-    const disk = new TestDisk(24);
-    context.onTestFinished(() => disk.remove());
-    const hub = await hubFor(context);
-    const box = await running((await hub.box('a', undefined, disk.folder)).configure());
-    await box.ctl('set --keep log.level=info');
-    const before = keptBy(box);
-    void box.ctl('set --keep bridges.mqtt.up.server=mqtt-tcp://127.0.0.1:1 --confirm-within 6s');
-    await comes(() => box.output.includes('GW-UNCONFIRMED'));
-    disk.fill();
-    expect(await comes(() => box.output.includes('GW-REVERTED'))).toBe(true);
-    disk.restore();
-    await box.answers();
-    expect([keptBy(box), (await box.ctl('reload')).code]).toEqual([before, 0]);
-    // The same for a start that has to go back.
-    await box.ctl('set --keep persistence.path=data/moved/site.db');
-    await box.stop();
-    box.write('data/moved', 'a file in the place of the folder');
-    disk.fill();
-    await running(box);
-    expect([keptBy(box), (await box.ctl('reload')).code]).toEqual([expect.stringContaining('data/moved'), 0]);
-    disk.restore();
-    expect(await comes(() => keptBy(box) === before)).toBe(true);
-  });
+  test.skipIf(!canMount())(
+    'leaves no bad change in the file when the disk fills (needs loop devices)',
+    async (context) => {
+      const { expect } = context;
+      const disk = new TestDisk(24);
+      context.onTestFinished(() => disk.remove());
+      const hub = await hubFor(context);
+      const box = await running((await hub.box('a', undefined, disk.folder)).configure());
+      await box.ctl('set --keep log.level=info');
+      const before = keptBy(box);
+      void box.ctl('set --keep bridges.mqtt.up.server=mqtt-tcp://127.0.0.1:1 --confirm-within 6s');
+      await comes(() => box.output.includes('GW-UNCONFIRMED'));
+      disk.fill();
+      expect(await comes(() => box.output.includes('GW-REVERTED'))).toBe(true);
+      disk.restore();
+      await box.answers();
+      expect([keptBy(box), (await box.ctl('reload')).code]).toEqual([before, 0]);
+      // The same for a start that has to go back.
+      await box.ctl('set --keep persistence.path=data/moved/site.db');
+      await box.stop();
+      box.write('data/moved', 'a file in the place of the folder');
+      disk.fill();
+      await running(box);
+      expect([keptBy(box), (await box.ctl('reload')).code]).toEqual([expect.stringContaining('data/moved'), 0]);
+      disk.restore();
+      expect(await comes(() => keptBy(box) === before)).toBe(true);
+    },
+  );
 });
