@@ -42,7 +42,7 @@ it('a reason in the title of a group applies to its tests', () => {
   expect(run(['a driver (the library is not here)', 'sends']).code).toBe(0);
 });
 
-it('the rights that a test needs are tried, so a contributor without them passes, and a machine with them does not', () => {
+it('missing rights are a valid reason, and rights that this user has are not', () => {
   const isRoot = process.getuid?.() === 0;
   expect(run(['as others (needs root)']).code).toBe(isRoot ? 1 : 0);
   expect(run(['a test'], true, undefined, { reason: 'needs root or a second group' }).code).toBe(isRoot ? 1 : 0);

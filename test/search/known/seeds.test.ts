@@ -1,5 +1,5 @@
-// Seeds on which a search has failed, and which its judge now explains. They lie far beyond the seeds that `make search`
-// starts with, so CI replays them here. A seed that shows a fault which cannot be mended yet belongs here too, as
+// Seeds on which a search has failed, and which its judge now explains. They lie far beyond the seeds with which
+// `make search` starts, so CI replays them here. A seed whose fault cannot be mended yet belongs here too, as
 // test.fails().
 import { execFile } from 'node:child_process';
 import path from 'node:path';
@@ -38,11 +38,11 @@ test.each([
   });
 });
 
-test('chains 845156: a hub that restarts on a failing disk repeats a message that it had refused [exception 12]', async () => {
+test('chains 845156: after a restart on a failing disk, a refused message comes twice [exception 12]', async () => {
   expect(await playChain(845_156)).toBeNull();
 });
 
-test('guesses 731130: over 3.1.1, a retained message that a failing disk refuses is a dead letter [exception 10]', async () => {
+test('guesses 731130: over 3.1.1, a failing disk makes a retained message a dead letter [exception 10]', async () => {
   // Guesses are forced while the sources are loaded, which needs a process of its own.
   const run = ['--import', 'tsx', path.join(import.meta.dirname, '../guesses/run.ts')];
   const options = ['--seed=731130', '--runs=1', '--stage=chain'];

@@ -1,5 +1,5 @@
 // Draws an uplink, a line, traffic, and answers that the remote drops or delays. Once the faults have ended:
-//   stuck      all that waits arrives within the bridge's timeouts, beyond twice the time that it takes without the faults
+//   stuck      all that waits arrives within the bridge's timeouts, beyond twice its time without the faults
 //   slow       a later burst takes about as long as it does on a connection that has had no faults
 //   lost       every message has arrived, except QoS 0 that came between two connections [exception 2]
 //   overtaken  the messages of a topic have arrived in order
