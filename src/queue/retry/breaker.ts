@@ -1,9 +1,14 @@
-// An open circuit breaker: it lasts from a failure until the next delivery, and chooses the probes. They go in rounds,
-// with growing pauses in between. A round tries, as far as its size allows:
-//   1. the oldest message, so that the order holds if the outage ends during a pause;
-//   2. the scouts, which are fetched from further back in the queue during the pause;
-//   3. the messages that this breaker has not tried, in order;
-//   4. a few of those that have failed least.
+// An open circuit breaker: it lasts from a failure until the next delivery, and chooses the probes. The head of
+// dispatcher.ts defines the words, and has an example.
+//
+// Probes have two aims. If the receiver is down, they must notice its return cheaply, and without changing the order.
+// If the first messages in the queue are bad, they must find a good one, which then is the witness against them.
+// So probes go in rounds, with growing pauses in between. As far as its size allows, a round tries:
+//   1. The oldest message. An outage nearly always ends during a pause, and the order then holds.
+//   2. The *scouts*: messages from further back in the queue, fetched during the pause. They are unlike those that
+//      have failed, or the newest, so they are likely to pass even behind a long run of bad messages.
+//   3. The messages that this breaker has not tried yet, in order.
+//   4. A few of the messages that have failed least often.
 import { backoffMs } from '../../base/backoff.ts';
 import type { Clock } from '../../base/clock.ts';
 import { cutText } from '../../base/text/cut.ts';
@@ -17,14 +22,21 @@ import type { Evidence } from './evidence.ts';
 import type { DeliveryTracker } from './tracker.ts';
 
 const PAUSE = { firstMs: 100, maxMs: 5000 } as const;
-/** After this many pauses, over two minutes, the fault is unlikely to end soon. */
+/** After this many pauses, which take over two minutes, the fault is unlikely to end soon, so the pauses get longer. */
 const LONG_OUTAGE = { pauses: 32, pauseMs: 30_000 } as const;
-/** Probes in a round that repeat a message, or that each cost a connection or a timeout. */
+/**
+ * The limit for probes that are costly or unlikely to help. A round has at most this many that repeat a message, and at
+ * most this many after the oldest if each costs a connection or a timeout.
+ */
 const FEW_PROBES = 8;
-/** After this time, one probe may be in flight for every hundred untried messages. Before, only one can overtake. */
+/**
+ * For this long, only one probe is in flight at a time, so only one message can overtake when an outage ends. If the
+ * refusals last longer, the queue may begin with thousands of bad messages, and probes go side by side.
+ */
 const SINGLE_PROBES_MS = 25_000;
 const TOPIC_CHARACTERS = 200;
 
+/** The pause that follows `earlier` pauses. It is used between rounds, and between the retries after a strike. */
 export function pauseMs(earlier: number): number {
   return earlier < LONG_OUTAGE.pauses ? backoffMs(earlier, PAUSE) : LONG_OUTAGE.pauseMs;
 }
@@ -38,29 +50,40 @@ export interface BreakerParts {
   /** False once the breaker is closed, and while the dispatcher is suspended. */
   isCurrent(breaker: Breaker): boolean;
   pump(): void;
-  /** Says why the queue is paused, with and without the message that it waits for; null = it is not. */
+  /** Reports why the queue is paused. `problem` also names the message that it waits for. null = it is not paused. */
   report(problem: string | null, reason: string | null): void;
 }
 
-/** untried: the entry at the cursor. idle: no probe is due, but a message with a strike may be retried. */
+/**
+ * What the dispatcher should do next, if it is not to send a deferred message:
+ * - untried: send the message at the cursor.
+ * - idle: no probe is due, but a message with a strike may be retried.
+ * - wait: send nothing.
+ * - close: close the breaker.
+ */
 export type NextProbe = DeferredItem | 'untried' | 'idle' | 'wait' | 'close';
 
 export class Breaker {
   readonly openedMs: number;
-  /** Monotonic time before which the receiver has asked not to be called. */
+  /** The monotonic time before which the receiver has asked not to be called. */
   notBeforeMs = 0;
   round = 0;
-  /** A message that has just failed and is retried before any other may overtake it. */
+  /** A message that has just failed, and is sent again at once. After a mere hiccup, no other has then overtaken it. */
   retrying: Delivery | null = null;
   private readonly parts: BreakerParts;
   private readonly openedStep: number;
-  /** The latest failure, or null if the receiver is away, and what the oldest message has met. */
+  /**
+   * The latest failure, which is null if the receiver is unreachable, and its reason. `problem` is the text for
+   * operators, and describes the first probe of the round, which is the oldest message.
+   */
   private cause: { failure: DeliveryFailure | null; reason: string; problem: string } | null = null;
-  /** The current round: when it began, its probes and the repeated ones among them, and when it ended. */
+  /** The current round: the step at which it began, its probes, how many of them were repeats, and when it ended. */
   private current: { readonly step: number; probes: number; repeats: number; endedMs: number | null };
   private readonly inFlight = new Set<Delivery>();
   private readonly scouts = new Set<Delivery>();
-  /** How far the queue has been searched for scouts, as in takeFirst(), and whether that goes on. */
+  /**
+   * How far the queue has been searched for scouts, in the form of Queue.takeFirst(), so that no part is read twice.
+   */
   private readonly searched: number[] = [];
   private searching = false;
 
@@ -75,7 +98,11 @@ export class Breaker {
     return this.current.endedMs !== null;
   }
 
-  /** How many probes may be in flight. More than one make a sweep. */
+  /**
+   * How many probes may be in flight. That is one, except in a *sweep*: once the receiver has answered with refusals
+   * for a long time, there is one more for every hundred untried messages. One round trip for each message would take
+   * too long to get past a long run of bad ones.
+   */
   get width(): number {
     const { queue, clock, deliveries } = this.parts;
     const refused = this.cause?.failure === 'rejected' || this.cause?.failure === 'failed';
@@ -94,14 +121,18 @@ export class Breaker {
     if (probe.history.step > this.openedStep) this.current.repeats++;
   }
 
-  /** @param patient a busy receiver has not been so for long */
+  /**
+   * A probe has failed, or the message whose failure opens the breaker. Decides whether it is retried at once.
+   * @param patient the receiver has only just begun to answer "busy", so the message keeps its place
+   */
   failed(delivery: Delivery, failure: DeliveryFailure, reason: string, patient: boolean): void {
     const { evidence } = this.parts;
     const { cause, current } = this;
     const { failures, busyAnswers, strikes, explained } = delivery.history;
-    // The others were in flight when it opened.
+    // This message was already in flight when the breaker opened. It is no probe, and its failure is no news.
     if (cause !== null && !this.inFlight.has(delivery)) return;
     const problem = cause === null || current.probes <= 1 ? `${describe(delivery)}: ${reason}` : cause.problem;
+    // Only a new sort of failure earns immediate retries. In an outage, they would multiply the cost of each probe.
     const news = cause?.failure !== failure || (failure === 'failed' && evidence.failuresLike(delivery.entry) === 1);
     const again = (busyAnswers || failures) < evidence.inOrderAttempts(failure) || (failure === 'busy' && patient);
     if (news || this.retrying === delivery) this.retrying = again && strikes === 0 && !explained ? delivery : null;
@@ -109,6 +140,7 @@ export class Breaker {
     current.probes ||= 1;
   }
 
+  /** The receiver is unreachable. Other messages would fare no better, so the round ends at once. */
   away(reason: string, askedMs: number): void {
     this.cause = { failure: null, reason, problem: reason };
     this.retrying = null;
@@ -117,7 +149,7 @@ export class Breaker {
     this.pause(askedMs > 0);
   }
 
-  /** A probe without an outcome makes its round begin again. */
+  /** If a probe ends without an answer, the round starts again with the oldest message, which keeps the order. */
   lost(deliveries: readonly Delivery[]): void {
     if (deliveries.some((delivery) => this.inFlight.has(delivery))) this.current.probes = 0;
   }
@@ -127,25 +159,27 @@ export class Breaker {
     this.scouts.delete(delivery);
   }
 
-  /** Returns the scouts that were not needed to their places, so that no message behind them overtakes them. */
+  /** Puts the unused scouts back in line. As deferred messages, they could be overtaken by the messages behind them. */
   close(): void {
     const { deliveries } = this.parts;
-    // In strict order, their keys see to that.
+    // In strict order, a deferred message keeps its key, so nothing can overtake it.
     if (!deliveries.strict) deliveries.lineUp([...this.scouts]);
   }
 
-  /** Chooses the next probe. It ends a round that has none left, and begins the next when the pause is over. */
+  /** Chooses the next probe. Ends a round that has no probe left, and begins the next round once the pause is over. */
   next(untried: Entry | null): NextProbe {
     const { deliveries, evidence, wakeUp } = this.parts;
     if (this.inFlight.size >= this.width || wakeUp.waitsUntil(this.notBeforeMs)) return 'wait';
     if (this.retrying?.state === 'deferred') return this.retrying;
     const { endedMs } = this.current;
     const mayProbe = this.current.probes <= this.roundSize;
-    // Another attempt at a message whose failure is explained would only cost a connection.
+    // The oldest message has a feature that explains its failure (Evidence.isExplained). Sending it again would only
+    // cost a connection. All it needs is a witness, so we wait long for a new message, and send that at once.
     const futile = mayProbe && this.round === 0 && deliveries.deferred.undecided[0]?.history.explained === true;
     if (endedMs === null) return (mayProbe ? this.choose(untried) : null) ?? this.endRound(untried, futile);
     const arrived = mayProbe && untried !== null;
-    // A message unlike those that fail need not wait for the next round, and no new one waits through a long pause.
+    // A new message has arrived during the pause. If nothing of its kind has failed, it may well pass, so it goes now.
+    // Any other new message waits for the next round, but for 5 s at most.
     if (arrived && (futile || evidence.failuresLike(untried) === 0)) return 'untried';
     const waitMs = futile ? LONG_OUTAGE.pauseMs : arrived ? backoffMs(this.round, PAUSE) : pauseMs(this.round);
     if (wakeUp.waitsUntil(endedMs + waitMs)) return this.cause?.failure === null ? 'wait' : 'idle';
@@ -154,16 +188,22 @@ export class Breaker {
     return this.next(untried);
   }
 
-  /** The probes after the oldest message. Cheap ones multiply, so that no run of bad messages is too long to pass. */
+  /**
+   * How many probes follow the oldest message in a round. A refusal is cheap, so their number triples with each round,
+   * and no run of bad messages is too long to get past. Closes and timeouts are costly, so those rounds stay small. An
+   * unreachable receiver gets only the oldest message.
+   */
   private get roundSize(): number {
     const failure = this.cause?.failure ?? null;
     if (failure === null) return 0;
-    // The second probe keeps the scouts from taking every turn.
+    // A busy receiver should get few probes. Later rounds have two, or a scout would always take the only turn, and the
+    // next message in line would never be tried.
     if (failure === 'busy') return this.parts.evidence.putsOffSome ? FEW_PROBES : this.round > 1 ? 2 : 1;
     if (!isCostly(failure)) return 2 * 3 ** this.round;
     return this.round < FEW_PROBES || this.parts.evidence.wary ? FEW_PROBES : 1;
   }
 
+  /** The next probe of this round, in the order that the head of this file gives; null if there is none. */
   private choose(untried: Entry | null): NextProbe | null {
     const { deliveries, evidence } = this.parts;
     const { undecided } = deliveries.deferred;
@@ -188,12 +228,15 @@ export class Breaker {
     const { undecided } = deliveries.deferred;
     if (this.inFlight.size > 0) return 'wait';
     if (undecided.length === 0 && queue.inLine === 0) {
-      // The next message is a probe, whenever it comes.
+      // Nothing is left to try, so the queue no longer counts as paused. The next message is a probe, whenever it
+      // comes.
       this.parts.report(null, null);
       this.current.probes = 0;
       return 'idle';
     }
-    // A message that passed before these failed may have been the last before an outage, so it is a last resort.
+    // Every message that is left has been overtaken by one that passed, and no new message could be a witness. We then
+    // accept that earlier delivery as one, or bad messages at the end of a queue would stay for ever. This is the last
+    // resort, because that delivery may have been the last before an outage.
     const isOvertaken = (item: DeferredItem): boolean => evidence.isOvertaken(lastOf(item), item.history.failure);
     if (this.round > 0 && queue.inLine === 0 && undecided.every(isOvertaken)) {
       evidence.acceptEarlierWitness();
@@ -203,7 +246,10 @@ export class Breaker {
     return this.next(untried);
   }
 
-  /** @param lasting even the first pause is long enough to be reported */
+  /**
+   * Begins a pause. The short first pause is not reported, since most hiccups end within it.
+   * @param lasting this pause is long, so it is reported even if it is the first
+   */
   private pause(lasting: boolean): void {
     const { cause } = this;
     this.current.endedMs ??= this.parts.clock.mono();
@@ -211,11 +257,15 @@ export class Breaker {
     this.parts.report(cause.problem, cause.reason);
     if (cause.failure === null || this.scouts.size > 0 || this.searching) return;
     this.searching = true;
-    // It moves the cursor, which the caller has just read.
+    // The search moves the cursor, which our caller has just read and still relies on. So it starts afterwards.
     queueMicrotask(() => void this.findScouts());
   }
 
-  /** Fetches a message of a kind that has not failed, and the newest one if there is none or the rounds stay small. */
+  /**
+   * Fetches a message of a kind that has not failed. Also fetches the newest message if there is no such kind, or if
+   * the rounds are too small to get far into the queue. In strict order, only the first message of a key may be a
+   * scout.
+   */
   private async findScouts(): Promise<void> {
     const { queue, deliveries, evidence } = this.parts;
     if (deliveries.strict) await this.search((entry) => deliveries.isFirstOfKey(entry), this.searched);

@@ -1,9 +1,11 @@
-// The deferred queue, as in Postfix: the messages that have failed and wait for another attempt. A few are in memory.
-// The others are shelved in the store, where neighbours with the same history share one record.
+// The deferred queue, as in Postfix: the messages that have failed and wait for another attempt. A receiver may refuse
+// a whole backlog, so only a few of them stay in memory. The others are *shelved*: they are only in the store, and
+// memory keeps one record for each run of neighbours that have the same history.
 import type { Delivery, DeliveryHistory } from '../delivery.ts';
 import type { Entry, Queue, ShelvedRun } from '../queue.ts';
 import { type QueuePosition, rankIn, removeFrom } from '../sorted.ts';
 
+/** A run of deferred messages that are only in the store. They share one history. */
 class Shelved {
   readonly run: ShelvedRun;
   readonly priority: number;
@@ -27,29 +29,32 @@ export function lastOf(item: DeferredItem): QueuePosition {
   return item instanceof Shelved ? { priority: item.priority, sequence: item.sequence + item.run.count - 1 } : item;
 }
 
-/** From this many strikes on, all pauses are equally long. */
+/** Messages with this many strikes or more share one list. Their pauses are equally long, so it stays in order. */
 const MOST_STRIKES = 40;
 
 export class DeferredQueue {
-  /** The records of shelved messages. */
+  /** The number of shelved runs. Each takes a little memory. */
   shelvedRuns = 0;
   private readonly queue: Queue;
   private readonly revive: (entry: Entry, history: DeliveryHistory) => Delivery;
-  /** By strikes. Messages without any are in the order of the queue, the others in the order in which they are due. */
+  /**
+   * One list for each number of strikes. The list without strikes is in the order of the queue. The others are in the
+   * order in which their messages are due, since all messages of a list have the same pause.
+   */
   private levels: DeferredItem[][] = [[]];
 
-  /** @param revive makes a deferred delivery of an entry that was read back from the store */
+  /** @param revive turns an entry that was read back from the store into a deferred delivery */
   constructor(queue: Queue, revive: (entry: Entry, history: DeliveryHistory) => Delivery) {
     this.queue = queue;
     this.revive = revive;
   }
 
-  /** The messages whose failure may have been the receiver's fault. */
+  /** The messages without a strike, oldest first. Their failures may have been the receiver's fault. */
   get undecided(): readonly DeferredItem[] {
     return this.level(0);
   }
 
-  /** The first of the messages with one strike, of those with two, and so on. */
+  /** For each number of strikes, the message that is due first. Fewer strikes come first. */
   *struck(): Iterable<DeferredItem> {
     for (let strikes = 1; strikes < this.levels.length; strikes++) {
       const [first] = this.level(strikes);
@@ -57,7 +62,10 @@ export class DeferredQueue {
     }
   }
 
-  /** Adds a parked delivery. If `shelve` is set, its entry leaves memory and the delivery ends. */
+  /**
+   * Adds a delivery whose entry is parked in the queue. With `shelve`, the entry leaves memory. Only its history is
+   * kept, and load() makes a new delivery from that.
+   */
   add(delivery: Delivery, shelve: boolean): void {
     const { history, entry } = delivery;
     const level = this.level(history.strikes);
@@ -80,12 +88,16 @@ export class DeferredQueue {
     removeFrom(this.level(delivery.history.strikes), delivery);
   }
 
-  /** Returns the item if it is in memory. Otherwise its first page is read, and the queue's readable() follows. */
+  /**
+   * Returns the item if it is in memory. For a shelved run, it returns null and starts to read the first messages. When
+   * they have arrived, the queue calls readable(), which makes the dispatcher look again.
+   */
   load(item: DeferredItem): Delivery | null {
     if (!(item instanceof Shelved)) return item;
     const { levels } = this;
     const level = this.level(item.history.strikes);
     this.queue.unshelve(item.run, (entries) => {
+      // clear() was called during the read, so these messages belong back in line.
       if (levels !== this.levels) return this.queue.unpark(entries);
       const emptied = item.run.count === 0 ? 1 : 0;
       level.splice(level.indexOf(item), emptied, ...entries.map((entry) => this.revive(entry, item.history)));
@@ -94,7 +106,7 @@ export class DeferredQueue {
     return null;
   }
 
-  /** Forgets all. The shelved messages go back in line; the caller returns the others. */
+  /** Empties the deferred queue. Shelved messages go back in line here. The caller must put back those in memory. */
   clear(): void {
     this.levels = [[]];
     this.shelvedRuns = 0;
@@ -103,13 +115,16 @@ export class DeferredQueue {
 
   private level(strikes: number): DeferredItem[] {
     const level = (this.levels[Math.min(strikes, MOST_STRIKES)] ??= []);
-    // The queue takes shelved entries back when they are to expire or to make room.
+    // A run may have become empty, because the queue takes shelved messages back to expire or to evict them.
     for (; level[0] instanceof Shelved && level[0].run.count === 0; this.shelvedRuns--) level.shift();
     return level;
   }
 }
 
-/** A run is due with its last message, so it must not grow for long. */
+/**
+ * Whether two messages may share a run. A run is retried when its last message is due, so it takes only messages that
+ * are due in the same second. Otherwise a steady stream of failures would postpone it for ever.
+ */
 function isAlike(a: DeliveryHistory, b: DeliveryHistory): boolean {
   const sameSecond = Math.floor(a.dueMs / 1000) === Math.floor(b.dueMs / 1000);
   const sameVerdict = a.explained === b.explained && a.condemned === b.condemned;

@@ -1,9 +1,10 @@
-// Keeps the messages that share a key, such as a client or a topic, in order: one request has the key at a time, and
-// the other messages wait for it.
+// Keeps the messages that share a key, such as a client or a topic, in order. Requests that run side by side can finish
+// in any order. So only one request *holds* a key at a time, and later messages with that key wait until it is done.
 import type { Delivery } from '../delivery.ts';
 import { insertSorted, precedes, type QueuePosition, removeFrom } from '../sorted.ts';
 
 interface KeyLine {
+  /** The messages that hold the key. There are several only if they travel in one batch. */
   readonly holders: Set<Delivery>;
   readonly waiting: Delivery[];
 }
@@ -16,8 +17,8 @@ export class KeyOrder {
   }
 
   /**
-   * Whether a message must wait for its key.
-   * @param request the step of the request that it would join, or 0
+   * Whether a message must wait, because another request holds its key or an older message waits for it.
+   * @param request the step of the batch that the message would join, or 0. It may join the batch that holds its key
    */
   blocks(key: string, message: QueuePosition, request: number): boolean {
     const line = this.lines.get(key);
@@ -41,7 +42,7 @@ export class KeyOrder {
     return this.lines.get(key)?.waiting[0];
   }
 
-  /** The message neither has its key nor waits for it any longer. Returns whether the key is free. */
+  /** Removes a message that held the key or waited for it. Returns whether the key is now free. */
   leave(key: string, delivery: Delivery): boolean {
     const line = this.lines.get(key);
     if (line === undefined) return true;

@@ -1,13 +1,20 @@
 // Where each message is that the dispatcher has taken from its queue: in flight, behind its key, deferred, or back in
-// line. Every move is made here, so that the queue, the deferred queue and the order of keys always agree.
+// line. The queue, the deferred queue and the order of keys each have a record of such a message. Every move is made
+// here, so that the three always agree.
+//
+// A message that is deferred, or waits behind its key, is *parked*: the queue counts it as waiting, but the cursor has
+// passed it.
 import { Delivery, type DispatchTarget } from '../delivery.ts';
 import type { Entry, Queue } from '../queue.ts';
 import { type DeferredItem, DeferredQueue, lastOf } from './deferred.ts';
 import { KeyOrder } from './key-order.ts';
 
-/** Deferred messages beyond this size leave memory. */
+/** Once the deferred messages take this much memory, further ones are shelved in the store. */
 const DEFERRED_BYTES = 1024 * 1024;
-/** The cursor stops when the messages that it has passed take this much memory, a shelved run counting as shown. */
+/**
+ * The cursor of a stored queue stops once at least `count` parked messages take `bytes` of memory. Otherwise it could
+ * read the whole store into memory. A shelved run counts as `runBytes`.
+ */
 const PARKED = { count: 32, bytes: 16 * 1024 * 1024, runBytes: 160 } as const;
 
 export class DeliveryTracker {
@@ -17,7 +24,7 @@ export class DeliveryTracker {
   private readonly target: DispatchTarget;
   private readonly moved: (delivery: Delivery) => void;
   private readonly byEntry = new Map<Entry, Delivery>();
-  /** The memory of the parked deliveries. */
+  /** The memory that the parked messages take, by their state. */
   private readonly bytes = { behind: 0, deferred: 0 };
   private behindCount = 0;
 
@@ -41,7 +48,7 @@ export class DeliveryTracker {
     return this.bytes.deferred + this.deferred.shelvedRuns > 0;
   }
 
-  /** Whether the messages that wait for their keys take memory that the cursor needs for reading ahead. */
+  /** Whether the messages that wait for their keys are using up the memory that the cursor needs to read ahead. */
   get congested(): boolean {
     return this.bytes.behind > DEFERRED_BYTES;
   }
@@ -76,7 +83,10 @@ export class DeliveryTracker {
     return delivery;
   }
 
-  /** The next entry in line; null if there is none, or too much is parked to pass it. */
+  /**
+   * The next entry in line, or 'reading' while it is read from the store. Returns null if there is none, and also if
+   * the parked messages take so much memory that no new one may be started.
+   */
   atCursor(): Entry | 'reading' | null {
     const { bytes, queue } = this;
     const entry = queue.peek();
@@ -86,12 +96,12 @@ export class DeliveryTracker {
     return crowded && !this.byEntry.has(entry) ? null : entry;
   }
 
-  /** Whether another message has the key of a deferred one. */
+  /** Whether a deferred message has to wait for its key. */
   isBehind(item: DeferredItem): boolean {
     return item instanceof Delivery && item.key !== null && this.keys.blocks(item.key, item.entry, 0);
   }
 
-  /** Whether no message with the key of this entry has been taken. */
+  /** Whether no message holds the key of this entry or waits for it, so that sending the entry would overtake none. */
   isFirstOfKey(entry: Entry): boolean {
     return !this.keys.has(this.target.keyOf?.(entry) ?? '');
   }
@@ -103,14 +113,17 @@ export class DeliveryTracker {
     return this.of(entry);
   }
 
-  /** @param key set if later messages with its key must wait for it */
+  /** @param key if given, the message holds this key, and later messages with it wait */
   markSent(delivery: Delivery, step: number, key: string | null = null): Delivery {
     this.setState(delivery, 'sent').step = step;
     if (key !== null) this.keys.hold(key, delivery);
     return delivery;
   }
 
-  /** Parks the entry at the cursor until its key is free. Returns false for a deferred one, which waits where it is. */
+  /**
+   * Parks the entry at the cursor until its key is free, and returns true, since the cursor can move on. A deferred
+   * entry is parked already, so it stays where it is, and the result is false.
+   */
   waitForKey(entry: Entry, key: string): boolean {
     if (entry.parked) return false;
     this.keys.wait(key, this.setState(this.take(entry), 'behind'));
@@ -118,7 +131,11 @@ export class DeliveryTracker {
     return true;
   }
 
-  /** Parks a taken delivery. @param needed it is likely to be a probe soon, so it is worth more memory */
+  /**
+   * Parks a taken message in the deferred queue, and shelves it if memory is short. In strict order it keeps its key,
+   * so that nothing overtakes it. Otherwise the next message with that key may go, and can become its witness.
+   * @param needed it is likely to be a probe soon, so more memory may be used to keep it at hand
+   */
   defer(delivery: Delivery, needed: boolean): void {
     const { entry, key } = delivery;
     const fits = this.bytes.deferred < (needed ? PARKED.bytes / 2 : DEFERRED_BYTES);
