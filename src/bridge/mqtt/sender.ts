@@ -1,12 +1,21 @@
 // Publishes what the dispatcher hands it to the remote broker, follows each message to PUBACK or PUBCOMP, and reports
 // the outcome. window.ts decides how much may be in flight. Sources: MQTT 5.0 sections 4.3, 4.4, 4.9; 3.1.1 4.3, 4.4.
 //
+// An *exchange* is one message on one connection. It goes through these states:
+//
 //   pending -> sent (-> provisional) -> done      QoS 1
 //   pending -> sent -> received -> done           QoS 2
 //
-// An exchange ends with its connection. Its entry goes back to the queue with its packet id and state, from which the
-// next connection continues as it would after a restart. In a session that the remote keeps, QoS 2 waits for a commit
-// twice: PUBLISH for the packet id, PUBREL for "received". QoS 1 is sent at once.
+// A pending message waits for a commit or for room in the window. A provisional one has been acknowledged by a remote
+// that may have discarded it (see window.ts). It stays in the queue for a second, in case the remote then disconnects.
+//
+// When the connection ends, so do its exchanges. Their entries go back to the queue with their packet ids and states.
+// The next connection continues from those, so a reconnect and a restart of the gateway take the same path.
+//
+// In a session that the remote keeps, QoS 2 waits for two commits, so that a crash cannot make a duplicate:
+//   - PUBLISH waits until its packet id is stored. Under another id, the remote would take a repeat for a new message.
+//   - PUBREL waits until "received" is stored. After PUBREL the remote forgets the id, so PUBLISH must not come again.
+// QoS 1 may arrive twice anyway, so it is sent at once.
 
 import type { Timer } from '../../base/clock.ts';
 import { Fifo } from '../../base/collections/fifo.ts';
@@ -31,15 +40,15 @@ import { ProvenFeatures } from './features.ts';
 import { LEAST_UNREAD, LineLimit } from './line-limit.ts';
 import type { MqttBridgeOptions } from './options.ts';
 
-/** Limit on the size of the messages in flight. */
+/** No further message is sent while those in flight are this large together, since they all stay in memory. */
 const INFLIGHT_BYTES = 8 * 1024 * 1024;
-/** Messages accepted ahead of their turn, to share a commit. */
+/** While one message waits for its commit, up to this many are taken from the queue, so that they share a commit. */
 const MOST_PENDING = 256;
-/** How long, and how many, acknowledgements stay provisional (window.ts). */
+/** An acknowledgement stays provisional for this long, and at most MOST_PROVISIONAL do so at a time. */
 const PROVISIONAL_MS = 1000;
 const MOST_PROVISIONAL = 256;
 const LEAST_RESEND_MS = 1000;
-/** A message's deadline doubles each time it is missed, this often. */
+/** Each time that a message misses its deadline, the deadline doubles, but only this many times. */
 const MOST_DOUBLINGS = 3;
 const TOPIC_CHARACTERS = 200;
 
@@ -61,15 +70,21 @@ class Exchange implements RemoteMessage {
   state: 'pending' | 'sent' | 'received' | 'provisional' | 'done' = 'pending';
   /** The remote's session may have it, so the next PUBLISH is a retransmission. */
   dup = false;
-  /** An older message may wait in the queue: after a restart, sent messages go before refused ones. */
+  /**
+   * Whether an older message may still wait in the queue. After a restart, for example, the messages that were in
+   * flight go ahead of older ones that had been refused.
+   */
   mayOvertake = false;
-  /** At QoS 2: the remote may hold it, and PUBREL has not been sent. */
+  /** At QoS 2: the remote may be holding the message, and we have not sent PUBREL yet. */
   unreleased = false;
-  /** Commits that its next packet waits for. */
+  /** How many commits its next packet still waits for. */
   commits = 0;
-  /** Where its packet ended in the output; 0 = not sent. */
+  /** The position in the connection's output at which its packet ended; 0 = it has not been sent. */
   position = 0;
-  /** Since when the remote is known to have read it; once provisional, when it was acknowledged. -1 = neither. */
+  /**
+   * When we learned that the remote has read it, which starts its deadline; -1 = not yet. Once it is provisional, this
+   * is when it was acknowledged.
+   */
   sinceMs = -1;
   resends = 0;
 
@@ -81,32 +96,41 @@ class Exchange implements RemoteMessage {
 
 export class RemoteSender extends BridgeSender {
   inflight = 0;
-  /** How much the writer gets at a time. */
+  /** No further message is written while the connection has this much unsent output. */
   private writerBytes = WINDOW_BYTES;
   private held = false;
-  /** By packet id, oldest first. */
+  /** The open exchanges by packet id, oldest first. */
   private readonly exchanges = new Map<number, Exchange>();
   private readonly pending = new Fifo<Exchange>();
   private readonly provisional = new Set<Exchange>();
-  /** By remote topic: the latest message in flight that has RETAIN. */
+  /** For each remote topic, the latest message in flight that has RETAIN. */
   private readonly retaining = new Map<string, Exchange>();
-  /** The exchange that nothing may follow, so that it can be blamed for the end of the connection. */
+  /** The exchange that has the connection to itself. If the connection ends now, this message is the only suspect. */
   private alone: Exchange | null = null;
-  /** If it was the only message and has failed before: from when it gives way to a new one, whatever its deadline. */
+  /**
+   * When the lone exchange must give way to a new message. It is set if that exchange has failed before and nothing
+   * else was queued. Its deadline may have doubled to minutes by then, and a new message should not wait that long.
+   */
   private yieldMs = Number.POSITIVE_INFINITY;
+  /** How many exchanges are unreleased. */
   private unreleased = 0;
   /** The position of the latest PUBLISH that the remote has answered. */
   private answeredAt = 0;
-  /** By packet id: entries back in the queue that the remote's session may hold. */
+  /** The entries that went back to the queue while the remote's session may hold them, by their packet ids. */
   private readonly interrupted = new Map<number, Entry>();
-  /** Whether the remote still has the session in which an earlier instance left entries. */
+  /**
+   * The queue may have entries that were sent before a restart or reload. Their packet ids are valid as long as the
+   * remote has kept its session, which is what this says.
+   */
   private inherited = true;
   private readonly features = new ProvenFeatures();
   /** How often a message was the oldest in flight when time ran out. */
   private readonly timeouts = new WeakMap<Entry, number>();
-  /** Unlikely to be an id that an earlier instance has left open. */
+  /**
+   * The first id comes from the clock, so that it is unlikely to be one that an earlier run left open at the remote.
+   */
   private lastId = this.clock.now() % PUBLISH_IDS;
-  /** Pending exchanges of QoS 2 whose commit waits for a disk that fails. Other messages pass them. */
+  /** QoS 2 exchanges whose commit cannot finish because the disk fails. They step aside, so that others can pass. */
   private readonly stalled: Exchange[] = [];
   private readonly committing: Exchange[] = [];
   private gathering: Timer | null = null;
@@ -122,7 +146,10 @@ export class RemoteSender extends BridgeSender {
     this.limitLine();
   }
 
-  /** Only where something may overtake or replace a message, which it can only while that has not left. */
+  /**
+   * Limits the unread output (line-limit.ts) if anything gains from that. An urgent message can overtake others, and a
+   * conflated one can be replaced, only while they are still in our queue. Otherwise the limit would only cost pings.
+   */
   private limitLine(): void {
     const { connection, options, clock } = this;
     const isPrompt = this.mostQueueingMs !== null;
@@ -139,7 +166,8 @@ export class RemoteSender extends BridgeSender {
     this.limitLine();
     this.window.open(connection.receiveMaximum, connection.roundTripMs, discards);
     if (!resumed) {
-      // After a crash, "received" would cause a PUBREL for a message that the remote does not have.
+      // The remote has lost its session, so these messages start again, and the store must know that too. If it still
+      // said "received" after a crash, we would send only PUBREL for a message that the remote does not have.
       for (const entry of this.interrupted.values()) this.queue.mark(entry, 'queued', 0);
       this.interrupted.clear();
       this.inherited = false;
@@ -151,21 +179,26 @@ export class RemoteSender extends BridgeSender {
     const { alone, window, dispatcher } = this;
     const doubtful = window.doubtful(this.unreleased);
     if (kind === 'closed' && alone === null) window.closed(this.inflight, doubtful);
+    // Provisional acknowledgements become final, unless the remote has closed the connection amid QoS 2. In that case
+    // it may have discarded those messages, and they are sent again.
     if (kind !== 'closed' || !doubtful) this.trust(0);
     const unanswered = [...this.exchanges.values()].filter(({ state }) => state === 'sent' || state === 'received');
     const failure = FAILURES.get(reasonCode) ?? (kind === 'abandoned' ? 'silent' : 'closed');
+    // A message is blamed for the end of the connection only if it was sent alone and is still unanswered.
     const blamed = blameless || alone === null || alone !== unanswered[0] ? null : alone;
     const advice = blamed !== null && kind === 'closed' && failure !== 'busy' ? this.adviceOn(blamed) : null;
     const involved = new Set(blameless ? [] : unanswered.map(({ delivery }) => delivery));
     dispatcher.lost(this.disconnect().filter((delivery) => !involved.has(delivery)));
     if (failure === 'silent' && unanswered.length > 0) this.countTimeout(unanswered[0]);
     if (blamed === null) {
-      // An end that is not blamed on messages counts against the line, unless one of them has failed before.
+      // The dispatcher is told even of a blameless end, from which it learns that the line is unstable. The exception
+      // is when a message that has failed before was in flight, since that may have been the cause after all.
       const suspected = unanswered.some(({ delivery }) => delivery.history.failure !== null);
       if (!blameless || !suspected) dispatcher.interrupted([...involved], failure === 'closed');
       return false;
     }
-    // A message at QoS 1 starts again, and is subject to limits and expiry meanwhile.
+    // At QoS 1, the next attempt counts as a new message. Until then, the queue's limits and expiry apply to it again,
+    // as they do not to a message that is marked as sent.
     if (blamed.qos < 2) this.forget(blamed.delivery.entry);
     const hint = advice !== null ? `; ${advice}` : failure === 'closed' ? this.versionAdvice : '';
     const text = `whenever it is sent${renamed(blamed)}, ${reason}${hint}`;
@@ -180,7 +213,10 @@ export class RemoteSender extends BridgeSender {
     this.held = true;
   }
 
-  /** What waits in memory would be lost, which outweighs latency and the caution of the window. */
+  /**
+   * The gateway is stopping, and whatever waits only in memory is about to be lost. That matters more than latency or
+   * the caution of the window, so those limits are lifted.
+   */
   hurry(leftMs: number): void {
     this.limit = null;
     if (this.queue.backlogLength > 0) this.writerBytes = WRITE_BUFFER;
@@ -195,7 +231,7 @@ export class RemoteSender extends BridgeSender {
     this.dispatcher.stop();
   }
 
-  /** Ends all exchanges and returns their deliveries. */
+  /** Ends all exchanges, and returns their deliveries. */
   private disconnect(): Delivery[] {
     this.connection = null;
     this.limit = null;
@@ -210,6 +246,7 @@ export class RemoteSender extends BridgeSender {
     return all.map(({ delivery }) => delivery);
   }
 
+  /** Ends an exchange without an answer. If the remote's session may hold the message, it keeps its packet id. */
   private interrupt(exchange: Exchange): void {
     const { delivery, dup, packetId } = exchange;
     this.end(exchange);
@@ -219,14 +256,14 @@ export class RemoteSender extends BridgeSender {
 
   // ---- past the queue
 
-  /** Whether the line, or a limit on the rate, takes no more at present. */
+  /** Whether the line, or a limit on the rate, lets nothing more through at present. */
   get backedUp(): boolean {
     const { connection, window } = this;
     if ((connection?.unsentBytes ?? 0) >= WINDOW_BYTES || this.limit?.hasRoom === false) return true;
     return window.paced && (this.pacing !== null || window.delayMs() > 0);
   }
 
-  /** Whether a QoS 0 message may go out now, without queueing. */
+  /** Whether a QoS 0 message may be sent now, without going through the queue. */
   get passable(): boolean {
     return this.isClear && (this.limit === null || !this.backedUp);
   }
@@ -237,7 +274,7 @@ export class RemoteSender extends BridgeSender {
     return this.open && (!window.paced || window.delayMs() === 0);
   }
 
-  /** Sends a QoS 0 message, if `passable`. Returns false if it is too large. */
+  /** Sends a QoS 0 message. Call it only while `passable`. Returns false if the message is too large for the remote. */
   pass(message: RemoteMessage): boolean {
     const size = this.connection?.publish(message, 0, false) ?? 0;
     if (size === 0) return false;
@@ -254,7 +291,7 @@ export class RemoteSender extends BridgeSender {
     return this.hasRoom && this.admits(1) && (this.connection?.maximumQos !== 0 || this.passable);
   }
 
-  /** Enters a QoS 1 message in the queue as sent, and sends it. Only if `ready`. */
+  /** Sends a QoS 1 message at once, and records it in the queue as sent. Call it only while `ready`. */
   sendNow(message: Message, envelope: Envelope): void {
     const packetId = this.freeId();
     const exchange = this.begin(this.dispatcher.pass(message, envelope, packetId), packetId);
@@ -274,6 +311,8 @@ export class RemoteSender extends BridgeSender {
   accepts(entry: Entry, together: number): boolean {
     const { connection, pending, window, inflight } = this;
     if (connection === null || !this.open || !this.hasRoom || this.events.withholds?.(entry) === true) return false;
+    // A message that must go alone waits until nothing is in flight, and the remote has shown that it has read all
+    // earlier output. Otherwise it could be blamed for a close that something else has caused.
     if (together === 1) return this.exchanges.size === 0 && connection.fence();
     if ((connection.lower(entry.qos) === 0 || entry.flow !== null) && this.limit?.hasRoom === false) {
       this.limit.wait();
@@ -290,7 +329,8 @@ export class RemoteSender extends BridgeSender {
     const resumed = this.isInSession(entry);
     const exchange = this.begin(delivery, resumed ? entry.packetId : this.freeId());
     const expired = entry.message.expiresAt > 0 && entry.message.expiresAt <= this.clock.steady();
-    // Dropping an expired message whose exchange may be open would release it, or leak its place at the remote.
+    // An open QoS 2 exchange is finished even if its message has expired. The remote may hold the message: a PUBREL
+    // would deliver it anyway, and without one it would occupy the remote's window for ever.
     const open = resumed && entry.qos === 2;
     const obstacle = this.events.shape(entry, exchange) ?? (expired && !open ? EXPIRED : null);
     exchange.dup = resumed;
@@ -300,13 +340,14 @@ export class RemoteSender extends BridgeSender {
       this.alone = exchange;
       this.connection?.scaleTimeout(this.timeouts.get(entry) ?? 0);
       this.yieldMs = stale ? this.clock.mono() + this.options.ackTimeoutMs : Number.POSITIVE_INFINITY;
-      // It must be answered.
+      // A message goes alone to find out whether the remote takes it, so even QoS 0 has to ask for an answer.
       exchange.qos ||= 1;
     }
     if (resumed && entry.state === 'received') {
       exchange.state = 'received';
       this.inflight++;
-      // An earlier instance may not have seen the commit of this state.
+      // The remote has the message, so only PUBREL is left. But "received" may have been set just before a reconnect or
+      // reload, and not be on disk yet, so PUBREL waits for a commit again.
       this.commit(exchange);
       this.release(exchange);
       return true;
@@ -340,7 +381,8 @@ export class RemoteSender extends BridgeSender {
     const { entry } = delivery;
     super.givenUp(delivery);
     if (entry.qos === 2 && this.isInSession(entry)) {
-      // Otherwise QoS 2 itself, or the PUBREL, may be what the remote objects to.
+      // The remote may still hold this packet id, so orphans.ts releases it. If the remote has never taken QoS 2, or
+      // the exchange failed at PUBREL, that very PUBREL may be what it objects to, so the id is marked as doubtful.
       if (this.features.qos2 && entry.state === 'sent') this.orphans.addHeld(entry.packetId);
       else this.orphans.addDoubtful(entry.packetId);
     }
@@ -365,7 +407,10 @@ export class RemoteSender extends BridgeSender {
     return hasFreeId && queue.depthBytes - queue.bytes < INFLIGHT_BYTES;
   }
 
-  /** A feature that the remote has said it lacks is not used, so it explains nothing. */
+  /**
+   * Names the key that would avoid a feature on which the remote may have closed the connection; null if there is none.
+   * A feature that the remote has declared unsupported is never sent, so it cannot be the cause.
+   */
   private adviceOn(message: RemoteMessage): string | null {
     const { connection, options } = this;
     const [maxQos, retainAvailable] = [
@@ -380,7 +425,7 @@ export class RemoteSender extends BridgeSender {
     return !window.isFull(inflight + this.requests.publishing) && window.admits(qos, inflight, this.unreleased);
   }
 
-  /** Whether the rate limits delay the next message; pump() is then called later. */
+  /** Whether the rate limits delay the next message. If so, a timer calls pump() when it is due. */
   private isPaced(): boolean {
     const delayMs = this.window.paced ? this.window.delayMs() : 0;
     if (delayMs <= 0) return false;
@@ -437,7 +482,7 @@ export class RemoteSender extends BridgeSender {
     window.sent(qos, ++this.inflight);
   }
 
-  /** Sends PUBREL, unless "received" is not stored yet. */
+  /** Sends PUBREL. If "received" is not on disk yet, it does nothing, and committed() calls it again. */
   private release(exchange: Exchange): void {
     const { connection } = this;
     if (connection === null || exchange.commits > 0) return;
@@ -454,7 +499,8 @@ export class RemoteSender extends BridgeSender {
     if (type !== PUBACK && type !== PUBREC && type !== PUBCOMP) return;
     const exchange = this.exchanges.get(packetId);
     if (exchange === undefined || !exchange.dup || exchange.state === 'provisional') {
-      // Complete an exchange that only the remote knows about.
+      // We have no such exchange, but the remote holds a message under this id. Release it, or it would occupy the
+      // remote's window for ever. An interrupted exchange is left alone, since it continues in its turn.
       if (type === PUBREC && reasonCode < 0x80 && !this.interrupted.has(packetId))
         this.connection?.acknowledge(PUBREL, packetId);
       return;
@@ -487,7 +533,10 @@ export class RemoteSender extends BridgeSender {
     this.release(exchange);
   }
 
-  /** Older messages that are still unanswered or refused must not replace this one as the retained message. */
+  /**
+   * The remote has taken a retained message. An older one of its topic may still be unanswered or deferred. That one
+   * must later go without RETAIN, or the remote would end up retaining the older value.
+   */
   private supersede(exchange: Exchange): void {
     if (!exchange.retain) return;
     const [oldest] = this.exchanges.values();
@@ -505,13 +554,14 @@ export class RemoteSender extends BridgeSender {
     exchange.state = 'provisional';
     exchange.sinceMs = this.clock.mono();
     this.provisional.add(exchange);
-    // They take up room in the queue and in memory, which must not hold up new messages.
+    // Provisional messages still take room in the queue and in memory. They may use only half of it, or they would hold
+    // up new messages.
     const { limits, depthBytes, bytes } = this.queue;
     const most = Math.min(MOST_PROVISIONAL, limits.maxCount > 0 ? limits.maxCount >> 1 : MOST_PROVISIONAL);
     this.trust(2 * (depthBytes - bytes) > Math.min(INFLIGHT_BYTES, limits.maxBytes || INFLIGHT_BYTES) ? 0 : most);
   }
 
-  /** Makes provisional acknowledgements final: those whose time is over, and all but the newest `most`. */
+  /** Makes provisional acknowledgements final: those whose second is over, and all but the newest `most`. */
   private trust(most: number): void {
     const { provisional, clock } = this;
     for (const first of provisional) {
@@ -530,7 +580,7 @@ export class RemoteSender extends BridgeSender {
     this.trusting = null;
   }
 
-  /** A refusal ends the exchange [MQTT-4.4.0-2]: what follows is a new PUBLISH. */
+  /** A refusal ends the exchange [MQTT-4.4.0-2], so the next attempt is a new PUBLISH with a new packet id. */
   private refused(exchange: Exchange, reasonCode: number): void {
     const reason = `the remote broker refuses it${renamed(exchange)}: ${reasonText(reasonCode)}`;
     this.window.failed();
@@ -551,7 +601,8 @@ export class RemoteSender extends BridgeSender {
     let lost = 0;
     for (const exchange of this.exchanges.values()) {
       const awaited = exchange.state === 'sent' || (exchange.state === 'received' && exchange.commits === 0);
-      // The time runs from when the remote is known to have read the packet.
+      // A deadline starts only when the remote is known to have read the packet. On a slow line, the packet may wait a
+      // long time behind earlier output, and that is not the remote's delay.
       if (!awaited || exchange.position > connection.confirmed) continue;
       if (exchange.sinceMs < 0) exchange.sinceMs = nowMs;
       const lateMs = nowMs - exchange.sinceMs;
@@ -576,7 +627,10 @@ export class RemoteSender extends BridgeSender {
     return overdue === null ? null : unacknowledged(overdue);
   }
 
-  /** If the remote has answered later messages, it ignores this one, which need not be sent alone to show that. */
+  /**
+   * A message has missed its deadline, so the connection is given up. If the remote has answered later messages, it is
+   * up and ignores just this one. The message is then blamed at once, without being sent alone first.
+   */
   private timedOut(connection: RemoteConnection, exchange: Exchange): void {
     const reason = unacknowledged(exchange);
     if (this.answeredAt > exchange.position) {
@@ -614,7 +668,9 @@ export class RemoteSender extends BridgeSender {
     return exchange;
   }
 
-  /** Stores how far a message has got, if the session can outlive this connection. */
+  /**
+   * Stores how far an exchange has got. With `clean_start` there is no need, since no session outlives the connection.
+   */
   private record(exchange: Exchange, state: 'sent' | 'received'): void {
     const { entry } = exchange.delivery;
     if (entry.qos === 0 || (this.options.cleanStart && entry.state === 'queued')) return;
@@ -622,7 +678,10 @@ export class RemoteSender extends BridgeSender {
     if (exchange.qos === 2) this.commit(exchange);
   }
 
-  /** Delays the next packet of the exchange until all changes so far are durable. Those of one turn share a commit. */
+  /**
+   * Holds back the next packet of the exchange until all changes so far are on disk. The exchanges of one turn share a
+   * commit. On a long line, it also waits a moment for the PUBRECs that are still to come (SendWindow.gatherMs).
+   */
   private commit(exchange: Exchange): void {
     if (!this.queue.durable) return;
     exchange.commits++;
@@ -644,6 +703,7 @@ export class RemoteSender extends BridgeSender {
     this.gathering = null;
     if (exchanges.length === 0) return;
     this.queue.whenStored(() => this.committed(exchanges));
+    // If the disk keeps failing, that commit never ends. Pump anyway, so that flush() lets other messages pass.
     this.queue.whenStored(() => this.queue.diskFails && this.committed([]), true);
   }
 
@@ -661,7 +721,7 @@ export class RemoteSender extends BridgeSender {
     exchange.unreleased = unreleased;
   }
 
-  /** The entry will be sent as a new message, if at all. */
+  /** Clears the entry's packet id and state. If it is sent again, it goes as a new message. */
   private forget(entry: Entry): void {
     if (this.interrupted.get(entry.packetId) === entry) this.interrupted.delete(entry.packetId);
     this.queue.mark(entry, 'queued', 0);
@@ -679,7 +739,7 @@ export class RemoteSender extends BridgeSender {
     this.exchanges.delete(exchange.packetId);
   }
 
-  /** Ends an exchange that the remote has not completed. */
+  /** Gives up an exchange that the remote has not completed. A QoS 2 id that the remote may hold is released later. */
   private abandon(exchange: Exchange): void {
     if (exchange.unreleased || exchange.state === 'received') this.orphans.addHeld(exchange.packetId);
     this.end(exchange);
@@ -702,7 +762,10 @@ function reorders({ forwards }: MqttBridgeOptions): boolean {
   return forwards.some(({ priority = 0, conflate }) => priority > 0 || conflate === true);
 }
 
-/** 5.0 allows a retransmission only on a new connection [MQTT-4.4.0-1]; some brokers close on one at QoS 2. */
+/**
+ * Whether a late message may be sent again on the same connection. MQTT 5.0 allows that only on a new connection
+ * [MQTT-4.4.0-1]. Before 5.0 it is allowed, but some brokers close the connection if it happens at QoS 2.
+ */
 function mayResend(connection: RemoteConnection, { state, unreleased }: Exchange): boolean {
   return connection.version < 5 && state === 'sent' && !unreleased;
 }
@@ -711,7 +774,7 @@ function quoted(topic: string): string {
   return JSON.stringify(cutText(topic, TOPIC_CHARACTERS));
 }
 
-/** Names the remote topic, if it is not the local one. */
+/** The words that name the remote topic in a reason; empty if it is the same as the local topic. */
 function renamed({ topic, delivery }: Exchange): string {
   return topic === delivery.entry.message.topic ? '' : ` as ${quoted(topic)}`;
 }

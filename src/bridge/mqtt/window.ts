@@ -1,40 +1,57 @@
 // The send window: how many messages may be unacknowledged, and how fast they may go. Sources: MQTT 5.0 sections 3.3.4
 // and 4.9; mosquitto.conf(5), max_inflight_messages.
 //
-// A 5.0 remote announces its Receive Maximum. Before 5.0 the limit is unknown: the window starts small and doubles
-// with each round trip, as TCP's does, until it fills the line. With or without a limit it shrinks when messages queue
-// up on the line, where one of a higher priority cannot pass them. With a limit on that queueing, the window always
-// starts small, and grows only while it is used.
+// A window that is too small leaves a long line idle. One that is too large causes three kinds of trouble:
 //
-// Exceeding an unknown limit can be silent: while mosquitto holds its maximum of QoS 2 messages, it acknowledges and
-// discards all that follows. So the window around QoS 2 starts at one, and grows only if that is too slow. If such a
-// remote closes the connection amid QoS 2 exchanges, the window is halved, and the QoS 1 acknowledgements of the last
-// second do not count.
+// 1. The remote closes the connection. An MQTT 5.0 remote announces its limit as Receive Maximum, but an older one
+//    cannot. So the window starts small and doubles with each round trip, as TCP's does, until it fills the line.
+//
+// 2. Messages queue up on the line, where an urgent one cannot pass them. So the window shrinks when acknowledgements
+//    take much longer than the round trip. The uplink of a site has a tight limit on this queueing, because its
+//    operator's requests share the line. Its window always starts small, and grows only while it is used.
+//
+// 3. The remote loses messages silently. While mosquitto holds its maximum of QoS 2 messages, it acknowledges and
+//    discards all that follows. So if the limit is unknown, a second, smaller window applies while QoS 2 is in use: the
+//    *QoS 2 window*. It starts at one message, and grows only if that is too slow for the traffic. If such a remote
+//    closes the connection amid QoS 2 exchanges, we may have exceeded its limit. The windows are then halved, and the
+//    QoS 1 messages that it acknowledged in the last second are sent again (sender.ts).
 import type { Clock } from '../../base/clock.ts';
 import { TokenBucket } from '../../base/flow/token-bucket.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 
-/** Without a known limit: the first window on a short line, and the largest around QoS 2. Below mosquitto's limit. */
+/**
+ * If the remote's limit is unknown, this is the first window on a short line, and the largest QoS 2 window. It is just
+ * below mosquitto's default limit of 20.
+ */
 const INITIAL_SIZE = 19;
-/** On a long line the first window is larger by one for each of these, up to AWS's limit. */
+/** The first window grows by one message for each such part of the round trip, up to 100, the limit of AWS IoT. */
 const INITIAL_STEP_MS = 8;
 const MOST_INITIAL_SIZE = 100;
-/** A larger Receive Maximum is reached by doubling, so that a remote with a quota does not refuse a whole queue. */
+/**
+ * Even a larger Receive Maximum starts here and is reached by doubling. Otherwise a remote with a quota would get a
+ * whole queue at once, and refuse most of it.
+ */
 const SLOW_START_SIZE = 128;
-/** Without a known limit: the largest window on a short line, its growth with the round trip, and its upper bound. */
+/**
+ * If the remote's limit is unknown, the window grows to this size, plus SIZE_PER_MS for each millisecond of the round
+ * trip, and never beyond MOST_SIZE.
+ */
 const SHORT_LINE_SIZE = 128;
 const SIZE_PER_MS = 5;
 const MOST_SIZE = 4096;
 /** How long messages may queue up on the line, beyond the two round trips that TCP may hold them back. */
 const QUEUEING_MS = 1000;
-/** The first and smallest window if that time is limited. */
+/** The first and smallest window of a bridge that has its own limit on queueing. */
 const PROMPT_SIZE = 2;
-/** Under a message rate: how much of it a hiccup of the line may bunch up. */
+/** With max_message_rate, a stall of the line may deliver this many milliseconds' worth of messages at once. */
 const BUNCH_MS = 100;
 /**
- * The window around QoS 2 doubles while it holds messages back. Up to the cautious size: after a short time in which
- * the queue has not shrunk, or a long one in which it has hardly. Beyond it: only while the queue grows, and soon
- * only for a queue in memory, which a stop would lose. On a short line never: there a busy machine is what is slow.
+ * The QoS 2 window doubles only while it is what holds messages back, and a larger one needs a stronger reason:
+ * - Up to CAUTIOUS_SIZE, it doubles if the queue has not shrunk in SHORT_MS, or by less than GOOD_PROGRESS messages in
+ * LONG_MS.
+ * - Beyond that, it doubles only if the queue has grown over GROWING_MS. That time is shorter for a queue in memory,
+ * which a stop would lose. It never does so if the round trip is below SHORT_LINE_MS: there the delay comes from a busy
+ * machine, and a larger window would only add risk.
  */
 const CAUTIOUS_SIZE = 5;
 const SHORT_LINE_MS = 10;
@@ -43,68 +60,81 @@ const GROWING_MS = { memory: 2000, durable: 10_000 } as const;
 const LONG_MS = 5000;
 const GOOD_PROGRESS = 50;
 const MOST_GATHER_MS = 100;
-/** Acknowledgements needed to grow a halved window by one; doubles with each such close. */
+/**
+ * After a close has halved the window, it grows back by one message for this many acknowledgements. The number doubles
+ * with each such close, so that we test a remote's limit less and less often.
+ */
 const GROWTH_STEP = 500;
 const MOST_GROWTH_STEP = 64_000;
-/** After this connection age, a close is not attributed to the window. */
+/** A connection that has lasted this long was not closed because of the window. */
 const SOON_MS = 10_000;
-/** How long a close keeps the window from growing beyond its initial size. */
+/** After a close has lowered the ceiling, it stays low for this long. */
 const WARY_MS = 600_000;
-/** Time after a QoS 2 exchange in which the remote may still count it. */
+/** For this long after a QoS 2 message was sent, the remote may still count it towards its limit. */
 const MIXED_MS = 10_000;
 
-/** Pacing after lost messages, a second: the least, and the growth. */
+/** A remote that drops messages is paced. The rate is at least this many a second, and grows by 2 % each second. */
 const LEAST_PACE = 50;
 const PACE_GROWTH = 1.02;
-/** A quota that is still in force would have shown again by then. */
+/** The pacing ends after this long without a loss. A quota that still applied would have caused one by then. */
 const PACE_MS = 60_000;
 /** The part of a second's allowance that may go out at once. */
 const BURST_PART = 0.02;
 
 export interface WindowLimits {
-  /** 0 = none, as for the others. */
+  /** In all three, 0 means no limit. */
   readonly maxInflight: number;
   readonly maxMessageRate: number;
   readonly maxByteRate: number;
 }
 
 export class SendWindow {
-  /** Limit on unacknowledged messages. */
+  /** How many messages may be unacknowledged now. */
   size = INITIAL_SIZE;
-  /** Whether a rate applies; if not, delayMs() and spend() need not be called. */
+  /** Whether a rate limit applies. If none does, delayMs() and spend() need not be called. */
   paced = false;
   private readonly clock: Clock;
   private readonly mostQueueingMs: number | null;
   private readonly growingMs: number;
   private limits: WindowLimits = { maxInflight: 0, maxMessageRate: 0, maxByteRate: 0 };
-  /** The limit of the remote or of the options; 0 = unknown. */
+  /** The lower of the remote's Receive Maximum and max_inflight; 0 = there is neither. */
   private known = 0;
   private announced = false;
-  /** What `size` grows to: the least of what the line carries and of the ceiling, which closes have lowered. */
+  /** `size` grows towards this: what the line can carry, but at most `ceiling`. */
   private target = INITIAL_SIZE;
+  /** The upper limit for the window. It is lowered when the remote closes the connection on a full window. */
   private ceiling = MOST_SIZE;
   private loweredMs = Number.NEGATIVE_INFINITY;
-  /** The message being timed: when it was sent, how many were in flight with it, and how many of them still are. */
+  /**
+   * One message at a time is timed. These are when it was sent, how many messages were in flight including it, and how
+   * many of those are still unacknowledged.
+   */
   private timedMs = 0;
   private timedCount = 0;
   private timedLeft = 0;
   /** The most messages in flight since the last timing ended. */
   private peak = 0;
-  /** Time from PUBLISH to completion: the least on this connection, and the latest. */
+  /** The time from PUBLISH to the last acknowledgement: the shortest on this connection, and the latest. */
   private leastMs = Number.POSITIVE_INFINITY;
   private latestMs = 0;
-  /** Whether messages queue up on the line, and whether the window is full and waits for a quarter of it to be free. */
+  /** Whether messages queue up on the line. */
   private congested = false;
+  /** Whether the window was full on a congested line, and now waits until a quarter of it is free. */
   private refilling = false;
-  /** Whether the remote may discard silently, and if so, the size of the window around QoS 2. */
+  /** Whether the remote may be one that discards messages silently. */
   private discards = true;
+  /** The size of the QoS 2 window. */
   private exchangeSize = 1;
   private lastQos: Qos = 1;
-  /** The least time from a PUBLISH to its first answer, and when the only one in flight was sent (-1 = none is). */
+  /**
+   * The shortest time from a QoS 2 PUBLISH to its PUBREC. It is measured only on a message that was in flight alone.
+   */
   private roundTripMs = Number.POSITIVE_INFINITY;
+  /** When that message was sent; -1 = there is none. */
   private singleMs = -1;
-  /** Whether that limit has held a message back since the last tick, and since when in every tick. */
+  /** Whether the QoS 2 window has held a message back since the last tick. */
   private limiting = false;
+  /** Since when it has done so in every tick, and how many messages were queued then. */
   private limited: { readonly sinceMs: number; readonly queued: number } | null = null;
   private growthStep = GROWTH_STEP;
   private acknowledged = 0;
@@ -112,17 +142,17 @@ export class SendWindow {
   private exchangeMs = Number.NEGATIVE_INFINITY;
   private messages: TokenBucket | null = null;
   private bytes: TokenBucket | null = null;
-  /** The rate found after losses; 0 = none. */
+  /** The messages a second to which losses have lowered the rate; 0 = no such limit. */
   private pace = 0;
   private lostMs = 0;
-  /** Acknowledgements in the current second, and in the last one that had any. */
+  /** When the current second began. The next two count the acknowledgements in it, and in the last second with any. */
   private secondMs = 0;
   private thisSecond = 0;
   private lastSecond = 0;
 
   /**
    * @param durable whether the queue survives a stop
-   * @param mostQueueingMs how long a packet may wait on the line, beyond a round trip; null = as long as is usual
+   * @param mostQueueingMs how long a packet may wait on the line, beyond a round trip; null = QUEUEING_MS applies
    */
   constructor(clock: Clock, durable: boolean, mostQueueingMs: number | null) {
     this.clock = clock;
@@ -168,7 +198,10 @@ export class SendWindow {
     this.limited = null;
   }
 
-  /** Whether another message must wait. A slow line is refilled in batches, which fill TCP's segments. */
+  /**
+   * Whether the next message must wait. On a congested line, a full window stays closed until a quarter of it is free.
+   * Several messages then leave together and fill TCP's segments, instead of one small segment for each answer.
+   */
   isFull(inflight: number): boolean {
     const { size } = this;
     const full = inflight >= (this.refilling ? size - (size >> 2) : size);
@@ -177,9 +210,10 @@ export class SendWindow {
   }
 
   /**
-   * Whether the window around QoS 2 has room for a new message. It counts every message in flight, so that each answer
-   * causes a write: otherwise Nagle's algorithm at the remote would hold back the next answer.
-   * @param unreleased QoS 2 messages whose PUBREL has not been sent
+   * Whether the QoS 2 window has room for a new message. It counts all messages in flight, including those that have
+   * had their PUBREC. That way, each answer from the remote makes us write something. Otherwise TCP would delay our
+   * acknowledgement of that answer, and Nagle's algorithm at the remote would hold back its next one.
+   * @param unreleased the QoS 2 messages whose PUBREL has not been sent
    */
   admits(qos: Qos, inflight: number, unreleased: number): boolean {
     if (this.known > 0 || (qos < 2 && this.lastQos < 2 && unreleased === 0)) return true;
@@ -189,7 +223,10 @@ export class SendWindow {
     return false;
   }
 
-  /** A PUBLISH of QoS 1 or 2 was sent. @param inflight with this one */
+  /**
+   * A PUBLISH of QoS 1 or 2 was sent.
+   * @param inflight the messages in flight, including this one
+   */
   sent(qos: Qos, inflight: number): void {
     this.lastQos = qos;
     if (inflight > this.peak) this.peak = inflight;
@@ -204,8 +241,9 @@ export class SendWindow {
   }
 
   /**
-   * How long a commit for QoS 2 may wait for the PUBRECs that are still to come. The few exchanges of the window then
-   * move in step and share their commits, so the wait does not repeat.
+   * How long a commit for QoS 2 may wait for the PUBRECs that are still to come. On a long line they arrive one by one,
+   * and each would cause its own commit. After one such wait, the few exchanges of the window move in step and share
+   * their commits, so the wait does not repeat.
    */
   get gatherMs(): number {
     const applies = this.known === 0 && this.roundTripMs >= SHORT_LINE_MS && Number.isFinite(this.roundTripMs);
@@ -218,13 +256,19 @@ export class SendWindow {
     this.singleMs = -1;
   }
 
-  /** Whether a remote that closed the connection now may have discarded QoS 1 messages that it acknowledged. */
+  /**
+   * Whether the remote may be discarding QoS 1 messages that it acknowledges. That is possible if it has announced no
+   * limit, and holds QoS 2 messages of ours or has done so lately.
+   */
   doubtful(unreleased: number): boolean {
     if (this.announced || this.exchangeMs === Number.NEGATIVE_INFINITY) return false;
     return unreleased > 0 || this.clock.mono() - this.exchangeMs < MIXED_MS;
   }
 
-  /** The remote has closed the connection with these messages in flight, perhaps because they were too many. */
+  /**
+   * The remote has closed the connection, perhaps because these messages were too many. If the connection was young,
+   * the ceiling is lowered. Without that, each new connection would send the same burst and be closed again.
+   */
   closed(inflight: number, doubtful: boolean): void {
     const nowMs = this.clock.mono();
     if (nowMs - this.openedMs >= SOON_MS) return;
@@ -248,22 +292,27 @@ export class SendWindow {
     this.ceiling++;
   }
 
-  /** A message has left the window without being acknowledged, so the count of the timed ones is void. */
+  /**
+   * A message has left the window without an acknowledgement. The count for the timing is now wrong, so it is dropped.
+   */
   failed(): void {
     this.timedLeft = 0;
   }
 
-  /** Widens the window around QoS 2 as far as it takes to send `queued` messages in half of the time left. */
+  /** For a stop: widens the QoS 2 window so that `queued` messages can be sent in half of the time that is left. */
   hurry(queued: number, leftMs: number): void {
     const eachMs = Math.max(this.latestMs, this.timedLeft > 0 ? this.clock.mono() - this.timedMs : 0);
     const needed = Math.ceil((2 * queued * eachMs) / Math.max(1, leftMs));
     this.exchangeSize = Math.max(this.exchangeSize, Math.min(INITIAL_SIZE, needed));
   }
 
-  /** The remote has read several messages and acknowledged none of them, as one does that enforces a rate. */
+  /**
+   * The remote has read several messages and acknowledged none of them. Some brokers enforce a rate in this way, so we
+   * halve ours. Without that, the repeats would exceed the rate again.
+   */
   lost(inflight: number): void {
     const rate = this.pace > 0 ? this.pace : Math.max(this.lastSecond, this.thisSecond);
-    // No quota explains the loss of a trickle.
+    // So few messages cannot have exceeded a quota, so slowing down would not help.
     if (rate + inflight < INITIAL_SIZE) return;
     this.lostMs = this.clock.mono();
     this.pace = Math.max(LEAST_PACE, rate / 2);
@@ -281,7 +330,10 @@ export class SendWindow {
     this.bytes?.take(packetBytes);
   }
 
-  /** Called periodically while connected. @param queued messages not yet acknowledged */
+  /**
+   * Call it periodically while connected.
+   * @param queued the messages that are not acknowledged yet, whether waiting or in flight
+   */
   tick(nowMs: number, queued: number): void {
     if (!this.limiting) this.limited = null;
     else if (this.limited === null || this.review(nowMs - this.limited.sinceMs, this.limited.queued - queued))
@@ -301,7 +353,11 @@ export class SendWindow {
     this.setRate();
   }
 
-  /** Widens the window around QoS 2 if the queue shrinks too slowly. Returns whether to start a new period. */
+  /**
+   * Doubles the QoS 2 window if the queue shrinks too slowly, as described at CAUTIOUS_SIZE. Returns whether to start a
+   * new period of observation.
+   * @param progress by how many messages the queue has shrunk in the last `forMs`
+   */
   private review(forMs: number, progress: number): boolean {
     const { exchangeSize } = this;
     const cautious = exchangeSize < CAUTIOUS_SIZE;
@@ -312,7 +368,10 @@ export class SendWindow {
     return tooSlow || (cautious ? forMs >= LONG_MS : progress > 0);
   }
 
-  /** Sets the target from the time that the timed message took. The size of max_inflight is the user's choice. */
+  /**
+   * Sets the target from how long the timed message took. If that shows queueing, the target becomes the number of
+   * messages that the line carries in the allowed time. A window that max_inflight sets is not shrunk for queueing.
+   */
   private resize(): void {
     const tookMs = this.clock.mono() - this.timedMs;
     this.latestMs = tookMs;
@@ -332,12 +391,15 @@ export class SendWindow {
     if (this.size > this.target) this.size = this.target;
   }
 
-  /** The limit on queueing, unless the operator has set the window. */
+  /** The bridge's own limit on queueing; null if it has none, or if the operator has set max_inflight. */
   private get promptMs(): number | null {
     return this.limits.maxInflight === 0 ? this.mostQueueingMs : null;
   }
 
-  /** The window that max_message_rate needs. With a larger one, a line that halts delivers too many in one second. */
+  /**
+   * The window that is just large enough for max_message_rate. With a larger one, messages would pile up while the line
+   * stalls. They would then arrive together, and the remote would see more than the rate in that second.
+   */
   private sizeForRate(roundTripMs: number): number {
     const { maxMessageRate, maxInflight } = this.limits;
     if (maxMessageRate === 0 || maxInflight > 0) return Number.POSITIVE_INFINITY;
@@ -350,7 +412,7 @@ export class SendWindow {
     this.paced = this.messages !== null || this.bytes !== null;
   }
 
-  /** The burst is taken out of the rate, so that no single second exceeds it. */
+  /** The burst is subtracted from the rate, so that the two together never exceed the limit in one second. */
   private bucket(perSecond: number): TokenBucket | null {
     if (perSecond === 0) return null;
     const burst = perSecond * BURST_PART;

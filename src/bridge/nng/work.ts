@@ -2,8 +2,11 @@
 //
 //   rules (forward.ts) -> queue -> dispatcher -> workers.ts -> reply -> result (results.ts)
 //
-// A job is delivered when its result is accepted, which is committed together with its removal. A reply that cannot be
-// published is kept, and the next attempt publishes it without asking a worker again.
+// A job leaves its queue only when the broker has accepted its result. Both changes are committed together, so a crash
+// cannot remove the job and lose its result.
+//
+// The broker may refuse a result, for example while the store is full. The reply is then kept in memory, and the next
+// attempt publishes it without asking a worker again. Otherwise every retry would run the job once more.
 
 import type { Flushable } from '../../base/flow/turn.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
@@ -36,14 +39,21 @@ import { WorkerPool } from './workers.ts';
 const WINDOW = 16;
 const ATTEMPTS = 3;
 const TIMEOUT_MS = 60_000;
-/** Published results whose commit or receivers are awaited, from which no more work is handed out. */
+/**
+ * Stop sending jobs when this many results are unconfirmed, which means that they still wait for their commit or for
+ * their receivers. Otherwise fast workers would fill the memory with results.
+ */
 const MOST_HELD = 4096;
-/** In a full store, results may together exceed the room that their jobs free by this much. */
+/** In a full store, results may take this much more room in all than their jobs give back. See publish(). */
 const OVERDRAFT_BYTES = 1024 * 1024;
-/** With `order = topic` no later job may be a witness. These rejections of a result outlast an edit of the rights. */
+/**
+ * With `order = topic`, no later job of the topic may run, so there may be no witness against a job whose result is
+ * denied. It can become a dead letter without one after this many rejections. They take long enough that a brief
+ * mistake in the access rules does not cause that.
+ */
 const ORDERED_REJECTIONS = 8;
 const WARN_EVERY_MS = 1000;
-/** No other job waits in the backlog. */
+/** Only conflated jobs wait in the queue's backlog, and they have a limit of their own. So no other room is needed. */
 const CONFLATED_ONLY: Shedding = { maxBytes: 0, dropsNewest: false, reason: 'overflow' };
 
 export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarget, Flushable {
@@ -57,17 +67,19 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
   private readonly workers: WorkerPool;
   private readonly rules: ForwardRules;
   private readonly frames: QueuedFrames;
+  /** Replies that have not been published yet, because they were refused or came after the timeout. */
   private readonly replies = new WeakMap<Entry, Buffer>();
   private resultTopics = new ResultTopics([]);
   private client: LocalClient | null = null;
   /** null before attach() and after quiet(). */
   private socket: DriverSocket | null = null;
+  /** The results that are unconfirmed. See MOST_HELD. */
   private heldCount = 0;
-  /** By priority, the last job that need not wait for its commit any more; null while a commit is awaited. */
+  /** For each priority, the sequence up to which jobs no longer wait for a commit; null while a commit is under way. */
   private committed: readonly number[] | null = [];
-  /** Since the last commit that was asked for. */
+  /** Whether a job without `{job_id}` has arrived since we last asked for a commit. */
   private gotJobWithoutId = false;
-  /** Since the store is full: the size of the results, less that of their jobs. */
+  /** The size of the results that were published into a full store, less the size of their jobs. */
   private overdraftBytes = 0;
   private readonly released = (): void => {
     if (this.heldCount-- === MOST_HELD) this.readable();
@@ -121,12 +133,12 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     this.readable();
   }
 
-  /** Takes no more messages. */
+  /** Stops taking new messages as jobs. */
   leave(): void {
     this.rules.unsubscribe();
   }
 
-  /** Starts no more jobs. */
+  /** Stops handing out jobs. Those that workers already have can still finish. */
   quiet(): void {
     this.socket = null;
   }
@@ -135,7 +147,7 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     return this.workers.busy || (!this.stores && this.socket !== null && this.queue.depth > 0);
   }
 
-  /** Unfinished jobs go back to the queue. */
+  /** Ends the bridge's work. Unfinished jobs go back to the queue. */
   stop(): void {
     this.dispatcher.stop();
     this.workers.stop();
@@ -180,7 +192,8 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
 
   private configureWorkers(): void {
     const { window, workTimeoutMs } = this.options;
-    // A job that waits inside a worker can no longer be replaced.
+    // By default, a conflated job goes only to an idle worker. While it waits in the queue, a newer one can replace it,
+    // which is no longer possible inside a worker.
     this.workers.configure(window || WINDOW, window || 1, workTimeoutMs ?? TIMEOUT_MS);
     this.workers.useAffinity(this.options.affinity === 'topic');
   }
@@ -203,6 +216,7 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     } else if ((qos > 0 ? queue.offer(from, envelope) : queue.append(from.message(), envelope)) !== 'queued') return;
     from.trail?.note('queued for a worker');
     this.gotJobWithoutId ||= !rule.outgoing.hasJobId;
+    // This job needs no commit, but it is queued behind one that waits for a slow, shared commit. Ask for one now.
     if (this.gotJobWithoutId && this.committed === null) this.commit();
     if (queue.online) this.readable();
   }
@@ -211,7 +225,7 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     this.rules.dropped(reason, count, envelope, this.queue.bytes);
   }
 
-  /** Jobs are handed out at the end of the turn, for all that has happened in it. */
+  /** There may be jobs to hand out. That is done once, at the end of the turn, however many events the turn has had. */
   readable(): void {
     this.parts.turn.touch(this);
   }
@@ -241,8 +255,9 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
   }
 
   /**
-   * A QoS 2 job with an id is stored before it leaves: after a crash its publisher would repeat it, and it would get
-   * another id. A disk that fails ends the wait, or it would hold up all other jobs.
+   * Whether a job has to wait until it is on disk, and if so, starts the commit. That applies to a QoS 2 job with an
+   * id. If we crashed before storing it, its publisher would send it again, it would get a new id, and a worker could
+   * not recognize the repeat. If the disk fails, the wait ends anyway, or this job would block all others.
    */
   private awaitsCommit(entry: Entry): boolean {
     if (entry.message.qos < 2 || this.queue.isCommitted(entry) || serialIn(entry.label) === null) return false;
@@ -258,7 +273,8 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
       this.committed = sequences;
       this.readable();
     };
-    // A shared commit spares the flash, but a job of another rule that waits behind must not pay for that.
+    // A shared commit comes a little later, and saves a write to the flash. But jobs without an id would then wait
+    // behind this one for no benefit, so the commit starts at once if there are any.
     const isShared = !this.gotJobWithoutId;
     this.gotJobWithoutId = false;
     this.committed = null;
@@ -286,19 +302,24 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
 
   // ---- results
 
+  /** A worker has answered. `reply` is null if the answer was larger than recv_max_size. */
   private replied(delivery: Delivery, reply: Uint8Array | null): void {
     const { entry, state } = delivery;
     if (state === 'sent' && reply === null)
       this.dispatcher.failed(delivery, 'rejected', 'the reply is larger than recv_max_size', { certain: true });
     else if (state === 'sent' && reply !== null) this.complete(delivery, reply);
     else if (reply !== null && !this.replies.has(entry)) {
-      // It has timed out, and waits for its next attempt.
+      // The job has timed out and waits for its next attempt, but now its reply has come after all. Keep the reply and
+      // start that attempt now, which publishes it without running the job again.
       this.replies.set(entry, Buffer.from(reply));
       this.dispatcher.retryNow(false);
     }
   }
 
-  /** Publishes the result, if there is one, and reports the outcome. */
+  /**
+   * Publishes the result of a job, and tells the dispatcher how that went. An empty reply has no result. A result that
+   * is denied counts against its job. One that only has to wait counts as "busy", which never makes a dead letter.
+   */
   private complete(delivery: Delivery, reply: Uint8Array): void {
     const { entry } = delivery;
     const result = reply.length === 0 ? undefined : this.resultTopics.of(entry);
@@ -344,13 +365,17 @@ export class NngWork implements Forwarding, QueueUser, PeerWatcher, DispatchTarg
     const { resultQos, resultRetain } = rule;
     const correlationData = message.properties?.correlationData;
     const properties = correlationData === undefined ? null : { correlationData };
+    // Nobody waits for a result's commit, so it may be delayed and shared. Once half of MOST_HELD are unconfirmed, we
+    // ask for commits at once, so that the workers do not have to stop.
     const delayMs = this.heldCount < MOST_HELD / 2 ? UNHURRIED : 0;
     const outcome = client.publish(topic, reply, 0, reply.length, resultQos, resultRetain, properties, delayMs);
     if (outcome.kind !== 'later' || outcome.reason !== 'store-full') {
       this.overdraftBytes = 0;
       return outcome;
     }
-    // Only results make room for more, so one may use the room that its job frees.
+    // The store is full, perhaps of jobs. A job leaves only when its result is accepted, so refusing the result would
+    // block the queue for ever. So a result may use the room that its job gives back, and a small overdraft. A store
+    // that cannot write gives nothing back.
     const freedBytes = this.parts.journal?.writing === false ? 0 : message.topic.length + message.payloadBytes;
     const overdraftBytes = this.overdraftBytes + topic.length + reply.length - freedBytes;
     if (overdraftBytes > OVERDRAFT_BYTES) return outcome;
