@@ -1,14 +1,21 @@
 // Commits the open log to disk: decides when, sends batches to the writer, releases holds on commit, and retries on
-// failure. States: closed -> opening -> running <-> failing, and from either closing -> closed. Must not lose events: a
-// failed batch is reopened, in order, ahead of newer ones.
+// failure. The *open log* (log.ts) has the changes that have not been sent to the writer yet. A *hold* is something
+// that waits for a commit, usually a publisher's acknowledgement.
 //
-// Every commit wears flash memory by several pages, however little it holds. So with sync = ack a commit starts
-//   - at once for a hold whose source is waiting, which mqtt/ack-delay.ts decides,
-//   - otherwise when a message or hold has waited for its delay, at most ack_delay,
-//   - for the steps of outgoing QoS 2 and awaitRemoval(), at once while they are rare, otherwise twice in ack_delay,
-//   - for changes that nobody waits for, at once while commits are rare, otherwise twice ack_delay after the last,
-//     by when a message would have brought one; for retained values of QoS 0 alone, VALUES_MS after it.
-// All changes so far share it.
+//   closed -> opening -> running <-> failing, and from either of the last two -> closing -> closed
+//
+// No change may get lost. If a batch fails, its changes go back into the log, in order and ahead of the newer ones.
+//
+// Every commit wears flash memory by several pages, however little it contains. So with sync = ack, a commit is put
+// off for as long as nobody suffers from that, and then takes along the other changes so far. It starts:
+//   - At once, if a publisher cannot go on without its acknowledgement. mqtt/ack-delay.ts decides that.
+//   - Otherwise, when a message or hold has waited as long as it may, which is ack_delay at most. A message that all
+//     its receivers have acknowledged by then need not be written. log.ts calls that *elision*.
+//   - For a step of an outgoing QoS 2 exchange, and for awaitRemoval(): at once while commits are rare. When they are
+//     frequent, these get two commits in each ack_delay.
+//   - For changes that nobody waits for: within milliseconds while commits are rare. When they are frequent, twice
+//     ack_delay after the last commit, since a message will probably have caused one by then. If the only changes are
+//     retained values of QoS 0, that time is VALUES_MS.
 import { Backoff } from '../../base/backoff.ts';
 import type { Timer } from '../../base/clock.ts';
 import { GatewayError } from '../../base/errors.ts';
@@ -32,39 +39,58 @@ import type { Noted } from './time.ts';
 import { Wear } from './wear.ts';
 import type { MakeWriter, StoreWriter, WriterLink } from './writer.ts';
 
+/** How long retained values of QoS 0 may wait for a commit. Their publishers were promised nothing. */
 const VALUES_MS = 1000;
-/** Commits are rare up to this burst and rate; changes that nobody waits for then get one within SOON_MS. */
+/**
+ * Commits count as rare while they stay within this burst and UNAWAITED_A_SECOND. Changes that nobody waits for are
+ * then committed within SOON_MS.
+ */
 const UNAWAITED_BURST = 16;
 const UNAWAITED_A_SECOND = 0.5;
 const SOON_MS = 4;
-/** Commits for QoS 2 steps that may follow each other at once: those of a few messages. */
+/**
+ * This many commits for the steps of QoS 2 may follow each other without a wait, which is enough for a few messages.
+ */
 const STEPS_BURST = 6;
-/** This many changes are committed at once. While a batch is in flight, the next closes at this many events. */
+/**
+ * This many changes are committed without further waiting. It is also the size from which a second batch is sent while
+ * the first is still being written.
+ */
 export const BATCH_EVENTS = 1000;
-/** Batches in flight: the second keeps the writer busy while the first is being confirmed. */
+/** The most batches at the writer. The second keeps it busy while the confirmation of the first is on its way. */
 const UNDERWAY = 2;
-/** sync = off: commits this often. */
+/** The time between commits with sync = off. */
 const OFF_MS = 1000;
-/** A batch closes early when this many bytes are pending. */
+/** With more uncommitted bytes than this, a commit starts without further waiting. */
 const EARLY_BYTES = 8 * 1024 * 1024;
 /** With more uncommitted bytes than this, publishers of stored messages are paused. */
 const LAG_BYTES = 2 * EARLY_BYTES;
 /** With more uncommitted bytes than this, the store is behind and accepts no new messages. */
 const BEHIND_BYTES = 128 * 1024 * 1024;
-/** While the store holds less than this many times its free room, no queue has used its share (queue/). */
+/**
+ * A queue's share of the store is a multiple of the free room (queue/capacity.ts). So while the store holds less than
+ * this many times its free room, no queue can have used its share, and rules need not check whether their output will
+ * fit.
+ */
 const SCARCE = 3;
-/** After a failed write. */
+/** The pauses between attempts after a failed write. */
 const RETRY = { firstMs: 250, maxMs: 4000 } as const;
-/** After this many, which take a few seconds, a fault is more than a hiccup. */
+/**
+ * After this many retries, which take a few seconds, the fault is more than a hiccup. Callers of whenDurable() that can
+ * go on without the disk are then released.
+ */
 const LASTING_FAILURES = 4;
-/** A batch also records the time if the record is this old; only one of IDLE_NOTE_MS gets a commit of its own. */
+/**
+ * The store records the time, from which the next start works out how long the gateway was down. A batch takes that
+ * record along if the last one is NOTE_MS old. An idle store writes it only every IDLE_NOTE_MS, to spare the flash.
+ */
 const NOTE_MS = 60_000;
 const IDLE_NOTE_MS = 600_000;
-/** Shutdown timeout, in case the writer hangs. */
+/** How long close() waits for the last commit, in case the writer hangs. */
 const CLOSE_MS = 15_000;
 
 export class Committer {
-  /** Read for every publish: kept up to date instead of computed. */
+  /** This and the next two are read for every message, so judge() keeps them up to date and no getter computes them. */
   accepting = false;
   canPassThrough = false;
   diskFault: string | null = null;
@@ -75,7 +101,9 @@ export class Committer {
   readonly ackDelayMs: number;
   private readonly options: JournalOptions;
   private readonly waits: boolean;
-  /** A fault is in the log without its recovery, which is logged at the same level. */
+  /**
+   * Whether a fault has been logged as an error. Its end is then logged as an error too, so that no filter hides it.
+   */
   private hasComplained = false;
   private readonly complain: Log;
   private state: 'closed' | 'opening' | 'running' | 'failing' | 'closing' = 'closed';
@@ -88,9 +116,12 @@ export class Committer {
   private immediate = false;
   private timer: Timer | null = null;
   private timerMs = Number.POSITIVE_INFINITY;
-  /** When the changes in the log that nobody waits for are due. */
+  /** When the changes that nobody waits for must be committed. */
   private changesDueMs = Number.POSITIVE_INFINITY;
-  /** Every commit takes a token of both. */
+  /**
+   * These two tell whether commits are rare enough for an early one: for changes that nobody waits for, and for the
+   * steps of QoS 2. Every commit takes a token from both, whatever has caused it.
+   */
   private readonly unawaited: TokenBucket;
   private readonly steps: TokenBucket;
   private postedMs = 0;
@@ -103,13 +134,16 @@ export class Committer {
   private full = false;
   private noteTimer: Timer | null = null;
   private notedMs = 0;
-  /** Callers of whenDurable() that wait for writes to work again. */
+  /** The callers of whenDurable() whose commit has failed. They wait until the store can write again. */
   private stalled: { readonly call: () => void; readonly orFailed?: boolean }[] = [];
   /** Writes that have failed in a row. */
   private failures = 0;
   /** Set while publishers are paused. */
   private lagging: { readonly over: Promise<void>; readonly end: () => void } | null = null;
-  /** Everything is written. A queue that is still being handed over goes on from there at the next start. */
+  /**
+   * Set by close() once everything is written. Later changes are ignored. They can come from a queue that is still
+   * handing its messages over to others, and that continues from the stored state at the next start.
+   */
   private sealed = false;
   private drained: (() => void) | null = null;
 
@@ -152,7 +186,7 @@ export class Committer {
       this.state = 'closed';
       throw error;
     });
-    // Start as accepting, so that only the abnormal state is logged.
+    // judge() logs only changes. So start as accepting: a normal start is then silent, and a full store is logged.
     this.accepting = true;
     this.stats.ok.value = 1;
     if (this.failure !== null) {
@@ -207,7 +241,7 @@ export class Committer {
     this.state = 'closed';
   }
 
-  /** While closing: sends all pending events, then asks the writer to close. */
+  /** Part of close(): sends all remaining changes, and asks the writer to close once they are all committed. */
   private drain(link: WriterLink): void {
     while (!this.log.empty && this.post(link, true, Infinity));
     if (this.posted.length > 0) return;
@@ -220,7 +254,7 @@ export class Committer {
     return { steadyMs: clock.steady(), wallMs: clock.now(), boot: clock.boot() };
   }
 
-  /** The time to record, if the last record is this old. */
+  /** The current time for the store's record, if the last record is at least `ageMs` old. */
   private noteAfter(ageMs: number): Noted | undefined {
     const nowMs = this.options.clock.mono();
     if (nowMs - this.notedMs < ageMs) return undefined;
@@ -237,7 +271,7 @@ export class Committer {
     this.planSoon();
   }
 
-  /** Counts pending bytes and closes the batch early if there are many. */
+  /** Adds to the count of uncommitted bytes, and starts a commit early if they are many. */
   pending(bytes: number): void {
     this.pendingBytes += bytes;
     if (this.pendingBytes > EARLY_BYTES) this.hurry();
@@ -261,7 +295,7 @@ export class Committer {
     return this.stats.usedBytes + this.pendingBytes;
   }
 
-  /** Reads committed blocks of a slot; null = one that has none. */
+  /** Reads the committed blocks of a queue. `slot` is null for a queue that has none. */
   read(slot: number | null, from: number, maxBytes: number, then: (page: BlockPage) => void): void {
     this.reads.add(slot, from, maxBytes, then);
   }
@@ -271,16 +305,17 @@ export class Committer {
     const { link } = this.thread;
     if (this.thread.backup === undefined) throw new Error("this store is backed up with its database's own tools");
     if (link === null || this.state !== 'running') throw new Error('the store cannot write');
-    // What `sync = interval` has acknowledged belongs in the copy.
+    // With `sync = interval`, messages are acknowledged before they are written. The copy must contain those too.
     while (!this.log.empty && this.post(link, true, Infinity));
     link.post({ kind: 'note', note: this.noted() });
     return this.thread.backup(link);
   }
 
-  /** Journal.barrier(). */
+  /** Journal.barrier(): makes the hold wait for the changes of the current message. */
   barrier(hold: Hold): void {
     this.log.separate();
-    // While writes fail, an acknowledgement waits for the receivers whatever `sync` says.
+    // The disk takes nothing, so the acknowledgement waits until the receivers have the message (pass-through.ts).
+    // While writes fail, that applies whatever `sync` says, or we would acknowledge what may never be written.
     if (this.state === 'failing' || (this.diskFault !== null && this.waits && this.state === 'running')) {
       if (!this.log.pass(hold)) this.barrierAll(hold);
       return;
@@ -295,14 +330,17 @@ export class Committer {
     this.log.gather(on);
   }
 
-  /** Journal.barrierAll(). */
+  /** Journal.barrierAll(): makes the hold wait for all changes so far. */
   barrierAll(hold: Hold, waitMs = this.waitOf(hold.delayMs)): void {
     if (!this.takesHolds(hold)) return;
     this.log.everything(hold, waitMs, this.last);
     this.planSoon();
   }
 
-  /** Makes the hold of a message that was queued elsewhere wait for that copy, no longer than for the message. */
+  /**
+   * A message that is not written yet has been passed on to another queue. Its publisher's hold now waits for that
+   * copy, but the commit is put off no longer than it would have been for the original.
+   */
   handOver(message: Event): void {
     const { hold } = message;
     if (hold === null) return;
@@ -311,8 +349,9 @@ export class Committer {
   }
 
   /**
-   * Makes the hold of a message that will never be written wait for the removal of the older ones in its queue.
-   * Otherwise a crash would repeat those and not this one, and leave the receiver with an old value.
+   * A message was delivered before it was written, so it never will be. Its hold still has to wait until the removal of
+   * the older messages of its queue is on disk. Otherwise a crash would send those again but not this one, and the
+   * receiver would end on an old value.
    */
   awaitRemoval(message: Event, removal: Event | null): void {
     const { hold } = message;
@@ -344,12 +383,13 @@ export class Committer {
   }
 
   private waitOf(delayMs: number): number {
-    // While somebody waits, commits are frequent anyway, and it may be waiting for the steps of its messages too.
+    // A publisher is waiting, so commits are frequent anyway. It may also be waiting for the QoS 2 steps of its
+    // messages further on, so those get their tokens back and are not delayed.
     if (delayMs === 0) this.steps.take(-STEPS_BURST);
     return Math.min(delayMs, this.ackDelayMs);
   }
 
-  /** Journal.lag(). */
+  /** Journal.lag(): while the writer is far behind, returns a promise that publishers wait for. */
   lag(): Promise<void> | null {
     if (this.pendingBytes <= LAG_BYTES || this.state !== 'running') return null;
     if (this.lagging === null) {
@@ -368,7 +408,11 @@ export class Committer {
     this.lagging = null;
   }
 
-  /** Journal.whenDurable(). */
+  /**
+   * Journal.whenDurable(): calls `then` once all changes so far are on disk.
+   * @param shared the commit may be put off a little, so that others share it
+   * @param orFailed `then` is also called once the disk has failed for a few seconds
+   */
   whenDurable(then: () => void, shared = false, orFailed?: boolean): void {
     const hold = new Hold();
     this.barrierAll(hold, shared && this.ackDelayMs > 0 ? this.steps.waitMs(this.options.clock.mono()) : 0);
@@ -378,6 +422,7 @@ export class Committer {
     });
   }
 
+  /** Whether a hold has to wait for a commit. If it would have to but the store cannot write, it is refused here. */
   private takesHolds(hold: Hold): boolean {
     if (!this.waits) return false;
     if (this.state === 'running') return true;
@@ -391,28 +436,30 @@ export class Committer {
     return this.posted.length > 0 ? this.posted[this.posted.length - 1] : null;
   }
 
-  /** Plans after this turn of the event loop, once all of its input has been journaled. */
+  /** Calls plan() after this turn of the event loop, so that all messages that were read in the turn share a commit. */
   private planSoon(): void {
     if (this.immediate) return;
     this.immediate = true;
     setImmediate(() => {
       this.immediate = false;
       this.log.endTurn();
-      // Not during the turn: all receivers of a message must get the same answer.
+      // `accepting` changes only between turns. Otherwise one receiver could store a message that the next one refuses.
       this.judge();
       this.plan();
     });
   }
 
-  /** Closes the batch if it is due, or sets the timer. With the writer busy, its answer leads here again. */
+  /** Sends a batch if one is due, and otherwise sets the timer. If the writer is busy, its answer calls this again. */
   private plan(): void {
     const { log, thread, posted } = this;
-    // Changes that nobody has waited for by now must not fail the next message's hold.
+    // The next message may pass through memory. It must not be refused because of older changes that cannot be written
+    // and that nobody waits for.
     if (this.diskFault !== null) log.skip();
     if (this.state === 'failing' && log.length > this.compactAt) this.compactLog();
     if (this.state !== 'running' || thread.link === null) return;
     const nowMs = this.options.clock.mono();
     let dueMs = this.dueMs(nowMs);
+    // The message that made the commit due may have been elided meanwhile. Check again before writing for nothing.
     if (dueMs <= nowMs && !log.urgent) {
       log.recount();
       dueMs = this.dueMs(nowMs);
@@ -431,7 +478,7 @@ export class Committer {
     log.stamp(nowMs);
     if (log.urgent || (this.waits && log.changes - log.values >= BATCH_EVENTS)) return nowMs;
     if (this.waits ? log.changes > 0 : log.length > 0) {
-      // Removals make room in a full store.
+      // In a full store, such changes are mostly removals. They make room, so they are not put off.
       const soon = this.full || this.unawaited.available(nowMs) > 0;
       const laterMs = this.postedMs + (log.changes > log.values ? 2 * this.ackDelayMs : VALUES_MS);
       const soonMs = Math.max(nowMs + SOON_MS, soon ? 0 : laterMs);
@@ -452,7 +499,11 @@ export class Committer {
     });
   }
 
-  /** Sends the events that are due. Returns false if there are none, unless the batch is a `probe` of the disk. */
+  /**
+   * Sends the changes that are due to the writer. Returns false if there are none.
+   * @param all also send the messages that could still be elided
+   * @param probe send a batch even if it is empty, to find out whether the disk works again
+   */
   private post(link: WriterLink, all: boolean, limit: number, probe = false): boolean {
     const batch = new WriteBatch(++this.serial);
     const frame = new FrameWriter(link.frame());
@@ -460,7 +511,8 @@ export class Committer {
     batch.postedMs = this.options.clock.mono();
     this.changesDueMs = Number.POSITIVE_INFINITY;
     if (!this.log.take(frame, batch, all, limit) && !probe) {
-      // Everything was elided: move the holds to the batch in flight, or release them.
+      // All these messages were elided, so there is nothing to write. Their holds still wait for the batch in flight,
+      // if there is one, because that has earlier changes.
       const { last } = this;
       for (const hold of batch.holds) {
         if (last === null) hold.done(0);
@@ -544,7 +596,7 @@ export class Committer {
     for (const hold of batch.holds) hold.done(0);
     if (this.state === 'closing' && this.thread.link !== null) this.drain(this.thread.link);
     else {
-      // What is left of a large log does not wait for the interval.
+      // A large log is written in several batches. The next one follows at once, and does not wait for the interval.
       if (this.pendingBytes > EARLY_BYTES) this.log.hurry();
       this.plan();
     }
@@ -552,19 +604,20 @@ export class Committer {
 
   // ---- when it cannot write
 
-  /** A message has left a queue. */
+  /** A message has left a queue. While writes fail, that shows that its receiver is still working through the queue. */
   progressed(slot: Slot, sequence: number): void {
     if (this.state === 'failing') this.passThrough.done(slot, sequence);
   }
 
-  /** QueueStore.receiverLeft(). */
+  /** QueueStore.receiverLeft(): the queue's messages can no longer be elided, or pass through memory. */
   receiverLeft(slot: Slot): void {
     let held = false;
     for (const event of slot.open()) {
       event.online = false;
       held ||= event.hold !== null;
     }
-    // A refusal may close its publisher, which must not happen inside the receiver's call.
+    // Their publishers are refused, but only after this call has returned. A refusal may close a connection, and that
+    // must not happen in the middle of the receiver's own disconnect.
     if (held && this.state === 'failing') queueMicrotask(() => this.review());
   }
 
@@ -580,7 +633,10 @@ export class Committer {
     this.takeBack();
   }
 
-  /** Reopens in-flight batches ahead of newer events and fails the holds that no receiver can release. */
+  /**
+   * A write has failed, or the writer has died. The batches that it had go back into the log, ahead of newer changes.
+   * Holds that need the disk are refused. Those that a connected receiver can still release go on waiting.
+   */
   private takeBack(): void {
     const holds = this.log.reopen(this.posted);
     this.posted.length = 0;
@@ -606,7 +662,9 @@ export class Committer {
     this.retryTimer = this.options.clock.after(this.backoff.next(), () => this.retry());
   }
 
-  /** Retries: deletions first, to free space, then the rest in pieces. */
+  /**
+   * Tries to write again. Deletions go first, because they may make the room that is missing. The rest goes in pieces.
+   */
   private retry(): void {
     if (this.state !== 'failing' || this.posted.length > 0) return;
     this.review();
@@ -622,7 +680,7 @@ export class Committer {
     this.post(link, true, freeing > 0 ? freeing : BATCH_EVENTS, true);
   }
 
-  /** After a successful retry: sends the next piece or completes the recovery. */
+  /** A retry has succeeded. Sends the next piece, or ends the fault if that was the last. */
   private recovering(batch: WriteBatch): void {
     const link = this.thread.link;
     if (link === null) return;
@@ -642,7 +700,7 @@ export class Committer {
     for (const { call, orFailed } of this.stalled.splice(0)) this.whenDurable(call, false, orFailed);
   }
 
-  /** Updates `accepting`, `canPassThrough` and `diskFault`. */
+  /** Updates `accepting`, `canPassThrough` and `diskFault`, and logs it when the store fills up or has room again. */
   private judge(): void {
     if (this.state === 'opening') return;
     this.endLag();
