@@ -173,7 +173,8 @@ async function play(program: Program, scene: Scene, isObserved: boolean): Promis
       refusedLooks,
       leftSessions,
       logins: line.logins.filter((id) => isRunning || id === 'plant'),
-      remote: [...backend.messages],
+      // The site repeats its state at QoS 0 with each report, and those go by the clock.
+      remote: backend.messages.filter((one) => !one.endsWith('/online 1 0')),
       device: device.open,
       queues,
       // Only the messages of one publisher have an order, and here each has its own topic.
