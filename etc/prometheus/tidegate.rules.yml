@@ -123,8 +123,8 @@ groups:
         expr: tidegate_certificate_expires_timestamp_seconds - time() < 14 * 86400
         labels: { severity: warning }
         annotations:
-          summary: "The certificate {{ $labels.key }} of {{ $labels.instance }} expires soon"
-          description: "{{ $value | humanizeDuration }} are left. Renew the file, then reload the gateway."
+          summary: "The certificate or revocation list {{ $labels.key }} of {{ $labels.instance }} expires soon"
+          description: "{{ $value | humanizeDuration }} are left. Replace the file; the gateway needs no reload."
       - alert: TidegateStoreDoesNotTake
         expr: tidegate_store_ok == 0
         for: 1m

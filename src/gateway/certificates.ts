@@ -1,6 +1,6 @@
 // The part that checks the TLS material of every client and server before a change, and watches its expiry. Also lists
-// subjects and expiry dates for REST (/certificates) and `tidegate doctor`. Those who use the material take it from
-// base/net/tls-source.ts.
+// subjects and expiry dates for REST (/certificates), `tidegate check` and `tidegate doctor`. A revocation list counts
+// as a certificate, since it expires too. Those who use the material take it from base/net/tls-source.ts.
 
 import { X509Certificate } from 'node:crypto';
 import { statSync } from 'node:fs';
@@ -16,12 +16,14 @@ import { stampOf, tlsFiles } from '../base/net/tls-source.ts';
 import { PEM_CERTIFICATE, weakBits } from '../base/net/weak-keys.ts';
 import { readRegularFile } from '../base/system/regular-file.ts';
 import { systemErrorText } from '../base/system/system-error.ts';
-import { PHRASES } from '../base/text/phrases.ts';
+import { PHRASES, phrase } from '../base/text/phrases.ts';
 import { decodeText } from '../base/text/user-text.ts';
 import type { Config, Tree, TreeValue } from '../config/config.ts';
 import type { TlsClientConfig, TlsNameConfig } from '../config/listeners.ts';
+import { namedFiles } from '../config/named-files.ts';
 import { nngBridges } from '../config/nng-bridges.ts';
 import { certificateFacts } from '../transport/tls/examine.ts';
+import { listPeriod } from '../transport/tls/revocations.ts';
 import type { TlsServerOptions } from '../transport/transport.ts';
 import type { Degradation, Part, Prepared, Transition } from './lifecycle.ts';
 import { namesOf } from './transports.ts';
@@ -29,6 +31,7 @@ import { namesOf } from './transports.ts';
 /** Keys that hold the gateway's own certificates, and keys that hold CAs. */
 const OWN = new Set(['certfile', 'cert', 'jwks_certfile']);
 const AUTHORITIES = new Set(['cacertfile', 'ca', 'jwks_cacertfile']);
+const LISTS = 'crlfile';
 
 const DAY_MS = 86_400_000;
 /** Warn this long before expiry. */
@@ -36,6 +39,7 @@ export const SOON_MS = 30 * DAY_MS;
 const LOOK_MS = DAY_MS / 4;
 /** How often the files are compared. Their users notice a renewal by themselves, at the next handshake. */
 const POLL_MS = 5000;
+export const LIST_EXPIRY = 'without a current list, all clients of its authority are refused';
 const STILL_OLD = '; the previous certificates stay in use';
 /** Limit per file; a system bundle has about 150. */
 const MAX_CERTIFICATES = 400;
@@ -43,7 +47,7 @@ const MAX_CERTIFICATES = 400;
 export const CERTIFICATE_METRICS = {
   expires: {
     name: 'tidegate_certificate_expires_timestamp_seconds',
-    text: 'When a configured certificate expires, seconds since the epoch; for a bundle, the earliest expiry.',
+    text: 'When a certificate or revocation list expires, seconds since the epoch; for a bundle, the earliest expiry.',
     type: 'gauge',
     unit: 'seconds',
   },
@@ -67,9 +71,20 @@ function* named(value: TreeValue, path: string): Generator<Named> {
   for (const [name, member] of Object.entries(tree)) {
     const key = path === '' ? name : `${path}.${name}`;
     const isText = typeof member === 'string' && member !== '';
-    if (isText && (OWN.has(name) || AUTHORITIES.has(name))) yield { key, value: member, own: OWN.has(name) };
+    if (isText && (OWN.has(name) || AUTHORITIES.has(name) || name === LISTS))
+      yield { key, value: member, own: OWN.has(name) };
     else yield* named(member, key);
   }
+}
+
+export function isRevocationList({ key }: { readonly key: string }): boolean {
+  return key.endsWith(`.${LISTS}`);
+}
+
+function listFacts(text: string, nowMs: number): Partial<CertificateView> {
+  const period = listPeriod(text, nowMs);
+  if (period === null) return { error: phrase('holdsNo', { what: PHRASES.revocationList }) };
+  return { validFrom: period.fromMs, ...(Number.isFinite(period.untilMs) && { validTo: period.untilMs }) };
 }
 
 function look({ key, value, own }: Named, cwd: string, nowMs: number): CertificateView | null {
@@ -80,7 +95,9 @@ function look({ key, value, own }: Named, cwd: string, nowMs: number): Certifica
     const path = resolve(cwd, value);
     // Hashed certificate folders are managed by the system.
     if (!isText && statSync(path).isDirectory()) return null;
-    const texts = (isText ? value : decodeText(readRegularFile(path))).match(PEM_CERTIFICATE) ?? [];
+    const pem = isText ? value : decodeText(readRegularFile(path));
+    if (isRevocationList(base)) return { ...base, ...listFacts(pem, nowMs) };
+    const texts = pem.match(PEM_CERTIFICATE) ?? [];
     if (texts.length === 0) return { ...base, error: PHRASES.noCertificate };
     const all = texts.slice(0, MAX_CERTIFICATES).map((text) => certificateFacts(new X509Certificate(text)));
     const sorted = [...all].sort((a, b) => a.validTo - b.validTo);
@@ -94,7 +111,13 @@ function look({ key, value, own }: Named, cwd: string, nowMs: number): Certifica
 
 /** @param tree unmasked, because inline PEM text is read from it */
 export function certificatesOf(tree: Tree, cwd: string, nowMs: number): CertificateView[] {
-  return [...named(tree, '')].flatMap((one) => look(one, cwd, nowMs) ?? []);
+  const matters = (one: Named): boolean => !isRevocationList(one) || isPemText(one.value) || isListUsed(tree, one);
+  return [...named(tree, '')].filter(matters).flatMap((one) => look(one, cwd, nowMs) ?? []);
+}
+
+/** A list locks nobody out where no client is asked for a certificate. */
+function isListUsed(tree: Tree, { value }: Named): boolean {
+  return namedFiles(tree).some((file) => file.isUsed && file.path === value);
 }
 
 /** Whole days until expiry; negative once expired. */
@@ -287,7 +310,7 @@ export class CertificateWatch {
     }
     for (const key of this.shown) if (!now.has(key)) metrics.drop({ key });
     this.shown = now;
-    for (const one of named(this.parts.tree(), '')) this.warnIfWeak(one);
+    for (const one of named(this.parts.tree(), '')) if (!isRevocationList(one)) this.warnIfWeak(one);
   }
 
   private warnIfWeak({ key, value }: Named): void {
@@ -304,11 +327,13 @@ export class CertificateWatch {
     const nowMs = clock.now();
     if (validTo - nowMs > SOON_MS) return;
     const last = this.warned.get(key);
-    if (last !== undefined && nowMs - last < DAY_MS) return;
+    // The clock may have been set back since.
+    if (last !== undefined && Math.abs(nowMs - last) < DAY_MS) return;
     this.warned.set(key, nowMs);
     const days = daysLeft(validTo, nowMs);
     const expires = new Date(validTo).toISOString();
     const level = validTo <= nowMs ? 'error' : 'warn';
-    log(level, 'TLS-EXPIRES', { key, file: file === '' ? undefined : file, subject, expires, days });
+    const hint = isRevocationList({ key }) ? { hint: LIST_EXPIRY } : {};
+    log(level, 'TLS-EXPIRES', { key, file: file === '' ? undefined : file, subject, expires, days, ...hint });
   }
 }

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Fields, Level } from '../../src/base/log/log.ts';
 import { Metrics } from '../../src/base/metrics.ts';
+import { checkCertificates } from '../../src/cli/doctor/certificates.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { CERTIFICATE_METRICS, CertificateWatch, certificatesOf } from '../../src/gateway/certificates.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
@@ -38,6 +39,56 @@ describe.skipIf(!hasOpenssl())('certificates of a configuration', () => {
   it('that cannot be read say why', () => {
     const [found] = certificatesOf(tree(ssl().replace(good.cert, '/none.pem')), '/', Date.now());
     expect(found).toMatchObject({ key: 'listeners.ssl.certfile', error: expect.stringContaining('no such file') });
+  });
+
+  describe('include a revocation list', () => {
+    const key = 'listeners.ssl.crlfile';
+    const withList = (file: string, verifies = true): string =>
+      ssl(`, cacertfile = "${authority.ca}", verify_peer = ${verifies}, crlfile = ${JSON.stringify(file)}`);
+    const listOf = (conf: string) => certificatesOf(tree(conf), '/', Date.now()).find((one) => one.key === key);
+    const daysOf = (...files: string[]): number[] => {
+      const view = listOf(withList(authority.lists(...files)));
+      return [view?.validFrom, view?.validTo].map((ms) => Math.round((Number(ms) - Date.now()) / DAY_MS));
+    };
+
+    it('whose period is that of the authority that runs out first', () => {
+      const other = new Authority('Other');
+      const [old, current] = [authority.listFor(-9, -5), authority.listFor(-2, 40)];
+      expect(daysOf(current, old)).toEqual([-2, 40]);
+      expect(daysOf(current, authority.listFor(39, 80))).toEqual([-2, 80]);
+      expect(daysOf(old, authority.listFor(3, 80))).toEqual([-9, -5]);
+      expect(daysOf(current, other.listFor(-1, 10))).toEqual([-1, 10]);
+      expect(daysOf(current, other.listFor(5, 90))).toEqual([5, 90]);
+      other.remove();
+    });
+
+    it('also as pasted text, but not where no client is asked for a certificate', () => {
+      const list = authority.listFor(-9, -5);
+      expect(listOf(withList(readFileSync(list, 'utf8')))?.validTo).toBeLessThan(Date.now());
+      expect(listOf(withList(list, false))).toBeUndefined();
+      expect(listOf(withList(authority.ca))?.error).toContain('revocation list');
+    });
+
+    it.each([
+      [-9, -5, 'fail', /expired on .* all clients of its authority are refused/],
+      [2, 90, 'fail', /is valid from/],
+      [-1, 10.5, 'warn', /expires in 10 days/],
+      [-1, 90, 'ok', /is valid until/],
+    ])('which doctor judges: from day %d to day %d is %s', (from, until, state, text) => {
+      const loaded = loadConfig({ text: { text: withList(authority.listFor(from, until)), dialect: 'hocon' } });
+      const findings = checkCertificates(loaded, '/').filter((one) => one.text.startsWith(key));
+      expect(findings).toEqual([expect.objectContaining({ state, text: expect.stringMatching(text) })]);
+    });
+
+    it('which is logged and has the metric', () => {
+      const [metrics, now] = [new Metrics(), tree(withList(authority.listFor(-9, -5)))];
+      const lines: unknown[] = [];
+      const log = (level: Level, id: string, fields?: Fields) => lines.push([level, id, fields?.key]);
+      new CertificateWatch({ clock: new FakeClock(Date.now()), metrics, log, tree: () => now, cwd: '/' }).look();
+      expect(lines).toContainEqual(['error', 'TLS-EXPIRES', key]);
+      const series = metrics.all().flatMap((one) => [...one.series.values()]);
+      expect(series.find(({ labels }) => labels.key === key)?.read()).toBeLessThan(Date.now() / 1000);
+    });
   });
 
   it('are logged daily within 30 days of expiry, and have a metric until a reload removes them', () => {

@@ -133,6 +133,16 @@ export class Authority {
     return list;
   }
 
+  /** An empty revocation list for this period, in days from now. */
+  listFor(fromDay: number, untilDay: number): string {
+    const time = (day: number): string =>
+      new Date(Date.now() + day * 86_400_000).toISOString().replace(/[-:T]|\.\d+/g, '');
+    const list = join(this.folder, `${++this.count}.crl`);
+    const period = ['-crl_lastupdate', time(fromDay), '-crl_nextupdate', time(untilDay)];
+    openssl(['ca', '-config', join(this.folder, 'ca.cnf'), '-gencrl', ...period, '-out', list]);
+    return list;
+  }
+
   /** The chain a client presents if the server does not know this authority: its own certificate and the CA's. */
   chain(pair: KeyPair): KeyPair {
     const cert = join(this.folder, `${++this.count}.chain`);

@@ -1,29 +1,62 @@
-// `tidegate doctor`, certificates: whether each certificate of a configuration is valid now, and for how long.
+// `tidegate doctor`, certificates: whether each certificate and revocation list of a configuration is valid now, and
+// for how long. `tidegate check` gives the same warnings.
 
+import type { CertificateView } from '../../admin/admin.ts';
 import { withNoun } from '../../base/text/plural.ts';
 import type { Loaded } from '../../config/config.ts';
-import { certificatesOf, daysLeft, SOON_MS } from '../../gateway/certificates.ts';
+import { certificatesOf, daysLeft, isRevocationList, LIST_EXPIRY, SOON_MS } from '../../gateway/certificates.ts';
 import { type Finding, Findings } from './finding.ts';
 
 const RENEW = 'renew it; a running gateway uses the new files at once';
 
+interface Validity {
+  readonly verdict: 'ok' | 'warn' | 'fail';
+  /** Follows the name of the certificate. */
+  readonly text: string;
+  readonly advice: string;
+}
+
+function validityOf(view: CertificateView, nowMs: number): Validity {
+  const { validFrom = 0, validTo } = view;
+  const day = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
+  const [advice, effect] = [RENEW, isRevocationList(view) ? `; ${LIST_EXPIRY}` : ''];
+  if (validFrom > nowMs)
+    return { verdict: 'fail', text: `is valid from ${day(validFrom)}${effect}`, advice: 'set the clock, or wait' };
+  if (validTo === undefined) return { verdict: 'ok', text: 'does not expire', advice };
+  if (validTo <= nowMs) return { verdict: 'fail', text: `expired on ${day(validTo)}${effect}`, advice };
+  if (validTo - nowMs >= SOON_MS) return { verdict: 'ok', text: `is valid until ${day(validTo)}`, advice };
+  const left = withNoun(daysLeft(validTo, nowMs), 'day');
+  return { verdict: 'warn', text: `expires in ${left}, on ${day(validTo)}${effect}`, advice };
+}
+
 export function checkCertificates({ tree }: Loaded, cwd: string, nowMs: number = Date.now()): Finding[] {
   const found = new Findings('certificates');
-  for (const { key, file, error, names = [], subject = '', validFrom = 0, validTo = 0 } of certificatesOf(
-    tree,
-    cwd,
-    nowMs,
-  )) {
+  for (const view of certificatesOf(tree, cwd, nowMs)) {
+    const { key, file, error, names = [], subject = '', validFrom = 0 } = view;
     const about = `${key}${file === '' ? '' : ` (${file})`}`;
-    const day = new Date(validTo).toISOString().slice(0, 10);
-    const whom = names.length > 0 ? names.join(', ') : subject;
-    if (error !== undefined) found.fail(`${about}: ${error}`, 'correct the path, or put the certificate there');
-    else if (validFrom > nowMs)
-      found.fail(`${about} is valid from ${new Date(validFrom).toISOString().slice(0, 10)}`, 'set the clock, or wait');
-    else if (validTo <= nowMs) found.fail(`${about}, for ${whom}, expired on ${day}`, RENEW);
-    else if (validTo - nowMs < SOON_MS)
-      found.warn(`${about}, for ${whom}, expires in ${withNoun(daysLeft(validTo, nowMs), 'day')}, on ${day}`, RENEW);
-    else found.ok(`${about}, for ${whom}, is valid until ${day}`);
+    const kind = isRevocationList(view) ? 'revocation list' : 'certificate';
+    if (error !== undefined) {
+      found.fail(`${about}: ${error}`, `correct the path, or put the ${kind} there`);
+      continue;
+    }
+    // An address may be there twice, as an IP name and as a DNS name.
+    const whom = names.length > 0 ? [...new Set(names)].join(', ') : subject;
+    const { verdict, text, advice } = validityOf(view, nowMs);
+    const line = whom === '' || validFrom > nowMs ? `${about} ${text}` : `${about}, for ${whom}, ${text}`;
+    if (verdict === 'ok') found.ok(line);
+    else found[verdict](line, advice);
   }
   return found.list;
+}
+
+/** Leaves out the files that cannot be read, which `tidegate check` finds by itself. */
+export function expiryWarnings(
+  { tree }: Loaded,
+  cwd: string,
+  nowMs: number = Date.now(),
+): { key: string; message: string }[] {
+  return certificatesOf(tree, cwd, nowMs).flatMap((view) => {
+    const { verdict, text } = validityOf(view, nowMs);
+    return verdict === 'ok' ? [] : { key: view.key, message: `${view.file === '' ? 'it' : view.file} ${text}` };
+  });
 }

@@ -97,6 +97,31 @@ export class Revocations {
   }
 }
 
+export interface ListPeriod {
+  readonly fromMs: number;
+  /** Infinite if the list names no next update. */
+  readonly untilMs: number;
+}
+
+/**
+ * The period of the authority whose lists end first, or of one that has no current list. Null without any list.
+ * Takes PEM text, and throws if a list cannot be read.
+ */
+export function listPeriod(lists: string, nowMs: number): ListPeriod | null {
+  const byScope = new Map<string, ListPeriod>();
+  const heads = blocks(lists, 'X509 CRL').map((der, index) => readHead(der, `list ${index + 1}`).head);
+  for (const head of heads.sort((a, b) => a.fromMs - b.fromMs)) {
+    const scope = [head.issuer, head.authoritiesOnly, ...head.points.map(hex)].join();
+    const earlier = byScope.get(scope);
+    // A file may keep an old list beside its successor. A later list counts once it has begun, or if it leaves no gap.
+    if (earlier !== undefined && head.fromMs <= earlier.untilMs)
+      byScope.set(scope, { fromMs: earlier.fromMs, untilMs: Math.max(earlier.untilMs, head.untilMs) });
+    else if (earlier === undefined || head.fromMs <= nowMs) byScope.set(scope, head);
+  }
+  const periods = [...byScope.values()].sort((a, b) => a.untilMs - b.untilMs);
+  return periods.find(({ fromMs, untilMs }) => nowMs < fromMs || nowMs >= untilMs) ?? periods[0] ?? null;
+}
+
 function names(list: List, certificate: Certificate): boolean {
   return list.issuer === certificate.issuer && list.serials.has(certificate.serial);
 }
@@ -138,11 +163,18 @@ function certificateOf(x509: X509Certificate): Certificate {
   return { x509, serial: hex(serial.body), issuer: hex(issuer.whole), subject: hex(subject.whole) };
 }
 
+function readList(der: Buffer, name: string): List {
+  const { head, entries } = readHead(der, name);
+  const serials = new Set((entries === undefined ? [] : children(entries)).map((entry) => serialOf(entry, name)));
+  return { ...head, serials, verified: false };
+}
+
 /**
+ * Leaves the entries unread, since there can be very many.
  * CertificateList: { tbs: { version?, algorithm, issuer, thisUpdate, nextUpdate?, entries?, [0] extensions? },
  * algorithm, signature }.
  */
-function readList(der: Buffer, name: string): List {
+function readHead(der: Buffer, name: string): { head: Omit<List, 'serials' | 'verified'>; entries: Der | undefined } {
   const [tbs, algorithm, signature] = children(readDer(der, 0));
   if (tbs === undefined || algorithm === undefined || signature === undefined)
     throw new Error(`${name} cannot be read`);
@@ -154,16 +186,15 @@ function readList(der: Buffer, name: string): List {
   const until = timeTag(fields[at]?.tag) ? fields[at++] : undefined;
   const entries = fields[at]?.tag === SEQUENCE ? fields[at++] : undefined;
   const extensions = fields[at]?.tag === EXPLICIT_0 ? fields[at] : undefined;
-  return {
+  const head = {
     issuer: hex(issuer.whole),
     fromMs: readTime(from),
     untilMs: until === undefined ? Number.POSITIVE_INFINITY : readTime(until),
-    serials: new Set((entries === undefined ? [] : children(entries)).map((entry) => serialOf(entry, name))),
     ...scopeOf(extensions, name),
     // The first byte of a BIT STRING counts unused bits.
     signedBy: verifier(algorithm, tbs.whole, signature.body.subarray(1), name),
-    verified: false,
   };
+  return { head, entries };
 }
 
 function serialOf(entry: Der, name: string): string {
