@@ -254,6 +254,12 @@ async function edited(content: Content, options: PasswdOptions, io: Io): Promise
   return setUser(content.text, user, await hashOf(options, password), options.hash === SCRAM);
 }
 
+/** A gateway does not watch the file, so a user who seems to be locked out is not. */
+function reloadNotice({ remove, user }: PasswdOptions): string {
+  const effect = remove ? `still lets ${user} log in` : 'keeps the previous passwords';
+  return `a running gateway ${effect} until you run: tidegate ctl reload`;
+}
+
 /** Performs one edit and returns 0. Throws CLI-USAGE or CLI-FAILED, leaving the file unchanged. */
 export async function passwd(options: PasswdOptions, io: Io): Promise<number> {
   checkUsage(options);
@@ -261,6 +267,8 @@ export async function passwd(options: PasswdOptions, io: Io): Promise<number> {
   const mark = content.text.startsWith(BYTE_ORDER_MARK) ? BYTE_ORDER_MARK : '';
   const text = mark + (await edited({ ...content, text: content.text.slice(mark.length) }, options, io));
   if (text !== content.text || options.create) await writeContent(content, text, options);
+  const isReplaced = content.owner !== null && !options.upgrade;
+  if (isReplaced) io.stderr.write(`${options.file}: ${reloadNotice(options)}\n`);
   const { mode } = await stat(options.file);
   if ((mode & 0o007) !== 0) io.stderr.write(`${options.file}: every user of this machine can read or change it\n`);
   return 0;
@@ -285,7 +293,7 @@ export function registerPasswd(program: Command, context: Context): void {
   const names = FORMATS.map(({ name }) => name);
   program
     .command('passwd')
-    .description('edit a password file in the format of mosquitto')
+    .description('edit a password file in the format of mosquitto; then reload the gateway')
     .argument('<file>')
     .argument('[user]')
     .argument('[password]', 'only with -b')

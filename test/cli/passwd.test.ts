@@ -23,13 +23,13 @@ beforeEach(() => {
 afterEach(() => folder.done());
 
 /** Runs the command line and returns its exit code. */
-async function tool(words: readonly string[], input = ''): Promise<number> {
+async function tool(words: readonly string[], input = '', io = fakeIo(input)): Promise<number> {
   const program = new Command('tidegate')
     .exitOverride()
     .enablePositionalOptions()
     .configureOutput({ writeErr: () => {} });
   let code = -1;
-  registerPasswd(program, { io: fakeIo(input), exit: (value) => (code = value) });
+  registerPasswd(program, { io, exit: (value) => (code = value) });
   for (const command of program.commands) command.exitOverride();
   try {
     await program.parseAsync(['passwd', ...words], { from: 'user' });
@@ -43,6 +43,17 @@ async function accepts(path: string, user: string, password: string): Promise<bo
   const users = new Users({ file: await loadPasswordFile(path), passwords: null, scram: null }, new Gate(2, 10));
   return (await users.check(user, Buffer.from(password), true)).kind === 'accept';
 }
+
+it('says that a running gateway needs a reload, unless the file is new', async () => {
+  const said = async (flag: string, ...words: string[]): Promise<string> => {
+    const io = fakeIo();
+    expect(await tool([flag, folder.at('pw'), ...words], '', io)).toBe(0);
+    return io.stderr.text();
+  };
+  expect(await said('-cb', 'ann', 'secret')).toBe('');
+  expect(await said('-b', 'ann', 'other')).toMatch(/keeps the previous passwords until .*ctl reload\n$/);
+  expect(await said('-D', 'ann')).toMatch(/still lets ann log in until .*ctl reload\n$/);
+});
 
 function text(name = 'pw'): string {
   return readFileSync(folder.at(name), 'latin1');
