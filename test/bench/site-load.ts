@@ -15,6 +15,7 @@ const STAY_MS = 10_000;
 const PATIENCE_MS = 10_000;
 
 export interface SiteHabits {
+  readonly readingBytes?: number;
   readonly topics: number;
   /** Devices reconnect, and site.ts causes outages. */
   readonly isRough: boolean;
@@ -58,7 +59,7 @@ export class SiteDevices {
         if (waits) await answered();
         dueMs = Math.max(dueMs, performance.now() - PERIOD_MS) + PERIOD_MS;
         const topic = `sensor/${name}/${count % (topics / DEVICE_NAMES.length)}`;
-        const payload = Buffer.from(String(this.sentCount).padStart(READING_BYTES));
+        const payload = Buffer.from(String(this.sentCount).padStart(this.habits.readingBytes ?? READING_BYTES));
         const packetId = (count++ % 65_535) + 1;
         inFlight.push(this.sentCount++);
         device.wire.write(

@@ -1,7 +1,8 @@
 // The rows of `make bench` for a whole site: etc/examples/site with a `pub` bridge added, and mosquitto as the central
 // broker. A run is long, because memory takes minutes to level off. The peers are in site-load.ts. Linux only.
-//   npx tsx test/bench/site.ts [--minutes N] [--build FOLDER] [--cgroup FOLDER] [LOAD ...]
-// --build measures another checkout or an installed package. --cgroup puts gateway and worker into that control group.
+//   npx tsx test/bench/site.ts [--minutes N] [--build FOLDER] [--sample FOLDER] [--cgroup FOLDER] [--loop] [LOAD ...]
+// --build measures another checkout or an installed package, and --sample a changed copy of the sample. --cgroup puts
+// gateway and worker into that control group. --loop gives each load a disk of its own and counts its writes (root).
 // The exit code is 1 if an acknowledged reading is missing.
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -18,6 +19,7 @@ import { freePort } from '../harness/port.ts';
 import { Random } from '../harness/random.ts';
 import { Device, local } from './device.ts';
 import { dial } from './loop.ts';
+import { LoopDisk } from './loop-disk.ts';
 import { Server } from './server.ts';
 import { DEVICE_NAMES, PASSWORD, SiteDevices, type SiteHabits, SiteLine } from './site-load.ts';
 
@@ -41,6 +43,7 @@ interface SiteLoad extends SiteHabits {
 const ROUGH = { topics: 200, isRough: true, waits: false, hasTls: false };
 const LOADS: readonly SiteLoad[] = [
   { ...ROUGH, name: 'calm', text: 'calm', isRough: false },
+  { ...ROUGH, name: 'short', text: 'calm, readings of 6 bytes', isRough: false, readingBytes: 6 },
   { ...ROUGH, name: 'rough', text: 'rough' },
   { ...ROUGH, name: 'tls', text: 'rough, with TLS', hasTls: true },
   { ...ROUGH, name: 'topics', text: 'rough, 10,000 topics, devices that wait', topics: 10_000, waits: true },
@@ -51,6 +54,8 @@ export interface SiteOptions {
   readonly build: string;
   readonly minutes: number;
   readonly cgroup?: string;
+  readonly sample?: string;
+  readonly loop?: boolean;
 }
 
 /** The sample's configuration with this run's addresses. */
@@ -72,8 +77,8 @@ forwards = [{ local_topic = "sensor/#", nng_delimiter = "#" }]
 }
 
 /** Copies the sample into `folder`, and adds its passwords and certificates. */
-function prepare(folder: string, main: string): void {
-  cpSync(path.join(ROOT, 'etc/examples/site'), folder, { recursive: true });
+function prepare(folder: string, main: string, sample = path.join(ROOT, 'etc/examples/site')): void {
+  cpSync(sample, folder, { recursive: true });
   const write = (name: string, text: string): void => writeFileSync(path.join(folder, name), text, { mode: 0o600 });
   write('worker.py', readFileSync(`${folder}/worker.py`, 'utf8').replace('ipc:///tmp', `ipc://${folder}`));
   execFileSync(process.execPath, [main, 'passwd', '-c', '-b', `${folder}/devices`, 'first', PASSWORD]);
@@ -106,9 +111,11 @@ async function watchCentre(port: number): Promise<{ readings: Set<number>; resul
 }
 
 /** One row of the table, and how many acknowledged readings are missing somewhere. */
-async function measure(load: SiteLoad, { build, minutes, cgroup }: SiteOptions): Promise<[string, number]> {
+async function measure(load: SiteLoad, options: SiteOptions): Promise<[string, number]> {
+  const { build, minutes, cgroup } = options;
   const [folder, main, port, random] = [tempFolder(), `${build}/dist/main.js`, await freePort(), new Random(1)];
-  prepare(folder, main);
+  const disk = options.loop ? new LoopDisk(folder) : null;
+  prepare(folder, main, options.sample);
   const join = cgroup === undefined ? '' : `echo $$ > '${cgroup}/cgroup.procs' && `;
   const inFolder = ['sh', '-c', `${join}cd "$0" && exec "$@"`, folder];
   const start = [process.execPath, main, 'start', '-c', 'tidegate.toml'];
@@ -156,6 +163,8 @@ async function measure(load: SiteLoad, { build, minutes, cgroup }: SiteOptions):
         subscriber = await watch();
       },
     ];
+    // Only the second half counts, because the write-ahead logs grow at first, which costs more.
+    const blocksAtHalf = pause(minutes * 30_000).then(() => disk?.writtenBytes() ?? 0);
     const [beganMs, cpuBefore, bytesBefore] = [performance.now(), gateway.cpuSeconds(), gateway.diskBytes()];
     const disturb = async (): Promise<void> => {
       for (let i = 1; load.isRough && i * EVENT_EVERY_MS < minutes * 60_000; i++) {
@@ -172,6 +181,7 @@ async function measure(load: SiteLoad, { build, minutes, cgroup }: SiteOptions):
     const share = (100 * (gateway.cpuSeconds() - cpuBefore)) / seconds;
     const perDay = (bytes: number): string => (((bytes / seconds) * 86_400) / 1e9).toFixed(1);
     const written = perDay(gateway.diskBytes() - bytesBefore);
+    const atDevice = disk === null ? '' : perDay(2 * (disk.writtenBytes() - (await blocksAtHalf)));
     const missingIn = (found: Set<number>): number => devices.acknowledged.filter((one) => !found.has(one)).length;
     for (let ms = 0; ms < SETTLE_MS && missingIn(centre.readings) + missingIn(centre.results) > 0; ms += 500)
       await pause(500);
@@ -186,6 +196,7 @@ async function measure(load: SiteLoad, { build, minutes, cgroup }: SiteOptions):
       written,
       worked.peakMb.toFixed(0),
       perDay(worked.bytes),
+      atDevice,
       devices.acknowledged.length,
       missing.join(' / '),
       stored.length - new Set(stored).size,
@@ -196,6 +207,7 @@ async function measure(load: SiteLoad, { build, minutes, cgroup }: SiteOptions):
     throw error;
   } finally {
     for (const end of ends) await end();
+    disk?.remove();
     rmSync(folder, { recursive: true, force: true });
   }
 }
@@ -205,8 +217,8 @@ export async function siteLines(options: SiteOptions, loads = LOADS): Promise<st
   const rows = await Promise.all(loads.map((load) => measure(load, options)));
   if (rows.some(([, missing]) => missing > 0)) process.exitCode = 1;
   return [
-    '| load | peak MB | of a core | GB a day | worker: peak MB | worker: GB a day | acknowledged readings | missing: rows / readings / results at the centre | rows twice |',
-    '|---|--:|--:|--:|--:|--:|--:|--:|--:|',
+    '| load | peak MB | of a core | GB a day | worker: peak MB | worker: GB a day | block device: GB a day | acknowledged readings | missing: rows / readings / results at the centre | rows twice |',
+    '|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|',
     ...rows.map(([row]) => row),
   ];
 }
@@ -214,7 +226,13 @@ export async function siteLines(options: SiteOptions, loads = LOADS): Promise<st
 if (process.argv[1] === import.meta.filename) {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
-    options: { minutes: { type: 'string' }, build: { type: 'string' }, cgroup: { type: 'string' } },
+    options: {
+      minutes: { type: 'string' },
+      build: { type: 'string' },
+      cgroup: { type: 'string' },
+      sample: { type: 'string' },
+      loop: { type: 'boolean' },
+    },
   });
   const loads = LOADS.filter(({ name }) => positionals.length === 0 || positionals.includes(name));
   if (loads.length < positionals.length) throw new Error(`the loads are ${LOADS.map(({ name }) => name).join(', ')}`);
