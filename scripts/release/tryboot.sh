@@ -1,14 +1,22 @@
 #!/usr/bin/env bash
-# Tests a package as a real service: scripts/release/tryboot.sh FILE.deb [options of tryboot/run.ts]
-# Makes a disk with Debian 12, or 13 if the package needs Debian's Node.js, for tryboot/run.ts. The system is
-# kept in TRYDEB_DIR for the next run. Needs root, debootstrap, e2fsprogs, iproute2, and qemu-system-x86 or
-# qemu-system-arm; for another processor also qemu-user-static. The emulator needs a core to itself.
+# Tests a package as a real service: scripts/release/tryboot.sh FILE.deb [--only gateway|site] [options of run.ts]
+# Makes disks with Debian 12, or 13 if the package needs Debian's Node.js: one for the gateway alone (tryboot/run.ts),
+# and one for the recommended site (tryboot/site.ts). The system is kept in TRYDEB_DIR for the next run. Needs root,
+# debootstrap, e2fsprogs, iproute2, and qemu-system-x86 or qemu-system-arm; for another processor also qemu-user-static;
+# for the site also faketime and a Python with pynng (make peers). The emulator needs a core to itself.
 set -euo pipefail
 deb=$(realpath "$1")
 cd "$(dirname "$0")"
 arch=$(dpkg-deb -f "$deb" Architecture)
 base=${TRYDEB_DIR:-/var/tmp/tidegate-trydeb}
 failed() { echo "tryboot: FAILED: $*"; exit 1; }
+shift
+only=
+if [ "${1:-}" = --only ]; then
+  only=${2:-}
+  [[ $only =~ ^(gateway|site)$ ]] || failed "--only takes gateway or site"
+  shift 2
+fi
 
 case $arch in
   amd64) kernel=cloud-amd64 qemu=(qemu-system-x86_64) ;;
@@ -19,7 +27,13 @@ esac
 for program in debootstrap mkfs.ext4 ip "${qemu[0]}"; do
   command -v "$program" >/dev/null || failed "$program is not installed"
 done
-suite=bookworm packages=systemd-sysv,mosquitto-clients,linux-image-$kernel
+if [ "$only" != gateway ]; then
+  faketime=$(echo /usr/lib/*/faketime/libfaketimeMT.so.1) python=../../.python/bin/python
+  [ -e "$faketime" ] || failed "faketime is not installed"
+  [ -x $python ] || python=python3
+  $python -c 'import pynng' || failed "pynng is not installed: make peers"
+fi
+suite=bookworm packages=systemd-sysv,mosquitto-clients,python3-venv,python3-cffi-backend,libnng1,openssl,sqlite3,linux-image-$kernel
 case $(dpkg-deb -f "$deb" Depends) in
   *nodejs*) suite=trixie packages+=,nodejs ;;
   *libatomic1*) packages+=,libatomic1 ;;
@@ -31,7 +45,7 @@ work=$(mktemp -d -p "$base")
 trap 'rm -rf "$work"' EXIT
 cp -al "$seed" "$work/tree"
 cp "$deb" "$work/tree/opt/t.deb"
-cp tryboot/{steps.sh,worker.pl,plant.conf} "$work/tree/opt"
+cp tryboot/{common.sh,worker.pl,plant.conf} "$work/tree/opt"
 units=$work/tree/etc/systemd/system
 cat >"$units/steps.service" <<'UNIT'
 [Unit]
@@ -54,7 +68,22 @@ printf '[Service]\nExecStart=\nExecStart=/lib/systemd/systemd-networkd-wait-onli
   >"$units/systemd-networkd-wait-online.service.d/patient.conf"
 # A login would take the console, and the others only take time.
 for unit in getty.target timers.target ldconfig.service e2scrub_reap.service; do ln -s /dev/null "$units/$unit"; done
-mkfs.ext4 -q -d "$work/tree" "$work/disk" 1500M
 
-unshare --net sh -c 'ip link set lo up && exec "$@"' - node --import tsx tryboot/run.ts "${@:2}" -- "${qemu[@]}" \
-  -drive "file=$work/disk,format=raw,if=virtio" -kernel "$seed"/boot/vmlinuz-* -initrd "$seed"/boot/initrd.img-*
+# boot STEPS COMMAND... runs the command in a network of its own, with an emulator whose fresh disk has these steps.
+boot() {
+  cp "tryboot/$1" "$work/tree/opt/steps.sh"
+  rm -f "$work/disk"
+  mkfs.ext4 -q -d "$work/tree" "$work/disk" 1500M
+  unshare --net sh -c 'ip link set lo up && exec "$@"' - "${@:2}" -- "${qemu[@]}" \
+    -drive "file=$work/disk,format=raw,if=virtio" -kernel "$seed"/boot/vmlinuz-* -initrd "$seed"/boot/initrd.img-*
+}
+
+[ "$only" = site ] || boot steps.sh node --import tsx tryboot/run.ts "$@"
+[ "$only" != gateway ] || exit 0
+
+$python tryboot/pynng-wheel.py "$seed" "$work/tree/opt/wheels"
+mkdir "$work/desk"
+dpkg-deb --fsys-tarfile "$deb" | tar -x -C "$work/desk" --strip-components=7 ./usr/share/doc/tidegate/examples/site
+echo +0 >"$work/clock"
+boot site-steps.sh env LD_PRELOAD="$faketime" FAKETIME_TIMESTAMP_FILE="$work/clock" FAKETIME_CACHE_DURATION=1 \
+  FAKETIME_DONT_FAKE_MONOTONIC=1 FAKETIME_FORCE_MONOTONIC_FIX=0 NO_FAKE_STAT=1 node --import tsx tryboot/site.ts "$work/desk"

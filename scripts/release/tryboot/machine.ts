@@ -1,4 +1,5 @@
-// One boot of the emulated box, with 256 MB and its cable out. steps.sh talks to run.ts through its console.
+// One boot of the emulated box, with its cable out. Its steps, steps.sh or site-steps.sh, talk to
+// run.ts or site.ts through its console.
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
@@ -8,6 +9,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 /** Leads to the box's listener with the fixed address (plant.conf). */
 export const DEVICE_PORT = 1884;
+/** Leads to the listener of etc/examples/site. */
+export const SITE_PORT = 8885;
 const KERNEL = 'root=/dev/vda rw loglevel=1 quiet TERM=dumb systemd.firstboot=off systemd.unit=steps.service';
 /** Only ends a run that hangs. */
 const PATIENCE_MS = 3_600_000;
@@ -23,18 +26,28 @@ export class EmulatedBox {
   }
 
   /** @param variables NAME=value, for steps.sh */
-  static async boot([program, ...words]: readonly string[], variables: readonly string[]): Promise<EmulatedBox> {
+  static async boot(
+    [program, ...words]: readonly string[],
+    variables: readonly string[],
+    memoryMb = 256,
+  ): Promise<EmulatedBox> {
     const server = createServer().listen(0, '127.0.0.1');
     await once(server, 'listening');
     const serial = program.endsWith('x86_64') ? 'ttyS0' : 'ttyAMA0';
     words.push(
-      ...['-m', '256', '-S', '-no-reboot', '-nodefaults', '-display', 'none', '-serial', 'stdio'],
+      ...['-m', String(memoryMb), '-S', '-no-reboot', '-nodefaults', '-display', 'none', '-serial', 'stdio'],
       ...['-monitor', `tcp:127.0.0.1:${(server.address() as AddressInfo).port}`],
-      ...['-netdev', `user,id=cable,hostfwd=tcp:127.0.0.1:${DEVICE_PORT}-:${DEVICE_PORT}`],
+      ...[
+        '-netdev',
+        `user,id=cable,${[DEVICE_PORT, SITE_PORT].map((port) => `hostfwd=tcp:127.0.0.1:${port}-:${port}`)}`,
+      ],
+      ...['-rtc', `base=${new Date().toISOString().slice(0, 19)}`],
       ...['-device', 'virtio-net-pci,netdev=cable,romfile='],
       ...['-append', [KERNEL, `console=${serial}`, ...variables.map((one) => `systemd.setenv=${one}`)].join(' ')],
     );
-    const box = new EmulatedBox(spawn(program, words, { stdio: ['pipe', 'pipe', 'inherit'] }));
+    // The emulator's timers must not follow the clock that site.ts moves.
+    const env = { ...process.env, LD_PRELOAD: undefined };
+    const box = new EmulatedBox(spawn(program, words, { env, stdio: ['pipe', 'pipe', 'inherit'] }));
     box.follow();
     server.once('connection', (monitor) => {
       box.monitor = monitor.resume().on('error', () => {});
@@ -46,18 +59,20 @@ export class EmulatedBox {
 
   /** Throws if the box goes off first. */
   async until(what: string, isDone: () => boolean): Promise<void> {
-    for (const endMs = Date.now() + PATIENCE_MS; !isDone(); await sleep(50))
-      if (this.isOff || Date.now() > endMs) throw new Error(`waited in vain for ${what}`);
+    for (const endMs = performance.now() + PATIENCE_MS; !isDone(); await sleep(50))
+      if (this.isOff || performance.now() > endMs) throw new Error(`waited in vain for ${what}`);
   }
 
   says(text: string): Promise<void> {
     return this.until(`"${text}"`, () => this.lines.some((line) => line.endsWith(`tryboot: ${text}`)));
   }
 
-  /** Runs a function of steps.sh. */
-  run(step: string): Promise<void> {
+  /** Runs a function of the steps, and returns the lines that it has printed. */
+  async run(step: string): Promise<string[]> {
+    this.lines.length = 0;
     this.qemu.stdin.write(`${step}\n`);
-    return this.says(`done: ${step}`);
+    await this.says(`done: ${step}`);
+    return [...this.lines];
   }
 
   plugIn(): void {

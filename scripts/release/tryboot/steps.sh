@@ -2,13 +2,7 @@
 # What the emulated box does at each boot, which begins with the cable out. run.ts sets PARTS.
 # Do not run it anywhere else: it uses up the memory and purges the package.
 set -eu
-say() { echo "tryboot: $*"; }
-failed() { say "FAILED: $*"; journalctl -u tidegate -n 20 -o cat --no-pager; exit 1; }
-grep -q systemd.unit=steps.service /proc/cmdline || { say "only for the machine of tryboot.sh"; exit 1; }
-expect() { if [ "$2" = "$3" ]; then say "ok: $1"; else failed "$1: expected '$3', got '$2'"; fi; }
-await() { local end=$((SECONDS + 900)); until "$@"; do ((SECONDS < end)) || failed "timeout: $*"; sleep 3; done; }
-shown() { systemctl show --value -p "$1" tidegate; }
-logged() { journalctl -b "_PID=$(shown MainPID)" -o cat | grep -q "$1"; }
+. /opt/common.sh
 spawned() { [ "$(shown MainPID)" != 0 ]; }
 replaced() { [ "$(shown MainPID)" != "$1" ] && logged GW-READY; }
 pinged() { [ "$(shown ActiveState)" = active ] && [ "$(shown WatchdogTimestampMonotonic)" -gt $(($1 + 5000000)) ]; }
@@ -126,8 +120,4 @@ fi
 await systemctl --quiet is-active tidegate
 ! grep -qF 10.0.2.15 /proc/net/fib_trie || failed "the box has its address without a cable"
 expect "a worker answers with the cable out" "$(mosquitto_rr -h 127.0.0.1 -t ping -e pong -m here -W 600)" here
-say "waiting for the cable"
-while read -r step; do
-  "$step"
-  say "done: $step"
-done
+obey
