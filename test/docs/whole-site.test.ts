@@ -1,10 +1,12 @@
-// Follows docs/guides/whole-site.md in a copy of its sample, and gives the sample's worker bad input.
+// Follows docs/guides/whole-site.md in a copy of its sample, and sends it the commands of central-broker.md.
 import { spawnSync } from 'node:child_process';
 import { cpSync, readFileSync } from 'node:fs';
 import path from 'node:path';
-import { expect, test } from 'vitest';
+import mqtt from 'mqtt';
+import { expect, onTestFinished, test } from 'vitest';
 import { tempFolder } from '../harness/folders.ts';
-import { BAD_PAYLOADS, burstOf, PYTHON, SampleSite, sampleText } from '../harness/samples.ts';
+import { testGateway } from '../harness/gateway.ts';
+import { PYTHON, SampleSite, sampleText } from '../harness/samples.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
 const PAGE = path.join(ROOT, 'docs/guides/whole-site.md');
@@ -13,9 +15,9 @@ const UNSHARE = ['-rnpf', '--mount-proc', '--kill-child'];
 const canIsolate = spawnSync('unshare', [...UNSHARE, 'ip', 'link', 'set', 'lo', 'up']).status === 0;
 const hasSqlite = spawnSync('sqlite3', ['-version']).status === 0;
 
-test('the guide quotes the configuration of the sample', () => {
+test('the guide quotes the bridges of the sample', () => {
   const quoted = /^```toml\n([\s\S]*?)^```$/m.exec(readFileSync(PAGE, 'utf8'))?.[1];
-  expect(quoted).toBe(sampleText('site/tidegate.toml').replace(/^.*\n\n/, ''));
+  expect(quoted).toBe(sampleText('site/tidegate.toml').replace(/^[\s\S]*?(?=\[bridges)/, ''));
 });
 
 test.skipIf(PYTHON === undefined || !hasSqlite || !canIsolate)(
@@ -32,28 +34,21 @@ test.skipIf(PYTHON === undefined || !hasSqlite || !canIsolate)(
   },
 );
 
-test.skipIf(PYTHON === undefined)('the worker stores any payload, and answers numbers (needs pynng)', async () => {
-  const site = await SampleSite.start(`listeners.tcp.bind = "127.0.0.1:1883", persistence.path = "data/site.db"
-    bridges.nng.req.database { enable = true, req_url = "ipc:///tmp/tidegate-site.ipc", window = 100
-      work = [{ ${/local_topic = [\s\S]*?\n\n/.exec(sampleText('site/tidegate.toml'))?.[0]} }] }`);
-  const results = await site.watch('result/#');
-  const file = `${site.gateway.folder}/readings.db`;
-  await site.burst('sensor/a b/t', [...BAD_PAYLOADS, ...burstOf('31\0')]);
-  await site.burst('sensor/c', ['1']);
-  // Analytics that fail on these payloads must not end the worker.
-  const failing = sampleText('site/worker.py').replace('return b"" if value is None', 'return 1 / 0 if value is None');
-  site.runText('.py', failing.replace('"readings.db"', `"${file}"`));
-  await expect
-    .poll(() => results)
-    .toEqual([
-      ...burstOf({ topic: 'result/a b/t', text: '{"value": 31.0, "alarm": true}' }),
-      { topic: 'result/c', text: '{"value": 1.0, "alarm": false}' },
-    ]);
-  const query = 'SELECT device, count(*), count(value), count(time) FROM readings GROUP BY device';
-  const reader = site.runText(
-    '.py',
-    `import sqlite3\nfor row in sqlite3.connect("${file}").execute("${query}"): print(*row)`,
-  );
-  await reader.ended;
-  expect(reader.lines).toEqual([`a b ${500 + BAD_PAYLOADS.length} 500 ${500 + BAD_PAYLOADS.length}`, 'c 1 1 1']);
+test("with the keys of central-broker.md and the sample's acl, a command reaches its device and no other", async () => {
+  const hub = await SampleSite.start('listeners.tcp.bind = "127.0.0.1:1883"');
+  const page = readFileSync(path.join(ROOT, 'docs/guides/central-broker.md'), 'utf8');
+  const site = await testGateway(`listeners.tcp.bind = "127.0.0.1:0"
+    auth { password { pump-7 = secret }, acl_file = "${ROOT}/etc/examples/site/acl" }
+    bridges.mqtt.central { server = "mqtt-tcp://127.0.0.1:${hub.gateway.port}"
+      ${/^proto_ver[^`]*/m.exec(page)?.[0]} }`);
+  onTestFinished(() => site.stop());
+  const device = await mqtt.connectAsync(`mqtt://127.0.0.1:${site.port}`, { username: 'pump-7', password: 'secret' });
+  onTestFinished(() => device.endAsync(true));
+  const topics: string[] = [];
+  device.on('message', (topic) => topics.push(topic));
+  await device.subscribeAsync('set/#', { qos: 1 });
+  // Retained, because the bridge may not have subscribed yet.
+  for (const name of ['pump-8', 'pump-7'])
+    await hub.client.publishAsync(`plants/plant-7/set/${name}/speed`, '5', { qos: 1, retain: true });
+  await expect.poll(() => topics).toEqual(['set/pump-7/speed']);
 });

@@ -1,21 +1,28 @@
 """Stores each job once in readings.db, and answers with a result. Needs: pip install pynng
-Configuration: site/tidegate.toml"""
+Usage: worker.py [ADDRESS]. Configuration: site/tidegate.toml"""
 import contextlib
 import json
 import math
+import signal
 import sqlite3
+import sys
 import time
 import traceback
 
 import pynng
 
 LIMIT = 30
+# Older rows are deleted. A row takes about 110 bytes with a short payload. A job that comes again is recognised only
+# by its row, so keep more rows than the gateway can hold jobs: up to 6 million for each GB of persistence.max_size.
+KEEP_ROWS = 10_000_000
+DELETE_ROWS = 1000  # In one step: few enough to be quick, and enough that most commits delete nothing.
 GATHER_MS = 100  # The jobs of this time share one commit, which spares the disk.
+ADDRESS = sys.argv[1] if len(sys.argv) > 1 else "ipc:///tmp/tidegate-site.ipc"
 
-database = sqlite3.connect("readings.db", timeout=10)
-database.executescript("""PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
-  CREATE TABLE IF NOT EXISTS readings
-  (job_id TEXT UNIQUE, time INTEGER, device TEXT, topic TEXT, payload BLOB, value REAL)""")
+
+def analyse(device, payload, value):
+    """Returns the result as bytes. An empty one publishes nothing."""
+    return b"" if value is None else json.dumps({"value": value, "alarm": value > LIMIT}).encode()
 
 
 def number(payload):
@@ -26,22 +33,29 @@ def number(payload):
     return value if math.isfinite(value) else None
 
 
-def analyse(device, payload, value):
-    """Returns the result. An empty one publishes nothing."""
-    return b"" if value is None else json.dumps({"value": value, "alarm": value > LIMIT}).encode()
-
-
 def work(frame):
+    """Returns the job's row and its result."""
     head, _, payload = frame.partition(b"#")
     job_id, arrived, topic = head.decode().split(" ", 2)
     device, value = topic.removeprefix("sensor/").split("/")[0], number(payload)
-    database.execute("INSERT INTO readings VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (job_id) DO NOTHING",
-                     (job_id or None, arrived or None, device, topic, payload, value))
     try:
-        return analyse(device, payload, value)
-    except Exception:  # The reading is stored. If the worker ended here, it would get it again and again.
-        traceback.print_exc()
-        return b""
+        result = analyse(device, payload, value)
+        if not isinstance(result, (bytes, bytearray)):
+            raise TypeError(f"analyse() must return bytes, not {type(result).__name__}")
+    except (Exception, SystemExit):  # If the worker ended here, it would get this job again and again.
+        print(f"no result for a reading on {topic}\n{traceback.format_exc()}", end="", file=sys.stderr)
+        result = b""
+    return (job_id or None, arrived or None, device, topic, payload, value), bytes(result)
+
+
+def store(database, rows):
+    """Holds the lock only while it writes. If that fails, the worker ends, and the gateway keeps the jobs."""
+    with database:
+        database.executemany("INSERT INTO readings VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT (job_id) DO NOTHING", rows)
+        # By count and not by age, since a box's clock can jump.
+        first, last = database.execute("SELECT (SELECT min(rowid) FROM readings), max(rowid) FROM readings").fetchone()
+        if first is not None and last - first + 1 >= KEEP_ROWS + DELETE_ROWS:
+            database.execute("DELETE FROM readings WHERE rowid < ?", (first + DELETE_ROWS,))
 
 
 def gather(contexts):
@@ -56,11 +70,41 @@ def gather(contexts):
             return
 
 
-with pynng.Rep0(recv_max_size=0, recv_timeout=GATHER_MS) as socket, contextlib.ExitStack() as stack:
-    socket.dial("ipc:///tmp/tidegate-site.ipc", block=False)
+def connect(socket):
+    """Waits for the gateway. NNG would do that too, but without saying what is wrong."""
+    for dialer in socket.dialers:
+        dialer.close()
+    reason = None
+    while not stop_signals:
+        try:
+            socket.dial(ADDRESS, block=True)
+            if reason is not None:
+                print(f"connected to {ADDRESS}", file=sys.stderr)
+            return
+        except pynng.NNGException as error:
+            if reason != str(error):
+                reason = str(error)
+                print(f"cannot connect to {ADDRESS}: {reason}; still trying", file=sys.stderr)
+            time.sleep(0.5)
+
+
+stop_signals = []
+for name in signal.SIGTERM, signal.SIGINT:
+    signal.signal(name, lambda received, _: stop_signals.append(received))
+
+with contextlib.ExitStack() as stack:
+    # Closing the database moves the newest rows from readings.db-wal into readings.db.
+    database = stack.enter_context(contextlib.closing(sqlite3.connect("readings.db", timeout=10)))
+    # Small pages and rare checkpoints spare the disk.
+    database.executescript("""PRAGMA page_size = 1024; PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL;
+      PRAGMA wal_autocheckpoint = 4000; PRAGMA journal_size_limit = 8000000; CREATE TABLE IF NOT EXISTS readings
+      (job_id TEXT UNIQUE, time INTEGER, device TEXT, topic TEXT, payload BLOB, value REAL)""")
+    socket = stack.enter_context(pynng.Rep0(recv_max_size=0, recv_timeout=GATHER_MS))
     contexts = [stack.enter_context(socket.new_context()) for _ in range(100)]  # As many as the bridge's window.
-    while True:
-        replies = [(context, work(frame)) for context, frame in gather(contexts)]
-        database.commit()  # If this fails, the worker ends, and the gateway keeps the jobs.
-        for context, reply in replies:
-            context.send(reply)
+    while not stop_signals:
+        if not socket.pipes:
+            connect(socket)
+        jobs = [(context, *work(frame)) for context, frame in gather(contexts)]
+        store(database, [row for _, row, _ in jobs])
+        for context, _, result in jobs:
+            context.send(result)
