@@ -26,6 +26,7 @@ export const RELEASES = [
   '59bf062e',
   'c9b3c8da',
   '10c17f4a',
+  'f0dc8f7a',
 ] as const;
 /** Those that have priorities, dead letters, acknowledged work and PostgreSQL (backlog.ts). */
 export const WITH_BACKLOG = RELEASES.slice(2);
