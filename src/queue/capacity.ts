@@ -1,43 +1,68 @@
 // How much a queue may hold, and what gives way when it is full: the new message, the oldest, or its publisher's time.
+//
+// Three bounds apply, and the first that is reached counts:
+//   limits  The count and the size that the user has configured, or their defaults.
+//   share   All queues use one store, so each may take only a part of it, its *share*. That is a multiple of the room
+//           that is still free, so it shrinks as the store fills. One dead receiver can never take all of the store.
+//   pool    The sessions of absent clients also have one share together. Each of them may be small, but thousands of
+//           abandoned ones would otherwise fill the store.
+// Source: docs/concepts/queues.md.
 import { Fifo } from '../base/collections/fifo.ts';
 import type { Hold } from '../mqtt/message.ts';
 import type { QueueContents } from './contents.ts';
 import type { Lane } from './lane.ts';
 import type { Entry, QueueBound, QueueLimits } from './queue.ts';
 
-/** A queue may be this many times as large as the free part of the store, so it always leaves room for the others. */
+/** A queue may be this many times as large as the free room in the store. So a single queue takes at most 7/8 of it. */
 const SHARE = 7;
-/** The last of the free part is shared out sparingly: room is freed a block at a time, and only after a commit. */
+/**
+ * Shares shrink faster once the free room comes near this size. A queue that drops messages frees room only a block at
+ * a time, and only after a commit. Without a reserve, the store would be full before that has happened.
+ */
 const RESERVE_BYTES = 256 * 1024;
-/** Once the sessions have used their common share, each may still take this part of the rest, for a short absence. */
+/**
+ * Even when the pool is used up, a session may keep messages up to this part of the free room. That is enough for a
+ * short absence, so a client that reconnects does not pay for the abandoned sessions.
+ */
 const POOLED_PART = 1 / 256;
-/** What the entries of a message's other receivers take in the store, beside the message and its retained copy. */
+/** An allowance for the entries that a message's other receivers have in the store. See admits(). */
 const COPIES_BYTES = 4096;
-/** A blocking queue refuses messages this far above its limit, since publishers may have many in flight. */
+/**
+ * A full queue with `overflow = block` still takes messages, and only withholds their acknowledgements. A publisher may
+ * have many in flight, so the queue grows beyond its limit. This far beyond it, messages are refused.
+ */
 const BLOCKED_BYTES = 256 * 1024 * 1024;
-/** With more parked entries than this, an eviction takes the first for the oldest. */
+/** With more parked entries than this, an eviction does not search for the oldest, and just takes the first. */
 const MOST_COMPARED = 4096;
-/** How much a queue may grow during a disk fault, so that a slow receiver leaves memory for the others. */
+/**
+ * While the disk fails, messages pass through memory. A queue may grow by this much in that time, so that one slow
+ * receiver does not use up the memory of the others.
+ */
 const PASS_THROUGH_BYTES = 8 * 1024 * 1024;
-/** The memory of such an entry and of its waiting acknowledgement, beyond its size. */
+/** The memory that such a message takes beyond its own size, for its entry and its waiting acknowledgement. */
 const PASS_THROUGH_ENTRY_BYTES = 512;
 
-/** The size that a queue may have now. */
+/** The size that a queue may have while the store has this much free room. */
 function shareOf(freeBytes: number): number {
   return Math.max(SHARE * (freeBytes - RESERVE_BYTES), freeBytes / 2);
 }
 
 export class QueueCapacity {
   limits: QueueLimits;
-  /** An empty queue takes one message above its byte limit, which then leaves the whole limit to those behind it. */
+  /**
+   * A message that is larger than the whole byte limit could never be queued. So an empty queue takes one such message,
+   * and does not count it. Otherwise every message behind it would find the queue full.
+   */
   oversized: { readonly lane: Lane; readonly sequence: number; readonly size: number } | null = null;
-  /** While old entries have to make room: the bytes to get down to. Otherwise -1. */
+  /** While old entries are being dropped to make room, the size to get down to. Otherwise -1. */
   evictTo = -1;
-  /** The highest priority that gives way for that. */
+  /** The highest priority whose entries may be dropped for that. */
   private evictUpTo = 0;
-  /** The queue's weight when it last took a message without a disk fault, or the lowest since. */
+  /**
+   * The `weight` from which growth during a disk fault is measured: the last one before the fault, or the lowest since.
+   */
   private soundWeight = 0;
-  /** Acknowledgements that wait for room. */
+  /** The acknowledgements that are withheld until there is room. */
   private blocked: Fifo<Hold> | null = null;
   private readonly queue: QueueContents;
 
@@ -55,6 +80,10 @@ export class QueueCapacity {
     (this.blocked ??= new Fifo()).push(hold);
   }
 
+  /**
+   * Whether the store can take a message for this queue. While the disk fails, that is so only if the receiver is
+   * connected, so that the message can pass through memory.
+   */
   get accepting(): boolean {
     const { store } = this.queue;
     if (store === null) return true;
@@ -62,7 +91,11 @@ export class QueueCapacity {
     return store.canPassThrough === true && this.queue.online && this.weight - this.soundWeight < PASS_THROUGH_BYTES;
   }
 
-  /** `accepting`, unless only this message has ended that: its other receivers may have stored it a moment ago. */
+  /**
+   * Like `accepting`, for a message that has been let in. Its other receivers may have stored it a moment ago, which
+   * has shrunk our share. That room is added back here. Otherwise the publisher would be refused although some
+   * receivers have the message, and they would get it twice.
+   */
   admits(messageBytes: number): boolean {
     if (this.accepting) return true;
     const { store, deadLetters } = this.queue;
@@ -74,6 +107,7 @@ export class QueueCapacity {
     return this.blocked !== null && this.blocked.length > 0;
   }
 
+  /** How many bytes can be added before a limit or the share is reached. Each added byte also shrinks the share. */
   get roomBytes(): number {
     const { maxCount } = this.limits;
     const { usedCount, usedBytes } = this;
@@ -82,6 +116,7 @@ export class QueueCapacity {
     return Math.max(0, Math.min(this.maxBytes - usedBytes, counted, shared));
   }
 
+  /** Which bound leaves no room for a message of average size; null if there is room. */
   get fullBy(): QueueBound | null {
     const { usedCount, usedBytes, limits } = this;
     if (usedCount === 0) return null;
@@ -98,6 +133,7 @@ export class QueueCapacity {
     for (const hold of blocked ?? []) hold.done();
   }
 
+  /** The limit on the size. A queue in memory always has one, since nothing else would stop its growth. */
   private get maxBytes(): number {
     const { maxBytes } = this.limits;
     return maxBytes > 0
@@ -115,7 +151,7 @@ export class QueueCapacity {
     const laneBytes = this.laneBytes - (this.oversized?.size ?? 0);
     if (this.limits.withTaken) return laneBytes + this.queue.takenBytes;
     const length = this.queue.length - this.queue.backlogLength;
-    // The sizes of entries in the store are not known one by one.
+    // The sizes of single entries in the store are not known, so those that are under way count with the average.
     return length === 0 ? 0 : laneBytes - (laneBytes * this.underWay) / length;
   }
 
@@ -124,7 +160,10 @@ export class QueueCapacity {
     return this.queue.bytes - this.queue.backlogBytes;
   }
 
-  /** Waiting entries that were in flight before a restart or a reconnect: for the limits they still are. */
+  /**
+   * The entries that were in flight before a restart or a reconnect, and now wait to be sent again. They did not count
+   * towards the limits then, and do not now. Otherwise a reconnect could make a queue overflow.
+   */
   private get underWay(): number {
     let count = 0;
     for (let i = 0; i < this.queue.lanes.length; i++) {
@@ -134,46 +173,58 @@ export class QueueCapacity {
     return count;
   }
 
-  /** The size that its waiting entries may have now. The room of its dead letters counts as free. */
+  /** The size that the waiting entries may have now. Dead letters give way to them, so their room counts as free. */
   private get share(): number {
     const { store, deadLetters } = this.queue;
     return store === null ? Number.POSITIVE_INFINITY : shareOf(store.freeBytes + (deadLetters?.bytes ?? 0));
   }
 
-  /** What happens at its share now, for a message of this size. */
+  /** What happens to a message of this size if the queue has used its share: `overflow` applies, or it is refused. */
   atShare(size = 0): QueueLimits['atShare'] {
     return this.givesWay(size) ? 'overflow' : this.limits.atShare;
   }
 
-  /** An absent session drops only for the sake of others that hold more. They may have stored this message already. */
+  /**
+   * Whether this is an absent session that must drop messages for the sake of the pool. That is so only while the other
+   * sessions together hold more than it does. A session that fills the store alone refuses its publishers instead, and
+   * loses nothing. The others may have stored this very message already, so its `size` does not count for them.
+   */
   private givesWay(size: number): boolean {
     const { online, depthBytes, parts } = this.queue;
     return this.limits.isPooled === true && !online && parts.stored.sessions.bytes - depthBytes > depthBytes + size;
   }
 
-  /** Each of countless sessions may stay within its limits, and still they could fill the store. */
+  /** Whether a message of this size would take the sessions beyond their pool, or beyond `shares` times the pool. */
   private exceedsPool(size: number, shares = 1): boolean {
     const { store, diskFails, parts } = this.queue;
     if (store === null || diskFails || !this.givesWay(size)) return false;
     if (this.laneBytes + size <= (store.freeBytes - RESERVE_BYTES) * POOLED_PART) return false;
-    // A message for many sessions counts for each of them, but is stored once.
+    // A message for many sessions is in the size of each, but is stored only once. So their sum may be far too high,
+    // and is capped at what the store holds apart from the queues of bridges and the webhook.
     const { sessions, named } = parts.stored;
     const bytes = Math.min(sessions.bytes, (store.usedBytes ?? Number.POSITIVE_INFINITY) - named.bytes);
     return bytes + size > shares * shareOf(store.freeBytes);
   }
 
+  /** The memory that the queue would take if none of it could be written. */
   private get weight(): number {
     return (
       this.laneBytes + this.queue.takenBytes + (this.queue.depth - this.queue.backlogLength) * PASS_THROUGH_ENTRY_BYTES
     );
   }
 
-  /** A disk that another program has filled leaves no share, but that must not cost a queue its messages. */
+  /**
+   * Whether the queue is larger than its share. That never applies while the disk is full or fails. If another program
+   * fills the disk, every share falls to zero, and the queues would drop messages that are safely stored.
+   */
   private get pastShare(): boolean {
     return this.laneBytes > 0 && this.laneBytes > this.share && !this.queue.diskFails;
   }
 
-  /** At the share, the oldest dead letters give up twice what a new entry takes, as in planEviction(). */
+  /**
+   * Drops the oldest dead letters if they and the waiting entries together exceed the share. They give up twice the
+   * size of the new entry, for the reason given at planEviction().
+   */
   displaceDeadLetters(dead: QueueContents, size: number): void {
     const { store } = this.queue;
     if (store === null || dead.length === 0 || this.laneBytes + dead.bytes + size <= shareOf(store.freeBytes)) return;
@@ -184,11 +235,14 @@ export class QueueCapacity {
 
   isOversized(size: number): boolean {
     const { maxBytes, overflow } = this.limits;
-    // A queue that blocks takes it anyway, and makes its publisher wait.
+    // A queue that blocks needs no exception: it takes the message anyway, and makes its publisher wait.
     return size > maxBytes && maxBytes > 0 && overflow !== 'block' && this.queue.setup.dead !== true;
   }
 
-  /** The store does not know which entry is the oversized one, and one that was taken may come back. */
+  /**
+   * Call it when an entry returns to the front of the queue, from the store or from its receiver. If that is the
+   * oversized one, it must be recognized again, because neither keeps that mark.
+   */
   noteOversized(lane: Lane, entry: Entry | undefined): void {
     if (entry !== undefined && this.isOversized(entry.size))
       this.oversized ??= { lane, sequence: entry.sequence, size: entry.size };
@@ -210,11 +264,17 @@ export class QueueCapacity {
     return (maxCount > 0 && this.usedCount + count > maxCount) || this.usedBytes + bytes > maxBytes;
   }
 
+  /**
+   * What to do with a new message while the queue is full. It may displace entries of a lower priority, and with
+   * `drop_oldest` also those of its own. If there are none, the new message is dropped.
+   * @param hold its publisher's acknowledgement; null if nobody can be made to wait
+   */
   overflowFor(priority: number, size: number, hold: Hold | null): QueueLimits['overflow'] | 'refuse' {
     const { overflow } = this.limits;
     if (overflow === 'block' && hold !== null)
       return this.usedBytes > this.maxBytes + BLOCKED_BYTES || this.pastShare ? 'refuse' : 'block';
-    // Evicting reads the store, and with hundreds of sessions that can fall behind.
+    // Dropping old entries means reading the store, and with hundreds of sessions that may not keep up. So once the
+    // sessions hold twice their pool, the new message is dropped instead.
     if (size > this.maxBytes || this.exceedsPool(size, size > this.laneBytes ? 1 : 2)) return 'drop_newest';
     const highest = overflow === 'drop_oldest' ? priority : priority - 1;
     return this.queue.lanes.some((other) => other.priority <= highest && other.evictable)
@@ -223,7 +283,8 @@ export class QueueCapacity {
   }
 
   /**
-   * Past its share, a queue gives up twice what it takes. Merely keeping its size would let the store fill up as other
+   * Sets how far evict() must shrink the queue for a new entry. At a configured limit, it just makes room. Past its
+   * share, the queue gives up twice what it takes. If it only kept its size, the store would still fill up as other
    * queues grow, or as its own messages come to take more room on disk.
    */
   planEviction({ priority }: Lane, size: number): void {
@@ -234,7 +295,10 @@ export class QueueCapacity {
     this.evictUpTo = shrinks ? Math.max(priority, planned ? this.evictUpTo : 0) : Number.POSITIVE_INFINITY;
   }
 
-  /** Drops the oldest entries of the lowest priority until the limits hold; continues in loaded() if it must read. */
+  /**
+   * Drops the oldest entries of the lowest priority until the queue is down to `evictTo`. If those have to be read from
+   * the store first, it returns, and the queue's loaded() calls it again.
+   */
   evict(): void {
     for (let i = this.queue.lanes.length - 1; i >= 0 && this.exceeds(0, 0, this.evictTo); ) {
       const lane = this.queue.lanes[i];
@@ -260,7 +324,7 @@ export class QueueCapacity {
     this.evictTo = -1;
   }
 
-  /** Entries are parked in order, except for probes and for those that were shelved in between. */
+  /** Entries are mostly parked in order, but probes and entries that were shelved meanwhile are not, so it searches. */
   private oldestParked(lane: Lane): Entry | undefined {
     let oldest: Entry | undefined;
     for (const entry of this.queue.parkedIn(lane)) {
@@ -270,7 +334,10 @@ export class QueueCapacity {
     return oldest;
   }
 
-  /** Releases a publisher for each message that has left, and all of them once the limits hold. */
+  /**
+   * `count` messages have left a blocking queue. Releases one acknowledgement for each, so that publishers go on at the
+   * receiver's rate. Once the queue is within its limits, it releases all.
+   */
   unblock(count: number): void {
     const { blocked } = this;
     if (blocked === null) return;
