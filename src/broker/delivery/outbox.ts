@@ -1,10 +1,17 @@
-// A session's outgoing messages: queue, flow control and, while connected, output bytes. One per session, made by the
-// engines. router/ delivers to it; session/ attaches, detaches and acknowledges; its writer signals free space. Must
-// not depend on subscriptions or sockets. Sources: MQTT 5.0 sections 4.3 to 4.6 and 4.9, 3.1.1 sections 4.3 to 4.6.
+// A session's outgoing messages: queue, flow control and, while connected, output bytes. The engines make one for each
+// session. router/ delivers to it. session/ attaches and detaches the client, and passes on its acknowledgements. The
+// client's writer says when it has room again. This file must not depend on subscriptions or sockets.
+// Sources: MQTT 5.0 sections 4.3 to 4.6 and 4.9, 3.1.1 sections 4.3 to 4.6.
 //
-// Messages wait in three lines, which are sent as one, in the order of arrival: the queue, postponed QoS 0
-// (backlog.ts), and the retained messages of new subscriptions (retained-first.ts). Only while the client's window is
-// closed does QoS 0 pass the queue, because MQTT lets a client withhold its acknowledgements for any time.
+// Most messages are written to the client at once. One that cannot be waits in one of three lines:
+//   queue    QoS 1 and 2, while the client is away or slow, or its *window* of unacknowledged messages is full. Also
+//            QoS 0 for an absent client, if that is configured.
+//   backlog  QoS 0, while a connected client is slow. These are *postponed*, and may be dropped (backlog.ts).
+//   replays  The retained messages for new subscriptions (retained-first.ts). All other messages are called *live*.
+//
+// The three lines are sent as one, in the order in which their messages arrived. There is one exception: while the
+// window is full, QoS 0 passes the queue. MQTT lets a client withhold its acknowledgements for as long as it likes, and
+// that must not stop the messages that need none.
 import type { Clock } from '../../base/clock.ts';
 import { kernelBytesOf, WINDOW_BYTES } from '../../base/flow/fair-backlog.ts';
 import type { Ledger } from '../../base/flow/ledger.ts';
@@ -47,7 +54,7 @@ import { Sender } from './sender.ts';
 import { Tally } from './tally.ts';
 import { TracedSender } from './traced-sender.ts';
 
-/** What a slow client may keep in its writer, and in its backlog, when all of them together would exhaust memory. */
+/** While memory is short, a slow client may keep only this much in its writer and in its backlog. */
 const SCARCE = { writerBytes: 16 * 1024, backlogBytes: 64 * 1024 } as const;
 
 function queueLimits(
@@ -84,21 +91,30 @@ export class Outbox implements SessionOutbox, FlightOwner {
   private readonly tally: Tally;
   private readonly owner: OutboxOwner;
   private readonly inflight = new Inflight();
-  /** Queued entries at QoS 0: while there may be any, a new message at QoS 0 goes behind them [MQTT-4.6.0-5]. */
+  /**
+   * The QoS 0 entries in the queue. While there may be any, a new QoS 0 message is queued behind them, or it would
+   * overtake them [MQTT-4.6.0-5]. After a restart the number is unknown, and counts as infinite until the queue is
+   * empty.
+   */
   private qos0Count = 0;
-  /** The queue may have messages of shared subscriptions. */
+  /** Whether the queue may have messages of shared subscriptions. If the session ends, those go to other members. */
   private shares = false;
-  /** A message of a shared subscription waits elsewhere for room here. */
+  /** Whether a message of a shared subscription waits elsewhere for room here. If so, we report when there is some. */
   private awaited = false;
   /** Set only while retained messages are pending. */
   private replays: RetainedReplays | null = null;
   /** Set only while QoS 0 messages wait for a connected client. */
   private backlog: SubscriberBacklog | null = null;
+  /** Numbers the postponed messages, so that a replay can take its place among them. */
   private postponedCount = 0;
+  /** How many messages may be unacknowledged. It is 0 while attach() resends, so that nothing else is sent. */
   private window = 0;
-  /** Of the connected client. */
+  /** The limit that the connected client has announced. */
   private receiveMaximum = 0;
-  /** An unsendable message ends its exchange inside pump(), which must not recurse once for each of them. */
+  /**
+   * Set while pump() runs. A message that cannot be sent ends its exchange at once, which would call pump() again. A
+   * long run of such messages would then overflow the stack.
+   */
   private pumping = false;
 
   constructor(options: OutboxOptions, resumable: boolean, { queues, drops, ledger }: OutboxServices) {
@@ -134,7 +150,10 @@ export class Outbox implements SessionOutbox, FlightOwner {
     return this.journaled;
   }
 
-  /** A queue that loses its session stays in the store until it is empty. Only a new session becomes durable. */
+  /**
+   * If a session stops being stored, its queue stays in the store under another name until it is empty, so that its
+   * messages are not lost. The opposite happens only to a new session, whose queue is empty.
+   */
   set durable(durable: boolean) {
     if (this.journaled && !durable) this.queue?.rename(endedName(this.clientId));
     this.journaled = durable;
@@ -144,6 +163,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     return this.peer !== null;
   }
 
+  /** Whether a message of QoS 1 or 2 can be sent at once, without overtaking one that waits. */
   get ready(): boolean {
     return this.peer !== null && this.queuedCount === 0 && this.inflight.count < this.window && this.keepsUp(this.peer);
   }
@@ -156,7 +176,10 @@ export class Outbox implements SessionOutbox, FlightOwner {
     return this.backlog !== null || (this.queuedCount > 0 && (this.qos0Count > 0 || this.queue?.durable === false));
   }
 
-  /** After the session has left the store, a message that must wait still goes behind those that are there. */
+  /**
+   * Whether a new message would go into the store. That is also so for a session that is no longer stored, while its
+   * old queue still has entries and the message would have to wait behind them.
+   */
   get stores(): boolean {
     const { queue } = this;
     return this.journaled || (queue?.durable === true && queue.length + queue.taken > 0 && !this.ready);
@@ -166,7 +189,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     return this.queue === null || this.queue.accepting;
   }
 
-  /** Each step of QoS 2 needs a commit. */
+  /** Whether a message can pass through memory while the disk fails. QoS 2 cannot, since its steps need commits. */
   passes(qos: Qos): boolean {
     return qos < 2 && this.online && this.journal.canPassThrough === true && this.accepting;
   }
@@ -229,7 +252,8 @@ export class Outbox implements SessionOutbox, FlightOwner {
       else if (target.share !== null) this.pass(target.share, publication.message());
     } else if (peer === null || !this.ready) this.enqueue(publication, qos, retain, target);
     else if (!this.resumable && target.share === null) {
-      // The session ends with this connection and never resends [MQTT-4.4.0-1], so keep only the identifier.
+      // The session ends with this connection, so the message is never sent again [MQTT-4.4.0-1]. There is no need to
+      // keep it, only its packet id.
       const packetId = this.inflight.take(qos === 1 ? SENT_QOS1 : SENT_QOS2, null);
       if (peer.publish(publication, qos, retain, false, packetId, target.subscriptionIdentifiers)) tally.deliver(1);
       else this.inflight.free(packetId);
@@ -281,7 +305,10 @@ export class Outbox implements SessionOutbox, FlightOwner {
 
   // ---- from the session
 
-  /** On connect: resends unacknowledged messages in order [MQTT-4.4.0-1] [MQTT-4.6.0-1], then the queue. */
+  /**
+   * The client has connected. Resends the unacknowledged messages in order [MQTT-4.4.0-1] [MQTT-4.6.0-1], and then goes
+   * on with the queue.
+   */
   attach(client: Peer): void {
     this.dropBacklog();
     this.replays?.detach();
@@ -319,7 +346,10 @@ export class Outbox implements SessionOutbox, FlightOwner {
     if (this.queue !== null) this.queue.online = false;
   }
 
-  /** The session has ended: discards everything, and hands shared subscription messages to other members. */
+  /**
+   * The session has ended. Its messages of shared subscriptions go to other members, and all others are dropped.
+   * Returns whether any of those in memory were stored for another member.
+   */
   end(): boolean {
     this.peer = null;
     this.dropBacklog();
@@ -346,7 +376,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     for (const entry of inFlight) handedOver = bequeath(queue, entry, heir) || handedOver;
     for (let entry = shares ? queue.take() : null; entry !== null; entry = queue.take())
       handedOver = bequeath(queue, entry, heir) || handedOver;
-    // Persist the reassigned messages before this session's removal.
+    // The other members' copies must be on disk before this session is removed, or a crash would lose the messages.
     if (shares && this.journal.durable) this.journal.barrierAll(new Hold());
     if (shares && queue.length > 0) {
       if (this.journaled) queue.rename(endedName(this.clientId));
@@ -364,7 +394,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     this.qos0Count = this.current.queueQos0 ? Number.POSITIVE_INFINITY : 0;
   }
 
-  /** Sends from the queue and replays while there is room. Called whenever space may have been freed. */
+  /** Sends waiting messages while there is room. Call it whenever room may have been freed. */
   pump(): void {
     const peer = this.peer;
     if (peer === null || this.window === 0) return;
@@ -411,7 +441,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     } else this.queue?.discard(entry, handedOver);
   }
 
-  /** An exchange has ended. */
+  /** An exchange has ended, so the window has room for a message that waits. */
   windowOpened(): void {
     if ((this.queuedCount > 0 || this.replays !== null || this.awaited) && !this.pumping) this.pump();
   }
@@ -419,10 +449,10 @@ export class Outbox implements SessionOutbox, FlightOwner {
   // ---- inside
 
   private handOver(share: string | null, message: Message): Redelivery {
-    // For another member the delivery has not started [MQTT-3.3.2-5].
+    // An expired message is not handed on: for another member, its delivery has not started yet [MQTT-3.3.2-5].
     if (share === null || hasExpired(message, this.clock)) return 'nobody';
     const outcome = this.owner.redeliver(share, message, this.queue?.durable ?? false);
-    // Persist the new entry before this one is deleted.
+    // The other member's entry must be on disk before ours is deleted, or a crash would lose the message.
     if (outcome === 'stored') this.journal.barrierAll(new Hold());
     return outcome;
   }
@@ -431,7 +461,10 @@ export class Outbox implements SessionOutbox, FlightOwner {
     return this.stores && !(this.journal.accepting && this.accepting) && !this.passes(qos);
   }
 
-  /** Whether the queue would keep the message within 1/`divisor` of its limits. An empty one takes any size. */
+  /**
+   * Whether the queue has room for the message. With a `divisor` of 2, it must stay within half of its limits. An empty
+   * queue takes a message of any size.
+   */
   private hasQueueRoom(message: Message, divisor: number): boolean {
     if (!this.journaled && this.tally.isMemoryScarce(this.current.totalBytes ?? 0)) return false;
     const { length, bytes, durable, limits, fullBy, atShare } = this.ownQueue();
@@ -449,11 +482,13 @@ export class Outbox implements SessionOutbox, FlightOwner {
     this.owner.roomMade();
   }
 
+  /** Whether the client's writer can take another message. */
   private hasRoom({ writer, connection }: Sender): boolean {
     const { writeBuffer } = this.current;
     if (writeBuffer > 0 && writer.queuedBytes >= writeBuffer) return false;
     if (writer.queuedBytes < SCARCE.writerBytes || (connection?.queuedBytes ?? 0) < SCARCE.writerBytes) return true;
-    // Each writer has a copy of its own, whereas queues and backlogs share a message.
+    // This client is slow. Every writer has its own copy of a message, whereas queues and backlogs share one. So if all
+    // writers together hold too much, messages wait outside this one.
     return this.ledger?.hasTooMuchUnsent !== true;
   }
 
@@ -462,7 +497,10 @@ export class Outbox implements SessionOutbox, FlightOwner {
     return this.backlog === null && (this.replays === null || !this.replays.order.holds) && this.hasRoom(peer);
   }
 
-  /** What may wait for the client beyond its write buffer; null while memory is short. */
+  /**
+   * How much may wait for the client beyond its write buffer, in place of the kernel's socket buffers; null while
+   * memory is short.
+   */
   private kernelBytes(peer: Sender): number | null {
     return this.ledger?.hasSpareMemory === false ? null : kernelBytesOf(peer.connection?.kind ?? 'memory');
   }
@@ -471,6 +509,10 @@ export class Outbox implements SessionOutbox, FlightOwner {
     return this.queuedCount === 0 ? 0 : (this.queue?.lastSequence(0) ?? 0);
   }
 
+  /**
+   * Puts a QoS 0 message into the backlog. If that is full while live messages wait for a replay, they stop waiting and
+   * are sent, so that none is dropped for the sake of the replay.
+   */
   private postpone(peer: Sender, publication: Publication, retain: boolean, target: Target): void {
     const message = publication.message();
     const order = this.replays?.order;
@@ -485,7 +527,10 @@ export class Outbox implements SessionOutbox, FlightOwner {
     (this.backlog ??= new SubscriberBacklog(this.tally)).push(waiting, limits);
   }
 
-  /** @param skips drops it instead */
+  /**
+   * Sends the first message of the backlog, unless it has expired or the client has lost the right to read it.
+   * @param skips drop it instead of sending it
+   */
   private sendPostponed(peer: Sender, backlog: SubscriberBacklog, skips: boolean): void {
     const waiting = backlog.shift() as BacklogMessage;
     if (backlog.line.length === 0) this.backlog = null;
@@ -509,7 +554,10 @@ export class Outbox implements SessionOutbox, FlightOwner {
     return this.qos0Count > 0;
   }
 
-  /** Its queue, in the store or not, as the session is. */
+  /**
+   * The session's queue, which is created on first use. If the session has entered or left the store, the queue is
+   * replaced by one of the right kind, but only once it is empty.
+   */
   private ownQueue(): SessionQueue {
     let { queue } = this;
     if (queue !== null && (queue.durable === this.journaled || queue.length + queue.taken > 0)) return queue;
@@ -559,7 +607,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     if (this.peer !== null && this.inflight.count < this.window) this.makeRoom(this.peer, publication.message());
     else if (this.replays !== null && !this.hasQueueRoom(publication.message(), 2)) this.releaseLive(this.replays);
     this.replays?.order.noteLive(publication, target.share !== null);
-    // Before the offer, which counts it down again if it is dropped.
+    // Count it before the offer. If the queue drops it, its dropped() callback counts it down again.
     if (qos === 0) this.qos0Count++;
     const queue = this.ownQueue();
     const { limits } = queue;
@@ -570,21 +618,31 @@ export class Outbox implements SessionOutbox, FlightOwner {
     if (stretches) queue.limits = limits;
   }
 
-  /** Live messages no longer wait for the replay. Those of QoS 0 can go although the window is closed. */
+  /**
+   * Live messages have filled half of the queue while they wait for a replay. They now go ahead of it, before any is
+   * dropped. The window may be full, but those of QoS 0 can go all the same, so we pump.
+   */
   private releaseLive({ order }: RetainedReplays): void {
     if (order.holds) this.owner.later(() => this.pump());
     order.giveUp();
   }
 
-  /** A full queue loses nothing while the window is open and the writer can stand in for the kernel. */
+  /**
+   * The queue is full although the window has room, so only the writer is holding messages up. Rather than drop the new
+   * message, send old ones into the writer beyond its usual limit.
+   */
   private makeRoom(peer: Sender, message: Message): void {
     if (this.hasQueueRoom(message, 1)) return;
-    // A backlog that drops anyway must not fill the writer for that.
+    // Postponed messages may be ahead of them. If the backlog is dropping anyway, those are dropped too, so that the
+    // extra room goes to the queue.
     const skips = this.backlog?.line.overloaded === true;
     this.sendAhead(peer, () => this.inflight.count < this.window && !this.hasQueueRoom(message, 1), skips);
   }
 
-  /** Writes live messages before they are due, for as long as that is `needed`. They no longer wait for the replay. */
+  /**
+   * Writes live messages for as long as that is `needed`, even beyond the write buffer and ahead of a replay. It is the
+   * last resort before they would be lost.
+   */
   private sendAhead(peer: Sender, needed: () => boolean, skips = false): void {
     const { pumping } = this;
     const fits = (): boolean => {
@@ -602,7 +660,11 @@ export class Outbox implements SessionOutbox, FlightOwner {
     }
   }
 
-  /** What is written can no longer be dropped, so while QoS 0 waits, messages are written a few at a time. */
+  /**
+   * Sends live messages while there is room. While there is a backlog, only a little is written at a time. A message in
+   * the writer can no longer be dropped, so it is left in the backlog for as long as possible, which can still choose
+   * what to drop.
+   */
   private pumpLive(peer: Sender): void {
     while (this.peer === peer && this.hasRoom(peer)) {
       if (this.backlog !== null && peer.writer.queuedBytes >= WINDOW_BYTES) return;
@@ -610,7 +672,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     }
   }
 
-  /** Sends the oldest live message that may go now; returns false if there is none. */
+  /** Sends the oldest live message that may go now, from the backlog or the queue. Returns false if there is none. */
   private sendLive(peer: Sender, skips: boolean): boolean {
     const { queue, backlog } = this;
     const entry = queue === null ? null : queue.peek();
@@ -618,7 +680,8 @@ export class Outbox implements SessionOutbox, FlightOwner {
     const closed = entry?.qos !== 0 && this.inflight.count >= this.window;
     if (backlog !== null) {
       const { after, serial } = backlog.line.peek() as BacklogMessage;
-      // Without an entry, a queue that has some is reading them from the store.
+      // The postponed message goes first if the window is full, or if it is older than the queue's first entry. A queue
+      // that has messages but shows no entry is reading them from the store, and they may be older.
       const isNext = closed || this.queuedCount === 0 || after < (entry?.sequence ?? 1);
       if (isNext && serial <= (place?.serial ?? serial)) {
         this.sendPostponed(peer, backlog, skips);
@@ -645,7 +708,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
 
   private pumpReplays(peer: Sender, replays: RetainedReplays): void {
     const isDue = (target: Target): boolean => {
-      // The replay of the subscription before may have ended.
+      // The previous subscription's replay may just have ended. The live messages that waited for it come first.
       this.pumpLive(peer);
       if (this.peer !== peer || !this.hasRoom(peer)) return false;
       return (target.qos === 0 || this.inflight.count < this.window) && this.isReplayNext(replays.order);
@@ -655,6 +718,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     this.pumpLive(peer);
   }
 
+  /** Whether all live messages that arrived before the subscription have been sent, so that its replay is next. */
   private isReplayNext({ place }: RetainedFirst): boolean {
     if (place === undefined) return this.queuedCount === 0;
     if (this.queuedCount > 0 && (this.queue?.peek()?.sequence ?? 1) <= place.sequence) return false;
