@@ -78,10 +78,10 @@ function commonTree(options: LoadOptions, { config, snapshot }: Loaded): Tree | 
   }
 }
 
-/** Like loadConfig, and also returns what was written, with its positions. A running gateway does not keep that. */
+/** Like loadConfig, and also returns what was written, with its positions. A running gateway keeps only its bridges. */
 export function loadWithSource(options: LoadOptions): { loaded: Loaded; source: BlockNode } {
   const { snapshot = new DiskSnapshot() } = options;
-  const { result, warnings } = withUsableResets((assembly) => loadOnce(options, snapshot, assembly));
+  const { result, warnings } = withUsableResets((assembly, onTree) => loadOnce(options, snapshot, assembly, onTree));
   return { ...result, loaded: { ...result.loaded, warnings: [...warnings, ...result.loaded.warnings] } };
 }
 
@@ -89,6 +89,7 @@ function loadOnce(
   options: LoadOptions,
   snapshot: DiskSnapshot,
   assembly: Assembly,
+  onTree: (tree: BlockNode) => void,
 ): { loaded: Loaded; source: BlockNode } {
   const { env = {}, set = [], cwd = process.cwd(), nanomqDefaults = false } = options;
   const files: string[] = [];
@@ -112,6 +113,7 @@ function loadOnce(
     ? { tree: blockNode(DEFAULTS) }
     : readMain(source, how, { files, warnings: sink.warnings });
   const tree = shut.reduce((all, path) => withNode(all, path, textNode('false', DEFAULTS)), complete(written, sink));
+  onTree(tree);
   const { root, config } = checkTree(tree, env, sink);
   const loaded = {
     config,
@@ -122,6 +124,7 @@ function loadOnce(
     ...locked,
     tree: ROOT.show(root, false) as Tree,
     masked: ROOT.show(root, true) as Tree,
+    writtenBridges: nodeAt(tree, ['bridges']),
   };
   return { loaded, source: tree };
 }

@@ -23,6 +23,15 @@ export interface Problem {
   readonly orphan?: 'removed' | 'undefined';
   /** A warning about a kept change: it overrides a value of the files, or a lock has not settled it. */
   readonly kept?: 'overridden' | 'unsettled';
+  /** A warning about a null that is ignored: config/resets.ts. */
+  readonly ignoredReset?: IgnoredReset;
+}
+
+export interface IgnoredReset {
+  /** The error that the key would have if the null counted. */
+  readonly reason: string;
+  /** The keys that stay in force against the null, and that decide who gets in. */
+  readonly accessKeys: readonly string[];
 }
 
 export function isToml(file: string): boolean {

@@ -1,18 +1,24 @@
 // Ignores a reset (text/assembly.ts) that would stop the start, and warns of what others remove. Up to version 1.0.0, a
 // reset did not reach beyond its own braces or file, so the block after it may lack keys that it still inherited. Each
 // ignored reset gets a warning, and so does one that takes away something that `matters()`.
+import { accessDifferences } from './access-differences.ts';
 import { KEPT_NAME } from './drop-ins.ts';
 import { admitsNoMore, decidesAccess, guardOf, parsedAt } from './guards.ts';
-import { ConfigError, type Position, type Problem } from './problem.ts';
+import { ConfigError, type IgnoredReset, type Position, type Problem } from './problem.ts';
+import { SECRET_HEADER } from './schema/listeners.ts';
 import { ACCESS } from './sink.ts';
-import { Assembly } from './text/assembly.ts';
+import { Assembly, placeOf } from './text/assembly.ts';
 import { parsePath } from './text/hocon.ts';
 import { type BlockNode, blockAt, formatPath, isNull, type Node, nodeAt } from './text/node.ts';
 
-/** The configuration is loaded once for each of so many resets. If it needs that, further ones are ignored untried. */
-const MAX_RESETS = 100;
+/** Trying one reset costs a load of the whole configuration. These loads may read this many values in total. */
+const MAX_TRIED_VALUES = 50_000;
+/** However large the configuration is, this many resets are tried one by one. */
+const MIN_TRIES = 8;
+/** The further resets are tried together, in at most this many loads. */
+const MAX_ROUNDS = 8;
 const MAX_NAMED = 10;
-const IGNORED = '; until you correct that, this line is ignored and the earlier keys of its block stay in force';
+const LOGIN_KEYS = new Set(['username', 'password', 'certfile', 'keyfile', 'cert', 'key', 'psk', 'psk_identity']);
 
 type Path = readonly string[];
 
@@ -21,51 +27,149 @@ interface Reading {
   readonly loaded: { readonly warnings: readonly Problem[] };
 }
 
+/** @param onTree is called with what the files say, before that is checked */
+type Load<T> = (assembly: Assembly, onTree: (tree: BlockNode) => void) => T;
+
+interface Attempt<T> {
+  readonly outcome: T | ConfigError;
+  /** null if the files could not even be put together, as when a reference finds nothing. */
+  readonly tree: BlockNode | null;
+}
+
+/** Why a reset is ignored. */
+interface Objection {
+  readonly problem: Problem;
+  /** What the files would say if the reset counted. */
+  readonly meant: BlockNode | null;
+  /** Where in that tree the reset has its effect; empty = anywhere. */
+  readonly path: Path;
+}
+
 /** Throws the error of the first reading if ignoring resets does not cure it. */
-export function withUsableResets<T extends Reading>(
-  load: (assembly: Assembly) => T,
-): { result: T; warnings: Problem[] } {
-  const attempt = (assembly: Assembly): T | ConfigError => {
-    try {
-      return load(assembly);
-    } catch (error) {
-      if (error instanceof ConfigError) return error;
-      throw error;
-    }
-  };
+export function withUsableResets<T extends Reading>(load: Load<T>): { result: T; warnings: Problem[] } {
   const first = new Assembly();
-  const strict = attempt(first);
+  const strict = attempt(load, first);
   const { resets } = first;
+  const ignoring = (places: Iterable<string>): Attempt<T> => attempt(load, new Assembly(new Set(places)));
   const losses = ({ source }: T, ignored: Iterable<string>): Problem[] => {
     const byHand = [...resets].flatMap(([place, at]) => (isKept(at) ? [] : place));
-    const merged = byHand.length === 0 ? null : attempt(new Assembly(new Set([...byHand, ...ignored])));
+    const merged = byHand.length === 0 ? null : ignoring([...byHand, ...ignored]).outcome;
     return merged === null || merged instanceof ConfigError ? [] : lossWarnings(merged.source, source, source, []);
   };
-  const problemOf = (reading: T | ConfigError, known: readonly Problem[]): Problem | undefined =>
-    reading instanceof ConfigError
-      ? reading.problems[0]
-      : emptiedBlocks(reading).find(({ key }) => !known.some((other) => other.key === key));
-  if (!(strict instanceof ConfigError) && problemOf(strict, []) === undefined)
-    return { result: strict, warnings: losses(strict, []) };
-  const ignored = new Set(resets.keys());
-  const lenient = resets.size === 0 ? strict : attempt(new Assembly(ignored));
-  if (lenient instanceof ConfigError) {
-    if (strict instanceof ConfigError) throw strict;
-    return { result: strict, warnings: losses(strict, []) };
+  const isSound = resets.size === 0 || problemsOf(strict.outcome, []).length === 0;
+  const lenient = isSound ? strict.outcome : ignoring(resets.keys()).outcome;
+  if (isSound || lenient instanceof ConfigError) {
+    if (strict.outcome instanceof ConfigError) throw strict.outcome;
+    return { result: strict.outcome, warnings: losses(strict.outcome, []) };
   }
+  const { result, objections } = sortOut([...resets.keys()], lenient, strict, ignoring);
+  const warnings = [...resets].flatMap(([place, at]) => {
+    const objection = objections.get(place);
+    return objection === undefined ? [] : ignoredWarning(at, objection, result.source);
+  });
+  return { result, warnings: [...warnings, ...losses(result, objections.keys())] };
+}
+
+function attempt<T>(load: Load<T>, assembly: Assembly): Attempt<T> {
+  let tree: BlockNode | null = null;
+  try {
+    const outcome = load(assembly, (read) => {
+      tree = read;
+    });
+    return { outcome, tree };
+  } catch (error) {
+    if (error instanceof ConfigError) return { outcome: error, tree };
+    throw error;
+  }
+}
+
+/**
+ * Decides which resets are ignored, and returns the reading in which all others count.
+ * @param lenient the reading that ignores all resets
+ * @param strict the attempt that ignores none
+ */
+function sortOut<T extends Reading>(
+  places: readonly string[],
+  lenient: T,
+  strict: Attempt<T>,
+  ignoring: (places: Iterable<string>) => Attempt<T>,
+): { result: T; objections: Map<string, Objection> } {
   const leftOutAnyway = lenient.loaded.warnings.filter(({ incomplete, orphan }) => incomplete || orphan);
-  let result: T = lenient;
-  const warnings: Problem[] = [];
-  for (const [i, [place, at]] of [...resets].entries()) {
-    ignored.delete(place);
-    const next = i < MAX_RESETS ? attempt(new Assembly(ignored)) : strict;
-    const problem = problemOf(next, leftOutAnyway);
-    if (problem !== undefined) {
-      ignored.add(place);
-      warnings.push({ at, key: problem.key, message: problem.message + IGNORED, ...ACCESS });
-    } else if (!(next instanceof ConfigError)) result = next;
+  const tries = Math.max(MIN_TRIES, Math.floor(MAX_TRIED_VALUES / valueCount(lenient.source)));
+  const objections = new Map<string, Objection>();
+  let result = lenient;
+  for (const [i, place] of places.slice(0, tries).entries()) {
+    const { outcome, tree } = ignoring([...objections.keys(), ...places.slice(i + 1)]);
+    const [problem] = problemsOf(outcome, leftOutAnyway);
+    if (problem !== undefined) objections.set(place, { problem, meant: tree, path: [] });
+    else if (!(outcome instanceof ConfigError)) result = outcome;
   }
-  return { result, warnings: [...warnings, ...losses(result, ignored)] };
+  const open = new Set(places.slice(tries));
+  let last = strict;
+  for (let round = 0; round < MAX_ROUNDS && open.size > 0; round++) {
+    last = ignoring(objections.keys());
+    const problems = problemsOf(last.outcome, leftOutAnyway);
+    if (problems.length === 0 && !(last.outcome instanceof ConfigError)) return { result: last.outcome, objections };
+    const blamed = last.tree === null ? [] : blame(problems, last.tree, open);
+    if (blamed.length === 0) break;
+    for (const [place, objection] of blamed) if (open.delete(place)) objections.set(place, objection);
+  }
+  const [problem] = problemsOf(last.outcome, leftOutAnyway);
+  for (const place of open) objections.set(place, { problem, meant: last.tree, path: [] });
+  return { result, objections };
+}
+
+/** Pairs each problem with the innermost of the `open` resets in whose block it lies, if there is one. */
+function blame(problems: readonly Problem[], meant: BlockNode, open: ReadonlySet<string>): [string, Objection][] {
+  return problems.flatMap((problem): [string, Objection][] => {
+    const keys = parsePath(problem.key.replace(/\[\d+\].*/, '')) ?? [];
+    for (let length = keys.length; length > 0; length--) {
+      const path = keys.slice(0, length);
+      const at = blockAt(meant, ...path)?.resetAt;
+      if (at !== undefined && open.has(placeOf(at))) return [[placeOf(at), { problem, meant, path }]];
+    }
+    return [];
+  });
+}
+
+function valueCount(node: Node): number {
+  if (node.kind === 'scalar') return 1;
+  const inner = node.kind === 'list' ? node.items : [...node.fields.values()].map(({ value }) => value);
+  return inner.reduce((sum, one) => sum + valueCount(one), 1);
+}
+
+function problemsOf(outcome: Reading | ConfigError, known: readonly Problem[]): readonly Problem[] {
+  if (outcome instanceof ConfigError) return outcome.problems;
+  return emptiedBlocks(outcome).filter(({ key }) => !known.some((other) => other.key === key));
+}
+
+function ignoredWarning(at: Position, { problem, meant, path }: Objection, inForce: BlockNode): Problem {
+  const { key, message: reason } = problem;
+  const deciding = meant === null ? accessKeysAround(key) : accessDifferences(inForce, meant, path);
+  const ignoredReset = { reason, accessKeys: deciding.map(formatPath) };
+  return { at, key, message: ignoredText('this line', ignoredReset), ...ACCESS, ignoredReset };
+}
+
+/** Without a tree to compare, all that is known of a reset is the key whose reference it has broken. */
+function accessKeysAround(key: string): Path[] {
+  const path = parsePath(key) ?? [];
+  return guardOf(path.slice(0, 1)).key !== undefined && decidesAccess(guardOf(path)) ? [path] : [];
+}
+
+/** @param subject names the reset */
+export function ignoredText(subject: string, { reason, accessKeys }: IgnoredReset): string {
+  const effect = `${subject} is ignored and the earlier keys of its block stay in force`;
+  const text = `${reason}; until you correct that, ${effect}`;
+  return accessKeys.length === 0 ? text : `${text}; who gets in is still decided by ${listed(accessKeys)}`;
+}
+
+/** Whether the warning is about an ignored reset that would have changed who gets in. Commands fail over it. */
+export function keepsOldAccess({ ignoredReset }: Problem): boolean {
+  return ignoredReset !== undefined && ignoredReset.accessKeys.length > 0;
+}
+
+function listed(keys: readonly string[]): string {
+  return `${keys.slice(0, MAX_NAMED).join(', ')}${keys.length > MAX_NAMED ? ' ...' : ''}`;
 }
 
 /** The blocks that are left out because a reset leaves them incomplete. Their switch must not decide the reset. */
@@ -79,9 +183,9 @@ function emptiedBlocks({ source, loaded }: Reading): Problem[] {
 
 /** The problems for which resets are ignored, among the kept changes or in the user's own files. */
 export function ignoredResets(warnings: readonly Problem[], where: 'kept' | 'files'): Problem[] {
-  return warnings
-    .filter(({ at, message }) => isKept(at) === (where === 'kept') && message.endsWith(IGNORED))
-    .map(({ at, key, message }) => ({ at, key, message: message.slice(0, -IGNORED.length) }));
+  return warnings.flatMap(({ at, key, ignoredReset }) =>
+    ignoredReset !== undefined && isKept(at) === (where === 'kept') ? { at, key, message: ignoredReset.reason } : [],
+  );
 }
 
 function isKept({ file }: Position): boolean {
@@ -96,8 +200,7 @@ function lossWarnings(merged: BlockNode, tree: BlockNode, node: Node, path: Path
   const lost = lostKeys(merged, tree, path).map(formatPath);
   if (lost.length === 0) return [];
   const message =
-    `replaces the whole block, which removes ${lost.slice(0, MAX_NAMED).join(', ')}` +
-    `${lost.length > MAX_NAMED ? ' ...' : ''}; ` +
+    `replaces the whole block, which removes ${listed(lost)}; ` +
     'repeat in the new block what is to stay, and set to null there what is to go';
   return [{ at: node.at, key: formatPath(path), message, ...ACCESS }];
 }
@@ -116,12 +219,20 @@ function matters(merged: BlockNode, tree: BlockNode, path: Path): boolean {
   const [was, { key, kind }] = [nodeAt(merged, path), guardOf(path)];
   if (was === undefined || isNull(was) || key?.doc.ignored) return false;
   if (namesUsers(merged, path) && !namesUsers(tree, path.slice(0, 1))) return true;
+  if (isOwnLogin(path)) return true;
   if (key === undefined || kind === 'login') return false;
   if (kind === 'server' || kind === 'store') return true;
   if (was.kind === 'block') return [...was.fields.keys()].some((name) => matters(merged, tree, [...path, name]));
   const isRules = key.inside?.kind === 'list' && key.inside.item.inside !== null;
   if (isRules && (path[0] === 'bridges' || decidesAccess({ kind }))) return true;
   return !admitsNoMore(path, parsedAt(tree, path), parsedAt(merged, path));
+}
+
+/** Whether the gateway logs in with this key at a remote broker, an NNG peer, a webhook or a collector of traces. */
+function isOwnLogin(path: Path): boolean {
+  const name = path[path.length - 1];
+  if (path[0] === 'bridges') return LOGIN_KEYS.has(name) && guardOf(path).key?.inside === null;
+  return ['webhook', 'tracing'].includes(path[0]) && path.at(-2) === 'headers' && SECRET_HEADER.test(name);
 }
 
 /** Whether a login or a source of logins is written at this path, or below it. */

@@ -4,6 +4,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { loadWithSource } from '../../src/config/load.ts';
+import { keepsOldAccess } from '../../src/config/resets.ts';
 import { type Node, nodeAt } from '../../src/config/text/node.ts';
 import { config, load, problems, warnings } from '../harness/config-files.ts';
 import { tempFolder } from '../harness/folders.ts';
@@ -171,6 +172,68 @@ describe('a null before a block', () => {
     const files = { 'tidegate.d/a.conf': keys.map((key) => `${key} = null, ${key}.keepalive = 9`).join('\n') };
     expect(warnings(main, { files }).filter((line) => line.includes('this line is ignored'))).toHaveLength(101);
   });
+
+  test('reads a large configuration only a few times, and still ignores just the nulls that would stop it', () => {
+    const keys = Array.from({ length: 300 }, (_, i) => `bridges.mqtt.b${i}`);
+    const rules = JSON.stringify(Array.from({ length: 5 }, (_, i) => ({ local_topic: `t${i}` })));
+    const main = keys.map((key) => `${key} { server = "mqtt-tcp://127.0.0.1:1", forwards = ${rules} }`).join('\n');
+    const resets = keys.map((key, i) => `${key} = null, ${key}.${i % 3 ? 'keepalive = 9' : 'server = "mqtt-tcp://h"'}`);
+    const cwd = tempFolder({ 'c.conf': OLD + main, 'tidegate.d/a.conf': [...resets, RESET].join('\n') });
+    // Each reading looks the variable up once.
+    let readings = 0;
+    const env = {
+      get TIDEGATE__mqtt__max_qos(): string {
+        readings++;
+        return '1';
+      },
+    };
+    loadWithSource({ text: { text: '', dialect: 'hocon' }, env });
+    const lookups = readings;
+    const { config, warnings } = loadWithSource({ file: 'c.conf', env, cwd }).loaded;
+    expect(readings / lookups).toBeLessThan(25);
+    expect(config.auth.users.map(({ username }) => username)).toEqual(['new']);
+    const ignored = warnings.filter(({ ignoredReset }) => ignoredReset);
+    expect(ignored.map(({ key, at }) => `${at.line} ${key}`)).toEqual(
+      keys.flatMap((key, i) => (i % 3 ? `${i + 1} ${key}.server` : [])),
+    );
+    expect(ignored.filter(keepsOldAccess)).toEqual([]);
+  });
+});
+
+describe('an ignored null', () => {
+  const MAIN = `auth { password.old = x, jwt.secret = "${'s'.repeat(32)}" }
+    listeners { ssl { bind = "127.0.0.1:1", keyfile = k, certfile = c }, ws {} }
+    http_server { users.a.password = long-enough-1, users.b.password = long-enough-2 }
+    webhook { url = "http://127.0.0.1:1", events = [{ event = on_client_connack }] }
+    bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:3", username = u, password = p }
+    bridges.nng.pub.p { enable = true, pub_url = "ipc:///p", forwards = [{ local_topic = a }] }
+    bridges.nng.sub.d { enable = true, mode = dial, sub_url = "tcp://127.0.0.1:4", subscription = [{ remote_topic = a }] }
+    bridges.nng.rep.r { enable = true, rep_url = "ipc:///r", topics = [a], publish = true }\n`;
+  const SSL = 'listeners.ssl.bind = "127.0.0.1:1"';
+
+  test.each([
+    ['auth = null, auth { password.new = y, jwt.issuer = i }', ['auth.password.old', 'auth.jwt.secret']],
+    ['auth.jwt = null, auth.jwt.issuer = i', ['auth.jwt.secret']],
+    ['auth.password = null, auth.password.new = ${auth.password.old}', ['auth.password.new']],
+    [`listeners = null, ${SSL}`, ['listeners.ws']],
+    [
+      'http_server.users = null, http_server.users.a.role = viewer',
+      ['http_server.users.a.password', 'http_server.users.b'],
+    ],
+    ['bridges.nng.rep.r = null, bridges.nng.rep.r.topics = [a]', ['bridges.nng.rep.r.publish']],
+    ['bridges = null, bridges.mqtt.up.keepalive = 9', ['bridges.nng.pub.p', 'bridges.nng.rep.r']],
+    // Those that look the same, and let in the same people either way.
+    ['bridges.mqtt.up = null, bridges.mqtt.up.keepalive = 9', []],
+    ['bridges.nng.pub.p = null, bridges.nng.pub.p.forwards = [{ local_topic = b }]', []],
+    ['bridges.nng.sub.d = null, bridges.nng.sub.d.subscription = [{ remote_topic = b }]', []],
+    ['webhook = null, webhook.pool_size = 2', []],
+    [`listeners.ssl = null, ${SSL}`, []],
+    [`listeners = null, ${SSL}, listeners.ws {}`, []],
+    [`listeners = null, ${SSL}`, [], 'listeners.ws.enable = false'],
+  ])('in %j leaves these keys to decide who gets in: %j', (text, keys, more = '') => {
+    const found = load(MAIN + more, { files: { 'tidegate.d/a.conf': text } }).warnings;
+    expect(found.flatMap(({ ignoredReset }) => (ignoredReset ? [ignoredReset.accessKeys] : []))).toEqual([keys]);
+  });
 });
 
 describe('a null that removes more than users', () => {
@@ -204,6 +267,23 @@ describe('a null that removes more than users', () => {
     ['persistence = null\npersistence.max_size = 100MB', ['persistence.path']],
   ])('in %j is said to remove %j', (text, keys) => {
     expect(removed(text)).toEqual(keys);
+  });
+
+  test.each([
+    [BRIDGE, ['bridges.mqtt.up.username, bridges.mqtt.up.password, bridges.mqtt.up.ssl']],
+    [
+      'bridges.mqtt.up.ssl = null\nbridges.mqtt.up.ssl.cacertfile = ca',
+      ['bridges.mqtt.up.ssl.certfile, bridges.mqtt.up.ssl.keyfile'],
+    ],
+    ['webhook = null\nwebhook.url = "http://h"', ['webhook.headers']],
+    [`${BRIDGE}bridges.mqtt.up { username = v, password = q, ssl = null }`, []],
+    [`${BRIDGE}bridges.mqtt.up { username = null, password = null, ssl { certfile = d, keyfile = l } }`, []],
+    ['webhook = null\nwebhook { url = "http://h", headers.authorization = other }', []],
+  ])('in %j is said to remove the login %j', (text, keys) => {
+    const main = `webhook { url = "http://h", headers { authorization = t, accept = x } }
+      bridges.mqtt.up { server = "mqtts://h", username = u, password = p, ssl { certfile = c, keyfile = k } }`;
+    const found = warnings(main, { files: { 'tidegate.d/x.conf': text } });
+    expect(found.flatMap((line) => /which removes (.*);/.exec(line)?.[1] ?? [])).toEqual(keys);
   });
 
   test('gets no warning as a kept change', () => {

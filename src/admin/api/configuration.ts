@@ -223,6 +223,8 @@ export const RELOAD_REPORT = component(
     need_restart: arrayOf(TEXT),
     warnings: v.optional(arrayOf(TEXT)),
     failed: arrayOf(TEXT),
+    /** The nulls that are ignored although they decide who gets in. The warnings say why. */
+    ignored: v.optional(arrayOf(TEXT)),
     restarts: v.optional(arrayOf(TEXT)),
     disconnects: v.optional(arrayOf(v.object({ client_id: TEXT, reason: TEXT }))),
     dry_run: v.optional(FLAG),
@@ -252,6 +254,7 @@ function reloaded(result: ChangeResult): Answer<'partly'> {
   const left = [
     ['could not be applied', names(report.failed)],
     ['needs a restart', names(report.needRestart)],
+    ['ignored, although it decides who gets in', names(report.ignored)],
   ].filter(([, list]) => list !== '');
   if (left.length === 0) return changed(result, 'unavailable');
   return failWith('partly', { detail: left.map((words) => words.join(': ')).join('; '), data: snakeKeys(report) });

@@ -5,6 +5,7 @@ import type { Command } from 'commander';
 import { withNoun } from '../../base/text/plural.ts';
 import { loadConfig } from '../../config/load.ts';
 import { formatProblem } from '../../config/problem.ts';
+import { keepsOldAccess } from '../../config/resets.ts';
 import { installationWarnings } from '../../gateway/manage/installation.ts';
 import { type CheckPlace, thisProcess } from '../check.ts';
 import type { Context, Io } from '../command.ts';
@@ -43,8 +44,11 @@ export async function doctor(
   const others = file === undefined ? [] : await runningOtherFiles(gateways, loaded.files[0]);
   const [configuration, access] = [new Findings('configuration'), new Findings('access')];
   const warnings = [...loaded.warnings, ...(await installationWarnings(config))];
-  for (const warning of warnings)
-    (warning.access ? access : configuration).warn(formatProblem(warning), 'see the file and line in the message');
+  for (const warning of warnings) {
+    const text = formatProblem(warning);
+    if (keepsOldAccess(warning)) access.fail(text, 'complete the block after the null, then `tidegate ctl reload`');
+    else (warning.access ? access : configuration).warn(text, 'see the file and line in the message');
+  }
   const files = checkFiles(loaded, cwd);
   // A start would stop at the first file that is missing.
   const failure = files.some(({ state }) => state === 'fail') ? null : await place.startProblem?.(loaded);

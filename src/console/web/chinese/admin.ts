@@ -132,4 +132,6 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   'listener {n}': '监听器 {n}',
   'any address': '任意地址',
   'address {n}': '地址 {n}',
+  'A null that decides who gets in is ignored. The overview says why.':
+    '一个决定谁能接入的 null 被忽略了。原因见概览页。',
 };

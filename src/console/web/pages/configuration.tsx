@@ -110,10 +110,11 @@ function confirmWithin(probation: boolean): string | undefined {
 
 /** Shows what has not taken effect, or `done` if everything has. */
 function tellApplied({ data }: ReplyOf<'POST /reload'>, done: string): void {
-  const { failed = [], need_restart: pending = [] } = data ?? {};
+  const { failed = [], need_restart: pending = [], ignored = [] } = data ?? {};
+  if (ignored.length > 0) tell(t('A null that decides who gets in is ignored. The overview says why.'), true);
   if (failed.length > 0) tell(t('Could not be applied: {n}', { n: failed.join(', ') }), true);
   if (pending.length > 0) tell(t('Requires a restart: {n}', { n: pending.join(', ') }), true);
-  if (failed.length + pending.length === 0) tell(done);
+  if (failed.length + pending.length + ignored.length === 0) tell(done);
 }
 
 interface StagedProps {
