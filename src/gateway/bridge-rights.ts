@@ -1,7 +1,7 @@
 // Warns in advance about bridges that lack permission to publish their incoming messages. Called by `tidegate check`.
 // Checks only the global ACL file and acl.rules, for the users in BRIDGE_USERS. A rule whose topic depends on the
 // message is reported only if all the topics that it can make are denied.
-import { loadAclFile } from '../auth/acl/file.ts';
+import { type AclFile, loadAclFile } from '../auth/acl/file.ts';
 import { PLACEHOLDERS } from '../auth/acl/placeholder.ts';
 import { type AclRuleOptions, AclRules, rulesFor } from '../auth/acl/rules.ts';
 import { WRITE } from '../auth/acl/tree.ts';
@@ -20,6 +20,17 @@ const BRIDGE_USERS = { nng: 'nngproxy_bridge', mqtt: 'mqtt_bridge' } as const;
 /** Stands for the client id that a bridge draws at its start. */
 const DRAWN_ID = '\u0002';
 const JSON_FIELD = /\{json:[^{}]+\}/g;
+/** Maximum comparisons of two texts, for all bridges together: about a second of work for a hint. */
+const MAX_STEPS = 20_000_000;
+/** Making a sample topic takes as long as this many comparisons. */
+const SAMPLE_STEPS = 25;
+
+interface Budget {
+  steps: number;
+}
+
+/** False only if every topic of the shape is denied. */
+type Judge = (shape: string) => boolean;
 
 /** Where one rule publishes. */
 interface Target {
@@ -39,31 +50,54 @@ interface Inbound {
 
 /** Returns a warning for each bridge with a rule that may publish none of its messages. */
 export async function bridgeRights(config: Config): Promise<Problem[]> {
-  const { aclFile, acl, noMatch } = config.auth;
+  const { aclFile, acl } = config.auth;
   const file = aclFile === null ? null : await loadAclFile(aclFile).catch(() => null);
   if (file === null && acl === null) return [];
+  const budget: Budget = { steps: MAX_STEPS };
+  const judges = new Map<string, Judge>();
   return inbound(config).flatMap(({ username, clientId, key, at, targets }) => {
+    if (targets.length === 0 || budget.steps < 0) return [];
     const who: Identity = { username, clientId, remoteAddress: '', listener: '', claims: null, internal: true };
-    // Each filter is tried against all rules, and a fleet can have thousands for its devices.
-    const own = rulesFor({ rules: acl ?? [], noMatch }, who);
-    const rules = acl === null ? null : new AclRules({ rules: own, noMatch });
-    const [ofFile, ofRules] = [file?.filtersOf(who) ?? [], filtersOf(own, who)];
-    // Beyond the longest filter, one more level changes no verdict.
-    const depth = 1 + [...ofFile, ...ofRules].reduce((most, filter) => Math.max(most, filter.split('/').length), 0);
-    const mayPublish = (topic: string): boolean =>
-      file?.allows(who, topic, WRITE) !== false && rules?.allows(who, 'publish', topic) !== false;
-    const isGranted = (shape: string): boolean => {
-      const meeting = (filters: string[]): string[] =>
-        ['#', ...filters].filter((filter) => !samplesOf(shape, [filter], depth).next().done);
-      const others = meeting(ofRules);
-      return meeting(ofFile).some((one) =>
-        others.some((other) => [...samplesOf(shape, [one, other], depth)].some(mayPublish)),
-      );
-    };
-    const denied = targets.find(({ shapes }) => !shapes.some(isGranted));
+    const mayBeGranted = judges.get(`${username} ${clientId}`) ?? judgeOf(who, file, config.auth, budget);
+    judges.set(`${username} ${clientId}`, mayBeGranted);
+    const denied = targets.find(({ shapes }) => !shapes.some(mayBeGranted));
     if (denied === undefined) return [];
     return [{ at, key, message: `its messages will be denied: user ${username} may not publish ${topicsOf(denied)}` }];
   });
+}
+
+/** Once the budget is used up, the judge grants everything, since a search that was cut short proves no denial. */
+function judgeOf(who: Identity, file: AclFile | null, { acl, noMatch }: Config['auth'], budget: Budget): Judge {
+  // Each filter is tried against all rules, and a fleet can have thousands for its devices.
+  const own = rulesFor({ rules: acl ?? [], noMatch }, who);
+  const rules = acl === null ? null : new AclRules({ rules: own, noMatch });
+  const [ofFile, ofRules] = [file?.filtersOf(who) ?? [], filtersOf(own, who)].map((all) => all.map(withHead));
+  // Beyond the longest filter, one more level changes no verdict.
+  const depth = 1 + [...ofFile, ...ofRules].reduce((most, { filter }) => Math.max(most, filter.split('/').length), 0);
+  const exceeds = (steps: number): boolean => (budget.steps -= steps) < 0;
+  exceeds((ofFile.length + (acl?.length ?? 0)) * SAMPLE_STEPS);
+  const mayPublish = (topic: string): boolean =>
+    exceeds(ofRules.length) ||
+    (file?.allows(who, topic, WRITE) !== false && rules?.allows(who, 'publish', topic) !== false);
+  return (shape) => {
+    const grants = (filters: string[]): boolean =>
+      exceeds(depth * SAMPLE_STEPS) || [...samplesOf(shape, filters, depth)].some(mayPublish);
+    // Most grants cover all topics of a shape, and then no filter has to be looked at.
+    if (grants([]) || exceeds(ofFile.length + ofRules.length)) return true;
+    const own = withHead(shape).head;
+    const meeting = (filters: typeof ofFile): string[] =>
+      filters
+        .filter(({ head }) => head.startsWith(own) || own.startsWith(head))
+        .map(({ filter }) => filter)
+        .filter((filter) => exceeds(depth * SAMPLE_STEPS) || !samplesOf(shape, [filter], depth).next().done);
+    const others = ['#', ...meeting(ofRules)];
+    return ['#', ...meeting(ofFile)].some((one) => others.some((other) => grants([one, other])));
+  };
+}
+
+/** The head is the text with which all topics of a filter or shape begin. */
+function withHead(filter: string): { filter: string; head: string } {
+  return { filter, head: filter.replace(/\/?[+#].*/s, '') };
 }
 
 function topicsOf({ text, shapes }: Target): string {

@@ -106,6 +106,34 @@ it.each([
   expect(await denials(`auth { ${auth} }\n${work('result/{1}')}`, acl)).toHaveLength(count);
 });
 
+const many = (count: number, item: (i: number) => string): string =>
+  Array.from({ length: count }, (_, i) => item(i)).join('\n');
+const results = (topic: (i: number) => string): string =>
+  `bridges.nng.req.b { enable = true, req_url = "inproc://b", work = [
+    ${many(500, (i) => `{ local_topic = "s${i}/#", result_topic = "${topic(i)}" }`)}
+    { local_topic = "last/#", result_topic = "last/{1}" } ] }`;
+
+it.each(['#', 'only/this'])('the one denied result is found behind 500 and 2,000 grants of %s', async (rest) => {
+  const acl = `user nngproxy_bridge\n${many(2000, (i) => `topic write result/r${i}/${rest}`)}`;
+  expect(
+    await denials(
+      results((i) => `result/r${i}/{1}`),
+      acl,
+    ),
+  ).toEqual([expect.stringContaining('"last/{1}"')]);
+});
+
+it('a search that is too long ends without a verdict', async () => {
+  // Every filter begins like every result, so each pair has to be compared.
+  const acl = `user nngproxy_bridge\n${many(2000, (i) => `topic write +/r${i}/only`)}`;
+  expect(
+    await denials(
+      results((i) => `result/r${i}/{1}`),
+      acl,
+    ),
+  ).toEqual([]);
+});
+
 it('a bridge whose message is denied says so in the log once a minute, and for a minute in its state', async () => {
   folder = new Folder();
   const control = await build({ aclFile: folder.put('acl', 'user nngproxy_bridge\ntopic write ok/#\n') });
