@@ -8,6 +8,8 @@ import { includedNames } from '../../src/config/mosquitto/read.ts';
 import { ConfigError } from '../../src/config/problem.ts';
 import { converted } from '../harness/converting.ts';
 import { tempFolder } from '../harness/folders.ts';
+import { Random } from '../harness/random.ts';
+import { rounds } from '../harness/rounds.ts';
 import { caught } from '../harness/thrown.ts';
 
 const of = (text: string, files = {}): Config => converted(text, 'm.conf', files).load().config;
@@ -236,11 +238,8 @@ describe('listeners', () => {
     const text =
       'listener 1884\nallow_zero_length_clientid false\nauto_id_prefix x-\nuse_username_as_clientid true\nclientid_prefixes dev-';
     const { listeners: found, mqtt } = of(text);
-    expect(found[0]).toMatchObject({
-      allowEmptyClientId: false,
-      autoClientIdPrefix: 'x-',
-      useUsernameAsClientId: true,
-    });
+    expect(found[0]).toMatchObject({ allowEmptyClientId: false, useUsernameAsClientId: true });
+    expect(of('listener 1884\nauto_id_prefix x-').listeners[0].autoClientIdPrefix).toBe('x-');
     expect(mqtt.clientIdPrefix).toBe('dev-');
   });
 });
@@ -422,14 +421,53 @@ describe('bridges', () => {
     expect(plain.notifications).toEqual({ topic: null, localOnly: false, remoteRetain: true });
     expect(plain.forwards[0].stored).toBe(true);
     expect(bridge('topic # out\nnotifications false').notifications).toBeNull();
-    expect(
-      bridge('topic # out\nnotification_topic a/b\nnotifications_local_only true\nbridge_outgoing_retain false')
-        .notifications,
-    ).toEqual({ topic: 'a/b', localOnly: true, remoteRetain: false });
+    expect(bridge('topic # out\nnotification_topic a/b\nbridge_outgoing_retain false').notifications).toEqual({
+      topic: 'a/b',
+      localOnly: false,
+      remoteRetain: false,
+    });
+    expect(bridge('topic # out\nnotifications_local_only true').notifications?.localOnly).toBe(true);
     expect(bridge('topic # out\nbridge_max_packet_size 500').maxPacketSize).toBe(500);
     expect(told(`${BRIDGE.replace('b.example:8883', 'a b:1 c')}topic # out`)).toContain(
       'does not go back to the first one',
     );
+  });
+
+  test.each(['a:1883, b:1884', 'a:1883,b:1884', 'a , b:1884,', 'a; b:1884 # c, d'])('take the addresses %s', (line) => {
+    expect(of(`connection up\naddress ${line}\ntopic # out`).bridges.mqtt[0]).toMatchObject({
+      server: 'mqtt-tcp://a:1883',
+      hybridServers: ['mqtt-tcp://b:1884'],
+    });
+  });
+
+  test('fetch retained messages at each connect, whether the session is kept or not', () => {
+    const five = 'bridge_protocol_version mqttv50';
+    const fetching = (lines: string) => {
+      const { cleanStart, subscription } = bridge(`topic # in 1\n${lines}`);
+      return { cleanStart, stored: subscription[0].stored };
+    };
+    for (const kept of ['', `${five}\nbridge_session_expiry_interval 60`, `${five}\ncleansession false`])
+      expect(fetching(kept)).toEqual({ cleanStart: false, stored: true });
+    for (const clean of ['cleansession true', five])
+      expect(fetching(clean)).toEqual({ cleanStart: true, stored: null });
+    expect(told(`${BRIDGE}topic # in 1\n${five}`)).toContain('the remote keeps no session');
+  });
+
+  test('get no warning from check about a key that convert has chosen', () => {
+    const general = ['persistence true', 'queue_qos0_messages true', 'retain_available false', 'auto_id_prefix x'];
+    const listener = ['use_username_as_clientid true', 'allow_zero_length_clientid false', 'max_inflight_messages 5'];
+    const own = [
+      ...['cleansession true', 'local_cleansession true', 'bridge_protocol_version mqttv50', 'try_private false'],
+      ...['notifications_local_only true', 'notification_topic a/state', 'bridge_outgoing_retain false'],
+      ...['bridge_cafile /ca', 'remote_username u', 'topic a/# in 0', 'topic b/# out 2', 'topic c both 1 l/ r/'],
+    ];
+    const random = new Random(1);
+    const some = (lines: string[]): string[] => lines.filter(() => random.below(3) === 0);
+    for (let i = 0; i < rounds(60, 1000); i++) {
+      const head = [...some(general), 'listener 1883 127.0.0.1', 'allow_anonymous true', ...some(listener)];
+      const text = [...head, 'connection up', 'address a:1, b:2', 'topic x in 1', ...some(own)].join('\n');
+      expect(converted(text).load().warnings, text).toEqual([]);
+    }
   });
 
   test('run from the start, whatever start_type says', () => {

@@ -11,7 +11,7 @@ import { INFLIGHT, QUEUED } from './broker.ts';
 import type { BridgeDraft, ConversionDraft, Settings } from './draft.ts';
 import { carry, tell, words } from './lines.ts';
 import { placeCiphers, placeVersion } from './place.ts';
-import { placeTopics } from './topics.ts';
+import { placeTopics, speaksFive, startsClean } from './topics.ts';
 
 /** mosquitto exempts its own bridges from the ACL file. */
 const NEEDS_RIGHTS =
@@ -54,8 +54,7 @@ function placeServers({ settings, at, name }: BridgeDraft, block: BlockNode, rep
   const tls = psk || TLS_KEYS.some((key) => settings.has(key) && settings.flag(key) !== false);
   const scheme = tls ? 'tls+mqtt-tcp' : 'mqtt-tcp';
   const urls: string[] = [];
-  for (const address of line === undefined ? [] : words(line.value)) {
-    if (address.startsWith('#')) break;
+  for (const address of addressesIn(line?.value ?? '')) {
     const found = /^(.*?)(?::(\d{1,5}))?$/.exec(address);
     const host = found?.[1] ?? address;
     if (tls && !psk && isIP(host) !== 0 && settings.flag('bridge_insecure') !== true)
@@ -73,6 +72,13 @@ function placeServers({ settings, at, name }: BridgeDraft, block: BlockNode, rep
     tell(line, report, 'does not go back to the first one while another works, but tries it first after a loss');
   }
   if (tls && !placePsk(settings, block, report)) placeTls(settings, block, report);
+}
+
+/** mosquitto splits at blanks and reads a port up to its last digit, so users get away with commas in between. */
+function addressesIn(value: string): string[] {
+  const all = words(value);
+  const comment = all.findIndex((word) => word.startsWith('#'));
+  return all.slice(0, comment < 0 ? undefined : comment).flatMap((word) => word.match(/[^,;]+/g) ?? []);
 }
 
 /** TLS with a pre-shared key; mosquitto requires both key and identity, and no certificates. */
@@ -141,7 +147,9 @@ function placeClient({ settings, at, name }: BridgeDraft, block: BlockNode, host
   carry(settings.line('remote_password'), block, 'password');
   carry(settings.line('bridge_bind_address'), block, 'tcp.bind_interface');
   tell(settings.line('bridge_bind_address'), report, "applies here; Debian's build of mosquitto 2.0 ignores it");
-  carry(settings.line('try_private'), block, 'no_local_v4', settings.flag('try_private') === true);
+  // MQTT 5 has No Local instead.
+  if (!speaksFive(settings))
+    carry(settings.line('try_private'), block, 'no_local_v4', settings.flag('try_private') === true);
 }
 
 /** The bridge state as a retained message, which mosquitto publishes by default. */
@@ -149,8 +157,9 @@ function placeNotices({ settings, at }: BridgeDraft, block: BlockNode): void {
   if (settings.flag('notifications') === false) return;
   put(block, 'notifications', blockNode(at), settings.line('notifications')?.at ?? at);
   carry(settings.line('notification_topic'), block, 'notifications.topic');
-  carry(settings.when('bridge_outgoing_retain', false), block, 'notifications.remote_retain', false);
-  carry(settings.when('notifications_local_only', true), block, 'notifications.local_only', true);
+  const localOnly = settings.when('notifications_local_only', true);
+  if (localOnly !== undefined) carry(localOnly, block, 'notifications.local_only', true);
+  else carry(settings.when('bridge_outgoing_retain', false), block, 'notifications.remote_retain', false);
 }
 
 /** start_type: our bridges always connect, and always reconnect. */
@@ -164,10 +173,14 @@ function placeStart(settings: Settings, report: Report): void {
 }
 
 const RESTART_SECONDS = 30;
+const NO_SESSION =
+  'as in mosquitto, the remote keeps no session while the bridge is away; ' +
+  'to change that, set clean_start = false and conn_properties.session_expiry_interval';
 
 function placeSession({ settings, at }: BridgeDraft, block: BlockNode, global: Settings, report: Report): void {
   const clean = settings.line('cleansession');
-  put(block, 'clean_start', settings.flag('cleansession') === true, clean?.at ?? at);
+  put(block, 'clean_start', startsClean(settings), clean?.at ?? at);
+  if (clean === undefined && startsClean(settings)) tell(settings.line('bridge_protocol_version'), report, NO_SESSION);
   const number = (key: string, least = 0): number => Math.max(least, settings.number(key) ?? 0);
   carry(settings.line('keepalive_interval'), block, 'keepalive', `${number('keepalive_interval', 5)}s`);
   carry(settings.line('bridge_max_packet_size'), block, 'max_packet_size', number('bridge_max_packet_size'));
@@ -191,8 +204,8 @@ function placeQueue({ settings, at, name }: BridgeDraft, block: BlockNode, globa
   put(block, 'max_send_queue_len', Math.max(0, global.number('max_queued_messages') ?? QUEUED), at);
   const bytes = global.number('max_queued_bytes') ?? 0;
   if (bytes > 0) put(block, 'queue.max_size', bytes, at);
-  carry(global.when('queue_qos0_messages', true), block, 'retry_qos_0', true);
   if (settings.flag('local_cleansession') ?? settings.flag('cleansession')) put(block, 'queue_offline', false, at);
+  else carry(global.when('queue_qos0_messages', true), block, 'retry_qos_0', true);
   if (!block.fields.has('forwards') || (global.number('max_queued_messages') ?? 0) <= 0) return;
   const waits = `when the queue of ${name} is full, publishers wait until the remote broker has been away for 5 s`;
   tell(global.line('max_queued_messages'), report, `${waits}; queue.overflow = drop_newest drops, as mosquitto does`);

@@ -104,7 +104,10 @@ function placeKeys(settings: Settings, own: Settings, block: BlockNode, report: 
 /** Whether empty client ids are allowed, and the prefix of generated ones. */
 function placeClientIds(settings: Settings, own: Settings, block: BlockNode): void {
   carry(settings.when('allow_zero_length_clientid', false), block, 'allow_empty_clientid', false);
-  carry(own.line('listener_auto_id_prefix') ?? settings.line('auto_id_prefix'), block, 'auto_clientid_prefix');
+  // The prefix for all listeners is left out where a listener generates no ids.
+  const isIdle = block.fields.has('allow_empty_clientid') || block.fields.has('use_username_as_clientid');
+  const shared = isIdle ? undefined : settings.line('auto_id_prefix');
+  carry(own.line('listener_auto_id_prefix') ?? shared, block, 'auto_clientid_prefix');
 }
 
 /** Whether an unsupported plugin is configured. With `root`, it guards all listeners and may be imported. */

@@ -38,6 +38,15 @@ export function placeTopics(bridge: BridgeDraft, block: BlockNode, global: Setti
     tell(state, report, 'topic lines do not forward the state too; in mosquitto they do at each connect');
 }
 
+export function speaksFive(settings: Settings): boolean {
+  return settings.text('bridge_protocol_version')?.startsWith('mqttv50') === true;
+}
+
+/** mosquitto asks to keep the session by default, but with MQTT 5 the remote keeps none that has no expiry interval. */
+export function startsClean(settings: Settings): boolean {
+  return settings.flag('cleansession') ?? (speaksFive(settings) && !settings.number('bridge_session_expiry_interval'));
+}
+
 function filterOf(topic: BridgeTopic, side: Side): string {
   return topic[side] + topic.pattern;
 }
@@ -149,8 +158,9 @@ function forwardOf(topic: BridgeTopic, settings: Settings): BlockNode {
 function subscriptionOf(topic: BridgeTopic, settings: Settings, global: Settings): BlockNode {
   const rule = ruleOf(topic, 'remote');
   put(rule, 'qos', topic.qos, topic.at);
-  put(rule, 'stored', true, topic.at);
+  // A clean session subscribes at each connect anyway.
+  if (!startsClean(settings)) put(rule, 'stored', true, topic.at);
   carry(global.when('retain_available', false), rule, 'retain', false);
-  if (settings.text('bridge_protocol_version')?.startsWith('mqttv50')) put(rule, 'retain_as_published', true, topic.at);
+  if (speaksFive(settings)) put(rule, 'retain_as_published', true, topic.at);
   return rule;
 }
