@@ -7,7 +7,7 @@ import { pskBytes } from '../base/net/ciphers.ts';
 import { UntrustedPeer } from '../base/net/system-tls.ts';
 import { type ClientTls, clientContext } from '../base/net/tls-files.ts';
 import { TlsSource } from '../base/net/tls-source.ts';
-import { weakKeyHint } from '../base/net/weak-keys.ts';
+import { weakChainHint } from '../base/net/weak-keys.ts';
 
 export interface SecureOptions {
   /** The dialed host, which the certificate must match unless serverName is set. */
@@ -44,7 +44,7 @@ export function secure(socket: Socket, tls: ClientTls, options: SecureOptions): 
     });
     let hint: string | undefined;
     secured.prependOnceListener('secure', () => {
-      hint = weakKeyHint(secured);
+      hint = weakChainHint(secured);
     });
     const fail = (error: Error): void => {
       secured.destroy();

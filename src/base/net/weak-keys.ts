@@ -1,5 +1,6 @@
-// RSA keys below 2,048 bits. Node.js 24 runs OpenSSL at security level 2, which refuses them anywhere in a chain;
-// earlier versions run it at level 1. Source: SSL_CTX_set_security_level(3).
+// RSA keys below 2,048 bits, and weak signatures. Node.js 24 runs OpenSSL at security level 2, which refuses such keys
+// anywhere in a chain; earlier versions run it at level 1. Both levels refuse signatures made with SHA-1 or MD5.
+// Source: SSL_CTX_set_security_level(3).
 import { X509Certificate } from 'node:crypto';
 import tls, { type TLSSocket } from 'node:tls';
 
@@ -30,15 +31,22 @@ export function ciphersFor(ciphers: string | undefined, ...texts: readonly unkno
   return `${ciphers ?? tls.DEFAULT_CIPHERS}:PSK-AES128-GCM-SHA256:@SECLEVEL=1`;
 }
 
-/** What helps if the peer's chain has failed over a weak key. Call while the socket is open. */
-export function weakKeyHint(socket: TLSSocket, peer?: X509Certificate): string | undefined {
+/** What helps if the peer's chain has failed over a weak key or signature. Call while the socket is open. */
+export function weakChainHint(socket: TLSSocket, peer?: X509Certificate): string | undefined {
   // The public error code is only UNSPECIFIED.
-  if (!Reflect.get(socket, '_handle')?.verifyError()?.message.includes('key too weak')) return undefined;
+  const reason: string = Reflect.get(socket, '_handle')?.verifyError()?.message ?? '';
+  if (reason.includes('digest algorithm too weak'))
+    return `the peer's chain has a signature made with SHA-1 or MD5; renew it with SHA-256, or set ${ciphersAt(0)}`;
+  if (!reason.includes('key too weak')) return undefined;
   const chain: X509Certificate[] = [];
   for (let one = peer ?? socket.getPeerX509Certificate(); one !== undefined; one = one.issuerCertificate)
     chain.push(one);
   const bits = weakBits(...chain);
   if (bits === undefined) return undefined;
-  const ciphers = `ECDHE+AESGCM:ECDHE+CHACHA20:@SECLEVEL=${bits < 1024 ? 0 : 1}`;
-  return `the peer's chain has an RSA key of ${bits} bits; renew it with 2048 bits, or set ciphers = "${ciphers}"`;
+  const setting = ciphersAt(bits < 1024 ? 0 : 1);
+  return `the peer's chain has an RSA key of ${bits} bits; renew it with 2048 bits, or set ${setting}`;
+}
+
+function ciphersAt(level: number): string {
+  return `ciphers = "ECDHE+AESGCM:ECDHE+CHACHA20:@SECLEVEL=${level}"`;
 }

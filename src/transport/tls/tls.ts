@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import type { SecureContext, Server, TLSSocket, TlsOptions } from 'node:tls';
 import { createSecureContext, createServer } from 'node:tls';
 import { TlsSource } from '../../base/net/tls-source.ts';
-import { weakKeyHint } from '../../base/net/weak-keys.ts';
+import { weakChainHint } from '../../base/net/weak-keys.ts';
 import { Acceptor } from '../acceptor.ts';
 import type { Handshake } from '../handshake.ts';
 import { descriptorOf, errorName } from '../socket.ts';
@@ -132,7 +132,7 @@ export class TlsDoor {
     this.shown.set(socket, undefined);
     socket.prependOnceListener('secure', () => {
       this.shown.set(socket, socket.getPeerX509Certificate());
-      const hint = weakKeyHint(socket, this.shown.get(socket));
+      const hint = weakChainHint(socket, this.shown.get(socket));
       if (hint !== undefined) this.hints.set(socket, hint);
     });
   }
@@ -166,7 +166,7 @@ export class TlsDoor {
     const refusal = good ? revocations?.refusal(peer, socket.isSessionReused(), Date.now()) : null;
     if (tls.failIfNoPeerCert && !shown) handshake.fail('tls-no-certificate');
     else if (shown && !socket.authorized)
-      handshake.fail(verifyReason(String(socket.authorizationError)), factsOf(peer), weakKeyHint(socket, peer));
+      handshake.fail(verifyReason(String(socket.authorizationError)), factsOf(peer), weakChainHint(socket, peer));
     else if (typeof refusal === 'string') handshake.fail(refusal, factsOf(peer));
     else {
       const name: unknown = Reflect.get(socket, 'servername');

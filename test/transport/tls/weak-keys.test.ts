@@ -25,6 +25,10 @@ describe.skipIf(!hasOpenssl())('keys of certificates (needs openssl)', () => {
       ['weak', rsa],
       ['by-weak', ec, 'weak'],
       ['weak-leaf', rsa, 'ec'],
+      ['sha1-leaf', `${ec} -sha1`, 'strong'],
+      ['sha256-leaf', ec, 'strong'],
+      ['sha1-root', `${ec} -sha1`],
+      ['by-sha1-root', ec, 'sha1-root'],
     ]) {
       const line = `req -x509 -nodes -newkey ${key} -keyout ${name}.key -out ${name} -subj /CN=${name}`;
       execFileSync('openssl', `${line}${by ? ` -CA ${by} -CAkey ${by}.key` : ''}`.split(' '), { cwd, stdio: 'pipe' });
@@ -74,6 +78,28 @@ describe.skipIf(!hasOpenssl())('keys of certificates (needs openssl)', () => {
     const isStrict = Number.parseInt(process.versions.node, 10) >= 24;
     expect([outcome === 'in', logged('TLS-WEAK-KEY')]).toEqual([!isStrict, undefined]);
     if (isStrict) await expect.poll(() => logged('CON-REFUSED')?.hint).toMatch(/1024 bits.*@SECLEVEL=1/);
+  });
+
+  test.each([true, false])('a signature with SHA-1 is named, with a setting (required: %s)', async (required) => {
+    const keys = `${own('ec')}, ${trusts('strong')}, fail_if_no_peer_cert = ${required}`;
+    const device = { ...shows('sha1-leaf'), ciphers: 'DEFAULT:@SECLEVEL=0' };
+    const { logged } = await visit(keys, 'ec', device);
+    await expect.poll(() => logged('CON-REFUSED')?.hint).toMatch(/SHA-1.*renew it with SHA-256/);
+    const setting = /ciphers = .*/.exec(String(logged('CON-REFUSED')?.hint));
+    expect((await visit(`${keys}, ${setting}`, 'ec', device)).outcome).toBe('in');
+  });
+
+  test('so is that of a server', async () => {
+    const server = `${own('sha1-leaf')}, ciphers = "DEFAULT:@SECLEVEL=0"`;
+    const [, ciphers] = /SHA-1.*ciphers = "(.*)"/.exec(String((await visit(server, 'strong')).outcome)) ?? [];
+    expect((await visit(server, 'strong', { ciphers: ciphers ?? STRICT })).outcome).toBe('in');
+  });
+
+  test('SHA-1 is not blamed in a trusted root, nor for a certificate of another authority', async () => {
+    expect((await visit(`${own('ec')}, ${trusts('sha1-root')}`, 'ec', shows('by-sha1-root'))).outcome).toBe('in');
+    const { logged } = await visit(`${own('ec')}, ${trusts('ec')}`, 'ec', shows('sha256-leaf'));
+    await expect.poll(() => logged('CON-REFUSED')).toBeDefined();
+    expect(String(logged('CON-REFUSED')?.hint)).not.toContain('SHA-1');
   });
 
   test('the refusal of a server names both too', async () => {
