@@ -120,6 +120,7 @@ export const MESSAGES = {
   'MQB-STATE': 'state of a bridge to a remote MQTT broker changed',
   'MQB-REFUSED': 'the remote broker refuses a subscription, the will or the state of the bridge',
   'MQB-UNMATCHED': 'message from the remote broker matches no rule',
+  'MQB-RETAINED': 'a bridge has stored a retained value that later updates will not replace',
   'MQB-DROPPED': 'bridge to a remote MQTT broker drops messages',
   'MQB-LOOP-PAUSED': 'messages sent by a bridge rule come back from the remote MQTT broker (loop); the rule is paused',
   'MQB-LOOP': 'a bridge to a remote MQTT broker forwards the same message repeatedly: check for a loop',

@@ -429,7 +429,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.subscriptions.channel?.subscribe();
     // First, or a subscription could fetch the retained 0 of the will.
     this.notifyRemote();
-    this.subscriptions.attach(resumed, options.protoVer < 5 && options.noLocalV4 && !bridgeBit);
+    this.subscriptions.attach(resumed, options.protoVer < 5 && options.noLocalV4 && !bridgeBit, bridgeBit);
     requests.flush();
     // mosquitto takes the bridge bit, so a remote that does not is another broker.
     this.sender.attach(connection, resumed, bridgeBit || (!options.noLocalV4 && options.preset === 'none'));

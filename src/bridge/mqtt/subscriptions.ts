@@ -32,6 +32,8 @@ class SubscriptionRule {
   readonly mapper: TopicMapper;
   /** Why the remote broker did not grant it; null = granted, or not known yet. */
   refused: string | null = null;
+  /** MQB-RETAINED has been logged for it. */
+  isNamed = false;
 
   constructor(index: number, options: MqttSubscription, name: string, metrics: Metrics) {
     this.options = options;
@@ -61,6 +63,8 @@ export class Subscriptions implements LocalSide, ReturnPath {
   private readonly traced = new Traced();
   /** Set while the remote sends the bridge's own messages back. */
   private echoes: EchoFilter | null = null;
+  /** The connection has the bridge bit, with which a remote leaves RETAIN set, as with Retain As Published. */
+  private hasBridgeBit = false;
   private client: LocalClient | null = null;
   /** The latest request for each filter that the remote has not granted yet. */
   private readonly ungranted = new Map<string, SubscriptionRequest>();
@@ -125,7 +129,8 @@ export class Subscriptions implements LocalSide, ReturnPath {
    * @param resumed the remote still has the earlier subscriptions
    * @param echoing it will send the bridge's own messages back, although it should not
    */
-  attach(resumed: boolean, echoing: boolean): void {
+  attach(resumed: boolean, echoing: boolean, hasBridgeBit: boolean): void {
+    this.hasBridgeBit = hasBridgeBit;
     this.echoes = echoing ? (this.echoes ?? new EchoFilter()) : null;
     this.echoes?.opened(resumed, this.parts.clock.mono());
     this.subscribeAll(resumed && this.subscribed && this.ungranted.size === 0);
@@ -269,7 +274,8 @@ export class Subscriptions implements LocalSide, ReturnPath {
     return code;
   }
 
-  private accept({ counters, options, mapper }: SubscriptionRule, publication: Publication): number | Deferred {
+  private accept(rule: SubscriptionRule, publication: Publication): number | Deferred {
+    const { counters, options, mapper } = rule;
     const { buffer, payloadStart, payloadEnd, properties } = publication;
     // No Local only stops direct echoes; this catches longer loops.
     if (options.noLocal && this.options.loopGuard && this.trail.crossed(properties))
@@ -291,7 +297,24 @@ export class Subscriptions implements LocalSide, ReturnPath {
     }
     counters.forwarded.value++;
     counters.bytes.value += bytes;
+    if (publication.retain && bytes > 0 && !rule.isNamed) this.warnOfStaleValue(rule, topic);
     return SUCCESS;
+  }
+
+  /**
+   * A remote sets RETAIN on the values that it sends for a new subscription, but clears it on their updates. Those are
+   * then delivered here and not stored, so later subscribers would get the first value for ever.
+   */
+  private warnOfStaleValue(rule: SubscriptionRule, topic: string): void {
+    const { retain, retainAsPublished } = rule.options;
+    const isFive = this.options.protoVer === 5;
+    if ((retain ?? null) !== null || (isFive ? retainAsPublished : this.hasBridgeBit)) return;
+    rule.isNamed = true;
+    const key = `bridges.mqtt.${this.options.name}.subscription[${this.rules.indexOf(rule)}]`;
+    const hint = isFive
+      ? `set ${key}.retain_as_published = true`
+      : `set proto_ver = 5 and ${key}.retain_as_published = true, or retain = true if all its messages are state`;
+    this.parts.log('warn', 'MQB-RETAINED', { bridge: this.options.name, topic, hint });
   }
 
   private drop(counters: RuleCounters, reason: DropReason, topic: string, reasonCode: number): number {
