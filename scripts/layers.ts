@@ -97,6 +97,7 @@ function isPage(file: string): boolean {
 
 /** Code that the pages share with the gateway. It imports only types. */
 const FOR_PAGES = [
+  'base/bridge-state.ts',
   'admin/client.ts',
   'base/backoff.ts',
   'base/text/csv.ts',

@@ -33,6 +33,8 @@ export interface QueueMove {
 export interface QueueControl {
   /** Those of bridges and the webhook by name, then those of sessions that hold messages. */
   list(): Iterable<Queue>;
+  /** The queues that have dead letters, by name. Does not walk the sessions, which have none. */
+  withDeadLetters(): Queue[];
   find(name: string): Queue | null;
   view(queue: Queue): QueueView;
   /** Drops the waiting messages or the dead letters; resolves to their number. */

@@ -2,15 +2,16 @@
 // folder. Each file stands for itself; import from where a thing is made.
 //
 // Map (made by `make docs`):
-//   backoff.ts  Exponential backoff: delays that double with each failure in a row, up to a limit
-//   clock.ts    An injectable clock, so that tests control time
-//   drops.ts    The one table of reasons why a message was not delivered, and the one call that reports it
-//   errors.ts   The table of errors: stable code, exit code and message
-//   metrics.ts  The metrics registry behind /metrics, REST, the console and $SYS
-//   mutex.ts    A mutex for asynchronous work: one task at a time, in the order of the calls
-//   service.ts  The lifecycle of long-lived objects
-//   version.ts  The version of this build, inlined from package.json by the bundler
-//   wake-up.ts  One timer for a caller that may wait for several moments
+//   backoff.ts       Exponential backoff: delays that double with each failure in a row, up to a limit
+//   bridge-state.ts  Which states of a bridge are no fault
+//   clock.ts         An injectable clock, so that tests control time
+//   drops.ts         The one table of reasons why a message was not delivered, and the one call that reports it
+//   errors.ts        The table of errors: stable code, exit code and message
+//   metrics.ts       The metrics registry behind /metrics, REST, the console and $SYS
+//   mutex.ts         A mutex for asynchronous work: one task at a time, in the order of the calls
+//   service.ts       The lifecycle of long-lived objects
+//   version.ts       The version of this build, inlined from package.json by the bundler
+//   wake-up.ts       One timer for a caller that may wait for several moments
 // bytes/
 //   base64.ts           Base64 decoding that refuses what Buffer.from() would silently skip
 //   byte-cache.ts       A cache keyed by bytes that lie in a larger buffer, such as a topic in a packet
@@ -60,7 +61,7 @@
 //   tls-files.ts     Reads and checks certificates, keys and CA folders, and builds the TLS context of a client
 //   tls-source.ts    The source of TLS material for every client and server: what was built from a tls block
 //   url.ts           The parts of URLs that outgoing connections need, and URLs without their secrets
-//   weak-keys.ts     RSA keys below 2,048 bits
+//   weak-keys.ts     RSA keys below 2,048 bits, and weak signatures
 // system/
 //   disk-room.ts       The room on the file system of a folder, and whether it is a disk at all
 //   libc.ts            The calls of libc for what Node.js cannot do, mostly with sockets

@@ -149,9 +149,11 @@ export type BridgeType = BridgeOptions['type'];
 
 /**
  * starting: nothing known yet. listening: bound, no peer. connected: at least one peer. retrying: dialing, no answer
- * yet. error: binding an address or loading the driver failed (retried). disabled: switched off.
+ * yet. silent: a plain pub dials, and its peers have stopped answering. error: binding an address or loading the driver
+ * failed (retried). disabled: switched off.
  */
-export type BridgeState = 'starting' | 'listening' | 'connected' | 'retrying' | 'error' | 'denied' | 'disabled';
+export type BridgeState =
+  'starting' | 'listening' | 'connected' | 'silent' | 'retrying' | 'error' | 'denied' | 'disabled';
 
 /** Counters of one rule since its creation. */
 export interface RuleView {

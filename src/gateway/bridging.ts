@@ -1,6 +1,7 @@
 // The part that runs the bridges: wires up their supervisor, and reports them to $SYS and the log. The addresses they
 // listen on are made sure of by addresses.ts, their certificates by certificates.ts. Nothing is dialled, and no stored
 // queue is touched, before the first commit.
+import { isSoundState } from '../base/bridge-state.ts';
 import { type DropCause, isIntended } from '../base/drops.ts';
 import type { BridgeStatus, BridgeType, ChannelUser } from '../bridge/bridge.ts';
 import { MqttBridges } from '../bridge/mqtt/bridges.ts';
@@ -52,7 +53,7 @@ export class BridgesPart implements Part {
 
   faults(): Degradation[] {
     return (this.supervisor?.list() ?? []).flatMap(({ type, name, enabled, state, lastError }) => {
-      if (!enabled || state === 'listening' || state === 'connected') return [];
+      if (!enabled || isSoundState(state)) return [];
       return [{ part: bridgePath(type, name).join('.'), problem: lastError ?? state }];
     });
   }

@@ -174,6 +174,11 @@ export class QueuesPart implements Part, QueueControl {
     for (const queue of this.broker().sessionQueues?.() ?? []) if (queue.depth > 0) yield queue;
   }
 
+  withDeadLetters(): Queue[] {
+    const found = this.named().filter(({ deadLetters }) => (deadLetters?.length ?? 0) > 0);
+    return found.sort((a, b) => (a.name < b.name ? -1 : 1));
+  }
+
   find(name: string): Queue | null {
     if (!name.startsWith(CLIENT)) return this.named().find((queue) => queue.name === name) ?? null;
     const [queue = null] = this.broker().sessionQueues?.(name.slice(CLIENT.length)) ?? [];

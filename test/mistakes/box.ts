@@ -30,6 +30,8 @@ export class PackagedBox {
   readonly file = `${this.folder}/tidegate.conf`;
   readonly env = { TIDEGATE_RUN: this.folder };
   httpPort = 0;
+  /** Of the last `ctl` or `doctor`. */
+  exitCode = 0;
   private running: Gateway | null = null;
 
   /** @param edits what the user has added to the file */
@@ -72,7 +74,11 @@ export class PackagedBox {
 
   async ctl(line: string): Promise<string> {
     const [program, io] = [new Command('tidegate').exitOverride().enablePositionalOptions(), fakeIo()];
-    registerCtl(program, { io, exit: () => {} }, this.env, false);
+    this.exitCode = 0;
+    const exit = (code: number): void => {
+      this.exitCode = code;
+    };
+    registerCtl(program, { io, exit }, this.env, false);
     await program.parseAsync(['ctl', ...line.split(' ')], { from: 'user' });
     return io.stdout.text() + io.stderr.text();
   }
@@ -84,7 +90,7 @@ export class PackagedBox {
 
   async doctor(config = this.file): Promise<string> {
     const io = fakeIo();
-    await doctor({ config, set: [], peers: false }, io, { env: this.env, cwd: this.folder });
+    this.exitCode = await doctor({ config, set: [], peers: false }, io, { env: this.env, cwd: this.folder });
     return io.stdout.text();
   }
 

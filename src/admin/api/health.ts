@@ -2,6 +2,7 @@
 // bridge, listener or file. Cheap: reads only existing flags.
 
 import * as v from 'valibot';
+import { isSoundState } from '../../base/bridge-state.ts';
 import type { BridgeView, ConsoleOptions } from '../admin.ts';
 import { type Answer, json } from '../http/answer.ts';
 import { route } from '../http/route.ts';
@@ -10,7 +11,7 @@ import { annotated, FLAG, parameter, TEXT } from '../http/schema.ts';
 type Part = 'gateway' | 'listeners' | 'store' | 'bridges';
 
 function isUp({ enabled, state }: BridgeView): boolean {
-  return !enabled || state === 'listening' || state === 'connected';
+  return !enabled || isSoundState(state);
 }
 
 function bridgesUp({ bridges }: ConsoleOptions): boolean {
@@ -18,7 +19,7 @@ function bridgesUp({ bridges }: ConsoleOptions): boolean {
   return true;
 }
 
-/** Ready = started and not stopping, all listeners open, store writable, all enabled bridges listening or connected. */
+/** Ready = started and not stopping, all listeners open, store writable, all enabled bridges in a sound state. */
 function readiness(options: ConsoleOptions, withBridges: boolean, only?: 'lease' | 'listeners'): Answer {
   const { metrics, ready, listening, cluster } = options;
   const parts: Record<Part, boolean> = {

@@ -29,6 +29,8 @@ const NODE = v.object({
   role: v.optional(TEXT),
   degraded: arrayOf(v.object({ part: TEXT, problem: TEXT })),
   access_warnings: v.optional(arrayOf(v.object({ key: TEXT, message: TEXT }))),
+  /** `command` puts them back into their queue. */
+  dead_letters: v.optional(arrayOf(v.object({ queue: TEXT, count: INT, command: TEXT }))),
   ...TRIAL_STATUS.entries,
   config_file: v.optional(v.nullable(TEXT)),
   node_version: TEXT,
@@ -37,6 +39,11 @@ const NODE = v.object({
   overload: v.optional(arrayOf(TEXT)),
 });
 export type NodeJson = TypeOf<typeof NODE>;
+
+/** A bridge in a file may have any name. */
+function shellWord(text: string): string {
+  return /^[\w:.-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
+}
 
 function nodeRow(parts: RouteParts): NodeJson {
   const { metrics, version, nodeName, ready, degraded, config, process, cluster } = parts;
@@ -50,6 +57,11 @@ function nodeRow(parts: RouteParts): NodeJson {
     ...(cluster && { role: cluster.role }),
     degraded: (degraded?.() ?? []).map(({ part, problem }) => ({ part, problem })),
     access_warnings: config.accessWarnings?.() ?? [],
+    dead_letters: (parts.queues?.withDeadLetters() ?? []).map(({ name, deadLetters }) => ({
+      queue: name,
+      count: deadLetters?.length ?? 0,
+      command: `tidegate ctl queue retry ${shellWord(name)}`,
+    })),
     ...(config.trialStatus?.() ?? { confirm_in_ms: null }),
     config_file: parts.configFile,
     node_version: nodeVersion,

@@ -175,7 +175,7 @@ export class SpLink {
     if (this.present.length > 0) return 'connected';
     if (endpoints.some((endpoint) => endpoint.state === 'listening')) return 'listening';
     // Nothing is promised to its subscribers, so one that is silent is no fault.
-    if (this.peers.size > 0 && isPlainPub(this.options)) return 'connected';
+    if (this.peers.size > 0 && isPlainPub(this.options)) return 'silent';
     if (this.peers.size > 0 || endpoints.some((endpoint) => endpoint.state === 'retrying')) return 'retrying';
     return 'starting';
   }

@@ -46,6 +46,8 @@ async function turn(work: Work, name: string, verb: 'enable' | 'disable', option
     work.call(`POST /${kind}/bridges/{name}/${verb}`, input),
   );
   sayChanged(work, { name, enable: verb === 'enable' }, `${verb}d`, reply);
+  if (verb === 'disable' && !work.json)
+    say(work, null, 'A disabled bridge queues no new messages, so it will not send what is published meanwhile.\n');
 }
 
 /** Creates a bridge from a document; its `type`, or --type, selects the kind. */
@@ -127,6 +129,8 @@ export function addBridgeCommands(ctl: Command, add: Adder, context: Context): v
     add<BridgeOptions>(bridge, 'enable <name>', 'start a bridge', (work, o, [name]) => turn(work, name, 'enable', o)),
   );
   change(
-    add<BridgeOptions>(bridge, 'disable <name>', 'stop a bridge', (work, o, [name]) => turn(work, name, 'disable', o)),
+    add<BridgeOptions>(bridge, 'disable <name>', 'stop a bridge; it queues no new messages', (work, o, [name]) =>
+      turn(work, name, 'disable', o),
+    ),
   );
 }

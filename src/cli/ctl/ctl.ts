@@ -10,6 +10,7 @@ import type { UpstreamServerJson } from '../../admin/api/proxy.ts';
 import type { QuotaJson } from '../../admin/api/quotas.ts';
 import type { RetainedJson } from '../../admin/api/retained.ts';
 import type { DataOf, InputOf } from '../../admin/client.ts';
+import { isSoundState } from '../../base/bridge-state.ts';
 import { GatewayError } from '../../base/errors.ts';
 import type { Context } from '../command.ts';
 import { type DeskOptions, deskOptions } from '../sites/options.ts';
@@ -51,7 +52,7 @@ type BridgeRow = BridgeStatusJson | BridgeNodeJson;
 
 /** The last error of such a bridge is the mistake of a peer. */
 function isUp({ state }: BridgeRow): boolean {
-  return state === 'listening' || state === 'connected';
+  return isSoundState(state);
 }
 
 async function status(work: Work): Promise<void> {
@@ -72,6 +73,9 @@ async function status(work: Work): Promise<void> {
     ...nng
       .filter((bridge) => isUp(bridge) && bridge.last_error)
       .map(({ type, name, last_error }) => ['warning', `bridges.nng.${type}.${name}: ${last_error}`] as const),
+    ...(node.dead_letters ?? []).map(
+      ({ queue, count, command }) => ['dead letters', `${count} in ${queue}; to send them again: ${command}`] as const,
+    ),
     ...(node.access_warnings ?? []).map(({ key, message }) => ['access', `${key}: ${message}`] as const),
     ...confirmFacts(node.confirm_in_ms, node.trial?.id),
     ...(node.reverted === undefined ? [] : [['taken back', node.reverted.reason] as const]),

@@ -5,6 +5,7 @@ import { dirname } from 'node:path';
 import { ApiError } from '../../admin/client.ts';
 import { errorText } from '../../base/errors.ts';
 import { markOf } from '../../base/system/run-folder.ts';
+import { withNoun } from '../../base/text/plural.ts';
 import { CtlClient, refusalOf } from '../ctl/client.ts';
 import type { LocalGateway } from '../ctl/local.ts';
 import { type Finding, Findings } from './finding.ts';
@@ -48,6 +49,8 @@ async function ask(client: CtlClient, who: string, found: Findings): Promise<voi
   found.ok(`${who} runs version ${node.version}${node.ready === true ? '' : ', and is starting or stopping'}`);
   for (const { part, problem } of node.degraded ?? [])
     found.warn(`${part}: ${problem}`, 'remove the cause; the gateway then recovers by itself');
+  for (const { queue, count, command } of node.dead_letters ?? [])
+    found.warn(`${queue} has ${withNoun(count, 'dead letter')}`, `remove the cause, then \`${command}\``);
   if (typeof node.confirm_in_ms === 'number')
     found.warn(`${who} has changes that are not confirmed`, '`tidegate ctl confirm`, or they are taken back');
   // An older version would take the dry run for a reload.

@@ -52,6 +52,17 @@ describe.for(['mode = listen', DIAL])('with %s', (mode) => {
     await rig.pass(40);
     expect([told(), problems(), (await fetch(`${rig.http}/readyz`)).status]).toEqual([['SILENT'], [], 200]);
   });
+
+  test('a plain pub is connected only while its subscriber answers', async () => {
+    const { rig, offer, peer } = await inOutage('pub', mode);
+    const state = async (): Promise<string> => (await rig.site.call('GET', '/nng/bridges/b')).data.state;
+    offer();
+    await rig.pass(40);
+    expect(await state()).toBe(mode === DIAL ? 'silent' : 'listening');
+    peer.catchUp();
+    await rig.pass(3);
+    expect(await state()).toBe('connected');
+  });
 });
 
 describe('a push that dials, without a spool', () => {

@@ -39,4 +39,6 @@ export const QUEUE_WORDS: Readonly<Record<string, string>> = {
   'No other bridge of this type is running.': '没有其他同类型的桥接在运行。',
   'Its receiver is not configured. The messages are kept until you hand them over or delete them.':
     '配置中没有它的接收方。消息会一直保留，直到被移交或删除。',
+  'dead letters': '死信',
+  'has {n}. To retry, open its page or run': '有 {n} 条。请在其页面上重试，或运行',
 };

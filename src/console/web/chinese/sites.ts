@@ -3,7 +3,7 @@
 export const SITE_WORDS: Readonly<Record<string, string>> = {
   Sites: '站点',
   'Sites, worst first': '站点（问题最严重的在前）',
-  silent: '无报告',
+  silent: '无响应',
   'Another gateway uses this name': '另一个网关使用了此名称',
   'A change is not confirmed yet': '有变更尚未确认',
   'A certificate needs renewal': '有证书需要续期',

@@ -1,6 +1,7 @@
 // The rules and counters of any kind of bridge, by direction. Pure; used by the bridge diagrams.
 
 import type { RuleCountersJson } from '../../../admin/api/bridges.ts';
+import { isSoundState } from '../../../base/bridge-state.ts';
 import type { BridgeActivity } from './types.ts';
 
 /** out: from local MQTT to the peer or remote broker; in: the reverse. */
@@ -44,6 +45,6 @@ export function directionOf({ kind, type }: Pick<BridgeActivity, 'kind' | 'type'
 /** An error says more than the stall that follows from it. */
 export function shownState({ state, stalled, last_error }: BridgeActivity): string {
   // The last error of a bridge that is up is the mistake of a peer, which does not explain a stall.
-  const isUp = state === 'listening' || state === 'connected';
+  const isUp = isSoundState(state);
   return stalled === true && (isUp || last_error === null) ? 'stalled' : state;
 }

@@ -252,6 +252,24 @@ function AccessWarnings({ warnings }: { readonly warnings: NonNullable<NodeJson[
   );
 }
 
+/** They wait for a person, but do not make the gateway degraded. */
+function DeadLetters({ queues }: { readonly queues: NonNullable<NodeJson['dead_letters']> }) {
+  if (queues.length === 0) return null;
+  return (
+    <ul class="plain alarms" aria-label={t('Dead letters')}>
+      {queues.map(({ queue, count: n, command }) => (
+        <li key={queue}>
+          <Badge state="warn" text={t('dead letters')} />
+          <span>
+            <a href={hrefOf('queues', queue)}>{queue}</a>{' '}
+            {t('has {n}. To retry, open its page or run', { n: count(n) })} <code>{command}</code>
+          </span>
+        </li>
+      ))}
+    </ul>
+  );
+}
+
 /** A reload can change the warnings. */
 const NODE_MS = 10_000;
 
@@ -271,6 +289,7 @@ export function OverviewPage() {
       </p>
       <GatewayAlarms />
       <AccessWarnings warnings={about?.access_warnings ?? []} />
+      <DeadLetters queues={about?.dead_letters ?? []} />
       <Certificates />
       {about?.role !== undefined && <Gateways />}
       <Panel title={t('Bridges')}>

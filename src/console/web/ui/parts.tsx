@@ -33,6 +33,7 @@ export function Panel({
 const TONES: Readonly<Record<string, string>> = {
   connected: 'good',
   stalled: 'bad',
+  silent: 'warn',
   retrying: 'warn',
   error: 'bad',
   disabled: 'off',
