@@ -13,6 +13,7 @@
 //   access.ts         Authenticates and authorizes HTTP callers
 //   audit-file.ts     Keeps the audit trail of a site over restarts, as lines of JSON beside its store
 //   audit.ts          Audit trail of the HTTP API: one log line per action, plus recent entries for the console
+//   cookies.ts        The cookies that carry a session's token
 //   jwt.ts            Verifies externally issued bearer tokens for http_server.auth_type = jwt with a public key
 //   limiter.ts        Locks out an address temporarily after repeated failed logins
 //   login.ts          Console login sessions: a random token in an HttpOnly cookie, stored here only as a hash

@@ -49,6 +49,9 @@ export interface Trial {
 }
 export type TrialResult =
   | { readonly ok: false; readonly problems: readonly ApiProblem[] }
+  | (TrialOutcome & { /** What `check` says about the rule. */ readonly warnings?: readonly string[] });
+
+type TrialOutcome =
   | { readonly ok: true; readonly matched: false; readonly reason: string }
   | {
       readonly ok: true;
@@ -89,6 +92,8 @@ export interface BridgeControl {
   remove(ref: BridgeRef, keep?: boolean, caution?: Caution): Promise<ChangeResult>;
   /** Enables or disables. */
   switch(ref: BridgeRef, on: boolean, keep?: boolean, caution?: Caution): Promise<ChangeResult>;
+  /** Its `document` with only the keys that the user has written. */
+  written?(ref: BridgeRef): JsonObject;
   test(trial: Trial): TrialResult;
   /** Tests the connection of an existing or planned bridge; changes nothing. */
   probe(wanted: ProbeRequest): Promise<ProbeResult>;

@@ -6,46 +6,48 @@
 // from them.
 //
 // Map (made by `make docs`):
-//   auth.ts          Types of the effective auth configuration, as exported by config.ts
-//   bridges.ts       Types of the effective bridges.nng (SP peers) and bridges.mqtt (remote brokers) settings
-//   converting.ts    The part of config/ behind `tidegate convert`
-//   counts.ts        Expands counted repetitions in a regular expression: `a{2,3}` becomes `a?aa`
-//   documents.ts     Reads bridges given as JSON documents at run time (REST, `ctl bridge add`)
-//   drop-ins.ts      tidegate.d: drop-in files next to the main file, read after it in name order
-//   effects.ts       Reports every written key that does not do what it says where it stands: its `when` does not hold
-//   engine.ts        Refuses settings that the aedes engine does not support, at their position
-//   foreign.ts       Detects formats that only `tidegate convert` reads: mosquitto.conf, NanoMQ's old key=value
-//   frame-shape.ts   The topics that the frames of a `subscription` rule can become, as a shape (mqtt/topic-shape.ts)
-//   guards.ts        Finds the part that a key plays in who gets in (schema/access.ts), and compares its parsed values
-//   keep.ts          tidegate.d/50-console.conf as a tree: computes what to write to persist a change
-//   kept-digest.ts   The digest by which a desk sees whether the kept changes of a site are those of a file
-//   listeners.ts     Types of the effective listener and TLS configuration, as exported by config.ts
-//   load.ts          Loads a configuration: finds, parses and checks the files and builds the frozen Config
-//   lock-outcome.ts  Applies the rulings of locks.ts, which judges each key alone, to the whole configuration
-//   locks.ts         The patterns of remote_changes.locked, and what a lock does to a change that was kept before it
-//   loops.ts         Loop detection for NNG bridges
-//   misplaced.ts     Finds keys that have slipped into a map with free names, such as auth.password or headers
-//   named-files.ts   The files that a configuration names, found by the `file` of their keys in the schema
-//   nng-bridges.ts   All NNG bridges of a configuration as one list, in the order in which they start
-//   overridden.ts    Finds the values in people's files that have no effect, because a kept change overrides them
-//   overrides.ts     Overrides from the environment and the command line
-//   pattern.ts       Compiles user-supplied regular expressions for V8's linear engine
-//   problem.ts       Configuration problems, their positions, and the error that config/ throws
-//   proxy.ts         Types of the effective proxy configuration: proxy.<name>, routes, filters, upstreams.<name>
-//   reload.ts        Diffs two configurations and determines what applying each change requires
-//   report.ts        The report of an import: settings changed, omitted, refused as less secure, or invalid
-//   resets.ts        Ignores a reset (text/assembly.ts) that would stop the start, and warns of what others remove
-//   revocations.ts   Whether a change of a key could let somebody in again
-//   rules.ts         Types of the effective rule configuration, as exported by config.ts
-//   sink.ts          Collects configuration problems and tracks the source position of checked blocks
-//   site-name.ts     The name of a site inside its configuration
-//   snapshot.ts      What one load of the configuration has found on the disk
-//   switched-off.ts  A block with `enable = false` needs no other key
-//   topics.ts        Types of the effective configuration of topics, payload checks and quotas
-//   tree.ts          The effective configuration as a tree of plain values, shown by `check --print` and REST
-//   values.ts        Parsers for value syntax: sizes, durations, addresses, URLs, topic filters
-//   wear.ts          Warns where messages are written to disk because they have QoS 2
-//   web-users.ts     Console and REST API users: http_server.username and http_server.users as one list
+//   access-differences.ts  Finds the keys by which one tree lets in other people than another
+//   as-written.ts          Reduces the effective block of a bridge to the keys that its user has written
+//   auth.ts                Types of the effective auth configuration, as exported by config.ts
+//   bridges.ts             Types of the effective bridges.nng (SP peers) and bridges.mqtt (remote brokers) settings
+//   converting.ts          The part of config/ behind `tidegate convert`
+//   counts.ts              Expands counted repetitions in a regular expression: `a{2,3}` becomes `a?aa`
+//   documents.ts           Reads bridges given as JSON documents at run time (REST, `ctl bridge add`)
+//   drop-ins.ts            tidegate.d: drop-in files next to the main file, read after it in name order
+//   effects.ts             Reports every written key that does not do what it says where it stands
+//   engine.ts              Refuses settings that the aedes engine does not support, at their position
+//   foreign.ts             Detects formats that only `tidegate convert` reads: mosquitto.conf, NanoMQ's old key=value
+//   frame-shape.ts         The topics that the frames of a `subscription` rule can become, as a shape
+//   guards.ts              Finds the part that a key plays in who gets in
+//   keep.ts                tidegate.d/50-console.conf as a tree: computes what to write to persist a change
+//   kept-digest.ts         The digest by which a desk sees whether the kept changes of a site are those of a file
+//   listeners.ts           Types of the effective listener and TLS configuration, as exported by config.ts
+//   load.ts                Loads a configuration: finds, parses and checks the files and builds the frozen Config
+//   lock-outcome.ts        Applies the rulings of locks.ts, which judges each key alone, to the whole configuration
+//   locks.ts               The patterns of remote_changes.locked
+//   loops.ts               Loop detection for NNG bridges
+//   misplaced.ts           Finds keys that have slipped into a map with free names, such as auth.password or headers
+//   named-files.ts         The files that a configuration names, found by the `file` of their keys in the schema
+//   nng-bridges.ts         All NNG bridges of a configuration as one list, in the order in which they start
+//   overridden.ts          Finds the values in people's files that have no effect, because a kept change overrides them
+//   overrides.ts           Overrides from the environment and the command line
+//   pattern.ts             Compiles user-supplied regular expressions for V8's linear engine
+//   problem.ts             Configuration problems, their positions, and the error that config/ throws
+//   proxy.ts               Types of the effective proxy configuration: proxy.<name>, routes, filters, upstreams.<name>
+//   reload.ts              Diffs two configurations and determines what applying each change requires
+//   report.ts              The report of an import: settings changed, omitted, refused as less secure, or invalid
+//   resets.ts              Ignores a reset
+//   revocations.ts         Whether a change of a key could let somebody in again
+//   rules.ts               Types of the effective rule configuration, as exported by config.ts
+//   sink.ts                Collects configuration problems and tracks the source position of checked blocks
+//   site-name.ts           The name of a site inside its configuration
+//   snapshot.ts            What one load of the configuration has found on the disk
+//   switched-off.ts        A block with `enable = false` needs no other key
+//   topics.ts              Types of the effective configuration of topics, payload checks and quotas
+//   tree.ts                The effective configuration as a tree of plain values, shown by `check --print` and REST
+//   values.ts              Parsers for value syntax: sizes, durations, addresses, URLs, topic filters
+//   wear.ts                Warns where messages are written to disk because they have QoS 2
+//   web-users.ts           Console and REST API users: http_server.username and http_server.users as one list
 // build/
 //   auth.ts           Builds AuthConfig from the checked tree: users, rights, tokens, limits, anonymous access
 //   bridges.ts        Builds NngConfig and MqttBridgeConfig from the checked tree, with cross-key checks
@@ -166,6 +168,7 @@ import type { SPARKPLUG } from './schema/sparkplug.ts';
 import type { TRACING } from './schema/tracing.ts';
 import type { WEBHOOK } from './schema/webhook.ts';
 import type { DiskSnapshot } from './snapshot.ts';
+import type { Node } from './text/node.ts';
 import type { QuotaConfig, TopicsConfig, ValidationConfig } from './topics.ts';
 import type { Tree } from './tree.ts';
 
@@ -319,6 +322,8 @@ export interface Loaded {
   readonly tree: Tree;
   /** The same with secrets as "***": for `check --print`, REST and logs. */
   readonly masked: Tree;
+  /** The block `bridges` as it is written, without defaults; see as-written.ts. */
+  readonly writtenBridges?: Node;
   /** `masked` as the files give it to any site, with ANY_SITE as the name; absent if they name one site. */
   readonly common?: Tree;
   /** The unconfirmed files that this configuration takes the place of; see gateway/features/changes/saved.ts. */

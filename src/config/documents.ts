@@ -151,8 +151,14 @@ export function readReqRule(
   return ofRule(bridge, (built) => built[list][0]);
 }
 
+const RULE_PREFIX = /\b(?:forwards|subscription|work|requests)\[0\]\./;
+
 function ofRule<B, R>(whole: Read<B>, pick: (bridge: B) => R): Read<R> {
-  if (whole.ok) return { ...whole, value: pick(whole.value) };
+  if (whole.ok) {
+    // The other warnings are about the bridge around the rule, which is made up.
+    const own = whole.warnings.filter((text) => RULE_PREFIX.test(text)).map((text) => text.replace(RULE_PREFIX, ''));
+    return { ...whole, value: pick(whole.value), warnings: own };
+  }
   const problems = whole.problems.map(({ pointer, message }) => ({
     pointer: pointer.replace(/^\/\w+\/0/, ''),
     message,

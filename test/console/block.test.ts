@@ -1,5 +1,6 @@
 // Blocks in forms, against the gateway's own schema and readers.
 import { expect, test } from 'vitest';
+import { writtenDocument } from '../../src/config/as-written.ts';
 import { documentOf, readMqttBridge, readNng } from '../../src/config/documents.ts';
 import { BlockSchema, problemsAt, problemsBeside } from '../../src/console/web/lib/block.ts';
 import { configKeys } from '../../src/gateway/manage/keys.ts';
@@ -23,6 +24,22 @@ test('a shown bridge becomes a draft and the same bridge again, without its stat
   const document = MQTT.documentOf(MQTT.draftOf({ ...documentOf('mqtt', tree), effective_clientid: 'c', rules: [] }));
   expect(Object.keys(document).filter((key) => !(key in tree))).toEqual([]);
   expect(readMqtt(document).value).toEqual(value);
+});
+
+test.each([
+  { server: 'mqtts://h', notifications: {}, batch: { topic: 'b' }, forwards: [{ local_topic: 'a', priority: 0 }] },
+  { server: 'mqtts://h', preset: 'aws-iot', clientid: 'd', clean_start: true, keepalive: '90s' },
+  { server: 'mqtts://h', proto_ver: 5, conn_properties: { user_property: { a: '1' } }, ssl: { verify_peer: true } },
+])('a form that is saved untouched sends just what was written: %j', (written) => {
+  const { node, tree, masked } = readMqtt(written);
+  expect(MQTT.documentOf(MQTT.draftOf(writtenDocument('mqtt', node, tree, masked)))).toEqual(written);
+});
+
+test('the written keys keep their secrets, and are all keys if the source does not fit the bridge', () => {
+  const { node, tree, masked } = readMqtt({ server: 'mqtts://h', username: 'u', password: 'p' });
+  expect(writtenDocument('mqtt', node, tree, masked)).toEqual({ server: 'mqtts://h', username: 'u', password: '***' });
+  const other = readMqtt({ server: 'mqtts://h' }).node;
+  expect(writtenDocument('mqtt', other, tree, masked)).toEqual(documentOf('mqtt', masked));
 });
 
 test('text gets the type of its key, and keys of another type of bridge are left out', () => {

@@ -67,6 +67,7 @@ test.skipIf(missing !== null)(`a work rule in the console${missing === null ? ''
   await form.getByLabel('Topic of results').fill('result/{1}');
   await form.getByLabel('QoS of results').selectOption('1');
   await form.getByLabel('Frame', { exact: true }).selectOption('topic');
+  expect(await form.getByLabel('Delimiter').inputValue()).toBe('#');
   await form.getByLabel('NNG topic').fill('{job_id}');
   await form.getByRole('button', { name: 'Test this rule' }).click();
   await form.getByText('"JOBID"').waitFor();
@@ -91,7 +92,7 @@ test.skipIf(missing !== null)(`a work rule in the console${missing === null ? ''
   await page.goto(`${http}/#/overview`);
   await page.getByText('1 session', { exact: true }).waitFor();
   await sensor.publishAsync('sensor/7', '21.5', { qos: 1 });
-  await expect.poll(() => results.join()).toMatch(/^result\/7 [\w-]+\/21\.5$/);
+  await expect.poll(() => results.join()).toMatch(/^result\/7 [\w-]+#21\.5$/);
   const ticker = setInterval(() => sensor.publish('sensor/7', '21.5'), 100);
   onTestFinished(() => clearInterval(ticker));
   await page.getByRole('img', { name: /^Bytes per second.*to bridges: [1-9]/ }).waitFor();

@@ -13,12 +13,12 @@ import { type HttpSettings, type MatchesHash, ROLES, type Role, type WebUser } f
 import { asText } from '../api/text.ts';
 import { type Answer, fail } from '../http/answer.ts';
 import type { Caller, RequestHead } from '../http/route.ts';
+import { type SessionCookie, sessionCookies } from './cookies.ts';
 import { TokenChecker, type TokenOwner } from './jwt.ts';
 import { LoginLimiter } from './limiter.ts';
 import { BY_TOKEN, type KeptLogins, LoginSessions, sameText } from './login.ts';
 import { Passwords } from './passwords.ts';
 
-export const COOKIE = 'tidegate_session';
 /** Maximum length of an Authorization value; a JWT with many claims is about 2 KB. */
 const MAX_AUTHORIZATION = 8192;
 /** Characters of user and password in Basic credentials. */
@@ -27,16 +27,6 @@ const MAX_CREDENTIALS = 2048;
 /** The name part of a Host header, without port and brackets. */
 function hostName(host: string): string {
   return host.startsWith('[') ? host.slice(1, host.indexOf(']')) : host.replace(/:\d{1,5}$/, '');
-}
-
-/** The session token of a Cookie header, null when there is none. */
-function cookieToken(header: string | undefined): string | null {
-  if (header === undefined || header.length > MAX_AUTHORIZATION) return null;
-  for (const part of header.split(';')) {
-    const at = part.indexOf('=');
-    if (at > 0 && part.slice(0, at).trim() === COOKIE) return part.slice(at + 1).trim();
-  }
-  return null;
 }
 
 /**
@@ -53,6 +43,11 @@ function foreign({ headers }: RequestHead): boolean {
   } catch {
     return true;
   }
+}
+
+/** Without Sec-Fetch-Site, which browsers omit over plain HTTP, the usual cause is a web server that replaces Host. */
+function crossOrigin({ headers }: RequestHead): Refusal {
+  return fail('origin', headers['sec-fetch-site'] === undefined ? PHRASES.hostDiffers : undefined);
 }
 
 /** Whether no credentials are configured, which is allowed only on loopback. */
@@ -110,7 +105,7 @@ export class WebAccess {
 
   /** The caller of a request, or the refusal. `changes`: the request is a write. */
   async admit(asking: RequestHead, needed: Role, changes: boolean): Promise<Caller | Refusal> {
-    if (changes && foreign(asking)) return fail('origin');
+    if (changes && foreign(asking)) return crossOrigin(asking);
     const caller = await this.identify(asking, changes);
     if ('status' in caller) return caller;
     return ROLES.indexOf(caller.role) >= ROLES.indexOf(needed)
@@ -120,7 +115,7 @@ export class WebAccess {
 
   /** For writes that need no credentials (login); refuses cross-origin requests. */
   admitPublic(asking: RequestHead): Caller | Refusal {
-    return foreign(asking) ? fail('origin') : { username: '', role: 'viewer', via: 'open' };
+    return foreign(asking) ? crossOrigin(asking) : { username: '', role: 'viewer', via: 'open' };
   }
 
   /** The user of these credentials, or why they are refused. Used by Basic and by the login page. */
@@ -168,9 +163,14 @@ export class WebAccess {
       .digest('base64');
   }
 
+  /** The cookies of a request that belong to sessions of this gateway. */
+  cookiesOf({ headers }: RequestHead): SessionCookie[] {
+    return sessionCookies(headers.cookie).filter(({ token }) => this.sessions.peek(token) !== undefined);
+  }
+
   /** The session token a request carries, null when it has none. */
-  tokenOf({ headers }: RequestHead): string | null {
-    return cookieToken(headers.cookie);
+  private tokenOf(asking: RequestHead): string | null {
+    return this.cookiesOf(asking).at(0)?.token ?? null;
   }
 
   /** The CSRF token the page must send with writes; null without a session. */
@@ -181,11 +181,11 @@ export class WebAccess {
 
   private async identify(asking: RequestHead, changes: boolean): Promise<Caller | Refusal> {
     const settings = this.settings();
-    const { authorization, cookie } = asking.headers;
+    const { authorization } = asking.headers;
     if (asking.signer !== undefined) return asking.signer;
     if (asking.local === true) return { username: 'local', role: 'admin', via: 'socket' };
     if (authorization === undefined) {
-      const token = cookieToken(cookie);
+      const token = this.tokenOf(asking);
       const session = token === null ? null : this.fromSession(asking, token, changes);
       if (session !== null) return session;
       if (isOpen(settings)) return this.openCaller(asking, settings);

@@ -193,8 +193,11 @@ export function bridgeRoutes(kind: BridgeRef['kind']) {
       text: 'one entry by name',
       role: 'viewer',
       ...one,
+      query: { ...one.query, written: parameter('omit unset keys', FLAG, false) },
       reply: { data: BRIDGE_STATUS },
-      handle: ({ found: view }) => ({ data: shown(view) }),
+      handle: ({ query, found: view }, { bridges }) => ({
+        data: shown({ ...view, document: (query.written && bridges.written?.(view)) || view.document }),
+      }),
     }),
     route(`PUT /${kind}/bridges/{name}`, {
       text: 'replaces the configuration of a bridge',

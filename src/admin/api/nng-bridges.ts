@@ -8,6 +8,7 @@ import { type Answer, fail, refuse } from '../http/answer.ts';
 import { route } from '../http/route.ts';
 import {
   annotated,
+  arrayOf,
   BASE64,
   check,
   checkedElsewhere,
@@ -48,7 +49,13 @@ const MESSAGE = v.object({
 
 /** Where the reply to a job is published; an empty topic = nowhere. */
 const WORK_RESULT = v.object({ topic: TEXT, qos: INT, retain: FLAG });
-const NNG_OUTCOME = open({ matched: FLAG, reason: v.optional(TEXT), ...SAMPLE, result: v.optional(WORK_RESULT) });
+const NNG_OUTCOME = open({
+  matched: FLAG,
+  reason: v.optional(TEXT),
+  ...SAMPLE,
+  result: v.optional(WORK_RESULT),
+  warnings: v.optional(arrayOf(TEXT)),
+});
 export type NngOutcomeJson = TypeOf<typeof NNG_OUTCOME>;
 
 /** Bytes of a test's input: as text under `name`, or in base64 under `<name>_base64`. Absent: `fallback`. */
@@ -96,11 +103,14 @@ export const NNG_ROUTES = [
       if ('status' in trial) return trial;
       const result = bridges.test(trial);
       if (!result.ok) return refuse(result.problems, '/rule');
-      if (!result.matched) return { data: { matched: false, reason: result.reason } };
+      const warnings = result.warnings && [...result.warnings];
+      if (!result.matched) return { data: { matched: false, reason: result.reason, warnings } };
       if (result.direction === 'pub')
-        return { data: { matched: true, ...payloadFields(result.frame, 'frame'), result: result.result } };
+        return { data: { matched: true, ...payloadFields(result.frame, 'frame'), result: result.result, warnings } };
       const { topic, qos, retain, payload, traceparent } = result;
-      return { data: { matched: true, topic, qos, retain, ...payloadFields(payload, 'payload'), traceparent } };
+      return {
+        data: { matched: true, topic, qos, retain, ...payloadFields(payload, 'payload'), traceparent, warnings },
+      };
     },
   }),
 ];

@@ -2,11 +2,12 @@
 // HttpOnly and SameSite=Strict, and Secure over TLS; writes also need the token issued here (X-CSRF-Token).
 
 import * as v from 'valibot';
-import { COOKIE } from '../access/access.ts';
+import type { WebAccess } from '../access/access.ts';
+import { COOKIE, cookieLine, cookieNameAt } from '../access/cookies.ts';
 import type { LoginSession } from '../access/login.ts';
 import { ROLES } from '../admin.ts';
 import { type Answer, done, fail, json } from '../http/answer.ts';
-import { route } from '../http/route.ts';
+import { type RequestHead, route } from '../http/route.ts';
 import { annotated, component, given, requiredUnless, TEXT, type TypeOf } from '../http/schema.ts';
 
 const ME = component(
@@ -20,13 +21,30 @@ const ME = component(
 );
 export type MeJson = TypeOf<typeof ME>;
 
-function cookie(token: string, secure: boolean, more = ''): Record<string, string> {
-  return { 'set-cookie': `${COOKIE}=${token}; Path=/; HttpOnly; SameSite=Strict${secure ? '; Secure' : ''}${more}` };
+/** Lines of Set-Cookie that delete the request's cookies for this gateway, except those of the names in `kept`. */
+function deletions(asking: RequestHead, access: WebAccess, kept: readonly string[] = []): string[] {
+  const others = access.cookiesOf(asking).filter(({ name }) => !kept.includes(name));
+  return others.map(({ name }) => cookieLine({ name, token: '' }, asking.secure));
 }
 
-function opened({ token, session }: { token: string; session: LoginSession }, secure: boolean): Answer {
+/**
+ * The console names its `page`, since a web server in between hides the port and the path. Other callers get the cookie
+ * that programs know, and a second one that a login to another port does not overwrite.
+ */
+function opened(
+  { token, session }: { token: string; session: LoginSession },
+  page: string | undefined,
+  asking: RequestHead,
+  access: WebAccess,
+): Answer {
   const { username, role, csrf } = session;
-  return json({ code: 0, data: { username, role, csrf } satisfies MeJson }, 200, cookie(token, secure));
+  const names = page === undefined ? [COOKIE, cookieNameAt(asking.headers.host ?? '')] : [cookieNameAt(page)];
+  // With the cookies of two sessions, a request could be taken for the earlier one.
+  const lines = [
+    ...names.map((name) => cookieLine({ name, token }, asking.secure)),
+    ...deletions(asking, access, names),
+  ];
+  return json({ code: 0, data: { username, role, csrf } satisfies MeJson }, 200, { 'set-cookie': lines });
 }
 
 /** A member of another type counts as absent. */
@@ -37,24 +55,29 @@ export const SESSION_ROUTES = [
     text: 'opens a session: a cookie and the CSRF token required for changes',
     role: 'public',
     body: annotated(
-      given(v.object({ username: CREDENTIAL, password: CREDENTIAL, token: CREDENTIAL })),
+      given(v.object({ username: CREDENTIAL, password: CREDENTIAL, token: CREDENTIAL, page: CREDENTIAL })),
       requiredUnless(['username', 'password'], 'token'),
     ),
     reply: { data: ME },
     errors: ['anonymous', 'credentials', 'token', 'origin', 'tooMany'],
     quiet: true,
-    handle: async ({ asking, body: { username, password, token } }, { access, audit }) => {
+    handle: async ({ asking, body: { username, password, token, page } }, { access, audit }) => {
       if (token !== undefined) {
         const owner = await access.fromToken(asking, token);
         if ('status' in owner) return owner;
         audit.loggedIn(owner.username, asking.remote);
-        return opened(access.sessions.open(owner.username, owner.role, owner.trust, owner.lifeMs), asking.secure);
+        return opened(
+          access.sessions.open(owner.username, owner.role, owner.trust, owner.lifeMs),
+          page,
+          asking,
+          access,
+        );
       }
       if (username === undefined || password === undefined) return fail('missing', 'username and password');
       const user = await access.checkPassword(asking, username, password);
       if ('status' in user) return user;
       audit.loggedIn(user.username, asking.remote);
-      return opened(access.sessions.open(user.username, user.role, access.credentialsOf(user)), asking.secure);
+      return opened(access.sessions.open(user.username, user.role, access.credentialsOf(user)), page, asking, access);
     },
   }),
   route('POST /logout', {
@@ -62,9 +85,9 @@ export const SESSION_ROUTES = [
     role: 'viewer',
     quiet: true,
     handle: ({ asking }, { access }) => {
-      const token = access.tokenOf(asking);
-      if (token !== null) access.sessions.close(token);
-      return { ...done(), headers: cookie('', asking.secure, '; Max-Age=0') };
+      const lines = deletions(asking, access);
+      for (const { token } of access.cookiesOf(asking)) access.sessions.close(token);
+      return { ...done(), headers: { 'set-cookie': lines } };
     },
   }),
   route('GET /me', {

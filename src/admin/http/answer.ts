@@ -80,7 +80,7 @@ export interface AnswerOr<Id> {
   readonly status: number;
   readonly contentType: string;
   readonly body: string | Uint8Array;
-  readonly headers?: Readonly<Record<string, string>>;
+  readonly headers?: Readonly<Record<string, string | string[]>>;
   /** Takes over the response after its headers are sent; `body` is not used. */
   readonly stream?: (response: ServerResponse, lastEventId: string | null) => void;
   readonly error?: Id;
@@ -92,7 +92,7 @@ export function isAnswer(value: unknown): value is Answer<ErrorId> {
 
 const JSON_TYPE = 'application/json; charset=utf-8';
 
-export function json(value: object, status = 200, headers?: Readonly<Record<string, string>>): Answer {
+export function json(value: object, status = 200, headers?: Answer['headers']): Answer {
   return { status, contentType: JSON_TYPE, body: JSON.stringify(value), headers };
 }
 

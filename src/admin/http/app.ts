@@ -85,12 +85,14 @@ function askingOf({ socket, headers }: IncomingMessage, { locals, signers }: App
 /** Writes a response. HEAD gets only the headers (Node omits the body). */
 export function send(response: ServerResponse, answer: Answer<ErrorId>, lastEventId: string | null): void {
   if (response.headersSent || response.destroyed) return;
-  const headers: Record<string, string | number> = {
+  const headers: Record<string, string | string[] | number> = {
     ...SECURITY_HEADERS,
     'cache-control': 'no-store',
     'content-type': answer.contentType,
     ...answer.headers,
   };
+  // nginx would hold events back until its buffer is full.
+  if (answer.contentType === 'text/event-stream') headers['x-accel-buffering'] = 'no';
   if (answer.stream !== undefined) {
     response.writeHead(answer.status, headers);
     response.flushHeaders();

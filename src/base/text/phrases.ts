@@ -63,6 +63,8 @@ export const PHRASES = {
   // Refused calls, and states
   roleNeeded: '{role} is needed',
   tooManyRequests: 'too many requests at once',
+  hostDiffers:
+    'the Host header differs from Origin; a web server must pass it on (nginx: proxy_set_header Host $http_host)',
   tooManyLogins: 'too many logins at once',
   tooManyTests: 'too many tests at once',
   nothingToReplay: 'no recorded message matches',

@@ -27,6 +27,7 @@
 //   binary.ts           Payloads that are CBOR or MessagePack, in the notation of JSON
 //   block.ts            A block of the configuration in a form: a bridge, one of its rules, or a rule of the gateway
 //   bytes.ts            Payloads and frames as bytes: base64, hex, text, JSON
+//   cbor.ts             Reads the next item of CBOR, for binary.ts
 //   delayed.ts          Requests that follow what the user types
 //   form.ts             The state of a form: its values
 //   format.ts           Human-readable numbers, sizes and times
@@ -35,6 +36,8 @@
 //   json-leaves.ts      The leaf values of a JSON document by path, for showing changes and plotting numbers
 //   keep.ts             Whether console changes are written to tidegate.d, so that they survive a restart
 //   live.ts             Server-sent events for the pages
+//   message-pack.ts     Reads the next item of MessagePack, for binary.ts
+//   packed-reader.ts    What the readers of CBOR and MessagePack share
 //   rates.ts            Counters over time as rates: a bounded series of samples for charts
 //   route.ts            Hash routing: the part of the URL after "#/" selects the page
 //   settings.ts         Compares the effective configuration with its defaults, key by key

@@ -23,7 +23,15 @@ import { ResultTopic } from '../../bridge/nng/results.ts';
 import { FALLBACK_TOPIC } from '../../bridge/nng/rules.ts';
 import { SKIP_TEXTS, whySkipped } from '../../bridge/nng/selection.ts';
 import type { Supervisor } from '../../bridge/supervisor.ts';
-import type { MqttBridgeConfig, NngBridgeConfig, NngCompat } from '../../config/bridges.ts';
+import { writtenDocument } from '../../config/as-written.ts';
+import type {
+  ForwardRuleConfig,
+  MqttBridgeConfig,
+  NngBridgeConfig,
+  NngCompat,
+  NngReqConfig,
+  SubscriptionRule,
+} from '../../config/bridges.ts';
 import type { Config, Loaded, Tree } from '../../config/config.ts';
 import {
   documentOf,
@@ -35,7 +43,7 @@ import {
   readSubscription,
 } from '../../config/documents.ts';
 import { difference, flagNode, hidesFiles, same, valueAt, withoutNode } from '../../config/keep.ts';
-import { type BlockNode, blockNode, withNode } from '../../config/text/node.ts';
+import { type BlockNode, blockNode, nodeAt, withNode } from '../../config/text/node.ts';
 import { isTree } from '../../config/tree.ts';
 import { bridgePath } from '../bridging.ts';
 import type { StallsPart } from '../features/stalls/part.ts';
@@ -43,6 +51,7 @@ import { mqttBridgeOptions } from '../options.ts';
 import { type Edit, type EditedBlock, type Editor, type EditPlan, withNamed } from './edits.ts';
 
 type BridgeConfig = NngBridgeConfig | MqttBridgeConfig;
+type SendingRule = ForwardRuleConfig | NngReqConfig['work' | 'requests'][number];
 
 /** Limit on concurrent connection tests. */
 const MOST_PROBES = 4;
@@ -147,39 +156,55 @@ export class BridgesControl implements BridgeControl {
     });
   }
 
+  written(ref: BridgeRef): JsonObject {
+    const type = typeOf(ref);
+    const { writtenBridges } = this.editor.revision.files;
+    const block = type === null ? null : blockOf(this.editor.loaded, type, ref.name);
+    if (type === null || block === null) return {};
+    const path = bridgePath(type, ref.name);
+    const inFiles = writtenBridges && nodeAt(writtenBridges, path.slice(1));
+    const source = this.editor.documentAt(path) ?? inFiles;
+    // `ctl bridge disable` changes no file.
+    const switched = source?.kind === 'block' ? withNode(source, ['enable'], flagNode(block.value.enable)) : source;
+    return writtenDocument(type, switched, block.tree, block.masked) as JsonObject;
+  }
+
   test(trial: Trial): TrialResult {
-    if (trial.direction === 'pub') {
-      const { list } = trial;
-      const tree = trial.rule as Tree;
-      const read = list === undefined ? readForward(tree, this.compat) : readReqRule(list, tree, this.compat);
-      if (!read.ok) return { ok: false, problems: read.problems };
-      const rule = read.value;
-      const skipped = whySkipped(rule, '', { ...trial, origin: { bridge: null } });
-      if (skipped !== null) return { ok: true, matched: false, reason: SKIP_TEXTS[skipped] };
-      return {
-        ok: true,
-        matched: true,
-        direction: 'pub',
-        frame: buildFrame(rule, this.compat, {
-          ...trial,
-          qos: list === undefined && 'qos' in rule && rule.qos < trial.qos ? rule.qos : trial.qos,
-          timeMs: Date.now(),
-          jobId: list === 'work' ? SAMPLE_JOB_ID : undefined,
-        }),
-        ...('resultTopic' in rule && {
-          result: { topic: new ResultTopic(rule).of(trial.topic), qos: rule.resultQos, retain: rule.resultRetain },
-        }),
-      };
-    }
-    const read = readSubscription(trial.rule as Tree, this.compat);
-    if (!read.ok) return { ok: false, problems: read.problems };
-    if (!read.value.enable) return { ok: true, matched: false, reason: SKIP_TEXTS.disabled };
-    const made = publishOf(read.value, this.compat, trial.frame, trial.type === 'sub');
+    const [{ list }, tree] = [trial, trial.rule as Tree];
+    if (trial.direction === 'sub')
+      return judged(readSubscription(tree, this.compat), (rule) => this.tryFrame(rule, trial));
+    const read = list === undefined ? readForward(tree, this.compat) : readReqRule(list, tree, this.compat);
+    return judged<SendingRule>(read, (rule) => this.tryMessage(rule, trial));
+  }
+
+  private tryMessage(rule: SendingRule, trial: Trial): TrialResult {
+    const { list } = trial;
+    const skipped = whySkipped(rule, '', { ...trial, origin: { bridge: null } });
+    if (skipped !== null) return { ok: true, matched: false, reason: SKIP_TEXTS[skipped] };
+    return {
+      ok: true,
+      matched: true,
+      direction: 'pub',
+      frame: buildFrame(rule, this.compat, {
+        ...trial,
+        qos: list === undefined && 'qos' in rule && rule.qos < trial.qos ? rule.qos : trial.qos,
+        timeMs: Date.now(),
+        jobId: list === 'work' ? SAMPLE_JOB_ID : undefined,
+      }),
+      ...('resultTopic' in rule && {
+        result: { topic: new ResultTopic(rule).of(trial.topic), qos: rule.resultQos, retain: rule.resultRetain },
+      }),
+    };
+  }
+
+  private tryFrame(rule: SubscriptionRule, trial: Trial): TrialResult {
+    if (!rule.enable) return { ok: true, matched: false, reason: SKIP_TEXTS.disabled };
+    const made = publishOf(rule, this.compat, trial.frame, trial.type === 'sub');
     if (typeof made === 'string') return { ok: true, matched: false, reason: made };
     const payload = made.bytes.subarray(made.start, made.end);
     const isFallback =
       this.compat === '0.25.5' && made.topic === FALLBACK_TOPIC && payload.length === trial.frame.length;
-    const own = isFallback ? { qos: 0, retain: false } : read.value;
+    const own = isFallback ? { qos: 0, retain: false } : rule;
     const [qos, retain] = [made.described?.qos ?? own.qos, made.described?.retain ?? own.retain];
     const traceparent = made.properties?.userProperties?.find(([name]) => name === 'traceparent')?.[1];
     const trace = traceparent === undefined ? {} : { traceparent };
@@ -250,6 +275,12 @@ export class BridgesControl implements BridgeControl {
       status: snakeKeys({ ...rest, ...this.stalls.progressOf(status), effectiveClientid: clientId }) as JsonObject,
     };
   }
+}
+
+/** Tries a rule if it is valid, and adds its warnings. */
+function judged<Rule>(read: Read<Rule>, tryOut: (rule: Rule) => TrialResult): TrialResult {
+  if (!read.ok) return { ok: false, problems: read.problems };
+  return { ...tryOut(read.value), ...(read.warnings.length > 0 && { warnings: read.warnings }) };
 }
 
 /** Loads the probe code on first use. */

@@ -69,6 +69,8 @@ export interface Editor {
   edit(what: string, keep: boolean, caution: Caution, request: EditRequester): Promise<ChangeResult>;
   /** The document of the edit at this path; null if there is none. */
   documentAt(path: readonly string[]): BlockNode | null;
+  /** Its `files` also have the edits that were kept. */
+  readonly revision: Pick<Revision, 'files'>;
 }
 
 /** As `--set` takes them. */

@@ -247,6 +247,53 @@ describe('sessions', () => {
     expect((await ask(made.server.port, 'GET', '/api/v4/me', { user: null, headers })).status).toBe(401);
   });
 
+  /** A browser's cookies for one host name. */
+  class Jar extends Map<string, string> {
+    async ask({ server }: ConsoleStage, method: string, path: string, body?: object, csrf = ''): Promise<Reply> {
+      const headers = { cookie: [...this].map((pair) => pair.join('=')).join('; '), 'x-csrf-token': csrf };
+      const reply = await ask(server.port, method, `/api/v4${path}`, { user: null, body, headers });
+      for (const line of reply.headers['set-cookie'] ?? []) {
+        const [name, token] = line.split(';')[0].split('=');
+        if (line.includes('Max-Age=0')) this.delete(name);
+        else this.set(name, token);
+      }
+      return reply;
+    }
+  }
+
+  test.each([
+    ['programs', undefined, undefined],
+    ['consoles on two ports', 'http://h:1/', 'http://h:2/'],
+    ['consoles below two paths', 'http://h/a/', 'http://h/b/'],
+  ])('%s with one jar of cookies stay logged in to two gateways', async (_, pageA, pageB) => {
+    const [jar, a, b] = [new Jar(), await stage(), await stage()];
+    const statuses = async () => [(await jar.ask(a, 'GET', '/me')).status, (await jar.ask(b, 'GET', '/me')).status];
+    await jar.ask(a, 'POST', '/login', { ...ADMIN, page: pageA });
+    const { csrf } = (await jar.ask(b, 'POST', '/login', { ...ADMIN, page: pageB })).json.data;
+    expect(await statuses()).toEqual([200, 200]);
+    await jar.ask(b, 'POST', '/logout', undefined, csrf);
+    expect([await statuses(), jar.size]).toEqual([[200, 401], 1]);
+  });
+
+  test('the cookie of an older version stays valid, until a new login takes its place', async () => {
+    const [jar, made] = [new Jar(), await stage()];
+    const old = await login(made);
+    jar.set('tidegate_session_0123abcd', 'of-another-gateway').set('tidegate_session', old.cookie.split('=')[1]);
+    expect((await jar.ask(made, 'GET', '/me')).json.data.csrf).toBe(old.csrf);
+    const { csrf } = (await jar.ask(made, 'POST', '/login', { ...ADMIN, page: 'http://h/' })).json.data;
+    expect([(await jar.ask(made, 'GET', '/me')).json.data.csrf, jar.size]).toEqual([csrf, 2]);
+  });
+
+  test('a refused origin names the Host header, unless the browser says that the page is foreign', async () => {
+    const { server } = await stage();
+    const refusal = async (headers: Record<string, string>) => {
+      const { status, json } = await ask(server.port, 'POST', '/api/v4/login', { user: null, body: ADMIN, headers });
+      return [status, json.message.includes('Host header')];
+    };
+    expect(await refusal({ origin: 'http://h.example', 'x-forwarded-host': 'h.example' })).toEqual([403, true]);
+    expect(await refusal({ origin: 'http://h.example', 'sec-fetch-site': 'cross-site' })).toEqual([403, false]);
+  });
+
   test('a changed password ends it', async () => {
     const made = await stage();
     const { cookie } = await login(made);

@@ -168,4 +168,7 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   'Add a rule remote → local': '添加规则 远端 → 本地',
   'MQTT version': 'MQTT 版本',
   random: '随机',
+  'follow retained values (MQTT 5)': '跟随保留值的更新（MQTT 5）',
+  'A disabled bridge queues no new messages, so it will not send what is published meanwhile.':
+    '已禁用的桥接不会将新消息入队，因此不会发送在此期间发布的消息。',
 };

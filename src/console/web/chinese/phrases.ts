@@ -59,6 +59,7 @@ export const CHINESE_PHRASES: Readonly<Partial<Record<PhraseId, string>>> = {
   halfPsk: 'psk 与 psk_identity 必须同时设置',
   roleNeeded: '需要 {role} 角色',
   tooManyRequests: '同时进行的请求过多',
+  hostDiffers: 'Host 请求头与 Origin 不一致；Web 服务器必须原样转发它（nginx：proxy_set_header Host $http_host）',
   tooManyLogins: '同时登录过多',
   tooManyTests: '同时进行的测试过多',
   nothingToReplay: '没有匹配的已记录消息',

@@ -31,9 +31,13 @@ export function can(needed: Role): boolean {
   return role !== undefined && ROLES.indexOf(role) >= ROLES.indexOf(needed);
 }
 
-/** Empty text means that a parameter is not given: that is what an empty field holds. */
+/**
+ * Empty text means that a parameter is not given: that is what an empty field holds. The target is relative to the
+ * page, which a web server may offer below any path.
+ */
 function requestFor(id: OperationId, input: object = {}): ApiRequest {
-  return requestOf(id, Object.fromEntries(Object.entries(input).filter(([, value]) => value !== '')));
+  const request = requestOf(id, Object.fromEntries(Object.entries(input).filter(([, value]) => value !== '')));
+  return { ...request, target: `.${request.target}` };
 }
 
 /** The address of a download or an event stream. */
@@ -75,7 +79,7 @@ export async function whoAmI(): Promise<void> {
 }
 
 export async function login(body: InputOf<'POST /login'>['body']): Promise<void> {
-  const { data } = await call('POST /login', { body });
+  const { data } = await call('POST /login', { body: { ...body, page: new URL('.', location.href).href } });
   left.set(false);
   me.set({ ...data, via: 'session' });
 }

@@ -77,6 +77,9 @@ export class BlockSchema {
       if (value === null || value === undefined || name in draft) continue;
       draft[name] = inner === undefined ? value : [value].flat().map((item) => this.list(name).draftOf(Object(item)));
     }
+    // A block without keys, such as `notifications`, switches something on.
+    for (const [name, value] of Object.entries(document))
+      if (JSON.stringify(value) === '{}' && this.names().includes(name)) draft[name] = value;
     return draft;
   }
 
@@ -92,8 +95,10 @@ export class BlockSchema {
       let block = document;
       for (const part of path.slice(0, -1)) block = block[part] = { ...Object(block[part]) };
       const info = this.keys.get(key);
-      block[path[path.length - 1]] =
-        info === undefined ? (value as Draft[]).map((item) => this.list(key).documentOf(item)) : typed(value, info);
+      const name = path[path.length - 1];
+      if (info !== undefined) block[name] = typed(value, info);
+      else if (Array.isArray(value)) block[name] = value.map((item) => this.list(key).documentOf(item));
+      else block[name] ??= {};
     }
     return document;
   }

@@ -19,7 +19,7 @@ export interface FormBlock {
   readonly values: Draft;
   /** The values when the form was opened. */
   readonly initial: Draft;
-  /** The defaults of the chosen preset. */
+  /** The defaults of the chosen preset, and those that follow from it. */
   readonly preset: Draft;
   /** With pointers relative to the block. */
   readonly problems: readonly ApiProblem[];
@@ -142,6 +142,8 @@ export interface RuleListLook {
   /** The values of a new rule. */
   readonly starter: Draft;
   readonly fields: (rule: FormBlock) => readonly KeyField[];
+  /** Adds to a user's change of a rule what has to change with it. */
+  readonly follow?: (rule: FormBlock, change: Draft) => Draft;
   readonly tester?: (rule: Rule) => ComponentChildren;
 }
 
@@ -153,8 +155,9 @@ export function RuleEditors({ block, look }: { readonly block: FormBlock; readon
   const problems = problemsAt(block.problems, look.key);
   const setRules = (next: readonly Draft[]): void => block.set({ [look.key]: next });
   const editor = (values: Draft, i: number) => {
-    const set = (change: Draft): void => setRules(rules.with(i, { ...values, ...change }));
-    const rule = { schema, values, initial: {}, preset, problems: problemsAt(problems, String(i)), set };
+    const set = (change: Draft): void =>
+      setRules(rules.with(i, { ...values, ...change, ...look.follow?.(rule, change) }));
+    const rule: FormBlock = { schema, values, initial: {}, preset, problems: problemsAt(problems, String(i)), set };
     const fields = look.fields(rule);
     const n = i + 1;
     return (

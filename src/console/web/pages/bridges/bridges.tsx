@@ -5,7 +5,7 @@ import type { KeyInfo } from '../../../../admin/api/settings.ts';
 import type { InputOf } from '../../../../admin/client.ts';
 import { call, can } from '../../lib/api.ts';
 import { BlockSchema } from '../../lib/block.ts';
-import { bindForm, literalOptions } from '../../lib/form.ts';
+import { bindForm, literalOptions, useAction } from '../../lib/form.ts';
 import { count, duration } from '../../lib/format.ts';
 import { keeping, kept } from '../../lib/keep.ts';
 import { adoptBridges, bridges as liveBridges, useData, useLoaded } from '../../lib/live.ts';
@@ -112,6 +112,11 @@ function BridgeCard({ bridge, live, onEdit, onRemove, onChanged }: CardProps) {
         forwards={sendingRules(bridge)}
         subscription={bridge.subscription ?? []}
       />
+      {!live.enable && (
+        <p class="small warn-text">
+          {t('A disabled bridge queues no new messages, so it will not send what is published meanwhile.')}
+        </p>
+      )}
       <Dropping bridge={live} />
       <Unmatched bridge={live} />
     </Panel>
@@ -227,7 +232,7 @@ export function BridgesPage() {
   const list = useLoaded(() => load('nng'), 'bridges', 10_000);
   const remote = useLoaded(() => load('mqtt'), 'remote', 10_000);
   const keys = useData('GET /config/keys', {});
-  const [editing, setEditing] = useState<{ bridge: Bridge | null } | null>(null);
+  const [editing, setEditing] = useState<{ bridge: Bridge | null; written?: object } | null>(null);
   const [removing, setRemoving] = useState<Bridge | null>(null);
   const [bench, setBench] = useState(false);
   const all = [...(list.value ?? []), ...(remote.value ?? [])];
@@ -235,6 +240,11 @@ export function BridgesPage() {
     list.reload();
     remote.reload();
   };
+  const edit = useAction(async (bridge: Bridge) => {
+    const { name, type } = inputOf(bridge);
+    const { data: written } = await call(`GET /${bridge.kind}/bridges/{name}`, { name, type, written: true });
+    setEditing({ bridge, written });
+  });
   return (
     <>
       <div class="bar">
@@ -249,7 +259,7 @@ export function BridgesPage() {
         <span class="spring" />
         <KeepCheck />
       </div>
-      <Failed error={list.error ?? remote.error ?? keys.error} />
+      <Failed error={list.error ?? remote.error ?? keys.error ?? edit.error} />
       {bench && <Bench keys={keys.value ?? []} />}
       {list.value?.length === 0 && remote.value?.length === 0 && (
         <Empty>{t('No bridges yet. A bridge forwards MQTT messages to NNG peers, or NNG frames to MQTT.')}</Empty>
@@ -259,7 +269,7 @@ export function BridgesPage() {
           key={`${bridge.kind}/${bridge.type ?? ''}/${bridge.name}`}
           bridge={bridge}
           live={current(bridge, live)}
-          onEdit={() => setEditing({ bridge })}
+          onEdit={() => edit.run(bridge)}
           onRemove={() => setRemoving(bridge)}
           onChanged={reload}
         />

@@ -57,13 +57,15 @@ interface DialogProps extends Closing {
   readonly keys: readonly KeyInfo[];
   /** null for a new one. */
   readonly bridge: Bridge | null;
+  /** The same bridge with only the keys that its user has set. The form starts with these, and saves no others. */
+  readonly written?: object;
 }
 
-export function BridgeDialog({ keys, bridge, ...closing }: DialogProps) {
+export function BridgeDialog({ keys, bridge, written = {}, ...closing }: DialogProps) {
   const [kind, setKind] = useState<Kind>(bridge === null ? 'pub' : (bridge.type ?? 'mqtt'));
   const { schema, look } = formOf(keys, kind);
   const [initial] = useState<Draft>(() =>
-    bridge === null ? { ...look.starter, enable: true } : { ...schema.draftOf(bridge), name: bridge.name },
+    bridge === null ? { ...look.starter, enable: true } : { ...schema.draftOf(written), name: bridge.name },
   );
   const [values, setValues] = useState(initial);
   const [problems, setProblems] = useState<readonly ApiProblem[]>([]);
@@ -71,7 +73,11 @@ export function BridgeDialog({ keys, bridge, ...closing }: DialogProps) {
     if (typeof change.preset === 'string') choosePreset(change.preset);
     else setValues({ ...values, ...change });
   };
-  const block: FormBlock = { schema, values, initial, preset: schema.preset(values.preset), problems, set };
+  // A preset also implies values that depend on other keys, such as a durable session if there is a client id.
+  const isAsOpened = bridge !== null && values.preset === initial.preset;
+  const implied = isAsOpened ? pick(schema.withoutDefaults(schema.draftOf(bridge)), (key) => !(key in initial)) : {};
+  const preset = { ...implied, ...schema.preset(values.preset) };
+  const block: FormBlock = { schema, values, initial, preset, problems, set };
   const fields = look.fields(block);
   const shown = [
     'name',

@@ -18,7 +18,7 @@ import {
 import { TextField } from '../../ui/parts.tsx';
 
 type BridgeField = KeyField<KeysOf<typeof MQTT_BRIDGE>>;
-type RuleField = KeyField<keyof ValueOf<typeof MQTT_BRIDGE>['forwards'][number]>;
+type RuleField = KeyField<keyof ValueOf<typeof MQTT_BRIDGE>['forwards'][number] | 'retain_as_published'>;
 
 const EXPIRY = 'conn_properties.session_expiry_interval';
 const DAY_SECONDS = 86_400;
@@ -151,6 +151,7 @@ function ruleFields(out: boolean, rule: FormBlock): RuleField[] {
     ...(out ? topics : topics.toReversed()),
     { key: 'qos', label: 'QoS', words: QOS_WORDS, unset: t('unchanged') },
     { key: 'retain', label: 'RETAIN', unset: t('unchanged') },
+    { key: 'retain_as_published', label: t('follow retained values (MQTT 5)') },
     traceField(),
     fallbackField(rule, out ? 'remote_topic' : 'local_topic'),
   ];

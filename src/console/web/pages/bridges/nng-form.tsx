@@ -2,7 +2,7 @@
 
 import type { NngDirection } from '../../../../admin/admin.ts';
 import type * as schema from '../../../../config/schema/nng.ts';
-import type { KeysOf } from '../../lib/block.ts';
+import type { Draft, KeysOf } from '../../lib/block.ts';
 import type { NngBridgeKey, ReqList, Rule } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import {
@@ -86,22 +86,49 @@ function requestFields(rule: FormBlock): KeyField<KeysOf<typeof schema.REQUEST>>
   ];
 }
 
+/** The frames of a new rule carry the topic of their message, which may contain a colon but never a "#". */
+const DELIMITER = '#';
+
+/** The keys that have an effect with only one kind of frame. Their fields are hidden for the other kinds. */
+const FRAME_KEYS = { topic: ['nng_delimiter', 'remote_topic', 'match'], tag: ['tag', 'keep_tag'] } as const;
+
+/** A rule that begins to carry the topic needs a delimiter at which its frames can be split. */
+function followFrame({ values }: FormBlock, { frame }: Draft): Draft {
+  if (frame === undefined) return {};
+  const idle = Object.entries(FRAME_KEYS).flatMap(([kind, keys]) => (kind === frame ? [] : keys));
+  const cleared = Object.fromEntries(idle.map((key) => [key, undefined]));
+  return frame === 'topic' ? { ...cleared, nng_delimiter: values.nng_delimiter ?? DELIMITER } : cleared;
+}
+
+/** A new rule starts with a delimiter, for which the frames of a preset may have no use. */
+function withoutIdleDelimiter(rule: Rule, frame = rule.frame ?? 'topic'): Rule {
+  return frame !== 'topic' && rule.nng_delimiter === DELIMITER ? { ...rule, nng_delimiter: undefined } : rule;
+}
+
+function finish(document: Record<string, unknown>, { schema, values }: FormBlock): void {
+  for (const list of ['forwards', 'subscription']) {
+    const { frame } = schema.preset(values.preset, list) as Rule;
+    const rules = document[list] as Rule[] | undefined;
+    document[list] = rules?.map((rule) => withoutIdleDelimiter(rule, rule.frame ?? frame));
+  }
+}
+
 function ruleList(type: Direction, bridge: NngDirection): RuleListLook {
   const out = type === 'pub';
   return {
     key: out ? 'forwards' : 'subscription',
     words: out ? t('Add a rule MQTT → NNG') : t('Add a rule NNG → MQTT'),
     direction: out ? 'MQTT → NNG' : 'NNG → MQTT',
-    // The frames of a new rule carry the topic of their message, which may contain a colon but never a "#".
-    starter: { nng_delimiter: '#' },
+    starter: { nng_delimiter: DELIMITER },
+    follow: followFrame,
     fields: (rule) => ruleFields(type, rule),
-    tester: (rule) => <RuleTester type={type} bridge={bridge} rule={rule} />,
+    tester: (rule) => <RuleTester type={type} bridge={bridge} rule={withoutIdleDelimiter(rule)} />,
   };
 }
 
 function reqList(key: ReqList, look: Pick<RuleListLook, 'words' | 'note' | 'fields'>): RuleListLook {
   const tester = (rule: Rule) => <RuleTester type="pub" bridge="req" list={key} rule={{ frame: 'payload', ...rule }} />;
-  return { key, direction: key, starter: {}, tester, ...look };
+  return { key, direction: key, starter: {}, follow: followFrame, tester, ...look };
 }
 
 export function nngLook(type: NngDirection): BridgeLook {
@@ -142,5 +169,5 @@ export function nngLook(type: NngDirection): BridgeLook {
   ];
   // A new req bridge starts with the kind of rule that loses nothing.
   const started = lists.filter(({ key }) => key !== 'requests');
-  return { starter: Object.fromEntries(started.map(({ key, starter }) => [key, [starter]])), fields, lists };
+  return { starter: Object.fromEntries(started.map(({ key, starter }) => [key, [starter]])), fields, lists, finish };
 }

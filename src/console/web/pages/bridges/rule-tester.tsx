@@ -13,7 +13,7 @@ import { cut, cutPayload, DEFAULT_DELIMITER } from '../../lib/frame.ts';
 import { type Fetched, useData } from '../../lib/live.ts';
 import { sampleTopic } from '../../lib/topic-filter.ts';
 import type { ReqList, Rule } from '../../lib/types.ts';
-import { t } from '../../lib/words.ts';
+import { answerText, t } from '../../lib/words.ts';
 import { FrameBytes } from '../../ui/frame-bytes.tsx';
 import { Alert, Badge, Check, Choice, Facts, TextField } from '../../ui/parts.tsx';
 
@@ -167,6 +167,11 @@ export function RuleTester(props: TesterProps) {
       </div>
       <div class="outcome" aria-live="polite">
         {input !== null && <Result {...props} tried={tried} input={input} />}
+        {(tried.error === null ? (tried.value?.warnings ?? []) : []).map((text) => (
+          <p key={text} class="warn-text">
+            <Badge state="warn" text={t('warning')} /> {answerText(text)}
+          </p>
+        ))}
       </div>
     </div>
   );
