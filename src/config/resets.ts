@@ -1,6 +1,19 @@
-// Ignores a reset (text/assembly.ts) that would stop the start, and warns of what others remove. Up to version 1.0.0, a
-// reset did not reach beyond its own braces or file, so the block after it may lack keys that it still inherited. Each
-// ignored reset gets a warning, and so does one that takes away something that `matters()`.
+// Decides which resets count, and warns about them. A *reset* is a null with a block after it (text/assembly.ts). It
+// discards what earlier lines and files have said about that block:
+//
+//   tidegate.conf        auth { password.old = x, jwt.secret = s }
+//   tidegate.d/a.conf    auth = null
+//                        auth { password.new = y, jwt.issuer = plant }
+//
+// Up to version 1.0.0, a reset did not reach beyond its own braces or file, so this drop-in inherited the secret, and
+// the gateway started. If the reset counted today, `jwt` would lack its secret, and an upgrade would stop the gateway.
+// So we ignore a reset that would stop the start, with a warning, and let all others count.
+//
+// That has a price: the user `old`, whom the drop-in was meant to remove, still logs in. The warning therefore lists
+// the keys that stay in force and decide who gets in. If there are any, `check`, `doctor` and `ctl reload` fail.
+//
+// A reset that counts can also remove more than its writer had in mind, such as the access rules beside the users. It
+// then gets a warning that names what is gone; `matters()` decides which keys are worth naming.
 import { accessDifferences } from './access-differences.ts';
 import { KEPT_NAME } from './drop-ins.ts';
 import { admitsNoMore, decidesAccess, guardOf, parsedAt } from './guards.ts';
@@ -45,13 +58,17 @@ interface Objection {
   readonly path: Path;
 }
 
-/** Throws the error of the first reading if ignoring resets does not cure it. */
+/**
+ * Loads the configuration with all resets that allow it to start. If it is invalid even with all of them ignored, the
+ * resets are not at fault, and this throws the errors that the files have as they are written.
+ */
 export function withUsableResets<T extends Reading>(load: Load<T>): { result: T; warnings: Problem[] } {
   const first = new Assembly();
   const strict = attempt(load, first);
   const { resets } = first;
   const ignoring = (places: Iterable<string>): Attempt<T> => attempt(load, new Assembly(new Set(places)));
   const losses = ({ source }: T, ignored: Iterable<string>): Problem[] => {
+    // The gateway itself writes the resets among the kept changes, to remove exactly what a user has asked to remove.
     const byHand = [...resets].flatMap(([place, at]) => (isKept(at) ? [] : place));
     const merged = byHand.length === 0 ? null : ignoring([...byHand, ...ignored]).outcome;
     return merged === null || merged instanceof ConfigError ? [] : lossWarnings(merged.source, source, source, []);
@@ -85,6 +102,13 @@ function attempt<T>(load: Load<T>, assembly: Assembly): Attempt<T> {
 
 /**
  * Decides which resets are ignored, and returns the reading in which all others count.
+ *
+ * We begin with all resets ignored, and let them count one by one, in the order in which they were read. A reset that
+ * makes the configuration invalid is ignored again. This finds the cause even if the error is in another block, but
+ * it takes one load for each reset, and hundreds of them would delay a start by minutes.
+ *
+ * So the resets beyond a limit are tried together, and each error is blamed on the reset of the block that it is in.
+ * If errors remain that cannot be blamed on any, all undecided resets are ignored, since that is known to start.
  * @param lenient the reading that ignores all resets
  * @param strict the attempt that ignores none
  */
@@ -150,13 +174,16 @@ function ignoredWarning(at: Position, { problem, meant, path }: Objection, inFor
   return { at, key, message: ignoredText('this line', ignoredReset), ...ACCESS, ignoredReset };
 }
 
-/** Without a tree to compare, all that is known of a reset is the key whose reference it has broken. */
+/**
+ * If a reset hides a key to which another key refers, the files cannot be put together, and there is no tree to
+ * compare. We then judge by the key that holds the reference.
+ */
 function accessKeysAround(key: string): Path[] {
   const path = parsePath(key) ?? [];
   return guardOf(path.slice(0, 1)).key !== undefined && decidesAccess(guardOf(path)) ? [path] : [];
 }
 
-/** @param subject names the reset */
+/** @param subject names the reset: "this line" in a warning with a position, else its file and line */
 export function ignoredText(subject: string, { reason, accessKeys }: IgnoredReset): string {
   const effect = `${subject} is ignored and the earlier keys of its block stay in force`;
   const text = `${reason}; until you correct that, ${effect}`;
@@ -172,7 +199,11 @@ function listed(keys: readonly string[]): string {
   return `${keys.slice(0, MAX_NAMED).join(', ')}${keys.length > MAX_NAMED ? ' ...' : ''}`;
 }
 
-/** The blocks that are left out because a reset leaves them incomplete. Their switch must not decide the reset. */
+/**
+ * An incomplete block is no error if it is switched off: the loader leaves it out, with a warning. If a reset has made
+ * it incomplete, we treat it as an error all the same. Otherwise the reset would count while the bridge is disabled and
+ * be ignored once it is enabled, and disabling a bridge would make it vanish.
+ */
 function emptiedBlocks({ source, loaded }: Reading): Problem[] {
   return loaded.warnings
     .filter(({ incomplete, key, orphan }) =>
@@ -181,7 +212,10 @@ function emptiedBlocks({ source, loaded }: Reading): Problem[] {
     .map((warning) => ({ ...warning, message: 'lacks keys that it needs' }));
 }
 
-/** The problems for which resets are ignored, among the kept changes or in the user's own files. */
+/**
+ * The errors that the ignored resets would cause, either in the kept changes or in the user's own files. A change at
+ * run time is refused if it would alter which resets are ignored, since other keys would then come or go with it.
+ */
 export function ignoredResets(warnings: readonly Problem[], where: 'kept' | 'files'): Problem[] {
   return warnings.flatMap(({ at, key, ignoredReset }) =>
     ignoredReset !== undefined && isKept(at) === (where === 'kept') ? { at, key, message: ignoredReset.reason } : [],
@@ -192,7 +226,10 @@ function isKept({ file }: Position): boolean {
   return file.endsWith(KEPT_NAME);
 }
 
-/** @param merged the tree as it would be without the resets */
+/**
+ * One warning for each block at or below `node` whose reset has removed something that matters.
+ * @param merged the tree as it would be without the resets
+ */
 function lossWarnings(merged: BlockNode, tree: BlockNode, node: Node, path: Path): Problem[] {
   if (node.kind !== 'block') return [];
   if (!node.replaces)
@@ -205,7 +242,10 @@ function lossWarnings(merged: BlockNode, tree: BlockNode, node: Node, path: Path
   return [{ at: node.at, key: formatPath(path), message, ...ACCESS }];
 }
 
-/** The outermost keys that only `merged` has, and whose loss matters. */
+/**
+ * The keys at or below `path` that the reset has removed, and whose loss matters. A block that is gone is named as a
+ * whole. A list that has become shorter counts too: after a reset, `forwards += rule` leaves only that one rule.
+ */
 function lostKeys(merged: BlockNode, tree: BlockNode, path: Path): Path[] {
   const [was, is] = [nodeAt(merged, path), nodeAt(tree, path)];
   if (was?.kind === 'block' && is?.kind === 'block')
@@ -214,7 +254,11 @@ function lostKeys(merged: BlockNode, tree: BlockNode, path: Path): Path[] {
   return (is === undefined || isShorter) && matters(merged, tree, path) ? [path] : [];
 }
 
-/** A server, the store, a restriction, the rules of a bridge, or the last login, without which anybody may get in. */
+/**
+ * Whether the user should hear that this key is gone. That is so for a server, the place of the store, a restriction,
+ * and the rules or the login of a bridge. Removing users is what resets are for, so that gets no warning, unless none
+ * is left: without any source of users, anybody may get in.
+ */
 function matters(merged: BlockNode, tree: BlockNode, path: Path): boolean {
   const [was, { key, kind }] = [nodeAt(merged, path), guardOf(path)];
   if (was === undefined || isNull(was) || key?.doc.ignored) return false;
