@@ -16,6 +16,7 @@ import { installationWarnings } from '../gateway/manage/installation.ts';
 import { checkRules } from '../gateway/optional/rules.ts';
 import { checkPolicies } from '../gateway/policies.ts';
 import type { Context, Io } from './command.ts';
+import { expiryWarnings } from './doctor/certificates.ts';
 import { configOptions, type StartOptions } from './start.ts';
 
 export interface CheckOptions extends StartOptions {
@@ -48,6 +49,7 @@ export async function check(
   await checkPolicies(loaded.config);
   const missing = unreadable(loaded, source, place.cwd);
   const warnings = [...loaded.warnings, ...missing, ...(await installationWarnings(loaded.config))];
+  warnings.push(...expiryWarnings(loaded, place.cwd).map((warning) => ({ at: wholeFile(loaded), ...warning })));
   // A start would stop at the first file that is missing.
   const failure = missing.length === 0 ? await place.startProblem?.(loaded) : null;
   if (failure) warnings.push({ at: wholeFile(loaded), key: 'a start would fail', message: failure });

@@ -3,6 +3,7 @@ import { Writable } from 'node:stream';
 import { describe, expect, test } from 'vitest';
 import { type CheckOptions, check } from '../../src/cli/check.ts';
 import { ConfigError } from '../../src/config/problem.ts';
+import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { tempFolder } from '../harness/folders.ts';
 
 class Sink extends Writable {
@@ -29,6 +30,21 @@ describe('check', () => {
     const { code, out, err } = await run('plugin { libs = [] }');
     expect([code, out]).toEqual([0, 'a.conf: ok, 2 warnings\n']);
     expect(err).toMatch(/^a\.conf:1:8: plugin: .* \(warning\)$/m);
+  });
+
+  test.skipIf(!hasOpenssl())('certificates and revocation lists that expire are warned about', async () => {
+    const authority = new Authority();
+    const { cert, key } = authority.issue({ name: 'gateway' });
+    const conf = (
+      list: string,
+    ): string => `listeners.ssl { bind = "127.0.0.1:0", certfile = "${cert}", keyfile = "${key}"
+      cacertfile = "${authority.ca}", verify_peer = true, crlfile = "${list}" }`;
+    const { code, err } = await run(conf(authority.listFor(-9, -5)));
+    expect(code).toBe(0);
+    expect(err).toMatch(/listeners\.ssl\.certfile: .* expires in 1 day, .*\(warning\)/);
+    expect(err).toMatch(/listeners\.ssl\.crlfile: .* expired on .* are refused \(warning\)/);
+    expect((await run(conf(authority.listFor(-1, 90)))).err).not.toContain('crlfile');
+    authority.remove();
   });
 
   test('an invalid file throws its errors', async () => {

@@ -74,7 +74,7 @@ export const MESSAGES = {
   'TLS-RENEWED': 'certificate files have changed; new connections use them',
   'TLS-UNUSABLE': 'certificate files have changed and cannot be used; the previous ones stay in use',
   'TLS-WEAK-KEY': 'a configured certificate has an RSA key below 2,048 bits, so its peers may use such keys too',
-  'TLS-EXPIRES': 'a configured certificate expires soon, or has expired',
+  'TLS-EXPIRES': 'a configured certificate or revocation list expires soon, or has expired',
   'ARC-DAMAGED': 'the file of recordings and history was damaged; it was set aside and a new one created',
   'ARC-FAILED': 'recordings and history cannot be written',
   'ARC-SHORT': 'the disk is nearly full: new recorded messages replace the oldest before record.max_size is reached',
