@@ -25,7 +25,7 @@ import { parsePath } from './text/hocon.ts';
 import { type BlockNode, blockAt, formatPath, isNull, type Node, nodeAt } from './text/node.ts';
 
 /** Trying one reset costs a load of the whole configuration. These loads may read this many values in total. */
-const MAX_TRIED_VALUES = 50_000;
+const MAX_TRIED_VALUES = 20_000;
 /** However large the configuration is, this many resets are tried one by one. */
 const MIN_TRIES = 8;
 /** The further resets are tried together, in at most this many loads. */

@@ -97,7 +97,7 @@ describe.skipIf(lacking !== null)(`the console behind nginx${lacking === null ? 
     await page.getByLabel('with retained messages').check();
     await sensor.publishAsync('s/1', Buffer.from('a16174c11a514b67b0', 'hex'), { qos: 1, retain: true });
     await page.getByLabel('Topic filter').fill('s/#');
-    // Held back by nginx, so small a message would not show before many minutes of heartbeats have filled a buffer.
+    // If nginx buffered the stream, it would hold back so small a message.
     await page.getByRole('button', { name: 'Subscribe', exact: true }).click();
     await page.getByText('s/1', { exact: true }).click();
     await page.getByText('CBOR', { exact: true }).click();

@@ -80,7 +80,8 @@ export interface MqttBridgeOptions
 
 /** Dependencies shared by all MQTT bridges of a gateway. */
 export interface MqttParts {
-  readonly broker: Pick<Engine, 'attach' | 'onEvent' | 'subscriptions' | 'bridgeStatus' | 'tables' | 'times'>;
+  readonly broker: Pick<Engine, 'attach' | 'onEvent' | 'subscriptions' | 'bridgeStatus' | 'tables' | 'times'> &
+    Partial<Pick<Engine, 'retained'>>;
   /** Connects once, TLS and WebSocket handshakes included. Rejects with the reason. */
   readonly dial: (target: DialTarget, timeoutMs: number, signal: AbortSignal) => Promise<Connection>;
   /** In [0, 1), for the jitter of reconnects. */

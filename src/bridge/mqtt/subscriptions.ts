@@ -309,6 +309,9 @@ export class Subscriptions implements LocalSide, ReturnPath {
     const { retain, retainAsPublished } = rule.options;
     const isFive = this.options.protoVer === 5;
     if ((retain ?? null) !== null || (isFive ? retainAsPublished : this.hasBridgeBit)) return;
+    // With mqtt.retain_available off, nothing was stored. A rewrite may have stored it under another topic.
+    const holds = (filter: string): boolean => !this.parts.broker.retained?.(filter)[Symbol.iterator]().next().done;
+    if (!holds(topic) && !holds('#')) return;
     rule.isNamed = true;
     const key = `bridges.mqtt.${this.options.name}.subscription[${this.rules.indexOf(rule)}]`;
     const hint = isFive

@@ -91,6 +91,7 @@ function connected(clientId: string): void {
 test('connects and disconnects are sent in order, as JSON on one line each', async () => {
   const reader = await Reader.open(stage.server.port);
   expect(reader.response.headers['content-type']).toBe('text/event-stream');
+  expect(reader.response.headers['x-accel-buffering']).toBe('no');
   await reader.until(/retry/);
   connected('dev\n1');
   stage.broker.emit({ kind: 'disconnected', client: clientView('dev\n1'), reason: 'normal', reasonCode: 0 });

@@ -13,12 +13,13 @@ async function clientOf(port: number, id: string): Promise<TestClient> {
 }
 
 /** The remote retains 0 on two topics and then 7400 on one. Returns what a later subscriber gets, and the hints. */
-async function fetched(bridge: string, rule: string, isRetained = true) {
+async function fetched(bridge: string, rule: string, isRetained = true, more = '') {
   const remote = await testGateway();
   onTestFinished(() => remote.stop());
   const plant = await clientOf(remote.port, 'plant');
   for (const topic of ['set/limit', 'set/other']) await plant.publish(topic, '0', isRetained);
   const { gateway, port, messages, stop } = await testGateway(`listeners.tcp.bind = "127.0.0.1:0"
+    ${more}
     bridges.mqtt.up {
       server = "mqtt-tcp://127.0.0.1:${remote.port}", ${bridge}
       subscription = [{ remote_topic = unused }, { remote_topic = "set/#", qos = 1, ${rule} }]
@@ -56,6 +57,10 @@ test.each([
 
 test('a rule that fetches no retained value logs nothing', async () => {
   expect(await fetched('proto_ver = 5', '', false)).toEqual({ value: null, hints: [] });
+});
+
+test('nor does a gateway that stores no retained values', async () => {
+  expect(await fetched('proto_ver = 5', '', true, 'mqtt.retain_available = false')).toEqual({ value: null, hints: [] });
 });
 
 test('every rule that init writes for MQTT 5 has the key', () => {
