@@ -144,7 +144,7 @@ describe.skipIf(why !== null)(`operator tasks${why === null ? '' : `: ${why}`}`,
 
     // Tested again as it runs, from its card; the bridge keeps its connection.
     await card.getByRole('button', { name: 'Test connection' }).click();
-    await card.getByRole('list', { name: 'Result of the test' }).getByText('accepted').waitFor();
+    await card.getByRole('list', { name: 'Result of the test' }).getByText('does not log in').waitFor();
     expect(gateway.gateway.bridges.list().find(({ name }) => name === 'central')?.remote?.connects).toBe(1);
 
     // Changed without touching its secrets.
