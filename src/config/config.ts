@@ -36,7 +36,7 @@
 //   proxy.ts               Types of the effective proxy configuration: proxy.<name>, routes, filters, upstreams.<name>
 //   reload.ts              Diffs two configurations and determines what applying each change requires
 //   report.ts              The report of an import: settings changed, omitted, refused as less secure, or invalid
-//   resets.ts              Ignores a reset
+//   resets.ts              Decides which resets count, and warns about them
 //   revocations.ts         Whether a change of a key could let somebody in again
 //   rules.ts               Types of the effective rule configuration, as exported by config.ts
 //   sink.ts                Collects configuration problems and tracks the source position of checked blocks
