@@ -26,10 +26,11 @@ export const HEAVY: readonly string[] = [
 export const GATES: readonly string[] = [
   // No loss and no repeat.
   'test/e2e/{chaos,kill,nng-kill,nng-loss,nng-work-kill,local-analytics,pictures,uplinks}.test.ts',
-  'test/search/{model/excuses,model/model,model/mosquitto,chains/chains,places/places}.test.ts',
+  'test/search/{model/excuses,model/model,model/mosquitto,chains/chains,chains/refusals,places/places}.test.ts',
   'test/bridge/mqtt/batches.test.ts',
+  'test/queue/queue.test.ts',
   'test/faults/libsql.test.ts',
-  'test/gateway/{books,pairs,reloads,stored-state}.test.ts',
+  'test/gateway/{books,pairs,queues,reloads,stored-state}.test.ts',
   'test/search/releases/{bursts,storms}.test.ts',
   // Rights.
   'test/gateway/identity.test.ts',
@@ -37,12 +38,12 @@ export const GATES: readonly string[] = [
   'test/config/lock-logins.test.ts',
   'test/sites/{back,limits}.test.ts',
   // A box that answers.
-  'test/sites/trials.test.ts',
+  'test/sites/author.test.ts',
   'test/search/fuzz/targets.test.ts',
   // What users have stored and programmed.
   'test/upgrade/stored.test.ts',
   'test/admin/openapi/openapi.test.ts',
-  'test/e2e/console-{drops,queues,sites}.test.ts',
+  'test/e2e/console-{drops,queues,work}.test.ts',
 ];
 
 /** Floods, fault injection, model checks and browsers. Unless they are gates, only `make test-all` runs them. */
@@ -52,18 +53,17 @@ export const LONG: readonly string[] = [
   'test/search/keys/sweep.test.ts',
   'test/docs/tours.test.ts',
   'test/e2e/{batches,proxy-topics,tls-scanner}.test.ts',
-  'test/e2e/console{,-admin,-changes,-nginx,-operator,-past,-payloads,-sparkplug,-stalls,-work}.test.ts',
+  'test/e2e/console{,-admin,-changes,-nginx,-operator,-past,-payloads,-sites,-sparkplug,-stalls}.test.ts',
   'test/e2e/move-in{,-bridge}.test.ts',
   'test/e2e/{rehearsal,standby}.test.ts',
   'test/faults/*.test.ts',
-  'test/gateway/{keys/keys,queues}.test.ts',
+  'test/gateway/keys/keys.test.ts',
   'test/search/limits/{documents,floods,memory,time}.test.ts',
-  'test/search/{chains/flapping,chains/refusals,model/publishers/publishers}.test.ts',
+  'test/search/{chains/flapping,model/publishers/publishers}.test.ts',
   'test/mistakes/without-console.test.ts',
   'test/proxy/crowd.test.ts',
-  'test/queue/queue.test.ts',
   'test/search/{simulate/simulation,strand/strand}.test.ts',
-  'test/sites/{alike,brokers,commands,downgrade,hub,mixes,nat,patches,reports,starts}.test.ts',
+  'test/sites/{alike,brokers,commands,downgrade,hub,mixes,nat,patches,reports,starts,trials}.test.ts',
   'test/store/{ack-delay,libpq,open,postgres}.test.ts',
   'test/upgrade/backlog.test.ts',
 ];

@@ -1,14 +1,14 @@
 // Runs the sessions of the guides in their own network namespace and compares the output with the page.
-// first-steps.test.ts has getting-started.md, and CI runs that.
+// first-steps.test.ts has the pages that CI runs.
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { canIsolate, expectTour, ROOT } from './isolated-tour.ts';
+import { canIsolate, expectTour, FIRST_PAGES, ROOT } from './isolated-tour.ts';
 import { blocksOf, matches } from './tour.ts';
 
 /** A page with a session sets up its own gateway from a named file. The Chinese pages have the same code. */
 const pages = readdirSync(path.join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' })
-  .filter((name) => name.endsWith('.md') && !name.startsWith('zh/') && name !== 'start/getting-started.md')
+  .filter((name) => name.endsWith('.md') && !name.startsWith('zh/') && !FIRST_PAGES.includes(name))
   .filter((name) => blocksOf(readFileSync(path.join(ROOT, 'docs', name), 'utf8')).some(({ file }) => file !== null));
 
 describe.skipIf(!canIsolate)(

@@ -1,4 +1,4 @@
-// Changes from the desk that would lock out devices, peers or the desk itself, and whose a trial is.
+// Changes from the desk that would lock out devices or peers, and whose a trial is.
 import { connectAsync } from 'mqtt';
 import { describe, test } from 'vitest';
 import { canMount, TestDisk } from '../harness/mounts.ts';
@@ -110,23 +110,6 @@ describe('a change over the uplink', SLOW, () => {
     const { text } = await hub.run(`${ROLLOUT} --restart --set log.format=json`);
     expect([text, slow.client.connected]).toEqual([expect.stringContaining('done: 1 changed'), false]);
   });
-
-  test('by the role operator that disables the uplink is taken back', async (context) => {
-    const { box, expect } = await given(context);
-    const { text } = await box.ctl('bridge disable up --allow-lockout', 'otto');
-    expect([text, await box.carries()]).toEqual([expect.stringContaining('switches off the uplink'), true]);
-  });
-
-  test.for(['site.operators.anna.role=viewer', 'site.name=other', 'bridges.mqtt.up.server=mqtt-tcp://127.0.0.1:1'])(
-    'that cuts off its author, as %s does, is taken back',
-    async (setting, context) => {
-      const { box, expect } = await given(context, '', '4s');
-      // Another name also changes the topics, which would be refused before any trial.
-      await box.ctl(`set --keep ${setting}${setting.startsWith('site.name') ? ' --allow-lockout' : ''}`);
-      expect(await comes(async () => (await box.ctl('audit')).code === 0)).toBe(true);
-      expect([keptBy(box), (await box.ctl('status')).text]).toEqual(['', expect.stringContaining('did not answer')]);
-    },
-  );
 });
 
 describe('a trial', SLOW, () => {

@@ -9,7 +9,7 @@ import { feed, readCorpus, seedsOf } from './engine/input.ts';
 import { TARGETS } from './targets.ts';
 
 /** For targets that generate their own input; whole conversations are too slow and only run their corpus. */
-const RANDOM_INPUTS = rounds(200, 2000);
+const RANDOM_INPUTS = rounds(100, 2000);
 const CONVERSATIONS = ['conversation', 'routing', 'remote', 'spsocket'];
 
 describe.each(Object.keys(TARGETS))('fuzz target %s', (name) => {

@@ -11,7 +11,7 @@ import { allPairs, excused, nameOf, SIZED_CASES } from './cases.ts';
 import { hasVeth } from './hosts.ts';
 import { compileTools, playPlace } from './play.ts';
 
-const CASES = [...SIZED_CASES, ...sampled(allPairs(new Random(1)), 6)];
+const CASES = [...SIZED_CASES, ...sampled(allPairs(new Random(1)), 12)];
 const hasPeers = ['/usr/include/nng/nng.h', '/usr/bin/mosquitto_sub', '/usr/sbin/nft'].every(existsSync);
 
 describe.skipIf(!hasVeth() || !hasPeers)(
