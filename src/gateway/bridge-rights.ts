@@ -7,9 +7,9 @@ import { type AclRuleOptions, AclRules, rulesFor } from '../auth/acl/rules.ts';
 import { WRITE } from '../auth/acl/tree.ts';
 import type { Identity } from '../auth/auth.ts';
 import { mapTopic } from '../bridge/mqtt/topic.ts';
-import type { MqttSubscriptionRule, NngBridgeConfig, SubscriptionRule } from '../config/bridges.ts';
-import { ruleStart } from '../config/build/bridges.ts';
+import type { MqttSubscriptionRule, NngBridgeConfig } from '../config/bridges.ts';
 import type { Config } from '../config/config.ts';
+import { frameShape, JSON_FIELD } from '../config/frame-shape.ts';
 import { nngBridges } from '../config/nng-bridges.ts';
 import type { Position, Problem } from '../config/problem.ts';
 import { sharedFilter } from '../mqtt/topic.ts';
@@ -19,7 +19,6 @@ import { samplesOf, shapesOfFilter, shapesOfReply } from '../mqtt/topic-shape.ts
 const BRIDGE_USERS = { nng: 'nngproxy_bridge', mqtt: 'mqtt_bridge' } as const;
 /** Stands for the client id that a bridge draws at its start. */
 const DRAWN_ID = '\u0002';
-const JSON_FIELD = /\{json:[^{}]+\}/g;
 /** Maximum comparisons of two texts, for all bridges together: about a second of work for a hint. */
 const MAX_STEPS = 20_000_000;
 /** Making a sample topic takes as long as this many comparisons. */
@@ -134,7 +133,7 @@ function inbound({ bridges }: Config): Inbound[] {
 }
 
 function nngTargets(bridge: NngBridgeConfig): Target[] {
-  if ('subscription' in bridge) return bridge.subscription.filter(({ enable }) => enable).map(frameTarget);
+  if ('subscription' in bridge) return bridge.subscription.filter(({ enable }) => enable).map(frameShape);
   if (bridge.type === 'rep')
     return bridge.publish ? [{ text: bridge.topics.join('", "'), shapes: bridge.topics.flatMap(shapesOfFilter) }] : [];
   if (bridge.type !== 'req') return [];
@@ -150,16 +149,6 @@ function nngTargets(bridge: NngBridgeConfig): Target[] {
       return { text: responseTopic, shapes: shapesOfReply(responseTopic, localTopic) };
     });
   return [...results, ...replies];
-}
-
-function frameTarget({ frame, remoteTopic, nngDelimiter, localTopic, match }: SubscriptionRule): Target {
-  const { prefix, delimiter } = ruleStart(frame === 'topic' ? remoteTopic : '', nngDelimiter);
-  const isWhole = prefix !== '' && (delimiter === '/' || match === 'exact');
-  const rest = isWhole ? '' : '#';
-  const shape = (localTopic || '{topic}')
-    .replace(JSON_FIELD, '+')
-    .replace(/\{(topic|suffix)\}/g, (_, name) => (name === 'topic' ? prefix + rest : rest));
-  return { text: localTopic || prefix, shapes: [shape] };
 }
 
 function mqttTarget({ remoteTopic, localTopic, prefix, suffix }: MqttSubscriptionRule): Target {
