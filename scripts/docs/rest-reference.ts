@@ -42,6 +42,7 @@ interface OpenApi {
 }
 
 const COMMON_ERRORS = ['401', '403', '429', '500', '503'];
+const BODY_ERRORS = ['400', '408', '413'];
 
 const link = (heading: string): string => `[${heading}](#${anchorOf(heading)})`;
 
@@ -112,8 +113,11 @@ function callSection(call: string, operation: Operation, shared: ReadonlyMap<str
   const statuses = Object.keys(responses);
   const query = queryOf(operation);
   const common = query.filter(([name, text]) => shared.get(name) === text).map(([name]) => name);
-  const isImplied = (status: string): boolean => operation['x-role'] !== undefined && COMMON_ERRORS.includes(status);
-  const errors = statuses.filter((status) => Number(status) >= 400 && !isImplied(status));
+  const implied = [
+    ...(operation['x-role'] === undefined ? [] : COMMON_ERRORS),
+    ...(body === undefined ? [] : BODY_ERRORS),
+  ];
+  const errors = statuses.filter((status) => Number(status) >= 400 && !implied.includes(status));
   return [
     `### ${call}\n${cell(summary)}\n`,
     `- Role: ${operation['x-role'] ?? 'none, no login required'}`,
@@ -189,7 +193,8 @@ export async function restMarkdown(): Promise<string> {
     'Generated from `/openapi.json` by `make docs`. [REST API](../guides/rest-api.md) explains login, paging and events.\n' +
       'A field whose name ends in `?` is optional. The role is the lowest that may make the call: viewer, operator or admin.\n' +
       'Where a call lists *Data*, it answers with status 200 and an object that has an integer `code` and that `data`.\n' +
-      `Besides the errors that it lists, every call with a role may answer ${COMMON_ERRORS.join(', ')}.`,
+      `Besides the errors that it lists, every call with a role may answer ${COMMON_ERRORS.join(', ')}, ` +
+      `and one with a body ${BODY_ERRORS.join(', ')}.`,
     ['Shared parameters', 'Calls', 'Types', 'Error codes'].map(link).join(' · '),
     '## Shared parameters\nThese query parameters mean the same in all calls that link here.',
     [...shared].map(([name, text]) => `- ${name} ${text}`).join('\n'),
