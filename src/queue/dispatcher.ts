@@ -235,9 +235,9 @@ export class Dispatcher implements QueueConsumer {
     // The message was condemned before, and this attempt has again decided nothing. Put the budget into debt, so that
     // enough other messages can pass in a row to show whether the receiver is overloaded.
     if (overloaded && repeated) budget.take(budget.available(nowMs) + CONFIRMING);
-    // A failure cannot condemn a message while messages have lately recovered from that kind of failure. For a timeout,
-    // the message's previous failure must pass that test too. Otherwise a flaky receiver that has refused a good
-    // message by chance would make it a dead letter with a single lost answer.
+    // A failure cannot condemn a message while messages have lately recovered from that kind of failure. Suppose that
+    // a flaky receiver has refused a good message by chance, and the answer to its retry is lost. That one timeout must
+    // not make a dead letter, so a timeout counts only if the message's previous failure can be trusted too.
     const trusted = certain || (this.isFinal(failure) && (failure !== 'silent' || this.isFinal(earlier)));
     // The breaker is likely to choose this message as a probe soon, so it should stay in memory.
     const needed = evidence.failuresLike(delivery.entry) === 1 || this.breaker?.retrying === delivery;
@@ -394,7 +394,7 @@ export class Dispatcher implements QueueConsumer {
     const oldest = this.deliveries.deferred.undecided.slice(0, MOST_SKIPPED);
     for (const item of oldest)
       if (item.history.step < evidence.deliveredStep || !evidence.isLikelyBad(item.history)) return item;
-    // That moment may have passed during the loop above. No timer would wake us then, so the oldest message goes now.
+    // Wait until the receiver stops being selective. If that time has passed, no timer would wake us, so send now.
     return this.wakeUp.waitsUntil(evidence.selectiveMs) ? null : (oldest[0] ?? null);
   }
 
@@ -563,9 +563,9 @@ export class Dispatcher implements QueueConsumer {
   }
 
   /**
-   * Whether a condemned message can become a dead letter without another attempt. That is so when few messages are left
-   * undecided, the receiver's latest answer was a failure, and no message has recovered from this kind of failure. Had
-   * the receiver only been overloaded, some would have.
+   * Whether a condemned message can become a dead letter without another attempt. Its strike has already ruled out an
+   * outage, so only overload is left to exclude: few messages wait, and none has recovered from this kind of failure.
+   * If a message has passed since the latest failure, the receiver may just have recovered, so it gets that attempt.
    */
   private isConfirmed({ history }: DeferredItem): boolean {
     const { evidence } = this;

@@ -59,8 +59,8 @@ export class Evidence {
   /** The latest delivery: the step at which it was sent, the time of its answer, and its place in the queue. */
   private readonly latest = { step: 0, atMs: 0, priority: 0, sequence: 0 };
   /**
-   * The best witnesses are messages that passed at their first attempt. These are the step at which the latest of them
-   * was sent, and for each priority the sequence of the one furthest back in the queue.
+   * The best witnesses are messages that passed at their first attempt. The next two fields hold the step at which
+   * the latest such witness was sent and, for each priority, the sequence of the one furthest back in the queue.
    */
   private witnessStep = 0;
   private readonly witnessSequences: number[] = [];

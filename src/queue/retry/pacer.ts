@@ -161,8 +161,8 @@ export class RequestPacer {
     const mostMs = justTooFast ? Math.min(cycle.intervalMs, INTERVAL.margin * intervalMs) : 2 * intervalMs + STEP_MS;
     if (cycle.measured) chance.signs = Math.max(0, chance.signs + (soon ? 1 : -0.25));
     chance.fastestMs = chance.signs <= 1 ? intervalMs : Math.min(chance.fastestMs, intervalMs);
-    // A quota with a sliding window also refuses soon after a slowdown, but only near its own rate. So the refusals
-    // count as random only if they go on at less than half of the rate at which they began.
+    // A quota with a sliding window also refuses soon after a slowdown, but only while we send near its limit. So
+    // the refusals count as random only if they go on although we send less than half as fast as when they began.
     const byChance = soon && chance.signs >= CHANCE.signs && intervalMs > 2 * chance.fastestMs;
     if (byChance) this.spent = chance.signs = 0;
     chance.untilMs = byChance ? nowMs + CHANCE.lastsMs : 0;
