@@ -179,7 +179,8 @@ describe.skipIf(lacking !== null)(`the console behind nginx${lacking === null ? 
     const remote = await testGateway();
     onTestFinished(() => remote.stop());
     const gateway = await served(`bridges.mqtt.up {
-      server = "mqtt-tcp://127.0.0.1:${remote.port}", max_packet_size = 1KB, forwards = [{ local_topic = "s/#" }] }`);
+      server = "mqtt-tcp://127.0.0.1:${remote.port}", max_packet_size = 1KB, forwards = [{ local_topic = "s/#" }]
+      proto_ver = 5, conn_properties.session_expiry_interval = 500 }`);
     const page = await visit(`${await nginx(blockFor(gateway))}/broker/`);
     const letters = page.getByRole('list', { name: 'Dead letters' });
     await page.getByText('connected', { exact: true }).first().waitFor();

@@ -165,7 +165,9 @@ function finish(document: Record<string, unknown>, bridge: FormBlock): void {
   if (document.username === undefined && document.password === '***') document.password = undefined;
   if (document.preset !== 'azure-iot-hub' && bridge.values['sas.key'] !== undefined) document.sas = undefined;
   if (isSecure(bridge.initial.server) && !isSecure(document.server)) document.ssl = undefined;
-  if (!hasExpiry(bridge)) delete Object(document.conn_properties).session_expiry_interval;
+  // An expiry that the form has never shown is not the form's to remove.
+  const wasHidden = EXPIRY in bridge.initial && !hasExpiry({ ...bridge, values: bridge.initial });
+  if (!hasExpiry(bridge) && !wasHidden) delete Object(document.conn_properties).session_expiry_interval;
 }
 
 export function mqttLook(): BridgeLook {
