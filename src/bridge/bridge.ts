@@ -221,6 +221,8 @@ export interface RemoteStatus {
   readonly inflight: number;
   /** Successful connections so far. */
   readonly connects: number;
+  /** When the remote last accepted it, in milliseconds since the epoch; null = never. */
+  readonly connectedAt: number | null;
   /** Bytes on the wire so far. */
   readonly sentBytes: number;
   readonly receivedBytes: number;

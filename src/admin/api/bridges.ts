@@ -104,6 +104,7 @@ const BRIDGE_STATUS = component(
       open({
         fetching: arrayOf(RULE_COUNTERS),
         queued: INT,
+        connected_at: v.optional(v.nullable(INT)),
         /** On the wire. */
         sent_bytes: v.optional(INT),
         received_bytes: v.optional(INT),

@@ -143,6 +143,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
   private absence: Timer | null = null;
   /** Monotonic time at which the credentials of this connection are to be replaced. */
   private renewMs = Number.POSITIVE_INFINITY;
+  private connectedAt: number | null = null;
   private deaf = false;
   private stopped = false;
   /** The state and error that were last logged, and whether that was a failure. */
@@ -322,6 +323,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
         queuedBytes: sender.bytes,
         inflight: sender.inflight,
         connects: this.connects.value,
+        connectedAt: this.connectedAt,
         sentBytes: line.sentBytes.value,
         receivedBytes: line.receivedBytes.value,
       },
@@ -415,6 +417,7 @@ export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents,
     this.receiver = new RemoteReceiver(connection, options, parts, this.session, this.subscriptions);
     this.receiver.deaf = this.deaf;
     this.connects.value++;
+    this.connectedAt = parts.clock.now();
     this.absence?.cancel();
     this.absence = null;
     if (this.stall === null) this.setDraining(true);

@@ -57,7 +57,7 @@ export async function doctor(
   else if (warnings.length === 0) configuration.ok(loaded.file ?? 'built-in defaults');
   const peersContext = async (): Promise<PeersContext> => ({
     running: pids.length > 0,
-    uplinks: hasUnknownGateway(config, pids) ? null : await runningUplinks(loaded, gateways, others, set ?? []),
+    uplinks: hasUnknownGateway(config, pids) ? null : await runningUplinks(loaded, gateways, others),
     announce: (text) => io.stderr.write(`note: ${text}\n`),
   });
   const findings: Finding[] = [

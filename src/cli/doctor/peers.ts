@@ -65,7 +65,8 @@ function findingsOf(key: string, steps: readonly ProbeStep[]): Finding[] {
     const words = `${key}: ${step}${about === undefined ? '' : ` ${about}`}: ${text}`;
     if (outcome === 'failed') found.fail(words, ADVICE[step]);
     else if (outcome === 'warning') found.warn(words, ADVICE[step]);
-    else if (text === PHRASES.untestedLogin) found.skip(`${words}; run doctor as the gateway's user`);
+    else if (text === PHRASES.untestedLogin)
+      found.warn(words, "run doctor as the gateway's user, with its TIDEGATE_RUN");
   }
   const last = steps.findLast(({ outcome }) => outcome === 'ok');
   if (found.list.length === 0 && last !== undefined) found.ok(`${key}: reached (${last.about ?? last.text})`);

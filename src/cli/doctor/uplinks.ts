@@ -6,7 +6,7 @@ import type { JsonObject } from '../../admin/admin.ts';
 import { wantedBlock } from '../../admin/api/bridge-document.ts';
 import type { BridgeStatusJson } from '../../admin/api/bridges.ts';
 import type { Loaded, Tree } from '../../config/config.ts';
-import { readMqttBridge } from '../../config/documents.ts';
+import { documentOf, readMqttBridge } from '../../config/documents.ts';
 import { valueAt } from '../../config/keep.ts';
 import { MQTT_BRIDGE } from '../../config/schema/remote.ts';
 import { isTree } from '../../config/tree.ts';
@@ -18,53 +18,44 @@ import type { LocalGateway } from '../ctl/local.ts';
 /**
  * Returns null if a gateway that may run this file cannot be asked.
  * @param others the process ids of the gateways that run another file
- * @param set the arguments of `--set`
  */
 export async function runningUplinks(
   loaded: Loaded,
   gateways: readonly LocalGateway[],
   others: readonly number[],
-  set: readonly string[],
 ): Promise<ExistingUplink[] | null> {
   const all: ExistingUplink[] = [];
   for (const { pid, path, open, trusted } of gateways) {
-    const isOther = others.includes(pid);
-    const own = open && trusted ? await uplinksOf(CtlClient.local(path), loaded, isOther, set).catch(() => null) : null;
-    if (own === null && !isOther) return null;
+    const own = open && trusted ? await uplinksOf(CtlClient.local(path), loaded).catch(() => null) : null;
+    if (own === null && !others.includes(pid)) return null;
     all.push(...(own ?? []));
   }
   return all;
 }
 
-async function uplinksOf(
-  client: CtlClient,
-  { tree }: Loaded,
-  runsOtherFile: boolean,
-  set: readonly string[],
-): Promise<ExistingUplink[]> {
-  const { data: rows } = await client.call('GET /mqtt/bridges');
-  const changed = rows.length === 0 || runsOtherFile ? [] : await changedParts(client);
-  return rows.map((row) => {
-    const part = `bridges.mqtt.${row.name}`;
+async function uplinksOf(client: CtlClient, { tree }: Loaded): Promise<ExistingUplink[]> {
+  const uplinks: ExistingUplink[] = [];
+  for (const row of (await client.call('GET /mqtt/bridges')).data) {
     const document = documentIn(row);
     const own = valueAt(tree, ['bridges', 'mqtt', row.name]);
-    // REST masks secrets, so ours stand in for them. They are the gateway's only if it runs our files as they are.
+    // REST masks secrets, so ours stand in for them.
     const read = readMqttBridge(row.name, document, isTree(own) ? own : document);
     if (!read.ok) throw new Error(read.problems[0].message);
-    const isEdited = runsOtherFile || changed.includes(part) || set.some((one) => one.startsWith(`${part}.`));
-    const hasOtherSecrets = isEdited && JSON.stringify(document).includes('***');
-    const status = { ...row, clientId: row.effective_clientid };
-    return { ...existingUplink(mqttBridgeOptions(read.value), status), hasOtherSecrets };
-  });
+    const remote = row.remote && { ...row.remote, connectedAt: row.remote.connected_at };
+    const uplink = existingUplink(mqttBridgeOptions(read.value), { ...row, clientId: row.effective_clientid, remote });
+    const isInDoubt = uplink.link !== null && isTree(own) && JSON.stringify(document).includes('***');
+    const differs = isInDoubt && (await wouldChange(client, row.name, documentOf('mqtt', read.tree)));
+    uplinks.push(differs ? { ...uplink, hasOtherSecrets: true } : uplink);
+  }
+  return uplinks;
 }
 
-/** The parts in which the gateway differs from its files. checkRunning() reports a dry run that fails. */
-async function changedParts(client: CtlClient): Promise<readonly string[]> {
+/** Only the gateway can compare its secrets with ours, and a dry run does that. Rejects if it cannot tell. */
+async function wouldChange(client: CtlClient, name: string, document: Tree): Promise<boolean> {
   const [node] = (await client.call('GET /nodes')).data;
-  // An older version would take the dry run for a reload.
-  if (node.degraded === undefined || node.ready !== true) return [];
-  const reply = await client.call('POST /reload', { dry_run: true }).catch(() => null);
-  return reply?.data?.changed ?? [];
+  if (node.degraded === undefined) throw new Error('this version would take a dry run for a change');
+  const { data } = await client.call('PUT /mqtt/bridges/{name}', { name, dry_run: true, body: document as JsonObject });
+  return data?.restarts?.length !== 0;
 }
 
 /** A row has the bridge's status beside its keys. */

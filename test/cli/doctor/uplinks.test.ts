@@ -18,12 +18,17 @@ function confOf(password: string): string {
   return `listeners.tcp.bind = "127.0.0.1:0"
     log.level = info
     bridges.mqtt.central { server = "mqtt-tcp://127.0.0.1:${hub.port}", username = plant, password = ${password}
-      keepalive = 30s, subscription = [{ remote_topic = "set/#", qos = 1 }] }`;
+      keepalive = 30s, subscription = [{ remote_topic = "set/#", qos = 1 }] }
+    bridges.mqtt.preset { server = "mqtt-tcp://127.0.0.1:${hub.port}", username = second, password = right
+      preset = rabbitmq, clientid = second, max_send_queue_len = 1024 }
+    bridges.mqtt.rich { server = "mqtt-tcp://127.0.0.1:${hub.port}", username = third, password = right, proto_ver = 5
+      clientid = third, clean_start = false, conn_properties { session_expiry_interval = 500, user_property.k = v }
+      will { topic = w, payload = "" }, batch.topic = b, queue.max_size = 5MB, forwards = [{ local_topic = up }] }`;
 }
 
 beforeAll(async () => {
   hub = await testGateway(`listeners.tcp { bind = "127.0.0.1:0", use_username_as_clientid = true }
-    auth.password.plant = right`);
+    auth.password { plant = right, second = right, third = right }`);
   hub.gateway.broker.onEvent((event) => {
     if (event.kind === 'connected') logins++;
   });
@@ -31,7 +36,7 @@ beforeAll(async () => {
   env.TIDEGATE_RUN = tempFolder();
   site = new KillGateway(program, confOf('right'), { env });
   await site.start();
-  await until(() => /MQB-STATE.*connected/.test(site.log));
+  await until(() => site.log.match(/MQB-STATE.*connected/g)?.length === 3);
 });
 afterAll(async () => {
   await site.remove();
@@ -39,24 +44,39 @@ afterAll(async () => {
   program.remove();
 });
 
-async function examine(file: string, set: string[] = []) {
+async function examine(file: string, set: string[] = [], more = {}) {
   const io = fakeIo();
-  await doctor({ config: path.join(site.folder, file), set, json: true }, io, { env, cwd: site.folder });
+  await doctor({ config: path.join(site.folder, file), set, json: true }, io, {
+    env: { ...env, ...more },
+    cwd: site.folder,
+  });
   const findings: Finding[] = JSON.parse(io.stdout.text());
-  return [findings.filter(({ check }) => check === 'peers').map(({ state }) => state), io.stderr.text()];
+  const states = findings.filter(({ check }) => check === 'peers').map(({ state }) => state);
+  return [[...new Set(states)].sort().join(), io.stderr.text()];
 }
 
 test('it does not log in while the bridge is connected with the settings of the file', async () => {
   site.conf = confOf('right');
-  expect([await examine('kill.conf'), logins]).toEqual([[['ok'], ''], 1]);
+  expect([await examine('kill.conf'), logins]).toEqual([['ok', ''], 3]);
 });
 
-test('it finds a wrong password in an edited file, in a copy and in --set, and says that it logs in', async () => {
-  const found = [['fail'], expect.stringContaining('may disconnect')];
+test('nor for a copy of the file, or an edit that leaves the login as it is', async () => {
+  site.conf = `${confOf('right')}, bridges.mqtt.central.forwards = [{ local_topic = up }]`;
+  writeFileSync(path.join(site.folder, 'copy.conf'), confOf('right'));
+  expect([await examine('kill.conf'), await examine('copy.conf'), logins]).toEqual([['ok', ''], ['ok', ''], 3]);
+});
+
+test('it finds a wrong password in an edited file, a copy, the environment and --set, and says that it logs in', async () => {
+  const found = ['fail,ok', expect.stringContaining('may disconnect')];
   site.conf = confOf('right');
   expect(await examine('kill.conf', ['bridges.mqtt.central.password=wrong'])).toEqual(found);
+  expect(await examine('kill.conf', [], { TIDEGATE__bridges__mqtt__central__password: 'wrong' })).toEqual(found);
   writeFileSync(path.join(site.folder, 'copy.conf'), confOf('wrong'));
   expect(await examine('copy.conf')).toEqual(found);
-  site.conf = confOf('wrong');
-  expect(await examine('kill.conf')).toEqual(found);
+  for (const conf of [confOf('wrong'), `${confOf('wrong')}, listeners.tcp.busy.bind = "127.0.0.1:${hub.port}"`]) {
+    site.conf = conf;
+    expect(await examine('kill.conf')).toEqual(found);
+  }
+  site.conf = confOf('null');
+  expect((await examine('kill.conf'))[0]).not.toBe('ok');
 });

@@ -1,6 +1,7 @@
 // What a connection test must know of the MQTT bridges that exist. A remote may give one session to all logins of a
-// user, so a second login can disconnect a bridge, and a clean one can erase what waits for it. Pure.
+// user, so a second login can disconnect a bridge, and a clean one can erase what waits for it.
 
+import { statSync } from 'node:fs';
 import type { BridgeStatus, MqttBridgeOptions } from '../../../bridge/bridge.ts';
 import { connectPacket, remoteTarget, wantsBridgeBit } from '../../../bridge/mqtt/connect.ts';
 import { keptSeconds } from '../../../bridge/mqtt/probe.ts';
@@ -9,8 +10,8 @@ export interface ExistingUplink {
   readonly options: MqttBridgeOptions;
   /** null unless the remote has accepted it. */
   readonly link: UplinkLink | null;
-  /** Its secrets may differ from those in `options`. */
-  readonly hasOtherSecrets?: boolean;
+  /** It has connected with other secrets than those that `options` has now. */
+  readonly hasOtherSecrets: boolean;
 }
 
 export interface UplinkLink {
@@ -24,7 +25,10 @@ export interface UplinkLink {
 /** The part of a bridge's status that REST shows too. */
 interface ShownStatus extends Pick<BridgeStatus, 'clientId'> {
   readonly endpoints: readonly { readonly state: string }[];
-  readonly remote?: { readonly fetching: readonly { readonly index: number; readonly refused?: unknown }[] };
+  readonly remote?: {
+    readonly fetching: readonly { readonly index: number; readonly refused?: unknown }[];
+    readonly connectedAt?: number | null;
+  };
 }
 
 export function existingUplink(options: MqttBridgeOptions, status: ShownStatus): ExistingUplink {
@@ -36,7 +40,22 @@ export function existingUplink(options: MqttBridgeOptions, status: ShownStatus):
       return [remoteTopic, typeof refused === 'string' ? refused : null];
     }),
   );
-  return { options, link: serverIndex < 0 ? null : { serverIndex, clientId: status.clientId, refusals } };
+  const connectedAt = status.remote?.connectedAt ?? Number.POSITIVE_INFINITY;
+  return {
+    options,
+    link: serverIndex < 0 ? null : { serverIndex, clientId: status.clientId, refusals },
+    // A renewed certificate is used from the next connection on, so this one says nothing about it.
+    hasOtherSecrets: [options.tls?.cert, options.tls?.key].some((file) => file && changedAt(file) > connectedAt),
+  };
+}
+
+/** Copying can preserve the time of modification, but not this one. It is 0 for PEM text, and for an unreadable file. */
+function changedAt(file: string): number {
+  try {
+    return statSync(file).ctimeMs;
+  } catch {
+    return 0;
+  }
 }
 
 export function serversOf({ server, hybridServers }: MqttBridgeOptions): string[] {
@@ -48,7 +67,7 @@ export function provingLink(options: MqttBridgeOptions, existing: readonly Exist
   const login = loginOf(options);
   const proves = ({ options: own, link, hasOtherSecrets }: ExistingUplink): boolean =>
     link !== null &&
-    hasOtherSecrets !== true &&
+    !hasOtherSecrets &&
     loginOf(own) === login &&
     options.subscription.every(({ remoteTopic }) => link.refusals.has(remoteTopic));
   return existing.find(proves)?.link ?? null;

@@ -125,7 +125,8 @@ export async function probeMqttBridge(
   const link = publishTo === null ? provingLink(options, existing ?? []) : null;
   const keptSeconds = sessionSeconds(options, existing ?? []);
   const logIn: LoginSteps = (server, target, steps) => {
-    if (link !== null) return tellLink(link, options, steps);
+    if (link !== null)
+      return server === serversOf(options)[link.serverIndex] ? tellLink(link, options, steps) : undefined;
     if (existing === null) return void steps.push({ step: 'mqtt', outcome: 'skipped', text: PHRASES.untestedLogin });
     const open = () => dial(target, { timeoutMs: CONNECT_MS, signal });
     return askStep({ dial: open, server, options, keptSeconds, publishTo, signal }, steps);
@@ -133,7 +134,6 @@ export async function probeMqttBridge(
   const tried: ProbeStep[] = [];
   const lastStartMs = performance.now() + PROBE_MS - CONNECT_MS;
   for (const [index, server] of serversOf(options).entries()) {
-    if (link !== null && index !== link.serverIndex) continue;
     const pointer = index === 0 ? MQTT_KEYS.place : `/hybrid_servers/${index - 1}`;
     if (performance.now() > lastStartMs) {
       tried.push({ step: 'connect', outcome: 'skipped', text: PHRASES.untestedLate, pointer });

@@ -1,0 +1,41 @@
+// What the connection of a running bridge proves, and what the test must still try.
+import { statSync } from 'node:fs';
+import path from 'node:path';
+import { expect, test } from 'vitest';
+import { readMqttBridge } from '../../../src/config/documents.ts';
+import { existingUplink, provingLink } from '../../../src/gateway/features/probe/existing.ts';
+import { probeMqttBridge } from '../../../src/gateway/features/probe/probe.ts';
+import { mqttBridgeOptions } from '../../../src/gateway/options.ts';
+import { tempFolder } from '../../harness/folders.ts';
+import { testGateway } from '../../harness/gateway.ts';
+import { freePort } from '../../harness/port.ts';
+
+function optionsOf(document: Parameters<typeof readMqttBridge>[1]) {
+  const read = readMqttBridge('central', document, null);
+  if (!read.ok) throw new Error(JSON.stringify(read.problems));
+  return mqttBridgeOptions(read.value);
+}
+
+test('a connection proves nothing about a certificate that was renewed after it began', () => {
+  const file = path.join(tempFolder({ 'site.pem': '' }), 'site.pem');
+  const options = optionsOf({ server: 'tls+mqtt-tcp://localhost:8883', ssl: { certfile: file, keyfile: file } });
+  const proves = (connectedAt: number): boolean => {
+    const status = { clientId: 'c', endpoints: [{ state: 'connected' }], remote: { fetching: [], connectedAt } };
+    return provingLink(options, [existingUplink(options, status)]) !== null;
+  };
+  const { ctimeMs } = statSync(file);
+  expect([proves(ctimeMs - 1000), proves(ctimeMs + 1000)]).toEqual([false, true]);
+});
+
+test('a dead first server is reported while the bridge runs on the second', async () => {
+  const second = await testGateway();
+  const [server, other] = [await freePort(), second.port].map((port) => `mqtt-tcp://127.0.0.1:${port}`);
+  const options = optionsOf({ server, hybrid_bridging: true, hybrid_servers: [other] });
+  const running = existingUplink(options, { clientId: 'c', endpoints: [{ state: 'waiting' }, { state: 'connected' }] });
+  const steps = await probeMqttBridge(options, null, [running]).finally(() => second.stop());
+  expect(steps).toMatchObject([
+    { step: 'connect', outcome: 'warning', pointer: '/server' },
+    { step: 'connect', outcome: 'ok' },
+    { step: 'mqtt', outcome: 'ok', about: 'c' },
+  ]);
+});
