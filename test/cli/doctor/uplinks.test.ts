@@ -66,7 +66,7 @@ test('nor for a copy of the file, or an edit that leaves the login as it is', as
   expect([await examine('kill.conf'), await examine('copy.conf'), logins]).toEqual([['ok', ''], ['ok', ''], 3]);
 });
 
-test('it finds a wrong password in an edited file, a copy, the environment and --set, and says that it logs in', async () => {
+test('it finds a wrong password in a file, the environment and --set, and says that it logs in', async () => {
   const found = ['fail,ok', expect.stringContaining('may disconnect')];
   site.conf = confOf('right');
   expect(await examine('kill.conf', ['bridges.mqtt.central.password=wrong'])).toEqual(found);

@@ -49,7 +49,7 @@ export function existingUplink(options: MqttBridgeOptions, status: ShownStatus):
   };
 }
 
-/** Copying can preserve the time of modification, but not this one. It is 0 for PEM text, and for an unreadable file. */
+/** Copying can preserve the time of modification, but not this one. It is 0 for PEM text or a missing file. */
 function changedAt(file: string): number {
   try {
     return statSync(file).ctimeMs;
