@@ -39,12 +39,27 @@ describe.skipIf(!hasOpenssl())('certificates.sh', () => {
       ['CN=plant-8', undefined],
     ]);
     for (const key of ['ca.key', 'plant-8/site.key']) expect(statSync(path.join(folder, key)).mode & 0o77).toBe(0);
-    expect(script(folder, '--renew hub.pem site.pem plant-7.pem plant-8/site.pem plant-8/plant-8.pem', '730')).toBe(0);
+    expect(
+      script(folder, '--renew ca.pem hub.pem site.pem plant-7.pem plant-8/site.pem plant-8/plant-8.pem', '730'),
+    ).toBe(0);
     for (const [i, renewed] of all().entries()) {
       expect(identity(renewed)).toEqual(identity(first[i]));
       expect(renewed.publicKey.equals(first[i].publicKey)).toBe(true);
       expect(Date.parse(renewed.validTo) - Date.parse(first[i].validTo)).toBeGreaterThan(364 * 86_400_000);
     }
+  });
+
+  test('keeps the use of a certificate that it has not made, and refuses a subject that it would cut', () => {
+    const folder = tempFolder({ ext: 'subjectAltName=DNS:plant-9\nextendedKeyUsage=clientAuth\n' });
+    expect(script(folder, 'a b')).toBe(0);
+    const signing = 'openssl x509 -req -CA ca.pem -CAkey ca.key -set_serial 9 -extfile ext -out plant-7.pem';
+    const issue = (subject: string) =>
+      spawnSync('sh', ['-c', `openssl req -new -key plant-7.key -subj ${subject} | ${signing}`], { cwd: folder })
+        .status;
+    expect([issue('/CN=plant-9'), script(folder, '--renew plant-7.pem')]).toEqual([0, 0]);
+    expect(verified(folder, 'plant-7.pem', 'sslclient').subjectAltName).toBe('DNS:plant-9');
+    for (const subject of ['/O=works/CN=plant-9', '/CN=plant-9/O=works'])
+      expect([issue(subject), script(folder, '--renew plant-7.pem')]).toEqual([0, 1]);
   });
 
   test('refuses a mistake, and leaves nothing in the way of the next attempt', () => {

@@ -56,11 +56,15 @@ renew() {
   [ -f "$1.pem" ] && [ -f "$1.key" ] || fail "a renewal needs $1.pem and $1.key"
   text=$(openssl x509 -in "$1.pem" -noout -text)
   case $text in *CA:TRUE*) fail "$1.pem is an authority, which this script does not renew" ;; esac
-  name=$(echo "$text" | sed -n 's/^ *Subject:.*CN *= *\([^,]*\).*/\1/p')
+  name=$(echo "$text" | sed -n 's/^ *Subject: *CN *= *\([^=]*\)$/\1/p')
+  [ -n "$name" ] || fail "the subject of $1.pem is not just a common name, so this script cannot renew it"
   hosts=$(echo "$text" | sed -n '/Subject Alternative Name/{n;s/IP Address://g;s/DNS://g;s/ //g;p;}' | tr , '\n' | sort -u | paste -sd, -)
-  if [ -z "$hosts" ]; then sign "$1" "$name" clientAuth; return; fi
-  hosts=$(names "$hosts")
-  sign "$1" "$name" serverAuth "$hosts"
+  [ -z "$hosts" ] || hosts=$(names "$hosts")
+  use=
+  case $text in *'Web Server Auth'*) use=serverAuth ;; esac
+  case $text in *'Web Client Auth'*) use=${use:+$use,}clientAuth ;; esac
+  # A certificate that names no use has served for both.
+  sign "$1" "$name" "${use:-serverAuth,clientAuth}" "$hosts"
 }
 
 case $days in '' | 0* | *[!0-9]*) fail "DAYS must be a number of days" ;; esac
@@ -80,7 +84,8 @@ case $#:${1:-} in
   1:--renew) fail "$usage" ;;
   *:--renew)
     shift
-    for file; do renew "${file%.pem}"; done
+    # A pattern such as *.pem also matches the authority.
+    for file; do [ $# -gt 1 ] && [ "${file##*/}" = ca.pem ] || renew "${file%.pem}"; done
     ;;
   2:[!-]*)
     [ ! -e ca.key ] && [ ! -e ca.pem ] || fail "this folder has an authority already

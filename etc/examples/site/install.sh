@@ -1,6 +1,6 @@
 #!/bin/sh
 # Installs the site in this folder as two services, tidegate and tidegate-worker. Run it as root, where Tidegate is
-# installed as a service. Running it again replaces the worker, and keeps the files in /etc/tidegate.
+# installed as a service. Running it again replaces the worker and its modules, and keeps the files in /etc/tidegate.
 # See docs/guides/whole-site.md.
 set -eu
 cd "$(dirname "$0")"
@@ -22,7 +22,10 @@ getent passwd tidegate-worker >/dev/null ||
   useradd --system --user-group --home-dir /var/lib/tidegate-worker --shell /usr/sbin/nologin tidegate-worker
 
 # add SOURCE NAME installs /etc/tidegate/NAME, unless that exists.
-add() { if [ -e "$etc/$2" ]; then echo "kept $etc/$2"; else install -D -m 0640 -g tidegate "$1" "$etc/$2"; fi; }
+add() {
+  if [ ! -e "$etc/$2" ]; then install -D -m 0640 -g tidegate "$1" "$etc/$2"
+  elif [ -f "$1" ] && ! cmp -s "$1" "$etc/$2"; then echo "kept $etc/$2, which differs: the service does not use ./$2" >&2; fi
+}
 for file in $files; do add "$file" "$file"; done
 # Paths become absolute, and the socket moves to a folder in which no other user can take its place.
 config=$(mktemp)
@@ -41,11 +44,19 @@ ExecStart=
 ExecStart=$(command -v tidegate) start -c $etc/tidegate.toml
 SupplementaryGroups=tidegate-worker
 UNIT
-install -m 0644 worker.py /opt/site
+install -m 0644 ./*.py /opt/site
+# Under a strict umask, only root could run this Python.
+chmod -R a+rX /opt/site
 install -m 0644 tidegate-worker.service $units
 systemctl daemon-reload
 systemctl enable tidegate tidegate-worker
 # A power cut right after the installation must not leave empty files.
 sync
 systemctl restart tidegate tidegate-worker
-[ ! -e ca.key ] && [ ! -e hub.key ] || echo "ca.key and hub.key do not belong on a gateway: move them to a safe place" >&2
+find . -name '*.key' | while read -r key; do
+  echo "$files" | grep -qxF "${key#./}" || echo "$key does not belong on this gateway: move it to a safe place" >&2
+done
+# systemd calls a worker started even if it ends at once.
+sleep 3
+systemctl is-active -q tidegate-worker || fail "the worker has ended; this says why: journalctl -u tidegate-worker"
+echo "Installed. Check it with: tidegate doctor -c $etc/tidegate.toml"

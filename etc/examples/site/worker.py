@@ -12,8 +12,8 @@ import traceback
 import pynng
 
 LIMIT = 30
-# Older rows are deleted. A row takes about 110 bytes with a short payload. A job that comes again is recognised only
-# by its row, so keep more rows than the gateway can hold jobs: up to 6 million for each GB of persistence.max_size.
+# Older rows are deleted. A row takes about 110 bytes, and up to twice its payload. A job that comes again is recognised
+# only by its row, so keep more rows than the gateway can hold jobs: up to 6 million for each GB of its store.
 KEEP_ROWS = 10_000_000
 DELETE_ROWS = 1000  # In one step: few enough to be quick, and enough that most commits delete nothing.
 GATHER_MS = 100  # The jobs of this time share one commit, which spares the disk.
