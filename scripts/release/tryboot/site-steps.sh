@@ -12,9 +12,9 @@ has_cable() { grep -qF 10.0.2.15 /proc/net/fib_trie; }
 # Fetches the folder from the desk, and runs the commands that site.ts has copied there from the guide.
 follow_guide() {
   await has_cable
-  mkdir -p /root/site
-  tar -xm -C /root/site </dev/tcp/10.0.2.2/9000
-  (cd /root/site && sh -ex guide.sh) || failed "the guide's commands"
+  mkdir -p /srv/site
+  tar -xm -C /srv/site </dev/tcp/10.0.2.2/9000
+  (cd /srv/site && sh -ex guide.sh) || failed "the guide's commands"
 }
 
 install_package() {
@@ -54,8 +54,8 @@ free_disk() { rm /opt/filler; }
 
 # The three mistakes hit the readings -1, -2 and -3.
 spoil_analysis() {
-  sed -i '/^def analyse/a\    if value < 0: return 1 / 0 if value == -3 else {-1: None, -2: "text"}[value]' /root/site/worker.py
-  sh /root/site/install.sh || failed "a second install.sh"
+  sed -i '/^def analyse/a\    if value < 0: return 1 / 0 if value == -3 else {-1: None, -2: "text"}[value]' /srv/site/worker.py
+  sh /srv/site/install.sh || failed "a second install.sh"
 }
 
 check_analysis() {
