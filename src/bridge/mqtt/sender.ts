@@ -191,7 +191,7 @@ export class RemoteSender extends BridgeSender {
     dispatcher.lost(this.disconnect().filter((delivery) => !involved.has(delivery)));
     if (failure === 'silent' && unanswered.length > 0) this.countTimeout(unanswered[0]);
     if (blamed === null) {
-      // The dispatcher is told even of a blameless end, from which it learns that the line is unstable. The exception
+      // Report even a blameless end, from which the dispatcher learns that the line is unstable. The exception
       // is when a message that has failed before was in flight, since that may have been the cause after all.
       const suspected = unanswered.some(({ delivery }) => delivery.history.failure !== null);
       if (!blameless || !suspected) dispatcher.interrupted([...involved], failure === 'closed');
