@@ -21,15 +21,15 @@ const ME = component(
 );
 export type MeJson = TypeOf<typeof ME>;
 
-/** Lines of Set-Cookie that delete the request's cookies for this gateway, except those of the names in `kept`. */
-function deletions(asking: RequestHead, access: WebAccess, kept: readonly string[] = []): string[] {
-  const others = access.cookiesOf(asking).filter(({ name }) => !kept.includes(name));
+/** Lines of Set-Cookie that delete the request's cookies for this gateway, except the one named `kept`. */
+function deletions(asking: RequestHead, access: WebAccess, kept?: string): string[] {
+  const others = access.cookiesOf(asking).filter(({ name }) => name !== kept);
   return others.map(({ name }) => cookieLine({ name, token: '' }, asking.secure));
 }
 
 /**
  * The console names its `page`, since a web server in between hides the port and the path. Other callers get the cookie
- * that programs know, and a second one that a login to another port does not overwrite.
+ * that programs know, and no other: scripts cut it out of the answer with grep.
  */
 function opened(
   { token, session }: { token: string; session: LoginSession },
@@ -38,12 +38,9 @@ function opened(
   access: WebAccess,
 ): Answer {
   const { username, role, csrf } = session;
-  const names = page === undefined ? [COOKIE, cookieNameAt(asking.headers.host ?? '')] : [cookieNameAt(page)];
+  const name = page === undefined ? COOKIE : cookieNameAt(page);
   // With the cookies of two sessions, a request could be taken for the earlier one.
-  const lines = [
-    ...names.map((name) => cookieLine({ name, token }, asking.secure)),
-    ...deletions(asking, access, names),
-  ];
+  const lines = [cookieLine({ name, token }, asking.secure), ...deletions(asking, access, name)];
   return json({ code: 0, data: { username, role, csrf } satisfies MeJson }, 200, { 'set-cookie': lines });
 }
 

@@ -262,7 +262,6 @@ describe('sessions', () => {
   }
 
   test.each([
-    ['programs', undefined, undefined],
     ['consoles on two ports', 'http://h:1/', 'http://h:2/'],
     ['consoles below two paths', 'http://h/a/', 'http://h/b/'],
   ])('%s with one jar of cookies stay logged in to two gateways', async (_, pageA, pageB) => {
@@ -273,6 +272,14 @@ describe('sessions', () => {
     expect(await statuses()).toEqual([200, 200]);
     await jar.ask(b, 'POST', '/logout', undefined, csrf);
     expect([await statuses(), jar.size]).toEqual([[200, 401], 1]);
+  });
+
+  test('a program gets exactly one cookie at each login, under the name that it knows', async () => {
+    const [jar, made] = [new Jar(), await stage()];
+    for (const _ of ['first', 'again']) {
+      const { headers } = await jar.ask(made, 'POST', '/login', ADMIN);
+      expect(headers['set-cookie']).toEqual([expect.stringMatching(/^tidegate_session=[^;]/)]);
+    }
   });
 
   test('the cookie of an older version stays valid, until a new login takes its place', async () => {
