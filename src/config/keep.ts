@@ -101,22 +101,25 @@ export function same(a: TreeValue | undefined, b: TreeValue | undefined): boolea
 
 /**
  * The overlay that turns `base` into `wanted`: the document's members that differ, and null (= the default) for those
- * it omits. An unchanged secret is not copied.
+ * it omits and the files set. An unchanged secret is not copied.
  * @param document the block as written; `wanted` is its effective value, defaults included
+ * @param source the block as the files have it; `base` is its effective value
  */
-export function difference(document: BlockNode, wanted: Tree, base: Tree): BlockNode {
+export function difference(document: BlockNode, wanted: Tree, base: Tree, source?: Node): BlockNode {
+  const inFiles = (key: string): Node | undefined => source && nodeAt(source, [key]);
   const fields = new Map<string, Member>();
   for (const [key, member] of document.fields) {
     const before = Object.hasOwn(base, key) ? base[key] : undefined;
     const after = Object.hasOwn(wanted, key) ? wanted[key] : undefined;
     if (before !== undefined && same(before, after)) continue;
     if (member.value.kind === 'block' && isTree(before) && isTree(after)) {
-      fields.set(key, { at: PLACE, value: difference(member.value, after, before) });
+      fields.set(key, { at: PLACE, value: difference(member.value, after, before, inFiles(key)) });
     } else fields.set(key, member);
   }
   for (const [key, before] of Object.entries(base)) {
     const after = Object.hasOwn(wanted, key) ? wanted[key] : undefined;
-    if (!document.fields.has(key) && !same(before, after)) fields.set(key, { at: PLACE, value: NULL_NODE });
+    if (document.fields.has(key) || same(before, after) || inFiles(key) === undefined) continue;
+    fields.set(key, { at: PLACE, value: NULL_NODE });
   }
   return { kind: 'block', fields, at: PLACE };
 }

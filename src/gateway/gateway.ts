@@ -91,6 +91,7 @@
 //   edits.ts         Edits of the running configuration: a bridge or rule that REST, the console or `ctl` has added
 //   explain.ts       Explains why a client's action is allowed or denied, for `ctl explain` and the console
 //   installation.ts  What only the machine at hand can tell about a configuration
+//   kept-bridge.ts   What to write to 50-console.conf to keep an added or changed bridge
 //   kept.ts          The files that the gateway writes to tidegate.d, next to the main file
 //   key-schema.ts    JSON Schemas of bridge and rule documents, for the OpenAPI description
 //   keys.ts          The configuration schema as a flat list of keys, for the console

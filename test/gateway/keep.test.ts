@@ -6,6 +6,7 @@ import path from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { systemClock } from '../../src/base/clock.ts';
 import type { Loaded } from '../../src/config/config.ts';
+import { valueAt } from '../../src/config/keep.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { createGateway, type Gateway } from '../../src/gateway/gateway.ts';
 import { tempFolder } from '../harness/folders.ts';
@@ -132,6 +133,38 @@ test('a kept change writes only the differences, and omitted keys revert to thei
   expect(keptText()).toContain('send_buffer = null');
   expect(keptText()).not.toContain('inproc://plant');
   await sameAgain();
+});
+
+const UPLINK = { enable: false, server: 'mqtts://h.example' };
+const UPLINKS = [
+  {},
+  { clientid: 'c', proto_ver: 5, max_qos: 2 },
+  { preset: 'aws-iot' },
+  { preset: 'aws-iot', clientid: 'c', clean_start: false },
+  { preset: 'aws-iot', clientid: 'c', conn_properties: { session_expiry_interval: 60 }, notifications: {} },
+  { preset: 'rabbitmq', clientid: 'c' },
+  { preset: 'rabbitmq', clientid: 'c', clean_start: true, max_qos: 2 },
+].map((keys) => ({ ...UPLINK, ...keys }));
+const PAIRS = [
+  { pair_url: 'inproc://p', queue: { max_age: '5s' }, spool: '1MB' },
+  { preset: 'neuron' },
+  { preset: 'neuron', spool: 0, forwards: [{ local_topic: 'a', frame: 'topic' }] },
+  { preset: 'ekuiper', mode: 'dial' },
+].map((keys) => ({ enable: false, forwards: [{ local_topic: 'a' }], ...keys }));
+
+test.for([
+  ...UPLINKS.map((block) => ['mqtt', 'mqtt', block, UPLINKS] as const),
+  ...PAIRS.map((block) => ['nng', 'nng.pair', block, PAIRS] as const),
+])('with or without a preset, a file bridge (%s, %s, %j) can become any other', async ([kind, key, block, others]) => {
+  await given(`${MAIN}bridges.${key}.b ${JSON.stringify(block)}`);
+  const kept = () => valueAt(read().tree, ['bridges', ...key.split('.'), 'b']);
+  for (const other of others) {
+    const { body } = await ask('PUT', `/${kind}/bridges/b?keep=true`, other);
+    expect(body, JSON.stringify(other)).toMatchObject({ code: 0 });
+    const alone = loadConfig({ text: { text: `bridges.${key}.b ${JSON.stringify(other)}`, dialect: 'hocon' } });
+    expect(kept()).toEqual(valueAt(alone.tree, ['bridges', ...key.split('.'), 'b']));
+    for (const [, name] of keptText().matchAll(/(\w+) = null/g)) expect(JSON.stringify(block)).toContain(`"${name}"`);
+  }
 });
 
 test('a bridge that was read and sent back unchanged writes nothing about it', async () => {

@@ -42,13 +42,14 @@ import {
   readReqRule,
   readSubscription,
 } from '../../config/documents.ts';
-import { difference, flagNode, hidesFiles, same, valueAt, withoutNode } from '../../config/keep.ts';
-import { type BlockNode, blockNode, nodeAt, withNode } from '../../config/text/node.ts';
+import { flagNode, hidesFiles, same, valueAt, withoutNode } from '../../config/keep.ts';
+import { blockNode, nodeAt, withNode } from '../../config/text/node.ts';
 import { isTree } from '../../config/tree.ts';
 import { bridgePath } from '../bridging.ts';
 import type { StallsPart } from '../features/stalls/part.ts';
 import { mqttBridgeOptions } from '../options.ts';
-import { type Edit, type EditedBlock, type Editor, type EditPlan, withNamed } from './edits.ts';
+import { type Edit, type EditedBlock, type Editor, withNamed } from './edits.ts';
+import { planBridge } from './kept-bridge.ts';
 
 type BridgeConfig = NngBridgeConfig | MqttBridgeConfig;
 type SendingRule = ForwardRuleConfig | NngReqConfig['work' | 'requests'][number];
@@ -148,7 +149,7 @@ export class BridgesControl implements BridgeControl {
           const now = valueAt(load([]).tree, path);
           const inFiles = isTree(now) && same({ ...now, enable }, wanted);
           // If the running bridge differs from the files, persist its whole block.
-          if (!inFiles && node !== null) return planBlock(path, node, wanted, kept, load([], '').tree);
+          if (!inFiles && node !== null) return planBridge({ type, name, node, wanted }, kept, load);
           const tree = withNode(kept, [...path, 'enable'], flagNode(enable));
           return { tree, holds: (next) => same(valueAt(next.tree, path), wanted) };
         },
@@ -250,7 +251,7 @@ export class BridgesControl implements BridgeControl {
       const node = read.node.kind === 'block' ? read.node : blockNode(read.node.at);
       return {
         edit: editOf(type, name, { ...read, node }),
-        plan: (kept, load) => planBlock(bridgePath(type, name), node, read.tree, kept, load([], '').tree),
+        plan: (kept, load) => planBridge({ type, name, node, wanted: read.tree }, kept, load),
       };
     });
   }
@@ -294,16 +295,6 @@ async function probeBridge(
   const { existingUplink } = await import('../features/probe/existing.ts');
   const existing = all.flatMap((one) => (one.options.type === 'mqtt' ? existingUplink(one.options, one) : []));
   return (await import('../features/probe/probe.ts')).probeMqttBridge(options, publishTo, existing);
-}
-
-/** @param base the configuration without the file being written */
-function planBlock(path: readonly string[], node: BlockNode, wanted: Tree, kept: BlockNode, base: Tree): EditPlan {
-  const before = valueAt(base, path);
-  const block = isTree(before) && !hidesFiles(kept, path) ? difference(node, wanted, before) : node;
-  return {
-    tree: block.fields.size === 0 ? withoutNode(kept, path) : withNode(kept, path, block),
-    holds: (next) => same(valueAt(next.tree, path), wanted),
-  };
 }
 
 function bridgesOf({ bridges }: Config, type: BridgeType): readonly BridgeConfig[] {
