@@ -1,6 +1,6 @@
 // In a real browser: a `work` rule is added, tested and changed, and is still there after a restart.
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
 import { systemClock } from '../../src/base/clock.ts';
@@ -15,6 +15,11 @@ const CONF = `${HEAD}
 http_server { port = 0 }
 auth.no_match = allow
 auth.acl.rules = [ { permit = deny, username = "#", action = publish, topics = [ "result/secret" ] } ]
+`;
+
+const FILE_BRIDGES = `
+bridges.nng.sub.s { sub_url = "inproc://s", subscription = [{ remote_topic = alarm, local_topic = "in/alarm" }] }
+bridges.mqtt.m { enable = false, preset = rabbitmq, server = "mqtts://h.example", ssl.servername = hub }
 `;
 
 async function start(file: string) {
@@ -111,4 +116,39 @@ test.skipIf(missing !== null)(`a work rule in the console${missing === null ? ''
   await page.getByText('queue paused').waitFor();
   await page.getByText('its result was rejected').waitFor();
   await picture(page, 'work-paused');
+});
+
+test.skipIf(missing !== null)(`a form saves what it shows${missing === null ? '' : ` (${missing})`}`, async () => {
+  await buildPages();
+  const file = join(tempFolder(), 'tidegate.conf');
+  writeFileSync(file, CONF + FILE_BRIDGES);
+  const browser = await launch();
+  onTestFinished(() => browser.close());
+  const { page } = await open(browser, `${(await start(file)).http}/#/bridges`);
+  const form = page.getByRole('dialog');
+  const bridges = () => loadConfig({ file, env: {} }).config.bridges;
+  const save = async (name: string): Promise<void> => {
+    await form.getByRole('button', { name: 'Save' }).click();
+    await page.getByText(`Bridge ${name} changed.`).waitFor();
+  };
+
+  const before = bridges().nng.sub;
+  await page.getByRole('button', { name: 'Change bridge s' }).click();
+  for (const frame of ['payload', 'tag', 'topic']) await form.getByLabel('Frame', { exact: true }).selectOption(frame);
+  await save('s');
+  expect(bridges().nng.sub).toEqual(before);
+
+  await page.getByRole('button', { name: 'Change bridge m' }).click();
+  const durable = form.getByLabel('Durable session');
+  expect(await durable.isChecked()).toBe(false);
+  await form.getByLabel('Client id').fill('plant');
+  await form.getByLabel('Preset').selectOption('aws-iot');
+  await form.getByLabel('Name in the certificate').fill('');
+  const shown = [await durable.isChecked(), await form.getByLabel('Session expiry').getAttribute('placeholder')];
+  await save('m');
+  const [{ cleanStart, connProperties }] = bridges().mqtt;
+  expect(shown).toEqual([true, '3600']);
+  expect([cleanStart, connProperties.sessionExpiryIntervalSeconds]).toEqual([false, 3600]);
+  const kept = readFileSync(join(dirname(file), 'tidegate.d/50-console.conf'), 'utf8');
+  expect(kept.match(/\w+ = null/g)).toEqual(['servername = null']);
 });

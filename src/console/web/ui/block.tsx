@@ -206,6 +206,8 @@ export function RuleEditors({ block, look }: { readonly block: FormBlock; readon
 export interface BridgeLook {
   /** The values of a new bridge. */
   readonly starter: Draft;
+  /** The defaults of the chosen preset that depend on other values. */
+  readonly implied?: (values: Draft) => Draft;
   /** The fields beside the name. */
   readonly fields: (bridge: FormBlock) => readonly KeyField[];
   /** Further fields, and what frames them. */

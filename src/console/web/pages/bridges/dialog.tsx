@@ -73,10 +73,7 @@ export function BridgeDialog({ keys, bridge, written = {}, ...closing }: DialogP
     if (typeof change.preset === 'string') choosePreset(change.preset);
     else setValues({ ...values, ...change });
   };
-  // A preset also implies values that depend on other keys, such as a durable session if there is a client id.
-  const isAsOpened = bridge !== null && values.preset === initial.preset;
-  const implied = isAsOpened ? pick(schema.withoutDefaults(schema.draftOf(bridge)), (key) => !(key in initial)) : {};
-  const preset = { ...implied, ...schema.preset(values.preset) };
+  const preset = { ...look.implied?.(values), ...schema.preset(values.preset) };
   const block: FormBlock = { schema, values, initial, preset, problems, set };
   const fields = look.fields(block);
   const shown = [
@@ -111,6 +108,9 @@ export function BridgeDialog({ keys, bridge, written = {}, ...closing }: DialogP
       pick(values, (key) => shown.includes(key)),
       made.document,
     );
+    // A block whose last field was cleared stays. Its removal would also hide the keys that a file gives it later.
+    for (const key of Object.keys(initial))
+      if (key.includes('.') && shown.includes(key)) made.document[key.split('.')[0]] ??= {};
     look.finish?.(made.document, block);
     return { document: { ...made.document, name, type: kind === 'mqtt' ? undefined : kind } };
   };

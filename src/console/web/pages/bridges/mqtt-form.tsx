@@ -3,7 +3,7 @@
 import type { ComponentProps } from 'preact';
 import type { ValueOf } from '../../../../config/schema/key.ts';
 import type { MQTT_BRIDGE } from '../../../../config/schema/remote.ts';
-import { fieldText, type KeysOf, problemsAt } from '../../lib/block.ts';
+import { type Draft, fieldText, type KeysOf, problemsAt } from '../../lib/block.ts';
 import { t } from '../../lib/words.ts';
 import {
   type BridgeLook,
@@ -41,6 +41,12 @@ function isDurable(bridge: FormBlock): boolean {
 /** A persistent session needs a stable client id: a random one would orphan it. */
 function durableId({ values }: FormBlock): string {
   return `tidegate-${fieldText(values.name).trim()}`;
+}
+
+/** Every preset keeps the session of a bridge that has a client id, or gets one when it is saved. */
+function implied({ preset = 'none', clientid, clean_start: isClean }: Draft): Draft {
+  const hasId = fieldText(clientid).trim() !== '' || isClean === false;
+  return preset !== 'none' && hasId ? { clean_start: 'false', [EXPIRY]: '3600' } : {};
 }
 
 function hasExpiry(bridge: FormBlock): boolean {
@@ -173,6 +179,7 @@ function finish(document: Record<string, unknown>, bridge: FormBlock): void {
 export function mqttLook(): BridgeLook {
   return {
     starter: { proto_ver: 5, clean_start: false, [EXPIRY]: DAY_SECONDS, forwards: [{}] },
+    implied,
     fields: connectionFields,
     section: { fields: tlsFields, view: TlsSection },
     lists: [

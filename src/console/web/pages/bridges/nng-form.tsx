@@ -2,7 +2,7 @@
 
 import type { NngDirection } from '../../../../admin/admin.ts';
 import type * as schema from '../../../../config/schema/nng.ts';
-import type { Draft, KeysOf } from '../../lib/block.ts';
+import { type Draft, type KeysOf, pick } from '../../lib/block.ts';
 import type { NngBridgeKey, ReqList, Rule } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import {
@@ -90,14 +90,26 @@ function requestFields(rule: FormBlock): KeyField<KeysOf<typeof schema.REQUEST>>
 const DELIMITER = '#';
 
 /** The keys that have an effect with only one kind of frame. Their fields are hidden for the other kinds. */
-const FRAME_KEYS = { topic: ['nng_delimiter', 'remote_topic', 'match'], tag: ['tag', 'keep_tag'] } as const;
+const FRAME_KEYS: Readonly<Record<string, readonly string[]>> = {
+  topic: ['nng_delimiter', 'remote_topic', 'match'],
+  tag: ['tag', 'keep_tag'],
+};
 
-/** A rule that begins to carry the topic needs a delimiter at which its frames can be split. */
-function followFrame({ values }: FormBlock, { frame }: Draft): Draft {
-  if (frame === undefined) return {};
+/**
+ * Sets the keys of the previous kind of frame aside, so that they are not saved, but return with that kind. A rule that
+ * carries the topic for the first time needs a delimiter at which its frames can be split.
+ */
+function followFrame(rule: FormBlock, { frame }: Draft): Draft {
+  if (typeof frame !== 'string') return {};
+  const { values } = rule;
+  const previous = effective(rule, 'frame');
+  const setAside = {
+    ...Object(values.setAside),
+    [previous]: pick(values, (key) => FRAME_KEYS[previous]?.includes(key)),
+  };
   const idle = Object.entries(FRAME_KEYS).flatMap(([kind, keys]) => (kind === frame ? [] : keys));
-  const cleared = Object.fromEntries(idle.map((key) => [key, undefined]));
-  return frame === 'topic' ? { ...cleared, nng_delimiter: values.nng_delimiter ?? DELIMITER } : cleared;
+  const first = frame === 'topic' ? { nng_delimiter: values.nng_delimiter ?? DELIMITER } : {};
+  return { ...Object.fromEntries(idle.map((key) => [key, undefined])), ...(setAside[frame] ?? first), setAside };
 }
 
 /** A new rule starts with a delimiter, for which the frames of a preset may have no use. */
