@@ -62,9 +62,18 @@ describe.skipIf(!hasOpenssl())('certificates.sh', () => {
       expect([issue(subject), script(folder, '--renew plant-7.pem')]).toEqual([0, 1]);
   });
 
+  test('issues and renews a wildcard name, whatever files the folder has', () => {
+    const folder = tempFolder({ 'a.example.com': '' });
+    for (const words of ['*.example.com,example.com gw', '--renew hub.pem']) {
+      expect(script(folder, words)).toBe(0);
+      const names = verified(folder, 'hub.pem', 'sslserver').subjectAltName;
+      expect(names?.split(', ').sort()).toEqual(['DNS:*.example.com', 'DNS:example.com']);
+    }
+  });
+
   test('refuses a mistake, and leaves nothing in the way of the next attempt', () => {
     const folder = tempFolder();
-    for (const words of ['a', 'a:8883 b', 'a b/c', 'a 10.0.0.777', '--renew site.pem'])
+    for (const words of ['a', 'a:8883 b', 'a b/c', 'a 10.0.0.777', '* b', 'a*.b c', '--renew site.pem'])
       expect(script(folder, words), words).toBe(1);
     expect(script(folder, 'a b')).toBe(0);
     const contents = () => readdirSync(folder).map((name) => [name, readFileSync(path.join(folder, name), 'utf8')]);

@@ -59,6 +59,17 @@ describe.skipIf(PYTHON === undefined)('the worker of the site (needs pynng)', ()
     expect(await rowsOf(site, 'count(*) FROM readings', 'copy.db')).toEqual(['6']);
   });
 
+  test('ends at a second signal while analyse() hangs', async () => {
+    const site = await startSite();
+    await site.burst('sensor/a', ['1']);
+    const worker = python(site, workerWith('while True: print("hangs", len(stop_signals)); time.sleep(0.02)'));
+    for (const count of [0, 1]) {
+      await expect.poll(() => worker.lines).toContain(`hangs ${count}`);
+      worker.child.kill('SIGINT');
+    }
+    await expect.poll(() => worker.child.signalCode).toBe('SIGINT');
+  });
+
   test('deletes its oldest rows in steps, and never below the number to keep', async () => {
     const site = await startSite();
     const results = await site.watch('result/#');

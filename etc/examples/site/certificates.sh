@@ -18,7 +18,9 @@ ssl() { openssl "$@" >"$work/log" 2>&1 || fail "openssl $1 failed: $(cat "$work/
 # Prints the subjectAltName for a list of hosts. mbedTLS before 3.5 finds an address only among the DNS names.
 names() (
   IFS=, list=
-  case ,$1, in *,,* | *[!A-Za-z0-9.:,_-]*) fail "not a host name or an IP address: $1" ;; esac
+  set -f
+  # An asterisk may only be the first label of a name.
+  case ,$1, in *,,* | *[!A-Za-z0-9.:,_*-]* | *[!,]\** | *\*[!.]*) fail "not a host name or an IP address: $1" ;; esac
   for host in $1; do
     case $host in
       *:*:*) list=$list,IP:$host ;; # LibreSSL refuses a DNS name with colons.

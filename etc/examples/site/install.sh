@@ -9,6 +9,13 @@ etc=/etc/tidegate
 units=/etc/systemd/system
 fail() { echo "$1" >&2; exit 1; }
 
+# The services would start without the messages and readings of a site that has run in this folder.
+if [ ! -e $etc/tidegate.toml ]; then
+  [ ! -e data/site.db ] ||
+    fail "data/ is of an earlier run. Delete it, or stop that gateway and move its files to /var/lib/tidegate, owned by tidegate"
+  [ ! -e readings.db ] ||
+    fail "readings.db is of an earlier run. Delete it, or stop that worker and move readings.db* to /var/lib/tidegate-worker"
+fi
 [ "$(id -u)" = 0 ] || fail "run this as root"
 getent group tidegate >/dev/null || fail "install Tidegate as a service first: docs/start/service.md"
 /opt/site/bin/python -c 'import pynng' || fail "the worker needs: python3 -m venv /opt/site && /opt/site/bin/pip install pynng"

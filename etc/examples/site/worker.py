@@ -12,8 +12,9 @@ import traceback
 import pynng
 
 LIMIT = 30
-# Older rows are deleted. A row takes about 110 bytes, and up to twice its payload. A job that comes again is recognised
-# only by its row, so keep more rows than the gateway can hold jobs: up to 6 million for each GB of its store.
+# A row is deleted once this many have followed it. It takes about 110 bytes, and up to twice its payload. A job that
+# comes again is recognised only by its row, so keep more rows than the gateway can hold jobs: up to 6 million for each
+# GB of its store.
 KEEP_ROWS = 10_000_000
 DELETE_ROWS = 1000  # In one step: few enough to be quick, and enough that most commits delete nothing.
 GATHER_MS = 100  # The jobs of this time share one commit, which spares the disk.
@@ -21,7 +22,7 @@ ADDRESS = sys.argv[1] if len(sys.argv) > 1 else "ipc:///tmp/tidegate-site.ipc"
 
 
 def analyse(device, payload, value):
-    """Returns the result as bytes. An empty one publishes nothing."""
+    """Returns the result as bytes. An empty one publishes nothing. The reading is not in the database yet."""
     return b"" if value is None else json.dumps({"value": value, "alarm": value > LIMIT}).encode()
 
 
@@ -88,9 +89,16 @@ def connect(socket):
             time.sleep(0.5)
 
 
+def stop(received, _):
+    """The first signal lets the current jobs finish. A second one ends the worker even if analyse() hangs."""
+    stop_signals.append(received)
+    for name in signal.SIGTERM, signal.SIGINT:
+        signal.signal(name, signal.SIG_DFL)
+
+
 stop_signals = []
-for name in signal.SIGTERM, signal.SIGINT:
-    signal.signal(name, lambda received, _: stop_signals.append(received))
+signal.signal(signal.SIGTERM, stop)
+signal.signal(signal.SIGINT, stop)
 
 with contextlib.ExitStack() as stack:
     # Closing the database moves the newest rows from readings.db-wal into readings.db.
