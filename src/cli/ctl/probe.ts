@@ -28,12 +28,14 @@ function wordsOf({ text, certificate }: ProbeStepJson): string {
   return `${text}: ${certificate.subject}, for ${certificate.names.join(' ')}, until ${until}`;
 }
 
-async function warnOfDisconnect({ call, io }: Work): Promise<void> {
+/** @param logsIn whether it tests more than the bridge's own settings. If not, only a new certificate needs a login. */
+async function warnOfDisconnect({ call, io }: Work, name: string, logsIn: boolean): Promise<void> {
   const { data } = await call('GET /mqtt/bridges');
-  if (data.some(({ endpoints }) => endpoints.some(({ state }) => state === 'connected')))
-    io.stderr.write(
-      'note: this test may log in a second time, and the remote may then disconnect the running bridge\n',
-    );
+  const connected = data.filter(({ endpoints }) => endpoints.some(({ state }) => state === 'connected'));
+  const risk = 'this test may log in a second time, and the remote may then disconnect the running bridge';
+  if (logsIn && connected.length > 0) io.stderr.write(`note: ${risk}\n`);
+  else if (connected.some((row) => row.name === name && Object(row).ssl?.certfile))
+    io.stderr.write(`note: after a renewal of its certificate, ${risk}\n`);
 }
 
 export async function connectBridge(
@@ -49,7 +51,7 @@ export async function connectBridge(
   const known = options.type ?? told ?? (document.server === undefined ? undefined : 'mqtt');
   const type = known ?? (await typeOf(work, name));
   const body = { type, name: name || called, document: whole && document, publish_to: publish };
-  if (type === 'mqtt' && (file ?? publish) !== undefined) await warnOfDisconnect(work);
+  if (type === 'mqtt') await warnOfDisconnect(work, name, (file ?? publish) !== undefined);
   const { data: steps } = await work.call('POST /test_connection', { body });
   show<ProbeStepJson>(work, steps, [
     column('STEP', 'step'),

@@ -44,7 +44,7 @@ export async function checkPeers(config: Config, context: PeersContext): Promise
 function probeUplink(key: string, options: MqttBridgeOptions, context: PeersContext): Promise<ProbeStep[]> {
   const { uplinks, announce } = context;
   if (uplinks !== null && provingLink(options, uplinks) === null && endangered(options, uplinks).length > 0)
-    announce(`${key} differs from the running bridge, so the test logs in, and the remote may disconnect that bridge`);
+    announce(`${key} has new settings or a new certificate, so the test logs in; the remote may disconnect the bridge`);
   return probeMqttBridge(options, null, uplinks);
 }
 
@@ -69,6 +69,9 @@ function findingsOf(key: string, steps: readonly ProbeStep[]): Finding[] {
       found.warn(words, "run doctor as the gateway's user, with its TIDEGATE_RUN");
   }
   const last = steps.findLast(({ outcome }) => outcome === 'ok');
-  if (found.list.length === 0 && last !== undefined) found.ok(`${key}: reached (${last.about ?? last.text})`);
+  if (found.list.length > 0 || last === undefined) return found.list;
+  const retest = '`tidegate ctl bridge connect NAME --publish TOPIC` tests its rights anew';
+  if (steps.some(({ text }) => text === PHRASES.bridgeConnected)) found.ok(`${key}: is connected; ${retest}`);
+  else found.ok(`${key}: reached (${last.about ?? last.text})`);
   return found.list;
 }

@@ -27,6 +27,30 @@ test('a connection proves nothing about a certificate that was renewed after it 
   expect([proves(ctimeMs - 1000), proves(ctimeMs + 1000)]).toEqual([false, true]);
 });
 
+test('a changed mode of the key is no renewal', () => {
+  const keyfile = path.join(tempFolder({ 'site.key': '' }), 'site.key');
+  const options = optionsOf({ server: 'tls+mqtt-tcp://localhost:8883', ssl: { certfile: 'none.pem', keyfile } });
+  const status = { clientId: 'c', endpoints: [{ state: 'connected' }], remote: { fetching: [], connectedAt: 1 } };
+  expect(provingLink(options, [existingUplink(options, status)])).not.toBeNull();
+});
+
+test('a first server that answers, but that the bridge could not use, is reported without a login', async () => {
+  const hubs = [await testGateway(), await testGateway()];
+  const [server, other] = hubs.map(({ port }) => `mqtt-tcp://127.0.0.1:${port}`);
+  let logins = 0;
+  for (const { gateway } of hubs) gateway.broker.onEvent(({ kind }) => void (logins += Number(kind === 'connected')));
+  const options = optionsOf({ server, hybrid_bridging: true, hybrid_servers: [other] });
+  const running = existingUplink(options, { clientId: 'c', endpoints: [{ state: 'waiting' }, { state: 'connected' }] });
+  const steps = await probeMqttBridge(options, null, [running]).finally(() =>
+    Promise.all(hubs.map((hub) => hub.stop())),
+  );
+  expect(steps.filter(({ step }) => step === 'mqtt')).toMatchObject([
+    { outcome: 'warning', pointer: '/server' },
+    { outcome: 'ok', about: 'c' },
+  ]);
+  expect(logins).toBe(0);
+});
+
 test('a dead first server is reported while the bridge runs on the second', async () => {
   const second = await testGateway();
   const [server, other] = [await freePort(), second.port].map((port) => `mqtt-tcp://127.0.0.1:${port}`);

@@ -1,12 +1,13 @@
 // The test of an uplink and the bridge's session, at a remote that gives one session to all logins of a user.
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { ProbeStep } from '../../../src/admin/admin.ts';
 import { runCli } from '../../../src/cli/cli.ts';
 import { readMqttBridge } from '../../../src/config/documents.ts';
 import { probeMqttBridge } from '../../../src/gateway/features/probe/probe.ts';
 import { mqttBridgeOptions } from '../../../src/gateway/options.ts';
+import { Authority, hasOpenssl } from '../../harness/certificates.ts';
 import { TestClient } from '../../harness/client.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 import { fakeIo } from '../../harness/io.ts';
@@ -22,8 +23,9 @@ async function started(conf: string): Promise<TestGateway> {
   return running[running.push(await testGateway(conf)) - 1];
 }
 
-function hubWith(renames: boolean): Promise<TestGateway> {
-  return started(`listeners.tcp { bind = "127.0.0.1:0", use_username_as_clientid = ${renames} }
+function hubWith(renames: boolean, more = ''): Promise<TestGateway> {
+  return started(`${more}
+    listeners.tcp { bind = "127.0.0.1:0", use_username_as_clientid = ${renames} }
     auth { password { plant = pw-plant, backend = pw-backend }
       acl.rules = [{ permit = allow, action = pubsub, topics = ["set/#", "up/#"] }, { permit = deny }] }`);
 }
@@ -110,11 +112,11 @@ test('a refused publish is found in the session of the bridge too, and a large m
 });
 
 describe('beside a gateway', () => {
-  async function siteAt(hub: TestGateway, enable: boolean) {
+  async function siteAt(hub: TestGateway, enable: boolean, more = {}) {
     const http = await freePort();
     const site = await started(`listeners.tcp.bind = "127.0.0.1:0"
       http_server { ip_addr = "127.0.0.1", port = ${http} }
-      bridges.mqtt.central ${JSON.stringify({ ...documentOf(hub, 5), enable })}`);
+      bridges.mqtt.central ${JSON.stringify({ ...documentOf(hub, 5, more), enable })}`);
     if (enable) await until(() => site.messages.some(({ id }) => id === 'MQB-REFUSED'));
     return {
       connects: () => site.gateway.metrics.value('tidegate_bridge_connects_total', { bridge: 'central', type: 'mqtt' }),
@@ -134,6 +136,19 @@ describe('beside a gateway', () => {
     expect(await connect(null, 'central')).toEqual({ steps: known, note: '' });
     expect((await connect({ password: '***', queue: { max_count: 5 } }, 'central')).steps).toEqual(known);
     expect(connects()).toBe(1);
+  });
+
+  test.skipIf(!hasOpenssl())('a client certificate brings a note on renewals, but no login (openssl)', async () => {
+    const [authority, port] = [new Authority(), await freePort()];
+    onTestFinished(() => authority.remove());
+    const { cert: certfile, key: keyfile } = authority.issue({ name: 'hub', alt: ['IP:127.0.0.1'] });
+    const hub = await hubWith(
+      true,
+      `listeners.ssl ${JSON.stringify({ bind: `127.0.0.1:${port}`, certfile, keyfile })}`,
+    );
+    const more = { server: `mqtts://127.0.0.1:${port}`, ssl: { cacertfile: authority.ca, certfile, keyfile } };
+    const { connect, connects } = await siteAt(hub, true, more);
+    expect([(await connect(null, 'central')).note, connects()]).toEqual([expect.stringContaining('renewal'), 1]);
   });
 
   test('edited settings and a message are really tested, after a note', async () => {

@@ -41,11 +41,13 @@ export function existingUplink(options: MqttBridgeOptions, status: ShownStatus):
     }),
   );
   const connectedAt = status.remote?.connectedAt ?? Number.POSITIVE_INFINITY;
+  const certificate = options.tls?.cert;
   return {
     options,
     link: serverIndex < 0 ? null : { serverIndex, clientId: status.clientId, refusals },
-    // A renewed certificate is used from the next connection on, so this one says nothing about it.
-    hasOtherSecrets: [options.tls?.cert, options.tls?.key].some((file) => file && changedAt(file) > connectedAt),
+    // A renewed certificate is used from the next connection on, so this one says nothing about it. The key is not
+    // looked at: it changes only with its certificate, while a chmod of it would pass for a renewal.
+    hasOtherSecrets: typeof certificate === 'string' && changedAt(certificate) > connectedAt,
   };
 }
 

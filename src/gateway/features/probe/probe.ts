@@ -109,7 +109,7 @@ function tlsFinding(look: TlsLook, tls: TlsClientOptions, host: string, keys: Ke
 }
 
 /** The steps that follow once the server is reached. */
-type LoginSteps = (server: string, target: DialTarget, steps: ProbeStep[]) => Promise<void> | void;
+type LoginSteps = (target: DialTarget, steps: ProbeStep[]) => Promise<void> | void;
 
 /**
  * Runs all steps for an MQTT bridge, until one of its servers accepts it. If a bridge is connected with these settings
@@ -124,13 +124,14 @@ export async function probeMqttBridge(
   const signal = AbortSignal.timeout(PROBE_MS);
   const link = publishTo === null ? provingLink(options, existing ?? []) : null;
   const keptSeconds = sessionSeconds(options, existing ?? []);
-  const logIn: LoginSteps = (server, target, steps) => {
-    if (link !== null)
-      return server === serversOf(options)[link.serverIndex] ? tellLink(link, options, steps) : undefined;
-    if (existing === null) return void steps.push({ step: 'mqtt', outcome: 'skipped', text: PHRASES.untestedLogin });
-    const open = () => dial(target, { timeoutMs: CONNECT_MS, signal });
-    return askStep({ dial: open, server, options, keptSeconds, publishTo, signal }, steps);
-  };
+  const logInAt =
+    (server: string, index: number): LoginSteps =>
+    (target, steps) => {
+      if (link !== null) return tellLink(link, index, options, steps);
+      if (existing === null) return void steps.push({ step: 'mqtt', outcome: 'skipped', text: PHRASES.untestedLogin });
+      const open = () => dial(target, { timeoutMs: CONNECT_MS, signal });
+      return askStep({ dial: open, server, options, keptSeconds, publishTo, signal }, steps);
+    };
   const tried: ProbeStep[] = [];
   const lastStartMs = performance.now() + PROBE_MS - CONNECT_MS;
   for (const [index, server] of serversOf(options).entries()) {
@@ -139,7 +140,7 @@ export async function probeMqttBridge(
       tried.push({ step: 'connect', outcome: 'skipped', text: PHRASES.untestedLate, pointer });
       continue;
     }
-    const found = await probeServer(server, options, logIn);
+    const found = await probeServer(server, options, logInAt(server, index));
     const steps = found.map((one) => (one.pointer === MQTT_KEYS.place ? { ...one, pointer } : one));
     if (steps.some(({ step, outcome }) => step === 'mqtt' && outcome !== 'failed'))
       return [...tried.map(asWarning), ...steps];
@@ -169,7 +170,7 @@ async function probeServer(server: string, options: MqttBridgeOptions, logIn: Lo
     const alpn = target.kind === 'tls' ? target.alpn : ['http/1.1'];
     if (!(await tlsStep(socket, target.tls, place.host, alpn, MQTT_KEYS, steps))) return steps;
   } else socket.destroy();
-  await logIn(server, target, steps);
+  await logIn(target, steps);
   return steps;
 }
 
@@ -181,12 +182,17 @@ export function placeOf(target: DialTarget): Destination | null {
   return { host: hostOf(url), port: portOf(url), interface: target.interface, proxy: target.proxy };
 }
 
-function tellLink({ clientId, refusals }: UplinkLink, options: MqttBridgeOptions, steps: ProbeStep[]): void {
+/** The other servers get no login either, since they may share their sessions with the bridge's server. */
+function tellLink(link: UplinkLink, index: number, options: MqttBridgeOptions, steps: ProbeStep[]): void {
+  const { clientId, refusals, serverIndex } = link;
+  if (index < serverIndex)
+    steps.push({ step: 'mqtt', outcome: 'failed', text: PHRASES.bridgeOnFallback, pointer: MQTT_KEYS.place });
+  if (index !== serverIndex) return;
   steps.push({ step: 'mqtt', outcome: 'ok', about: clientId, text: PHRASES.bridgeConnected });
-  for (const [index, { remoteTopic: about }] of options.subscription.entries()) {
+  for (const [i, { remoteTopic: about }] of options.subscription.entries()) {
     const text = refusals.get(about) ?? null;
     if (text === null) steps.push({ step: 'subscribe', outcome: 'ok', about, text: PHRASES.bridgeSubscribed });
-    else steps.push({ step: 'subscribe', outcome: 'failed', about, text, pointer: filterPointer(index) });
+    else steps.push({ step: 'subscribe', outcome: 'failed', about, text, pointer: filterPointer(i) });
   }
   if (options.forwards.length > 0) steps.push(UNTESTED_PUBLISH);
 }
