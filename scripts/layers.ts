@@ -98,6 +98,7 @@ function isPage(file: string): boolean {
 /** Code that the pages share with the gateway. It imports only types. */
 const FOR_PAGES = [
   'base/bridge-state.ts',
+  'base/expiry.ts',
   'admin/client.ts',
   'base/backoff.ts',
   'base/text/csv.ts',

@@ -188,6 +188,8 @@ export interface CertificateView extends Partial<CertificateFacts> {
   /** true = this gateway's certificate; false = a CA. */
   readonly own: boolean;
   readonly error?: string;
+  /** The file also has a current revocation list, of another authority than `subject`. */
+  readonly hasCurrentSibling?: boolean;
 }
 
 /** A running rule. */

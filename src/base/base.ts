@@ -7,6 +7,7 @@
 //   clock.ts         An injectable clock, so that tests control time
 //   drops.ts         The one table of reasons why a message was not delivered, and the one call that reports it
 //   errors.ts        The table of errors: stable code, exit code and message
+//   expiry.ts        When the end of a certificate or revocation list is near enough for a warning
 //   metrics.ts       The metrics registry behind /metrics, REST, the console and $SYS
 //   mutex.ts         A mutex for asynchronous work: one task at a time, in the order of the calls
 //   service.ts       The lifecycle of long-lived objects

@@ -8,6 +8,7 @@ import { resolve } from 'node:path';
 import type { CertificateView } from '../admin/admin.ts';
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
+import { isExpiring, isRevocationList } from '../base/expiry.ts';
 import type { Log } from '../base/log/log.ts';
 import type { MetricSpec, Metrics } from '../base/metrics.ts';
 import { isPemText } from '../base/net/pem.ts';
@@ -31,11 +32,8 @@ import { namesOf } from './transports.ts';
 /** Keys that hold the gateway's own certificates, and keys that hold CAs. */
 const OWN = new Set(['certfile', 'cert', 'jwks_certfile']);
 const AUTHORITIES = new Set(['cacertfile', 'ca', 'jwks_cacertfile']);
-const LISTS = 'crlfile';
 
 const DAY_MS = 86_400_000;
-/** Warn this long before expiry. */
-export const SOON_MS = 30 * DAY_MS;
 const LOOK_MS = DAY_MS / 4;
 /** How often the files are compared. Their users notice a renewal by themselves, at the next handshake. */
 const POLL_MS = 5000;
@@ -71,20 +69,17 @@ function* named(value: TreeValue, path: string): Generator<Named> {
   for (const [name, member] of Object.entries(tree)) {
     const key = path === '' ? name : `${path}.${name}`;
     const isText = typeof member === 'string' && member !== '';
-    if (isText && (OWN.has(name) || AUTHORITIES.has(name) || name === LISTS))
+    if (isText && (OWN.has(name) || AUTHORITIES.has(name) || isRevocationList({ key })))
       yield { key, value: member, own: OWN.has(name) };
     else yield* named(member, key);
   }
 }
 
-export function isRevocationList({ key }: { readonly key: string }): boolean {
-  return key.endsWith(`.${LISTS}`);
-}
-
 function listFacts(text: string, nowMs: number): Partial<CertificateView> {
   const period = listPeriod(text, nowMs);
   if (period === null) return { error: phrase('holdsNo', { what: PHRASES.revocationList }) };
-  return { validFrom: period.fromMs, ...(Number.isFinite(period.untilMs) && { validTo: period.untilMs }) };
+  const { authority: subject, fromMs: validFrom, untilMs, hasCurrentSibling } = period;
+  return { subject, validFrom, hasCurrentSibling, ...(Number.isFinite(untilMs) && { validTo: untilMs }) };
 }
 
 function look({ key, value, own }: Named, cwd: string, nowMs: number): CertificateView | null {
@@ -322,10 +317,10 @@ export class CertificateWatch {
     }
   }
 
-  private warn({ key, file, subject }: CertificateView, validTo: number): void {
+  private warn({ key, file, subject, validFrom = 0 }: CertificateView, validTo: number): void {
     const { clock, log } = this.parts;
     const nowMs = clock.now();
-    if (validTo - nowMs > SOON_MS) return;
+    if (!isExpiring(key, validFrom, validTo, nowMs)) return;
     const last = this.warned.get(key);
     // The clock may have been set back since.
     if (last !== undefined && Math.abs(nowMs - last) < DAY_MS) return;

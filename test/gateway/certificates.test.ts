@@ -72,12 +72,25 @@ describe.skipIf(!hasOpenssl())('certificates of a configuration', () => {
     it.each([
       [-9, -5, 'fail', /expired on .* all clients of its authority are refused/],
       [2, 90, 'fail', /is valid from/],
-      [-1, 10.5, 'warn', /expires in 10 days/],
+      [-80, 10.5, 'warn', /expires in 10 days/],
+      [-1, 29, 'ok', /is valid until/],
+      [-4, 3, 'ok', /is valid until/],
+      [-5.5, 1.5, 'warn', /expires in 1 day/],
       [-1, 90, 'ok', /is valid until/],
     ])('which doctor judges: from day %d to day %d is %s', (from, until, state, text) => {
       const loaded = loadConfig({ text: { text: withList(authority.listFor(from, until)), dialect: 'hocon' } });
       const findings = checkCertificates(loaded, '/').filter((one) => one.text.startsWith(key));
       expect(findings).toEqual([expect.objectContaining({ state, text: expect.stringMatching(text) })]);
+    });
+
+    it('whose stale part is named, and fails no check while another authority has a current one', () => {
+      const root = new Authority('Root');
+      const file = authority.lists(authority.listFor(-1, 90), root.listFor(-9, -5));
+      const loaded = loadConfig({ text: { text: withList(file), dialect: 'hocon' } });
+      expect(checkCertificates(loaded, '/').filter((one) => one.text.startsWith(key))).toMatchObject([
+        { state: 'warn', text: expect.stringContaining('for Root, expired on') },
+      ]);
+      root.remove();
     });
 
     it('which is logged and has the metric', () => {

@@ -187,3 +187,20 @@ describe('a roll-out', () => {
     expect(await send(own.cert, authority.ca)).toContain('done: 1 changed');
   });
 });
+
+test.skipIf(!hasOpenssl())('a short revocation list is reported only near its end (openssl)', async () => {
+  const authority = new Authority();
+  onTestFinished(() => authority.remove());
+  const { cert, key } = authority.issue({ name: 'a' });
+  const fleet = await Fleet.start();
+  for (const [name, list] of Object.entries({ a: authority.listFor(-0.1, 0.6), b: authority.listFor(-0.6, 0.1) }))
+    await fleet.site(
+      name,
+      `listeners.ssl { bind = "127.0.0.1:0", certfile = "${cert}", keyfile = "${key}", verify_peer = true
+        cacertfile = "${authority.ca}", crlfile = "${list}" }`,
+    );
+  const { text } = await fleet.run('sites --json');
+  const days = [...text.matchAll(/"certificate_days": ?(\d+)/g)].map(([, count]) => Number(count));
+  // The certificates have one whole day left, and the lists none.
+  expect(days).toEqual([1, 0]);
+});

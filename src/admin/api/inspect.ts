@@ -81,7 +81,7 @@ function addressOf(remote: string): string {
 }
 
 /** Dates in milliseconds, field names as in the other responses. */
-function certificateRow({ validFrom, validTo, ...rest }: CertificateView): CertificateJson {
+function certificateRow({ validFrom, validTo, hasCurrentSibling: _, ...rest }: CertificateView): CertificateJson {
   const dates = validFrom === undefined || validTo === undefined ? {} : { valid_from: validFrom, valid_to: validTo };
   return { ...rest, ...dates };
 }

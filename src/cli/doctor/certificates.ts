@@ -2,9 +2,10 @@
 // for how long. `tidegate check` gives the same warnings.
 
 import type { CertificateView } from '../../admin/admin.ts';
+import { isExpiring, isRevocationList } from '../../base/expiry.ts';
 import { withNoun } from '../../base/text/plural.ts';
 import type { Loaded } from '../../config/config.ts';
-import { certificatesOf, daysLeft, isRevocationList, LIST_EXPIRY, SOON_MS } from '../../gateway/certificates.ts';
+import { certificatesOf, daysLeft, LIST_EXPIRY } from '../../gateway/certificates.ts';
 import { type Finding, Findings } from './finding.ts';
 
 const RENEW = 'renew it; a running gateway uses the new files at once';
@@ -17,14 +18,17 @@ interface Validity {
 }
 
 function validityOf(view: CertificateView, nowMs: number): Validity {
-  const { validFrom = 0, validTo } = view;
+  const { key, validFrom = 0, validTo } = view;
   const day = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
   const [advice, effect] = [RENEW, isRevocationList(view) ? `; ${LIST_EXPIRY}` : ''];
+  // The stale list of a root locks nobody out if the clients' certificates come from an authority below it.
+  const verdict = view.hasCurrentSibling === true ? 'warn' : 'fail';
   if (validFrom > nowMs)
-    return { verdict: 'fail', text: `is valid from ${day(validFrom)}${effect}`, advice: 'set the clock, or wait' };
+    return { verdict, text: `is valid from ${day(validFrom)}${effect}`, advice: 'set the clock, or wait' };
   if (validTo === undefined) return { verdict: 'ok', text: 'does not expire', advice };
-  if (validTo <= nowMs) return { verdict: 'fail', text: `expired on ${day(validTo)}${effect}`, advice };
-  if (validTo - nowMs >= SOON_MS) return { verdict: 'ok', text: `is valid until ${day(validTo)}`, advice };
+  if (validTo <= nowMs) return { verdict, text: `expired on ${day(validTo)}${effect}`, advice };
+  if (!isExpiring(key, validFrom, validTo, nowMs))
+    return { verdict: 'ok', text: `is valid until ${day(validTo)}`, advice };
   const left = withNoun(daysLeft(validTo, nowMs), 'day');
   return { verdict: 'warn', text: `expires in ${left}, on ${day(validTo)}${effect}`, advice };
 }
@@ -57,6 +61,7 @@ export function expiryWarnings(
 ): { key: string; message: string }[] {
   return certificatesOf(tree, cwd, nowMs).flatMap((view) => {
     const { verdict, text } = validityOf(view, nowMs);
-    return verdict === 'ok' ? [] : { key: view.key, message: `${view.file === '' ? 'it' : view.file} ${text}` };
+    const whose = view.hasCurrentSibling === true ? `, for ${view.subject},` : '';
+    return verdict === 'ok' ? [] : { key: view.key, message: `${view.file || 'it'}${whose} ${text}` };
   });
 }

@@ -80,7 +80,7 @@
 //   rules.tsx  Rules page: each rule's source, condition, output, destination and counters
 //   trial.tsx  Dry run of a rule on a sample or on a few seconds of live messages
 // pages/security/
-//   certificates.tsx  Overview alerts for certificates that are expired, expire within 30 days or are unreadable
+//   certificates.tsx  Overview alerts for certificates that are expired, expire soon or are unreadable
 //   mqtt-dialogs.tsx  Dialogs for adding or editing an MQTT user, group or role
 //   mqtt-users.tsx    MQTT users page: users, groups, roles and default access
 //   security.tsx      Security page: authentication and authorization per listener, permission check, audit log

@@ -98,9 +98,13 @@ export class Revocations {
 }
 
 export interface ListPeriod {
+  /** The last part of the issuer's name, which is usually its common name. */
+  readonly authority: string;
   readonly fromMs: number;
   /** Infinite if the list names no next update. */
   readonly untilMs: number;
+  /** Whether another authority has a current list. That one may be the only one that issues client certificates. */
+  readonly hasCurrentSibling: boolean;
 }
 
 /**
@@ -108,18 +112,29 @@ export interface ListPeriod {
  * Takes PEM text, and throws if a list cannot be read.
  */
 export function listPeriod(lists: string, nowMs: number): ListPeriod | null {
-  const byScope = new Map<string, ListPeriod>();
+  const byScope = new Map<string, Pick<List, 'issuer' | 'fromMs' | 'untilMs'>>();
   const heads = blocks(lists, 'X509 CRL').map((der, index) => readHead(der, `list ${index + 1}`).head);
   for (const head of heads.sort((a, b) => a.fromMs - b.fromMs)) {
     const scope = [head.issuer, head.authoritiesOnly, ...head.points.map(hex)].join();
     const earlier = byScope.get(scope);
     // A file may keep an old list beside its successor. A later list counts once it has begun, or if it leaves no gap.
     if (earlier !== undefined && head.fromMs <= earlier.untilMs)
-      byScope.set(scope, { fromMs: earlier.fromMs, untilMs: Math.max(earlier.untilMs, head.untilMs) });
+      byScope.set(scope, { ...earlier, untilMs: Math.max(earlier.untilMs, head.untilMs) });
     else if (earlier === undefined || head.fromMs <= nowMs) byScope.set(scope, head);
   }
   const periods = [...byScope.values()].sort((a, b) => a.untilMs - b.untilMs);
-  return periods.find(({ fromMs, untilMs }) => nowMs < fromMs || nowMs >= untilMs) ?? periods[0] ?? null;
+  const current = periods.filter(({ fromMs, untilMs }) => fromMs <= nowMs && nowMs < untilMs);
+  const worst = periods.find((one) => !current.includes(one)) ?? periods.at(0);
+  if (worst === undefined) return null;
+  const { issuer, fromMs, untilMs } = worst;
+  return { authority: lastPartOf(issuer), fromMs, untilMs, hasCurrentSibling: current.some((one) => one !== worst) };
+}
+
+/** Name: a sequence of sets of { type, value }. */
+function lastPartOf(name: string): string {
+  const attributes = children(readDer(Buffer.from(name, 'hex'), 0)).flatMap(children);
+  const value = attributes.flatMap(children).at(-1);
+  return (value?.body.toString() ?? '').replace(/\p{C}/gu, '');
 }
 
 function names(list: List, certificate: Certificate): boolean {

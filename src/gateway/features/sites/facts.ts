@@ -1,6 +1,7 @@
 // Gathers the report of a site from the running gateway. It never asks the store, so it works while the disk fails.
 import type { CertificateView, Json, QueueControl } from '../../../admin/admin.ts';
 import type { SiteReport } from '../../../admin/sites/report.ts';
+import { isExpiring, isRevocationList } from '../../../base/expiry.ts';
 import { version } from '../../../base/version.ts';
 import type { Loaded } from '../../../config/config.ts';
 import { readKept } from '../../../config/keep.ts';
@@ -68,7 +69,9 @@ export class SiteFacts {
       dead_letters: total.dead_letters,
       queues,
       disk: this.disk(),
+      // A desk warns 30 days ahead, which is longer than many revocation lists last.
       certificates: certificates
+        .filter((one) => !isRevocationList(one) || isExpiring(one.key, one.validFrom ?? 0, one.validTo ?? 0, time))
         .flatMap(({ key, validTo }) =>
           validTo ? [{ key, valid_to: validTo, days_left: daysLeft(validTo, time) }] : [],
         )

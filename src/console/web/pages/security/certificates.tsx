@@ -1,14 +1,14 @@
-// Overview alerts for certificates that are expired, expire within 30 days or are unreadable. Renders nothing if there
+// Overview alerts for certificates that are expired, expire soon or are unreadable. Renders nothing if there
 // are none.
 
 import type { CertificateJson } from '../../../../admin/api/inspect.ts';
+import { isExpiring } from '../../../../base/expiry.ts';
 import { date } from '../../lib/format.ts';
 import { useData } from '../../lib/live.ts';
 import { answerText, t } from '../../lib/words.ts';
 import { Badge } from '../../ui/parts.tsx';
 
 const DAY_MS = 86_400_000;
-const SOON_MS = 30 * DAY_MS;
 const LOOK_MS = 600_000;
 
 function Alarm({ certificate, nowMs }: { readonly certificate: CertificateJson; readonly nowMs: number }) {
@@ -33,7 +33,8 @@ export function Certificates() {
   const list = useData('GET /certificates', {}, LOOK_MS);
   const nowMs = Date.now();
   const bad = (list.value ?? []).filter(
-    ({ error, valid_to: end }) => error !== undefined || (end !== undefined && end - nowMs < SOON_MS),
+    ({ key, error, valid_from: start = 0, valid_to: end }) =>
+      error !== undefined || (end !== undefined && isExpiring(key, start, end, nowMs)),
   );
   if (bad.length === 0) return null;
   return (
