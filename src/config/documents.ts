@@ -32,7 +32,7 @@ import { MQTT_BRIDGE } from './schema/remote.ts';
 import { RULE } from './schema/rules.ts';
 import { withUnits } from './schema/units.ts';
 import { Sink } from './sink.ts';
-import { type BlockNode, FORBIDDEN_KEY, MAX_DEPTH, type Member, type Node, textNode } from './text/node.ts';
+import { type BlockNode, FORBIDDEN_KEY, joinPath, MAX_DEPTH, type Member, type Node, textNode } from './text/node.ts';
 import { isList } from './tree.ts';
 
 /** An error in a document: a JSON pointer (RFC 6901) and a message that names the key. */
@@ -168,7 +168,7 @@ function ofRule<B, R>(whole: Read<B>, pick: (bridge: B) => R): Read<R> {
 
 function read<B, T>(key: Key<B>, document: Tree, current: Tree | null, build: (block: B, sink: Sink) => T): Read<T> {
   const sink = new Sink();
-  const node = keepSecrets(toNode(document, '', 0, sink), key, current);
+  const node = keepSecrets(toNode(document, '', 0, sink), key, current, '', sink);
   const block = sink.problems.length > 0 ? undefined : key.read(node, '', sink);
   const value = block === undefined || sink.problems.length > 0 ? undefined : build(block, sink);
   if (block === undefined || value === undefined || sink.problems.length > 0) {
@@ -205,24 +205,39 @@ export function toNode(value: TreeValue, path: string, depth: number, sink: Sink
   return { kind: 'scalar', value, text: String(value), quoted: typeof value === 'string', at: PLACE };
 }
 
-/** Replaces "***" with the current secrets. */
-function keepSecrets(node: Node, key: Key<unknown>, current: TreeValue | undefined): Node {
-  if (node.kind === 'scalar') {
-    if (node.value !== '***' || typeof current !== 'string') return node;
-    // Includes keys that are secret only for some values.
-    const isMask = key.doc.secret === true || key.show(current, true) === '***';
-    return isMask ? textNode(current, node.at) : node;
+/** Replaces masks with the current secrets: "***" itself, and a URL with it in place of a password or token. */
+function keepSecrets(node: Node, key: Key<unknown>, current: TreeValue | undefined, path: string, sink: Sink): Node {
+  if (key.inside?.kind === 'list' && node.kind === 'list' && isList(current)) {
+    const { item } = key.inside;
+    // Items may have moved. Of two with the same mask, each keeps its own.
+    const itemOf = (one: Node, i: number): Node => unmasked(one, item, [current[i], ...current], `${path}[${i}]`, sink);
+    return { ...node, items: node.items.map(itemOf) };
   }
+  if (node.kind === 'scalar') return unmasked(node, key, [current], path, sink);
   if (node.kind !== 'block' || key.inside?.kind !== 'fields') return node;
   const known = key.inside.fields;
   const now = typeof current === 'object' && current !== null && !isList(current) ? current : undefined;
   const fields: BlockNode['fields'] = new Map();
   for (const [name, member] of node.fields) {
     const spec = Object.hasOwn(known, name) ? known[name] : undefined;
-    const value = spec === undefined ? member.value : keepSecrets(member.value, spec, now?.[name]);
+    const value =
+      spec === undefined ? member.value : keepSecrets(member.value, spec, now?.[name], joinPath(path, name), sink);
     fields.set(name, { at: member.at, value });
   }
   return { kind: 'block', fields, at: node.at };
+}
+
+function unmasked(node: Node, key: Key<unknown>, current: readonly unknown[], path: string, sink: Sink): Node {
+  if (node.kind !== 'scalar' || typeof node.value !== 'string' || !node.value.includes('***')) return node;
+  const texts = current.filter((one) => typeof one === 'string');
+  // Some keys are secret only for some values, and an empty secret is shown as it is.
+  const isMaskOf = (text: string): boolean =>
+    key.show(text, true) === node.value || (key.doc.secret === true && node.value === '***');
+  const secret = texts.find(isMaskOf);
+  if (secret !== undefined) return textNode(secret, node.at);
+  if (texts.some((text) => key.show(text, true) !== text) && key.show(node.value, true) === node.value)
+    sink.problem(node.at, path, '*** is a masked secret; a changed URL needs its secret again');
+  return node;
 }
 
 /** forwards[0].qos -> /forwards/0/qos */

@@ -206,6 +206,27 @@ test('a bridge to a remote broker is kept without copying a secret that stays wh
   await sameAgain();
 });
 
+test('secrets inside URLs stay when a shown bridge is sent back, and are asked for when a URL changes', async () => {
+  const urls = {
+    server: 'ws://a.example/mqtt?token=Secret-1',
+    hybrid_servers: ['ws://b.example/mqtt?token=Secret-2', 'ws://b.example/mqtt?token=Secret-3', 'ws://c.example'],
+    proxy_url: 'http://u:Secret-4@127.0.0.1:1',
+  };
+  await given(`${MAIN}bridges.mqtt.b ${JSON.stringify({ enable: false, hybrid_bridging: true, ...urls })}`);
+  const { data } = (await ask('GET', '/mqtt/bridges/b')).body;
+  const put = async (change: object) => (await ask('PUT', '/mqtt/bridges/b?keep=true', { ...data, ...change })).body;
+  const kept = () => valueAt(read().tree, ['bridges', 'mqtt', 'b']);
+  expect(JSON.stringify(data)).not.toContain('Secret');
+  expect(await put({ keepalive: '5s' })).toMatchObject({ code: 0 });
+  expect(keptText().match(/\w+(?= = )/g)).toEqual(['keepalive']);
+  expect(await put({ hybrid_servers: [data.hybrid_servers[2], data.hybrid_servers[1]] })).toMatchObject({ code: 0 });
+  expect(kept()).toMatchObject({ ...urls, hybrid_servers: [urls.hybrid_servers[2], urls.hybrid_servers[1]] });
+  for (const change of [{ proxy_url: `${data.proxy_url}0` }, { hybrid_servers: ['ws://d.example/mqtt?token=***'] }])
+    expect((await put(change)).message).toContain('needs its secret again');
+  expect(await put({ proxy_url: 'http://u:new***@127.0.0.1:2' })).toMatchObject({ code: 0 });
+  expect(kept()).toMatchObject({ server: urls.server, proxy_url: 'http://u:new***@127.0.0.1:2' });
+});
+
 test('subscriptions added at a remote broker are kept', async () => {
   await given();
   const rule = { remote_topic: 'r/#', local_topic: 'l/#', qos: 1 };

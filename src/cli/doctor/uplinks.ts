@@ -38,8 +38,9 @@ async function uplinksOf(client: CtlClient, { tree }: Loaded): Promise<ExistingU
   for (const row of (await client.call('GET /mqtt/bridges')).data) {
     const document = documentIn(row);
     const own = valueAt(tree, ['bridges', 'mqtt', row.name]);
-    // REST masks secrets, so ours stand in for them.
-    const read = readMqttBridge(row.name, document, isTree(own) ? own : document);
+    // REST masks secrets, so ours stand in for them, unless they belong to another URL.
+    const withOurs = readMqttBridge(row.name, document, isTree(own) ? own : null);
+    const read = withOurs.ok ? withOurs : readMqttBridge(row.name, document, null);
     if (!read.ok) throw new Error(read.problems[0].message);
     const remote = row.remote && { ...row.remote, connectedAt: row.remote.connected_at };
     const uplink = existingUplink(mqttBridgeOptions(read.value), { ...row, clientId: row.effective_clientid, remote });

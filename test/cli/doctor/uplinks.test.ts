@@ -20,7 +20,8 @@ function confOf(password: string): string {
     bridges.mqtt.central { server = "mqtt-tcp://127.0.0.1:${hub.port}", username = plant, password = ${password}
       keepalive = 30s, subscription = [{ remote_topic = "set/#", qos = 1 }] }
     bridges.mqtt.preset { server = "mqtt-tcp://127.0.0.1:${hub.port}", username = second, password = right
-      preset = rabbitmq, clientid = second, max_send_queue_len = 1024 }
+      preset = rabbitmq, clientid = second, max_send_queue_len = 1024
+      hybrid_bridging = true, hybrid_servers = ["ws://127.0.0.1:1/mqtt?token=secret"] }
     bridges.mqtt.rich { server = "mqtt-tcp://127.0.0.1:${hub.port}", username = third, password = right, proto_ver = 5
       clientid = third, clean_start = false, conn_properties { session_expiry_interval = 500, user_property.k = v }
       will { topic = w, payload = "" }, batch.topic = b, queue.max_size = 5MB, forwards = [{ local_topic = up }] }`;
