@@ -8,11 +8,15 @@ export function isRevocationList({ key }: { readonly key: string }): boolean {
   return key.endsWith('.crlfile');
 }
 
-/**
- * Also true once it has expired. Lists are often issued for a week or a month, and would warn from their first minute.
- * So they warn in the last third of their period at the earliest.
- */
+/** Also true once it has expired. */
 export function isExpiring(key: string, fromMs: number, untilMs: number, nowMs: number): boolean {
-  const noticeMs = isRevocationList({ key }) ? Math.min(SOON_MS, (untilMs - fromMs) / 3) : SOON_MS;
-  return untilMs - nowMs <= noticeMs;
+  return isRevocationList({ key }) ? isListExpiring(fromMs, untilMs, nowMs) : untilMs - nowMs <= SOON_MS;
+}
+
+/**
+ * Lists are often issued for a week or a month, and would warn from their first minute. So they warn in the last third
+ * of their period at the earliest.
+ */
+export function isListExpiring(fromMs: number, untilMs: number, nowMs: number): boolean {
+  return untilMs - nowMs <= Math.min(SOON_MS, (untilMs - fromMs) / 3);
 }

@@ -59,6 +59,8 @@ describe.skipIf(!hasOpenssl())('certificates of a configuration', () => {
       expect(daysOf(old, authority.listFor(3, 80))).toEqual([-9, -5]);
       expect(daysOf(current, other.listFor(-1, 10))).toEqual([-1, 10]);
       expect(daysOf(current, other.listFor(5, 90))).toEqual([5, 90]);
+      expect(daysOf(authority.listFor(-350, 10), other.listFor(-1, 6))).toEqual([-350, 10]);
+      expect(daysOf(authority.listFor(-13, -6), authority.listFor(-7, 1), authority.listFor(-1, 6))).toEqual([-1, 6]);
       other.remove();
     });
 
@@ -84,7 +86,7 @@ describe.skipIf(!hasOpenssl())('certificates of a configuration', () => {
     });
 
     it('whose stale part is named, and fails no check while another authority has a current one', () => {
-      const root = new Authority('Root');
+      const root = new Authority('Root/emailAddress=pki@example.org');
       const file = authority.lists(authority.listFor(-1, 90), root.listFor(-9, -5));
       const loaded = loadConfig({ text: { text: withList(file), dialect: 'hocon' } });
       expect(checkCertificates(loaded, '/').filter((one) => one.text.startsWith(key))).toMatchObject([

@@ -3,6 +3,7 @@
 // mosquitto, only the leaf's issuer needs one, but certificates on any other list are refused too. Pure except for the
 // clock. Source: RFC 5280 section 5.
 import { constants, type KeyObject, type VerifyKeyObjectInput, verify, X509Certificate } from 'node:crypto';
+import { isListExpiring } from '../../base/expiry.ts';
 import { booleanOf, children, type Der, readDer, readTime, timeTag } from './der.ts';
 
 /** More certificates than any real chain has. */
@@ -26,6 +27,7 @@ const DIGESTS: ReadonlyMap<string, string> = new Map([
   ['608648016503040203', 'sha512'],
 ]);
 const ISSUING_DISTRIBUTION_POINT = '551d1c';
+const COMMON_NAME = '550403';
 
 const SEQUENCE = 0x30;
 const INTEGER = 0x02;
@@ -98,7 +100,7 @@ export class Revocations {
 }
 
 export interface ListPeriod {
-  /** The last part of the issuer's name, which is usually its common name. */
+  /** The issuer's common name, or else the last part of its name. */
   readonly authority: string;
   readonly fromMs: number;
   /** Infinite if the list names no next update. */
@@ -108,7 +110,8 @@ export interface ListPeriod {
 }
 
 /**
- * The period of the authority whose lists end first, or of one that has no current list. Null without any list.
+ * The period of the authority that needs attention first: one without a current list, one whose list is near its end,
+ * or else the one whose list ends first. Null without any list.
  * Takes PEM text, and throws if a list cannot be read.
  */
 export function listPeriod(lists: string, nowMs: number): ListPeriod | null {
@@ -118,22 +121,27 @@ export function listPeriod(lists: string, nowMs: number): ListPeriod | null {
     const scope = [head.issuer, head.authoritiesOnly, ...head.points.map(hex)].join();
     const earlier = byScope.get(scope);
     // A file may keep an old list beside its successor. A later list counts once it has begun, or if it leaves no gap.
-    if (earlier !== undefined && head.fromMs <= earlier.untilMs)
+    if (earlier === undefined || (head.fromMs <= nowMs && head.untilMs > earlier.untilMs)) byScope.set(scope, head);
+    else if (head.fromMs <= earlier.untilMs)
       byScope.set(scope, { ...earlier, untilMs: Math.max(earlier.untilMs, head.untilMs) });
-    else if (earlier === undefined || head.fromMs <= nowMs) byScope.set(scope, head);
   }
   const periods = [...byScope.values()].sort((a, b) => a.untilMs - b.untilMs);
   const current = periods.filter(({ fromMs, untilMs }) => fromMs <= nowMs && nowMs < untilMs);
-  const worst = periods.find((one) => !current.includes(one)) ?? periods.at(0);
+  const worst =
+    periods.find((one) => !current.includes(one)) ??
+    periods.find(({ fromMs, untilMs }) => isListExpiring(fromMs, untilMs, nowMs)) ??
+    periods.at(0);
   if (worst === undefined) return null;
   const { issuer, fromMs, untilMs } = worst;
-  return { authority: lastPartOf(issuer), fromMs, untilMs, hasCurrentSibling: current.some((one) => one !== worst) };
+  return { authority: shortNameOf(issuer), fromMs, untilMs, hasCurrentSibling: current.some((one) => one !== worst) };
 }
 
 /** Name: a sequence of sets of { type, value }. */
-function lastPartOf(name: string): string {
-  const attributes = children(readDer(Buffer.from(name, 'hex'), 0)).flatMap(children);
-  const value = attributes.flatMap(children).at(-1);
+function shortNameOf(name: string): string {
+  const attributes = children(readDer(Buffer.from(name, 'hex'), 0))
+    .flatMap(children)
+    .map(children);
+  const [, value] = attributes.find(([type]) => type && hex(type.body) === COMMON_NAME) ?? attributes.at(-1) ?? [];
   return (value?.body.toString() ?? '').replace(/\p{C}/gu, '');
 }
 
