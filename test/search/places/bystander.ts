@@ -95,8 +95,8 @@ export async function playBystander(one: BystanderCase, program: Program, tools:
     return await story(one, hosts, gateway, join, program, tools);
   } finally {
     for (const client of clients) client.end(true);
+    await hosts.close();
     await gateway.remove();
-    hosts.close();
   }
 }
 

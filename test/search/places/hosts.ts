@@ -50,8 +50,9 @@ export class Hosts {
     return child;
   }
 
-  close(): void {
-    for (const child of this.children) child.kill('SIGKILL');
+  /** Call it before removing a folder with sockets: a process that is still alive could make one there. */
+  async close(): Promise<void> {
+    await Promise.all(this.children.map((child) => child.kill('SIGKILL') && once(child, 'exit')));
   }
 
   private async hold(unshare: string[]): Promise<string[]> {

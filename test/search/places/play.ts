@@ -106,8 +106,8 @@ export async function playPlace(one: PlaceCase, program: Program, tools: string)
     return await story(one, hosts, gateway, device, commands, program);
   } finally {
     device.end(true);
+    await hosts.close();
     await gateway.remove();
-    hosts.close();
   }
 }
 
