@@ -1,5 +1,7 @@
 // Past bugs, each as the edit that reintroduces it, with the generator that has to find it. Read by run.ts. `now` must
-// occur exactly once in the folder; a row whose text has changed fails as stale.
+// occur exactly once in the folder; mends.test.ts fails for a row whose text has changed.
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 
 export interface Mend {
   readonly fault: string;
@@ -182,8 +184,8 @@ export const MENDS: readonly Mend[] = [
   {
     fault: 'an imported mosquitto bridge loses its session',
     folder: 'config',
-    now: "settings.flag('cleansession') === true, clean",
-    before: "settings.flag('cleansession') !== false, clean",
+    now: "'clean_start', startsClean(settings), clean",
+    before: "'clean_start', settings.flag('cleansession') !== false, clean",
     tests: RANDOM_BRIDGES,
   },
   {
@@ -417,3 +419,11 @@ export const MENDS: readonly Mend[] = [
     tests: TRIALS,
   },
 ];
+
+/** The files below `sources` that hold the fix, once for each place. */
+export function placesOf({ folder, now }: Mend, sources: string): string[] {
+  const base = join(sources, folder);
+  const names = readdirSync(base, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.ts'));
+  const files = names.map((name) => join(base, name));
+  return files.flatMap((file) => readFileSync(file, 'utf8').split(now).slice(1).fill(file));
+}

@@ -3,12 +3,12 @@
 // Arguments are words: only faults that contain one of them are tried. --draws N [--seed N] tries N of those.
 // Exit code 1 unless all are found.
 import { spawnSync } from 'node:child_process';
-import { cpSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { tempFolder } from '../../harness/folders.ts';
 import { Random } from '../../harness/random.ts';
-import { MENDS, type Mend } from './mends.ts';
+import { MENDS, type Mend, placesOf } from './mends.ts';
 
 /** A search is bound by runs, not by time, so that every machine gives the same verdict. */
 const MODEL_SCRIPTS = 150;
@@ -46,17 +46,10 @@ function node(args: readonly string[], { timed }: Mend): { passed: boolean; outp
   return { passed: status === 0, output: stdout, seconds: user + system };
 }
 
-/** The file that holds the fix; null unless there is exactly one place. */
-function placeOf({ folder, now }: Mend): string | null {
-  const base = join(scratch, 'src', folder);
-  const names = readdirSync(base, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.ts'));
-  const places = names.flatMap((name) => readFileSync(join(base, name), 'utf8').split(now).slice(1).fill(name));
-  return places.length === 1 ? join(base, places[0]) : null;
-}
-
 function attempt(mend: Mend): { found: boolean; text: string } {
-  const file = placeOf(mend);
-  if (file === null) return { found: false, text: 'stale: its text is not in the sources exactly once' };
+  const places = placesOf(mend, join(scratch, 'src'));
+  if (places.length !== 1) return { found: false, text: 'stale: its text is not in the sources exactly once' };
+  const [file] = places;
   const source = readFileSync(file, 'utf8');
   const search = mend.tests ? [...VITEST, ...mend.tests] : [...MODEL, '--seed=1', `--scripts=${MODEL_SCRIPTS}`];
   const undone = source.split(mend.now).join(mend.before);
