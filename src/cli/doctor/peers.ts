@@ -70,7 +70,7 @@ function findingsOf(key: string, steps: readonly ProbeStep[]): Finding[] {
   }
   const last = steps.findLast(({ outcome }) => outcome === 'ok');
   if (found.list.length > 0 || last === undefined) return found.list;
-  const retest = '`tidegate ctl bridge connect NAME --publish TOPIC` tests its rights anew';
+  const retest = 'to test its rights again, run `tidegate ctl bridge connect NAME --publish TOPIC`';
   if (steps.some(({ text }) => text === PHRASES.bridgeConnected)) found.ok(`${key}: is connected; ${retest}`);
   else found.ok(`${key}: reached (${last.about ?? last.text})`);
   return found.list;
