@@ -89,7 +89,7 @@ check-pages:
 check-layers:
 	node --import tsx scripts/layers.ts
 check-generated:
-	@failed=0; for script in docs conformance maps file-lists; do node --import tsx scripts/$$script.ts --check || failed=1; done; exit $$failed
+	@failed=0; for script in docs conformance file-lists; do node --import tsx scripts/$$script.ts --check || failed=1; done; exit $$failed
 
 test: setup ## the quick tests, or TESTS="files"; needs only Node.js and npm, 3 minutes on two cores
 	@$(if $(TESTS),,$(scratch)) $(call vitest,$(quick),$(cached) $(TESTS))
@@ -198,7 +198,6 @@ bench-times: setup peers build ## enforce the limits on elapsed time that tests 
 docs: setup ## write etc/*.reference.*, docs/reference, the pages on moving in and the lists of shipped files
 	npx tsx scripts/docs.ts
 	npx tsx scripts/conformance.ts
-	npx tsx scripts/maps.ts
 	npx tsx scripts/file-lists.ts
 
 untranslated: setup ## list what lacks its Chinese; a release must have nothing

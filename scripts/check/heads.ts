@@ -14,14 +14,11 @@ export interface HeadBreach {
   readonly text: string;
 }
 
-/** The head without the folder map, which is generated from other heads. */
 function headOf(source: string): { readonly line: number; readonly text: string }[] {
   const lines = source.split('\n');
   const head: { line: number; text: string }[] = [];
-  for (let i = lines[0]?.startsWith('#!') ? 1 : 0; lines[i]?.startsWith('//'); i++) {
-    if (lines[i].startsWith('// Map (made by')) break;
+  for (let i = lines[0]?.startsWith('#!') ? 1 : 0; lines[i]?.startsWith('//'); i++)
     head.push({ line: i + 1, text: lines[i].slice(2).trim() });
-  }
   return head;
 }
 

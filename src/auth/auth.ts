@@ -4,62 +4,6 @@
 // good state. Results are returned directly or as a promise; session/ pauses the client while one is pending. A verdict
 // promise rejects (ProtocolError 0x89) only if no source could decide, which is not a denial. Other promises never
 // reject.
-//
-// Map (made by `make docs`):
-//   absent.ts         Permissions of offline clients: restored sessions, stored wills, stored messages
-//   address.ts        Matches a client's address against the addresses and networks in the auth settings
-//   authenticator.ts  Authentication for one listener: certificate, anonymous rule, then user sources in order
-//   authorizer.ts     Authorization for one listener: ACL file, acl.rules and other sources must all agree
-//   certificate.ts    Derives a user name from a TLS certificate
-//   chain.ts          Builds authentication and authorization for every listener, at start and on reload
-//   gate.ts           Limits the concurrency of slow jobs; the rest wait in bounded queues
-//   hooks.ts          Auth hooks of an embedding program, for CONNECT, PUBLISH and SUBSCRIBE
-//   limits.ts         Lockout against password guessing, per address and per user
-//   lineage-file.ts   The history of realms and listeners (lineage.ts) as a JSON file next to the store
-//   lineage.ts        Recognizes sets of users and listeners across configurations
-//   options.ts        The options of auth/ as plain data
-//   password-file.ts  The mosquitto password file: `username:hash` lines
-//   preview.ts        What a realm would say to a client that has logged in before, for comparing two configurations
-//   realm.ts          A snapshot of one listener's user sources, permission sources and anonymous rule
-//   realms.ts         Reads every file that the options name and builds the realms of all listeners from them
-//   source-health.ts  Logs the outages of a remote source of users, keys or rights: its failures
-//   source.ts         The interfaces of sources of users and of permissions
-//   text-file.ts      Reads a size-limited file of users or permissions as lines of text
-//   timed-cache.ts    A bounded cache whose entries expire
-//   users.ts          A listener's local users: password file, auth.password and SCRAM file in one table
-//   verdict.ts        Combines verdicts: all must allow, and one denial is enough
-// accounts/
-//   accounts.ts   Users, groups and roles managed at run time, stored in one file
-//   commands.ts   The commands of mosquitto's dynamic security
-//   draft.ts      A working copy of the book of accounts
-//   judge.ts      Evaluates the roles of one book: an account's first matching entry decides
-//   kept-text.ts  A small text file that is replaced atomically, and never over changes made by another process
-//   request.ts    Reads the keys of a dynamic security request
-//   shown.ts      Formats accounts, groups and roles for responses: names and rights, never a hash
-//   users.ts      The users of a listener with dynamic security: accounts first, then users from files
-// acl/
-//   file.ts         The mosquitto ACL file: grammar and evaluation as in mosquitto 2.1
-//   placeholder.ts  The placeholders of access rules: each stands for a name of the client
-//   rules.ts        NanoMQ's acl.rules: the first matching rule decides, otherwise no_match
-//   tree.ts         Access rules as a tree of topic levels: one walk finds all rules that match a topic
-// http/
-//   http.ts     NanoMQ's auth.http_auth: authentication and authorization by a web server
-//   request.ts  One request template of auth.http_auth: fills it in for a client and sends it
-// jwt/
-//   jwt.ts          Authentication and authorization by a JSON Web Token in the password field
-//   remote-keys.ts  Fetches an issuer's public keys by URL, directly or through its discovery document
-// ldap/
-//   connection.ts  One connection to an LDAP server, with TLS or StartTLS
-//   directory.ts   An LDAP directory as a source of users and their groups
-//   filter.ts      Parses an LDAP filter whose values are bytes
-//   lookup.ts      LDAP queries for one user: find the entry, verify the password, list the groups
-//   options.ts     Options of an LDAP user source: the keys of auth.ldap as plain data
-//   pool.ts        The connections to the servers of one directory: bounded in number, reused, with failover
-//   responses.ts   Splits an LDAP server's output into messages and validates them for ldapts
-// scram/
-//   exchange.ts  The server side of a SCRAM-SHA-256 exchange (RFC 5802), using the keys of scram.ts
-//   scram.ts     SCRAM-SHA-256 as an MQTT 5.0 Authentication Method: the password never crosses the wire
-//   secret.ts    A gateway secret that survives restarts, used for SCRAM's decoy salts
 import type { Arrival } from '../mqtt/message.ts';
 import type { TlsInfo } from '../transport/transport.ts';
 

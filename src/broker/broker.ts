@@ -1,54 +1,5 @@
 // SEAM of broker/: the MQTT broker interface, independent of the engine. The engines are broker/native/engine.ts and
 // broker/aedes/engine.ts. Both pass the same contract suite (test/contract/broker.ts).
-//
-// Map (made by `make docs`):
-//   base.ts            The base class of both engines
-//   boot-clock.ts      Times of messages that stay right when the wall clock is set later
-//   client-views.ts    The ClientView of each kind of session, side by side so that a field means the same in all
-//   local-target.ts    A local client's subscription as the router sees it
-//   local.ts           Local (in-process) clients: bridges, rules, REST and the embedding program
-//   metrics.ts         Exposes the counters of session/, router/ and delivery/ as metrics
-//   newcomers.ts       Limits on new connections: rate, number awaiting admission, and total memory
-//   response-topic.ts  Whether a requester may choose a Response Topic
-//   sys.ts             The $SYS tree: mosquitto's topics, NanoMQ's client status events, and bridges
-//   tables.ts          Small tables of text that survive a restart
-// admission/
-//   admission.ts  The one way into the router, for every source of messages
-// aedes/
-//   elsewhere.ts   Lists a shared broker's sessions that are on other gateways or offline
-//   engine.ts      The aedes 1.x engine behind broker/broker.ts (MQTT 3.1 and 3.1.1)
-//   front.ts       The Duplex between a connection and aedes
-//   guard.ts       Tracks packet boundaries in a stream and rejects oversized packets by their header
-//   in-step.ts     Tracks whether this gateway is in sync with the others that share its broker
-//   inbox.ts       Incoming QoS 1 and 2 messages of one connection to a shared broker
-//   incoming.ts    Incoming QoS 2 without Redis: stores a packet id only after its message is accepted
-//   metrics.ts     Metrics specific to the aedes engine with Redis
-//   outbox.ts      Outgoing QoS 1 and 2 messages for a stored session's connection to a shared broker
-//   overrides.ts   Overrides and event listeners for aedes and its persistence
-//   packets.ts     Converts messages to aedes packets, with publisher details for other gateways
-//   parts.ts       Types and lazy loading of the packages behind engine = aedes
-//   publishing.ts  Handles messages from aedes clients and from other gateways
-//   queues.ts      Session queues and open exchanges in Redis: typed wrappers for scripts.ts
-//   redis.ts       The three Redis connections through which gateways form one broker
-//   relay.ts       Relays QoS 1 and 2 messages, and messages for other gateways
-//   rights.ts      Authorization for the aedes engine
-//   router.ts      The aedes engine's router
-//   scripts.ts     Lua scripts that manage sessions in Redis
-//   session.ts     An aedes session as the router sees it: subscriptions, permissions and delivery
-//   sessions.ts    The aedes engine's sessions: admission, takeover, disconnect, resumption and expiry
-//   sharing.ts     Shares the broker with other gateways through Redis
-//   upgrade.ts     The version of the data in Redis, and its migration
-//   whose.ts       Identifies the publisher of a packet that carries its origin
-// delivery/
-//   delivery.ts  Sends messages to clients, with queues, flow control and retransmission
-// native/
-//   engine.ts  The native engine: wires session/, router/, delivery/ and store/ behind broker/broker.ts
-// policy/
-//   policy.ts  Configured rules for clients' topics and payloads, other than permissions
-// router/
-//   router.ts  Maps a topic to its receivers
-// session/
-//   session.ts  Handles the packets of clients and keeps their sessions
 
 import type { Access, Identity, Verdict } from '../auth/auth.ts';
 import type { DropCause } from '../base/drops.ts';

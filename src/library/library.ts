@@ -1,27 +1,6 @@
 // The library entry point: a gateway embedded in another program. Includes the MQTT broker, bridges, and SP sockets
 // that share inproc:// with them. These exports are the entire public API, documented in docs/guides/embedding.md,
 // whose examples run as tests.
-//
-// Map (made by `make docs`):
-//   gateway-socket.ts  What gateway.socket() returns
-//   handler-acks.ts    Ties the acknowledgement of a message to the outcome of a subscriber's handler
-//   inproc.ts          The inproc:// names of the sockets of `tidegate/nng`
-// aedes/
-//   aedes.ts   An aedes-compatible API on top of an in-process gateway
-//   client.ts  The aedes-compatible client object
-//   types.ts   aedes-compatible types and the supported aedes options
-// nng/
-//   errors.ts  The errors of `tidegate/nng` have the standard classes, and a code by which a program tells them apart
-//   frames.ts  Frames as a program sees them: text or bytes going out, and a Buffer of its own coming in
-//   inbox.ts   What has arrived and the program has not taken yet
-//   jobs.ts    Runs a program's function on the requests of a rep0 or respondent0 socket
-//   nng.ts     The entry point `tidegate/nng`: NNG sockets for Node.js programs
-//   outbox.ts  Gives a program's frames to the socket in their order, and keeps those that it does not take yet
-//   peers.ts   Opens the driver's socket for one address, and follows its peers
-//   socket.ts  The one class behind all socket types of types.ts, which documents its calls
-//   stalls.ts  Warns when one peer of a pub0 or bus0 has stopped reading, and the others get nothing because of it
-//   types.ts   The public types of `tidegate/nng`
-//   waits.ts   The calls of a program that wait for something, in their order
 
 import { isIP } from 'node:net';
 import type { Duplex } from 'node:stream';

@@ -12,31 +12,6 @@
 //   5. Dead letters count towards the queue's share of the store, and give way before waiting entries do.
 //   6. Entries in the *backlog* wait like any other, but are never written, and only its own limits apply to them.
 // Calls never block or throw. readable() is never called from within a call by the queue's user.
-//
-// Map (made by `make docs`):
-//   backlog.ts        The entries of a queue that are never written and may be dropped
-//   capacity.ts       How much a queue may hold, and what gives way when it is full: the new message
-//   contents.ts       What a queue holds, and its accounts: every entry that enters, is taken or leaves is counted here
-//   delivery.ts       What the dispatcher and a sender say to each other
-//   dispatcher.ts     The one way out of a queue, for MQTT bridges, the webhook, NNG spools and work
-//   expiry.ts         Drops the waiting entries that are stale: expired
-//   forecast.ts       How fast queues grow, and when they will be full or empty at that rate
-//   lane.ts           The entries of one priority of a queue: a head in memory, the rest in the store
-//   lowered.ts        Keeps the order of a rule whose priority was lowered
-//   message-queue.ts  One queue, as its receiver and operators use it
-//   order.ts          Which entry leaves a queue next: first those that were sent before
-//   pager.ts          Shares memory and the store's reads among the heads of all queues
-//   promotion.ts      When a rule gets a higher priority, its waiting entries move up
-//   queues.ts         The queues of one gateway: creates and restores them, and sweeps out what has waited too long
-//   shelf.ts          The entries of a lane that were taken and have left memory again
-//   sorted.ts         Arrays that are kept in order, and the order in which a queue sends its entries
-// retry/
-//   breaker.ts    An open circuit breaker: it lasts from a failure until the next delivery, and chooses the probes
-//   deferred.ts   The deferred queue, as in Postfix: the messages that have failed and wait for another attempt
-//   evidence.ts   Whose fault a failure is: the message's or the receiver's
-//   key-order.ts  Keeps the messages that share a key, such as a client or a topic, in order
-//   pacer.ts      Paces the requests to a receiver that says it is busy
-//   tracker.ts    Where each message is that the dispatcher has taken from its queue: in flight, behind its key
 import type { Hold, Message, Publication } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import { READY_MADE as OLD_SPOOL } from '../mqtt/queued.ts';

@@ -2,51 +2,6 @@
 // protocol.ts, one file each in protocols/, their contract in pattern.ts. Drivers: native.ts (our own) and nanomsg.ts
 // (the C library, loaded on demand). Both pass test/contract/sp.ts. Wire (sp-tcp-mapping, sp-ipc-mapping): greeting 00
 // 53 50 00 <protocol u16> 00 00, then frames u64 length + body; ipc puts 01 before each.
-//
-// Map (made by `make docs`):
-//   announcement.ts    What a pipe does about frames that may exceed the size limit of its peer
-//   basic-socket.ts    The defaults of a driver that knows neither its peers nor requests, such as nanomsg.ts
-//   counting-sink.ts   Wraps a pipe's transport for its writer, counting bytes accepted and bytes lost
-//   endpoint.ts        Listeners and dialers of a native socket: they retry indefinitely and report their state
-//   frame-queue.ts     The wire frames that wait for one slow pipe
-//   handlers.ts        The callbacks that the owner of an SP socket registers: the common base of both drivers' sockets
-//   libnanomsg.ts      Types and loader for the libnanomsg bindings of the npm package nanomsg
-//   message-writer.ts  Pipe output for message-based transports (WebSocket): one write per message, no header
-//   nanomsg.ts         The SP driver `nanomsg`: the C library, through the optional npm package of that name
-//   native.ts          The native SP driver: TypeScript sockets over the gateway's own transports
-//   pattern.ts         The interface of a Scalability Protocol: a row of constants and a pattern
-//   pending-output.ts  How much of a pipe's output could still be lost, although our kernel has taken it
-//   pipe-ending.ts     The orderly end of a pipe, once its queue is empty
-//   pipe-life.ts       The connection of one pipe from its greeting to its close, and every way in which it can end
-//   pipe-owner.ts      The interface between a pipe and its socket: context and callbacks
-//   pipe-reader.ts     The receiving half of a pipe: reads the greeting, then turns frames into messages
-//   pipe.ts            One peer of a native socket: frames in, frames out, and a backlog
-//   prefixes.ts        The subscribed prefixes of a sub0 socket; an empty set matches nothing
-//   protocol.ts        The table of Scalability Protocols by name
-//   reachability.ts    Whether the machine of one peer answers, and what follows from that for its frames
-//   receipts.ts        Decides which messages sent on one pipe count as delivered (Receipt in pattern.ts)
-//   silent-peers.ts    Watches whether the machines of a socket's peers answer
-//   socket-types.ts    Says what is wrong when the socket types of two peers do not fit
-//   transports.ts      The transport interface that SP sockets depend on
-//   wire.ts            Wire format of the Scalability Protocols: the greeting, and tcp and ipc frames
-// protocols/
-//   answer-times.ts  How long recent requests took, to tell whether one that has waited can still be answered in time
-//   answers.ts       The answering side of requests and surveys
-//   backtrace.ts     The backtrace header of requests and surveys: the return path as big-endian 32-bit words
-//   bus.ts           bus0: sends to and receives from every peer; never relays between peers
-//   fanout.ts        Fan-out sending for pub0, bus0 and surveys: one copy per peer
-//   pair.ts          pair0 and pair1: bidirectional, with one peer
-//   peer-load.ts     What one peer of a req0 socket has been asked and has not answered
-//   pub.ts           pub0: a copy of each message for every subscriber
-//   pull.ts          pull0: receives from all connected pushers
-//   push.ts          push0: sends each message to one puller, round-robin
-//   rep.ts           rep0: answers requests
-//   req.ts           req0: sends a request to the peer with the fewest open ones and receives one reply
-//   respondent.ts    respondent0: answers each survey once, within the surveyor's deadline
-//   rotation.ts      Round-robin sending for push0 and pair: one peer per message
-//   silent.ts        Base for receive-only sockets: sends are discarded
-//   sub.ts           sub0: receives messages that start with a subscribed prefix
-//   surveyor.ts      surveyor0: sends a survey to all peers and collects responses until the deadline
 
 import type { SharedBytes } from '../base/bytes/shared-bytes.ts';
 import type { FlowLabel, Reprioritize } from '../base/flow/fair-backlog.ts';

@@ -4,67 +4,6 @@
 // format/, to sqlite/ or postgres/. Calls never block or throw; to delay an acknowledgement until a change is durable,
 // pass its Hold to barrier(). Contract (test/contract/store.ts): once barrier() has released a hold with 0, a new
 // process finds everything it covers.
-//
-// Map (made by `make docs`):
-//   memory.ts  The no-op journal of a gateway without persistence
-// format/
-//   block-builder.ts  Assembles the blocks and bodies of one batch from its frame
-//   block.ts          The bytes of stored queues: blocks of entries, and bodies of messages that several queues share
-//   frame.ts          The binary format that carries a batch of events to the writer thread
-//   layout.ts         Derives a record's type, SQL and conversions from its table of fields
-//   marks.ts          The marks of a block, which record what has become of its entries (block.ts)
-//   old-spool.ts      Reads the entries of bridges' spools as store formats 2 and 4 and their exports have them
-//   placer.ts         Distributes the messages of a frame over blocks and bodies
-//   records.ts        The fields of stored sessions, subscriptions and wills
-//   values.ts         The kinds of stored values, and their checks when a row is read back
-// journal/
-//   commit.ts        Commits the open log to disk: decides when, sends batches to the writer
-//   compact.ts       Compacts the open log while writes fail, keeping only the latest event per row
-//   encode.ts        Encodes events for the writer thread, where sqlite/apply.ts decodes them
-//   event.ts         Journal events waiting for their batch, and per-session bookkeeping (Slot)
-//   journal.ts       The durable Journal: turns changes into events and elides those undone before writing
-//   log.ts           The open batch: events not yet sent to the writer
-//   options.ts       Options of the durable journal
-//   pass-through.ts  Pass-through: what becomes of acknowledgements while the store cannot write
-//   protocol.ts      Messages between the main thread (sqlite/link.ts) and the writer thread (sqlite/worker.ts)
-//   reads.ts         Reads of stored queues that wait for the writer thread
-//   stats.ts         Metrics of the durable store, shown in /metrics, REST, the console and `ctl store`
-//   time.ts          Continues the expiry clock across restarts by estimating the downtime
-//   wear.ts          How many bytes a day the gateway writes at its recent rate
-//   write-batch.ts   What the events of a frame mean, whichever database carries them out
-//   writer.ts        What the journal needs of a back end
-// postgres/
-//   changes.ts     The net effect of one batch on the tables of PostgreSQL, as the arguments of one call of `apply`
-//   connection.ts  One connection to the primary among a URL's hosts, made again whenever it is lost
-//   contents.ts    Reads a broker's data from PostgreSQL
-//   head-cache.ts  The heads of the blocks that were written or read lately
-//   lease.ts       The statements by which gateways agree on a broker's owner
-//   libpq.ts       What libpq would make of a URL on this machine: its service file, PG* variables, defaults
-//   records.ts     The rows of the table `record`: their kinds
-//   schema.ts      The schema `tidegate` of a PostgreSQL database, as a list of migrations
-//   writer.ts      The journal's writer for PostgreSQL: speaks journal/protocol.ts like the SQLite thread
-// sqlite/
-//   apply.ts          Carries out the events of a frame (journal/write-batch.ts) in SQLite
-//   backup-source.ts  The writer thread's side of a backup: serves the database file, piece by piece, between batches
-//   backup.ts         The main thread's side of a backup: asks the writer thread
-//   convert.ts        Moves the queued messages of store formats 2 and 4 into blocks
-//   copy-mark.ts      Tells a backup from the store that it was taken of
-//   driver.ts         The SQLite driver: node:sqlite if available, otherwise the optional libsql package
-//   header.ts         Validates the 100-byte header of a database file
-//   inspect.ts        Reads a store file without changing it, for `tidegate store check` and `export`
-//   link.ts           The main thread's link to the writer thread
-//   note.ts           The row that records when the gateway was last known to be running
-//   open.ts           Opens a store file, verifies its format and integrity, and sets damaged files aside
-//   opening.ts        One attempt to open the store: collects packs until the writer thread reports a result
-//   place.ts          Detects and restores store files that were deleted or replaced while open
-//   queue-tables.ts   The SQL of stored queues: appends blocks, records what has become of their entries
-//   restore.ts        Loads all of a store except its queued messages
-//   salvage.ts        Copies the readable rows of a damaged store into a new file, which then takes its place
-//   schema.ts         The store's schema, as a list of migrations
-//   sqlite.ts         The journal with SQLite as its back end
-//   thread.ts         The writer thread's lifecycle: start, load, open failure, crash and stop
-//   upkeep.ts         Database maintenance in the writer thread
-//   worker.ts         The writer thread: owns the database file and applies batches in order
 import type { Hold, Message } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { SparseSession, StoredSession, StoredSubscription, StoredWill } from './format/records.ts';

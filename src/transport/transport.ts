@@ -8,52 +8,6 @@
 //  - onClose is called exactly once, after the last onData, whichever side closed. Nothing is ever thrown at the
 //    user.
 //  - pause() stops onData soon (a chunk already read may still come); resume() goes on.
-//
-// Map (made by `make docs`):
-//   abstract.ts       Abstract Unix sockets with byte-exact names
-//   accept-queue.ts   The connections of a port that wait to be served: in a storm, or while the port has no listener
-//   acceptor.ts       Accepts, counts and limits the incoming sockets of a listener's port (ports.ts)
-//   address.ts        Parses and formats "host:port", and normalizes IPv6 and dual-stack addresses
-//   descriptors.ts    Tracks how close this process is to its file descriptor limit
-//   dial.ts           Outgoing connections of every kind, on the sockets of outbound/
-//   dns-query.ts      A DNS query that returns the TTLs that Node's resolver hides
-//   duplex.ts         A Connection over any Node.js Duplex from an embedding program: tunnel, serial line, worker
-//   handshake.ts      A socket between accept and becoming a Connection: PROXY protocol header, TLS, WebSocket
-//   layer.ts          The base of a connection that runs on top of another
-//   memory.ts         In-process connections: a pair for tests, and named endpoints for inproc:// and memory
-//   ports.ts          Listening sockets, held apart from the listeners that serve them
-//   proxy-line.ts     The PROXY protocol header, versions 1 and 2: read from clients, written to upstreams
-//   pushback.ts       Wraps a partly read connection so that a new reader sees it from the start
-//   read-buffers.ts   Reusable read buffers, for readers that are done with a chunk when they return
-//   send-buffer.ts    Limits what waits in the kernel for a slow peer
-//   sliced-writes.ts  Passes large writes to a TLS socket in slices
-//   socket-file.ts    Binds a Unix socket: a file or, on Linux, an abstract name
-//   socket.ts         What Node.js keeps inside its sockets and their errors
-//   stream.ts         A Connection over a Node socket; tcp, tls and unix differ only in their kind
-//   tcp.ts            The TCP listener
-//   udp.ts            Datagram sockets for the proxy's `protocol = udp`
-//   unix.ts           Unix socket listeners: files and, on Linux, abstract names
-// peer/
-//   own-socket.ts  What the kernel tells about our own end of a connection, through koffi
-//   sock-diag.ts   Asks the kernel how much a program on this machine has yet to read from our connection
-//   state.ts       Answers what a peer's machine has, what its program has read, and whether the machine still answers
-//   tcp-table.ts   The kernel's table of TCP sockets, which needs neither koffi nor sock_diag
-// tls/
-//   certificate.ts      TLS contexts and peer certificates
-//   der.ts              A minimal ASN.1 DER reader for revocation lists: one-byte tags and definite lengths
-//   examine.ts          Inspects a TLS server's certificate: names, validity and whether it would be trusted
-//   handshake-pacer.ts  Paces TLS handshakes
-//   https.ts            TLS for the console's HTTPS server, with the same rules as listeners
-//   psk.ts              TLS pre-shared keys: parses a listener's identity file
-//   reason.ts           Maps OpenSSL and Node handshake errors to stable reasons for metrics and logs
-//   revocations.ts      Checks client certificates against revocation lists
-//   staple.ts           OCSP stapling from a file
-//   tls.ts              The TLS listener
-// ws/
-//   connection.ts  A Connection over an open WebSocket, client or server
-//   dial.ts        The client side of a WebSocket handshake, on a socket that transport/dial.ts has connected
-//   frames.ts      A streaming WebSocket frame codec
-//   listener.ts    The WebSocket listener, with and without TLS
 import type { Server, TLSSocket, TlsOptions } from 'node:tls';
 import type { ByteSink } from '../base/bytes/writer.ts';
 import type { Pace } from '../base/flow/pace.ts';

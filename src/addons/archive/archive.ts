@@ -1,23 +1,5 @@
 // SEAM of archive/: the gateway's history in its own file: messages, metrics and events. Implemented by thread.ts;
 // serves admin/. Best effort: what cannot be written is counted and logged, and never delays a message.
-//
-// Map (made by `make docs`):
-//   blocks.ts       Finds recorded messages by topic
-//   clock-steps.ts  Keeps a step of the wall clock from ageing the archive
-//   columns.ts      Reads text from an archive file that may be damaged
-//   file.ts         The archive file: opens it, moves a damaged one aside, enforces its limits
-//   happenings.ts   Event history: starts, reloads, changes and their authors, bridges, alarms, client totals
-//   number.ts       Extracts a number from a payload: the whole payload, or one JSON field
-//   past.ts         Metric history and events in the archive file
-//   pending.ts      The file of history rows that are not in the archive yet: one line of JSON for each write
-//   protocol.ts     Messages between the gateway and the archive thread
-//   recorder.ts     Records messages published on the topics of `record`
-//   recordings.ts   Recorded messages in the archive file: batch writes, queries and downsampled series
-//   replay.ts       Republishes recorded messages under a prefix, at their original pace or faster
-//   sampler.ts      Metric history: samples the gateway every ten seconds
-//   thread.ts       The gateway's side of the archive: runs its thread and relays writes and queries
-//   unwritten.ts    Rows pending for the archive file: written one batch at a time, retried on failure
-//   worker.ts       The archive thread: owns the file and handles writes and queries in order
 
 /** Selects recorded messages. Times are wall-clock milliseconds, inclusive. */
 export interface MessageQuery {

@@ -6,28 +6,6 @@
 //   pace.ts        on change only, at most every N s     chain.ts     the rules a message has been through: no loops
 //   output.ts      results to their targets              counts.ts    what is counted
 //   split.ts       `each`: one result for each item      alarms.ts    `silent_for`: reports instead of results
-//
-// Map (made by `make docs`):
-//   alarms.ts        A running rule with `silent_for`
-//   chain.ts         Tracks the rules a message has passed, to prevent feedback and endless chains
-//   compiler.ts      Compiles a rule's expressions and templates, reporting each problem with its key
-//   counts.ts        What a running rule counts and logs
-//   engine.ts        The rule engine: each rule subscribes to its filters and sends its output to its target
-//   exact.ts         Keeps a message's values intact in the expression library
-//   expression.ts    Rule expressions in CEL (Common Expression Language): compiled once, run per message
-//   items.ts         The items of a message for a rule with `each`, and the limits on them
-//   loop-cost.ts     What the loops of an expression cost for one message, estimated before they run
-//   loop-errors.ts   A bound on the errors within the loops of one expression
-//   metrics.ts       Rule metric declarations
-//   output.ts        Sends a rule's results to its targets: a topic, an NNG bridge, the webhook or a table
-//   pace.ts          Limits a rule's output per topic: on change only, or throttled to the latest message
-//   repeats.ts       Recognises the messages that are no sign of life: a will
-//   rule.ts          A running rule: one broker receiver per filter, which takes each message through `where`
-//   silence-rows.ts  The watched topics of a rule in the store: a table for each rule, with a row for each topic
-//   silence.ts       Finds the topics that have had no message for a while (`silent_for`)
-//   split.ts         Applies a rule with `each` to one message: gives a result or a failure for each item, in order
-//   transform.ts     Applies one rule to one message: parse, evaluate `where`, build the object, fill the topic
-//   trial.ts         Dry-runs a rule on one sample, or on live messages for a while
 
 import type { RuleConfig } from '../../config/config.ts';
 import type { Qos } from '../../mqtt/packet.ts';

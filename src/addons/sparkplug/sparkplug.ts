@@ -1,22 +1,6 @@
 // SEAM of sparkplug/: what the gateway knows of Sparkplug B edge nodes, devices and host applications from the messages
 // that pass through it. Built by gateway/ when it is enabled. It only observes: no message is changed, delayed or
 // refused. Source: Eclipse Sparkplug 3.0.0, chapters 4 to 6.
-//
-// Map (made by `make docs`):
-//   catalog.ts    The metrics declared by one birth, by name and by alias, with their latest values
-//   entity.ts     The state of one edge node or device
-//   hosts.ts      Tracks the STATE of host applications, and publishes the gateway's own if it is a host
-//   inventory.ts  All known edge nodes and devices, bounded by max_memory
-//   metrics.ts    Declarations of the gateway's own Sparkplug metrics, and the problems it counts
-//   options.ts    The options of Sparkplug support
-//   payload.ts    Bounded decoder for Sparkplug B payloads, and encoder for the rebirth command
-//   reading.ts    Decodes a single Sparkplug message for rules and previews
-//   series.ts     Exports the states and values of edge nodes and devices as metric series
-//   service.ts    The Sparkplug service: an in-process broker client subscribed to the namespace
-//   topic.ts      The topics of Sparkplug B: spBv1.0/group/type/node[/device]
-//   tracker.ts    Tracks births, data and deaths like a host application
-//   value.ts      Converts a Sparkplug metric's wire value according to its data type
-//   wire.ts       Reads protobuf messages field by field with the protobufjs reader
 /** An edge node (device = "") or one of its devices. */
 export interface NodeAddress {
   readonly group: string;

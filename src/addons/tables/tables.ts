@@ -1,21 +1,6 @@
 // SEAM of tables/: the tables that rules write their rows to, in SQLite or on a server. Loaded only when one is
 // configured. Each has a queue, "table:<name>", and each row a job id, by which the table refuses a repeat.
 // Source: docs/guides/databases.md.
-//
-// Map (made by `make docs`):
-//   binder.ts            Assigns the members of a row to the columns of a table, as it was last described
-//   database.ts          What a kind of database must do for one table
-//   fit.ts               Brings a value into the form that its column takes
-//   mysql-connection.ts  One connection to MySQL or MariaDB, made again whenever it is lost
-//   mysql.ts             A table in MySQL or MariaDB
-//   postgres.ts          A table in PostgreSQL
-//   sender.ts            Passes what the dispatcher hands it to a table's writer, one batch at a time
-//   servers.ts           The driver for each kind of database server
-//   sqlite.ts            A table in an SQLite file, in WAL mode, so that other programs can read it meanwhile
-//   table.ts             One configured table: takes the rows of rules into its queue, from which sender.ts writes them
-//   threads.ts           Runs the writers of SQLite tables off the event loop, with one thread for each file
-//   worker.ts            The thread of one SQLite file: runs the writers of its tables for threads.ts
-//   writer.ts            Writes batches of rows into one table of any database: creates what is missing
 import { isDeepStrictEqual } from 'node:util';
 import { serverOpener } from './servers.ts';
 import { RunningTable, type TableParts, type TableSettings } from './table.ts';

@@ -2,14 +2,6 @@
 // gateway/optional/tracing.ts, loaded only when `tracing` is configured. Never blocks the broker: the span queue is
 // bounded, and overflow is dropped and counted. Exports topics and client ids, but never payloads. Sources: OTLP 1.x
 // over HTTP with JSON; OpenTelemetry's messaging conventions; docs/guides/tracing.md.
-//
-// Map (made by `make docs`):
-//   exporter.ts  Exports spans and metrics to the collector
-//   metrics.ts   Metric declarations of tracing/
-//   options.ts   The settings and dependencies that sampler and exporter share
-//   otlp.ts      Spans and metrics as OTLP JSON (ExportTraceServiceRequest, ExportMetricsServiceRequest)
-//   sampler.ts   Samples messages for tracing and creates their spans
-//   span.ts      A span: one step of a traced message, awaiting export
 import type { Service } from '../../base/service.ts';
 import type { Sent } from '../../broker/delivery/delivery.ts';
 import type { RouteTracer } from '../../broker/router/router.ts';

@@ -1,10 +1,6 @@
 // Turns the configured events into request bodies and appends them to the queue "webhook", from which sender.ts posts
 // them. Loaded only when a webhook is configured. The queue outlives this object, so its events survive a reload, and
 // with persistence a crash. Source: NanoMQ's webhook block; docs/guides/webhooks.md.
-//
-// Map (made by `make docs`):
-//   body.ts    Webhook request bodies in NanoMQ's format
-//   sender.ts  Posts what the dispatcher hands it to the webhook's service
 
 import type { Clock } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';

@@ -1,16 +1,6 @@
 // SEAM of admission/: the one way into the router, for every source of messages. A source describes itself as a
 // Submitter, gets a Clearance for a topic, which it may cache until rights or policies change, and submits each message
 // with it. Contract: admit() never throws, reports its own drops, and delivers nothing unless it returns `accepted`.
-//
-// Map (made by `make docs`):
-//   backpressure.ts  Keeps a batch from overflowing the queue of a receiver that is connected and quick
-//   batch-reader.ts  Decodes a batch and clears the topics of its messages
-//   follow.ts        Follows live messages through admission and to each receiver
-//   pipeline.ts      The admission pipeline: every check between a source and the router, in order
-//   resumption.ts    Keeps a box's messages in order after a full or failing disk
-//   serials.ts       Remembers which messages of each box have been unpacked, to tell repeats and gaps
-//   unpacker.ts      Takes the batches on the topics of topics.unpack from their sources
-//   unpacking.ts     Publishes the messages of one batch in its place, each with the rights of the batch's publisher
 
 import type { Access, Identity } from '../../auth/auth.ts';
 import type { DropCause } from '../../base/drops.ts';

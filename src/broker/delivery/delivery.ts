@@ -3,21 +3,6 @@
 // Receivers; an Outbox (one per session) is the receiver that speaks MQTT. Independent of subscriptions, sockets and
 // files. Contract: deliver() and deliverRun() never block or throw, and receivers count what they drop. A publication's
 // bytes are valid only during the call. Order is preserved per topic and QoS [MQTT-4.6.0-6].
-//
-// Map (made by `make docs`):
-//   alias.ts             Outgoing topic aliases for one client (MQTT 5.0 section 3.3.2.3.4)
-//   altering-sender.ts   A Sender for clients with a mount point or a delivery hook
-//   backlog.ts           The QoS 0 messages that wait for a connected client
-//   flight.ts            The sending side of a session's QoS 1 and 2 exchanges
-//   handovers.ts         Hands a shared subscription's message from one member to another
-//   inflight.ts          Packet Identifiers and states of a session's outgoing QoS 1 and 2 messages
-//   leftovers.ts         What is left in the queue of a session that has ended
-//   outbox.ts            A session's outgoing messages: queue, flow control and, while connected, output bytes
-//   retained-first.ts    Gives the retained messages of each new subscription a place in the session's line
-//   retained-replays.ts  Retained messages still to be sent to a session's new subscriptions
-//   sender.ts            Encodes PUBLISH and PUBREL for one connected client
-//   tally.ts             Counts a session's messages, for itself and for the whole broker
-//   traced-sender.ts     A Sender that reports each message the first time it is written
 
 import type { Writer } from '../../base/bytes/writer.ts';
 import type { Clock } from '../../base/clock.ts';

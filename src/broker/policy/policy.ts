@@ -1,15 +1,6 @@
 // SEAM of policy/: configured rules for clients' topics and payloads, other than permissions. Covers topic rewriting,
 // mount points, automatic subscriptions, payload validation and delayed messages. Asked once per client and topic,
 // never per message on an ordinary topic. Permissions are checked on its results, so it cannot bypass them.
-//
-// Map (made by `make docs`):
-//   delayed-topic.ts  Parses delayed-publish topics: $delayed/<seconds>/<topic>
-//   json-schema.ts    JSON Schema validation (2020-12, 2019-09 and draft-07) for payload.ts
-//   naming.ts         Substitutes %c (client id) and %u (username) in configured topics
-//   payload.ts        Payload validation by topic: size, UTF-8, JSON, JSON Schema
-//   quota.ts          Quotas shared by the clients of one scope: a client id, user, listener or address
-//   rewrite.ts        Topic rewriting: the first matching rule renames the topic or filter
-//   topics.ts         Applies topic policy to one client: rewriting, then the mount point
 import type { Identity } from '../../auth/auth.ts';
 import type { SubscriptionRequest } from '../../mqtt/packet.ts';
 

@@ -2,18 +2,6 @@
 // introspection). A Route is the result for one topic, cached until any subscription changes; callers that keep one
 // must check its version. Contract: publish() serves targets in subscription order, stores retained messages, and never
 // throws.
-//
-// Map (made by `make docs`):
-//   known.ts          A cache of Topic Names, keyed by their bytes
-//   last-values.ts    The last message of each tracked topic, retained or not, for the console and REST API
-//   retained.ts       Retained messages and their expiry
-//   route-cache.ts    A cache of routes by topic
-//   routes.ts         The router: subscriptions, routes and retained messages
-//   shared.ts         Shared subscriptions (MQTT 5.0 section 4.8.2): each message goes to exactly one member of a group
-//   target-sets.ts    Builds and interns a topic's target list from its matching subscriptions
-//   topics.ts         Per-topic traffic counts for REST, the console and `ctl topics`
-//   traced-routes.ts  A router that traces sampled messages
-//   trie.ts           A trie of subscriptions by topic filter
 
 import type { DropCause } from '../../base/drops.ts';
 import type { Message, Origin, Publication, TopicNames } from '../../mqtt/message.ts';

@@ -3,55 +3,6 @@
 //
 //   CONNECT -> authenticate -> [AUTH ...] -> open -> PUBLISH, SUBSCRIBE, ... -> DISCONNECT, loss -> session stays, ends
 //                 \-> refused: CONNACK, close       \-> ProtocolError: (5.0) DISCONNECT, will, close
-//
-// Map (made by `make docs`):
-//   bad-packet.ts    Names a packet that has ended the connection of a client, in the log and among the drops
-//   caps.ts          Counts and logs refusals caused by global limits
-//   clean-wills.ts   Keeps the wills of sessions that are not stored through a crash
-//   client.ts        One MQTT connection: dispatches each packet to its current phase
-//   denials.ts       Counts and logs what the rights deny a client, with the rule that decided
-//   expiry-limit.ts  Ends the absent sessions that were granted more than today's max_session_expiry
-//   intake.ts        The read buffer shared by all connections of a broker
-//   limits.ts        The configured limits that sessions obey
-//   origin.ts        The client identity stored with messages and sessions, for offline authorization
-//   peer.ts          The connection interfaces for the rest of session/
-//   quotas.ts        The quota scopes that a session counts towards (policy/policy.ts)
-//   reader.ts        Splits a connection's input into packets, in order
-//   registry.ts      A broker's sessions by client id: opening, disconnect handling and expiry
-//   served.ts        An admitted client's state: session, pending acknowledgements and packet handlers
-//   shutdown.ts      The end of all connections at an orderly stop
-//   stall.ts         Handles a client that does not read its output
-//   state.ts         One session: the MQTT state of a client id, connected or not
-//   verdicts.ts      Per-client caches of authorizer verdicts, which replace rule evaluation with a lookup
-//   weight.ts        Memory estimates for sessions and connections, and their limits
-//   wills.ts         Wills from disconnect until published or cancelled: delay, authorization, persistence
-// connect/
-//   attempts.ts      Keeps the connections of one client in their order
-//   checks.ts        CONNECT checks that run before any takeover; each returns a refusal or null
-//   connack.ts       Encodes CONNACK for accepted and refused clients
-//   connect.ts       CONNECT as an array of named steps: read CONNECT_STEPS from top to bottom
-//   contest.ts       Detects clients that share a client id and keep disconnecting each other
-//   enhanced.ts      Enhanced authentication of one client (MQTT 5.0 section 4.12)
-//   first-packet.ts  Reads a connection's first packet, for engines that parse the rest themselves
-//   opening.ts       Opens a client's session: takeover, lookup or creation, and expiry
-//   phase.ts         Admits a connecting client: runs the steps of connect.ts and sends any refusal
-// publish/
-//   acks.ts        Acknowledges a client's QoS 1 and 2 publishes
-//   delayed.ts     Delayed messages ($delayed/<seconds>/<topic>)
-//   exchanges.ts   The receiving side of QoS 2: a session's packet ids that await PUBREL
-//   named.ts       Resolves the topic of each PUBLISH on a connection, by bytes or alias, and caches its clearance
-//   publish.ts     Handles a client's PUBLISH: decodes it, submits it to admission/ and acknowledges it
-//   run.ts         A run: consecutive QoS 0 PUBLISH packets with the same targets, delivered in one piece
-//   throttle.ts    Rate-limits one client's publishes according to its quotas
-//   unreleased.ts  Packet Identifiers of a session's incoming QoS 2 messages that await PUBREL
-// subscribe/
-//   automatic.ts      Automatic subscriptions on connect (topics.auto_subscribe)
-//   exclusive.ts      Exclusive subscriptions: $exclusive/<filter> is granted to one session at a time
-//   reconcile.ts      Brings a session's subscriptions in line with the present users, rights and rewrite rules
-//   retained.ts       Finds the retained messages for a new subscription and checks their publishers' rights
-//   suback.ts         Sends SUBACK and UNSUBACK (MQTT 5.0 and 3.1.1 sections 3.9 and 3.11)
-//   subscribe.ts      SUBSCRIBE and UNSUBSCRIBE: grants filters and finds their retained messages
-//   subscriptions.ts  Adds and removes a session's subscriptions
 import type { Absentees, Identity } from '../../auth/auth.ts';
 import type { Slab } from '../../base/bytes/slab.ts';
 import type { BlockPool } from '../../base/bytes/writer.ts';
