@@ -30,6 +30,7 @@ export const GATES: readonly string[] = [
   'test/bridge/mqtt/batches.test.ts',
   'test/queue/queue.test.ts',
   'test/search/tables/tables.test.ts',
+  'test/gateway/rule-promises.test.ts',
   'test/faults/libsql.test.ts',
   'test/gateway/{books,pairs,queues,reloads,stored-state}.test.ts',
   'test/search/releases/{bursts,storms}.test.ts',

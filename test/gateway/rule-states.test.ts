@@ -1,127 +1,13 @@
 // `each` and `silent_for` in a whole gateway on the fake clock, with a disk that can fail and outlasts a crash.
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { setImmediate as turn } from 'node:timers/promises';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { booksOf } from '../../src/admin/api/books.ts';
-import { loadConfig } from '../../src/config/load.ts';
-import { createGateway, type Gateway } from '../../src/gateway/gateway.ts';
-import type { Qos, Will } from '../../src/mqtt/packet.ts';
-import { CONNECT, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
+import type { Will } from '../../src/mqtt/packet.ts';
 import { QUOTA_EXCEEDED } from '../../src/mqtt/reason.ts';
-import { memoryPair } from '../../src/transport/memory.ts';
-import { FakeClock } from '../harness/clock.ts';
-import { tempFolder } from '../harness/folders.ts';
-import { Disk } from '../search/model/disk.ts';
-import { Device, type Outgoing } from '../search/model/flows/device.ts';
+import { Plant, upTo } from '../harness/plant.ts';
+import type { Device } from '../search/model/flows/device.ts';
 
 const QUIET = 'rules.quiet { from = "sensor/+", silent_for = 10s, to = "alarm/{1}" }';
 const SPLIT = 'rules.split { from = in, each = payload, to = "out/{key}" }';
-const NO_LOGIN = { username: null, password: null, will: null, keepAlive: 0, properties: null };
-const upTo = (length: number): number[] => Array.from({ length }, (_, n) => n);
-
-class Plant {
-  readonly disk = new Disk();
-  declare gateway: Gateway;
-  private readonly clock = new FakeClock();
-  private readonly folder = tempFolder();
-  private readonly hangUps = new Map<Device, () => void>();
-
-  static async with(rules: string): Promise<Plant> {
-    const plant = new Plant();
-    plant.disk.fillsDisk = true;
-    plant.write(rules);
-    await plant.start();
-    onTestFinished(() => plant.crash().then(() => plant.disk.close()));
-    return plant;
-  }
-
-  write(rules: string): void {
-    const head = `listeners.tcp.bind = "127.0.0.1:0"\npersistence.path = "${this.folder}/t.db"`;
-    writeFileSync(join(this.folder, 't.conf'), `${head}\n${rules}`);
-  }
-
-  async start(): Promise<void> {
-    const load = () => loadConfig({ file: join(this.folder, 't.conf'), env: {}, cwd: this.folder });
-    this.gateway = createGateway(load(), { log: () => {}, clock: this.clock, load, relog: () => {} });
-    await this.disk.mount(() => this.gateway.start());
-  }
-
-  crash(): Promise<void> {
-    this.disk.cut();
-    for (const hangUp of this.hangUps.values()) hangUp();
-    return this.stop(0);
-  }
-
-  async stop(deadlineMs: number): Promise<void> {
-    let isOver = false;
-    const stopped = this.gateway.stop(deadlineMs).finally(() => (isOver = true));
-    while (!isOver) await this.run(100);
-    await stopped;
-  }
-
-  /** A client with a stored session; a bridge has none. */
-  async join(clientId: string, topicFilter?: string, bridge = false, will: Will | null = null): Promise<Device> {
-    const device = new Device(bridge ? 4 : 5, 'server');
-    const [near, far] = memoryPair();
-    near.onData((bytes) => device.take(bytes));
-    device.attach((bytes) => near.write(bytes, () => {}));
-    this.hangUps.set(device, () => near.destroy());
-    this.gateway.accept(far, 'tcp');
-    const session =
-      topicFilter === undefined ? {} : { cleanStart: false, properties: { sessionExpiryInterval: 86_400 } };
-    device.send({
-      type: CONNECT,
-      ...NO_LOGIN,
-      version: device.version,
-      clientId,
-      bridge,
-      will,
-      cleanStart: true,
-      ...session,
-    });
-    const options = { qos: 1, noLocal: false, retainAsPublished: false, retainHandling: 2 } as const;
-    if (topicFilter !== undefined)
-      device.send({
-        type: SUBSCRIBE,
-        packetId: 60_000,
-        subscriptions: [{ topicFilter, ...options }],
-        properties: null,
-      });
-    await this.run(100);
-    return device;
-  }
-
-  async leave(device: Device): Promise<void> {
-    this.hangUps.get(device)?.();
-    await this.run(100);
-  }
-
-  async publish(
-    device: Device,
-    topic: string,
-    payload: unknown,
-    qos: Qos = 1,
-    retain = false,
-  ): Promise<number | undefined> {
-    const message: Outgoing = { topic, payload: JSON.stringify(payload), qos, retain };
-    device.publish([message]);
-    await this.run(500);
-    return message.answer;
-  }
-
-  async run(ms: number): Promise<void> {
-    for (const part of [0, ...upTo(10).map(() => ms / 10)]) {
-      this.clock.advance(part);
-      for (let idle = 0; idle < 3; idle = process.getActiveResourcesInfo().includes('Immediate') ? 0 : idle + 1)
-        await turn();
-    }
-  }
-
-  silent(): string[] {
-    return [...(this.gateway.rules.silent('quiet') ?? [])].map(({ topic }) => topic);
-  }
-}
 
 function states({ received }: Device): string[] {
   return received.map(({ topic, payload }) => `${topic} ${JSON.parse(payload).silent}`);

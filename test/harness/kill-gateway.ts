@@ -236,8 +236,9 @@ export class KillGateway {
 /**
  * Simulates the loss of unsynced writes: a preloaded library saves the bytes that each database write replaces until
  * the file's next fsync, and powerCut() restores them. Null, with the reason, if the library cannot be built.
+ * @param databases the files in the folder `data` that lose their writes
  */
-export function losingDisk(): Surroundings | string {
+export function losingDisk(databases: readonly string[] = ['t.db']): Surroundings | string {
   if (process.platform !== 'linux') return 'needs LD_PRELOAD';
   const library = path.join(tempFolder(), 'losewrites.so');
   try {
@@ -249,13 +250,15 @@ export function losingDisk(): Surroundings | string {
   const undo = path.join(path.dirname(library), 'undo');
   return {
     env: { LD_PRELOAD: library, LOSE_SUFFIXES: '.db:.db-wal', LOSE_UNDO: undo },
-    afterKill: (folder) => powerCut(undo, path.join(folder, 'data')),
+    afterKill: (folder) => {
+      for (const database of databases) powerCut(undo, path.join(folder, 'data'), database);
+    },
   };
 }
 
 /** Undoes every unsynced write, newest first. For the record layout see losewrites.c. */
-function powerCut(undo: string, data: string): void {
-  for (const name of ['t.db', 't.db-wal']) {
+function powerCut(undo: string, data: string, database: string): void {
+  for (const name of [database, `${database}-wal`]) {
     const log = `${undo}.${name}`;
     if (!existsSync(log)) continue;
     const bytes = readFileSync(log);
@@ -281,5 +284,5 @@ function powerCut(undo: string, data: string): void {
     truncateSync(file, records[records.length - 1].size);
   }
   // The log's index is shared memory and does not survive.
-  rmSync(path.join(data, 't.db-shm'), { force: true });
+  rmSync(path.join(data, `${database}-shm`), { force: true });
 }
