@@ -138,7 +138,7 @@ size-releases := --draws 100 --jobs 6
 size-simulate := --runs 200
 size-standby := --rounds 20
 size-strand := --runs 40
-size-tables := --faults 30
+size-tables := --faults 48
 size-undo := --draws 4
 size-workers := --messages 30000 --worker-kills 15 --gateway-kills 3
 # SEED has no default of its own here, because the tests read it too. A seed in OPTIONS takes its place.

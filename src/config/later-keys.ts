@@ -1,4 +1,4 @@
-// Leaves out the keys that 1.2.0 does not know, while they have their defaults. Whatever another gateway compares, or
+// Leaves out the keys that earlier releases do not know, while they have their defaults. Whatever another gateway compares, or
 // an earlier release reads after a roll-back, must pass through here. Pure.
 import type { Node } from './text/node.ts';
 import { isTree, type Tree, type TreeValue } from './tree.ts';
@@ -26,14 +26,19 @@ export function plainRuleNode(node: Node, rule: Tree): Node {
   return { ...node, fields: new Map([...node.fields].filter(([key]) => !isUnused(rule, key))) };
 }
 
+function plainTable(table: Tree): Tree {
+  return Object.fromEntries(Object.entries(table).filter(([key, value]) => key !== 'keep' || value !== 0));
+}
+
 /** A whole configuration. The other keys keep their order, on which digests depend. */
 export function plainTree(tree: Tree): Tree {
   const sections = Object.entries(tree).flatMap(([key, value]): [string, TreeValue][] => {
     if (!isTree(value)) return [[key, value]];
     if (key === 'tables' && Object.keys(value).length === 0) return [];
-    if (key !== 'rules') return [[key, value]];
-    const rules = Object.entries(value).map(([name, rule]) => [name, isTree(rule) ? plainRule(rule) : rule]);
-    return [[key, Object.fromEntries(rules)]];
+    if (key !== 'rules' && key !== 'tables') return [[key, value]];
+    const plain = key === 'rules' ? plainRule : plainTable;
+    const blocks = Object.entries(value).map(([name, block]) => [name, isTree(block) ? plain(block) : block]);
+    return [[key, Object.fromEntries(blocks)]];
   });
   return Object.fromEntries(sections);
 }

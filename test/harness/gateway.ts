@@ -2,7 +2,7 @@
 // broker. stop() undoes everything; `messages` are the log lines so far.
 import { rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { systemClock } from '../../src/base/clock.ts';
+import { type Clock, systemClock } from '../../src/base/clock.ts';
 import type { Fields, Level } from '../../src/base/log/log.ts';
 import type { MsgId } from '../../src/base/log/messages.ts';
 import { loadConfig } from '../../src/config/load.ts';
@@ -24,7 +24,7 @@ export interface TestGateway {
  * Starts a gateway with this configuration; by default it has only a loopback listener.
  * @param stopMs a test that reads what the stop has written needs a deadline that a busy machine can meet
  */
-export async function testGateway(conf = QUIET, stopMs = 2000): Promise<TestGateway> {
+export async function testGateway(conf = QUIET, stopMs = 2000, clock: Clock = systemClock): Promise<TestGateway> {
   const folder = tempFolder();
   const file = path.join(folder, 'test.conf');
   writeFileSync(file, conf);
@@ -33,7 +33,7 @@ export async function testGateway(conf = QUIET, stopMs = 2000): Promise<TestGate
     loadConfig({ file, set, env: {}, cwd: folder, kept });
   const gateway = createGateway(load(), {
     log: (level, id, fields) => messages.push({ level, id, fields }),
-    clock: systemClock,
+    clock,
     load,
     relog: () => {},
   });

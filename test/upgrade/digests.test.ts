@@ -56,6 +56,18 @@ test.each([
   );
 });
 
+test('a table without keep has the digests of 1.3.0', () => {
+  expect(digestsOf(load('tables.t.path = "/t.db"'))).toMatchObject({
+    cluster: '487a3ae9d93e',
+    site: 'ede9543a425e',
+    files: 'c5d2d2a43ce0c4ba297eafecfd12d0d760f4e58ce725e4d0ca871fe0dcbc3a93',
+    standIn: 'eed748e6272b',
+  });
+  expect(digestsOf(load('tables.t { path = "/t.db", keep = 1d }')).files).not.toBe(
+    digestsOf(load('tables.t.path = "/t.db"')).files,
+  );
+});
+
 test('a rule is kept without the later keys that it does not use', () => {
   const keysOf = (document: Tree): string[] => {
     const rule = readRule('r', { from: ['a'], to: 'b', ...document });

@@ -53,7 +53,7 @@ export class Compiler {
     const expression = (key: string, source: string, kind: ScopeKind = input): Expression | null => {
       const compiled = (this.expressions[kind] ??= new Expressions(kind)).compile(source);
       if (typeof compiled !== 'string') return compiled;
-      problems.push({ key, text: withAdvice(compiled, kind) });
+      problems.push({ key, text: placeholderAdvice(source, options.from) ?? withAdvice(compiled, kind) });
       return null;
     };
     const each = options.each === '' ? null : expression('each', options.each, 'message');
@@ -93,6 +93,16 @@ export function keysOf({ set, toTable, payload, each, silentForMs }: RuleOptions
     ['topic', 'topic'],
     ['payload', payload === 'bytes' ? 'payload' : 'rawPayload'],
   ];
+}
+
+/** For an expression that is written like the `to` of a rule; null for any other. */
+function placeholderAdvice(source: string, from: readonly string[]): string | null {
+  const [placeholder, number, field] = /\{(?:(\d+)|topic|key|(?:json|item):([\w.]+))\}/.exec(source) ?? [];
+  if (placeholder === undefined) return null;
+  const wildcards = (from[0] ?? '').split('/').flatMap((level, i) => (level === '+' || level === '#' ? i : []));
+  const variable = /[a-z]+/.exec(placeholder)?.[0].replace('json', 'payload');
+  const instead = variable === undefined ? `topic.split('/')[${wildcards[Number(number) - 1] ?? number}]` : variable;
+  return `${placeholder} works only in to; in an expression, write ${instead}${field === undefined ? '' : `.${field}`}`;
 }
 
 /** Says where a variable exists, if an expression has used it elsewhere. */

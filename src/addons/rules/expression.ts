@@ -7,6 +7,7 @@ import { Environment, type ParseResult } from '@marcbachmann/cel-js';
 import { MOST_VALUES, writeJson } from '../../base/text/json.ts';
 import { StepBudget } from '../../base/text/linear-pattern.ts';
 import { compilePattern } from '../../config/pattern.ts';
+import { timeInUtc } from '../../mqtt/time-value.ts';
 import { computeExactly, keepAllKeys } from './exact.ts';
 import { keyBy } from './items.ts';
 import { boundReads, isNode, largestIn, loopReads, MACROS, type SyntaxNode } from './loop-cost.ts';
@@ -84,6 +85,10 @@ interface Found {
 
 /** Replaces matches(), which in the library uses a backtracking engine. */
 const LINEAR = 'matchesInLinearTime';
+/** Replaces timestamp(), which in the library refuses many of the times that devices send. */
+const ANY_TIME = 'timestampOfAnyForm';
+/** CEL's range of times: the years 1 to 9999. */
+const TIME_RANGE = { leastMs: -62_135_596_800_000, mostMs: 253_402_300_799_999 } as const;
 
 export class Expressions {
   private readonly environment: Environment;
@@ -106,6 +111,7 @@ export class Expressions {
     environment.registerFunction('int(google.protobuf.Timestamp): int', (time: Date) =>
       BigInt(Math.floor(time.getTime() / 1000)),
     );
+    environment.registerFunction(`${ANY_TIME}(dyn): google.protobuf.Timestamp`, timestampOf);
     environment.registerFunction('millis(google.protobuf.Timestamp): int', (time: Date) => BigInt(time.getTime()));
     environment.registerFunction('json(dyn): string', (value: unknown) => writeJson(value));
     environment.registerFunction('keyBy(dyn, string): map<string, dyn>', keyBy);
@@ -135,7 +141,7 @@ export class Expressions {
   private inspect(root: SyntaxNode): Found | string {
     const names = new Set<string>();
     const nodes: SyntaxNode[] = [];
-    let splits = false;
+    const splitTexts = new Set<unknown>();
     let loops = 0;
     let problem = '';
     const visit = (node: unknown, depth: number): void => {
@@ -147,13 +153,14 @@ export class Expressions {
       if (op === 'map' && hasPrototypeKey(args)) problem = '__proto__ is not allowed as a key of an object literal';
       else if (op === 'map') keepAllKeys(node);
       if (depth > 0 && (op === '||' || op === '&&')) this.errors.guardOperand((args as SyntaxNode[])[0]);
+      if (op === 'call' && isTimestampCall(args)) args[0] = ANY_TIME;
       if (op !== 'rcall') {
         visit(args, depth);
         return;
       }
       const [name, receiver, given] = args as [string, SyntaxNode, unknown[]];
       if (name === 'bind') problem = 'cel.bind is not supported';
-      if (name === 'split') splits = true;
+      if (name === 'split') splitTexts.add(receiver.op === 'id' ? receiver.args : null);
       if (name === 'matches') problem = this.linear(node, given) ?? problem;
       if ((name === 'all' || name === 'exists') && isNode(given[1]))
         this.errors.guardPredicate(receiver, given[1], name === 'exists');
@@ -163,7 +170,9 @@ export class Expressions {
       visit(given, inner);
     };
     visit(root, 0);
-    return problem === '' ? { names, loops, splits, nodes } : problem;
+    // Without a loop, splitting the topic is cheap, however large its message is.
+    if (loops === 0) splitTexts.delete('topic');
+    return problem === '' ? { names, loops, splits: splitTexts.size > 0, nodes } : problem;
   }
 
   /** Rewrites a matches() call to use the linear engine. Returns an error for a bad pattern, or null. */
@@ -177,6 +186,23 @@ export class Expressions {
     (node.args as unknown[])[0] = LINEAR;
     return null;
   }
+}
+
+function isTimestampCall(args: unknown): args is unknown[] {
+  return Array.isArray(args) && args[0] === 'timestamp' && args[1].length === 1;
+}
+
+/** Reads what a table's column of times reads. As in CEL, an int counts seconds, unless it is too large for that. */
+function timestampOf(value: unknown): Date {
+  if (value instanceof Date) return value;
+  const isInRange = (ms: number): boolean => ms >= TIME_RANGE.leastMs && ms <= TIME_RANGE.mostMs;
+  if (typeof value === 'bigint' && isInRange(Number(value) * 1000)) return new Date(Number(value) * 1000);
+  const isPlain = typeof value === 'string' || typeof value === 'number' || typeof value === 'bigint';
+  const utc = isPlain ? timeInUtc(value) : null;
+  // The library takes any text of this length that JavaScript can read, such as the date of an HTTP header.
+  const ms = Date.parse(utc ?? (typeof value === 'string' && value.length >= 20 && value.length <= 30 ? value : ''));
+  if (!isInRange(ms)) throw new Error('timestamp() takes ISO 8601, or seconds or milliseconds since 1970');
+  return new Date(ms);
 }
 
 /** Whether an object literal has the key __proto__, which the library's objects cannot hold. */

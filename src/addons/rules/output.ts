@@ -7,7 +7,7 @@
 import type { Flushable, Turn } from '../../base/flow/turn.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import type { MessageTimes } from '../../broker/broker.ts';
-import type { ArrivalTime } from '../../mqtt/arrival-time.ts';
+import { type ArrivalTime, UNKNOWN_TIME } from '../../mqtt/arrival-time.ts';
 import { type Hold, type Origin, Publication, type Taker, type Trail, UNHURRIED } from '../../mqtt/message.ts';
 import { failureLabel } from '../../mqtt/outcome.ts';
 import type { Qos } from '../../mqtt/packet.ts';
@@ -282,7 +282,7 @@ export class RuleOutput implements Flushable {
     if (toWebhook && !targets.webhook(output, isAssured))
       this.counts.drop('no-webhook', topicIn(from), publication?.origin ?? NOBODY);
     if (toTable !== '') {
-      output.arrived = publication?.arrived ?? this.itemsArrived;
+      output.arrived = this.arrivalOf(publication);
       if (!targets.table(toTable, output, isAssured)) return this.miss('no-table', from, publication);
     }
     // A spool with `block` keeps the publisher waiting instead, which a promise would bypass.
@@ -293,6 +293,12 @@ export class RuleOutput implements Flushable {
     this.forgetIfRefused(from, output.held);
     this.waitFor(output.held, publication, isAssured);
     return true;
+  }
+
+  /** A message that has waited somewhere for an unknown time counts as new. */
+  private arrivalOf(input: Publication | null): ArrivalTime | null {
+    const arrived = input?.arrived ?? UNKNOWN_TIME;
+    return arrived.boot === UNKNOWN_TIME.boot ? this.itemsArrived : arrived;
   }
 
   private miss(reason: 'no-bridge' | 'no-table', from: string, publication: Publication | null): false {

@@ -1,20 +1,32 @@
 // Assigns the members of a row to the columns of a table, as it was last described. Pure.
-import { JOB_ID, readRowValue, TIME } from '../../formats/row.ts';
+import { JOB_ID, type RowValue, TIME } from '../../formats/row.ts';
 import type { BoundRow, BoundValue, DatabaseColumn, TableLayout } from './database.ts';
-import { fitted } from './fit.ts';
+import { fitted, isNoNumber } from './fit.ts';
 
 export interface ParsedRow {
   readonly jobId: string | null;
-  /** Wall-clock milliseconds of its arrival; null if they are unknown. */
-  readonly timeMs: number | null;
-  readonly members: Readonly<Record<string, unknown>>;
+  /** Wall-clock milliseconds of its arrival, and what the clock showed then; that may be NaN. */
+  readonly timeMs: number;
+  readonly shownMs: number;
+  /** Its members. */
   readonly names: readonly string[];
+  readonly values: readonly RowValue[];
+}
+
+/** Hears of what is written, but not as its user would expect. */
+export interface ColumnWatch {
+  /** The column is declared with fewer digits than a value has. */
+  rounded(column: DatabaseColumn): void;
+  /** The column gets both text and numbers. */
+  mixed(column: DatabaseColumn): void;
+  /** By column: whether the first text or number was text. It outlasts the description of the table. */
+  readonly beganAsText: Map<string, boolean>;
 }
 
 /** What follows from the names of a row's members. */
 interface RowShape {
-  /** The members that have a column, and those that have none. */
-  readonly present: readonly string[];
+  /** The indexes of the members that have a column, and the names of those that have none. */
+  readonly present: readonly number[];
   readonly missing: readonly string[];
   /** Those of `present`, then the job id and the time of arrival, if the table takes them. */
   readonly columns: readonly DatabaseColumn[];
@@ -26,13 +38,11 @@ export class RowBinder {
   /** null if the table has none. A job_id that holds numbers is the user's own. */
   readonly jobId: DatabaseColumn | null;
   readonly time: DatabaseColumn | null;
-  private readonly rounded: (column: DatabaseColumn) => void;
   private readonly shapes = new Map<string, RowShape>();
   private last: { readonly names: readonly string[]; readonly shape: RowShape } | null = null;
 
-  constructor(layout: TableLayout, rounded: (column: DatabaseColumn) => void) {
+  constructor(layout: TableLayout) {
     this.layout = layout;
-    this.rounded = rounded;
     const [jobId, time] = [JOB_ID, TIME]
       .map((name) => this.columnOf(name))
       .map((one) => (one?.isGenerated ? null : one));
@@ -42,7 +52,7 @@ export class RowBinder {
 
   /** Whether the table itself keeps a row from being written twice. */
   get stopsRepeats(): boolean {
-    return this.jobId !== null && this.layout.isUnique;
+    return this.jobId !== null && this.layout.jobKeys.length > 0;
   }
 
   /** The members for which the table has no column. */
@@ -51,15 +61,15 @@ export class RowBinder {
   }
 
   /** Throws RowError if a value does not fit its column. */
-  bind(row: ParsedRow): BoundRow {
+  bind(row: ParsedRow, watch: ColumnWatch): BoundRow {
     const { present, columns, hasArrival } = this.shapeOf(row);
-    const { jobId, timeMs, members } = row;
-    const values: BoundValue[] = present.map((name, i) =>
-      fitted(readRowValue(members[name]), columns[i], this.rounded),
-    );
-    if (this.jobId !== null) values.push(fitted(jobId, this.jobId, this.rounded));
-    if (hasArrival)
-      values.push(timeMs === null ? null : fitted(new Date(timeMs), columns[values.length], this.rounded));
+    const { jobId, timeMs } = row;
+    const values: BoundValue[] = present.map((member, i) => {
+      if (mixes(row.values[member], columns[i], watch)) watch.mixed(columns[i]);
+      return fitted(row.values[member], columns[i], watch.rounded);
+    });
+    if (this.jobId !== null) values.push(fitted(jobId, this.jobId, watch.rounded));
+    if (hasArrival) values.push(fitted(new Date(timeMs), columns[values.length], watch.rounded));
     return { jobId, columns, values };
   }
 
@@ -84,10 +94,21 @@ export class RowBinder {
     const own = names.flatMap((name) => this.columnOf(name) ?? []);
     const arrival = this.time !== null && !own.includes(this.time) ? this.time : null;
     return {
-      present: names.filter((name) => this.columnOf(name) !== null),
+      present: names.flatMap((name, i) => (this.columnOf(name) === null ? [] : i)),
       missing: names.filter((name) => this.columnOf(name) === null),
       columns: [...own, this.jobId, arrival].filter((column) => column !== null),
       hasArrival: arrival !== null,
     };
   }
+}
+
+/** The type of a column also counts, since the value that has decided it may have come before a restart. */
+function mixes(value: RowValue, { name, kind }: DatabaseColumn, { beganAsText }: ColumnWatch): boolean {
+  const isText = typeof value === 'string';
+  if (!isText && typeof value !== 'number' && typeof value !== 'bigint') return false;
+  if (kind === 'text') return !isText;
+  if (kind !== 'any' && kind !== 'integer' && kind !== 'float' && kind !== 'decimal') return false;
+  const began = beganAsText.get(name);
+  if (began === undefined) beganAsText.set(name, isText);
+  return began === !isText || (isText && kind !== 'any' && isNoNumber(value));
 }

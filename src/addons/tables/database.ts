@@ -1,5 +1,6 @@
 // What a kind of database must do for one table. writer.ts does everything that the kinds have in common.
 import type { TableConfig } from '../../config/config.ts';
+import { JOB_ID } from '../../formats/row.ts';
 
 export type ServerSettings = Pick<TableConfig, 'url' | 'table' | 'password' | 'passwordFile' | 'tls'>;
 
@@ -8,8 +9,12 @@ export const SERVER_LIMITS = {
   connectMs: 8000,
   /** Longer than the 5 s after which a server reports a lock. */
   answerMs: 10_000,
-  /** Counting may read a table of many gigabytes. */
+  /** A step of deleting, which may have to do without an index. The rows wait meanwhile, also on a dead line. */
+  stepMs: 40_000,
+  /** A statement that may read a table of many gigabytes. */
   upkeepMs: 600_000,
+  /** The server ends a transaction of ours that is silent for this long, which frees its locks if the line has died. */
+  idleSeconds: 20,
   /** The values of one statement; both protocols count them in 16 bits. */
   parameters: 65_535,
 } as const;
@@ -27,16 +32,18 @@ export interface DatabaseColumn {
   readonly scale?: number;
   /** As in SQLite, it also stores values that are not of its kind, and its integers have 64 bits. */
   readonly isLoose?: boolean;
+  /** The members of MySQL's ENUM or SET, which takes any other number for a member's position. */
+  readonly members?: readonly string[];
   /** The database computes it. */
   readonly isGenerated?: boolean;
 }
 
 export interface TableLayout {
   readonly columns: readonly DatabaseColumn[];
-  /** Whether a unique index contains job_id. */
-  readonly isUnique: boolean;
+  /** The columns of each unique index that contains job_id, in lower case. */
+  readonly jobKeys: readonly (readonly string[])[];
   /** A column that counts up with each row; null if there is none. */
-  readonly serial: string | null;
+  readonly serial: DatabaseColumn | null;
   /** False if the rows before a refused one would stay in the table. */
   readonly isAtomic: boolean;
 }
@@ -50,6 +57,11 @@ export interface BoundRow {
   readonly columns: readonly DatabaseColumn[];
   readonly values: readonly BoundValue[];
 }
+
+/** before: as `<`, but only for a value that certainly is an earlier time. */
+export type RowCondition =
+  | readonly [column: DatabaseColumn, test: 'IS NULL' | 'IS NOT NULL']
+  | readonly [column: DatabaseColumn, test: '<' | '<=' | '>=' | 'before', value: BoundValue];
 
 /**
  * refused: the database objects to one of the rows. repeat: the job id of one is there already. changed: the table or
@@ -77,10 +89,20 @@ export interface TableDatabase {
   addColumn(name: string, type: string): Promise<void>;
   /** Writes all rows durably and in order. After a RowError, none of them is written. */
   insert(rows: readonly BoundRow[]): Promise<void>;
-  /** Which of these values the column has; none if this user may not read the table. */
-  find(column: string, jobIds: readonly string[]): Promise<string[]>;
-  count(): Promise<number>;
-  deleteFirst(orderBy: string, rows: number): Promise<void>;
+  /** Which of these values the column has in the rows that meet `where`; none if this user may not read the table. */
+  find(column: DatabaseColumn, jobIds: readonly string[], where: readonly RowCondition[]): Promise<string[]>;
+  /**
+   * One of the column's values in the rows that meet `where`, fit for a condition; null if there are too few.
+   * @param index in ascending order, as for Array.at(); null = any
+   */
+  valueAt(column: DatabaseColumn, where: readonly RowCondition[], index: number | null): Promise<BoundValue>;
+  delete(where: readonly RowCondition[]): Promise<void>;
+  /** The time by the server's own clock. */
+  nowMs?(): Promise<number>;
+  /** Call before each change. True: it has waited a moment for a rest that it needs, and should get a longer one. */
+  rests?(mayWait: boolean): boolean;
+  /** What an operator should know, although rows can be written. */
+  readonly warning?: string | null;
   /** Returns some of the room of deleted rows to the disk. True if there is more. */
   reclaim?(): Promise<boolean>;
   /** Throws if this user lacks that right on the table. Changes nothing. */
@@ -92,6 +114,37 @@ export interface TableDatabase {
 /** A name as standard SQL quotes it. */
 export function quoted(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
+}
+
+/** @param bind adds a value to the statement, and returns its placeholder */
+export function whereOf(
+  where: readonly RowCondition[],
+  quote: (name: string) => string,
+  bind: (value: BoundValue, column: DatabaseColumn) => string,
+): string {
+  const tests = where.map(([column, test, value]) => {
+    const operand = value === undefined ? '' : ` ${bind(value, column)}`;
+    return `${quote(column.name)} ${test === 'before' ? '<' : test}${operand}`;
+  });
+  return tests.join(' AND ') || 'TRUE';
+}
+
+/** The end of a query for valueAt(). */
+export function rowAt(column: string, index: number | null): string {
+  if (index === null) return 'LIMIT 1';
+  return `ORDER BY ${column} ${index < 0 ? `DESC LIMIT 1 OFFSET ${-index - 1}` : `LIMIT 1 OFFSET ${index}`}`;
+}
+
+/** The time limit of that query: a server on a memory card reads 20 rows in a millisecond. */
+export function rowAtMs(index: number | null): number {
+  return Math.min(SERVER_LIMITS.upkeepMs, SERVER_LIMITS.stepMs + Math.ceil(Math.abs(index ?? 0) / 20));
+}
+
+/** The columns of each index that contains job_id, from a pair of index and column for each of them. */
+export function jobKeysOf(pairs: readonly (readonly unknown[])[]): string[][] {
+  const keys = new Map<unknown, string[]>();
+  for (const [index, column] of pairs) keys.set(index, [...(keys.get(index) ?? []), String(column).toLowerCase()]);
+  return [...keys.values()].filter((key) => key.includes(JOB_ID));
 }
 
 /** The columns that any of the rows has, and for each row the index of their values; -1 = it gets the default. */

@@ -3,7 +3,7 @@
 import { cutText } from '../../base/text/cut.ts';
 import { parseJson, writeJson } from '../../base/text/json.ts';
 import { JsonValue, type RowValue, withoutClosingNul } from '../../formats/row.ts';
-import { LATEST_MS } from '../../mqtt/arrival-time.ts';
+import { dayIn, timeInUtc } from '../../mqtt/time-value.ts';
 import { type BoundValue, type DatabaseColumn, RowError, type ValueSort } from './database.ts';
 
 type Present = Exclude<RowValue, null>;
@@ -11,13 +11,8 @@ type Present = Exclude<RowValue, null>;
 const INT64 = { min: -(2n ** 63n), max: 2n ** 63n - 1n } as const;
 /** The digits that a float of 32 bits shows. */
 const FLOAT_DIGITS = 7;
-/** As milliseconds, a smaller time would lie before 1974; as seconds, a larger one after the year 5000. */
-const MAX_SECONDS = LATEST_MS / 1000;
 const SHOWN_CHARACTERS = 40;
 const NUMBER = /^\s*[-+]?(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?\s*$/i;
-const ISO_TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d)(?:(:\d\d)(?:[.,](\d+))?)? ?(Z|UTC|[-+]\d\d(?::?\d\d)?)?)?$/i;
-/** Other counts of digits are more likely a date such as 20270104. */
-const UNIX_TIME = /^\d{10}(?:\d{3}|\.\d+)?$/;
 
 export function sortOf(value: RowValue): ValueSort {
   if (value === null) return 'null';
@@ -49,8 +44,19 @@ export function fitted(given: RowValue, column: DatabaseColumn, rounded: (column
     case 'decimal':
       return numberOf(value, column, rounded);
     default:
-      return textOf(value);
+      return column.members === undefined ? textOf(value) : memberOf(value, column);
   }
+}
+
+/** Whether a column of numbers would refuse this text, keep it as text, or lose its leading zeros. */
+export function isNoNumber(text: string): boolean {
+  return !NUMBER.test(text) || /^\s*[-+]?0\d/.test(text);
+}
+
+function memberOf(value: Present, column: DatabaseColumn): string {
+  const text = textOf(value);
+  if (NUMBER.test(text) && !column.members?.includes(text)) throw refusal(value, column, 'has no such member');
+  return text;
 }
 
 /** Bytes take the form that PostgreSQL gives them, from which they can be had back. */
@@ -85,31 +91,20 @@ function timeOf(value: Present, column: DatabaseColumn, rounded: (column: Databa
 /** The day as it is written, whatever the zone. */
 function dateOf(value: Present, column: DatabaseColumn, rounded: (column: DatabaseColumn) => void): string {
   const time = timeOf(value, column, rounded);
-  const written = typeof value === 'string' && ISO_TIME.test(value) ? value : time;
-  const day = written.slice(0, 'YYYY-MM-DD'.length);
-  if (day !== written) rounded(column);
+  const day = (typeof value === 'string' && dayIn(value)) || time.slice(0, 'YYYY-MM-DD'.length);
+  if (day !== value) rounded(column);
   return day;
 }
 
-/** Keeps all decimal places. Without a zone, the time is the machine's local one. null if the value is no time. */
+/** null if the value is no time. */
 function inUtc(value: Present, column: DatabaseColumn): string | null {
   if (value instanceof Date) return value.toISOString();
   if (typeof value === 'object' || typeof value === 'boolean') return null;
-  if (typeof value === 'string' && !UNIX_TIME.test(value)) return isoInUtc(value, column);
-  const number = Number(value);
-  if (number < 0 || number >= LATEST_MS) throw refusal(value, column, 'takes seconds or milliseconds since 1970');
-  return new Date(Math.round(number < MAX_SECONDS ? number * 1000 : number)).toISOString();
-}
-
-function isoInUtc(text: string, { isLoose }: DatabaseColumn): string | null {
-  const [, day, minute, second = ':00', fraction = '', zone = ''] = ISO_TIME.exec(text) ?? [];
   // In SQLite, a day alone stays a day.
-  if (minute === undefined && isLoose === true) return null;
-  const offset = minute === undefined ? 'Z' : zone.replace(/^(?:z|utc)$/i, 'Z').replace(/^[-+]\d\d$/, '$&:00');
-  const ms = Date.parse(`${day}T${minute ?? '00:00'}${second}${offset}`);
-  // Date.parse() takes 30 February for a day in March.
-  if (Number.isNaN(ms) || !new Date(`${day}T00:00Z`).toISOString().startsWith(day)) return null;
-  return `${new Date(ms).toISOString().slice(0, -4)}${fraction.padEnd(3, '0')}Z`;
+  if (typeof value === 'string') return column.isLoose === true && dayIn(value) === value ? null : timeInUtc(value);
+  const time = timeInUtc(value);
+  if (time === null) throw refusal(value, column, 'takes seconds or milliseconds since 1970');
+  return time;
 }
 
 function numberOf(value: Present, column: DatabaseColumn, rounded: (column: DatabaseColumn) => void): BoundValue {

@@ -6,12 +6,17 @@ import {
   type BoundRow,
   type BoundValue,
   type DatabaseColumn,
+  jobKeysOf,
+  type RowCondition,
   RowError,
+  rowAt,
+  rowAtMs,
   SERVER_LIMITS,
   type ServerSettings,
   type TableDatabase,
   type TableLayout,
   type TableRight,
+  whereOf,
 } from './database.ts';
 import { bytesOf, MysqlConnection, type MysqlFailure } from './mysql-connection.ts';
 
@@ -25,6 +30,8 @@ const REFUSED: readonly number[] = [
   ...[1300, 1977, 3854, 3988],
   // A view's check, a missing partition, MySQL's CHECK.
   ...[1369, 1526, 3819],
+  // A result that is too large, a value that is too deep for the stack, and bad JSON in a function of MariaDB.
+  ...[1301, 1436, 4035, 4036, 4037, 4038, 4039, 4040],
   // In a trigger: a query with several rows (two), and a signal (two).
   ...[1172, 1242, 1643, 1644],
 ];
@@ -39,6 +46,9 @@ const DENIED: readonly number[] = [1142, 1143];
 const NOT_ATOMIC = /\bENGINE=(?:MyISAM|MRG_MyISAM|Aria|MEMORY|CSV|ARCHIVE)\b/i;
 /** For the head of a request. */
 const SPARE_BYTES = 1024;
+/** MySQL has no limit for idle transactions alone, so the one for idle connections is short during a transaction. */
+const BEGIN = `SET SESSION autocommit = 0, wait_timeout = ${SERVER_LIMITS.idleSeconds}`;
+const END = 'SET SESSION autocommit = 1, wait_timeout = DEFAULT';
 
 const KINDS: readonly (readonly [RegExp, Omit<DatabaseColumn, 'name'>])[] = [
   [/^(?:var)?char|^\w*text/, { kind: 'text' }],
@@ -53,6 +63,7 @@ const KINDS: readonly (readonly [RegExp, Omit<DatabaseColumn, 'name'>])[] = [
   [/^decimal/, { kind: 'decimal' }],
 ];
 
+type ShownKey = Readonly<Record<'Non_unique' | 'Key_name' | 'Column_name', unknown>>;
 type ShownColumn = Readonly<Record<'Field' | 'Type' | 'Extra', string>>;
 
 class MysqlTable implements TableDatabase {
@@ -79,13 +90,15 @@ class MysqlTable implements TableDatabase {
     const { connection, table } = this;
     const found = await except(NO_TABLE, connection.run<ShownColumn>(`SHOW COLUMNS FROM ${table}`));
     if (found === null) return null;
-    const keys = await this.run<{ Non_unique: number; Column_name: string | null }>(`SHOW INDEX FROM ${table}`);
+    const keys = await this.run<ShownKey>(`SHOW INDEX FROM ${table}`);
     const [created] = await unlessDenied(this.run<Record<string, string>>(`SHOW CREATE TABLE ${table}`));
     const definition = created?.['Create Table'] ?? '';
+    const columns = found.map((column) => columnOf(column, definition));
+    const unique = keys.filter((key) => Number(key.Non_unique) === 0);
     return {
-      columns: found.map((column) => columnOf(column, definition)),
-      isUnique: keys.some((key) => Number(key.Non_unique) === 0 && key.Column_name?.toLowerCase() === JOB_ID),
-      serial: found.find(({ Extra }) => Extra.includes('auto_increment'))?.Field ?? null,
+      columns,
+      jobKeys: jobKeysOf(unique.map((key) => [key.Key_name, key.Column_name])),
+      serial: columns.find((_, i) => found[i].Extra.includes('auto_increment')) ?? null,
       isAtomic: !NOT_ATOMIC.test(definition),
     };
   }
@@ -113,36 +126,42 @@ class MysqlTable implements TableDatabase {
       throw new RowError('refused', "the row is larger than the server's max_allowed_packet");
     const sql = `INSERT INTO ${this.table} (${columns.map(({ name }) => ticked(name)).join(', ')}) VALUES ${tuples}`;
     // With a commit of its own, a statement that hangs is rolled back when we give it up.
-    await connection.run('START TRANSACTION');
+    await connection.run(BEGIN);
     try {
       await this.run(sql, values);
-      await connection.run('COMMIT');
+      await this.end('COMMIT');
     } catch (error) {
       const { errno = 0, sqlState = '', message } = error as MysqlFailure;
       if (!REFUSED_STATES.test(sqlState) && !REFUSED.includes(errno)) {
         connection.drop();
         throw error;
       }
-      await connection.run('ROLLBACK');
+      await this.end('ROLLBACK');
       const isRepeat = errno === DUPLICATE && rows.some(({ jobId }) => jobId !== null && message.includes(jobId));
       throw new RowError(isRepeat ? 'repeat' : 'refused', message);
     }
   }
 
-  async find(column: string, jobIds: readonly string[]): Promise<string[]> {
-    const name = ticked(column);
-    const sql = `SELECT ${name} AS id FROM ${this.table} WHERE ${name} IN (${jobIds.map(() => '?')})`;
-    return (await unlessDenied(this.run<{ id: unknown }>(sql, jobIds))).map(({ id }) => String(id));
+  async find({ name }: DatabaseColumn, jobIds: readonly string[], where: readonly RowCondition[]): Promise<string[]> {
+    const values: BoundValue[] = [];
+    const sql = `SELECT ${ticked(name)} AS id ${this.from(where, values)} AND ${ticked(name)} IN (${jobIds.map(() => '?')})`;
+    return (await unlessDenied(this.run<{ id: unknown }>(sql, [...values, ...jobIds]))).map(({ id }) => String(id));
   }
 
-  async count(): Promise<number> {
-    const sql = `SELECT count(*) AS n FROM ${this.table}`;
-    return Number((await this.run<{ n: number }>(sql, undefined, SERVER_LIMITS.upkeepMs))[0].n);
+  async valueAt({ name }: DatabaseColumn, where: readonly RowCondition[], index: number | null): Promise<BoundValue> {
+    const values: BoundValue[] = [];
+    const row = `SELECT ${ticked(name)} AS one ${this.from(where, values)} ${rowAt('one', index)}`;
+    const sql = `SELECT CAST(one AS CHAR) AS value FROM (${row}) found`;
+    return (await this.run<{ value: string }>(sql, values, rowAtMs(index)))[0]?.value ?? null;
   }
 
-  async deleteFirst(orderBy: string, rows: number): Promise<void> {
-    const sql = `DELETE FROM ${this.table} ORDER BY ${ticked(orderBy)} LIMIT ${rows}`;
-    await this.run(sql, undefined, SERVER_LIMITS.upkeepMs);
+  async delete(where: readonly RowCondition[]): Promise<void> {
+    const values: BoundValue[] = [];
+    await this.run(`DELETE ${this.from(where, values)}`, values, SERVER_LIMITS.stepMs);
+  }
+
+  async nowMs(): Promise<number> {
+    return 1000 * Number((await this.run<{ seconds: unknown }>('SELECT unix_timestamp(now(3)) AS seconds'))[0].seconds);
   }
 
   async checkRight(right: TableRight): Promise<void> {
@@ -167,6 +186,21 @@ class MysqlTable implements TableDatabase {
     return `CREATE TABLE ${this.table} (${ROW_ID} BIGINT AUTO_INCREMENT PRIMARY KEY,
       ${JOB_ID} VARCHAR(40) CHARACTER SET ascii COLLATE ascii_bin UNIQUE, ${ticked(TIME)} ${this.types.time},
       INDEX (${ticked(TIME)})) ENGINE = InnoDB CHARACTER SET = utf8mb4`;
+  }
+
+  private async end(statement: 'COMMIT' | 'ROLLBACK'): Promise<void> {
+    const { connection } = this;
+    await connection.run(statement);
+    await connection.run(END).catch(() => connection.drop());
+  }
+
+  /** Adds the values of the conditions to `values`. */
+  private from(where: readonly RowCondition[], values: BoundValue[]): string {
+    const bind = (value: BoundValue, column: DatabaseColumn): string => {
+      values.push(boundOf(value, column));
+      return '?';
+    };
+    return `FROM ${this.table} WHERE ${whereOf(where, ticked, bind)}`;
   }
 
   private async run<R>(sql: string, values?: readonly BoundValue[], limitMs?: number): Promise<R[]> {
@@ -200,6 +234,8 @@ function unlessDenied<R>(rows: Promise<R[]>): Promise<R[]> {
 function columnOf({ Field: name, Type: type, Extra: extra }: ShownColumn, definition: string): DatabaseColumn {
   const isGenerated = /\b(?:VIRTUAL|STORED|PERSISTENT)\b/i.test(extra);
   if (definition.includes(`CHECK (json_valid(${ticked(name)}))`)) return { name, isGenerated, kind: 'json' };
+  if (/^(?:enum|set)\(/.test(type))
+    return { name, isGenerated, kind: 'other', members: [...type.matchAll(/'((?:[^']|'')*)'/g)].map(([, one]) => one) };
   const scale = /^(?:(?:decimal|float|double)\(\d+,|(?:datetime|timestamp)\()([1-9]\d*)\)/.exec(type)?.[1];
   const kind = KINDS.find(([form]) => form.test(type))?.[1] ?? { kind: 'other' };
   return { name, isGenerated, ...kind, ...(scale === undefined ? {} : { scale: Number(scale) }) };

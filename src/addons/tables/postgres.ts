@@ -8,35 +8,45 @@ import {
   type BoundRow,
   type BoundValue,
   type DatabaseColumn,
+  jobKeysOf,
   quoted,
+  type RowCondition,
   RowError,
+  rowAt,
+  rowAtMs,
   SERVER_LIMITS,
   type ServerSettings,
   type TableDatabase,
   type TableLayout,
   type TableRight,
+  whereOf,
 } from './database.ts';
 
 /**
- * Data exception, integrity constraint, check option, an index entry that is too large, and the errors of a trigger: a
- * subquery with several rows, a routine's exception, and RAISE, also with a class that PostgreSQL itself does not use.
+ * Data exception, integrity constraint, check option, a value that is too large or too deep, and the errors of a
+ * trigger: a subquery with several rows, a routine's exception, and RAISE, also with a class of its own.
  */
-const REFUSED = /^(22|23|44|54000|09|2[17F]|3[89]|45|5[01]|(?!72|XX)[6-9I-Z])/;
+const REFUSED = /^(22|23|44|5400[01]|09|2[17F]|3[89]|45|5[01]|(?!72|XX)[6-9I-Z])/;
 /** A table or column is missing, or exists already. */
 const CHANGED = /^(42P01|42703|42P07|42701)$/;
 const UNIQUE_VIOLATION = '23505';
 const NO_PRIVILEGE = '42501';
+/** Row-level security objects to a row with the code of a missing right. */
+const ROW_POLICY = 'ExecWithCheckOptions';
+/** TimescaleDB would refuse to change a compressed chunk of real size. Other servers ignore this. */
+const SETTINGS = `('timescaledb.max_tuples_decompressed_per_dml_transaction', '0')`;
 
 const COLUMNS = `SELECT attname AS name, coalesce(nullif(typbasetype, 0), atttypid)::regtype::text AS type,
     greatest(atttypmod, typtypmod) AS modifier, attgenerated <> '' AS "isGenerated",
     pg_get_serial_sequence(attrelid::regclass::text, attname) IS NOT NULL AS "isSerial"
   FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
   WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped ORDER BY attnum`;
-/** A violation names the index of the partition. */
-const JOB_INDEXES = `SELECT relname AS name FROM pg_index JOIN pg_class c ON c.oid = indexrelid
-    JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY (indkey)
-  WHERE indisunique AND indpred IS NULL AND lower(attname) = '${JOB_ID}'
-    AND indrelid IN (SELECT to_regclass($1) UNION SELECT relid FROM pg_partition_tree(to_regclass($1)))`;
+/** Those of its partitions and chunks too, one of which a violation names. */
+const UNIQUE_INDEXES = `WITH RECURSIVE parts(part) AS (
+    SELECT to_regclass($1)::oid UNION SELECT inhrelid FROM pg_inherits JOIN parts ON inhparent = part)
+  SELECT indexrelid AS id, relname AS index, attname AS name FROM parts JOIN pg_index ON indrelid = part
+    JOIN pg_class c ON c.oid = indexrelid JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY (indkey)
+  WHERE indisunique AND indpred IS NULL`;
 const MAY_CREATE = `SELECT coalesce(has_schema_privilege(coalesce($1, current_schema()), 'CREATE'), false) AS may`;
 const MAY_ALTER = `SELECT pg_has_role(relowner, 'USAGE') AS may FROM pg_class WHERE oid = to_regclass($1)`;
 /** The default of a serial column needs a right of its own, unlike an identity. */
@@ -87,13 +97,14 @@ class PostgresTable implements TableDatabase {
   private readonly spellings: ReadonlySet<string>;
   private table: string;
   private readonly schema: string | null;
-  private jobIndexes: readonly string[] = [];
+  /** By the name of an index: whether it is a unique one of job_id. */
+  private readonly jobIndexes = new Map<string, boolean>();
 
   constructor({ url, table, password, passwordFile, tls }: ServerSettings, clock: Clock) {
     const env = password === null ? process.env : { ...process.env, PGPASSWORD: password };
     const { connectMs } = SERVER_LIMITS;
     const names = table.split('.');
-    this.connection = new PostgresConnection({ url, passwordFile, env, tls, clock, connectMs });
+    this.connection = new PostgresConnection({ url, passwordFile, env, tls, clock, connectMs, settings: SETTINGS });
     this.table = names.map(quoted).join('.');
     this.spellings = new Set([this.table, this.table.toLowerCase()]);
     this.schema = names.length > 1 ? names[0] : null;
@@ -102,9 +113,11 @@ class PostgresTable implements TableDatabase {
   async describe(): Promise<TableLayout | null> {
     const found = await this.findColumns();
     if (found.length === 0) return null;
-    this.jobIndexes = (await this.query<{ name: string }>(JOB_INDEXES, [this.table])).map(({ name }) => name);
-    const serial = found.find(({ isSerial }) => isSerial)?.name ?? null;
-    return { columns: found.map(columnOf), isUnique: this.jobIndexes.length > 0, serial, isAtomic: true };
+    const indexes = await this.query<{ id: number; name: string }>(UNIQUE_INDEXES, [this.table]);
+    this.jobIndexes.clear();
+    const columns = found.map(columnOf);
+    const serial = columns.find((_, i) => found[i].isSerial) ?? null;
+    return { columns, jobKeys: jobKeysOf(indexes.map(({ id, name }) => [id, name])), serial, isAtomic: true };
   }
 
   async create(): Promise<void> {
@@ -127,34 +140,41 @@ class PostgresTable implements TableDatabase {
     const names = columns.length === 0 ? '' : `(${columns.map(({ name }) => quoted(name)).join(', ')})`;
     try {
       const sql = `INSERT INTO ${this.table} ${names} VALUES ${tuples.join(',')}`;
-      await changing(this.connection.transact(sql, values, SERVER_LIMITS.answerMs));
+      await changing(this.connection.transact(sql, values, SERVER_LIMITS.answerMs, SERVER_LIMITS.idleSeconds));
     } catch (error) {
-      const { code = '', constraint = '', message = '' } = causeOf(error);
-      if (!REFUSED.test(code)) throw error;
-      const isRepeat = code === UNIQUE_VIOLATION && this.jobIndexes.includes(constraint);
+      const { code = '', constraint = '', message = '', routine } = causeOf(error);
+      if (!REFUSED.test(code) && routine !== ROW_POLICY) throw error;
+      const isRepeat = code === UNIQUE_VIOLATION && (await this.isJobIndex(constraint));
       throw new RowError(isRepeat ? 'repeat' : 'refused', message);
     }
   }
 
-  async find(column: string, jobIds: readonly string[]): Promise<string[]> {
-    const sql = `SELECT ${quoted(column)} AS id FROM ${this.table} WHERE ${quoted(column)} = ANY ($1)`;
+  async find({ name }: DatabaseColumn, jobIds: readonly string[], where: readonly RowCondition[]): Promise<string[]> {
+    const values: unknown[] = [jobIds];
+    const sql = `SELECT ${quoted(name)} AS id ${this.from(where, values)} AND ${quoted(name)} = ANY ($1)`;
     try {
-      return (await this.query<{ id: unknown }>(sql, [jobIds])).map(({ id }) => String(id).trimEnd());
+      return (await this.query<{ id: unknown }>(sql, values)).map(({ id }) => String(id).trimEnd());
     } catch (error) {
       if (causeOf(error).code === NO_PRIVILEGE) return [];
       throw error;
     }
   }
 
-  async count(): Promise<number> {
-    const sql = `SELECT count(*) AS rows FROM ${this.table}`;
-    const [{ rows }] = await this.query<{ rows: number }>(sql, [], SERVER_LIMITS.upkeepMs);
-    return rows;
+  async valueAt({ name }: DatabaseColumn, where: readonly RowCondition[], index: number | null): Promise<BoundValue> {
+    const values: unknown[] = [];
+    const row = `SELECT ${quoted(name)} AS one ${this.from(where, values)} ${rowAt('one', index)}`;
+    // JSON has every digit of a time, whatever DateStyle is.
+    const sql = `SELECT to_json(one) #>> '{}' AS value FROM (${row}) found`;
+    return (await this.query<{ value: string }>(sql, values, rowAtMs(index)))[0]?.value ?? null;
   }
 
-  async deleteFirst(orderBy: string, rows: number): Promise<void> {
-    const first = `SELECT tableoid, ctid FROM ${this.table} ORDER BY ${quoted(orderBy)} LIMIT ${rows}`;
-    await this.query(`DELETE FROM ${this.table} WHERE (tableoid, ctid) IN (${first})`, [], SERVER_LIMITS.upkeepMs);
+  async delete(where: readonly RowCondition[]): Promise<void> {
+    const values: unknown[] = [];
+    await this.query(`DELETE ${this.from(where, values)}`, values, SERVER_LIMITS.stepMs);
+  }
+
+  async nowMs(): Promise<number> {
+    return (await this.query<{ ms: number }>('SELECT (extract(epoch FROM now()) * 1000)::bigint AS ms'))[0].ms;
   }
 
   async checkRight(right: TableRight): Promise<void> {
@@ -164,7 +184,7 @@ class PostgresTable implements TableDatabase {
     };
     if (right === 'create') await insist(MAY_CREATE, this.schema, 'permission denied for its schema');
     else if (right === 'alter') await insist(MAY_ALTER, table, 'this user does not own the table');
-    else if (right === 'delete') await this.query(`EXPLAIN DELETE FROM ${table} WHERE ctid IS NULL`);
+    else if (right === 'delete') await this.query(`EXPLAIN DELETE FROM ${table} t WHERE t IS NULL`);
     else {
       await this.query(`EXPLAIN INSERT INTO ${table} DEFAULT VALUES`);
       const [denied] = await this.query<{ name: string }>(DENIED_SEQUENCES, [table]);
@@ -174,6 +194,19 @@ class PostgresTable implements TableDatabase {
 
   close(): void {
     this.connection.close();
+  }
+
+  /** Adds the values of the conditions to `values`. */
+  private from(where: readonly RowCondition[], values: unknown[]): string {
+    return `FROM ${this.table} WHERE ${whereOf(where, quoted, (value) => `$${values.push(value)}`)}`;
+  }
+
+  /** It asks the server, since a chunk may be newer than the description of its table. */
+  private async isJobIndex(index: string): Promise<boolean> {
+    const sql = `${UNIQUE_INDEXES} AND relname = $2 AND lower(attname) = '${JOB_ID}'`;
+    const isOne = this.jobIndexes.get(index) ?? (await this.query(sql, [this.table, index])).length > 0;
+    this.jobIndexes.set(index, isOne);
+    return isOne;
   }
 
   /** Also settles the spelling of the table. */
@@ -208,7 +241,7 @@ function changing<T>(statement: Promise<T>): Promise<T> {
 }
 
 /** The server's own error, if it has certainly rolled the statement back. */
-function causeOf(error: unknown): { readonly code?: string; readonly constraint?: string; readonly message?: string } {
+function causeOf(error: unknown): Partial<Record<'code' | 'constraint' | 'message' | 'routine', string>> {
   return error instanceof PostgresError && error.fault !== 'doubt' && error.cause instanceof Error ? error.cause : {};
 }
 

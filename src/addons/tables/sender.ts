@@ -4,11 +4,13 @@ import { Backoff } from '../../base/backoff.ts';
 import { type Clock, type Timer, within } from '../../base/clock.ts';
 import type { Cell } from '../../base/metrics.ts';
 import { cutText } from '../../base/text/cut.ts';
-import { jobIdIn, type Stamper } from '../../bridge/mqtt/stamps.ts';
+import { jobIdIn } from '../../bridge/mqtt/stamps.ts';
 import type { Delivery, DispatchTarget } from '../../queue/delivery.ts';
 import { Dispatcher } from '../../queue/dispatcher.ts';
 import type { Entry, Queue } from '../../queue/queue.ts';
+import type { Ageing } from './ageing.ts';
 import { SERVER_LIMITS } from './database.ts';
+import type { RowTimes } from './times.ts';
 import type { RowBatch, RowWriter, TableNotice, WriteOutcome } from './writer.ts';
 
 /** A larger row is written alone. */
@@ -18,11 +20,19 @@ const QUICK_MS = 0.4 * SERVER_LIMITS.answerMs;
 const REASON_CHARACTERS = 300;
 /** Between the attempts to reach a database for which no row waits. */
 const RETRY = { firstMs: 500, maxMs: 30_000 } as const;
+/** Old rows are looked for whenever this part of `keep` has passed. */
+const AGEING = { part: 0.01, leastMs: 1000, maxMs: 3_600_000 } as const;
+
+export interface TableSenderSettings {
+  readonly commitIntervalMs: number;
+  readonly keepMs: number;
+}
 
 export interface TableSenderParts {
   readonly queue: Queue;
   readonly writer: RowWriter;
-  readonly stamper: Stamper;
+  readonly times: RowTimes;
+  readonly ageing: Ageing;
   readonly clock: Clock;
   readonly written: Cell;
   readonly failures: Cell;
@@ -30,9 +40,11 @@ export interface TableSenderParts {
 }
 
 export class TableSender implements DispatchTarget {
+  /** See WriteOutcome. */
+  warning: string | null = null;
   /** Why the database could not be used at the last attempt. */
   private failure: string | null = null;
-  private readonly intervalMs: number;
+  private readonly settings: TableSenderSettings;
   private readonly parts: TableSenderParts;
   private readonly dispatcher: Dispatcher;
   private readonly backoff = new Backoff(RETRY);
@@ -46,6 +58,9 @@ export class TableSender implements DispatchTarget {
   /** The call of the writer that is under way. */
   private call: Promise<void> | null = null;
   private needsTrim = false;
+  /** It is time to look for rows that are older than `keep`. */
+  private hasAged = false;
+  private ageing: Timer | null = null;
   private filling: Timer | null = null;
   private retrying: Timer | null = null;
   /** Rows have waited for commit_interval, or for the database. */
@@ -54,8 +69,8 @@ export class TableSender implements DispatchTarget {
   private committed: number | null = -1;
   private onIdle: (() => void) | null = null;
 
-  constructor(intervalMs: number, parts: TableSenderParts) {
-    this.intervalMs = intervalMs;
+  constructor(settings: TableSenderSettings, parts: TableSenderParts) {
+    this.settings = settings;
     this.parts = parts;
     this.dispatcher = new Dispatcher(parts.queue, this, parts.clock);
   }
@@ -64,6 +79,7 @@ export class TableSender implements DispatchTarget {
   start(): void {
     this.state = 'running';
     this.parts.queue.online = true;
+    if (this.settings.keepMs > 0) this.age();
     this.write();
     this.dispatcher.start();
   }
@@ -85,6 +101,7 @@ export class TableSender implements DispatchTarget {
     this.state = 'finishing';
     this.filling?.cancel();
     this.retrying?.cancel();
+    this.ageing?.cancel();
     if (this.call !== null && this.batch.length > 0) await within(clock, deadlineMs, this.call);
     if (!this.dispatcherHasLeft) queue.online = false;
     this.dispatcher.stop();
@@ -129,7 +146,7 @@ export class TableSender implements DispatchTarget {
     if (queue.length === 0) this.isOverdue = false;
     else this.awaitInterval();
     if (this.batch.length > 0) this.write();
-    else if (this.state === 'running' && this.needsTrim) this.trim();
+    else if (this.trims) this.trim();
     else if (queue.length === 0 || !this.dispatcher.ready) this.onIdle?.();
   }
 
@@ -142,9 +159,22 @@ export class TableSender implements DispatchTarget {
 
   private awaitInterval(): void {
     if (this.isOverdue || this.state !== 'running') return;
-    this.filling ??= this.parts.clock.after(this.intervalMs, () => {
+    this.filling ??= this.parts.clock.after(this.settings.commitIntervalMs, () => {
       this.filling = null;
       this.isOverdue = true;
+      this.dispatcher.pump();
+    });
+  }
+
+  private get trims(): boolean {
+    return this.state === 'running' && (this.needsTrim || (this.hasAged && this.failure === null));
+  }
+
+  private age(): void {
+    this.hasAged = true;
+    const delayMs = Math.min(AGEING.maxMs, Math.max(AGEING.leastMs, AGEING.part * this.settings.keepMs));
+    this.ageing = this.parts.clock.after(delayMs, () => {
+      this.age();
       this.dispatcher.pump();
     });
   }
@@ -181,8 +211,9 @@ export class TableSender implements DispatchTarget {
       this.batchBytes = 0;
       if (this.dispatcherHasLeft) return;
       this.report(batch, outcome);
+      this.needsTrim = outcome.needsTrim;
       // Deleting takes turns with writing, or a flood would keep it from ever happening.
-      if (outcome.needsTrim && this.state === 'running') this.trim();
+      if (this.trims) this.trim();
       else this.ended(outcome);
     });
   }
@@ -194,7 +225,9 @@ export class TableSender implements DispatchTarget {
   }
 
   private trim(): void {
-    this.call = this.parts.writer.trim().then((outcome) => {
+    const cutoffMs = this.hasAged ? this.parts.ageing.cutoffMs() : null;
+    this.hasAged = false;
+    this.call = this.parts.writer.trim(cutoffMs).then((outcome) => {
       for (const notice of outcome.notices) if (this.state === 'running') this.parts.notice(notice);
       this.ended(outcome);
     });
@@ -212,17 +245,21 @@ export class TableSender implements DispatchTarget {
   }
 
   private rowsOf(batch: readonly Delivery[]): RowBatch {
+    const { queue, times } = this.parts;
+    const shownMs = batch.map(({ entry }) => times.shownMs(entry.label));
     return {
       rows: batch.map(({ entry: { message } }) => {
         const { buffer, byteOffset } = message.buffer;
         return Buffer.from(buffer, byteOffset + message.payloadStart, message.payloadBytes).toString();
       }),
       jobIds: batch.map(({ entry }) => jobIdIn(entry.label) || null),
-      timesMs: batch.map(({ entry }) => this.parts.stamper.timeOf(entry)),
+      timesMs: batch.map(({ entry }, i) => times.timeMs(entry.label, shownMs[i])),
+      shownMs,
+      mayWait: this.state === 'running' && queue.roomBytes > queue.depthBytes,
     };
   }
 
-  private report(batch: readonly Delivery[], { settled, refused, problem, notices }: WriteOutcome): void {
+  private report(batch: readonly Delivery[], { settled, refused, problem, warning, notices }: WriteOutcome): void {
     const { dispatcher } = this;
     const { queue, written, failures, notice } = this.parts;
     for (const one of notices) notice(one);
@@ -233,15 +270,18 @@ export class TableSender implements DispatchTarget {
         dispatcher.delivered(delivery);
       } else queue.deadLetter(delivery.entry, cutText(reason, REASON_CHARACTERS));
     }
+    if (warning !== null && this.warning === null) notice({ id: 'TAB-READERS', fields: { warning } });
+    this.warning = warning;
     const rest = batch.slice(settled);
     const hadFailed = this.failure !== null;
     this.failure = problem && cutText(problem, REASON_CHARACTERS);
     queue.online = problem === null;
     if (this.failure === null) {
       dispatcher.lost(rest);
-      this.backoff.reset();
+      if (warning === null) this.backoff.reset();
       // A refused row has not closed the breaker, although it shows that the database is back.
       if (hadFailed) dispatcher.retryNow(false);
+      if (warning !== null) this.retryWhileEmpty();
       return;
     }
     failures.value++;

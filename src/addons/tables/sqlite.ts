@@ -1,103 +1,28 @@
-// A table in an SQLite file, in WAL mode, so that other programs can read it meanwhile. Its calls block, so it runs in
-// a thread. Sources: https://www.sqlite.org/datatype3.html, rescode.html and pragma.html.
-import { mkdirSync, statSync } from 'node:fs';
-import { dirname } from 'node:path';
-import { errorText } from '../../base/errors.ts';
-import { systemErrorText } from '../../base/system/system-error.ts';
+// A table in an SQLite file. Sources: https://www.sqlite.org/datatype3.html, rescode.html and pragma.html.
 import { JOB_ID, ROW_ID, TIME } from '../../formats/row.ts';
-import {
-  closeAfterError,
-  type Database,
-  openDatabase,
-  type Row,
-  SqliteError,
-  type Statement,
-  transaction,
-} from '../../store/sqlite/driver.ts';
+import { type Database, rollBack, SqliteError, type Statement, transaction } from '../../store/sqlite/driver.ts';
 import {
   type BoundRow,
+  type BoundValue,
   type DatabaseColumn,
+  jobKeysOf,
   quoted,
+  type RowCondition,
   RowError,
+  rowAt,
   type TableDatabase,
   type TableLayout,
+  whereOf,
 } from './database.ts';
+import { numberOf, query, type SqliteFile } from './sqlite-file.ts';
 
 const SQLITE_ERROR = 1;
 /** Too big, constraint and mismatch. */
 const REFUSALS: readonly number[] = [18, 19, 20];
-/** A longer lock pauses the queue. The thread cannot be ended while it waits. */
-const BUSY_MS = 1000;
-/** These two take effect only in a new file. Small pages spare the disk, since a commit writes whole ones. */
-const NEW_FILE = 'PRAGMA page_size = 1024; PRAGMA auto_vacuum = INCREMENTAL';
-/** A row must be on the disk before it leaves the queue. */
-const SETTINGS = 'PRAGMA synchronous = FULL; PRAGMA journal_size_limit = 8388608; PRAGMA cache_size = -1024';
-const CHECKPOINT_BYTES = 4 * 1024 * 1024;
 const INCREMENTAL_VACUUM = 2;
 /** New rows will soon fill this part of the file again, so it is not worth moving pages for. */
 const SPARE_PART = 0.1;
 const RECLAIMED_PAGES = 1000;
-
-/** The connection that the tables of one file share. */
-export class SqliteFile {
-  /** Somebody has moved or deleted the file, so rows would go where nobody looks for them. */
-  isReplaced = false;
-  private readonly path: string;
-  private open: { readonly db: Database; readonly inode: number } | null = null;
-
-  constructor(path: string) {
-    this.path = path;
-  }
-
-  /** Errors name the file. */
-  use<T>(work: (db: Database) => T): T {
-    try {
-      return work(this.connection());
-    } catch (error) {
-      throw error instanceof RowError ? error : new Error(`${this.path}: ${reasonOf(error)}`);
-    }
-  }
-
-  /** Moves the newest rows from the write-ahead log into the file, so that it can be copied alone. */
-  close(): void {
-    const db = this.open?.db;
-    this.open = null;
-    if (db === undefined) return;
-    try {
-      db.exec('PRAGMA busy_timeout = 0');
-      query(db, 'PRAGMA wal_checkpoint(TRUNCATE)');
-    } catch {
-      // The rows are safe in the log.
-    }
-    closeAfterError(db);
-  }
-
-  private connection(): Database {
-    if (this.open === null) return this.connect();
-    if (statSync(this.path, { throwIfNoEntry: false })?.ino === this.open.inode) return this.open.db;
-    this.close();
-    this.isReplaced = true;
-    throw new Error('it was moved or deleted');
-  }
-
-  private connect(): Database {
-    if (this.isReplaced) throw new Error('it was moved or deleted');
-    mkdirSync(dirname(this.path), { recursive: true });
-    const db = openDatabase(this.path);
-    try {
-      db.exec(`PRAGMA busy_timeout = ${BUSY_MS}`);
-      if (numberOf(db, 'PRAGMA page_count') === 0) db.exec(NEW_FILE);
-      query(db, 'PRAGMA journal_mode = WAL');
-      db.exec(SETTINGS);
-      query(db, `PRAGMA wal_autocheckpoint = ${CHECKPOINT_BYTES / numberOf(db, 'PRAGMA page_size')}`);
-      this.open = { db, inode: statSync(this.path).ino };
-      return db;
-    } catch (error) {
-      closeAfterError(db);
-      throw error;
-    }
-  }
-}
 
 export class SqliteTable implements TableDatabase {
   /** A column without a type keeps every value as it is, so it need not wait for one. */
@@ -127,12 +52,12 @@ export class SqliteTable implements TableDatabase {
     return this.file.use((db) => {
       const found = query(db, 'SELECT name, type, hidden FROM pragma_table_xinfo(?)', [this.name]);
       if (found.length === 0) return null;
-      const unique = `SELECT 1 FROM pragma_index_list(?) AS i, pragma_index_info(i.name) AS c
-        WHERE i."unique" AND NOT i.partial AND lower(c.name) = '${JOB_ID}'`;
+      const unique = `SELECT i.name, c.name FROM pragma_index_list(?) AS i, pragma_index_info(i.name) AS c
+        WHERE i."unique" AND NOT i.partial`;
       return {
         columns: found.map(([name, type, hidden]) => columnOf(String(name), String(type), hidden !== 0)),
-        isUnique: query(db, unique, [this.name]).length > 0,
-        serial: compiles(db, `SELECT ${ROW_ID} FROM ${this.table}`) ? ROW_ID : null,
+        jobKeys: jobKeysOf(query(db, unique, [this.name])),
+        serial: compiles(db, `SELECT ${ROW_ID} FROM ${this.table}`) ? { name: ROW_ID, kind: 'integer' } : null,
         isAtomic: true,
       };
     });
@@ -178,20 +103,44 @@ export class SqliteTable implements TableDatabase {
     });
   }
 
-  async find(column: string, jobIds: readonly string[]): Promise<string[]> {
-    const sql = `SELECT value FROM json_each(?) AS ids
-      WHERE EXISTS (SELECT 1 FROM ${this.table} AS t WHERE t.${quoted(column)} = ids.value)`;
-    return this.file.use((db) => changing(() => query(db, sql, [JSON.stringify(jobIds)]).map(([id]) => String(id))));
+  async find({ name }: DatabaseColumn, jobIds: readonly string[], where: readonly RowCondition[]): Promise<string[]> {
+    const { sql, values } = conditionOf(where);
+    const ids = `SELECT ${quoted(name)} FROM ${this.table} WHERE ${sql} AND ${quoted(name)} IN (SELECT value FROM json_each(?))`;
+    const found = this.file.use((db) => changing(() => query(db, ids, [...values, JSON.stringify(jobIds)])));
+    return found.map(([id]) => String(id));
   }
 
-  async count(): Promise<number> {
-    return this.file.use((db) => numberOf(db, `SELECT count(*) FROM ${this.table}`));
+  async valueAt({ name }: DatabaseColumn, where: readonly RowCondition[], index: number | null): Promise<BoundValue> {
+    const { sql, values } = conditionOf(where);
+    const column = quoted(name);
+    // An integer of 64 bits survives only as text.
+    const select = `SELECT typeof(${column}) = 'integer', iif(typeof(${column}) = 'integer', ${column} || '', ${column})`;
+    return this.file.use((db) => {
+      db.exec('BEGIN');
+      try {
+        // Counting reads only the smallest index, while stepping back through the rows would read them all.
+        const counts = index !== null && index < -1 && where.length === 0;
+        const at = counts ? numberOf(db, `SELECT count(*) FROM ${this.table}`) + index : index;
+        if (counts && Number(at) < 0) return null;
+        const [row] = query(db, `${select} FROM ${this.table} WHERE ${sql} ${rowAt(column, at)}`, values);
+        return row?.[0] ? BigInt(String(row[1])) : (row?.[1] ?? null);
+      } finally {
+        rollBack(db);
+      }
+    });
   }
 
-  async deleteFirst(orderBy: string, rows: number): Promise<void> {
-    const column = orderBy === ROW_ID ? ROW_ID : quoted(orderBy);
-    const firstKept = `SELECT ${column} FROM ${this.table} ORDER BY ${column} LIMIT 1 OFFSET ${rows}`;
-    this.file.use((db) => db.exec(`DELETE FROM ${this.table} WHERE ${column} < (${firstKept})`));
+  async delete(where: readonly RowCondition[]): Promise<void> {
+    const { sql, values } = conditionOf(where);
+    this.file.use((db) => db.prepare(`DELETE FROM ${this.table} WHERE ${sql}`, false).run(values));
+  }
+
+  rests(mayWait: boolean): boolean {
+    return this.file.rests(mayWait);
+  }
+
+  get warning(): string | null {
+    return this.file.warning;
   }
 
   async reclaim(): Promise<boolean> {
@@ -228,12 +177,14 @@ function columnOf(name: string, type: string, isGenerated: boolean): DatabaseCol
   return { ...column, kind: /DATE|TIME/i.test(type) ? 'time' : 'decimal' };
 }
 
-function query(db: Database, sql: string, values: readonly string[] = []): Row[] {
-  return db.prepare(sql, true).all(values);
-}
-
-function numberOf(db: Database, sql: string): number {
-  return Number(query(db, sql)[0][0]);
+/** Times are compared as text, which the index can do. But another program may write them with a space or a zone. */
+function conditionOf(where: readonly RowCondition[]): { readonly sql: string; readonly values: BoundValue[] } {
+  const values: BoundValue[] = [];
+  let sql = whereOf(where, quoted, (value) => `?${values.push(value)}`);
+  for (const [{ name }, test, value] of where)
+    if (test === 'before' && typeof value === 'string')
+      sql += ` AND julianday(${quoted(name)}) < julianday(?${values.push(value)})`;
+  return { sql, values };
 }
 
 function compiles(db: Database, sql: string): boolean {
@@ -262,10 +213,4 @@ function changing<T>(work: () => T): T {
   } catch (error) {
     throw error instanceof SqliteError && error.code === SQLITE_ERROR ? new RowError('changed', error.message) : error;
   }
-}
-
-function reasonOf(error: unknown): string {
-  if (!(error instanceof SqliteError)) return systemErrorText(error);
-  // libsql wraps this one in the name of a Rust type.
-  return errorText(error).startsWith('ConnectionFailed(') ? 'unable to open database file' : errorText(error);
 }

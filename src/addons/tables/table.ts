@@ -4,24 +4,25 @@ import type { Clock } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { MetricSpec, Metrics } from '../../base/metrics.ts';
 import { receiverParty, TABLE_KIND } from '../../base/receivers.ts';
-import { Stamper } from '../../bridge/mqtt/stamps.ts';
 import type { Engine } from '../../broker/broker.ts';
 import type { TableConfig } from '../../config/config.ts';
-import { givenTime } from '../../mqtt/arrival-time.ts';
 import { Message, type Origin, type Publication } from '../../mqtt/message.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
-import { timeIn } from '../../mqtt/time-property.ts';
 import { limitsOf, newEnvelope, type Queue, type QueueDrop } from '../../queue/queue.ts';
+import { Ageing } from './ageing.ts';
 import { TableSender } from './sender.ts';
+import { RowTimes } from './times.ts';
 import type { RowWriter, TableNotice } from './writer.ts';
 
 export type TableSettings = Omit<TableConfig, 'source'>;
 
 export interface TableParts {
-  readonly broker: Pick<Engine, 'queues' | 'times'>;
+  readonly broker: Pick<Engine, 'queues' | 'times' | 'tables'>;
   readonly clock: Clock;
   readonly log: Log;
   readonly metrics: Metrics;
+  /** A row gets a time from a clock that is not confirmed. */
+  readonly unconfirmed: () => void;
 }
 
 export const TABLE_METRICS = {
@@ -58,7 +59,7 @@ export class RunningTable {
   private readonly parts: TableParts;
   private readonly queue: Queue;
   private readonly sender: TableSender;
-  private readonly stamper: Stamper;
+  private readonly times: RowTimes;
   private readonly warn: Log;
   private readonly envelope = newEnvelope(1);
   /** Resolves when the tables before it no longer use the queue. */
@@ -79,12 +80,12 @@ export class RunningTable {
       receiverParty(TABLE_KIND, settings.name),
       limitsOf(settings.queue, { withTaken: true }),
     );
-    this.stamper = new Stamper(broker.times, true);
-    this.stamper.start();
-    this.sender = new TableSender(settings.commitIntervalMs, {
+    this.times = new RowTimes(broker.times, clock, parts.unconfirmed);
+    this.sender = new TableSender(settings, {
       queue: this.queue,
       writer,
-      stamper: this.stamper,
+      times: this.times,
+      ageing: new Ageing(settings.name, settings.keepMs, clock, broker.tables),
       clock,
       written: metrics.cell(TABLE_METRICS.written, labels),
       failures: metrics.cell(TABLE_METRICS.failures, labels),
@@ -98,13 +99,12 @@ export class RunningTable {
   /** The output of a rule. Its acknowledgement waits for the store, or for the database if that is sooner. */
   receive(output: Publication, isAssured = false): void {
     const { queue, envelope } = this;
-    const { topic, qos, origin, properties } = output;
+    const { topic, qos, origin } = output;
     // Its publisher was told that there is room, and is acknowledged once the row is safe.
     const promised = isAssured || (qos > 0 && output.promised && queue.diskFails);
-    const givenMs = timeIn(properties);
     // A full store must not keep rows from a database that is up: at QoS 0 they pass through memory.
     envelope.qos = queue.accepting || promised ? 1 : 0;
-    envelope.label = this.stamper.next(0, givenMs === null ? output.arrived : givenTime(givenMs));
+    envelope.label = this.times.labelOf(output);
     const hold = qos > 0 && queue.limits.overflow === 'block' ? output.hold() : null;
     const outcome = queue.append(rowMessage(topic, output.payload(), qos, origin), envelope, hold, promised);
     if (outcome === 'refused') {
@@ -114,6 +114,10 @@ export class RunningTable {
       output.stored ||= qos > 0 && envelope.qos > 0 && queue.durable;
       this.sender.readable();
     }
+  }
+
+  get warning(): string | null {
+    return this.sender.warning;
   }
 
   /** Whether the store has no room for a row of QoS 1 or 2, so that its message has to be refused. */

@@ -1,5 +1,6 @@
 // SEAM of tables/: the tables that rules write their rows to, in SQLite or on a server. Loaded only when one is
 // configured. Each has a queue, "table:<name>", and each row a job id, by which the table refuses a repeat.
+// Begin with table.ts, and follow a row through sender.ts and writer.ts to database.ts.
 // Source: docs/guides/databases.md.
 import { isDeepStrictEqual } from 'node:util';
 import { serverOpener } from './servers.ts';
@@ -24,8 +25,18 @@ export class Tables {
   /** Removed tables still take what their rules release when those stop. */
   private readonly leaving = new Map<string, { readonly table: RunningTable; readonly left: Promise<void> }>();
 
-  constructor(parts: TableParts) {
-    this.parts = parts;
+  constructor(parts: Omit<TableParts, 'unconfirmed'>) {
+    let hasWarned = false;
+    const unconfirmed = (): void => {
+      if (!hasWarned) parts.log('warn', 'TAB-CLOCK');
+      hasWarned = true;
+    };
+    this.parts = { ...parts, unconfirmed };
+  }
+
+  /** What is wrong with the tables that still take rows. */
+  warnings(): { readonly name: string; readonly warning: string }[] {
+    return [...this.running].flatMap(([name, { warning }]) => (warning === null ? [] : { name, warning }));
   }
 
   find(name: string): RunningTable | undefined {
@@ -78,6 +89,6 @@ export class Tables {
     const { clock } = this.parts;
     if (settings.server === null) return this.threads.writerOf(settings);
     const open = await serverOpener(settings.server);
-    return new TableWriter(open(settings, clock), settings.keepRows, () => clock.mono());
+    return new TableWriter(open(settings, clock), settings, () => clock.mono());
   }
 }

@@ -4,19 +4,18 @@ import { resolve } from 'node:path';
 import type { Worker } from 'node:worker_threads';
 import { errorText } from '../../base/errors.ts';
 import { spawnThread } from '../../base/system/thread.ts';
-import { type RowBatch, type RowWriter, unavailable, type WriteOutcome } from './writer.ts';
+import { type Retention, type RowBatch, type RowWriter, unavailable, type WriteOutcome } from './writer.ts';
 
-export interface SqliteSettings {
+export interface SqliteSettings extends Retention {
   readonly path: string;
   readonly table: string;
-  readonly keepRows: number;
 }
 
 /** The thread answers each request with a WriteOutcome, in order. */
 export interface ThreadRequest extends Omit<SqliteSettings, 'path'> {
   /** Tells the writers of a thread apart. */
   readonly writer: number;
-  readonly task: RowBatch | 'trim' | 'close';
+  readonly task: RowBatch | { readonly cutoffMs: number | null } | 'close';
 }
 
 /** Rows live for one batch, so a larger young generation would only take memory. */
@@ -74,19 +73,19 @@ export class SqliteThreads {
   private writers = 0;
 
   /** The thread starts with the first call of the result. */
-  writerOf({ path: given, table, keepRows }: SqliteSettings): RowWriter {
+  writerOf({ path: given, table, keepRows, keepMs }: SqliteSettings): RowWriter {
     const path = resolve(given);
     const thread = this.byPath.get(path) ?? new FileThread(path);
     this.byPath.set(path, thread);
     const writer = ++this.writers;
     const ask = (task: ThreadRequest['task']): Promise<WriteOutcome> => {
       thread.writers.add(writer);
-      return thread.ask({ writer, table, keepRows, task });
+      return thread.ask({ writer, table, keepRows, keepMs, task });
     };
     return {
       write: ask,
-      trim: () => ask('trim'),
-      close: () => thread.close({ writer, table, keepRows, task: 'close' }),
+      trim: (cutoffMs) => ask({ cutoffMs }),
+      close: () => thread.close({ writer, table, keepRows, keepMs, task: 'close' }),
     };
   }
 }

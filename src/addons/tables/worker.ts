@@ -1,21 +1,22 @@
 // The thread of one SQLite file: runs the writers of its tables for threads.ts.
 import { parentPort, workerData } from 'node:worker_threads';
-import { SqliteFile, SqliteTable } from './sqlite.ts';
+import { SqliteTable } from './sqlite.ts';
+import { SqliteFile } from './sqlite-file.ts';
 import type { ThreadRequest } from './threads.ts';
 import { TableWriter, unavailable, type WriteOutcome } from './writer.ts';
 
 const file = new SqliteFile(workerData.path);
 const writers = new Map<number, TableWriter>();
 
-async function serve({ writer: id, table, keepRows, task }: ThreadRequest): Promise<WriteOutcome> {
+async function serve({ writer: id, table, task, ...retention }: ThreadRequest): Promise<WriteOutcome> {
   if (task === 'close') {
     writers.delete(id);
     if (writers.size === 0) file.close();
     return unavailable('it is closed');
   }
-  const writer = writers.get(id) ?? new TableWriter(new SqliteTable(file, table), keepRows, () => performance.now());
+  const writer = writers.get(id) ?? new TableWriter(new SqliteTable(file, table), retention, () => performance.now());
   writers.set(id, writer);
-  return task === 'trim' ? writer.trim() : writer.write(task);
+  return 'rows' in task ? writer.write(task) : writer.trim(task.cutoffMs);
 }
 
 // SQLite never waits for an event, so each request is answered before the next is read.

@@ -1,26 +1,38 @@
 // Writes batches of rows into one table of any database: creates what is missing, leaves out repeats, finds the rows
-// that are refused, and deletes old ones. It knows no queue, so it can run in a thread.
+// that are refused, and lets pruning.ts delete old ones. It knows no queue, so it can run in a thread.
 //
 // Rows are settled strictly in order. After a failure it is unknown whether the last statement was committed, so the
 // job ids of the next rows are looked up. If the lookup misses a commit that is still under way, the unique index stops
 // the repeat.
 import { errorText } from '../../base/errors.ts';
 import { parseRow, readRowValue } from '../../formats/row.ts';
-import { type ParsedRow, RowBinder } from './binder.ts';
+import { type ColumnWatch, type ParsedRow, RowBinder } from './binder.ts';
 import { type BoundRow, RowError, type TableDatabase } from './database.ts';
 import { sortOf } from './fit.ts';
+import { knownJobIds } from './lookup.ts';
+import { type PruningPass, pruneByAge, pruneByCount } from './pruning.ts';
 
 /** Parallel lists, which pass to a thread faster than objects. */
 export interface RowBatch {
   /** In the form of formats/row.ts. */
   readonly rows: readonly string[];
   readonly jobIds: readonly (string | null)[];
-  readonly timesMs: readonly (number | null)[];
+  /** As in ParsedRow. */
+  readonly timesMs: readonly number[];
+  readonly shownMs: readonly number[];
+  /** The queue has room for the rows that come while the database rests. */
+  readonly mayWait: boolean;
+}
+
+/** How many rows stay, and for how long; 0 = no limit. */
+export interface Retention {
+  readonly keepRows: number;
+  readonly keepMs: number;
 }
 
 /** Something for the log. */
 export interface TableNotice {
-  readonly id: 'TAB-CREATED' | 'TAB-COLUMN' | 'TAB-REPEATS' | 'TAB-ROUNDED' | 'TAB-KEEP';
+  readonly id: 'TAB-CREATED' | 'TAB-COLUMN' | 'TAB-REPEATS' | 'TAB-ROUNDED' | 'TAB-MIXED' | 'TAB-KEEP' | 'TAB-READERS';
   readonly fields: Readonly<Record<string, string>>;
 }
 
@@ -31,6 +43,8 @@ export interface WriteOutcome {
   readonly refused: ReadonlyMap<number, string>;
   /** Why the database is unavailable; null if it is not. */
   readonly problem: string | null;
+  /** What is wrong although it is available. */
+  readonly warning: string | null;
   /** trim() has something to do. */
   readonly needsTrim: boolean;
   readonly notices: readonly TableNotice[];
@@ -40,22 +54,20 @@ export interface WriteOutcome {
 export interface RowWriter {
   /** An empty batch only connects, and creates the table. */
   write(batch: RowBatch): Promise<WriteOutcome>;
-  /** One small step towards keep_rows. */
-  trim(): Promise<WriteOutcome>;
+  /** One small step of deleting. @param cutoffMs if it is not null, the rows from before it are to go too */
+  trim(cutoffMs: number | null): Promise<WriteOutcome>;
   close(): Promise<void>;
 }
 
 /** A refusal says nothing about which row is meant, so a search follows. After this many statements it reports. */
 const MAX_STATEMENTS = 64;
-/** Twice a batch, so that deleting keeps up with a flood. */
-const DELETED_ROWS = 2000;
-/** Counting reads a whole index, so it is done only when the table has grown by this part of keep_rows. */
+/** Finding the boundary reads a whole index, so it is done only when the table has grown by this part of keep_rows. */
 const COUNTED_AFTER = 0.01;
 /** Somebody may alter the table in a way that causes no error. */
 const LAYOUT_LASTS_MS = 60_000;
 
 export function unavailable(problem: string): WriteOutcome {
-  return { settled: 0, refused: new Map(), problem, needsTrim: false, notices: [] };
+  return { settled: 0, refused: new Map(), problem, warning: null, needsTrim: false, notices: [] };
 }
 
 /** The state of one write(). */
@@ -68,7 +80,7 @@ interface Progress {
 
 export class TableWriter implements RowWriter {
   private readonly database: TableDatabase;
-  private readonly keepRows: number;
+  private readonly retention: Retention;
   private readonly mono: () => number;
   private binder: RowBinder | null = null;
   private describedMs = 0;
@@ -76,15 +88,21 @@ export class TableWriter implements RowWriter {
   private isUnsure = true;
   private notices: TableNotice[] = [];
   private readonly noticed = new Set<string>();
-  /** Rows to be written until the next count, and rows that are still to be deleted after the last. */
+  private readonly watch: ColumnWatch = {
+    rounded: ({ name }) => this.noticeOnce('TAB-ROUNDED', { column: name }),
+    mixed: ({ name }) => this.noticeOnce('TAB-MIXED', { column: name }),
+    beganAsText: new Map(),
+  };
+  /** Rows to be written until the next pass for keep_rows, and the cutoff that waits for a pass. */
   private untilCount = 0;
-  private excess = 0;
-  private isReclaiming = false;
+  private cutoffMs: number | null = null;
+  private pass: PruningPass | null = null;
+  /** The latest pass was for keep_rows. The two kinds take turns. */
+  private hasCounted = false;
 
-  /** @param keepRows 0 = all */
-  constructor(database: TableDatabase, keepRows: number, mono: () => number) {
+  constructor(database: TableDatabase, retention: Retention, mono: () => number) {
     this.database = database;
-    this.keepRows = keepRows;
+    this.retention = retention;
     this.mono = mono;
   }
 
@@ -92,6 +110,7 @@ export class TableWriter implements RowWriter {
     const progress = parsed(batch);
     if (this.mono() - this.describedMs > LAYOUT_LASTS_MS) this.binder = null;
     try {
+      if (this.database.rests?.(batch.mayWait)) return this.outcome(progress, null);
       // What looks like the fault of a row may come from a table that was altered or dropped, or from a repeat.
       if (!(await this.writeAtOnce(progress))) await this.writeInParts(progress);
       return this.outcome(progress, null);
@@ -102,11 +121,13 @@ export class TableWriter implements RowWriter {
     }
   }
 
-  async trim(): Promise<WriteOutcome> {
+  async trim(cutoffMs: number | null): Promise<WriteOutcome> {
+    this.cutoffMs = cutoffMs ?? this.cutoffMs;
+    this.pass ??= this.prune();
     try {
-      await this.trimStep();
+      if (!this.database.rests?.(true) && (await this.pass.next()).done) this.pass = null;
     } catch (error) {
-      [this.excess, this.isReclaiming] = [0, false];
+      this.pass = null;
       this.noticeOnce('TAB-KEEP', { error: errorText(error) });
     }
     return this.outcome({ settled: 0, refused: new Map() }, null);
@@ -120,7 +141,7 @@ export class TableWriter implements RowWriter {
   private async writeAtOnce(progress: Progress): Promise<boolean> {
     try {
       const binder = await this.prepare(progress);
-      const rows = progress.open.filter((row) => row !== null).map((row) => binder.bind(row));
+      const rows = progress.open.filter((row) => row !== null).map((row) => binder.bind(row, this.watch));
       if (!binder.layout.isAtomic && rows.length > 1) return false;
       await this.insert(rows);
     } catch (error) {
@@ -141,7 +162,7 @@ export class TableWriter implements RowWriter {
     const binder = await this.prepare(progress);
     const bound = open.map((row, i) => {
       try {
-        return row && binder.bind(row);
+        return row && binder.bind(row, this.watch);
       } catch (error) {
         refused.set(i, errorText(error));
         return null;
@@ -173,16 +194,16 @@ export class TableWriter implements RowWriter {
     for (const row of open) {
       if (row === null) continue;
       for (const name of binder.missingOf(row)) {
-        const type = this.database.types[sortOf(readRowValue(row.members[name]))];
+        const type = this.database.types[sortOf(row.values[row.names.indexOf(name)])];
         if (type === null) continue;
         await this.database.addColumn(name, type);
         this.notices.push({ id: 'TAB-COLUMN', fields: { column: name, type } });
         binder = await this.describe();
       }
     }
-    const jobIds = this.isUnsure && binder.stopsRepeats ? open.flatMap((row) => row?.jobId ?? []) : [];
-    if (jobIds.length === 0 || binder.jobId === null) return binder;
-    const known = new Set<string | null | undefined>(await this.database.find(binder.jobId.name, jobIds));
+    if (!this.isUnsure || !binder.stopsRepeats) return binder;
+    const rows = open.filter((row) => row !== null);
+    const known: ReadonlySet<unknown> = await knownJobIds(this.database, binder, rows);
     for (const [i, row] of open.entries()) if (known.has(row?.jobId)) open[i] = null;
     return binder;
   }
@@ -195,27 +216,24 @@ export class TableWriter implements RowWriter {
       layout = await this.database.describe();
     }
     if (layout === null) throw new Error('the table was created, but cannot be found');
-    this.binder = new RowBinder(layout, ({ name }) => this.noticeOnce('TAB-ROUNDED', { column: name }));
+    this.binder = new RowBinder(layout);
     this.describedMs = this.mono();
     if (!this.binder.stopsRepeats) this.noticeOnce('TAB-REPEATS', {});
     return this.binder;
   }
 
-  private async trimStep(): Promise<void> {
-    const { database, keepRows } = this;
-    const isCounting = this.excess === 0 && this.untilCount <= 0;
-    if (isCounting) this.untilCount = Math.ceil(keepRows * COUNTED_AFTER);
-    const { layout, time } = this.binder ?? (await this.describe());
-    // A serial is better than the time, since the clock of a box can jump.
-    const orderBy = layout.serial ?? time?.name;
-    if (orderBy === undefined) throw new Error('the table has neither a serial column nor one named time');
-    if (isCounting) this.excess = Math.max(0, (await database.count()) - keepRows);
-    else if (this.excess === 0) this.isReclaiming = (await database.reclaim?.()) === true;
-    if (this.excess === 0) return;
-    const rows = Math.min(this.excess, DELETED_ROWS);
-    await database.deleteFirst(orderBy, rows);
-    this.excess -= rows;
-    this.isReclaiming = database.reclaim !== undefined;
+  /** Does one of the passes that are due. If it fails, the other still has its turn. */
+  private async *prune(): PruningPass {
+    const { database, cutoffMs } = this;
+    const { keepRows, keepMs } = this.retention;
+    const byCount = keepRows > 0 && this.untilCount <= 0 && (cutoffMs === null || !this.hasCounted);
+    this.hasCounted = byCount;
+    if (byCount) this.untilCount = Math.ceil(keepRows * COUNTED_AFTER);
+    else this.cutoffMs = null;
+    const binder = this.binder ?? (await this.describe());
+    if (byCount) yield* pruneByCount(database, binder, keepRows);
+    else if (cutoffMs !== null) yield* pruneByAge(database, binder, cutoffMs, keepMs);
+    while (await database.reclaim?.()) yield;
   }
 
   private noticeOnce(id: TableNotice['id'], fields: TableNotice['fields']): void {
@@ -227,19 +245,28 @@ export class TableWriter implements RowWriter {
   private outcome({ settled, refused }: Omit<Progress, 'open'>, problem: string | null): WriteOutcome {
     // Also the rows that were found in the table: nobody has counted them if the answer to their commit was lost.
     this.untilCount -= settled;
-    const { notices, keepRows, untilCount, excess, isReclaiming } = this;
+    const { notices } = this;
     this.notices = [];
-    const needsTrim = problem === null && keepRows > 0 && (untilCount <= 0 || excess > 0 || isReclaiming);
-    return { settled, refused, problem, needsTrim, notices };
+    const isDue = this.cutoffMs !== null || (this.retention.keepRows > 0 && this.untilCount <= 0);
+    // A pass goes on while rows fail, since it may be making the room that they lack.
+    const needsTrim = this.pass !== null || (problem === null && isDue);
+    return { settled, refused, problem, warning: this.database.warning ?? null, needsTrim, notices };
   }
 }
 
-function parsed({ rows, jobIds, timesMs }: RowBatch): Progress {
+function parsed({ rows, jobIds, timesMs, shownMs }: RowBatch): Progress {
   const refused = new Map<number, string>();
   const open = rows.map((text, i): ParsedRow | null => {
-    const members = parseRow(text);
-    if (members === null) refused.set(i, 'the message is no row');
-    return members && { jobId: jobIds[i], timeMs: timesMs[i], members, names: Object.keys(members) };
+    try {
+      const members = parseRow(text);
+      if (members === null) throw new Error('the message is no row');
+      const [names, values] = [Object.keys(members), Object.values(members).map(readRowValue)];
+      return { jobId: jobIds[i], timeMs: timesMs[i], shownMs: shownMs[i], names, values };
+    } catch (error) {
+      // A value may also be nested too deeply for the stack.
+      refused.set(i, errorText(error));
+      return null;
+    }
   });
   return { open, refused, settled: 0 };
 }

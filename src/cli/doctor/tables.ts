@@ -76,11 +76,12 @@ async function checkServer(
     });
   try {
     const layout = await database.describe();
-    const binder = layout && new RowBinder(layout, () => {});
+    const binder = layout && new RowBinder(layout);
     const missing = binder?.missingOf({ names: columns }) ?? [];
     await (binder === null ? need('create', 'the table cannot be created') : need('insert', 'no row can be written'));
     if (missing.length > 0) await need('alter', `the columns ${missing.join(', ')} cannot be added`);
-    if (binder !== null && table.keepRows > 0) await need('delete', 'keep_rows cannot delete');
+    if (binder !== null && table.keepRows + table.keepMs > 0)
+      await need('delete', `${table.keepRows > 0 ? 'keep_rows' : 'keep'} cannot delete`);
     found.ok(`${key}: the server answers, and the table can be ${layout === null ? 'created' : 'written'}`);
     if (binder?.stopsRepeats === false)
       found.warn(`${key}: a crash can repeat rows`, 'give the table a text column job_id with a unique index');

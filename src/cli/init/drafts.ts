@@ -79,14 +79,15 @@ tables.readings {
   # For a server, replace path by url = "postgres://user@host/plant" or "mysql://...", and add a password_file.
   path = "data/readings.db"
 
-  # Older rows are deleted. Without this key, all are kept.
+  # Older rows are deleted. keep = "90d" deletes by age. Without either key, all are kept.
   keep_rows = 10000000
 }
 
 rules.store {
   from = ["sensor/#"]
-  # The columns, beside time and job_id. payload.heat is a field of the JSON payload, and NULL if that is missing.
-  set = { topic = "topic", heat = "payload.heat", payload = "rawPayload" }
+  # The columns, beside time and job_id. payload.heat is a field of the JSON payload. With double(), a value that is
+  # missing or not a number is NULL, so one "unavailable" cannot spoil the column. For text, there is string().
+  set = { topic = "topic", heat = "double(payload.heat)", payload = "rawPayload" }
   to_table = "readings"
 }
 

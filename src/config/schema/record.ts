@@ -6,7 +6,7 @@ import { duration, size, text } from './keys.ts';
 import { ALWAYS, anyOf, isSet } from './when.ts';
 
 /** Ten years. */
-const MAX_KEEP_MS = 3650 * 24 * 3_600_000;
+export const MAX_KEEP_MS = 3650 * 24 * 3_600_000;
 
 /** The console keeps its history in the same file, and shows what was recorded earlier. */
 const RECORDS = anyOf('without record.topics', [isSet('topics'), isSet('http_server.enable')]);

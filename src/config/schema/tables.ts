@@ -7,6 +7,7 @@ import { block, named, only, optional } from './blocks.ts';
 import { duration, flag, int, masked, text } from './keys.ts';
 import { TLS_CLIENT } from './listeners.ts';
 import { QUEUE } from './queue.ts';
+import { MAX_KEEP_MS } from './record.ts';
 import { ALWAYS, is, isSet, isUnset } from './when.ts';
 
 const WITH_SERVER = isSet('url');
@@ -66,6 +67,13 @@ export const TABLE = block(
       unit: 'ms',
       max: 3_600_000,
       text: 'The rows of this time share one commit.',
+      when: ALWAYS,
+    }),
+    keep: duration({
+      default: '0',
+      max: MAX_KEEP_MS,
+      text: 'Age at which rows are deleted. 0 = no limit.',
+      example: '90d',
       when: ALWAYS,
     }),
     keep_rows: int({

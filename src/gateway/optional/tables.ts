@@ -1,7 +1,7 @@
 // The part that runs the tables. Their code is loaded when one is configured, at a start or by a later change.
 import type { Tables } from '../../addons/tables/tables.ts';
 import type { Engine } from '../../broker/broker.ts';
-import type { Common, Part, Prepared, Transition } from '../lifecycle.ts';
+import type { Common, Degradation, Part, Prepared, Transition } from '../lifecycle.ts';
 
 export class TablesPart implements Part {
   readonly name = 'tables';
@@ -23,6 +23,10 @@ export class TablesPart implements Part {
     const { restarts, commit } = await this.tables.prepare(config.tables.map(({ source: _, ...settings }) => settings));
     effects.restarts.push(...restarts.map((name) => `tables.${name}`));
     return { commit };
+  }
+
+  faults(): Degradation[] {
+    return (this.tables?.warnings() ?? []).map(({ name, warning }) => ({ part: `tables.${name}`, problem: warning }));
   }
 
   async stop(deadlineMs: number): Promise<void> {

@@ -26,6 +26,8 @@ export interface PostgresOptions {
   readonly env?: PostgresEnv;
   /** Requires TLS with these settings, in place of those of the URL. */
   readonly tls?: ClientTls | null;
+  /** Names and values in SQL, in place of those that suit the store. */
+  readonly settings?: string;
   /** The host that is tried first. Connections made from another's options share it, and so pass a dead host by. */
   readonly preferred?: { index: number };
 }
@@ -46,19 +48,19 @@ export class PostgresError extends Error {
 }
 
 /**
- * Our statements all follow a primary key. The planner would scan a table that was empty when it was last analysed, as
- * queues often are. Without lock_timeout, abandoned sessions would pile up behind a commit that waits for a replica.
- * Keep-alive probes end the sessions of a machine that has died.
+ * The store's statements all follow a primary key. The planner would scan a table that was empty when it was last
+ * analysed, as queues often are. Keep-alive probes end the sessions of a machine that has died.
  */
-const SETTINGS = `(VALUES ('enable_seqscan', 'off'), ('enable_bitmapscan', 'off'), ('enable_hashjoin', 'off'),
-  ('enable_mergejoin', 'off'), ('jit', 'off'), ('bytea_output', 'hex'), ('client_min_messages', 'warning'),
+const STORE_SETTINGS = `('enable_seqscan', 'off'), ('enable_bitmapscan', 'off'), ('enable_hashjoin', 'off'),
+  ('enable_mergejoin', 'off'), ('jit', 'off'),
+  ('tcp_keepalives_idle', '5'), ('tcp_keepalives_interval', '2'), ('tcp_keepalives_count', '5')`;
+/** Without lock_timeout, abandoned sessions would pile up behind a commit that waits for a replica. */
+const SETTINGS = `('bytea_output', 'hex'), ('client_min_messages', 'warning'),
   ('default_transaction_isolation', 'read committed'), ('lock_timeout', '5s'),
-  ('tcp_keepalives_idle', '5'), ('tcp_keepalives_interval', '2'), ('tcp_keepalives_count', '5'),
-  ('synchronous_commit', replace(current_setting('synchronous_commit'), 'off', 'on'))) s(name, value)`;
+  ('synchronous_commit', replace(current_setting('synchronous_commit'), 'off', 'on'))`;
 /** A pooler announces a process id of its own; the settings then last for one transaction only. */
 const GREETING = `SELECT pg_is_in_recovery() OR current_setting('transaction_read_only')::bool AS "readOnly",
-  pg_backend_pid() <> $1 AS pooled, count(set_config(name, value, pg_backend_pid() <> $1)) FROM ${SETTINGS}`;
-const POOLED_SETTINGS = `SELECT FROM ${SETTINGS} WHERE set_config(name, value, true) IS NULL`;
+  pg_backend_pid() <> $1 AS pooled, count(set_config(name, value, pg_backend_pid() <> $1))`;
 const SNAPSHOT = 'BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL idle_in_transaction_session_timeout = 0';
 
 /** Authorization, unknown database, missing privilege. */
@@ -77,6 +79,8 @@ type Client = pg.Client & { readonly processID: number };
 
 export class PostgresConnection {
   readonly options: Required<PostgresOptions>;
+  /** All settings, as a table. */
+  private readonly settings: string;
   private client: pg.Client | null = null;
   private pooled = false;
   /** The last commit stopped waiting for its replica. */
@@ -90,7 +94,8 @@ export class PostgresConnection {
   private readonly dialing = new AbortController();
 
   constructor(options: PostgresOptions) {
-    this.options = { env: process.env, tls: null, preferred: { index: 0 }, ...options };
+    this.options = { env: process.env, tls: null, settings: STORE_SETTINGS, preferred: { index: 0 }, ...options };
+    this.settings = `(VALUES ${SETTINGS}, ${this.options.settings}) s(name, value)`;
   }
 
   /** How long statements have gone without a definite answer, over all attempts and connections. */
@@ -103,9 +108,13 @@ export class PostgresConnection {
     return this.statements.run(() => this.run({ text, values: [...values], name }, limitMs)) as Promise<R[]>;
   }
 
-  /** As query(), but with a COMMIT of its own: a statement that is given up is then rolled back, even if it ends. */
-  async transact(text: string, values: readonly unknown[], limitMs: number): Promise<void> {
-    await this.statements.run(() => this.run({ text, values: [...values] }, limitMs, true));
+  /**
+   * As query(), but with a COMMIT of its own: a statement that is given up is then rolled back, even if it ends.
+   * @param idleSeconds the server ends the transaction if we are silent for this long
+   */
+  async transact(text: string, values: readonly unknown[], limitMs: number, idleSeconds: number): Promise<void> {
+    const begin = `BEGIN; SET LOCAL idle_in_transaction_session_timeout = '${idleSeconds}s'`;
+    await this.statements.run(() => this.run({ text, values: [...values] }, limitMs, begin));
   }
 
   /** From here on all statements read one snapshot. That cannot outlive its connection, so none is made again. */
@@ -120,7 +129,7 @@ export class PostgresConnection {
     this.drop(this.client);
   }
 
-  private async run(query: pg.QueryConfig, limitMs: number, commitsApart = false): Promise<unknown[]> {
+  private async run(query: pg.QueryConfig, limitMs: number, begin?: string): Promise<unknown[]> {
     if (this.askedMs === null) [this.askedMs, this.transferMs] = [this.options.clock.mono(), () => 0];
     const client = this.client ?? (await this.connect());
     this.unreplicated = false;
@@ -136,8 +145,8 @@ export class PostgresConnection {
     let timer = watch(limitMs, 0);
     try {
       const ask = (): Promise<unknown[]> =>
-        this.pooled ? throughPooler(client, query) : client.query(query).then(({ rows }) => rows);
-      const rows = await (commitsApart ? inTransaction(client, ask) : ask());
+        this.pooled ? throughPooler(client, query, this.settings) : client.query(query).then(({ rows }) => rows);
+      const rows = await (begin === undefined ? ask() : inTransaction(client, begin, ask));
       if (this.unreplicated) throw new Error('a commit did not reach the synchronous replica');
       this.askedMs = null;
       return rows;
@@ -255,7 +264,8 @@ export class PostgresConnection {
         client.connect().then(resolve, reject);
       });
       requireBinding('proven');
-      const { rows } = await client.query<{ readOnly: boolean; pooled: boolean }>(GREETING, [client.processID]);
+      const greeting = `${GREETING} FROM ${this.settings}`;
+      const { rows } = await client.query<{ readOnly: boolean; pooled: boolean }>(greeting, [client.processID]);
       if (rows[0].readOnly) throw new PostgresError('unusable', READ_ONLY);
       this.pooled = rows[0].pooled;
       return client;
@@ -314,17 +324,22 @@ function tlsOptions(tls: ClientTls, { name }: PostgresHost): ConnectionOptions {
 }
 
 /** Any server connection may get the statement, so it is not prepared, and the settings go in its transaction. */
-async function throughPooler(client: pg.Client, { text, values }: pg.QueryConfig): Promise<unknown[]> {
+async function throughPooler(
+  client: pg.Client,
+  { text, values }: pg.QueryConfig,
+  settings: string,
+): Promise<unknown[]> {
   if (text !== SNAPSHOT) {
-    client.connection.parse({ name: '', text: POOLED_SETTINGS, types: [] }, true);
+    const set = `SELECT FROM ${settings} WHERE set_config(name, value, true) IS NULL`;
+    client.connection.parse({ name: '', text: set, types: [] }, true);
     client.connection.bind({}, true);
     client.connection.execute({}, true);
   }
   return [await client.query(text, values)].flat().at(-1)?.rows ?? [];
 }
 
-async function inTransaction<T>(client: pg.Client, work: () => Promise<T>): Promise<T> {
-  await client.query('BEGIN');
+async function inTransaction<T>(client: pg.Client, begin: string, work: () => Promise<T>): Promise<T> {
+  await client.query(begin);
   try {
     const result = await work();
     await client.query('COMMIT');

@@ -156,3 +156,58 @@ describe('errors within loops', () => {
     },
   );
 });
+
+describe('expressions for rows', () => {
+  const fieldOf = (source: string, payload: unknown): unknown => {
+    const rule = compiled({ rule: { set: { v: source, size: 'size(rawPayload)' } } });
+    const transform = new Transform(rule, () => NOW_MS);
+    const buffer = Buffer.from(JSON.stringify(payload));
+    const input = {
+      topic: 'a/k1',
+      buffer,
+      payloadStart: 0,
+      payloadEnd: buffer.length,
+      retain: false,
+      properties: null,
+    };
+    if (transform.run(rule.sources[0], input, 0, '', null) !== 'passed') return transform.error;
+    return JSON.parse(Buffer.from(transform.bytes.subarray(transform.start, transform.end)).toString()).v;
+  };
+
+  test.each([
+    ['2026-08-24T07:17:52', new Date(2026, 7, 24, 7, 17, 52).toISOString()],
+    ['2026-08-24T07:17:52.775023242+00:00', '2026-08-24T07:17:52.775Z'],
+    ['2026-08-24 09:17+02', '2026-08-24T07:17:00.000Z'],
+    ['Mon, 24 Aug 2026 07:17:52 GMT', '2026-08-24T07:17:52.000Z'],
+    [1_700_000_000.5, '2023-11-14T22:13:20.500Z'],
+    [1_700_000_000_123, '2023-11-14T22:13:20.123Z'],
+    ['1700000000', '2023-11-14T22:13:20.000Z'],
+    ['04.01.2027', expect.stringContaining('ISO 8601')],
+    [null, expect.stringContaining('ISO 8601')],
+  ])('timestamp() reads %s', (time, expected) => {
+    expect(fieldOf('timestamp(payload.t)', { t: time })).toEqual(expected);
+  });
+
+  test('timestamp() counts an int in seconds, unless it is too large for that', () => {
+    expect([-1, 253_402_300_799, 1_700_000_000_123].map((n) => fieldOf(`timestamp(${n})`, 0))).toEqual([
+      '1969-12-31T23:59:59.000Z',
+      '9999-12-31T23:59:59.000Z',
+      '2023-11-14T22:13:20.123Z',
+    ]);
+  });
+
+  test('the topic of a large message can be split', () => {
+    expect(fieldOf("topic.split('/')[1]", 'x'.repeat(300_000))).toBe('k1');
+    expect(fieldOf("rawPayload.split('')[1]", 'x'.repeat(300_000))).toMatch(/too large/);
+  });
+
+  test.each([
+    ['{1}', "topic.split('/')[1]"],
+    ['k-{2}', "topic.split('/')[3]"],
+    ['{topic}', 'topic'],
+    ['{json:a.b}', 'payload.a.b'],
+  ])('%s in set names its expression', (source, advice) => {
+    const problems = compiler.compile({ ...RULE, from: ['app/+/device/+'], set: [['v', source]] });
+    expect(problems).toEqual([{ key: 'set.v', text: expect.stringContaining(`write ${advice}`) }]);
+  });
+});

@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connectAsync } from 'mqtt';
 import { expect } from 'vitest';
+import { systemClock } from '../../../src/base/clock.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import { testGateway } from '../../harness/gateway.ts';
 import { until } from '../../harness/wait.ts';
@@ -15,7 +16,9 @@ export async function tableBench(lasting = '') {
     http_server { port = 0, username = admin, password = "right-Pw" }
     persistence { path = "${tempFolder()}/t.db", sync = off }
     ${lasting}\n`;
-  const made = await testGateway(head, 60_000);
+  /** `aheadMs` sets the gateway's wall clock. */
+  const clock = { ...systemClock, aheadMs: 0, now: (): number => Date.now() + clock.aheadMs };
+  const made = await testGateway(head, 60_000, clock);
   const device = await connectAsync(`mqtt://127.0.0.1:${made.port}`, { reconnectPeriod: 0, protocolVersion: 5 });
   const url = `http://${String(made.messages.find(({ id }) => id === 'GW-READY')?.fields?.http)}/api/v4`;
   const total = (name: string, table: string, more = {}): number =>
@@ -25,6 +28,7 @@ export async function tableBench(lasting = '') {
     gateway: made.gateway,
     messages: made.messages,
     device,
+    clock,
     total,
     async use(conf: string): Promise<void> {
       writeFileSync(join(made.folder, 'test.conf'), head + conf);

@@ -231,6 +231,39 @@ export function tableContract(rig: TableRig): void {
     expect(await bench.reasons('phoenix')).toEqual([]);
   });
 
+  it('warns once of each column that gets text and numbers, and double() and string() cure that', async () => {
+    const { bench, db } = rig;
+    const plain = ['a', 'b', 'c', 'd'].map((name) => `${name} = "payload.${name}"`);
+    await use('motley', `${plain.join(', ')}, e = "double(payload.a)", f = "string(payload.b)"`);
+    const first = '{"a":"unavailable","b":1,"c":1,"d":"on"}';
+    await bench.send('motley', [first, '{"a":9.5,"b":"007","c":true,"d":"7"}', '{"a":21.5,"b":2,"c":null}']);
+    await bench.drained('motley');
+    expect(bench.logged('TAB-MIXED', 'motley').map(({ fields }) => fields?.column)).toEqual(['a', 'b']);
+    expect(await db.sql('SELECT max(e), min(f), count(*) FROM motley')).toEqual([['21.5', '007', '3']]);
+  });
+
+  it('warns of a number for a column that text has made before a restart', async () => {
+    const { bench } = rig;
+    for (const [i, payload] of ['{"n":"unavailable"}', '{"n":9.5}'].entries()) {
+      await use('spoilt', undefined, `keep_rows = ${10 + i}`);
+      await bench.send('spoilt', [payload]);
+      await bench.drained('spoilt');
+      expect(bench.logged('TAB-MIXED', 'spoilt')).toHaveLength(i);
+    }
+  });
+
+  it('goes on after a payload of any depth, as text and as a value', async () => {
+    const { bench, db } = rig;
+    await db.sql(`CREATE TABLE deep (n INTEGER, raw ${db.dialect.json}, doc ${db.dialect.json})`);
+    await use('deep', 'n = "payload.n", raw = "rawPayload", doc = "payload.doc"');
+    const depths = [200, 1000, 2000, 3000, 4000, 6000, 16_000];
+    const nested = depths.map((depth) => `{"n":1,"doc":${'['.repeat(depth)}${']'.repeat(depth)}}`);
+    await bench.send('deep', [...nested, '{"n":2}']);
+    const rows = await written('deep', 'n');
+    expect([rows.at(-1), rows.length + (await bench.reasons('deep')).length]).toEqual([2, depths.length + 1]);
+    expect(bench.total('failures', 'deep')).toBe(0);
+  });
+
   it('keeps the newest keep_rows rows', async () => {
     const { bench, db } = rig;
     await use('bounded');
@@ -266,6 +299,31 @@ export function serverContract(rig: TableRig): void {
     }
     expect(relay.lost).toBeGreaterThanOrEqual(2);
     expect(await bench.reasons('doubted')).toEqual([]);
+  });
+
+  it('writes no row twice if the time is in its key and the clock is set after a lost answer', async () => {
+    const { bench, db } = rig;
+    const relay = await CommitRelay.to(server());
+    onTestFinished(() => relay.close());
+    await db.sql(
+      `CREATE TABLE stepped ("time" ${db.dialect.time}, job_id VARCHAR(40), n INTEGER, UNIQUE ("time", job_id))`,
+    );
+    await bench.use(tableConf('stepped', `${db.keys(relay.port)}, commit_interval = 200ms`));
+    relay.losing = 1;
+    relay.onLost = () => (bench.clock.aheadMs = 400 * 24 * 3_600_000);
+    onTestFinished(() => void (bench.clock.aheadMs = 0));
+    await bench.send('stepped', readings(0, 50));
+    expect([await written('stepped', 'n'), relay.lost]).toEqual([numbers(0, 50), 1]);
+  });
+
+  it('goes on if the line dies before a COMMIT, although the server never hears of that', async () => {
+    const { bench, db } = rig;
+    const relay = await CommitRelay.to(server());
+    onTestFinished(() => relay.close());
+    await bench.use(tableConf('orphaned', db.keys(relay.port)));
+    relay.orphaning = 1;
+    await bench.send('orphaned', readings(0, 50));
+    expect([await written('orphaned'), relay.orphaned]).toEqual([numbers(0, 50), 1]);
   });
 
   it('pauses for a wrong password and for missing rights, which doctor finds too, and shows no password', async () => {

@@ -22,6 +22,8 @@ export interface TestDatabase {
   /** The SQL in which they differ. */
   readonly dialect: {
     readonly bytes: string;
+    readonly time: string;
+    readonly json: string;
     readonly dropsIndexOn?: boolean;
     hex(column: string): string;
     utc(column: string): string;
@@ -60,11 +62,17 @@ export async function sqlite(): Promise<TestDatabase & { readonly file: string }
       return async () => db.exec('ROLLBACK');
     },
     stop: async () => db.close(),
-    dialect: { bytes: 'BLOB', hex: (column) => `lower(hex(${column}))`, utc: (column) => column },
+    dialect: {
+      bytes: 'BLOB',
+      time: 'TEXT',
+      json: 'TEXT',
+      hex: (column) => `lower(hex(${column}))`,
+      utc: (column) => column,
+    },
   };
 }
 
-export async function postgres(): Promise<TestDatabase> {
+export async function postgres(): Promise<TestDatabase & { readonly instance: TestPostgres }> {
   const server = await TestPostgres.start();
   const types = { getTypeParser: () => String };
   let client: pg.Client | null = null;
@@ -79,6 +87,7 @@ export async function postgres(): Promise<TestDatabase> {
     return textsOf((await client.query({ text, rowMode: 'array' })).rows ?? []);
   };
   return {
+    instance: server,
     keys: (port = server.port) => `url = "${url('tidegate', port)}", password = "${PG_PASSWORD}"`,
     sql,
     async away() {
@@ -89,6 +98,8 @@ export async function postgres(): Promise<TestDatabase> {
     stop: () => server.stop(),
     dialect: {
       bytes: 'bytea',
+      time: 'timestamptz',
+      json: 'jsonb',
       hex: (column) => `encode(${column}, 'hex')`,
       utc: (column) => `to_char(${column} AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')`,
     },
@@ -148,6 +159,8 @@ export async function mariadb(): Promise<TestDatabase> {
     stop: () => server.stop(),
     dialect: {
       bytes: 'BLOB',
+      time: 'DATETIME(3)',
+      json: 'JSON',
       dropsIndexOn: true,
       hex: (column) => `lower(hex(${column}))`,
       utc: (column) => `left(date_format(${column}, '%Y-%m-%dT%T.%f'), 23) || 'Z'`,

@@ -4,10 +4,12 @@ import { hasMariadb } from '../../harness/mariadb.ts';
 import { numbers, readings, tableConf } from './bench.ts';
 import { examine, serverContract, tableContract, tableRig } from './contract.ts';
 import { mariadb } from './databases.ts';
+import { retentionContract } from './retention.ts';
 
 describe.skipIf(!hasMariadb)('a table (needs mariadb)', () => {
   const rig = tableRig(mariadb);
   tableContract(rig);
+  retentionContract(rig);
 
   it('gets no row twice from a refused batch, even if its engine cannot roll back', async () => {
     await rig.db.sql('CREATE TABLE old (n INTEGER CHECK (n <> 7)) ENGINE = MyISAM');
@@ -21,6 +23,19 @@ describe.skipIf(!hasMariadb)('a table (needs mariadb)', () => {
     await rig.bench.send('bulky', [JSON.stringify({ n: 0, text: 'x'.repeat(1_100_000) }), ...readings(1, 3)]);
     expect(await rig.written('bulky')).toEqual([1, 2]);
     expect(await rig.bench.reasons('bulky')).toEqual([expect.stringContaining('max_allowed_packet')]);
+  });
+
+  it('refuses a number that ENUM or SET would take for a position', async () => {
+    await rig.db.sql("CREATE TABLE chosen (n INTEGER, e ENUM('off', 'it''s', '5'), s SET('a', 'b'))");
+    await rig.use('chosen', 'n = "payload.n", e = "payload.e", s = "payload.s"');
+    const bad = ['{"e":1}', '{"e":"2"}', '{"e":" 1"}', '{"s":3}', '{"e":"none"}'];
+    await rig.bench.send('chosen', ['{"n":1,"e":5,"s":"a,b"}', ...bad, `{"n":2,"e":"it's"}`]);
+    expect(await rig.written('chosen', 'n')).toEqual([1, 2]);
+    expect(await rig.db.sql('SELECT e, s FROM chosen ORDER BY n')).toEqual([
+      ['5', 'a,b'],
+      ["it's", null],
+    ]);
+    expect(await rig.bench.reasons('chosen')).toHaveLength(bad.length);
   });
 
   it('may be a view, also for doctor', async () => {

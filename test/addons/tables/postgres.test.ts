@@ -1,14 +1,16 @@
 // Tables in a real PostgreSQL.
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { noPostgres } from '../../harness/postgres.ts';
+import { hasPgBouncer, noPostgres, startPooler } from '../../harness/postgres.ts';
 import { numbers, readings, tableConf } from './bench.ts';
 import { examine, serverContract, tableContract, tableRig } from './contract.ts';
 import { postgres } from './databases.ts';
 import { CommitRelay } from './relay.ts';
+import { retentionContract } from './retention.ts';
 
 describe.skipIf(noPostgres() !== null)('a table (needs postgresql)', () => {
   const rig = tableRig(postgres);
   tableContract(rig);
+  retentionContract(rig);
 
   it('is written once, and trimmed, if it is partitioned and in a schema', async () => {
     const { bench, db } = rig;
@@ -39,6 +41,55 @@ describe.skipIf(noPostgres() !== null)('a table (needs postgresql)', () => {
     expect(await examine(conf)).toMatchObject([{ state: 'fail', text: expect.stringContaining('mixed_idx_seq') }]);
     await db.sql('GRANT USAGE ON mixed_idx_seq TO counter');
     expect(await examine(conf)).toMatchObject([{ state: 'ok' }, { state: 'warn' }]);
+  });
+
+  it("leaves a trigger the server's own planner, and its connection the server's keep-alive", async () => {
+    const { bench, db } = rig;
+    const settings = `concat_ws(' ', ${['enable_seqscan', 'enable_hashjoin', 'tcp_keepalives_idle'].map((name) => `current_setting('${name}')`)})`;
+    await db.sql(`CREATE TABLE planned (n int, seen text DEFAULT ${settings})`);
+    await rig.use('planned');
+    await bench.send('planned', readings(0, 1));
+    await bench.drained('planned');
+    expect(await db.sql('SELECT seen FROM planned')).toEqual(await db.sql(`SELECT ${settings}`));
+  });
+
+  it('knows a repeat by the index of a child table that is newer than its description', async () => {
+    const { bench, db } = rig;
+    const relay = await CommitRelay.to(db.server ?? expect.unreachable());
+    onTestFinished(() => relay.close());
+    const url = (await db.server?.addUser('mole', 'pw'))?.replace(String(db.server?.port), String(relay.port));
+    // As TimescaleDB does: a chunk inherits from its table, and has an index of another name.
+    await db.sql(`CREATE TABLE hyper (job_id text UNIQUE, n int); CREATE TABLE chunk (job_id text UNIQUE, n int);
+      ALTER TABLE chunk INHERIT hyper; GRANT INSERT ON hyper, chunk TO mole`);
+    await db.server?.addTrigger('hyper', 'INSERT INTO chunk VALUES (NEW.*); RETURN NULL');
+    await bench.use(tableConf('hyper', `url = "${url}", password = pw`));
+    relay.losing = 1;
+    await bench.send('hyper', readings(0, 20));
+    expect([await rig.written('hyper', 'n'), await bench.reasons('hyper')]).toEqual([numbers(0, 20), []]);
+  });
+
+  it('makes a dead letter of a row that a policy rejects', async () => {
+    const { bench, db } = rig;
+    const url = await db.server?.addUser('policed', 'pw');
+    await db.sql(`CREATE TABLE policed (n int); GRANT INSERT ON policed TO policed;
+      ALTER TABLE policed ENABLE ROW LEVEL SECURITY; CREATE POLICY odd ON policed WITH CHECK (n <> 1)`);
+    await bench.use(tableConf('policed', `url = "${url}", password = pw`));
+    await bench.send('policed', readings(0, 3));
+    expect(await rig.written('policed', 'n')).toEqual([0, 2]);
+  });
+
+  it.skipIf(!hasPgBouncer)('goes on if the line to a pooler dies before a COMMIT (needs pgbouncer)', async () => {
+    const { bench, db } = rig;
+    const pooler = await startPooler((db as Awaited<ReturnType<typeof postgres>>).instance, 'transaction');
+    const relay = await CommitRelay.to(pooler);
+    onTestFinished(() => {
+      relay.close();
+      pooler.stop();
+    });
+    await bench.use(tableConf('pooled', db.keys(relay.port)));
+    relay.orphaning = 1;
+    await bench.send('pooled', readings(0, 50));
+    expect([await rig.written('pooled'), relay.orphaned]).toEqual([numbers(0, 50), 1]);
   });
 
   serverContract(rig);

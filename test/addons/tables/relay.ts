@@ -1,4 +1,4 @@
-// A way to a database server that loses the answer to a commit, or falls silent, on demand.
+// A way to a database server that loses a commit or its answer, or falls silent, on demand.
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 
@@ -6,6 +6,10 @@ export class CommitRelay {
   /** The server gets this many further commits whose answers are lost. */
   losing = 0;
   lost = 0;
+  onLost = (): unknown => null;
+  /** The line dies under this many further commits. The server never learns that its client has gone. */
+  orphaning = 0;
+  orphaned = 0;
   /** Nothing passes, and nothing is closed. */
   isSilent = false;
   private readonly sockets = new Set<Socket>();
@@ -17,12 +21,18 @@ export class CommitRelay {
       let isDoomed = false;
       near.on('data', (chunk) => {
         if (this.isSilent) return;
+        if (this.orphaning > 0 && chunk.includes('COMMIT')) {
+          [this.orphaning, this.orphaned] = [this.orphaning - 1, this.orphaned + 1];
+          near.removeAllListeners('close').destroy();
+          return;
+        }
         isDoomed ||= this.losing > 0 && chunk.includes('COMMIT');
         far.write(chunk);
       });
       far.on('data', (chunk) => {
         if (!isDoomed) return void (this.isSilent || near.write(chunk));
         [this.losing, this.lost] = [Math.max(0, this.losing - 1), this.lost + 1];
+        this.onLost();
         near.destroy();
         far.destroy();
       });

@@ -2,15 +2,20 @@
 import { existsSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { SqliteTable } from '../../../src/addons/tables/sqlite.ts';
+import { SqliteFile } from '../../../src/addons/tables/sqlite-file.ts';
+import { TableWriter } from '../../../src/addons/tables/writer.ts';
 import { openDatabase } from '../../../src/store/sqlite/driver.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import { until } from '../../harness/wait.ts';
 import { numbers, readings, tableBench, tableConf } from './bench.ts';
 import { examine, tableContract, tableRig } from './contract.ts';
 import { sqlite } from './databases.ts';
+import { retentionContract } from './retention.ts';
 
 const rig = tableRig(sqlite);
 tableContract(rig);
+retentionContract(rig);
 
 function read(file: string, sql: string): unknown[] {
   const db = openDatabase(file);
@@ -37,6 +42,35 @@ it('gives the room of deleted rows back, and follows a file that is moved away',
   expect(read(`${file}.old`, 'SELECT payload FROM own ORDER BY rowid DESC LIMIT 1')).toEqual(['last']);
   expect(read(file, 'SELECT payload FROM own')).toEqual(['first']);
   expect(read(file, 'PRAGMA journal_mode')).toEqual(['wal']);
+});
+
+it('looks for repeats only within the times of a batch, if its key begins with the time', async () => {
+  const { db } = rig;
+  await db.sql(`CREATE TABLE narrowed (time TEXT, job_id TEXT, n, UNIQUE (time, job_id))`);
+  const asked: unknown[][] = [];
+  const table = new SqliteTable(new SqliteFile((db as Awaited<ReturnType<typeof sqlite>>).file), 'narrowed');
+  const find = table.find.bind(table);
+  table.find = (column, ids, where) => {
+    asked.push(where.map(([, test, value]) => `${test} ${value}`));
+    return find(column, ids, where);
+  };
+  const timesMs = [Date.UTC(2027, 0, 1), Date.UTC(2027, 0, 1, 1)];
+  const batch = {
+    rows: ['{"n":0}', '{"n":1}'],
+    jobIds: ['a', 'b'],
+    timesMs,
+    shownMs: [5000, timesMs[1]],
+    mayWait: true,
+  };
+  for (const given of [{ ...batch, timesMs: batch.shownMs }, batch]) {
+    asked.length = 0;
+    await new TableWriter(table, { keepRows: 0, keepMs: 0 }, Date.now).write(given);
+  }
+  expect(asked).toEqual([
+    ['>= 1970-01-01T00:00:04.000Z', '<= 1970-01-01T00:00:06.000Z'],
+    ['>= 2026-12-31T23:59:59.000Z', '<= 2027-01-01T01:00:01.000Z'],
+  ]);
+  expect(await db.sql('SELECT n FROM narrowed ORDER BY n')).toEqual([['0'], ['1']]);
 });
 
 it('leaves a file that is no database alone, says so before any row comes, and holds up no other file', async () => {

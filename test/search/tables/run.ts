@@ -1,14 +1,15 @@
-// `make search NAME=tables`: rows under kills, stops, reloads, outages, lost commits and retried dead letters.
+// `make search NAME=tables`: rows under kills, stops, reloads, outages, lost commits and retried dead letters,
+// at QoS 1 and 2, with one gateway or two, and with deleting. The faults of a database are spread over those scenes.
 //   npx tsx test/search/tables/run.ts [--faults N] [--seed N] [--database NAME]
 import { parseArgs } from 'node:util';
 import { DATABASES } from '../../addons/tables/databases.ts';
 import { gatewayProgram } from '../../harness/kill-gateway.ts';
 import { Random } from '../../harness/random.ts';
-import { rowsUnderFaults } from './faults.ts';
+import { rowsUnderFaults, SCENES } from './faults.ts';
 
 const { values } = parseArgs({
   options: {
-    faults: { type: 'string', default: '100' },
+    faults: { type: 'string', default: '160' },
     seed: { type: 'string', default: '1' },
     database: { type: 'string' },
   },
@@ -19,9 +20,21 @@ try {
     if (database !== (values.database ?? database)) continue;
     const db = await open();
     const random = new Random(Number(values.seed));
-    const outcome = await rowsUnderFaults(program, db, random, Number(values.faults)).finally(() => db.stop());
-    console.log(JSON.stringify({ database, ...outcome }));
-    if (outcome.complaints.length > 0) process.exitCode = 1;
+    try {
+      for (const scene of SCENES) {
+        const outcome = await rowsUnderFaults(
+          program,
+          db,
+          random,
+          Math.ceil(Number(values.faults) / SCENES.length),
+          scene,
+        );
+        console.log(JSON.stringify({ database, ...scene, ...outcome }));
+        if (outcome.complaints.length > 0) process.exitCode = 1;
+      }
+    } finally {
+      await db.stop();
+    }
   }
 } finally {
   program.remove();

@@ -6,13 +6,16 @@ import { Random } from '../../harness/random.ts';
 import { rounds } from '../../harness/rounds.ts';
 import { rowsUnderFaults } from './faults.ts';
 
-it('each reading has one row, in order, whatever strikes', async () => {
+it.each([
+  { qos: 2, gateways: 1, keepRows: 0 },
+  { qos: 1, gateways: 2, keepRows: 300 },
+] as const)('each reading has one row, in order, whatever strikes: %o', async (scene) => {
   const [program, db] = [await gatewayProgram(), await sqlite()];
   onTestFinished(async () => {
     await db.stop();
     program.remove();
   });
-  const outcome = await rowsUnderFaults(program, db, new Random(Number(process.env.SEED ?? 1)), rounds(6, 40));
+  const outcome = await rowsUnderFaults(program, db, new Random(Number(process.env.SEED ?? 1)), rounds(6, 40), scene);
   expect(outcome.complaints).toEqual([]);
   expect(outcome.readings).toBeGreaterThan(100);
 });

@@ -1,0 +1,33 @@
+// Reads a time as devices send it: in ISO 8601, or as seconds or milliseconds since 1970. Pure.
+import { LATEST_MS } from './arrival-time.ts';
+
+/** As milliseconds, a smaller time would lie before 1974; as seconds, a larger one after the year 5000. */
+const MAX_SECONDS = LATEST_MS / 1000;
+const ISO_TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d)(?:(:\d\d)(?:[.,](\d+))?)? ?(Z|UTC|[-+]\d\d(?::?\d\d)?)?)?$/i;
+/** Other counts of digits are more likely a date such as 20270104. */
+const UNIX_TIME = /^\d{10}(?:\d{3}|\.\d+)?$/;
+
+/**
+ * The time in ISO 8601 and UTC, with all its decimal places; null if the value is no time. A time without a zone is
+ * the machine's local one, and a day alone begins in UTC.
+ */
+export function timeInUtc(value: string | number | bigint): string | null {
+  if (typeof value === 'string' && !UNIX_TIME.test(value)) return isoInUtc(value);
+  const number = Number(value);
+  if (!(number >= 0 && number < LATEST_MS)) return null;
+  return new Date(Math.round(number < MAX_SECONDS ? number * 1000 : number)).toISOString();
+}
+
+/** The day with which a text in ISO 8601 begins; null for any other text. */
+export function dayIn(text: string): string | null {
+  return ISO_TIME.exec(text)?.[1] ?? null;
+}
+
+function isoInUtc(text: string): string | null {
+  const [, day, minute, second = ':00', fraction = '', zone = ''] = ISO_TIME.exec(text) ?? [];
+  const offset = minute === undefined ? 'Z' : zone.replace(/^(?:z|utc)$/i, 'Z').replace(/^[-+]\d\d$/, '$&:00');
+  const ms = Date.parse(`${day}T${minute ?? '00:00'}${second}${offset}`);
+  // Date.parse() takes 30 February for a day in March.
+  if (Number.isNaN(ms) || !new Date(`${day}T00:00Z`).toISOString().startsWith(day)) return null;
+  return `${new Date(ms).toISOString().slice(0, -4)}${fraction.padEnd(3, '0')}Z`;
+}
