@@ -1,5 +1,5 @@
-// Leaves out the keys that earlier releases do not know, while they have their defaults. Whatever another gateway compares, or
-// an earlier release reads after a roll-back, must pass through here. Pure.
+// Leaves out the keys that earlier releases do not know, while they have their defaults. Whatever another gateway
+// compares, or an earlier release reads after a roll-back, must pass through here. Pure.
 import type { Node } from './text/node.ts';
 import { isTree, type Tree, type TreeValue } from './tree.ts';
 

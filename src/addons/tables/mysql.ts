@@ -144,7 +144,8 @@ class MysqlTable implements TableDatabase {
 
   async find({ name }: DatabaseColumn, jobIds: readonly string[], where: readonly RowCondition[]): Promise<string[]> {
     const values: BoundValue[] = [];
-    const sql = `SELECT ${ticked(name)} AS id ${this.from(where, values)} AND ${ticked(name)} IN (${jobIds.map(() => '?')})`;
+    const column = ticked(name);
+    const sql = `SELECT ${column} AS id ${this.from(where, values)} AND ${column} IN (${jobIds.map(() => '?')})`;
     return (await unlessDenied(this.run<{ id: unknown }>(sql, [...values, ...jobIds]))).map(({ id }) => String(id));
   }
 

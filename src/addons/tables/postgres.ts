@@ -38,7 +38,8 @@ const SETTINGS = `('timescaledb.max_tuples_decompressed_per_dml_transaction', '0
 
 const COLUMNS = `SELECT attname AS name, coalesce(nullif(typbasetype, 0), atttypid)::regtype::text AS type,
     greatest(atttypmod, typtypmod) AS modifier, attgenerated <> '' AS "isGenerated",
-    pg_get_serial_sequence(attrelid::regclass::text, attname) IS NOT NULL AS "isSerial"
+    pg_get_serial_sequence(attrelid::regclass::text, attname) IS NOT NULL AS "isSerial",
+    (SELECT relhassubclass AND relkind = 'r' FROM pg_class WHERE oid = attrelid) AS "hasChunks"
   FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
   WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped ORDER BY attnum`;
 /** Those of its partitions and chunks too, one of which a violation names. */
@@ -78,6 +79,8 @@ interface CatalogColumn {
   readonly modifier: number;
   readonly isGenerated: boolean;
   readonly isSerial: boolean;
+  /** Of its table, which is a hypertable then. */
+  readonly hasChunks: boolean;
 }
 
 class PostgresTable implements TableDatabase {
@@ -116,7 +119,9 @@ class PostgresTable implements TableDatabase {
     const indexes = await this.query<{ id: number; name: string }>(UNIQUE_INDEXES, [this.table]);
     this.jobIndexes.clear();
     const columns = found.map(columnOf);
-    const serial = columns.find((_, i) => found[i].isSerial) ?? null;
+    // Chunks are ordered by time alone, so each step of deleting by a serial would read them all.
+    const isByTime = found.some(({ name, hasChunks }) => hasChunks && name === TIME);
+    const serial = isByTime ? null : (columns.find((_, i) => found[i].isSerial) ?? null);
     return { columns, jobKeys: jobKeysOf(indexes.map(({ id, name }) => [id, name])), serial, isAtomic: true };
   }
 

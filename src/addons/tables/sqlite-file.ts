@@ -25,7 +25,7 @@ const CHECKPOINT_BYTES = 4 * 1024 * 1024;
 const LARGE_LOG_BYTES = 4 * CHECKPOINT_BYTES;
 /** How long rows wait for the readers of a large log, and how long they do not after that was in vain. */
 const REST = { longestMs: 10_000, againMs: 300_000 } as const;
-const READERS = `its write-ahead log keeps growing, because another program has a query or transaction open for too long`;
+const READERS = 'its write-ahead log grows, because another program keeps a query or transaction open';
 const COMPANIONS = ['-wal', '-shm'] as const;
 const OPEN_FILES = '/proc/self/fd';
 

@@ -105,7 +105,8 @@ export class SqliteTable implements TableDatabase {
 
   async find({ name }: DatabaseColumn, jobIds: readonly string[], where: readonly RowCondition[]): Promise<string[]> {
     const { sql, values } = conditionOf(where);
-    const ids = `SELECT ${quoted(name)} FROM ${this.table} WHERE ${sql} AND ${quoted(name)} IN (SELECT value FROM json_each(?))`;
+    const ids = `SELECT ${quoted(name)} FROM ${this.table} WHERE ${sql}
+      AND ${quoted(name)} IN (SELECT value FROM json_each(?))`;
     const found = this.file.use((db) => changing(() => query(db, ids, [...values, JSON.stringify(jobIds)])));
     return found.map(([id]) => String(id));
   }
@@ -114,7 +115,8 @@ export class SqliteTable implements TableDatabase {
     const { sql, values } = conditionOf(where);
     const column = quoted(name);
     // An integer of 64 bits survives only as text.
-    const select = `SELECT typeof(${column}) = 'integer', iif(typeof(${column}) = 'integer', ${column} || '', ${column})`;
+    const isInteger = `typeof(${column}) = 'integer'`;
+    const select = `SELECT ${isInteger}, iif(${isInteger}, ${column} || '', ${column})`;
     return this.file.use((db) => {
       db.exec('BEGIN');
       try {

@@ -230,9 +230,15 @@ export class TableWriter implements RowWriter {
     this.hasCounted = byCount;
     if (byCount) this.untilCount = Math.ceil(keepRows * COUNTED_AFTER);
     else this.cutoffMs = null;
-    const binder = this.binder ?? (await this.describe());
-    if (byCount) yield* pruneByCount(database, binder, keepRows);
-    else if (cutoffMs !== null) yield* pruneByAge(database, binder, cutoffMs, keepMs);
+    const passOver = (binder: RowBinder): PruningPass =>
+      byCount ? pruneByCount(database, binder, keepRows) : pruneByAge(database, binder, cutoffMs ?? 0, keepMs);
+    try {
+      yield* passOver(this.binder ?? (await this.describe()));
+    } catch {
+      // Another gateway may be deleting the same rows, or the table may have been altered.
+      yield;
+      yield* passOver(await this.describe());
+    }
     while (await database.reclaim?.()) yield;
   }
 
