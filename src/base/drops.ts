@@ -190,8 +190,6 @@ export class Drops {
   keptCount = 0;
   /** Set by the store while its disk limits it, rather than max_size. */
   diskLimits = false;
-  /** Set while the disk fails, or is so full that a queue may have used its share. */
-  diskScarce = false;
   /** `diskLimits` at the latest drop for a full store. */
   private diskWasCause = false;
   private readonly histories = new Map<DropCause, History>();

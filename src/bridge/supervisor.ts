@@ -1,7 +1,8 @@
 // Owns all NNG and MQTT bridges: starts, stops, adds, changes and removes them at run time. Changes to a bridge are
 // serialized and never affect another bridge. Failures are reported as state, not thrown.
+
 import { waitWhile } from '../base/clock.ts';
-import type { Drops } from '../base/drops.ts';
+import type { DropCause, Drops } from '../base/drops.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
 import type { Service } from '../base/service.ts';
 import type { Publication } from '../mqtt/message.ts';
@@ -103,10 +104,10 @@ export class Supervisor implements Service {
     return out !== null;
   }
 
-  /** Whether that bridge has a spool without room in the store. */
-  lacksStore(name: string): boolean {
+  /** Why that bridge would refuse a message of QoS 1 or 2. */
+  refusal(name: string): DropCause | null {
     const out = this.senderOf(name);
-    return out?.stores === true && !out.accepting;
+    return out?.stores === true && !out.accepting ? 'store-full' : (out?.refusal() ?? null);
   }
 
   private senderOf(name: string): NngBridge['sender'] {

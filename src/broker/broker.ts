@@ -115,8 +115,14 @@ export interface LocalClient {
     /** The time that the message brings along; absent = now. */
     arrived?: ArrivalTime | null,
   ): PublishOutcome;
-  /** Whether publish() would find no room in the store for this message. */
-  lacksStore?(topic: string, payload: Uint8Array, qos: Qos, retain: boolean, properties: Properties | null): boolean;
+  /** Why publish() would find no room for this message; null if it would. */
+  refusal?(
+    topic: string,
+    payload: Uint8Array,
+    qos: Qos,
+    retain: boolean,
+    properties: Properties | null,
+  ): DropCause | null;
   /** See TrafficWitness.received(). */
   noteFrame?(bytes: Uint8Array, start: number, headEnd: number, end: number): void;
   /** A topic denied to this client within the last minute, or null. */

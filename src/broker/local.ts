@@ -3,6 +3,7 @@
 // every matching rule gets the message, in order.
 
 import type { Access, Identity } from '../auth/auth.ts';
+import type { DropCause } from '../base/drops.ts';
 import { partyOf } from '../base/drops.ts';
 import type { Source } from '../base/flow/flow.ts';
 import { type Log, limitLog } from '../base/log/log.ts';
@@ -151,11 +152,17 @@ export class NativeLocalClient implements LocalClient, Submitter {
     }
   }
 
-  lacksStore(topic: string, payload: Uint8Array, qos: Qos, retain: boolean, properties: Properties | null): boolean {
+  refusal(
+    topic: string,
+    payload: Uint8Array,
+    qos: Qos,
+    retain: boolean,
+    properties: Properties | null,
+  ): DropCause | null {
     const known = this.find(topic, qos, retain);
     const publication = new Publication(this.publication.origin);
     this.read(publication, known, payload, 0, payload.length, qos, retain, properties);
-    return !(known.clearance instanceof Promise) && this.core.admission.lacksStore(publication, known.clearance);
+    return known.clearance instanceof Promise ? null : this.core.admission.refusal(publication, known.clearance);
   }
 
   private read(

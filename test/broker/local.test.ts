@@ -100,7 +100,10 @@ describe('a message', () => {
     const journal = new Diary();
     const { client, publish } = await attached({ journal });
     journal.accepting = accepting;
-    expect([client.lacksStore?.('t', PAYLOAD, 1, true, null), publish('t', 1, true).kind]).toEqual([lacks, kind]);
+    expect([client.refusal?.('t', PAYLOAD, 1, true, null) === 'store-full', publish('t', 1, true).kind]).toEqual([
+      lacks,
+      kind,
+    ]);
   });
 });
 
@@ -161,7 +164,7 @@ describe('permissions', () => {
     const { client, publish } = await attached({ authorizer: { publish: async () => true } });
     const outcome = publish('t') as Deferred;
     expect(outcome).toMatchObject({ kind: 'later', reason: 'undecided' });
-    expect(client.lacksStore?.('t', PAYLOAD, 1, false, null)).toBe(false);
+    expect(client.refusal?.('t', PAYLOAD, 1, false, null)).toBeNull();
     await outcome.ready;
     expect(publish('t').kind).toBe('accepted');
   });

@@ -214,15 +214,45 @@ test.each([
   },
 );
 
-test('at max_size, a rule without each still drops its result and lets the original pass', async () => {
+test('at max_size, a message is refused if its result would be', async () => {
   const plant = await Plant.with('rules.copy { from = in, to = out }');
   await plant.leave(await plant.join('away', 'out'));
   const device = await plant.join('device');
   plant.disk.fillsDisk = false;
   plant.disk.set('full');
   await plant.run(100);
+  expect(await plant.publish(device, 'in', 1)).toBe(QUOTA_EXCEEDED);
+  expect(plant.gateway.rules.list()).toMatchObject([{ matched: 0, dropped: {} }]);
+});
+
+test.each([
+  ['a result of QoS 0', 'rules.copy { from = in, to = out, qos = 0 }'],
+  ['a message that gives no result', 'rules.copy { from = in, to = out, where = "false" }'],
+  ['a table with default keys', `rules.copy { from = in, to_table = t }, tables.t.url = "postgres://u@${DEAD}/d"`],
+  ['a webhook with default keys', `rules.copy { from = in, to_webhook = true }, webhook.url = "http://${DEAD}/"`],
+])('at max_size, %s refuses nobody', async (_, rules) => {
+  const plant = await Plant.with(rules);
+  await plant.leave(await plant.join('away', 'out'));
+  const device = await plant.join('device');
+  plant.disk.fillsDisk = false;
+  plant.disk.set('full');
+  await plant.run(100);
   expect(await plant.publish(device, 'in', 1)).toBe(0);
-  expect(plant.gateway.rules.list()).toMatchObject([{ dropped: { refused: 1 } }]);
+});
+
+test('a refusal that has nothing to do with the store reaches the publisher too', async () => {
+  const plant = await Plant.with('rules.copy { from = in, to = out }');
+  const client = plant.gateway.broker.attach({
+    clientId: 'p',
+    username: null,
+    kind: 'api',
+    bridge: null,
+    trusted: true,
+  });
+  // As a push without a spool does when it holds too much.
+  const receiver = { refusal: () => 'overflow' as const, receive: () => {} };
+  client.subscribe({ topicFilter: 'out', qos: 1, receiver, retainHandling: 2 });
+  expect(await plant.publish(await plant.join('device'), 'in', 1)).toBe(QUOTA_EXCEEDED);
 });
 
 test.each([1, 2] as const)(

@@ -1,18 +1,18 @@
 // Sends a rule's results to its targets: a topic, an NNG bridge, the webhook or a table. A QoS 1 or 2 publisher is
 // acknowledged only once the results are accepted too.
 //
-// The items of a message are admitted together, like one large message. Its publisher is refused beforehand if one of
-// them has no room (rule.ts). After that they are *assured*: a queue takes them even if they use up its share.
+// A result is treated as if the device had published it. If its receiver would refuse it, rule.ts refuses the input
+// before that has gone anywhere. Once the input is let in, a result is *promised* if it would be refused after all,
+// because the input or an earlier result has taken the last room. A queue then takes it beyond its share.
 
+import type { DropCause } from '../../base/drops.ts';
 import type { Flushable, Turn } from '../../base/flow/turn.ts';
-import type { Metrics } from '../../base/metrics.ts';
 import type { MessageTimes } from '../../broker/broker.ts';
 import { type ArrivalTime, UNKNOWN_TIME } from '../../mqtt/arrival-time.ts';
 import { type Hold, type Origin, Publication, type Taker, type Trail, UNHURRIED } from '../../mqtt/message.ts';
 import { failureLabel } from '../../mqtt/outcome.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
-import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
 import type { Chain, Chains } from './chain.ts';
 import type { RuleCounts } from './counts.ts';
 import { type ItemTally, topicIn } from './items.ts';
@@ -25,15 +25,13 @@ export interface RuleTargets {
   /** Sends through the named NNG bridge, which may hold the publication; false if no such sending bridge exists. */
   nng(name: string, output: Publication): boolean;
   /** Sends to the webhook; false if there is none. */
-  webhook(output: Publication, isAssured: boolean): boolean;
+  webhook(output: Publication): boolean;
   /** Queues a row (formats/row.ts) for the named table, which copies it; false if there is no such table. */
-  table(name: string, output: Publication, isAssured: boolean): boolean;
-  /** Whether the named NNG bridge, the webhook or the named table has no room in the store at QoS 1 or 2. */
-  lackStore(nng: string, webhook: boolean, table: string, isAssured: boolean): boolean;
-  /** Whether the store is so full that a queue may have used its share, be it of the disk or of max_size. */
-  isStoreScarce(): boolean;
-  /** Whether a table that must lose no row has used its share of the store. Any result may be on its way there. */
-  isTableBlocked(): boolean;
+  table(name: string, output: Publication): boolean;
+  /** Why the named NNG bridge, the webhook or the named table would refuse a message of QoS 1 or 2. */
+  refusal(nng: string, webhook: boolean, table: string): DropCause | null;
+  /** False while the store has so much room that no receiver needs to be asked. */
+  mayRefuse(): boolean;
   /** Makes `hold` wait until what has just been queued is stored. */
   barrier(hold: Hold): void;
   /** Calls `taker` for each message that an NNG bridge receives; returns a function that removes it. */
@@ -42,7 +40,6 @@ export interface RuleTargets {
 
 export interface OutputParts {
   readonly turn: Turn;
-  readonly metrics: Metrics;
   readonly targets: RuleTargets;
   readonly chains: Chains;
   readonly provenances: Provenances;
@@ -69,7 +66,6 @@ interface Pending extends KeptResult {
   readonly origin: Origin;
   readonly expiresAt: number;
   readonly promised: boolean;
-  readonly isAwaited: boolean;
 }
 
 export const NOBODY: Origin = { kind: 'bridge', clientId: '', username: null, bridge: null };
@@ -97,12 +93,12 @@ export class RuleOutput implements Flushable {
     this.output = new Publication({ kind: 'api', clientId: `rule:${options.name}`, username: null, bridge: null });
   }
 
-  /** Whether the store has no room for this result. Counts and changes nothing. */
-  lacksStore(chain: Chain, result: Pick<KeptResult, 'topic' | 'payload' | 'properties'>, qos: Qos): boolean {
+  /** Why this result would be refused; null if it would not. Counts and changes nothing. */
+  refusal(chain: Chain, result: Pick<KeptResult, 'topic' | 'payload' | 'properties'>, qos: Qos): DropCause | null {
     const { toNng, toWebhook, toTable, to, retain } = this.options;
-    if (qos > 0 && this.parts.targets.lackStore(toNng, toWebhook, toTable, this.assures)) return true;
-    if (toNng !== '' || toTable !== '' || (toWebhook && to === '')) return false;
-    return chain.client.lacksStore?.(result.topic, result.payload, qos, retain, result.properties) === true;
+    const refusal = qos > 0 ? this.parts.targets.refusal(toNng, toWebhook, toTable) : null;
+    if (refusal !== null || toNng !== '' || toTable !== '' || (toWebhook && to === '')) return refusal;
+    return chain.client.refusal?.(result.topic, result.payload, qos, retain, result.properties) ?? null;
   }
 
   /** Gives all rows until endItems() one time, so that a query can tell which values belong together. */
@@ -149,7 +145,7 @@ export class RuleOutput implements Flushable {
     // Copy: the input and the `set` buffer are reused before the turn ends.
     const payload = Uint8Array.from(bytes.subarray(start, end));
     const origin = publication?.origin ?? NOBODY;
-    const promised = this.isPromised(publication, qos);
+    const promised = publication?.promised === true;
     const { tally } = this.parts.chains;
     if (publication !== null && (hold !== null || tally !== null)) this.follow(publication);
     this.pending.push({
@@ -165,7 +161,6 @@ export class RuleOutput implements Flushable {
       expiresAt,
       origin,
       promised,
-      isAwaited: isAwaited(publication, qos),
     });
     this.parts.turn.touch(this);
   }
@@ -209,46 +204,41 @@ export class RuleOutput implements Flushable {
     const { targets, provenances } = this.parts;
     const { client } = chain;
     const delayMs = hold?.delayMs ?? UNHURRIED;
-    const isAssured = result.isAwaited && this.assures;
+    const isAwaited = hold !== null && qos > 0;
     // Only where a refusal is due: a promise would also bypass a spool that makes its publishers wait.
-    const isForced =
-      isAssured &&
-      (result.promised ||
-        (targets.isStoreScarce() && client.lacksStore?.(topic, payload, qos, retain, properties) === true));
-    const promised = result.promised || isForced;
+    const promised =
+      result.promised ||
+      (isAwaited && targets.mayRefuse() && Boolean(client.refusal?.(topic, payload, qos, retain, properties)));
     const outer = provenances.current;
     provenances.current = result.provenance;
     const outcome = client.publish(topic, payload, 0, payload.length, qos, retain, properties, delayMs, promised);
     provenances.current = outer;
     // A result that fails a check reaches nobody. One that only finds no room may still be of use to the webhook.
-    if (this.options.toWebhook && outcome.kind !== 'rejected') this.copyToWebhook(result, delayMs, isAssured);
+    if (this.options.toWebhook && outcome.kind !== 'rejected') this.copyToWebhook(result, delayMs);
     if (outcome.kind !== 'accepted') {
       this.lose(from, failureLabel(outcome));
-      hold?.done();
+      hold?.done(isAwaited && outcome.kind === 'later' ? outcome.reasonCode : 0);
       return;
     }
     this.counts.passed.value++;
     const waits = qos > 0 ? outcome.hold : null;
     this.forgetIfRefused(from, waits);
-    if (hold === null) return;
-    if (waits === null) hold.done();
-    else waits.whenDone((reasonCode) => release(hold, waits, reasonCode, isForced));
+    if (waits !== null) hold?.follow(waits);
+    hold?.done();
   }
 
-  private copyToWebhook(result: Pending, delayMs: number, isAssured: boolean): void {
+  private copyToWebhook(result: Pending, delayMs: number): void {
     const { from, origin, topic, payload, qos, properties, hold, expiresAt } = result;
     const { output } = this;
     const { targets } = this.parts;
     this.fillOutput(topic, payload, 0, payload.length, qos, properties, expiresAt);
     output.delayMs = delayMs;
-    output.promised = result.promised;
-    if (!targets.webhook(output, isAssured)) this.counts.drop('no-webhook', topicIn(from), origin);
+    output.promised = result.promised || (hold !== null && targets.refusal('', true, '') !== null);
+    if (!targets.webhook(output)) this.counts.drop('no-webhook', topicIn(from), origin);
     if (output.stored && hold !== null) targets.barrier(output.hold());
     const waits = output.held;
     this.forgetIfRefused(from, waits);
-    if (hold === null || waits === null) return;
-    hold.add();
-    waits.whenDone((reasonCode) => release(hold, waits, reasonCode, isAssured));
+    if (waits !== null) hold?.follow(waits);
   }
 
   private fillOutput(
@@ -277,21 +267,23 @@ export class RuleOutput implements Flushable {
     const { toNng, toWebhook, toTable } = this.options;
     const { output } = this;
     const { targets } = this.parts;
-    output.promised = this.isPromised(publication, output.qos);
-    const isAssured = isAwaited(publication, output.qos) && this.assures;
-    if (toWebhook && !targets.webhook(output, isAssured))
+    const isAwaited = publication !== null && publication.qos > 0 && output.qos > 0;
+    const promise = (nng: string, webhook: boolean, table: string): void => {
+      output.promised = publication?.promised === true || (isAwaited && targets.refusal(nng, webhook, table) !== null);
+    };
+    promise('', toWebhook, toTable);
+    if (toWebhook && !targets.webhook(output))
       this.counts.drop('no-webhook', topicIn(from), publication?.origin ?? NOBODY);
     if (toTable !== '') {
       output.arrived = this.arrivalOf(publication);
-      if (!targets.table(toTable, output, isAssured)) return this.miss('no-table', from, publication);
+      if (!targets.table(toTable, output)) return this.miss('no-table', from, publication);
     }
-    // A spool with `block` keeps the publisher waiting instead, which a promise would bypass.
-    output.promised = publication?.promised === true || (isAssured && targets.lackStore(toNng, false, '', true));
+    promise(toNng, false, '');
     if (toNng !== '' && !targets.nng(toNng, output)) return this.miss('no-bridge', from, publication);
     // The publisher waits for a queue's commit or for room in it, as it does without a rule.
     if (publication !== null && output.stored) publication.stored = true;
     this.forgetIfRefused(from, output.held);
-    this.waitFor(output.held, publication, isAssured);
+    this.waitFor(output.held, publication);
     return true;
   }
 
@@ -307,12 +299,10 @@ export class RuleOutput implements Flushable {
     return false;
   }
 
-  private waitFor(hold: Hold | null, publication: Publication | null, isAssured: boolean): void {
+  private waitFor(hold: Hold | null, publication: Publication | null): void {
     if (hold === null || publication === null || publication.qos === 0) return;
     if (!hold.open && hold.outcome < 0x80) return;
-    const waiting = publication.hold();
-    waiting.add();
-    hold.whenDone((reasonCode) => release(waiting, hold, reasonCode, isAssured));
+    publication.hold().follow(hold);
   }
 
   /** Counts a result that admission has refused and reported. The same value must pass `changed` again. */
@@ -328,29 +318,4 @@ export class RuleOutput implements Flushable {
       if (reasonCode >= 0x80) changes.forget(from);
     });
   }
-
-  /** Whether a result must not be dropped for want of room: it is an item, or was made of one, or a table is full. */
-  private get assures(): boolean {
-    return this.parts.chains.tally !== null || this.parts.targets.isTableBlocked();
-  }
-
-  /** Whether even a full store must take the output, because its input was accepted on the word of lacksStore(). */
-  private isPromised(input: Publication | null, qos: Qos): boolean {
-    return input !== null && (input.promised || (this.parts.metrics.drops.diskScarce && input.qos > 0 && qos > 0));
-  }
-}
-
-/** Whether the publisher of the input could have been refused in place of this output. */
-function isAwaited(input: Publication | null, qos: Qos): boolean {
-  return input !== null && input.qos > 0 && qos > 0;
-}
-
-/**
- * Ends the input's wait for its output. A refused output never undoes the input, which other receivers already have.
- * An output that is kept but not yet on disk delays the acknowledgement as the input itself would.
- * @param isAssured a refusal for want of room goes to the publisher, whose message would otherwise be lost in part
- */
-function release(input: Hold, output: Hold, reasonCode: number, isAssured: boolean): void {
-  if (output.refused) input.done(isAssured && reasonCode === QUOTA_EXCEEDED ? reasonCode : 0);
-  else input.unstored(reasonCode);
 }

@@ -1,8 +1,8 @@
 // A running rule: one broker receiver per filter, which takes each message through `where`, `changed` and `throttle` to
-// output.ts. While the disk is short of room or fails, the rule works out its output before the input goes to anybody,
-// so that an input which has to come again is refused undelivered. It also does so for items near max_size, and while a
-// table with `overflow = block` is full.
+// output.ts. While a receiver may refuse messages, the rule works out its results before the input goes to anybody, so
+// that an input which has to come again is refused undelivered.
 
+import type { DropCause } from '../../base/drops.ts';
 import type { Broker, LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
 import type { Origin, Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
@@ -71,7 +71,6 @@ export class RunningRule {
     const clientId = `rule-in:${options.name}`;
     const client = parts.broker.attach({ clientId, username: null, kind: 'api', bridge: null, trusted: true });
     this.client = client;
-    const asks = (): boolean => this.asksFirst;
     for (const source of rule.sources) {
       if (source.bridge !== null) {
         this.taps.push(parts.targets.tap(source.bridge, (...message) => this.tapped(source, ...message)));
@@ -79,11 +78,7 @@ export class RunningRule {
       }
       const receiver: LocalReceiver = {
         costly: true,
-        stores: true,
-        get accepting() {
-          return !asks();
-        },
-        passes: (qos, publication) => !asks() || !this.lacksStore(source, publication, qos),
+        refusal: (publication, qos) => (parts.targets.mayRefuse() ? this.refusal(source, publication, qos) : null),
         receive: (publication, qos) => this.receive(source, publication, qos),
       };
       const subscription: LocalSubscription = { topicFilter: source.filter, qos: 2, receiver, retainHandling: 2 };
@@ -119,13 +114,6 @@ export class RunningRule {
     return { name, enabled: enable, from, to, ...this.counts.status(), ...topics };
   }
 
-  /** Whether a message is let in only if there is room for its results. */
-  private get asksFirst(): boolean {
-    const { metrics, chains, targets } = this.parts;
-    if (metrics.drops.diskScarce || targets.isTableBlocked()) return true;
-    return (this.rule.each !== null || chains.tally !== null) && targets.isStoreScarce();
-  }
-
   private receive(source: RuleSource, publication: Publication, qos: Qos): void {
     const { origin } = publication;
     if (!this.isFirst(source, publication.topic)) return;
@@ -139,34 +127,36 @@ export class RunningRule {
     return sources.length === 1 || sources.find((one) => one.takes(topic)) === source;
   }
 
-  /** Whether the message would lead to an output for which the store has no room. Counts and changes nothing. */
-  private lacksStore(source: RuleSource, input: Publication, qos: Qos): boolean {
-    if (this.alarms !== null) return false;
+  /** Why a result of the message would be refused; null if none would. Counts and changes nothing. */
+  private refusal(source: RuleSource, input: Publication, qos: Qos): DropCause | null {
+    if (this.alarms !== null) return null;
     const { chains } = this.parts;
     const { origin } = input;
     const chain = chains.extend(chains.passedBy(origin) ?? [], this.options.name);
-    if (chain === null || !this.isFirst(source, input.topic)) return false;
+    if (chain === null || !this.isFirst(source, input.topic)) return null;
     if (this.sending) this.replaceTransform();
     const { transform, output } = this;
     const outQos = this.options.qos ?? qos;
-    if (this.rule.each !== null) return this.itemsLackStore({ source, input, qos, origin }, chain, outQos);
-    if (this.throttle?.holds(input.topic)) return false;
-    if (transform.run(source, input, qos, origin.clientId, origin.username) !== 'passed') return false;
-    if (!this.wouldDiffer(input.topic, transform.changedValue())) return false;
+    if (this.rule.each !== null) return this.itemRefusal({ source, input, qos, origin }, chain, outQos);
+    if (this.throttle?.holds(input.topic)) return null;
+    if (transform.run(source, input, qos, origin.clientId, origin.username) !== 'passed') return null;
+    if (!this.wouldDiffer(input.topic, transform.changedValue())) return null;
     const { topic, bytes, start, end } = transform;
     const result = { topic, payload: bytes.subarray(start, end), properties: this.propertiesOf(input) };
-    return output.lacksStore(chain, result, outQos);
+    return output.refusal(chain, result, outQos);
   }
 
-  private itemsLackStore(message: SplitInput, chain: Chain, qos: Qos): boolean {
-    const goes = ({ state, changed }: ItemResult): boolean =>
-      !this.throttle?.holds(state) && this.wouldDiffer(state, changed);
+  private itemRefusal(message: SplitInput, chain: Chain, qos: Qos): DropCause | null {
     const { chains } = this.parts;
-    const lacks = (item: ItemOutcome): boolean =>
-      item.outcome === 'passed' && goes(item) && this.output.lacksStore(chain, item, qos);
-    return chains.within((chains.tally ?? new ItemTally()).draft(), () =>
-      this.withItems(message, (items) => items.some(lacks)),
-    );
+    const firstRefusal = (items: readonly ItemOutcome[]): DropCause | null => {
+      for (const item of items) {
+        if (item.outcome !== 'passed' || this.throttle?.holds(item.state)) continue;
+        const refusal = this.wouldDiffer(item.state, item.changed) ? this.output.refusal(chain, item, qos) : null;
+        if (refusal !== null) return refusal;
+      }
+      return null;
+    };
+    return chains.within((chains.tally ?? new ItemTally()).draft(), () => this.withItems(message, firstRefusal));
   }
 
   private wouldDiffer(from: string, value: ChangedValue | null): boolean {

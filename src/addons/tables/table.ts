@@ -97,11 +97,11 @@ export class RunningTable {
   }
 
   /** The output of a rule. Its acknowledgement waits for the store, or for the database if that is sooner. */
-  receive(output: Publication, isAssured = false): void {
+  receive(output: Publication): void {
     const { queue, envelope } = this;
     const { topic, qos, origin } = output;
     // Its publisher was told that there is room, and is acknowledged once the row is safe.
-    const promised = isAssured || (qos > 0 && output.promised && queue.diskFails);
+    const promised = qos > 0 && output.promised && this.refusal() !== null;
     // A full store must not keep rows from a database that is up: at QoS 0 they pass through memory.
     envelope.qos = queue.accepting || promised ? 1 : 0;
     envelope.label = this.times.labelOf(output);
@@ -120,9 +120,10 @@ export class RunningTable {
     return this.sender.warning;
   }
 
-  /** Whether the store has no room for a row of QoS 1 or 2, so that its message has to be refused. */
-  get lacksStore(): boolean {
-    return !this.queue.accepting;
+  /** While the disk fails, only the database itself can make a row safe. */
+  refusal(): 'store-full' | null {
+    const { queue } = this;
+    return !queue.accepting && (queue.diskFails || queue.limits.overflow === 'block') ? 'store-full' : null;
   }
 
   /** Writes what it can until the deadline. The rest stays in the store, or is dropped without one. */

@@ -43,13 +43,6 @@ export class Tables {
     return this.running.get(name) ?? this.leaving.get(name)?.table;
   }
 
-  /** Whether a table with `overflow = block` has no room in the store. */
-  get isAnyBlocked(): boolean {
-    for (const table of this.running.values())
-      if (table.settings.queue.overflow === 'block' && table.lacksStore) return true;
-    return false;
-  }
-
   /** Loads the drivers that are needed. It opens nothing, so there is nothing to abort. */
   async prepare(wanted: readonly TableSettings[]): Promise<TablesChange> {
     const isKept = (settings: TableSettings): boolean =>

@@ -148,19 +148,19 @@ export class Webhook implements LocalReceiver {
   }
 
   receive(publication: Publication): void {
-    this.take(publication, false);
+    this.take(publication, true);
   }
 
   /**
    * A message that the broker has accepted, or the output of a rule. Its acknowledgement waits for the store.
-   * @param isAssured see addons/rules/output.ts
+   * @param isAdmitted it was let in on the word of refusal(), or is promised
    */
-  take(publication: Publication, isAssured: boolean): void {
+  take(publication: Publication, isAdmitted: boolean): void {
     if (this.running === null) return;
     const { queue } = this.running;
     const { topic, qos, expiresAt, origin } = publication;
     // Its publisher was told that there is room, and is acknowledged once the event is safe.
-    const promised = isAssured || (qos > 0 && publication.promised && queue.diskFails);
+    const promised = qos > 0 && isAdmitted && this.refusal() !== null;
     const stored = qos > 0 && queue.durable && (queue.accepting || promised);
     const body = publishBody(publication, this.settings.body.encoding, this.parts.clock.now());
     const hold = qos > 0 && queue.limits.overflow === 'block' ? publication.hold() : null;
@@ -179,12 +179,7 @@ export class Webhook implements LocalReceiver {
   /** While the disk fails, only the service itself can make an event safe. */
   refusal(): 'store-full' | null {
     const queue = this.running?.queue;
-    return queue?.diskFails === true && !queue.accepting ? 'store-full' : null;
-  }
-
-  /** Whether the store has no room for an event, be it for the disk or for max_size. */
-  get lacksStore(): boolean {
-    return this.running?.queue.accepting === false;
+    return queue?.accepting === false && (queue.diskFails || queue.limits.overflow === 'block') ? 'store-full' : null;
   }
 
   private async leave(drainMs: number, finishMs: number): Promise<void> {

@@ -136,8 +136,8 @@ export interface Admitter {
   admit(publication: Publication, clearance: Clearance, recourse: Recourse, slot: RouteSlot | null): PublishOutcome;
   /** Why admit() would fail now, or null. Delivers and reports nothing, but runs the checks of the payload. */
   check(publication: Publication, clearance: Clearance, recourse: Recourse): Rejected | Deferred | null;
-  /** Whether admit() would find no room for the message. Runs no checks of the payload. */
-  lacksStore(publication: Publication, clearance: Clearance): boolean;
+  /** Why admit() would find no room for the message, or null. Runs no checks of the payload. */
+  refusal(publication: Publication, clearance: Clearance): DropCause | null;
   /** Reports paths to `watch` until the returned function is called. */
   follow(watch: PathWatch): () => void;
   /** Counts and reports a failure of `count` messages (default 1) that do not reach admit(). */

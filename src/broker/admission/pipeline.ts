@@ -6,7 +6,7 @@
 // A new check of messages is one more entry in MESSAGE_STEPS. The usual outcomes are constants.
 
 import type { Clock } from '../../base/clock.ts';
-import { partyOf } from '../../base/drops.ts';
+import { type DropCause, partyOf } from '../../base/drops.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import { brief } from '../../base/text/brief.ts';
 import { isBatch } from '../../mqtt/codec/batch.ts';
@@ -214,9 +214,10 @@ export class Pipeline implements Admitter {
     return refusal === null ? null : deferred(refusal);
   }
 
-  lacksStore(publication: Publication, clearance: Clearance): boolean {
+  refusal(publication: Publication, clearance: Clearance): DropCause | null {
     const plan = clearance.plan && { ...clearance.plan, checks: null };
-    return this.check(publication, { ...clearance, plan }, 'none')?.reason === 'store-full';
+    const failure = this.check(publication, { ...clearance, plan }, 'none');
+    return failure?.kind === 'later' ? failure.reason : null;
   }
 
   follow(watch: PathWatch): () => void {

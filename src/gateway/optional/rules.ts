@@ -185,22 +185,22 @@ export class RulesControl implements RuleControl, Part {
     const [broker, decoder] = [this.parts.broker(), this.parts.decoder()];
     const targets: ConstructorParameters<typeof RuleEngine>[0]['targets'] = {
       nng: (name, output) => bridges()?.inject(name, output, output.qos) ?? false,
-      webhook: (output, isAssured) => {
+      webhook: (output) => {
         const hook = webhook();
-        hook?.take(output, isAssured);
+        hook?.take(output, output.promised);
         return hook !== null;
       },
-      table: (name, output, isAssured) => {
+      table: (name, output) => {
         const table = tables()?.find(name);
-        table?.receive(output, isAssured);
+        table?.receive(output);
         return table !== undefined;
       },
-      lackStore: (nng, toWebhook, table, isAssured) =>
-        tables()?.find(table)?.lacksStore === true ||
-        bridges()?.lacksStore(nng) === true ||
-        (toWebhook && Boolean(isAssured ? webhook()?.lacksStore : webhook()?.refusal())),
-      isTableBlocked: () => tables()?.isAnyBlocked === true,
-      isStoreScarce: () => isScarce(broker.journal),
+      refusal: (nng, toWebhook, table) =>
+        tables()?.find(table)?.refusal() ??
+        bridges()?.refusal(nng) ??
+        (toWebhook ? webhook()?.refusal() : null) ??
+        null,
+      mayRefuse: () => isScarce(broker.journal),
       barrier: (hold) => broker.journal.barrier(hold),
       tap: (name, taker) => taps.add(name, taker),
     };

@@ -68,12 +68,6 @@ const EARLY_BYTES = 8 * 1024 * 1024;
 const LAG_BYTES = 2 * EARLY_BYTES;
 /** With more uncommitted bytes than this, the store is behind and accepts no new messages. */
 const BEHIND_BYTES = 128 * 1024 * 1024;
-/**
- * A queue's share of the store is a multiple of the free room (queue/capacity.ts). So while the store holds less than
- * this many times its free room, rules do not check whether their output will fit. No queue can have used its share
- * then, unless less than 448 KB are free: there the reserve makes shares smaller than that multiple.
- */
-const SCARCE = 3;
 /** The pauses between attempts after a failed write. */
 const RETRY = { firstMs: 250, maxMs: 4000 } as const;
 /**
@@ -712,7 +706,6 @@ export class Committer {
     const accepting = this.state === 'running' && !this.full && this.pendingBytes <= BEHIND_BYTES;
     const { drops } = this.options.metrics;
     drops.diskLimits = this.diskFault !== null || this.stats.space.diskLimits === true;
-    drops.diskScarce = drops.diskLimits && (!accepting || this.stats.usedBytes > SCARCE * this.freeBytes);
     if (accepting === this.accepting) return;
     this.accepting = accepting;
     this.stats.ok.value = accepting ? 1 : 0;

@@ -30,9 +30,8 @@ export const NO_TARGETS: RuleTargets = {
   nng: () => true,
   webhook: () => true,
   table: () => true,
-  lackStore: () => false,
-  isStoreScarce: () => false,
-  isTableBlocked: () => false,
+  refusal: () => null,
+  mayRefuse: () => false,
   barrier: () => {},
   tap: () => () => {},
 };

@@ -123,7 +123,8 @@ test('a local source can ask whether a message would be refused for a full store
   room = await openRoom({ journal, authorizer: { publish: (_, topic) => topic !== 'kept/denied' } });
   await (await room.client('s', { expiry: 60 })).subscribe('kept/#', 1);
   const local = room.broker.attach(BRIDGE);
-  const lacks = (topic: string, qos: 0 | 1, retain = false) => local.lacksStore?.(topic, X, qos, retain, null);
+  const lacks = (topic: string, qos: 0 | 1, retain = false) =>
+    local.refusal?.(topic, X, qos, retain, null) === 'store-full';
   expect(lacks('kept/a', 1)).toBe(false);
   journal.accepting = false;
   expect([lacks('kept/a', 1), lacks('other', 1, true)]).toEqual([true, true]);

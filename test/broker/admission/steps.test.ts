@@ -223,12 +223,12 @@ describe('a delayed message', () => {
     expect(admission.check(message(), planned({}), 'tells')).toBeNull();
   });
 
-  test('has its payload judged by check(), but not by lacksStore()', async () => {
+  test('has its payload judged by check(), but not by refusal()', async () => {
     const { journal, admission } = await open();
     const clearance = planned({ delaySeconds: 5, checks: { judge: () => ({ kind: 'refuse' }) } });
     journal.accepting = false;
     expect(admission.check(message(), clearance, 'tells')).toEqual(rejected('payload-check', 0x99));
-    expect(admission.lacksStore(message(), clearance)).toBe(true);
+    expect(admission.refusal(message(), clearance)).toBe('store-full');
   });
 });
 

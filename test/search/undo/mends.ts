@@ -296,9 +296,8 @@ export const MENDS: readonly Mend[] = [
   {
     fault: "a rule's input is delivered and then refused for its output",
     folder: 'addons/rules',
-    now: 'return chain.client.lacksStore?.(result.topic, result.payload, qos, retain, result.properties) === true;',
-    before: 'return false;',
-    also: ['this.parts.metrics.drops.diskScarce && input.qos > 0 && qos > 0', 'false'],
+    now: 'parts.targets.mayRefuse() ? this.refusal(source, publication, qos) : null',
+    before: 'null',
     tests: refusals('makes no copies of the input'),
   },
   {

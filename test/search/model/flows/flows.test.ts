@@ -44,12 +44,12 @@ describe("a rule's output that fails", () => {
     expect(topics(seen)).toHaveLength(61);
   });
 
-  test('for a full store does not repeat QoS 2', async () => {
+  test('for a full store has its input refused, which then arrives once with it', async () => {
     const seen = await play({
       settings: { rule: true, keptFilter: 'alarm/#' },
       steps: [{ do: 'away' }, { do: 'fill' }, publish({ from: 'v4', topic: 'd/1', qos: 2 }), { do: 'wait' }],
     });
-    expect([topics(seen), seen.sent[0].message.answer, seen.books.dropped]).toEqual([['d/1'], 0, 1]);
+    expect([topics(seen), seen.sent[0].message]).toMatchObject([['d/1', 'alarm/1'], { answer: 0, repeated: true }]);
   });
 });
 
