@@ -65,10 +65,11 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   addons: { values: [], seams: [] },
   archive: { within: 'addons', values: ['base', 'mqtt', 'store'], seams: STAGES },
   sparkplug: { within: 'addons', values: ['base', 'mqtt'], seams: [...STAGES, 'config'] },
-  webhook: { within: 'addons', values: ['base', 'outbound', 'mqtt', 'queue'], seams: BELOW },
+  sink: { within: 'addons', values: ['base', 'mqtt', 'queue'], seams: [] },
+  webhook: { within: 'addons', values: ['base', 'outbound', 'mqtt', 'queue', 'sink'], seams: BELOW },
   tables: {
     within: 'addons',
-    values: ['base', 'formats', 'outbound', 'mqtt', 'queue', 'store', 'bridge'],
+    values: ['base', 'formats', 'outbound', 'mqtt', 'queue', 'store', 'bridge', 'sink'],
     seams: BELOW,
   },
   tracing: { within: 'addons', values: ['base', 'outbound', 'mqtt'], seams: BELOW },

@@ -1,6 +1,6 @@
 // The kinds of receiver that add-ons bring, each declared once. Such a receiver has a queue, which has the name of its
-// party. Drops, books, `follow`, dry runs, stalls and the standby derive their cases from these rows, and so do not
-// load the add-on. Pure.
+// party. Rules, drops, books, `follow`, dry runs, stalls and the standby derive their cases from these rows, and so do
+// not load the add-on. Pure.
 
 /** What the rows read of a configuration; Config is compatible. */
 export interface ReceiverSections {
@@ -14,6 +14,7 @@ export interface ReceiverSections {
 
 /** The keys by which a rule chooses such a receiver; RuleConfig is compatible. */
 export interface ReceiverChoice {
+  readonly toNng: string;
   readonly toWebhook: boolean;
   readonly toTable: string;
 }
@@ -26,26 +27,45 @@ export interface AddonReceiver {
   readonly timeoutMs: number;
 }
 
-export interface ReceiverKind {
-  /** Its section, which has the same name in the file and in Config. */
-  readonly section: keyof ReceiverSections;
-  /** Its party. If the section holds named blocks, the parties are "<word>:<name>", and the word labels its metrics. */
+/** A kind of receiver to which a rule can send without a topic. */
+export interface TargetKind {
+  /** Its party. If there can be several, their parties are "<word>:<name>", and the word labels their metrics. */
   readonly word: string;
   readonly isNamed: boolean;
+  /** The key of a rule that chooses it. */
+  readonly key: string;
+  /** It gets a copy of the result. Any other kind takes the place of the rule's topic. */
+  readonly takesCopies: boolean;
+  /** The reason of a drop if there is no such receiver. */
+  readonly missing: 'no-bridge' | 'no-webhook' | 'no-table';
+  /** The name of the receiver to which the rule sends; "" if it is none of this kind. */
+  nameIn(rule: ReceiverChoice): string;
+}
+
+export interface ChosenTarget {
+  readonly kind: TargetKind;
+  readonly name: string;
+  readonly party: string;
+}
+
+export interface ReceiverKind extends TargetKind {
+  /** Its section, which has the same name in the file and in Config. */
+  readonly section: keyof ReceiverSections;
   /** The section without any receiver. */
   readonly none: Partial<ReceiverSections>;
   /** Its two counters. Together with the queue, they account for all that it was offered. */
   readonly deliveredMetric: string;
   readonly droppedMetric: string;
   configured(config: ReceiverSections): AddonReceiver[];
-  /** The party to which the rule sends; null if it is none of this kind. */
-  targetOf(rule: ReceiverChoice): string | null;
 }
 
 export const WEBHOOK_KIND: ReceiverKind = {
   section: 'webhook',
   word: 'webhook',
   isNamed: false,
+  key: 'to_webhook',
+  takesCopies: true,
+  missing: 'no-webhook',
   none: { webhook: null },
   deliveredMetric: 'tidegate_webhook_sent_total',
   droppedMetric: 'tidegate_webhook_dropped_total',
@@ -54,26 +74,48 @@ export const WEBHOOK_KIND: ReceiverKind = {
     const filters = webhook.events.flatMap(({ event, topic }) => (event === 'on_message_publish' ? topic || '#' : []));
     return [{ party: 'webhook', filters, timeoutMs: webhook.cancelTimeoutMs + webhook.batch.intervalMs }];
   },
-  targetOf: ({ toWebhook }) => (toWebhook ? 'webhook' : null),
+  nameIn: ({ toWebhook }) => (toWebhook ? 'webhook' : ''),
 };
 
 export const TABLE_KIND: ReceiverKind = {
   section: 'tables',
   word: 'table',
   isNamed: true,
+  key: 'to_table',
+  takesCopies: false,
+  missing: 'no-table',
   none: { tables: [] },
   deliveredMetric: 'tidegate_table_rows_total',
   droppedMetric: 'tidegate_table_dropped_total',
   configured: ({ tables }) =>
     tables.map(({ name, commitIntervalMs }) => ({ party: `table:${name}`, filters: [], timeoutMs: commitIntervalMs })),
-  targetOf: ({ toTable }) => (toTable === '' ? null : `table:${toTable}`),
+  nameIn: ({ toTable }) => toTable,
 };
 
 export const RECEIVER_KINDS: readonly ReceiverKind[] = [WEBHOOK_KIND, TABLE_KIND];
 
 export const RECEIVER_SECTIONS: readonly (keyof ReceiverSections)[] = RECEIVER_KINDS.map(({ section }) => section);
 
-export function receiverParty({ word, isNamed }: ReceiverKind, name: string): string {
+export const NNG_KIND: TargetKind = {
+  word: 'nng',
+  isNamed: true,
+  key: 'to_nng',
+  takesCopies: false,
+  missing: 'no-bridge',
+  nameIn: ({ toNng }) => toNng,
+};
+
+export const TARGET_KINDS: readonly TargetKind[] = [...RECEIVER_KINDS, NNG_KIND];
+
+/** Where a rule sends its results, apart from a topic. */
+export function targetsOf(rule: ReceiverChoice): ChosenTarget[] {
+  return TARGET_KINDS.flatMap((kind) => {
+    const name = kind.nameIn(rule);
+    return name === '' ? [] : { kind, name, party: receiverParty(kind, name) };
+  });
+}
+
+export function receiverParty({ word, isNamed }: TargetKind, name: string): string {
   return isNamed ? `${word}:${name}` : word;
 }
 

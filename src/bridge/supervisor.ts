@@ -2,11 +2,9 @@
 // serialized and never affect another bridge. Failures are reported as state, not thrown.
 
 import { waitWhile } from '../base/clock.ts';
-import type { DropCause, Drops } from '../base/drops.ts';
+import type { Drops } from '../base/drops.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
 import type { Service } from '../base/service.ts';
-import type { Publication } from '../mqtt/message.ts';
-import type { Qos } from '../mqtt/packet.ts';
 import type { BridgeInstance, BridgeOptions, BridgeStatus, BridgeType } from './bridge.ts';
 import { BRIDGE_METRICS } from './counters.ts';
 import { NngBridge } from './nng/bridge.ts';
@@ -97,20 +95,8 @@ export class Supervisor implements Service {
     return entry === undefined ? undefined : statusOf(entry, this.parts.metrics.drops);
   }
 
-  /** Sends a message through the named NNG bridge; returns false if no such sending bridge is running. */
-  inject(name: string, publication: Publication, qos: Qos): boolean {
-    const out = this.senderOf(name);
-    out?.inject(publication, qos);
-    return out !== null;
-  }
-
-  /** Why that bridge would refuse a message of QoS 1 or 2. */
-  refusal(name: string): DropCause | null {
-    const out = this.senderOf(name);
-    return out?.stores === true && !out.accepting ? 'store-full' : (out?.refusal() ?? null);
-  }
-
-  private senderOf(name: string): NngBridge['sender'] {
+  /** The sending side of the NNG bridge of this name; null if none is running. */
+  senderOf(name: string): NngBridge['sender'] {
     for (const type of ['pub', 'push', 'pair'] as const) {
       const entry = this.entries.get(`${type}:${name}`);
       const instance = entry?.successor ?? entry?.instance;

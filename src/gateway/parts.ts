@@ -7,6 +7,7 @@ import type { Happenings } from '../addons/archive/happenings.ts';
 import type { ControlSocket } from '../admin/http/control-socket.ts';
 import type { AccessControl } from '../auth/chain.ts';
 import { errorText } from '../base/errors.ts';
+import { NNG_KIND } from '../base/receivers.ts';
 import { watchMissing } from '../base/system/packages.ts';
 import { markOf } from '../base/system/run-folder.ts';
 import { Taps } from '../bridge/nng/taps.ts';
@@ -120,9 +121,11 @@ export class PartList {
       ...common,
       broker,
       taps,
-      bridges: () => this.bridges.supervisor,
-      webhook: () => this.webhook.webhook,
-      tables: () => this.tables.tables,
+      receivers: [
+        this.webhook,
+        this.tables,
+        { kind: NNG_KIND, find: (name) => this.bridges.supervisor?.senderOf(name)?.target },
+      ],
       decoder: () => this.sparkplug.service,
       editor: current,
     });

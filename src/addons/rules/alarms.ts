@@ -210,8 +210,8 @@ export class Alarms implements SilenceListener, Flushable {
     const cause = new Publication(NOBODY);
     cause.qos = ALARM_QOS;
     cause.promised = true;
-    const { topic, bytes, start, end } = transform;
-    this.output.send(from, chain, topic, bytes, start, end, options.qos ?? ALARM_QOS, null, cause);
+    const result = { state: from, topic: transform.topic, payload: transform.payload, properties: null };
+    this.output.send(result, { chain, qos: options.qos ?? ALARM_QOS, provenance: null }, cause);
     if (cause.held !== null) this.hold.follow(cause.held);
   }
 

@@ -1,6 +1,7 @@
 // Compiles a rule's expressions and templates, reporting each problem with its key. Used by engine.ts to run, test and
 // validate rules. Pure.
 
+import { targetsOf } from '../../base/receivers.ts';
 import { parseTemplate, type Template, wildcardCount } from '../../mqtt/template.ts';
 import { isShared, isTopicFilter, isTopicName, matches } from '../../mqtt/topic.ts';
 import { type Expression, Expressions, type ScopeKind } from './expression.ts';
@@ -115,7 +116,7 @@ function withAdvice(error: string, kind: ScopeKind): string {
 }
 
 function sourcesOf(options: RuleOptions, problems: RuleProblem[]): RuleSource[] {
-  const { from, to, fallbackTopic, toNng, toWebhook, toTable } = options;
+  const { from, to, fallbackTopic } = options;
   if (from.length === 0) problems.push({ key: 'from', text: 'names no topic filter' });
   if (fallbackTopic !== '' && !isTopicName(fallbackTopic))
     problems.push({ key: 'fallback_topic', text: `"${fallbackTopic}" is not a topic name` });
@@ -128,7 +129,7 @@ function sourcesOf(options: RuleOptions, problems: RuleProblem[]): RuleSource[] 
     const template = options.each === '' ? parsed : withItemFields(parsed);
     if (template.plain && to !== '' && !isTopicName(to))
       problems.push({ key: 'to', text: `"${to}" is not a topic name` });
-    if (to === '' && toNng === '' && !toWebhook && toTable === '')
+    if (to === '' && targetsOf(options).length === 0)
       problems.push({ key: 'to', text: 'a topic is required: a rule cannot publish to its own input topic' });
     const takes = (topic: string): boolean => bridge === null && matches(filter, topic);
     return { filter, bridge, captures, to: template, takes };

@@ -4,6 +4,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { DropCause } from '../../base/drops.ts';
 import type { Log } from '../../base/log/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
+import { targetsOf } from '../../base/receivers.ts';
 import type { Origin } from '../../mqtt/message.ts';
 import { RULE_METRICS } from './metrics.ts';
 import type { RuleOptions, RuleStatus } from './rules.ts';
@@ -36,7 +37,8 @@ export class RuleCounts {
   private readonly reasons = new Map<string, Cell>();
   private lastError: RuleStatus['lastError'] = null;
 
-  constructor({ name: rule, toNng, toWebhook, toTable, silentForMs }: RuleOptions, parts: CountParts) {
+  constructor(options: RuleOptions, parts: CountParts) {
+    const { name: rule, toTable, silentForMs } = options;
     const { metrics } = parts;
     this.name = rule;
     this.party = `rule:${rule}`;
@@ -45,7 +47,7 @@ export class RuleCounts {
     this.passed = metrics.cell(RULE_METRICS.passed, { rule });
     this.held = metrics.cell(RULE_METRICS.held, { rule });
     this.nulls = toTable === '' && silentForMs === 0 ? null : metrics.cell(RULE_METRICS.nulls, { rule });
-    const elsewhere = [...(toNng === '' ? [] : ['no-bridge']), ...(toWebhook ? ['no-webhook'] : [])];
+    const elsewhere = targetsOf(options).map(({ kind }) => kind.missing);
     for (const reason of [...DROP_REASONS, ...elsewhere]) metrics.cell(RULE_METRICS.dropped, { rule, reason });
   }
 

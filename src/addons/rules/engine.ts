@@ -11,10 +11,17 @@ import type { Broker, MessageTimes } from '../../broker/broker.ts';
 import type { SilenceParts } from './alarms.ts';
 import { Chains, LONGEST_CHAIN } from './chain.ts';
 import { Compiler, type RuleProblem } from './compiler.ts';
-import type { RuleTargets } from './output.ts';
 import { Provenances } from './repeats.ts';
 import { RunningRule } from './rule.ts';
-import type { PayloadDecoder, RuleOptions, RuleSample, RuleStatus, RuleTrial, SilentTopic } from './rules.ts';
+import type {
+  PayloadDecoder,
+  RuleOptions,
+  RuleSample,
+  RuleStatus,
+  RuleTargets,
+  RuleTrial,
+  SilentTopic,
+} from './rules.ts';
 import { tryRule, watchRule } from './trial.ts';
 
 const WARN_EVERY_MS = 1000;

@@ -6,24 +6,26 @@ import type { DropCause } from '../../base/drops.ts';
 import type { Broker, LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
 import type { Origin, Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
-import { type Properties, propertiesMemory } from '../../mqtt/property.ts';
+import { propertiesMemory } from '../../mqtt/property.ts';
 import { type AlarmParts, Alarms } from './alarms.ts';
 import { type Chain, LONGEST_CHAIN } from './chain.ts';
 import type { CompiledRule, RuleSource } from './compiler.ts';
 import { RuleCounts } from './counts.ts';
 import { ItemTally, topicIn } from './items.ts';
-import { type KeptResult, NOBODY, type OutputParts, RuleOutput } from './output.ts';
+import { NOBODY, type OutputParts, type ResultContent, type ResultSource, RuleOutput } from './output.ts';
 import { type ChangedValue, Changes, TopicThrottle } from './pace.ts';
 import type { RuleOptions, RuleStatus } from './rules.ts';
 import type { Silences } from './silence.ts';
-import { failureText, type ItemOutcome, type ItemResult, type SplitInput, split } from './split.ts';
+import { failureText, type ItemOutcome, type SplitInput, split } from './split.ts';
 import { type RuleInput, Transform } from './transform.ts';
 
 export interface RuleParts extends OutputParts, AlarmParts {
   readonly broker: Pick<Broker, 'attach'>;
 }
 
-interface Throttled extends KeptResult {
+interface Throttled extends ResultContent {
+  readonly source: ResultSource;
+  readonly tally: ItemTally | null;
   readonly bytes: number;
 }
 
@@ -141,9 +143,7 @@ export class RunningRule {
     if (this.throttle?.holds(input.topic)) return null;
     if (transform.run(source, input, qos, origin.clientId, origin.username) !== 'passed') return null;
     if (!this.wouldDiffer(input.topic, transform.changedValue())) return null;
-    const { topic, bytes, start, end } = transform;
-    const result = { topic, payload: bytes.subarray(start, end), properties: this.propertiesOf(input) };
-    return output.refusal(chain, result, outQos);
+    return output.refusal(this.resultOf(input), chain, outQos);
   }
 
   private itemRefusal(message: SplitInput, chain: Chain, qos: Qos): DropCause | null {
@@ -151,7 +151,7 @@ export class RunningRule {
     const firstRefusal = (items: readonly ItemOutcome[]): DropCause | null => {
       for (const item of items) {
         if (item.outcome !== 'passed' || this.throttle?.holds(item.state)) continue;
-        const refusal = this.wouldDiffer(item.state, item.changed) ? this.output.refusal(chain, item, qos) : null;
+        const refusal = this.wouldDiffer(item.state, item.changed) ? this.output.refusal(item, chain, qos) : null;
         if (refusal !== null) return refusal;
       }
       return null;
@@ -210,20 +210,17 @@ export class RunningRule {
       this.alarms.take({ input, qos, origin, chain, provenance }, publication?.trail ?? null);
       return;
     }
-    this.output.provenance = provenance;
-    if (this.rule.each !== null) this.takeItems({ source, input, qos, origin }, chain, publication);
-    else this.takeWhole(source, input, qos, origin, chain, publication);
+    const results = { chain, qos: this.options.qos ?? qos, provenance };
+    if (this.sending) this.replaceTransform();
+    if (this.rule.each !== null) this.takeItems({ source, input, qos, origin }, results, publication);
+    else this.takeWhole({ source, input, qos, origin }, results, publication);
   }
 
   private takeWhole(
-    source: RuleSource,
-    input: RuleInput,
-    qos: Qos,
-    origin: Origin,
-    chain: Chain,
+    { source, input, qos, origin }: SplitInput,
+    results: ResultSource,
     publication: Publication | null,
   ): void {
-    if (this.sending) this.replaceTransform();
     const { transform, counts } = this;
     const from = input.topic;
     counts.matched.value++;
@@ -245,24 +242,14 @@ export class RunningRule {
       }
     }
     counts.noteNulls(from, transform.nulls());
-    const outQos = this.options.qos ?? qos;
-    if (this.throttle?.allows(from) === false) {
-      const { topic, bytes, start, end } = transform;
-      const result = { state: from, topic, payload: bytes.subarray(start, end), properties: this.propertiesOf(input) };
-      this.holdBack(result, outQos, origin, chain, publication);
-      return;
-    }
-    const { topic, bytes, start, end } = transform;
-    if (publication?.trail) this.output.note(publication.trail, topic);
     this.sending = true;
-    this.output.send(from, chain, topic, bytes, start, end, outQos, this.propertiesOf(input), publication);
+    this.pass(this.resultOf(input), results, origin, publication);
     this.sending = false;
   }
 
-  private takeItems(message: SplitInput, chain: Chain, publication: Publication | null): void {
+  private takeItems(message: SplitInput, results: ResultSource, publication: Publication | null): void {
     const { counts, output } = this;
     const { origin, input } = message;
-    const qos = this.options.qos ?? message.qos;
     this.withItems(message, (items) => {
       counts.matched.value += items.length;
       output.beginItems();
@@ -272,13 +259,8 @@ export class RunningRule {
         else if (item.changed !== null && this.changes?.differs(item.state, item.changed) === false)
           counts.drop('unchanged', input.topic, origin);
         else {
-          const { state, topic, payload, properties } = item;
           counts.noteNulls(input.topic, item.nulls);
-          if (this.throttle?.allows(state) === false) this.holdBack(item, qos, origin, chain, publication);
-          else {
-            if (publication?.trail) output.note(publication.trail, topic);
-            output.send(state, chain, topic, payload, 0, payload.length, qos, properties, publication);
-          }
+          this.pass(item, results, origin, publication);
         }
       }
       output.endItems();
@@ -298,38 +280,36 @@ export class RunningRule {
     this.sending = false;
   }
 
-  /** Gives the throttle a copy of a result whose interval is running. */
-  private holdBack(
-    { state: from, topic, payload, properties }: Pick<ItemResult, 'state' | 'topic' | 'payload' | 'properties'>,
-    qos: Qos,
-    origin: Origin,
-    chain: Chain,
-    publication: Publication | null,
-  ): void {
+  /** Sends a result, or gives the throttle a copy if its interval is running. */
+  private pass(result: ResultContent, source: ResultSource, origin: Origin, publication: Publication | null): void {
+    const { state, topic, payload, properties } = result;
+    if (this.throttle === null || this.throttle.allows(state)) {
+      this.output.send(result, source, publication);
+      return;
+    }
     const { tally } = this.parts.chains;
-    const bytes = from.length + topic.length + payload.length + propertiesMemory(properties);
-    const { provenance } = this.output;
-    const kept = { from, chain, tally, provenance, topic, payload: Uint8Array.from(payload), qos, properties, bytes };
-    if (this.throttle?.keep(from, kept)) this.counts.drop('throttled', topicIn(from), origin);
+    const bytes = state.length + topic.length + payload.length + propertiesMemory(properties);
+    const kept = { state, topic, payload: new Uint8Array(payload), properties, source, tally, bytes };
+    if (this.throttle.keep(state, kept)) this.counts.drop('throttled', topicIn(state), origin);
     else {
       this.counts.held.value++;
       publication?.trail?.note('kept until its interval has passed');
     }
   }
 
-  private sendLater({ from, chain, tally, provenance, topic, payload, qos, properties }: KeptResult): void {
+  private sendLater(kept: Throttled): void {
     const { turn, chains } = this.parts;
     this.counts.held.value--;
     turn.enter();
-    this.output.provenance = provenance;
-    chains.within(tally, () => this.output.send(from, chain, topic, payload, 0, payload.length, qos, properties, null));
+    chains.within(kept.tally, () => this.output.send(kept, kept.source, null));
     turn.leave();
   }
 
-  /** The input's properties; if `set` replaces the payload, they describe it as JSON. */
-  private propertiesOf(input: RuleInput): Properties | null {
-    const { properties } = input;
-    if (properties === null || this.rule.set.length === 0) return properties;
-    return { ...properties, payloadFormatIndicator: 1, contentType: 'application/json' };
+  /** What `transform` has made of the input. If `set` replaces the payload, the properties describe it as JSON. */
+  private resultOf({ topic: state, properties: own }: RuleInput): ResultContent {
+    const { topic, payload } = this.transform;
+    const isSame = own === null || this.rule.set.length === 0;
+    const properties = isSame ? own : { ...own, payloadFormatIndicator: 1, contentType: 'application/json' };
+    return { state, topic, payload, properties };
   }
 }

@@ -1,14 +1,31 @@
-// SEAM of rules/: rules that filter, change and route messages inside the gateway. Built by gateway/ when rules are
-// configured.
-//   expression.ts  CEL: compiled once, bounded          compiler.ts  options of a rule -> what runs, with every problem
-//   transform.ts   one message through one rule, pure: running and trying are the same
-//   rule.ts        one rule that runs                    engine.ts    all of them: checked, applied, tried
-//   pace.ts        on change only, at most every N s     chain.ts     the rules a message has been through: no loops
-//   output.ts      results to their targets              counts.ts    what is counted
-//   split.ts       `each`: one result for each item      alarms.ts    `silent_for`: reports instead of results
+// SEAM of rules/: rules that filter, change and route messages inside the gateway. Loaded only when one is configured.
+// Begin with rule.ts, which takes a message through transform.ts to output.ts. engine.ts holds all running rules.
 
+import type { DropCause } from '../../base/drops.ts';
+import type { ChosenTarget } from '../../base/receivers.ts';
 import type { RuleConfig } from '../../config/config.ts';
+import type { ArrivalTime } from '../../mqtt/arrival-time.ts';
+import type { Hold, Publication, Taker } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
+
+/** A receiver to which a rule sends without a topic. base/receivers.ts declares the kinds. */
+export interface RuleTarget {
+  /** Why it would refuse a message of QoS 1 or 2 now; null if it would take or drop it. */
+  refusal(): DropCause | null;
+  /** May hold the result, and copies what it keeps. @param arrived when its input came; null = just now */
+  take(result: Publication, arrived: ArrivalTime | null): void;
+}
+
+/** What rules need of the gateway, apart from the broker. */
+export interface RuleTargets {
+  find(chosen: ChosenTarget): RuleTarget | undefined;
+  /** False while the store has so much room that no receiver needs to be asked. */
+  mayRefuse(): boolean;
+  /** Makes `hold` wait until what has just been queued is stored. */
+  barrier(hold: Hold): void;
+  /** Calls `taker` for each message that an NNG bridge receives; returns a function that removes it. */
+  tap(name: string, taker: Taker): () => void;
+}
 
 /** One rule; the configuration's RuleConfig is compatible. */
 export type RuleOptions = Omit<RuleConfig, 'places' | 'source'>;

@@ -6,21 +6,17 @@ import type { Qos } from '../../mqtt/packet.ts';
 import { type Properties, propertiesMemory } from '../../mqtt/property.ts';
 import type { CompiledRule, RuleSource } from './compiler.ts';
 import { type ItemCount, type Items, MOST_ITEMS, stateOf } from './items.ts';
+import type { ResultContent } from './output.ts';
 import { type ChangedValue, MOST_BYTES } from './pace.ts';
 import type { NullFields, RuleInput, Transform, TransformOutcome } from './transform.ts';
 
 /** Characters of a key that an error shows. */
 const SHOWN = 64;
 
-export interface ItemResult {
+export interface ItemResult extends ResultContent {
   readonly outcome: 'passed';
   /** Its name or index. */
   readonly key: string;
-  /** What `changed` and `throttle` remember it by. */
-  readonly state: string;
-  readonly topic: string;
-  readonly payload: Uint8Array;
-  readonly properties: Properties | null;
   readonly changed: ChangedValue | null;
   readonly nulls: NullFields | null;
 }

@@ -116,6 +116,14 @@ export class Transform {
     };
   }
 
+  /** The payload of the last result, as a view. */
+  get payload(): Uint8Array {
+    const { bytes, start, end } = this;
+    return start === 0 && end === bytes.length
+      ? bytes
+      : new Uint8Array(bytes.buffer, bytes.byteOffset + start, end - start);
+  }
+
   run(source: RuleSource, input: RuleInput, qos: Qos, clientId: string, username: string | null): TransformOutcome {
     const read = this.read(input, qos, clientId, username);
     return read === 'passed' ? this.result(source, input) : read;

@@ -6,8 +6,7 @@ import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { ALARM_QOS } from './alarms.ts';
 import type { CompiledRule, RuleSource } from './compiler.ts';
-import type { RuleTargets } from './output.ts';
-import type { OneTrial, RuleSample, RuleTrial } from './rules.ts';
+import type { OneTrial, RuleSample, RuleTargets, RuleTrial } from './rules.ts';
 import { type ItemOutcome, type ItemResult, type SplitInput, split } from './split.ts';
 import { Transform, type TransformOutcome } from './transform.ts';
 
@@ -133,8 +132,8 @@ function tryAlarm(
 }
 
 function resultIn(rule: CompiledRule, transform: Transform, qos: Qos): OneTrial {
-  const { topic, bytes, start, end } = transform;
-  return passed(rule, { topic, payload: Uint8Array.from(bytes.subarray(start, end)), nulls: transform.nulls() }, qos);
+  const { topic, payload } = transform;
+  return passed(rule, { topic, payload: Uint8Array.from(payload), nulls: transform.nulls() }, qos);
 }
 
 function passed(

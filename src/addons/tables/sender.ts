@@ -5,16 +5,15 @@ import { type Clock, type Timer, within } from '../../base/clock.ts';
 import type { Cell } from '../../base/metrics.ts';
 import { cutText } from '../../base/text/cut.ts';
 import { jobIdIn } from '../../bridge/mqtt/stamps.ts';
-import type { Delivery, DispatchTarget } from '../../queue/delivery.ts';
-import { Dispatcher } from '../../queue/dispatcher.ts';
+import type { Delivery } from '../../queue/delivery.ts';
 import type { Entry, Queue } from '../../queue/queue.ts';
+import { BATCH_BYTES, SinkSender } from '../sink/sender.ts';
 import type { Ageing } from './ageing.ts';
 import { SERVER_LIMITS } from './database.ts';
 import type { RowTimes } from './times.ts';
 import type { RowBatch, RowWriter, TableNotice, WriteOutcome } from './writer.ts';
 
-/** A larger row is written alone. */
-const BATCH = { rows: 1000, bytes: 1024 * 1024 } as const;
+const BATCH_ROWS = 1000;
 /** After a batch that was written within this time, one of twice the size would be in time too. */
 const QUICK_MS = 0.4 * SERVER_LIMITS.answerMs;
 const REASON_CHARACTERS = 300;
@@ -39,67 +38,44 @@ export interface TableSenderParts {
   readonly notice: (notice: TableNotice) => void;
 }
 
-export class TableSender implements DispatchTarget {
+export class TableSender extends SinkSender {
   /** See WriteOutcome. */
   warning: string | null = null;
   /** Why the database could not be used at the last attempt. */
   private failure: string | null = null;
   private readonly settings: TableSenderSettings;
   private readonly parts: TableSenderParts;
-  private readonly dispatcher: Dispatcher;
   private readonly backoff = new Backoff(RETRY);
-  /** draining: rows do not wait for the interval. finishing: no further call of the writer begins. */
-  private state: 'new' | 'running' | 'draining' | 'finishing' = 'new';
   /** The batch that is being filled or written. */
   private batch: Delivery[] = [];
   private batchBytes = 0;
   /** Lowered by failures: with a slow trigger, a whole batch would never be written within the time limit. */
-  private maxRows: number = BATCH.rows;
+  private maxRows: number = BATCH_ROWS;
   /** The call of the writer that is under way. */
   private call: Promise<void> | null = null;
   private needsTrim = false;
   /** It is time to look for rows that are older than `keep`. */
   private hasAged = false;
   private ageing: Timer | null = null;
-  private filling: Timer | null = null;
   private retrying: Timer | null = null;
-  /** Rows have waited for commit_interval, or for the database. */
-  private isOverdue = true;
   /** The store has all entries up to this sequence; null while we wait for its commit. */
   private committed: number | null = -1;
-  private onIdle: (() => void) | null = null;
 
   constructor(settings: TableSenderSettings, parts: TableSenderParts) {
+    super(parts.queue, parts.clock, { size: BATCH_ROWS, intervalMs: settings.commitIntervalMs });
     this.settings = settings;
     this.parts = parts;
-    this.dispatcher = new Dispatcher(parts.queue, this, parts.clock);
   }
 
   /** Connects at once, so that a mistake in the settings shows before the first row. */
-  start(): void {
-    this.state = 'running';
-    this.parts.queue.online = true;
+  override start(): void {
     if (this.settings.keepMs > 0) this.age();
     this.write();
-    this.dispatcher.start();
+    super.start();
   }
 
-  /** Writes what is queued until the deadline, unless the database is unavailable. */
-  async drain(deadlineMs: number): Promise<void> {
-    if (this.state !== 'running') return;
-    this.state = 'draining';
-    const idle = new Promise<void>((resolve) => {
-      this.onIdle = resolve;
-    });
-    this.dispatcher.pump();
-    await within(this.parts.clock, deadlineMs, idle);
-  }
-
-  /** Waits for the batch that is being written until the deadline, and leaves all other rows in the queue. */
-  async stop(deadlineMs: number): Promise<void> {
+  protected async finish(deadlineMs: number): Promise<void> {
     const { clock, queue, writer } = this.parts;
-    this.state = 'finishing';
-    this.filling?.cancel();
     this.retrying?.cancel();
     this.ageing?.cancel();
     if (this.call !== null && this.batch.length > 0) await within(clock, deadlineMs, this.call);
@@ -108,7 +84,6 @@ export class TableSender implements DispatchTarget {
     await writer.close();
   }
 
-  /** Call when the queue has more. */
   readable(): void {
     if (this.isDue) this.dispatcher.pump();
     else this.awaitInterval();
@@ -125,7 +100,7 @@ export class TableSender implements DispatchTarget {
     if (this.call !== null || this.state === 'finishing' || this.awaitsCommit(entry)) return false;
     const { batch, batchBytes } = this;
     if (batch.length === 0) return together === 1 || this.isDue;
-    return batch.length < Math.min(together, this.maxRows) && batchBytes + entry.message.payloadBytes <= BATCH.bytes;
+    return batch.length < Math.min(together, this.maxRows) && batchBytes + entry.message.payloadBytes <= BATCH_BYTES;
   }
 
   send(delivery: Delivery): boolean {
@@ -151,20 +126,6 @@ export class TableSender implements DispatchTarget {
   }
 
   // ---- when to write
-
-  private get isDue(): boolean {
-    const { length, bytes } = this.parts.queue;
-    return this.isOverdue || this.state === 'draining' || length >= BATCH.rows || bytes >= BATCH.bytes;
-  }
-
-  private awaitInterval(): void {
-    if (this.isOverdue || this.state !== 'running') return;
-    this.filling ??= this.parts.clock.after(this.settings.commitIntervalMs, () => {
-      this.filling = null;
-      this.isOverdue = true;
-      this.dispatcher.pump();
-    });
-  }
 
   private get trims(): boolean {
     return this.state === 'running' && (this.needsTrim || (this.hasAged && this.failure === null));
@@ -221,7 +182,7 @@ export class TableSender implements DispatchTarget {
   private resize(rows: number, { problem }: WriteOutcome, tookMs: number): void {
     if (problem !== null && rows > 1) this.maxRows = Math.ceil(rows / 4);
     else if (problem === null && rows >= this.maxRows && tookMs < QUICK_MS)
-      this.maxRows = Math.min(BATCH.rows, 2 * rows);
+      this.maxRows = Math.min(BATCH_ROWS, 2 * rows);
   }
 
   private trim(): void {
@@ -255,7 +216,7 @@ export class TableSender implements DispatchTarget {
       jobIds: batch.map(({ entry }) => jobIdIn(entry.label) || null),
       timesMs: batch.map(({ entry }, i) => times.timeMs(entry.label, shownMs[i])),
       shownMs,
-      mayWait: this.state === 'running' && queue.roomBytes > queue.depthBytes,
+      mayWait: this.state !== 'draining' && queue.roomBytes > queue.depthBytes,
     };
   }
 

@@ -3,7 +3,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { arrivalTimeIn, fieldsOf, Stamper, stampOf } from '../../bridge/mqtt/stamps.ts';
 import type { MessageTimes } from '../../broker/broker.ts';
-import { givenTime, UNKNOWN_TIME } from '../../mqtt/arrival-time.ts';
+import { type ArrivalTime, givenTime, UNKNOWN_TIME } from '../../mqtt/arrival-time.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import { timeIn } from '../../mqtt/time-property.ts';
 
@@ -26,7 +26,7 @@ export class RowTimes {
   }
 
   /** The label of the next row, with a new job id. */
-  labelOf({ properties, arrived: own }: Publication): string {
+  labelOf({ properties }: Publication, own: ArrivalTime | null): string {
     const givenMs = timeIn(properties);
     const arrived = givenMs === null ? (own ?? this.times.now()) : givenTime(givenMs);
     const shownMs = this.times.wallMs(arrived) ?? this.clock.now();

@@ -1,18 +1,16 @@
 // Posts what the dispatcher hands it to the webhook's service, singly or in batches, and reports the answers. The key
 // of an event is its client, whose events are thus in one request at a time.
-import { type Clock, type Timer, within } from '../../base/clock.ts';
+import { type Clock, within } from '../../base/clock.ts';
 import type { Log } from '../../base/log/log.ts';
 import type { Cell } from '../../base/metrics.ts';
 import { wholeCharacters } from '../../base/text/cut.ts';
 import type { HttpClient, HttpResult } from '../../outbound/http.ts';
 import { retryAfterMs, verdictOf } from '../../outbound/retry.ts';
-import type { Delivery, DeliveryFailure, DispatchTarget } from '../../queue/delivery.ts';
-import { Dispatcher } from '../../queue/dispatcher.ts';
+import type { Delivery, DeliveryFailure } from '../../queue/delivery.ts';
 import type { Entry, Queue } from '../../queue/queue.ts';
+import { BATCH_BYTES, type BatchLimits, SinkSender } from '../sink/sender.ts';
 import { batchBody } from './body.ts';
 
-/** A larger event is sent alone. */
-const BATCH_BYTES = 1024 * 1024;
 /** Characters of the service's answer in the reason of a failure. */
 const REASON_CHARACTERS = 200;
 /** Too Many Requests and Service Unavailable. */
@@ -21,12 +19,8 @@ const BUSY: readonly (number | null)[] = [429, 503];
 export interface SenderSettings {
   readonly poolSize: number;
   readonly cancelTimeoutMs: number;
-  readonly batch: {
-    /** Events per request: 1 = a single object, as in NanoMQ; more = a JSON array. */
-    readonly size: number;
-    /** Longest time an event waits for its batch to fill. */
-    readonly intervalMs: number;
-  };
+  /** A size of 1 sends a single object, as in NanoMQ; any other a JSON array. */
+  readonly batch: BatchLimits;
 }
 
 export interface SenderParts {
@@ -48,49 +42,22 @@ interface Batch {
   size: number;
 }
 
-export class WebhookSender implements DispatchTarget {
+export class WebhookSender extends SinkSender {
   /** A service that hangs for a moment is common, and one failure more keeps the order through that. */
   readonly attempts = 3;
   private readonly settings: SenderSettings;
   private readonly parts: SenderParts;
-  private readonly dispatcher: Dispatcher;
-  /** draining: partial batches go at once. finishing: no further request begins. */
-  private state: 'new' | 'running' | 'draining' | 'finishing' = 'new';
   private batch: Batch | null = null;
   private readonly requests = new Map<Batch, Promise<void>>();
-  private filling: Timer | null = null;
-  /** Events have waited for batch.interval. */
-  private overdue = true;
-  private onIdle: (() => void) | null = null;
 
   constructor(settings: SenderSettings, parts: SenderParts) {
+    super(parts.queue, parts.clock, settings.batch);
     this.settings = settings;
     this.parts = parts;
-    this.dispatcher = new Dispatcher(parts.queue, this, parts.clock);
   }
 
-  start(): void {
-    this.state = 'running';
-    this.parts.queue.online = true;
-    this.dispatcher.start();
-  }
-
-  /** Sends what is queued until the deadline, unless the service is down. */
-  async drain(deadlineMs: number): Promise<void> {
-    if (this.state !== 'running') return;
-    this.state = 'draining';
-    const idle = new Promise<void>((resolve) => {
-      this.onIdle = resolve;
-    });
-    this.pump();
-    await within(this.parts.clock, deadlineMs, idle);
-  }
-
-  /** Waits for the requests in flight until the deadline, and leaves all other events in the queue. */
-  async stop(deadlineMs: number): Promise<void> {
+  protected async finish(deadlineMs: number): Promise<void> {
     const { clock, http, queue } = this.parts;
-    this.state = 'finishing';
-    this.filling?.cancel();
     await within(clock, deadlineMs, Promise.all(this.requests.values()));
     this.dispatcher.stop();
     http.close();
@@ -98,8 +65,7 @@ export class WebhookSender implements DispatchTarget {
     queue.online = false;
   }
 
-  /** Sends what is due. Call when the queue has more. */
-  pump(): void {
+  readable(): void {
     this.dispatcher.pump();
   }
 
@@ -136,15 +102,10 @@ export class WebhookSender implements DispatchTarget {
   }
 
   pumped(): void {
-    const { queue, clock } = this.parts;
+    const { queue } = this;
     this.post();
-    if (queue.length === 0) this.overdue = false;
-    else if (!this.isDue && this.state === 'running')
-      this.filling ??= clock.after(this.settings.batch.intervalMs, () => {
-        this.filling = null;
-        this.overdue = true;
-        this.pump();
-      });
+    if (queue.length === 0) this.isOverdue = false;
+    else if (!this.isDue) this.awaitInterval();
     if (this.requests.size === 0 && (queue.length === 0 || !this.dispatcher.ready)) this.onIdle?.();
   }
 
@@ -160,11 +121,6 @@ export class WebhookSender implements DispatchTarget {
 
   // ---- requests
 
-  private get isDue(): boolean {
-    const { length, bytes } = this.parts.queue;
-    return this.overdue || this.state === 'draining' || length >= this.settings.batch.size || bytes >= BATCH_BYTES;
-  }
-
   private post(): void {
     const { batch, settings } = this;
     if (batch === null) return;
@@ -177,7 +133,7 @@ export class WebhookSender implements DispatchTarget {
     const request = this.parts.http.send(call).then((result) => {
       if (batch.deliveries.size > 0) this.answered([...batch.deliveries], result, beganMs);
       this.requests.delete(batch);
-      this.pump();
+      this.dispatcher.pump();
     });
     this.requests.set(batch, request);
   }
@@ -192,7 +148,7 @@ export class WebhookSender implements DispatchTarget {
       return;
     }
     failures.value++;
-    this.overdue = true;
+    this.isOverdue = true;
     const askedMs = retryAfterMs(result, clock.now());
     // A timer may fire a moment early.
     const failure = failureOf(result, clock.mono() - beganMs >= 0.9 * this.settings.cancelTimeoutMs);

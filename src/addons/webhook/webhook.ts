@@ -1,26 +1,20 @@
 // Turns the configured events into request bodies and appends them to the queue "webhook", from which sender.ts posts
-// them. Loaded only when a webhook is configured. The queue outlives this object, so its events survive a reload, and
-// with persistence a crash. Source: NanoMQ's webhook block; docs/guides/webhooks.md.
+// them. Loaded only when a webhook is configured.
+// Source: NanoMQ's webhook block; docs/guides/webhooks.md.
 
 import type { Clock } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { MetricSpec, Metrics } from '../../base/metrics.ts';
 import { WEBHOOK_KIND } from '../../base/receivers.ts';
-import type { BrokerEvent, Engine, LocalClient, LocalReceiver } from '../../broker/broker.ts';
+import type { BrokerEvent, Engine, LocalClient } from '../../broker/broker.ts';
 import { FilterReceiver } from '../../mqtt/filter-receiver.ts';
-import { type Hold, Message, type Origin, type Publication } from '../../mqtt/message.ts';
-import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
+import { Message, type Origin, type Publication } from '../../mqtt/message.ts';
 import { isTopicFilter } from '../../mqtt/topic.ts';
 import { HttpClient } from '../../outbound/http.ts';
-import {
-  type Appended,
-  limitsOf,
-  newEnvelope,
-  type Queue,
-  type QueueDrop,
-  type QueueSettings,
-} from '../../queue/queue.ts';
+import { limitsOf, type Queue, type QueueDrop, type QueueSettings } from '../../queue/queue.ts';
 import type { TlsClientOptions } from '../../transport/transport.ts';
+import type { RuleTarget } from '../rules/rules.ts';
+import { QueueSink } from '../sink/sink.ts';
 import { BROKER_EVENTS, type Encoding, publishBody } from './body.ts';
 import { type SenderSettings, WebhookSender } from './sender.ts';
 
@@ -77,21 +71,18 @@ const USUAL_DROPS = ['queue-full', 'refused', 'failed', 'stopped'] as const;
 /** The default limits without a store; with one, the queue has its share of the disk. */
 const IN_MEMORY = { maxCount: 10_000, maxBytes: 16 * 1024 * 1024, overflow: 'drop_newest' } as const;
 const WARN_EVERY_MS = 10_000;
-/** How long a stop goes on sending events that the store would keep anyway. */
-const STORED_DRAIN_MS = 1000;
 /** How long a replacement waits for the requests in flight. Those that take longer are sent again. */
 const HANDOVER_MS = 2000;
 /** The origin of the events that are no messages. */
 const SERVER: Origin = { kind: 'server', clientId: '', username: null, bridge: null };
 
-export class Webhook implements LocalReceiver {
+export class Webhook implements RuleTarget {
   private readonly settings: WebhookSettings;
   private readonly parts: WebhookParts;
   private readonly warn: Log;
   private readonly http: HttpClient;
-  private readonly envelope = newEnvelope(1);
-  /** null before start() and after a stop. */
-  private running: { readonly queue: Queue; readonly sender: WebhookSender } | null = null;
+  /** null before start(), and once it stops or is replaced. */
+  private sink: QueueSink | null = null;
   private client: LocalClient | null = null;
   private forget: (() => void) | null = null;
 
@@ -112,7 +103,7 @@ export class Webhook implements LocalReceiver {
   /** Takes events at once, and begins to send them when `replaced` has handed over its queue. */
   async start(replaced: Webhook | null = null): Promise<void> {
     const { broker, clock, log, metrics } = this.parts;
-    const handedOver = replaced?.leave(0, HANDOVER_MS);
+    const before = replaced?.leave() ?? null;
     const limits = limitsOf(this.settings.queue, { withTaken: true, ...(broker.queues.durable ? {} : IN_MEMORY) });
     const queue = broker.queues.open(NAME, limits);
     const sender = new WebhookSender(this.settings, {
@@ -124,8 +115,8 @@ export class Webhook implements LocalReceiver {
       failures: metrics.cell(WEBHOOK_METRICS.failures),
       lost: (reason) => this.count(reason, 1),
     });
-    this.running = { queue, sender };
-    queue.user = { readable: () => sender.pump(), dropped: (reason, count) => this.dropped(reason, count, queue) };
+    const dropped = (reason: QueueDrop, count: number): void => this.dropped(reason, count, queue);
+    this.sink = new QueueSink({ queue, sender, clock, handoverMs: HANDOVER_MS, finishes: false, dropped }, before);
     for (const reason of USUAL_DROPS) this.count(reason, 0);
     metrics.read(WEBHOOK_METRICS.queued, () => queue.depth);
     const wanted = new Set(this.settings.events.map((event) => event.event));
@@ -133,62 +124,37 @@ export class Webhook implements LocalReceiver {
     if (silent.length > 0) log('warn', 'HOOK-SILENT', { events: silent });
     this.listen([...wanted]);
     this.subscribe();
-    if (handedOver !== undefined) await handedOver;
-    if (this.running !== null) sender.start();
+    await this.sink.started;
   }
 
-  /** Sends what it can until the deadline. The rest stays in the store, or is dropped without one. */
   async stop(deadlineMs: number): Promise<void> {
-    if (this.running === null) return;
-    const { queue } = this.running;
-    queue.releasePublishers();
-    await this.leave(queue.durable ? Math.min(deadlineMs, STORED_DRAIN_MS) : deadlineMs, 0);
-    if (!queue.durable) queue.purge('stopped');
-    queue.user = null;
+    await this.leave()?.stop(deadlineMs);
   }
 
-  receive(publication: Publication): void {
-    this.take(publication, true);
-  }
-
-  /**
-   * A message that the broker has accepted, or the output of a rule. Its acknowledgement waits for the store.
-   * @param isAdmitted it was let in on the word of refusal(), or is promised
-   */
-  take(publication: Publication, isAdmitted: boolean): void {
-    if (this.running === null) return;
-    const { queue } = this.running;
-    const { topic, qos, expiresAt, origin } = publication;
-    // Its publisher was told that there is room, and is acknowledged once the event is safe.
-    const promised = qos > 0 && isAdmitted && this.refusal() !== null;
-    const stored = qos > 0 && queue.durable && (queue.accepting || promised);
-    const body = publishBody(publication, this.settings.body.encoding, this.parts.clock.now());
-    const hold = qos > 0 && queue.limits.overflow === 'block' ? publication.hold() : null;
-    // A bridge may get a new client id at each start, and its events must stay in order across a restart.
-    const source = origin.bridge ?? origin.clientId;
-    const outcome = this.append(new Message(topic, body, qos, false, null, expiresAt, origin), source, hold, promised);
-    if (outcome === 'refused') {
-      hold?.add();
-      hold?.done(QUOTA_EXCEEDED);
-    } else if (outcome === 'queued') {
-      publication.stored ||= stored;
-      publication.trail?.note('queued');
-    }
-  }
-
-  /** While the disk fails, only the service itself can make an event safe. */
   refusal(): 'store-full' | null {
-    const queue = this.running?.queue;
-    return queue?.accepting === false && (queue.diskFails || queue.limits.overflow === 'block') ? 'store-full' : null;
+    return this.sink?.refusal() ?? null;
   }
 
-  private async leave(drainMs: number, finishMs: number): Promise<void> {
-    const sender = this.running?.sender;
-    this.running = null;
+  take(result: Publication): void {
+    this.receive(result, result.promised);
+  }
+
+  /** @param isAdmitted as in QueueSink.take() */
+  receive(publication: Publication, isAdmitted = true): void {
+    const { topic, qos, expiresAt, origin } = publication;
+    const body = publishBody(publication, this.settings.body.encoding, this.parts.clock.now());
+    const event = new Message(topic, body, qos, false, null, expiresAt, origin);
+    // A bridge may get a new client id at each start, and its events must stay in order across a restart.
+    this.sink?.take(publication, event, origin.bridge ?? origin.clientId, isAdmitted);
+  }
+
+  /** Takes no more events. */
+  private leave(): QueueSink | null {
+    const { sink } = this;
+    this.sink = null;
     this.forget?.();
     this.client?.close();
-    if (drainMs > 0) await sender?.drain(drainMs);
-    await sender?.stop(finishMs);
+    return sink;
   }
 
   private subscribe(): void {
@@ -219,26 +185,14 @@ export class Webhook implements LocalReceiver {
       for (const bodyOf of bodies) {
         const body = bodyOf(event);
         if (body !== null)
-          this.append(new Message(event.kind, body, 1, false, null, 0, SERVER), subjectOf(event), null);
+          this.sink?.append(new Message(event.kind, body, 1, false, null, 0, SERVER), subjectOf(event));
       }
     });
   }
 
-  private append(message: Message, clientId: string, hold: Hold | null, promised = false): Appended {
-    if (this.running === null) return 'dropped';
-    const { queue, sender } = this.running;
-    const { envelope } = this;
-    // A full store must not keep events from a service that is up: at QoS 0 they pass through memory.
-    envelope.qos = queue.accepting || promised ? 1 : 0;
-    envelope.label = clientId;
-    const outcome = queue.append(message, envelope, hold, promised);
-    sender.pump();
-    return outcome;
-  }
-
   private dropped(cause: QueueDrop, count: number, queue: Queue): void {
     // With nothing left to try, only the next event can find out whether the service is back.
-    if (queue.depth === 0 && this.running !== null) queue.online = true;
+    if (queue.depth === 0 && this.sink !== null) queue.online = true;
     // The sender counts a dead letter under its own reason.
     if (cause === 'dead-letter') return;
     const reason = cause === 'evicted' ? 'queue-full' : cause;

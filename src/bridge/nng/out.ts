@@ -60,6 +60,11 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   private stopping = false;
   /** The socket's count of drops, as far as it has been reported. */
   private reported = 0;
+  /** The bridge as a rule of the gateway sees it. */
+  readonly target = {
+    refusal: (): DropCause | null => (this.stores && !this.accepting ? 'store-full' : this.refusal()),
+    take: (result: Publication): void => this.inject(result, result.qos),
+  };
   /** The rule that inject() uses; created lazily. */
   private injected: ForwardRule | null = null;
 

@@ -3,6 +3,7 @@
 
 import { type BrokerUrl, parseBrokerUrl } from '../../base/net/broker-url.ts';
 import { isLoopback } from '../../base/net/networks.ts';
+import { targetsOf } from '../../base/receivers.ts';
 import { MOST_VALUES } from '../../base/text/json.ts';
 import { PHRASES } from '../../base/text/phrases.ts';
 import { checkEffects } from '../effects.ts';
@@ -38,7 +39,7 @@ export function buildRules(root: CheckedRoot, isOwn: OwnAddressTest, sink: Sink)
 export function buildRule(name: string, block: ValueOf<typeof RULE>, sink: Sink): RuleConfig {
   const rule = effective(RULE, block);
   if (rule.toTable !== '') checkRowRule(block, sink);
-  else if (rule.to === '' && rule.toNng === '' && !rule.toWebhook) sink.refuse(block, 'to', PHRASES.needsTarget);
+  else if (rule.to === '' && targetsOf(rule).length === 0) sink.refuse(block, 'to', PHRASES.needsTarget);
   checkKind(rule, block, sink);
   if (rule.each !== '') checkEach(rule, block, sink);
   const places = Object.fromEntries(

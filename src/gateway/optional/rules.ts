@@ -1,13 +1,11 @@
-// The part that runs the rules, wired to the broker, NNG bridges, the webhook and tables. The engine is loaded with the
+// The part that runs the rules, wired to the broker and to their other targets. The engine is loaded with the
 // first rule. REST and console list, edit and test rules through it.
 
 import type { SilenceParts } from '../../addons/rules/alarms.ts';
 import type { RuleProblem } from '../../addons/rules/compiler.ts';
 import type { Rules } from '../../addons/rules/engine.ts';
-import type { PayloadDecoder, RuleOptions, SilentTopic } from '../../addons/rules/rules.ts';
+import type { PayloadDecoder, RuleOptions, RuleTarget, RuleTargets, SilentTopic } from '../../addons/rules/rules.ts';
 import { keepRowsOf } from '../../addons/rules/silence-rows.ts';
-import type { Tables } from '../../addons/tables/tables.ts';
-import type { Webhook } from '../../addons/webhook/webhook.ts';
 import type {
   Caution,
   ChangeResult,
@@ -16,8 +14,8 @@ import type {
   RuleSampleTrial,
   RunningRuleView,
 } from '../../admin/admin.ts';
+import type { TargetKind } from '../../base/receivers.ts';
 import type { Taps } from '../../bridge/nng/taps.ts';
-import type { Supervisor } from '../../bridge/supervisor.ts';
 import type { Engine } from '../../broker/broker.ts';
 import type { Config } from '../../config/config.ts';
 import { type DocumentProblem, readRule, ruleDocument } from '../../config/documents.ts';
@@ -32,11 +30,10 @@ import { RetainedFetches } from './retained-fetches.ts';
 
 export interface RuleWiringParts extends Common {
   readonly broker: () => Engine;
-  readonly bridges: () => Supervisor | null;
+  /** The running receivers of each kind, by name. */
+  readonly receivers: readonly { readonly kind: TargetKind; find(name: string): RuleTarget | undefined }[];
   readonly taps: Taps;
   readonly decoder: () => PayloadDecoder | null;
-  readonly webhook: () => Webhook | null;
-  readonly tables: () => Tables | null;
   readonly editor: Editor;
 }
 
@@ -181,25 +178,11 @@ export class RulesControl implements RuleControl, Part {
   private async load(): Promise<Rules> {
     if (this.engine !== null) return this.engine;
     const { Rules: RuleEngine } = await import('../../addons/rules/engine.ts');
-    const { clock, turn, log, metrics, ledger, bridges, taps, webhook, tables } = this.parts;
+    const { clock, turn, log, metrics, ledger, taps, receivers } = this.parts;
     const [broker, decoder] = [this.parts.broker(), this.parts.decoder()];
-    const targets: ConstructorParameters<typeof RuleEngine>[0]['targets'] = {
-      nng: (name, output) => bridges()?.inject(name, output, output.qos) ?? false,
-      webhook: (output) => {
-        const hook = webhook();
-        hook?.take(output, output.promised);
-        return hook !== null;
-      },
-      table: (name, output) => {
-        const table = tables()?.find(name);
-        table?.receive(output);
-        return table !== undefined;
-      },
-      refusal: (nng, toWebhook, table) =>
-        tables()?.find(table)?.refusal() ??
-        bridges()?.refusal(nng) ??
-        (toWebhook ? webhook()?.refusal() : null) ??
-        null,
+    const byKind = new Map(receivers.map((one) => [one.kind, one]));
+    const targets: RuleTargets = {
+      find: ({ kind, name }) => byKind.get(kind)?.find(name),
       mayRefuse: () => isScarce(broker.journal),
       barrier: (hold) => broker.journal.barrier(hold),
       tap: (name, taker) => taps.add(name, taker),

@@ -1,18 +1,25 @@
 // The part that runs the tables. Their code is loaded when one is configured, at a start or by a later change.
+import type { RuleTarget } from '../../addons/rules/rules.ts';
 import type { Tables } from '../../addons/tables/tables.ts';
+import { TABLE_KIND } from '../../base/receivers.ts';
 import type { Engine } from '../../broker/broker.ts';
 import type { Common, Degradation, Part, Prepared, Transition } from '../lifecycle.ts';
 
 export class TablesPart implements Part {
   readonly name = 'tables';
   readonly reads = ['tables'] as const;
-  tables: Tables | null = null;
+  readonly kind = TABLE_KIND;
+  private tables: Tables | null = null;
   private readonly common: Common;
   private readonly broker: () => Engine;
 
   constructor(common: Common, broker: () => Engine) {
     this.common = common;
     this.broker = broker;
+  }
+
+  find(name: string): RuleTarget | undefined {
+    return this.tables?.find(name);
   }
 
   async prepare({ next: { config }, effects }: Transition): Promise<Prepared> {

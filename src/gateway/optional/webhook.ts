@@ -1,5 +1,6 @@
 // The part that runs the webhook. Its code is loaded when one is configured, at a start or by a later change.
 import type { Webhook } from '../../addons/webhook/webhook.ts';
+import { WEBHOOK_KIND } from '../../base/receivers.ts';
 import type { Engine } from '../../broker/broker.ts';
 import type { WebhookConfig } from '../../config/config.ts';
 import { type Common, type Part, type Prepared, type Transition, touches } from '../lifecycle.ts';
@@ -9,13 +10,18 @@ const DRAIN_MS = 1000;
 
 export class WebhookPart implements Part {
   readonly name = 'webhook';
-  webhook: Webhook | null = null;
+  readonly kind = WEBHOOK_KIND;
+  private webhook: Webhook | null = null;
   private readonly common: Common;
   private readonly broker: () => Engine;
 
   constructor(common: Common, broker: () => Engine) {
     this.common = common;
     this.broker = broker;
+  }
+
+  find(): Webhook | undefined {
+    return this.webhook ?? undefined;
   }
 
   async prepare(transition: Transition): Promise<Prepared> {

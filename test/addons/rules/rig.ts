@@ -1,7 +1,6 @@
 // The rule engine over a stub broker, on the fake clock. Its tables outlast restart(), as a store's do.
 import { Rules } from '../../../src/addons/rules/engine.ts';
-import type { RuleTargets } from '../../../src/addons/rules/output.ts';
-import type { RuleOptions, RuleStatus } from '../../../src/addons/rules/rules.ts';
+import type { RuleOptions, RuleStatus, RuleTarget, RuleTargets } from '../../../src/addons/rules/rules.ts';
 import { Turn } from '../../../src/base/flow/turn.ts';
 import { Metrics } from '../../../src/base/metrics.ts';
 import { JournalTables } from '../../../src/broker/tables.ts';
@@ -9,7 +8,7 @@ import type { Hold, Origin } from '../../../src/mqtt/message.ts';
 import { memoryJournal } from '../../../src/store/memory.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { CLIENT, StubBroker } from '../../harness/stub-broker.ts';
-import { NO_TARGETS, RULE } from './support.ts';
+import { RULE, targetsFor } from './support.ts';
 
 export class RuleRig {
   readonly clock = new FakeClock();
@@ -29,11 +28,11 @@ export class RuleRig {
   });
   engine: Rules;
   private readonly turn = new Turn();
-  private readonly targets: RuleTargets;
+  readonly targets: RuleTargets;
   private rules: RuleOptions[] = [];
 
-  constructor(rules: readonly Partial<RuleOptions>[], targets: Partial<RuleTargets> = {}) {
-    this.targets = { ...NO_TARGETS, ...targets };
+  constructor(rules: readonly Partial<RuleOptions>[], take: RuleTarget['take'] = () => {}) {
+    this.targets = targetsFor(take);
     this.engine = this.newEngine();
     this.apply(rules);
   }

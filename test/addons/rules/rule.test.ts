@@ -3,15 +3,14 @@
 import { serialize } from 'node:v8';
 import { expect, test } from 'vitest';
 import { Chains } from '../../../src/addons/rules/chain.ts';
-import type { RuleTargets } from '../../../src/addons/rules/output.ts';
 import { Changes } from '../../../src/addons/rules/pace.ts';
-import type { RuleOptions } from '../../../src/addons/rules/rules.ts';
+import type { RuleOptions, RuleTarget } from '../../../src/addons/rules/rules.ts';
 import { QUOTA_EXCEEDED } from '../../../src/mqtt/reason.ts';
 import { StubBroker } from '../../harness/stub-broker.ts';
 import { RuleRig } from './rig.ts';
 
-function start(options: Partial<RuleOptions>, nng: RuleTargets['nng'] = () => true) {
-  const rig = new RuleRig([{ from: ['in/#'], ...options }], { nng });
+function start(options: Partial<RuleOptions>, take?: RuleTarget['take']) {
+  const rig = new RuleRig([{ from: ['in/#'], ...options }], take);
   return { rig, broker: rig.broker, publish: (topic = 'in/1', payload = '1') => rig.publish(topic, payload) };
 }
 
@@ -30,12 +29,12 @@ test('a change that the broker refused, at once or later, passes when it is sent
 
 test('a change that a missing or full bridge did not take passes when it is sent again', () => {
   let calls = 0;
-  const { publish } = start({ changed: 'payload', toNng: 'b' }, (_name, output) => {
-    if (++calls === 1) return false;
+  const { rig, publish } = start({ changed: 'payload', toNng: 'b' }, (output) => {
     output.hold().add();
     output.hold().done(calls === 2 ? QUOTA_EXCEEDED : 0);
-    return true;
   });
+  const { find } = rig.targets;
+  rig.targets.find = (chosen) => (++calls === 1 ? undefined : find(chosen));
   for (let i = 0; i < 4; i++) publish();
   expect(calls).toBe(3);
 });

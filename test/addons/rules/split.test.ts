@@ -91,7 +91,7 @@ test('keyBy lets changed follow the names in a list, with a target that has no t
   const rows: unknown[] = [];
   const table = (): boolean => rows.push(null) > 0;
   const options = { to: '', toTable: 't', each: 'keyBy(payload.tags, "name")', changed: 'item.value' };
-  const rig = new RuleRig([{ ...SPLIT, ...options }], { table });
+  const rig = new RuleRig([{ ...SPLIT, ...options }], table);
   const counts = ['pump 1', 'valve 1', 'door 1', 'pump 0', 'valve 1'].map((tag) => {
     const [name, value] = tag.split(' ');
     rig.publish('in/a', { tags: [{ name, value }] });
@@ -147,7 +147,7 @@ test.each<[string, Partial<RuleOptions>]>([
       { name: 'between', from: ['a/+'], to: 'b/{1}', ...between },
       { name: 'last', from: ['b/+'], each: `[${zeros(100)}]`, toNng: 'n' },
     ],
-    { nng: () => ++count > 0 },
+    () => ++count,
   );
   rig.publish('in/a', zeros(120));
   rig.publish('in/a', zeros(120));

@@ -1,6 +1,5 @@
 // Shared helpers for rule tests.
-import type { RuleTargets } from '../../../src/addons/rules/output.ts';
-import type { RuleOptions } from '../../../src/addons/rules/rules.ts';
+import type { RuleOptions, RuleTarget, RuleTargets } from '../../../src/addons/rules/rules.ts';
 
 export const RULE: RuleOptions = {
   name: 'r',
@@ -25,13 +24,12 @@ export const RULE: RuleOptions = {
   lenient: false,
 };
 
-/** Targets that take everything. */
-export const NO_TARGETS: RuleTargets = {
-  nng: () => true,
-  webhook: () => true,
-  table: () => true,
-  refusal: () => null,
-  mayRefuse: () => false,
-  barrier: () => {},
-  tap: () => () => {},
-};
+/** Every target exists, and passes its results to `take`. */
+export function targetsFor(take: RuleTarget['take']): RuleTargets {
+  return {
+    find: () => ({ refusal: () => null, take }),
+    mayRefuse: () => false,
+    barrier: () => {},
+    tap: () => () => {},
+  };
+}

@@ -21,7 +21,7 @@ const fromBridge = (bridge: string): Origin => ({ kind: 'bridge', clientId: 'b',
 function inject(payload: string): void {
   const output = new Publication(fromBridge('rule:r'));
   output.load(new Message('t', Buffer.from(payload), 0, false, null, 0, output.origin));
-  bench.supervisor.inject('p', output, 0);
+  bench.supervisor.senderOf('p')?.inject(output, 0);
 }
 const drops = (reason: string, rule = 0): number | undefined =>
   bench.supervisor.get('pub', 'p')?.rules[rule].dropped[reason];

@@ -186,7 +186,7 @@ test("a gateway rule's output during a worker replacement reaches the next peer"
   const changed = bench.supervisor.change(push(undefined, { spool: 1 << 20, sendBuffer: 1 << 20 }));
   while (bench.broker.attached.length < 2) await Promise.resolve();
   bench.broker.publish('a', 'forwarded', 1);
-  bench.supervisor.inject('p', new Publication(CLIENT), 1);
+  bench.supervisor.senderOf('p')?.inject(new Publication(CLIENT), 1);
   await changed;
   const { watch } = await bench.peer('pull0', 'inproc://p-pub');
   await expect.poll(() => watch.bodies).toEqual(['r:forwarded', 'r:']);
@@ -194,6 +194,6 @@ test("a gateway rule's output during a worker replacement reaches the next peer"
 test("a gateway rule's output is not conflated, although the first rule of its bridge is", async () => {
   bench = new BridgeBench(push([forward('a', 'r', ':', { conflate: true })]));
   await bench.supervisor.start();
-  for (let i = 0; i < 3; i++) bench.supervisor.inject('p', new Publication(CLIENT), 0);
+  for (let i = 0; i < 3; i++) bench.supervisor.senderOf('p')?.inject(new Publication(CLIENT), 0);
   expect(bench.supervisor.get('push', 'p')?.waiting?.frames).toBe(3);
 });

@@ -254,8 +254,8 @@ export const MENDS: readonly Mend[] = [
   {
     fault: "a rule's result reaches the webhook although a check has refused it",
     folder: 'addons/rules',
-    now: "toWebhook && outcome.kind !== 'rejected'",
-    before: 'toWebhook',
+    now: "chosen.length > 0 && outcome.kind !== 'rejected'",
+    before: 'chosen.length > 0',
     tests: ['test/e2e/rules.test.ts', '-t', 'does not reach the webhook either'],
   },
   {

@@ -1,7 +1,7 @@
 // The receivers and sources that a configuration itself names: bridges, rules and add-ons. Their rules are matched
 // and their topics mapped by their own code. Payloads are not known, so conditions on them are taken to hold.
 
-import { addonReceivers, RECEIVER_KINDS } from '../../../base/receivers.ts';
+import { addonReceivers, targetsOf } from '../../../base/receivers.ts';
 import { TopicMapper } from '../../../bridge/mqtt/topic.ts';
 import { escapeBytes } from '../../../bridge/nng/in.ts';
 import { Outgoing } from '../../../bridge/nng/outgoing.ts';
@@ -96,8 +96,8 @@ function frameHeads(bridge: NngBridgeConfig): (message: Routed) => string[] {
 export function addonOutlet(config: Config): ConfiguredReceiver {
   const receivers = addonReceivers(config);
   const parties = [...enabledBridges(config).map(bridgeParty), ...receivers.map(({ party }) => party)];
-  const targetsOf = (rule: RuleConfig): RoutedCopy[] => {
-    const wanted = [`nng:${rule.toNng}`, ...RECEIVER_KINDS.flatMap((kind) => kind.targetOf(rule) ?? [])];
+  const copiesOf = (rule: RuleConfig): RoutedCopy[] => {
+    const wanted = targetsOf(rule).map(({ party }) => party);
     const own = `rule:${rule.name}`;
     const found = [own, ...wanted.filter((party) => parties.includes(party))];
     // As in isSameKind().
@@ -105,7 +105,7 @@ export function addonOutlet(config: Config): ConfiguredReceiver {
     return found.map((party) => ({ party, key: `${own} ${party}${party === own ? '' : kind}`, name: '' }));
   };
   return (message) => [
-    ...config.rules.flatMap((rule) => (filterOf(rule, message) === undefined ? [] : targetsOf(rule))),
+    ...config.rules.flatMap((rule) => (filterOf(rule, message) === undefined ? [] : copiesOf(rule))),
     ...receivers
       .filter(({ filters }) => filters.some((filter) => matches(filter, message.topic)))
       .map(({ party }) => ({ party, key: party, name: message.topic })),

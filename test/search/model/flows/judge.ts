@@ -68,8 +68,8 @@ function* sources(observed: Observed): Generator<Breach> {
     const output = topic.replace(/^d/, 'alarm');
     const passes = arrived && fitsLimits(message.payload, output, settings);
     if (copies(output) > 0 && !passes) yield { invariant: 'limits', text: `the rule's output for ${what} arrived` };
-    // A full store may refuse the output [exception 5].
-    if (copies(output) === 0 && passes && !storeWasFull)
+    // A full store may drop the output of a message whose publisher cannot be refused [exception 2].
+    if (copies(output) === 0 && passes && !(storeWasFull && message.qos === 0))
       yield { invariant: 'progress', text: `the rule's output for ${what} never came` };
     if (copies(output) === 0 && arrived) missing++;
   }

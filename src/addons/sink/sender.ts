@@ -1,0 +1,83 @@
+// The sender of a sink, as far as all have it in common: messages wait until a batch is full or its interval is over,
+// and a stop sends them at once.
+import { type Clock, type Timer, within } from '../../base/clock.ts';
+import type { Delivery, DispatchTarget } from '../../queue/delivery.ts';
+import { Dispatcher } from '../../queue/dispatcher.ts';
+import type { Entry, Queue } from '../../queue/queue.ts';
+
+/** A larger message is sent alone. */
+export const BATCH_BYTES = 1024 * 1024;
+
+export interface BatchLimits {
+  readonly size: number;
+  /** The longest that a message waits for its batch to fill. */
+  readonly intervalMs: number;
+}
+
+export abstract class SinkSender implements DispatchTarget {
+  protected readonly queue: Queue;
+  protected readonly clock: Clock;
+  protected readonly dispatcher: Dispatcher;
+  /** draining: messages do not wait for the interval. finishing: nothing further is sent. */
+  protected state: 'new' | 'running' | 'draining' | 'finishing' = 'new';
+  /** Messages have waited for the interval, or for the receiver. */
+  protected isOverdue = true;
+  /** Call when nothing is being sent, and nothing more can be. */
+  protected onIdle: (() => void) | null = null;
+  private readonly limits: BatchLimits;
+  private filling: Timer | null = null;
+
+  constructor(queue: Queue, clock: Clock, limits: BatchLimits) {
+    this.queue = queue;
+    this.clock = clock;
+    this.limits = limits;
+    this.dispatcher = new Dispatcher(queue, this, clock);
+  }
+
+  abstract accepts(entry: Entry, together: number): boolean;
+  abstract send(delivery: Delivery, together: number): boolean;
+  abstract cancel(): void;
+  /** Call when the queue has more. */
+  abstract readable(): void;
+
+  start(): void {
+    this.state = 'running';
+    this.queue.online = true;
+    this.dispatcher.start();
+  }
+
+  /** Sends what is queued until the deadline, unless the receiver is away. */
+  async drain(deadlineMs: number): Promise<void> {
+    if (this.state !== 'running' || deadlineMs <= 0) return;
+    this.state = 'draining';
+    const idle = new Promise<void>((resolve) => {
+      this.onIdle = resolve;
+    });
+    this.dispatcher.pump();
+    await within(this.clock, deadlineMs, idle);
+  }
+
+  /** Waits for what is being sent until the deadline, and leaves all else in the queue. */
+  stop(deadlineMs: number): Promise<void> {
+    this.state = 'finishing';
+    this.filling?.cancel();
+    return this.finish(deadlineMs);
+  }
+
+  /** The rest of stop(). It has to stop the dispatcher. */
+  protected abstract finish(deadlineMs: number): Promise<void>;
+
+  protected get isDue(): boolean {
+    const { length, bytes } = this.queue;
+    return this.isOverdue || this.state === 'draining' || length >= this.limits.size || bytes >= BATCH_BYTES;
+  }
+
+  protected awaitInterval(): void {
+    if (this.isOverdue || this.state !== 'running') return;
+    this.filling ??= this.clock.after(this.limits.intervalMs, () => {
+      this.filling = null;
+      this.isOverdue = true;
+      this.dispatcher.pump();
+    });
+  }
+}
