@@ -109,6 +109,8 @@ type EngineCore<R> = Core & { readonly router: R; readonly queues: QueueRegistry
 /** A session, whichever engine keeps it. */
 export interface EngineSession {
   readonly bridge: boolean;
+  /** Its connection; null while it is away. */
+  readonly client: object | null;
   readonly clientId: string;
   readonly identity: Identity;
   /** The listener of its current or last connection. */
@@ -259,8 +261,9 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     return session === undefined ? undefined : this.view(session);
   }
 
-  isBridge(clientId: string): boolean {
-    return this.sessions.get(clientId)?.bridge === true;
+  bridgeConnection(clientId: string): object | null {
+    const session = this.sessions.get(clientId);
+    return session?.bridge === true ? (session.client ?? session) : null;
   }
 
   identity(clientId: string): Identity | undefined {

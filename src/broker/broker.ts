@@ -334,8 +334,8 @@ export interface Engine extends Broker {
    * does not support commands over MQTT.
    */
   answer?(clientId: string, topic: string, payload: Uint8Array): boolean;
-  /** Whether the client has connected with the bridge bit of MQTT 3.1.1. */
-  isBridge(clientId: string): boolean;
+  /** If the client has declared itself a bridge, an object that is another one for each of its connections. */
+  bridgeConnection(clientId: string): object | null;
   /** The identity used to authorize this client id's session, connected or not. */
   identity(clientId: string): Identity | undefined;
   /**

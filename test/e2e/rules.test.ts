@@ -426,7 +426,7 @@ describe('rules by REST and ctl', () => {
       /outcome +passed[\s\S]*topic +out\/k[\s\S]*payload +\{"v":8\}/,
     );
     expect(await ctl('rule', 'test', 'r', '--topic', 's/k', '--payload', '{"t":0}')).toContain('where is false');
-    expect(await ctl('rule', 'test', 'r', '--topic', 's/k', '--payload', 'x')).toContain('where: No such key: t');
+    expect(await ctl('rule', 'test', 'r', '--topic', 's/k', '--payload', 'x')).toContain('is not JSON');
     expect(await ctl('rule', 'test', 'r', '--topic', 'other')).toContain('matches no filter in from');
     expect(status('r')).toMatchObject({ matched: 0 });
     expect(await ctl('rule', 'list')).toMatch(/RULE +STATE +MATCHED/);

@@ -81,6 +81,30 @@ test('a stop raises no alarm, and a rule that leaves the file takes its topics a
   expect(plant.gateway.rules.list()).toMatchObject([{ watched: 0 }]);
 });
 
+test('a bridge that resumes its session and sends a retained value each time causes one alarm', async () => {
+  const plant = await Plant.with(QUIET);
+  const desk = await plant.join('desk', 'alarm/#');
+  for (let connections = 0; connections < 12; connections++) {
+    const box = await plant.join('box', 'down/#', true);
+    await plant.publish(box, 'sensor/k1', 1, 1, true);
+    await plant.run(4000);
+    await plant.leave(box);
+  }
+  expect(states(desk)).toEqual(['alarm/k1 true']);
+});
+
+test('the time of a silence outlasts an orderly stop, and may be longer than a timer can be', async () => {
+  const plant = await Plant.with(`${QUIET}\nrules.meter { from = meter, silent_for = 35d, to = late }`);
+  await plant.publish(await plant.join('k1'), 'sensor/k1', 1);
+  for (const expected of [[], [], ['sensor/k1']]) {
+    await plant.stop(1000);
+    await plant.start();
+    await plant.run(3500);
+    expect(plant.silent()).toEqual(expected);
+  }
+  expect(plant.gateway.rules.list()).toMatchObject([{ silent: 1 }, { watched: 1, silent: 0 }]);
+});
+
 test('a retained value ends a silence if a device sends it again, but not if a connecting bridge does', async () => {
   const plant = await Plant.with(QUIET);
   for (const expected of [[], ['sensor/k1']]) {

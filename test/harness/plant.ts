@@ -57,7 +57,7 @@ export class Plant {
     await stopped;
   }
 
-  /** A client with a stored session; a bridge has none. */
+  /** A client with a filter has a stored session. */
   async join(clientId: string, topicFilter?: string, bridge = false, will: Will | null = null): Promise<Device> {
     const device = new Device(bridge ? 4 : 5, 'server');
     const [near, far] = memoryPair();
@@ -66,7 +66,9 @@ export class Plant {
     this.hangUps.set(device, () => near.destroy());
     this.gateway.accept(far, 'tcp');
     const session =
-      topicFilter === undefined ? {} : { cleanStart: false, properties: { sessionExpiryInterval: 86_400 } };
+      topicFilter === undefined
+        ? {}
+        : { cleanStart: false, properties: bridge ? null : { sessionExpiryInterval: 86_400 } };
     device.send({
       type: CONNECT,
       ...NO_LOGIN,

@@ -108,6 +108,11 @@ export class Alarms implements SilenceListener, Flushable {
     this.parts.metrics.remove(RULE_METRICS.silent, { rule: this.rule.options.name });
   }
 
+  /** Call after stop() if the gateway stops: the time that each live topic has run then counts after the start. */
+  pause(): void {
+    this.rows.pause(this.silences.paused());
+  }
+
   take(message: WatchedMessage, trail: Trail | null): void {
     const { input, origin } = message;
     const { counts } = this;
@@ -232,6 +237,7 @@ export class Alarms implements SilenceListener, Flushable {
   }
 
   private restore(): void {
+    const paused = this.rows.paused();
     for (const { topic, silent, lastMs, value, digest } of this.rows.read()) {
       const watched = this.silences.add(topic, silent);
       if (watched === null) continue;
@@ -239,6 +245,7 @@ export class Alarms implements SilenceListener, Flushable {
       watched.value = value;
       watched.digest = digest;
     }
+    for (const one of paused) this.silences.resume(one);
   }
 
   private add(topic: string): WatchedTopic | null {

@@ -2,6 +2,7 @@
 // validate rules. Pure.
 
 import { targetsOf } from '../../base/receivers.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import { parseTemplate, type Template, wildcardCount } from '../../mqtt/template.ts';
 import { isShared, isTopicFilter, isTopicName, matches } from '../../mqtt/topic.ts';
 import { type Expression, Expressions, type ScopeKind } from './expression.ts';
@@ -129,8 +130,7 @@ function sourcesOf(options: RuleOptions, problems: RuleProblem[]): RuleSource[] 
     const template = options.each === '' ? parsed : withItemFields(parsed);
     if (template.plain && to !== '' && !isTopicName(to))
       problems.push({ key: 'to', text: `"${to}" is not a topic name` });
-    if (to === '' && targetsOf(options).length === 0)
-      problems.push({ key: 'to', text: 'a topic is required: a rule cannot publish to its own input topic' });
+    if (to === '' && targetsOf(options).length === 0) problems.push({ key: 'to', text: PHRASES.needsTarget });
     const takes = (topic: string): boolean => bridge === null && matches(filter, topic);
     return { filter, bridge, captures, to: template, takes };
   });

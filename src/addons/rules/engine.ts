@@ -154,6 +154,8 @@ export class Rules extends RuleChecker {
   }
 
   stop(): void {
-    for (const name of [...this.running.keys()]) this.remove(name);
+    const before = new Map(this.running);
+    for (const name of before.keys()) this.remove(name);
+    for (const rule of before.values()) rule.alarms?.pause();
   }
 }

@@ -70,6 +70,8 @@ export type RuleTrial = OneTrial & {
   readonly items?: readonly (OneTrial & { readonly key: string })[];
   /** With `silent_for`: the sample is a sign of life, and the result is the alarm that follows if no other comes. */
   readonly afterMs?: number;
+  /** The payload of that alarm if `last` is null, as it is after a crash; absent if the rule does not use it. */
+  readonly withoutLast?: Uint8Array;
 };
 
 export type OneTrial =

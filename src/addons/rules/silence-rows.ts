@@ -3,6 +3,12 @@
 //
 //   key    the topic; if that is long, "#" and its hash, because PostgreSQL limits the size of a key
 //   value  a JSON object with the members of Row; {} for a live topic
+//
+// An orderly stop adds pages with the times of the live topics. The next start deletes them, since they are wrong once
+// a topic has spoken. Earlier releases delete them too, as their keys are no topics.
+//
+//   key    "+" and the number of the page, from 0 on
+//   value  a JSON list of Row, each with `topic` and `ran`
 
 import { boundedKey } from '../../base/text/brief.ts';
 import { isRecord, parseJson } from '../../base/text/json.ts';
@@ -10,10 +16,12 @@ import type { StateTables } from '../../broker/broker.ts';
 import { LATEST_MS } from '../../mqtt/arrival-time.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
 import type { ChangedValue } from './pace.ts';
-import type { WatchedTopic } from './silence.ts';
+import type { PausedTopic, WatchedTopic } from './silence.ts';
 
 const TABLE = 'silent:';
 const KEY_CHARACTERS = 256;
+const PAGE = '+';
+const PAGE_CHARACTERS = 65_536;
 
 interface Row {
   /** Only if the key is a hash. */
@@ -25,6 +33,9 @@ interface Row {
   readonly numeric?: true;
   /** That of a silent topic's retained value, so that a new value is known as such after a restart. */
   readonly digest?: number;
+  /** Only in a page: see PausedTopic. */
+  readonly ran?: number;
+  readonly doubted?: true;
 }
 
 export type StoredTopic = Pick<WatchedTopic, 'topic' | 'silent' | 'lastMs' | 'value' | 'digest'>;
@@ -51,17 +62,53 @@ export class SilenceRows {
     }
   }
 
-  put({ topic, silent, lastMs, value, digest }: StoredTopic): void {
+  /** What pause() has written. Call it before read(), which deletes that. */
+  paused(): PausedTopic[] {
+    const paused: PausedTopic[] = [];
+    for (const text of pagesOf(this.tables, this.table).values()) {
+      const rows = parseJson(text);
+      for (const row of Array.isArray(rows) ? rows : []) {
+        const stored = isRecord(row) && typeof row.topic === 'string' ? topicOf(keyOf(row.topic), row) : null;
+        if (stored === null || typeof row.ran !== 'number') continue;
+        const { topic, lastMs, value, digest } = stored;
+        paused.push({ topic, lastMs, value, digest, ranMs: row.ran, wasDoubted: row.doubted === true });
+      }
+    }
+    return paused;
+  }
+
+  pause(topics: Iterable<PausedTopic>): void {
+    const pages = [''];
+    for (const one of topics) {
+      const row: Row = { topic: one.topic, ran: one.ranMs, doubted: one.wasDoubted || undefined, ...stateOf(one) };
+      if (pages[pages.length - 1].length > PAGE_CHARACTERS) pages.push('');
+      pages[pages.length - 1] += `,${JSON.stringify(row)}`;
+    }
+    for (const [i, page] of pages.entries())
+      if (page !== '') this.tables.put(this.table, PAGE + i, `[${page.slice(1)}]`);
+  }
+
+  put(watched: StoredTopic): void {
+    const { topic, silent } = watched;
     const key = keyOf(topic);
-    const numeric = value === null || value.number === null ? undefined : true;
-    const state: Row = { last: lastMs, value: value?.text, numeric, digest: digest || undefined };
-    const row: Row = { ...(key !== topic && { topic }), ...(silent && state) };
+    const row: Row = { ...(key !== topic && { topic }), ...(silent && stateOf(watched)) };
     this.tables.put(this.table, key, silent || key !== topic ? JSON.stringify(row) : '{}');
   }
 
   delete(topic: string): void {
     this.tables.delete(this.table, keyOf(topic));
   }
+}
+
+function stateOf({ lastMs, value, digest }: Omit<StoredTopic, 'silent'>): Row {
+  const numeric = value === null || value.number === null ? undefined : true;
+  return { last: lastMs, value: value?.text, numeric, digest: digest || undefined };
+}
+
+function pagesOf(tables: StateTables, table: string): Map<string, string> {
+  const [rows, pages] = [tables.all.get(table), new Map<string, string>()];
+  for (let key = `${PAGE}0`; rows?.has(key); key = PAGE + pages.size) pages.set(key, rows.get(key) ?? '');
+  return pages;
 }
 
 function topicOf(key: string, row: unknown): StoredTopic | null {
@@ -78,8 +125,10 @@ function changedOf(text: unknown, isNumeric: boolean): ChangedValue | null {
   return { text, number: !isNumeric ? null : /^-?\d+$/.test(text) ? BigInt(text) : Number(text) };
 }
 
-/** Deletes the topics of all rules but those named. */
+/** Deletes the topics of all rules but those named, and the pages that a rule has not read since it is off. */
 export function keepRowsOf(tables: StateTables, rules: readonly string[]): void {
-  for (const table of [...tables.all.keys()])
-    if (table.startsWith(TABLE) && !rules.includes(table.slice(TABLE.length))) tables.clear(table);
+  for (const table of [...tables.all.keys()].filter((name) => name.startsWith(TABLE))) {
+    if (!rules.includes(table.slice(TABLE.length))) tables.clear(table);
+    for (const key of pagesOf(tables, table).keys()) tables.delete(table, key);
+  }
 }

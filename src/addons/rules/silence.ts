@@ -17,12 +17,12 @@ export class WatchedTopic {
   silent = false;
   /** While live: since when it has had no sign of life, in monotonic milliseconds. */
   sinceMs = 0;
-  /** False if `sinceMs` is only the time at which watching began. */
+  /** False until it has had a sign of life since the gateway started. */
   wasHeard = false;
   /** By how much doubtful messages have moved `sinceMs`, and the fetch that has brought them; 0 = none has. */
   putOffMs = 0;
   doubtedFetch = 0;
-  /** The wall-clock time of the last message before its latest silence; null if it is unknown. */
+  /** The wall-clock time of the last message before its latest silence, or before the start; null if it is unknown. */
   lastMs: number | null = null;
   /** The value of `changed` that counted last. */
   value: ChangedValue | null = null;
@@ -38,6 +38,13 @@ export class WatchedTopic {
   constructor(topic: string) {
     this.topic = topic;
   }
+}
+
+/** What an orderly stop keeps of a live topic. */
+export interface PausedTopic extends Pick<WatchedTopic, 'topic' | 'lastMs' | 'value' | 'digest'> {
+  /** How much of `silent_for` has run. */
+  readonly ranMs: number;
+  readonly wasDoubted: boolean;
 }
 
 export interface SilenceListener {
@@ -56,6 +63,8 @@ export class Silences {
   private oldest: WatchedTopic | null = null;
   private newest: WatchedTopic | null = null;
   private ms = 0;
+  /** When it was suspended, in monotonic milliseconds. */
+  private suspendedMs = 0;
   private listener: SilenceListener | null = null;
   /** What the next batch waits for: its time, or the listener. */
   private wait: Timer | null = null;
@@ -96,7 +105,31 @@ export class Silences {
   suspend(): void {
     this.wait?.cancel();
     this.wait = null;
+    if (this.ms > 0) this.suspendedMs = this.clock.mono();
     this.ms = 0;
+  }
+
+  /** The live topics as they were at suspend(), the newest first. */
+  *paused(): Generator<PausedTopic> {
+    for (let watched = this.newest; watched !== null; watched = watched.older) {
+      const { topic, value, digest } = watched;
+      const ranMs = Math.max(0, Math.round(this.suspendedMs - watched.sinceMs));
+      yield { topic, value, digest, ranMs, lastMs: this.lastOf(watched), wasDoubted: watched.doubtedFetch !== 0 };
+    }
+  }
+
+  /** Goes on with a topic that add() has added. Call it before start(), in the order of paused(). */
+  resume({ topic, ranMs, wasDoubted, ...rest }: PausedTopic): void {
+    const watched = this.topics.get(topic);
+    if (watched?.silent !== false) return;
+    this.unlink(watched);
+    // No fetch has this number.
+    Object.assign(watched, rest, { sinceMs: this.clock.mono() - ranMs, doubtedFetch: wasDoubted ? -1 : 0 });
+    watched.sinceMs = Math.min(watched.sinceMs, this.oldest?.sinceMs ?? Infinity);
+    watched.newer = this.oldest;
+    if (this.oldest === null) this.newest = watched;
+    else this.oldest.older = watched;
+    this.oldest = watched;
   }
 
   /** Begins to watch a new topic; null if there is no room. Evicting another topic would lose its alarm. */
@@ -155,6 +188,11 @@ export class Silences {
     watched.older = watched.newer = null;
   }
 
+  /** Counted back from now, which is right even if the wall clock was set after the message. */
+  private lastOf({ wasHeard, sinceMs, putOffMs, lastMs }: WatchedTopic): number | null {
+    return wasHeard ? Math.round(this.clock.now() - (this.clock.mono() - sinceMs)) - putOffMs : lastMs;
+  }
+
   /** A message does not move the timer. If it fires early, it finds nothing due and is set again. */
   private arm(): void {
     if (this.wait !== null || this.oldest === null || this.ms === 0) return;
@@ -163,7 +201,7 @@ export class Silences {
 
   private due(): void {
     const { clock, listener, ms } = this;
-    const [nowMs, wallMs] = [clock.mono(), clock.now()];
+    const nowMs = clock.mono();
     const paused: Timer = { cancel: () => {} };
     this.wait = paused;
     const batch: WatchedTopic[] = [];
@@ -171,8 +209,7 @@ export class Silences {
       const watched = this.oldest;
       this.unlink(watched);
       watched.silent = true;
-      // Counted back from now, which is right even if the wall clock was set after the message.
-      watched.lastMs = watched.wasHeard ? Math.round(wallMs - (nowMs - watched.sinceMs)) - watched.putOffMs : null;
+      watched.lastMs = this.lastOf(watched);
       this.silentCount++;
       batch.push(watched);
     }

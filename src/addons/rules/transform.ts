@@ -5,6 +5,7 @@
 import { isUtf8 } from 'node:buffer';
 import { BoundedCache } from '../../base/collections/bounded.ts';
 import { hasMoreValues, parseJson, writeJson } from '../../base/text/json.ts';
+import { jsonErrorAt } from '../../base/text/json-reader.ts';
 import { asSent, withoutClosingNul, writeRowValue } from '../../formats/row.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
@@ -15,6 +16,7 @@ import { mayHideType, withPlainTypes } from './exact.ts';
 import type { Scope } from './expression.ts';
 import { type Items, itemsIn, itemText } from './items.ts';
 import type { ChangedValue } from './pace.ts';
+import type { RuleOptions } from './rules.ts';
 
 /** A rule's view of a message. */
 export interface RuleInput {
@@ -94,6 +96,10 @@ export class Transform {
   private readonly keeps: boolean;
   /** The payload is in a format that has NaN and infinities. */
   private measured = false;
+  /** Why the payload is not JSON. It is looked for only after an error. */
+  private syntaxError: string | undefined;
+  /** The payload is given as text or bytes. */
+  private isUnparsed = false;
   /** Allocated on first use. */
   private scratch: Buffer | null = null;
   /** Cached output topics, for sources whose target does not depend on the payload. */
@@ -133,6 +139,7 @@ export class Transform {
   read(input: RuleInput, qos: Qos, clientId: string, username: string | null): TransformOutcome {
     const { scope, needs, rule } = this;
     scope.topic = input.topic;
+    this.syntaxError = undefined;
     scope.qos = QOS[qos];
     scope.retain = input.retain;
     scope.clientId = clientId;
@@ -141,8 +148,12 @@ export class Transform {
       const decoded = this.decode(input);
       if (decoded === null || (decoded === undefined && this.isTooLarge(input))) return 'error';
       this.measured = decoded !== undefined;
-      scope.payload = decoded ?? readPayload(rule.options.payload, input, rule.options.toTable !== '');
-      if (scope.payload === undefined) return 'not-json';
+      const { payload: form, toTable } = rule.options;
+      const parsed =
+        decoded ?? (form === 'auto' || form === 'json' ? jsonIn(payloadOf(input), toTable !== '') : undefined);
+      this.isUnparsed = parsed === undefined;
+      if (this.isUnparsed && form === 'json') return 'not-json';
+      scope.payload = this.isUnparsed ? unparsed(payloadOf(input), form) : parsed;
     }
     if (needs.rawPayload) scope.rawPayload = asSent(payloadOf(input));
     if (needs.properties) scope.properties = propertiesOf(input.properties);
@@ -161,10 +172,11 @@ export class Transform {
     try {
       const value = this.rule.each?.evaluate(this.scope, this.rule.options.maxValues);
       const items = itemsIn(value);
-      if (items === null) this.error = `each: the value must be a map or a list, not ${kindOf(value)}`;
+      if (items === null)
+        this.error = `each: ${this.explained(`the value must be a map or a list, not ${kindOf(value)}`)}`;
       return items;
     } catch (error) {
-      this.error = `each: ${textOf(error)}`;
+      this.error = `each: ${this.explained(textOf(error))}`;
       return null;
     }
   }
@@ -196,6 +208,7 @@ export class Transform {
   runAlarm(source: RuleSource, topic: string, silent: boolean, lastMs: number | null): TransformOutcome {
     const { scope } = this;
     scope.topic = topic;
+    this.isUnparsed = false;
     scope.silent = silent;
     scope.last = lastMs === null ? null : new Date(lastMs);
     if (this.needs.now) scope.now = new Date(this.now());
@@ -213,6 +226,16 @@ export class Transform {
   nulls(): NullFields | null {
     const { failedColumns, error } = this;
     return failedColumns.length === 0 ? null : { count: failedColumns.length, last: failedColumns.at(-1) ?? '', error };
+  }
+
+  /** An expression fails for a missing field if its payload is broken JSON. This names the real cause. */
+  explained(error: string): string {
+    const { payload } = this.scope;
+    if (this.rule.options.payload !== 'auto' || !this.isUnparsed) return error;
+    const lacksField = error.startsWith('No such key');
+    if (!lacksField && !(typeof payload === 'string' && /^\s*[{[]/.test(payload))) return error;
+    this.syntaxError ??= syntaxErrorOf(payload);
+    return lacksField ? this.syntaxError : `${error}; ${this.syntaxError}`;
   }
 
   private result(source: RuleSource, input: RuleInput): TransformOutcome {
@@ -251,7 +274,7 @@ export class Transform {
       if (typeof value !== 'number' && typeof value !== 'bigint') return { text: writeJson(value), number: null };
       return { text: String(value), number: typeof value === 'bigint' || Number.isFinite(value) ? value : null };
     } catch (error) {
-      this.error = `changed: ${textOf(error)}`;
+      this.error = `changed: ${this.explained(textOf(error))}`;
       return null;
     }
   }
@@ -266,7 +289,7 @@ export class Transform {
       this.error = `where: the value must be a bool, not ${kindOf(value)}`;
     } catch (error) {
       if (this.rule.options.lenient) return 'filtered';
-      this.error = `where: ${textOf(error)}`;
+      this.error = `where: ${this.explained(textOf(error))}`;
     }
     return 'error';
   }
@@ -291,7 +314,7 @@ export class Transform {
         else spread.set(name, writeJson(value));
       } catch (error) {
         if (rule.options.lenient) continue;
-        this.error = `set.${name}: ${textOf(error)}`;
+        this.error = `set.${name}: ${this.explained(textOf(error))}`;
         if (rule.options.silentForMs === 0) return 'error';
         this.failedColumns.push(name);
         if (spread === null) json += `${json.length > 1 ? ',' : ''}${keys[i]}null`;
@@ -318,7 +341,7 @@ export class Transform {
         member = writeRowValue(value);
       } catch (error) {
         if (!rule.options.lenient) failedColumns.push(name);
-        this.error = `set.${name}: ${textOf(error)}`;
+        this.error = `set.${name}: ${this.explained(textOf(error))}`;
       }
       json += (i > 0 ? ',' : '') + keys[i] + member;
     }
@@ -396,22 +419,27 @@ function payloadOf({ buffer, payloadStart, payloadEnd }: RuleInput): Buffer {
 }
 
 /**
- * Returns undefined if JSON is required and the payload is not JSON.
- * @param mayEndInNul JSON is read even if a device written in C has closed it with a NUL
+ * Undefined if the payload is not JSON. An object or a list may end in the NUL of a device that is written in C.
+ * @param anyMayEndInNul so may a number or a quoted text, which is otherwise plain text with its NUL
  */
-function readPayload(form: 'auto' | 'json' | 'text' | 'bytes', input: RuleInput, mayEndInNul: boolean): unknown {
-  const { buffer, payloadStart: start, payloadEnd: end } = input;
-  if (form === 'bytes') return Uint8Array.from(buffer.subarray(start, end));
-  const bytes = payloadOf(input);
-  const ascii = end - start <= SHORT_BYTES && isAscii(bytes);
+function jsonIn(bytes: Buffer, anyMayEndInNul: boolean): unknown {
+  const ascii = bytes.length <= SHORT_BYTES && isAscii(bytes);
   // JSON must be UTF-8; checking first is cheaper than parsing text with replacement characters.
-  if (!ascii && !isUtf8(bytes))
-    return form === 'json' ? undefined : form === 'text' ? bytes.toString() : Uint8Array.from(bytes);
+  if (!ascii && !isUtf8(bytes)) return undefined;
   const text = ascii ? bytes.toString('latin1') : bytes.toString();
-  if (form === 'text') return text;
-  const value = parseJson(mayEndInNul && text.endsWith('\0') ? (withoutClosingNul(text) ?? text) : text);
-  if (value === undefined) return form === 'auto' ? text : undefined;
-  return mayHideType(text) ? withPlainTypes(value) : value;
+  const hasNul = text.endsWith('\0') && (anyMayEndInNul || /^\s*[{[]/.test(text));
+  const value = parseJson(hasNul ? (withoutClosingNul(text) ?? text) : text);
+  return value !== undefined && mayHideType(text) ? withPlainTypes(value) : value;
+}
+
+function unparsed(bytes: Buffer, form: RuleOptions['payload']): string | Uint8Array {
+  return form === 'text' ? bytes.toString() : form === 'bytes' ? Uint8Array.from(bytes) : asSent(bytes);
+}
+
+function syntaxErrorOf(payload: unknown): string {
+  if (typeof payload !== 'string') return 'the payload is not JSON, since it is not UTF-8';
+  const at = jsonErrorAt(withoutClosingNul(payload) ?? payload);
+  return `the payload is not JSON ${at < payload.length ? `at character ${at + 1}` : 'since it ends too early'}`;
 }
 
 function isAscii(bytes: Uint8Array): boolean {

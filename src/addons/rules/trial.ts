@@ -102,6 +102,7 @@ export function tryRule(
   const outcome = isWatched
     ? transform.select(input, qos, clientId, username)
     : transform.run(source, input, qos, clientId, username);
+  if (outcome === 'filtered') return { outcome, reason: transform.explained('where is false') };
   if (outcome !== 'passed') return failure(outcome, transform.error);
   if (rule.changed !== null && transform.changedValue() === null) return failure('error', transform.error);
   return isWatched ? tryAlarm(rule, transform, source, topic, now()) : resultIn(rule, transform, sample.qos);
@@ -128,7 +129,10 @@ function tryAlarm(
 ): RuleTrial {
   const outcome = transform.runAlarm(source, topic, true, nowMs);
   if (outcome !== 'passed') return failure(outcome, transform.error);
-  return { ...resultIn(rule, transform, ALARM_QOS), afterMs: rule.options.silentForMs };
+  const alarm = { ...resultIn(rule, transform, ALARM_QOS), afterMs: rule.options.silentForMs };
+  if (!rule.names.has('last')) return alarm;
+  transform.runAlarm(source, topic, true, null);
+  return { ...alarm, withoutLast: Uint8Array.from(transform.payload) };
 }
 
 function resultIn(rule: CompiledRule, transform: Transform, qos: Qos): OneTrial {

@@ -99,8 +99,13 @@ const ONE_OUTCOME = {
 const ITEM_OUTCOME = v.object({ key: TEXT, ...ONE_OUTCOME });
 export type ItemOutcomeJson = TypeOf<typeof ITEM_OUTCOME>;
 
-/** `items` with `each`, and `after_ms` with `silent_for`: see RuleTrial. */
-const OUTCOME = { ...ONE_OUTCOME, items: v.optional(arrayOf(ITEM_OUTCOME)), after_ms: v.optional(INT) };
+/** `items` with `each`, and `after_ms` and `without_last` with `silent_for`: see RuleTrial. */
+const OUTCOME = {
+  ...ONE_OUTCOME,
+  items: v.optional(arrayOf(ITEM_OUTCOME)),
+  after_ms: v.optional(INT),
+  without_last: v.optional(TEXT),
+};
 const RULE_OUTCOME = v.object(OUTCOME);
 export type RuleOutcomeJson = TypeOf<typeof RULE_OUTCOME>;
 
@@ -141,11 +146,12 @@ function wanted(document: JsonObject): JsonObject {
   return Object.fromEntries(Object.entries(document).filter(([name, value]) => isKey(name) && value !== null));
 }
 
-function triedFields({ items, afterMs, ...result }: RuleTrial): RuleOutcomeJson {
+function triedFields({ items, afterMs, withoutLast, ...result }: RuleTrial): RuleOutcomeJson {
   return {
     ...outcomeFields(result),
     ...(items && { items: items.map(({ key, ...item }) => ({ key, ...outcomeFields(item) })) }),
     ...(afterMs !== undefined && { after_ms: afterMs }),
+    ...(withoutLast !== undefined && { without_last: Buffer.from(withoutLast).toString() }),
   };
 }
 

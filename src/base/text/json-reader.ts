@@ -28,6 +28,17 @@ export function readJson(text: string, exact: boolean): unknown {
   return new Reader(text, exact).document();
 }
 
+/** The position at which a text stops being JSON; -1 if it is JSON. */
+export function jsonErrorAt(text: string): number {
+  const reader = new Reader(text, false);
+  try {
+    reader.document();
+    return -1;
+  } catch {
+    return reader.at;
+  }
+}
+
 /** Whether the objects begin with enough different sequences of names to make readJson() faster than JSON.parse. */
 export function hasManyShapes(text: string): boolean {
   if (text.length < MOST_SHAPES * '"a":1,'.length || !hasManyColons(text)) return false;
@@ -75,7 +86,7 @@ function closingQuote(text: string, start: number): number {
 class Reader {
   private readonly text: string;
   private readonly exact: boolean;
-  private at = 0;
+  at = 0;
 
   constructor(text: string, exact: boolean) {
     this.text = text;

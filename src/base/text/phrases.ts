@@ -57,7 +57,7 @@ export const PHRASES = {
   needsAzure: 'requires preset = azure-iot-hub',
   deviceKey: 'a key in base64 expected, not a whole connection string',
   hexKey: 'an even number of hexadecimal digits expected',
-  needsTarget: 'is required: a rule cannot publish to its own input topic',
+  needsTarget: 'is required, unless the rule has to_table, to_nng or to_webhook',
   rate: 'a rate such as 100/s expected',
   halfPsk: 'psk and psk_identity must be set together',
   // Refused calls, and states

@@ -71,13 +71,15 @@ async function list(work: Work): Promise<void> {
   show(work, data, isWatching ? COLUMNS.toSpliced(-1, 0, SILENT_COUNT) : COLUMNS);
 }
 
-function trialText({ payload_base64: _, from, items, after_ms: afterMs, ...fields }: Partial<LiveOutcomeJson>): string {
+function trialText(trial: Partial<LiveOutcomeJson>): string {
+  const { payload_base64: _, from, items, after_ms: afterMs, without_last: withoutLast, ...fields } = trial;
   const source = from === undefined ? [] : [['from', `${from.topic} ${from.payload ?? ''}`] as const];
   if (items !== undefined) return (from === undefined ? '' : facts(source)) + table(ITEM_COLUMNS, items);
   const when = afterMs === undefined ? [] : [['sent', `after ${formatDuration(afterMs)} of silence`] as const];
   const { outcome, table: name, payload: row, reason } = fields;
   const shown = name === undefined ? fields : { outcome, table: name, row, ...(reason ? { null: reason } : {}) };
-  return facts([...source, ...Object.entries(shown), ...when]);
+  const crashed = withoutLast === undefined ? [] : [['after a crash', withoutLast] as const];
+  return facts([...source, ...Object.entries(shown), ...when, ...crashed]);
 }
 
 /** Tests a rule given by name or as a document file. */

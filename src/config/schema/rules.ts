@@ -12,6 +12,7 @@ import { block, list, namedExpected, pairs } from './blocks.ts';
 import type { Key, ValueOf } from './key.ts';
 import { decimal, digit, duration, flag, int, text, word } from './keys.ts';
 import { OWN_LANGUAGE } from './notation.ts';
+import { MAX_KEEP_MS } from './record.ts';
 import { ALWAYS, anyOf, type Condition, hasFields, isSet, isUnset, never } from './when.ts';
 
 export const REPUB_SERVER = 'mqtt-tcp://localhost:1883';
@@ -47,6 +48,7 @@ export const RULE = block(
     }),
     silent_for: duration({
       default: '0',
+      max: MAX_KEEP_MS,
       text: 'Forward nothing, but report each topic that has had no message for this time. 0 = off.',
       when: ALWAYS,
     }),
@@ -143,6 +145,7 @@ export const RULE = block(
     }),
     throttle: duration({
       default: '0',
+      max: MAX_KEEP_MS,
       text: 'At most one message per topic in this time; the last one is kept and sent at its end. 0 = off.',
       when: ALWAYS,
     }),

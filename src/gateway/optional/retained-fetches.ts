@@ -4,14 +4,13 @@ import type { Engine } from '../../broker/broker.ts';
 import type { Origin } from '../../mqtt/message.ts';
 
 export class RetainedFetches {
-  private readonly broker: () => Pick<Engine, 'isBridge'>;
+  private readonly broker: () => Pick<Engine, 'bridgeConnection'>;
   private serial = 0;
   /** By the name that Origin.bridge has. */
   private readonly bridges = new Map<string, number>();
-  /** Each connection has an Origin of its own. */
-  private readonly connections = new WeakMap<Origin, number>();
+  private readonly connections = new WeakMap<object, number>();
 
-  constructor(broker: () => Pick<Engine, 'isBridge'>) {
+  constructor(broker: () => Pick<Engine, 'bridgeConnection'>) {
     this.broker = broker;
   }
 
@@ -22,8 +21,9 @@ export class RetainedFetches {
   /** The number of the latest fetch by this source; 0 if there was none. */
   of(origin: Origin): number {
     if (origin.kind !== 'client') return origin.bridge === null ? 0 : (this.bridges.get(origin.bridge) ?? 0);
-    if (!this.broker().isBridge(origin.clientId)) return 0;
-    if (!this.connections.has(origin)) this.connections.set(origin, ++this.serial);
-    return this.connections.get(origin) ?? 0;
+    const connection = this.broker().bridgeConnection(origin.clientId);
+    if (connection === null) return 0;
+    if (!this.connections.has(connection)) this.connections.set(connection, ++this.serial);
+    return this.connections.get(connection) ?? 0;
   }
 }

@@ -45,8 +45,21 @@ export class RuleRig {
     this.engine.apply(this.rules);
   }
 
+  /** Starts again as after a crash: what the stop would write is lost. */
   restart(downMs = 0): void {
+    const { put } = this.tables;
+    this.tables.put = () => {};
     this.engine.stop();
+    this.tables.put = put;
+    this.startAfter(downMs);
+  }
+
+  stopAndStart(downMs = 0): void {
+    this.engine.stop();
+    this.startAfter(downMs);
+  }
+
+  private startAfter(downMs: number): void {
     this.clock.advance(downMs);
     this.engine = this.newEngine();
     this.engine.apply(this.rules);

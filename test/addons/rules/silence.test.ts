@@ -6,6 +6,7 @@ import { BATCH_TOPICS } from '../../../src/addons/rules/silence.ts';
 import type { Origin } from '../../../src/mqtt/message.ts';
 import { rounds } from '../../harness/rounds.ts';
 import { RuleRig } from './rig.ts';
+import { RULE } from './support.ts';
 
 const QUIET = { from: ['sensor/+/heat'], silentForMs: 10_000, to: 'alarm/{1}' };
 const K1 = 'sensor/k1/heat';
@@ -107,6 +108,46 @@ test("a message of another broker's bridge that may be a repeat causes no alarm,
   rig.restart();
   bring('22');
   expect(rig.results()).toEqual([report('k1', false, START + 20_000)]);
+});
+
+test.each([
+  ['is dead', () => {}],
+  ["has its value sent again by another broker's bridge", (rig: RuleRig) => rig.publish(K1, '1', true, FOREIGN)],
+  ['is stuck', (rig: RuleRig) => rig.publish(K1, '1')],
+])('nightly reboots do not hide a sensor that %s', (story, atBoot) => {
+  const rig = new RuleRig([{ ...QUIET, silentForMs: 25 * 3_600_000, changed: story === 'is stuck' ? 'payload' : '' }]);
+  rig.publish(K1, '1', true, FOREIGN);
+  for (let night = 0; night < 4; night++) {
+    rig.clock.advance(24 * 3_600_000);
+    rig.stopAndStart(60_000);
+    rig.fetch++;
+    atBoot(rig);
+  }
+  expect(rig.results()).toEqual([report('k1', true, START)]);
+});
+
+test('the times of many topics outlast a stop, but not a crash after it, before which they may have spoken', () => {
+  const rig = new RuleRig([QUIET]);
+  for (let i = 0; i < 3000; i++, rig.clock.advance(1)) rig.publish(`sensor/k${i}/heat`);
+  rig.stopAndStart(5000);
+  rig.clock.advance(7000);
+  expect(rig.results()).toEqual([report('k0', true, START)]);
+  rig.restart();
+  rig.clock.advance(9999);
+  expect(rig.results()).toEqual([]);
+});
+
+test('a rule test shows the alarm without last too, if the rule uses that', () => {
+  const sample = { topic: K1, payload: new Uint8Array(), qos: 0, retain: false, clientId: '', username: null } as const;
+  const withoutLast = (source: string): string => {
+    const trial = new RuleRig([]).engine.test({ ...RULE, ...QUIET, set: [['text', source]] }, sample);
+    return String('outcome' in trial && trial.withoutLast && Buffer.from(trial.withoutLast));
+  };
+  expect(['string(last)', "last == null ? 'unknown' : string(last)", 'topic'].map(withoutLast)).toEqual([
+    '{"text":null}',
+    '{"text":"unknown"}',
+    'undefined',
+  ]);
 });
 
 test('a bridge that keeps reconnecting does not hide a dead sensor', () => {
@@ -257,7 +298,15 @@ class Model {
   }
 
   start(): void {
-    for (const one of this.topics.values()) if (!one.silent) Object.assign(one, { waited: 0, ago: null, value: null });
+    for (const one of this.topics.values())
+      if (!one.silent) Object.assign(one, { waited: 0, ago: null, value: null, lastMs: null });
+    this.topic('k3');
+  }
+
+  resume(downMs: number): void {
+    for (const one of this.topics.values())
+      if (!one.silent && one.ago !== null) Object.assign(one, { lastMs: this.wallMs - 1000 * one.ago, ago: null });
+    this.wallMs += downMs;
     this.topic('k3');
   }
 
@@ -275,7 +324,7 @@ class Model {
     for (const [name, one] of this.topics) {
       if (one.ago !== null) one.ago++;
       if (one.silent || ++one.waited < SECONDS) continue;
-      one.lastMs = one.ago === null ? null : this.wallMs - 1000 * one.ago;
+      one.lastMs = one.ago === null ? one.lastMs : this.wallMs - 1000 * one.ago;
       this.flip(name, one);
     }
   }
@@ -301,7 +350,7 @@ const STEP = fc.oneof(
   {
     weight: 4,
     arbitrary: fc.record({
-      do: fc.constantFrom('restart', 'change', 'clock', 'forget'),
+      do: fc.constantFrom('restart', 'stop', 'change', 'clock', 'forget'),
       name: NAME,
       n: fc.integer({ min: -99, max: 99 }),
     }),
@@ -333,6 +382,11 @@ test('any story gives the reports of the model, and writes only for a new topic 
           rig.restart(Math.abs(n) * 1000);
           model.wallMs += Math.abs(n) * 1000;
           model.start();
+        } else if (action === 'stop') {
+          const { writes } = rig;
+          rig.stopAndStart(Math.abs(n) * 1000);
+          rig.writes = writes + Number(!model.topics.has('k3'));
+          model.resume(Math.abs(n) * 1000);
         } else if (action === 'change') {
           rig.apply([{ ...rule, maxValues: 1000 + index }]);
           model.topic('k3');

@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { type CompiledRule, Compiler } from '../../../src/addons/rules/compiler.ts';
 import type { RuleOptions } from '../../../src/addons/rules/rules.ts';
 import { Transform } from '../../../src/addons/rules/transform.ts';
+import { tryRule } from '../../../src/addons/rules/trial.ts';
 import { readSql } from '../../../src/config/text/rule-sql.ts';
 import type { Properties } from '../../../src/mqtt/property.ts';
 import { benchLimit } from '../../harness/timing.ts';
@@ -96,7 +97,7 @@ describe('invalid rules', () => {
     [{ from: ['a/#/b'] }, 'from: "a/#/b" is not a topic filter'],
     [{ from: ['$share/g/a'] }, 'from: "$share/g/a" is not a topic filter'],
     [{ to: 'a/+' }, 'to: "a/+" is not a topic name'],
-    [{ to: '' }, 'to: a topic is required: a rule cannot publish to its own input topic'],
+    [{ to: '' }, 'to: is required, unless the rule has to_table, to_nng or to_webhook'],
     [{ fallbackTopic: '#' }, 'fallback_topic: "#" is not a topic name'],
   ] as [Partial<RuleOptions>, unknown][])('%j', (options, problem) => {
     const result = compiler.compile({ ...RULE, ...options });
@@ -209,5 +210,44 @@ describe('expressions for rows', () => {
   ])('%s in set names its expression', (source, advice) => {
     const problems = compiler.compile({ ...RULE, from: ['app/+/device/+'], set: [['v', source]] });
     expect(problems).toEqual([{ key: 'set.v', text: expect.stringContaining(`write ${advice}`) }]);
+  });
+});
+
+describe('payloads that are nearly JSON', () => {
+  const resultOf = (rule: Vector['rule'], payload: string | Buffer): string => {
+    const one = compiled({ rule });
+    const sample = { topic: 't', payload: Buffer.from(payload), qos: 0, retain: false, clientId: '', username: null };
+    const trial = tryRule(one, { ...sample, qos: 0 }, () => NOW_MS);
+    return trial.outcome === 'passed' ? String(Buffer.from(trial.payload)) : trial.reason;
+  };
+
+  test.each([
+    [{ set: { v: 'payload.a' } }, '{"a":1}\0', '{"v":1}'],
+    [{ each: 'payload', payload: 'json' }, ' [7]\n\0\0', '7'],
+    [{ where: 'payload.a == 1' }, '{"a":1}\0', '{"a":1}\0'],
+    [{ set: { v: 'payload' } }, '21\0', '{"v":"21\\u0000"}'],
+    [{ set: { v: 'size(payload)' }, payload: 'text' }, '{}\0', '{"v":3}'],
+  ] as const)('%j reads a closing NUL only after an object or a list', (rule, payload, expected) => {
+    expect(resultOf(rule, payload)).toBe(expected);
+  });
+
+  const NAN = '{"battery":60,"heat":nan}';
+
+  test.each([
+    [{ set: { v: 'payload.battery' } }, NAN, 'set.v: the payload is not JSON at character 22'],
+    [{ where: 'payload.battery > 1' }, '{"battery":60', 'where: the payload is not JSON since it ends too early'],
+    [{ where: 'has(payload.battery)' }, NAN, 'where is false; the payload is not JSON at character 22'],
+    [{ changed: 'payload.battery' }, 'Online', 'changed: the payload is not JSON at character 1'],
+    [{ each: 'payload' }, NAN, expect.stringMatching(/not a string; the payload is not JSON at character 22$/)],
+    [{ set: { v: 'payload.a' } }, Buffer.from('{"a":"\xb0"}', 'latin1'), expect.stringContaining('not UTF-8')],
+    [{ set: { v: 'payload.a' } }, '{"b":1}', 'set.v: No such key: a'],
+    [{ where: 'payload == "on"' }, 'off', 'where is false'],
+  ])('%j names the cause', (rule, payload, expected) => {
+    expect(resultOf(rule, payload)).toEqual(expected);
+  });
+
+  test("the guide's each passes over a device without the field", () => {
+    const rule = { each: 'payload.?ENERGY.orValue({})' };
+    expect([resultOf(rule, '{"ENERGY":{"Power":42}}'), resultOf(rule, '{}')]).toEqual(['42', 'each gives no item']);
   });
 });

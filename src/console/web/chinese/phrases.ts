@@ -54,7 +54,7 @@ export const CHINESE_PHRASES: Readonly<Partial<Record<PhraseId, string>>> = {
   needsAzure: '需要 preset = azure-iot-hub',
   deviceKey: '应为 base64 密钥，而不是整个连接字符串',
   hexKey: '应为偶数个十六进制数字',
-  needsTarget: '必须填写：规则不能发布到自己的输入主题',
+  needsTarget: '必须填写，除非规则设置了 to_table、to_nng 或 to_webhook',
   rate: '应为速率，例如 100/s',
   halfPsk: 'psk 与 psk_identity 必须同时设置',
   roleNeeded: '需要 {role} 角色',
