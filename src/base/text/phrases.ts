@@ -128,6 +128,7 @@ export const PHRASES = {
   untestedLate: 'not tested: no time left',
   untestedShared: 'not tested: a shared subscription would take messages from its other members',
   untestedStored: "not tested: the broker has given this test the bridge's stored session, which must not change",
+  noStoredSession: 'the broker is full or unavailable, and refuses the stored session that a test must ask for',
   untestedLogin: 'not tested: a running gateway cannot be asked, and a second login may disconnect its bridge',
   bridgeConnected: 'the bridge is connected with these settings, so the test does not log in',
   bridgeSubscribed: 'granted when the bridge subscribed; a test with a message asks the broker again',

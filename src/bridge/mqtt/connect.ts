@@ -73,7 +73,7 @@ function connectProperties(options: MqttBridgeOptions, maxPacketBytes: number): 
     sessionExpiryInterval: orAbsent(conn.sessionExpiryIntervalSeconds),
     receiveMaximum: receiveMaximum === 65_535 ? undefined : receiveMaximum,
     topicAliasMaximum: orAbsent(conn.topicAliasMaximum),
-    maximumPacketSize: Math.min(maxPacketBytes, VARINT_MAX),
+    maximumPacketSize: orAbsent(Math.min(maxPacketBytes, VARINT_MAX)),
     requestProblemInformation: conn.requestProblemInformation ? undefined : false,
     requestResponseInformation: conn.requestResponseInformation ? true : undefined,
     userProperties: pairs(conn.userProperty),
@@ -113,7 +113,7 @@ export function wantsBridgeBit(options: MqttBridgeOptions): boolean {
   return options.noLocalV4 && options.protoVer < 5 && dialectOf(options).bridgeBit;
 }
 
-/** CONNECT of this bridge. */
+/** CONNECT of this bridge. @param maxPacketBytes 0 = no limit */
 export function connectPacket(
   options: MqttBridgeOptions,
   clientId: string,

@@ -3,12 +3,16 @@
 // 3.2.2.
 //
 // The test has a client id of its own, unless a preset binds rights to the id. That does not keep it away from the
-// bridge's session, because a remote may replace every id with the user name. Invariants:
+// bridge's session, because a remote may replace every id with the user name. Nor do the settings say whether such a
+// session exists, since they may come from an old copy of the file. Invariants, for any settings:
 //   1. It asks for a clean session only after the remote has said that it has no stored one for this login.
-//   2. It acknowledges no message, and has no will.
-//   3. Under its own id it subscribes only in a clean session, so a test that is cut short leaves no subscription.
+//   2. A stored session loses neither time nor a QoS 1 or 2 message: see resuming().
+//   3. It acknowledges no message, and has no will.
+//   4. It subscribes only in a clean session, so a test that is cut short leaves no subscription.
+// MQTT has no way to ask without logging in, which disconnects the session's client and cancels its delayed will.
 
 import { randomBytes } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { errorText } from '../../base/errors.ts';
 import { cutText } from '../../base/text/cut.ts';
 import { PHRASES, phrase } from '../../base/text/phrases.ts';
@@ -25,14 +29,7 @@ import type { Properties } from '../../mqtt/property.ts';
 import { UNSUPPORTED_PROTOCOL_VERSION } from '../../mqtt/reason.ts';
 import { isShared } from '../../mqtt/topic.ts';
 import type { Connection } from '../../transport/transport.ts';
-import {
-  connectPacket,
-  maxIncomingBytes,
-  refusesVersion,
-  remoteTarget,
-  unansweredText,
-  wantsBridgeBit,
-} from './connect.ts';
+import { connectPacket, refusesVersion, remoteTarget, unansweredText, wantsBridgeBit } from './connect.ts';
 import { PUBLISH_IDS } from './connection.ts';
 import { certificateDoubt } from './lockout.ts';
 import type { MqttBridgeOptions } from './options.ts';
@@ -43,6 +40,8 @@ const MAX_READ_BYTES = 16 * 1024 * 1024;
 /** Limit on filters tested. */
 const MAX_FILTERS = 64;
 const NEVER_EXPIRES = 0xffff_ffff;
+/** AWS IoT Core takes one CONNECT a second for a client id. */
+const BOUND_ID_PAUSE_MS = 1100;
 /** The bridge's session may hold any lower id for a message that it has not released yet. */
 const FIRST_ID = PUBLISH_IDS + 1;
 
@@ -60,6 +59,8 @@ export interface FilterAnswer {
 export interface MqttAnswers {
   readonly clientId: string;
   readonly connack: number;
+  /** The login asked for a stored session although the bridge does not, so a refusal may not apply to the bridge. */
+  readonly asksMore: boolean;
   /** The broker was asked again without the bridge bit. */
   readonly withoutBit: boolean;
   readonly filters: readonly FilterAnswer[];
@@ -148,19 +149,11 @@ function probeClientId({ clientId, protoVer }: Pick<MqttBridgeOptions, 'clientId
   return `${protoVer < 5 ? cutText(begin, 23 - end.length) : begin}${end}`;
 }
 
-/** For how long the remote keeps the session of a bridge that resumes it; 0 = the bridge has no stored session. */
-export function keptSeconds({ cleanStart, protoVer, connProperties }: MqttBridgeOptions): number {
-  if (cleanStart) return 0;
-  return protoVer < 5 ? NEVER_EXPIRES : connProperties.sessionExpiryIntervalSeconds;
-}
-
 export interface BrokerQuestion {
   /** Opens a connection to `server`. */
   readonly dial: () => Promise<Connection>;
   readonly server: string;
   readonly options: MqttBridgeOptions;
-  /** See keptSeconds(). While a bridge is being edited, this is of the settings that it has now. */
-  readonly keptSeconds: number;
   /** Topic for one empty, non-retained message; null = send none. */
   readonly publishTo: string | null;
   readonly signal: AbortSignal;
@@ -178,28 +171,29 @@ interface Login {
 
 /** Runs the test. Rejects if a connection fails or the signal aborts. */
 export async function askBroker(question: BrokerQuestion): Promise<MqttAnswers> {
-  const { options, keptSeconds: kept } = question;
-  const resuming = withSession(options, kept);
+  const { options, signal } = question;
   const boundId = dialectOf(options).boundId ? options.clientId : null;
-  if (boundId !== null) return logIn(question, kept > 0 ? resuming : options, boundId, (one) => ask(question, one));
-  const clientId = probeClientId(options);
-  const stored = kept > 0 ? await askStoredSession(question, resuming, clientId) : null;
-  // This also ends the empty session that the first login has made.
-  return stored ?? logIn(question, withSession(options, 0), clientId, (one) => ask(question, one));
+  const clientId = boundId ?? probeClientId(options);
+  const stored = await askStoredSession(question, clientId);
+  if (stored !== null) return stored;
+  if (boundId !== null) await sleep(BOUND_ID_PAUSE_MS, null, { signal });
+  // Before MQTT 5, only this ends the empty session that the first login has made.
+  const connProperties = { ...options.connProperties, sessionExpiryIntervalSeconds: 0 };
+  return logIn(question, { ...options, connProperties, cleanStart: true }, clientId, (one) => ask(question, one));
 }
 
-function withSession(options: MqttBridgeOptions, seconds: number): MqttBridgeOptions {
-  // A resumed session sends its backlog at once, and the bridge will have to fetch it again.
-  const connProperties = { ...options.connProperties, sessionExpiryIntervalSeconds: seconds, receiveMaximum: 1 };
-  return { ...options, connProperties, cleanStart: seconds === 0 };
+/**
+ * Each login replaces the session's expiry, and the remote does not reveal the previous one. So this asks for the
+ * longest, until the bridge connects again. One message at a time is enough, since the bridge must fetch it again.
+ */
+function resuming(options: MqttBridgeOptions): MqttBridgeOptions {
+  const connProperties = { ...options.connProperties, sessionExpiryIntervalSeconds: NEVER_EXPIRES, receiveMaximum: 1 };
+  return { ...options, connProperties, cleanStart: false };
 }
 
-/** Session Present under a new id proves that the session is the bridge's. Returns null if the remote has none. */
-async function askStoredSession(
-  question: BrokerQuestion,
-  options: MqttBridgeOptions,
-  clientId: string,
-): Promise<MqttAnswers | null> {
+/** Session Present proves that the session is the bridge's. Returns null if the remote has none. */
+async function askStoredSession(question: BrokerQuestion, clientId: string): Promise<MqttAnswers | null> {
+  const options = resuming(question.options);
   // MQTT 3.1 has no Session Present. A broker that speaks nothing newer does not replace ids either.
   const isOldest = options.protoVer === 3;
   const asked = logIn(question, isOldest ? { ...options, protoVer: 4 } : options, clientId, async (login) => {
@@ -227,8 +221,6 @@ async function logIn<Result>(
 ): Promise<Result> {
   const version = options.protoVer;
   const { username, password } = credentialsOf(options, server, Date.now());
-  // A remote discards what waits in a session and is larger than its client takes [MQTT-3.1.2-25].
-  const maxBytes = maxIncomingBytes(options);
   const bit = wantsBridgeBit(options);
   for (let bridge = bit; ; bridge = false) {
     const connection = await dial();
@@ -236,7 +228,8 @@ async function logIn<Result>(
     const onAbort = (): void => answers.fail(new Error(PHRASES.timedOut));
     signal.addEventListener('abort', onAbort, { once: true });
     try {
-      const connect = connectPacket({ ...options, username, password }, clientId, maxBytes, bridge);
+      // No Maximum Packet Size, since a remote discards a waiting message that exceeds it [MQTT-3.1.2-25].
+      const connect = connectPacket({ ...options, username, password }, clientId, 0, bridge);
       send(connection, encodeConnect({ ...connect, will: null }));
       const connack = await answers.next(CONNACK).catch((error: unknown) => {
         if (answers.foreign !== null) throw new Error(answers.foreign);
@@ -255,9 +248,11 @@ async function logIn<Result>(
 }
 
 /** @param isBridgesSession a subscription would stay in the session, so no filter is tried */
-async function ask({ publishTo }: BrokerQuestion, login: Login, isBridgesSession = false): Promise<MqttAnswers> {
+async function ask(question: BrokerQuestion, login: Login, isBridgesSession = false): Promise<MqttAnswers> {
+  const { publishTo } = question;
   const { connection, answers, connack, options, clientId, withoutBit } = login;
-  const found = { clientId, withoutBit, connack: connack.reasonCode };
+  const asksMore = question.options.cleanStart && !options.cleanStart;
+  const found = { clientId, withoutBit, asksMore, connack: connack.reasonCode };
   if (connack.reasonCode !== 0) return { ...found, filters: [], publish: null };
   const filters = isBridgesSession ? untriedFilters(options) : await askFilters(connection, answers, options);
   if (filters.some(({ code }) => code === 'closes')) return { ...found, filters, publish: null };

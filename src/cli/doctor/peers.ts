@@ -2,6 +2,7 @@
 // connection". Sends no message.
 
 import type { ProbeStep } from '../../admin/admin.ts';
+import { PHRASES } from '../../base/text/phrases.ts';
 import type { BridgeOptions, MqttBridgeOptions } from '../../bridge/bridge.ts';
 import type { Config } from '../../config/config.ts';
 import { type ExistingUplink, endangered, provingLink } from '../../gateway/features/probe/existing.ts';
@@ -58,6 +59,8 @@ const ADVICE: Readonly<Record<ProbeStep['step'], string>> = {
   listen: 'choose another address',
 };
 
+const FULL_ADVICE = "see the broker's log; it may still accept the bridge, which asks for no stored session";
+
 /** How to test what has been left out. A bridge subscribes at each start, and doctor can then report the answers. */
 const UNTESTED_ADVICE: Readonly<Partial<Record<NonNullable<ProbeStep['spared']>, string>>> = {
   'unknown-bridge': "run doctor as the gateway's user, with its TIDEGATE_RUN",
@@ -70,7 +73,7 @@ function findingsOf(key: string, options: BridgeOptions, steps: readonly ProbeSt
     const words = `${key}: ${step}${about === undefined ? '' : ` ${about}`}: ${text}`;
     const untested = spared && UNTESTED_ADVICE[spared];
     if (outcome === 'failed') found.fail(words, ADVICE[step]);
-    else if (outcome === 'warning') found.warn(words, ADVICE[step]);
+    else if (outcome === 'warning') found.warn(words, text === PHRASES.noStoredSession ? FULL_ADVICE : ADVICE[step]);
     else if (untested !== undefined) found.warn(words, untested);
     else if (outcome === 'skipped' && step !== 'publish') found.skip(words);
   }

@@ -130,7 +130,7 @@ test.for([{ will: { topic: 'up/state', payload: 'offline' } }, { notifications: 
     if (!read.ok) throw new Error(JSON.stringify(read.problems));
     const options = mqttBridgeOptions(read.value);
     const open = () => dial({ kind: 'tcp', host: '127.0.0.1', port: hub.port }, { timeoutMs: 60_000 });
-    const question = { dial: open, server: options.server, options, keptSeconds: 0, publishTo: null };
+    const question = { dial: open, server: options.server, options, publishTo: null };
     await expect(askBroker({ ...question, signal: abort.signal })).rejects.toThrow();
     await until(() => hasLeft);
     await backend.publish('up/end', 'end');

@@ -121,6 +121,7 @@ export const CHINESE_PHRASES: Readonly<Partial<Record<PhraseId, string>>> = {
   untestedLate: '未测试：时间已用完',
   untestedShared: '未测试：共享订阅会取走其他成员的消息',
   untestedStored: '未测试：Broker 把桥接的持久会话交给了本次测试，该会话不能被改动',
+  noStoredSession: 'Broker 已满或不可用，拒绝了测试必须申请的持久会话',
   untestedLogin: '未测试：无法询问正在运行的网关，再次登录可能会断开它的桥接',
   bridgeConnected: '桥接已使用这些设置连接，因此测试不再登录',
   bridgeSubscribed: '桥接订阅时已获准；带消息的测试会再次询问代理',

@@ -1,10 +1,9 @@
 // What a connection test must know of the MQTT bridges that exist. A remote may give one session to all logins of a
-// user, so a second login can disconnect a bridge, and a clean one can erase what waits for it.
+// user, so a second login can disconnect a bridge.
 
 import { statSync } from 'node:fs';
 import type { BridgeStatus, MqttBridgeOptions } from '../../../bridge/bridge.ts';
 import { connectPacket, remoteTarget, wantsBridgeBit } from '../../../bridge/mqtt/connect.ts';
-import { keptSeconds } from '../../../bridge/mqtt/probe.ts';
 
 export interface ExistingUplink {
   readonly options: MqttBridgeOptions;
@@ -78,12 +77,6 @@ export function provingLink(options: MqttBridgeOptions, existing: readonly Exist
 /** The names of the connected bridges that the remote may disconnect if the test logs in. */
 export function endangered(options: MqttBridgeOptions, existing: readonly ExistingUplink[]): string[] {
   return existing.flatMap((one) => (one.link !== null && isRelated(options, one.options) ? one.options.name : []));
-}
-
-/** See keptSeconds(). A session that exists decides, whatever the settings under test would make of it. */
-export function sessionSeconds(options: MqttBridgeOptions, existing: readonly ExistingUplink[]): number {
-  const related = existing.filter((one) => isRelated(options, one.options));
-  return Math.max(0, ...related.map((one) => keptSeconds(one.options))) || keptSeconds(options);
 }
 
 function isRelated(a: MqttBridgeOptions, b: MqttBridgeOptions): boolean {

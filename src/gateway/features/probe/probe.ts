@@ -18,8 +18,8 @@ import { openSocket } from '../../../outbound/socket.ts';
 import { dial } from '../../../transport/dial.ts';
 import { lookAtTls, type TlsLook } from '../../../transport/tls/examine.ts';
 import type { DialTarget, TlsClientOptions } from '../../../transport/transport.ts';
-import { type ExistingUplink, provingLink, serversOf, sessionSeconds, type UplinkLink } from './existing.ts';
-import { connackText, filterText, type Keys, publishText, tlsTrouble } from './texts.ts';
+import { type ExistingUplink, provingLink, serversOf, type UplinkLink } from './existing.ts';
+import { connackText, filterText, type Keys, lacksRoom, publishText, tlsTrouble } from './texts.ts';
 
 /** Overall timeout. */
 export const PROBE_MS = 15_000;
@@ -129,14 +129,13 @@ export async function probeMqttBridge(
 ): Promise<ProbeStep[]> {
   const signal = AbortSignal.timeout(PROBE_MS);
   const link = publishTo === null ? provingLink(options, existing ?? []) : null;
-  const keptSeconds = sessionSeconds(options, existing ?? []);
   const logInAt =
     (server: string, index: number): LoginSteps =>
     (target, steps) => {
       if (link !== null) return tellLink(link, index, options, steps);
       if (existing === null) return void steps.push(UNTESTED_LOGIN);
       const open = () => dial(target, { timeoutMs: CONNECT_MS, signal });
-      return askStep({ dial: open, server, options, keptSeconds, publishTo, signal }, steps);
+      return askStep({ dial: open, server, options, publishTo, signal }, steps);
     };
   const tried: ProbeStep[] = [];
   const lastStartMs = performance.now() + PROBE_MS - CONNECT_MS;
@@ -233,6 +232,10 @@ function tellAnswers(
 ): void {
   const { text, pointer } = connackText(answers.connack, protoVer);
   const about = answers.clientId;
+  if (answers.asksMore && lacksRoom(answers.connack, protoVer)) {
+    steps.push({ step: 'mqtt', outcome: 'warning', about, text: PHRASES.noStoredSession, code: answers.connack });
+    return;
+  }
   if (answers.connack !== 0) {
     steps.push({ step: 'mqtt', outcome: 'failed', about, text, pointer, code: answers.connack });
     return;

@@ -3,7 +3,13 @@
 
 import type { ProbeStep } from '../../../admin/admin.ts';
 import { PHRASES, phrase } from '../../../base/text/phrases.ts';
-import { NO_MATCHING_SUBSCRIBERS, NOT_AUTHORIZED, reasonText } from '../../../mqtt/reason.ts';
+import {
+  NO_MATCHING_SUBSCRIBERS,
+  NOT_AUTHORIZED,
+  QUOTA_EXCEEDED,
+  reasonText,
+  returnCode,
+} from '../../../mqtt/reason.ts';
 import type { CertificateFacts } from '../../../transport/transport.ts';
 
 /** JSON pointers to the keys that a finding refers to. */
@@ -70,6 +76,11 @@ const RETURN_CODES: ReadonlyMap<number, number> = new Map([
   [4, 0x86],
   [5, 0x87],
 ]);
+
+/** Whether a CONNACK may mean that the broker has no room for one more stored session. */
+export function lacksRoom(code: number, version: 3 | 4 | 5): boolean {
+  return code === (version === 5 ? QUOTA_EXCEEDED : returnCode(QUOTA_EXCEEDED));
+}
 
 export function connackText(code: number, version: 3 | 4 | 5): Finding {
   if (code === 0) return { text: PHRASES.accepted, pointer: '' };
