@@ -5,6 +5,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { check } from '../../src/cli/check.ts';
 import { runCli } from '../../src/cli/cli.ts';
 import { KINDS } from '../../src/cli/init/drafts.ts';
+import { loadConfig } from '../../src/config/load.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { fakeIo } from '../harness/io.ts';
 
@@ -58,5 +59,50 @@ describe('tidegate init', () => {
     expect((await run('init', 'central', '--server', 'x"y')).code).toBe(64);
     expect((await run('init', 'local', '--server', 'mqtt://b')).code).toBe(64);
     expect((await run('init', 'nothing')).code).toBe(64);
+  });
+});
+
+describe('tidegate init in place of another file', () => {
+  async function replace(old: string, kind = 'database', [from, to] = ['tidegate.conf', 'tidegate.conf']) {
+    const own = tempFolder();
+    writeFileSync(path.join(own, from), old);
+    const { code, err } = await run('init', kind, '-o', path.join(own, to), '--force');
+    expect(code).toBe(0);
+    return { err, store: loadConfig({ file: path.join(own, to) }).config.persistence };
+  }
+  const packaged = readFileSync('etc/debian/tidegate.conf', 'utf8');
+
+  it.each(KINDS.filter((kind) => kind !== 'standby'))("%s goes on with the service's store", async (kind) => {
+    for (const to of ['tidegate.conf', 'tidegate.toml']) {
+      const { err, store } = await replace(packaged, kind, ['tidegate.conf', to]);
+      expect([store.path, err]).toEqual([
+        '/var/lib/tidegate/tidegate.db',
+        expect.stringMatching(/^note: .*goes on.*\n$/),
+      ]);
+    }
+  });
+
+  it.each([
+    ['persistence { path = "a \\"b\\" $&.db", max_size = 5 GB }', 'a "b" $&.db', 5 * 2 ** 30],
+    ['persistence { path = old.db, max_size = 0 }, no_such_key = 1', 'old.db', 0],
+    [`persistence.path = old.db, log.dir = \${ONLY_THE_SERVICE_HAS_THIS}`, 'old.db', 2 ** 30],
+    ['sqlite { mounted_file_path = "/data" }', '/data/tidegate.db', 2 ** 30],
+    ['persistence { enable = false, path = old.db, max_size = 5MB }', 'data/tidegate.db', 2 ** 30],
+  ])('after %s, the store is %s', async (old, file, maxSize) => {
+    for (const to of ['tidegate.conf', 'tidegate.toml'])
+      expect((await replace(old, 'database', ['tidegate.conf', to])).store).toMatchObject({ path: file, maxSize });
+  });
+
+  it('names the data that it leaves behind, and a file that it cannot read', async () => {
+    const rows = 'tables.t.path = rows.db, rules.r { from = [a], set.a = topic, to_table = t }';
+    expect((await replace(`${packaged}\n${rows}`)).err).toContain('does not use rows.db');
+    expect((await replace(packaged, 'standby')).err).toContain('does not use /var/lib/tidegate/tidegate.db');
+    expect((await replace('persistence.url = "postgres://u:secret@db/a"')).err).toMatch(/^[^@]*persistence\.url[^@]*$/);
+    expect((await replace('persistence {')).err).toContain('could not be read');
+  });
+
+  it('a second gateway in the same folder gets a store of its own', async () => {
+    const { err, store } = await replace(packaged, 'hub', ['tidegate.conf', 'hub.conf']);
+    expect([store.path, err]).toEqual(['data/hub.db', '']);
   });
 });

@@ -11,6 +11,7 @@ import type { Context, Io } from '../command.ts';
 import { type ServiceUser, serviceUser, writePrivateFile } from '../service.ts';
 import { usage } from '../usage.ts';
 import { DRAFTS, type DraftKind, KINDS, type StarterConfig } from './drafts.ts';
+import { inheritStore, predecessorOf } from './predecessor.ts';
 
 export interface InitOptions {
   readonly kind: string;
@@ -33,8 +34,12 @@ export function init(options: InitOptions, io: Pick<Io, 'stdout' | 'stderr'>, cw
   const { output, to = isToml(output ?? '') ? 'toml' : 'hocon' } = options;
   if (output !== undefined && isToml(output) !== (to === 'toml'))
     throw usage(`--to ${to} does not fit ${output}: only a file named *.toml is read as TOML`);
-  const hocon = draft(kind, options.server);
-  const { text, next } = to === 'toml' ? inToml(hocon) : hocon;
+  const plain = draft(kind, options.server);
+  const previous = output === undefined ? null : predecessorOf(output, cwd);
+  const { hocon, notes } =
+    previous === null ? { hocon: plain.text, notes: [] } : inheritStore(plain.text, previous, cwd);
+  const inHocon = { text: hocon, next: plain.next };
+  const { text, next } = to === 'toml' ? inToml(inHocon) : inHocon;
   if (output === undefined) {
     io.stdout.write(text);
     return 0;
@@ -46,6 +51,7 @@ export function init(options: InitOptions, io: Pick<Io, 'stdout' | 'stderr'>, cw
       errorCode(error) === 'EEXIST' ? 'the file already exists; --force replaces it' : systemErrorText(error);
     throw new GatewayError('CLI-FAILED', `${output}: ${what}`, error);
   }
+  for (const note of notes) io.stderr.write(`note: ${note}\n`);
   const steps = next.map((line, i) => `  ${i + 1}. ${line.replaceAll('FILE', output)}\n`);
   io.stdout.write(`${output}: written. Next:\n${steps.join('')}`);
   return 0;
@@ -88,7 +94,7 @@ export function registerInit(program: Command, context: Context): void {
     .argument('<kind>', KINDS.join(', '))
     .option('-o, --output <file>', 'output file (default: standard output); .toml selects TOML')
     .addOption(new Option('--to <dialect>', 'output format').choices(['toml', 'hocon']))
-    .option('--force', 'overwrite an existing file')
+    .option('--force', 'overwrite an existing file, and go on with its store')
     .addOption(
       new Option('--server <url>', 'the remote broker, for the kinds that have one').default(undefined, SERVER),
     )
