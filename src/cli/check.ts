@@ -19,8 +19,7 @@ import { checkPolicies } from '../gateway/policies.ts';
 import { type Ask, askSystem } from './ask-system.ts';
 import type { Context, Io } from './command.ts';
 import { expiryWarnings } from './doctor/certificates.ts';
-import { baseFolder, deniedToService } from './doctor/service-files.ts';
-import { serviceUser } from './service.ts';
+import { serviceView } from './doctor/service-files.ts';
 import { configOptions, type StartOptions } from './start.ts';
 
 export interface CheckOptions extends StartOptions {
@@ -61,10 +60,9 @@ export async function check(
   const { loaded, source } = loadWithSource({ file, set, nanomqDefaults, env: place.env, cwd: place.cwd });
   await checkRules(loaded.config);
   await checkPolicies(loaded.config);
-  const user = place.ask === undefined ? null : await serviceUser(place.ask);
-  const cwd = baseFolder(user, loaded, place.cwd);
+  const { cwd, denied } = place.ask ? await serviceView(place.ask, loaded, place.cwd) : { cwd: place.cwd, denied: [] };
   const missing = unreadable(loaded, source, cwd);
-  for (const { key, problem, advice } of await deniedToService(user, loaded, cwd))
+  for (const { key, problem, advice } of denied)
     missing.push({ at: wholeFile(loaded), key, message: `${problem}; ${advice}` });
   const warnings = [...loaded.warnings, ...missing, ...(await installationWarnings(loaded.config))];
   warnings.push(...expiryWarnings(loaded, cwd).map((warning) => ({ at: wholeFile(loaded), ...warning })));

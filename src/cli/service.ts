@@ -14,7 +14,9 @@ const SHARED_MODE = 0o640;
 
 const PROPERTIES = [
   ...['LoadState', 'ActiveState', 'SubState', 'Result', 'LimitNOFILE', 'MemoryMax', 'TasksMax', 'ExecStart'],
-  ...['User', 'Group', 'SupplementaryGroups', 'WorkingDirectory', 'ProtectHome', 'StateDirectory', 'LogsDirectory'],
+  ...['User', 'Group', 'SupplementaryGroups', 'WorkingDirectory', 'StateDirectory', 'LogsDirectory'],
+  ...['RuntimeDirectory', 'CacheDirectory', 'ProtectHome', 'ProtectSystem', 'PrivateTmp'],
+  ...['ReadWritePaths', 'ReadOnlyPaths', 'InaccessiblePaths', 'BindPaths'],
 ];
 
 /** The properties of tidegate.service; empty if systemd gives no answer. */

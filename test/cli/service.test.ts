@@ -1,7 +1,7 @@
 // What root does for the service: the files that it creates, and what `doctor` and `check` say of them. The service's
 // user is `nobody`, and systemctl is a script that prints the unit.
 import { execFileSync } from 'node:child_process';
-import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, chownSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { runCli } from '../../src/cli/cli.ts';
@@ -91,6 +91,59 @@ test.for([
   expect(isForService(unit, resolve(etc, file))).toBe(expected);
 });
 
+const RULE = 'rules.r { from = [a], set.a = topic, to_table = t }';
+const tableAt = (file: string): string => `tables.t.path = "${file}", ${RULE}`;
+
+describe("the unit's sandbox", () => {
+  const forbidden = async (): Promise<string[]> =>
+    (await failures()).flatMap(({ text }) => /^([\w.]+): .* its unit /.exec(text)?.[1] ?? []);
+
+  test.for([
+    ['full', '/etc/tidegate/rows.db', true],
+    ['yes', '/etc/tidegate/rows.db', false],
+    ['yes', '/usr/local/share/plant/rows.db', true],
+    ['full', '/etcetera/rows.db', false],
+    ['no', '/usr/rows.db', false],
+    ['strict', '/srv/rows.db', true],
+    ['strict', '/var/lib/plant/data/rows.db', false],
+    ['strict', '/var/lib/plant-2/rows.db', true],
+  ] as const)('ProtectSystem=%s forbids a table in %s: %s', async ([ProtectSystem, file, isForbidden]) => {
+    setUnit({ ProtectSystem, StateDirectory: 'other plant' });
+    setConf(tableAt(file));
+    expect(await forbidden()).toEqual(isForbidden ? ['tables.t.path'] : []);
+    expect((await run('check', '-c', conf)).err.includes('ProtectSystem')).toBe(isForbidden);
+  });
+
+  test('holds for all that is written, whoever owns the folder, until the unit allows it', async () => {
+    symlinkSync(state, join(top, 'link'));
+    const keys = ['listeners.unix.path', 'log.dir', 'persistence.path', 'record.path', 'tables.t.path'];
+    setConf(`${tableAt(`${top}/link/new/rows.db`)}, persistence.path = "${state}/store.db"
+      log { to = [file], dir = "${state}" }, listeners.unix.path = "${state}/mqtt.sock"
+      record { topics = [a], path = "${state}/past.db" }`);
+    for (const unit of [{ ProtectSystem: 'strict' }, { ReadOnlyPaths: state }, { InaccessiblePaths: `-${state}` }]) {
+      setUnit(unit as never);
+      expect((await forbidden()).sort()).toEqual(keys);
+      expect((await run('doctor', '-c', conf)).out).not.toMatch(/can be (created|written)/);
+    }
+    setUnit({ ProtectSystem: 'strict', ReadWritePaths: `-${top}/link/new` });
+    expect(await forbidden()).toHaveLength(keys.length);
+    for (const unit of [{ ReadWritePaths: `/missing -${state}` }, { BindPaths: `/srv:${state}:rbind` }]) {
+      setUnit({ ProtectSystem: 'strict', ...unit } as never);
+      expect(await failures()).toEqual([]);
+    }
+  });
+
+  test('hides the home folders, and does not bind another configuration', async () => {
+    setConf(tableAt('/home/ann/rows.db'));
+    setConf(tableAt('/home/ann/rows.db'), join(top, 'other.conf'));
+    for (const ProtectHome of ['yes', 'tmpfs', 'read-only']) {
+      setUnit({ ProtectHome });
+      expect(await forbidden()).toEqual(['tables.t.path']);
+      expect((await run('check', '-c', join(top, 'other.conf'))).err).not.toContain('its unit');
+    }
+  });
+});
+
 describe.skipIf(process.getuid?.() !== 0)('for the service (needs root)', () => {
   test("a new file in the service's folder can be read by its group, and elsewhere by nobody else", async () => {
     for (const folder of [etc, top]) {
@@ -130,6 +183,21 @@ describe.skipIf(process.getuid?.() !== 0)('for the service (needs root)', () => 
       [],
       expect.not.stringContaining('nobody'),
     ]);
+  });
+
+  test("the advice gives the service only a folder that holds nobody else's files", async () => {
+    setUnit({ WorkingDirectory: state });
+    mkdirSync(join(top, "ann's rows"));
+    for (const shared of [etc, top]) {
+      setConf(tableAt(`${shared}/rows.db`));
+      expect(await failures()).toMatchObject([{ advice: `choose a path in ${state}, or in a new folder` }]);
+    }
+    for (const own of [`${etc}/new/rows`, `${top}/ann's rows`]) {
+      setConf(tableAt(`${own}/rows.db`));
+      execFileSync('sh', ['-c', (await failures())[0].advice?.split('`')[1] ?? '']);
+      expect(await failures()).toEqual([]);
+    }
+    expect([etc, top].map((folder) => statSync(folder).uid)).toEqual([0, 0]);
   });
 
   test("the unit's groups count, and so do the folders on the way", async () => {

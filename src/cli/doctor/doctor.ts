@@ -11,17 +11,16 @@ import { askSystem } from '../ask-system.ts';
 import { type CheckPlace, thisProcess } from '../check.ts';
 import type { Context, Io } from '../command.ts';
 import { localGateways } from '../ctl/local.ts';
-import { serviceUser } from '../service.ts';
 import { configOptions, type StartOptions } from '../start.ts';
 import { checkCertificates } from './certificates.ts';
-import { checkDisk, checkFiles } from './files.ts';
+import { checkDisk, checkFiles, isDenied } from './files.ts';
 import { type Finding, Findings } from './finding.ts';
 import { checkInterfaces } from './interfaces.ts';
 import { checkClock, checkLimits, checkMemory, checkService } from './machine.ts';
 import { checkPeers, type PeersContext } from './peers.ts';
 import { checkPorts, hasUnknownGateway } from './ports.ts';
 import { checkRunning, runningOtherFiles } from './running.ts';
-import { baseFolder, deniedToService } from './service-files.ts';
+import { serviceView } from './service-files.ts';
 import { runningUplinks } from './uplinks.ts';
 
 export interface DoctorOptions extends StartOptions {
@@ -41,8 +40,7 @@ export async function doctor(
   const { config: file, set, nanomqDefaults } = options;
   const { env, ask = askSystem } = place;
   const loaded = loadConfig({ file, set, nanomqDefaults, env, cwd: place.cwd });
-  const user = await serviceUser(ask);
-  const cwd = baseFolder(user, loaded, place.cwd);
+  const { cwd, denied } = await serviceView(ask, loaded, place.cwd);
   const { config } = loaded;
   const gateways = await localGateways(env);
   const pids = gateways.map(({ pid }) => pid);
@@ -54,7 +52,7 @@ export async function doctor(
     if (keepsOldAccess(warning)) access.fail(text, 'complete the block after the null, then `tidegate ctl reload`');
     else (warning.access ? access : configuration).warn(text, 'see the file and line in the message');
   }
-  const files = checkFiles(loaded, cwd, await deniedToService(user, loaded, cwd));
+  const files = checkFiles(loaded, cwd, denied);
   // A start would stop at the first file that is missing.
   const failure = files.some(({ state }) => state === 'fail') ? null : await place.startProblem?.(loaded, cwd);
   if (failure)
@@ -65,6 +63,7 @@ export async function doctor(
     uplinks: hasUnknownGateway(config, pids) ? null : await runningUplinks(loaded, gateways, others),
     announce: (text) => io.stderr.write(`note: ${text}\n`),
   });
+  const tables = config.tables.filter(({ name }) => !isDenied(denied, `tables.${name}.path`));
   const findings: Finding[] = [
     ...access.list,
     ...configuration.list,
@@ -74,9 +73,9 @@ export async function doctor(
     ...(config.persistence.url === ''
       ? checkDisk(config, cwd)
       : await (await import('./database.ts')).checkDatabase(config)),
-    ...(config.tables.length === 0
+    ...(tables.length === 0
       ? []
-      : await (await import('./tables.ts')).checkTables(config, cwd, options.peers !== false)),
+      : await (await import('./tables.ts')).checkTables({ ...config, tables }, cwd, options.peers !== false)),
     ...checkLimits(config),
     ...checkMemory(config),
     ...(await checkClock()),

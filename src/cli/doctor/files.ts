@@ -18,7 +18,8 @@ import type { Config, Loaded } from '../../config/config.ts';
 import { isRead, namedFiles } from '../../config/named-files.ts';
 import { type Finding, Findings, sizeWords } from './finding.ts';
 import { flashUnder } from './flash.ts';
-import { type DeniedFile, existingFolder } from './service-files.ts';
+import { existingFolder } from './sandbox.ts';
+import type { DeniedFile } from './service-files.ts';
 
 /** Write count, write size and time limit of the speed test. */
 const WRITES = 30;
@@ -26,6 +27,8 @@ const WRITE_BYTES = 4096;
 const SPEED_MS = 3000;
 /** Commit latency at which QoS 1 publishers slow down noticeably. */
 const SLOW_MS = 25;
+
+export const OWN_FOLDER = "choose a path in a folder that is only for the gateway's data, and belongs to its user";
 
 /** Why this user lacks that access; null if it does not. */
 export function may(path: string, mode: number): string | null {
@@ -37,27 +40,26 @@ export function may(path: string, mode: number): string | null {
   }
 }
 
+export function isDenied(denied: readonly DeniedFile[], key: string): boolean {
+  return denied.some((one) => one.key === key);
+}
+
 /** @param denied what the service's user cannot use, even if this user can */
 export function checkFiles({ config, tree }: Loaded, cwd: string, denied: readonly DeniedFile[] = []): Finding[] {
   const found = new Findings('files');
   for (const { key, problem, advice } of denied) found.fail(`${key}: ${problem}`, advice);
-  const isDenied = (key: string): boolean => denied.some((one) => one.key === key);
   const { persistence, log } = config;
   const writable = (key: string, folder: string): void => {
-    if (isDenied(key)) return;
+    if (isDenied(denied, key)) return;
     const place = existingFolder(folder);
     const error = may(place, constants.W_OK | constants.X_OK);
     if (error === null) found.ok(`${key}: ${folder} can be written`);
-    else
-      found.fail(
-        `${key}: ${place}: ${error}`,
-        'make the folder writable for the gateway user (chown), or choose another path',
-      );
+    else found.fail(`${key}: ${place}: ${error}`, OWN_FOLDER);
   };
   if (persistence.enable) writable('persistence.path', resolve(cwd, dirname(persistence.path)));
   if (log.to.includes('file')) writable('log.dir', resolve(cwd, log.dir));
   for (const { key, path, use } of namedFiles(tree).filter((file) => file.isUsed && isRead(file))) {
-    if (isDenied(key)) continue;
+    if (isDenied(denied, key)) continue;
     const file = resolve(cwd, path);
     const error = may(file, constants.R_OK);
     if (error !== null) found.fail(`${key}: ${file}: ${error}`, 'correct the path, or let the gateway read the file');

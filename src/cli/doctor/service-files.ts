@@ -1,18 +1,29 @@
-// `tidegate doctor` and `check`, run by root: finds the files that the service's user cannot use. A child process
-// becomes that user and asks the system, so groups, access control lists and the folders on the way all count.
+// `tidegate doctor` and `check`: finds the files that the service cannot use. Its unit may forbid a path. And if root
+// runs the command, a child process becomes the service's user and asks the system, so groups, access control lists and
+// the folders on the way all count.
 import { execFile } from 'node:child_process';
-import { constants, existsSync, realpathSync } from 'node:fs';
-import { dirname, join, resolve } from 'node:path';
+import { constants, existsSync, readdirSync } from 'node:fs';
+import { basename, dirname, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { systemErrorText } from '../../base/system/system-error.ts';
+import { shellWord } from '../../base/text/shell.ts';
 import type { Loaded } from '../../config/config.ts';
 import { isRead, namedFiles } from '../../config/named-files.ts';
-import { isForService, isServiceFile, liesIn, type ServiceUser, wordsOf, workingFolder } from '../service.ts';
+import type { FileUse } from '../../config/schema/key.ts';
+import type { Ask } from '../ask-system.ts';
+import {
+  isForService,
+  isServiceFile,
+  liesIn,
+  type ServiceUnit,
+  type ServiceUser,
+  serviceUnit,
+  serviceUser,
+  workingFolder,
+} from '../service.ts';
+import { existingFolder, managedFolders, mountOf } from './sandbox.ts';
 
 const { R_OK, W_OK, X_OK } = constants;
-
-/** What ProtectHome hides from a service. */
-const HOMES = ['/home', '/root', '/run/user'];
 
 /** Prints an error code or null for each path. */
 const AS_USER = `
@@ -25,8 +36,15 @@ process.setuid(uid);
 const tried = ({ path, mode }) => { try { require('fs').accessSync(path, mode); } catch ({ code }) { return code; } };
 console.log(JSON.stringify(needs.map(tried)));`;
 
-interface FileNeed {
+interface UsedFile {
   readonly key: string;
+  readonly path: string;
+  readonly use: 'read' | 'write' | 'socket';
+}
+
+interface FileNeed {
+  readonly file: UsedFile;
+  /** The file, or the nearest folder above it that exists. */
   readonly path: string;
   /** As for access(2). */
   readonly mode: number;
@@ -38,60 +56,97 @@ export interface DeniedFile {
   readonly advice: string;
 }
 
-/** The folder in which the relative paths of this configuration begin. */
-export function baseFolder(user: ServiceUser | null, { files }: Loaded, cwd: string): string {
-  const folder = user !== null && isForService(user.unit, files[0]) ? workingFolder(user) : null;
-  return folder !== null && existsSync(folder) ? folder : cwd;
+export interface ServiceView {
+  /** The folder in which the relative paths of this configuration begin. */
+  readonly cwd: string;
+  readonly denied: readonly DeniedFile[];
 }
 
 /** Of a configuration that is not the service's, only the files in the service's folders are judged. */
-export async function deniedToService(user: ServiceUser | null, loaded: Loaded, cwd: string): Promise<DeniedFile[]> {
-  if (user === null) return [];
-  const isOwn = isForService(user.unit, loaded.files[0]);
-  const needs = needsOf(user, loaded, cwd).filter(({ path }) => isOwn || isServiceFile(user, path));
+export async function serviceView(ask: Ask, loaded: Loaded, ownCwd: string): Promise<ServiceView> {
+  const user = await serviceUser(ask);
+  const unit = user?.unit ?? (await serviceUnit(ask));
+  const isOwn = isForService(unit, loaded.files[0]);
+  const folder = isOwn ? workingFolder({ unit }) : null;
+  const cwd = user !== null && folder !== null && existsSync(folder) ? folder : ownCwd;
+  const files = usedFiles(loaded, user === null ? (folder ?? cwd) : cwd);
+  const denied = isOwn ? files.flatMap((file) => forbiddenByUnit(unit, file) ?? []) : [];
+  if (user === null) return { cwd, denied };
+  const judged = files.filter(({ path }) => isOwn || isServiceFile(user, path));
+  const open = judged.filter((file) => !denied.some(({ key }) => key === file.key));
+  return { cwd, denied: [...denied, ...(await deniedToUser(user, open))] };
+}
+
+const USES: Readonly<Record<FileUse, UsedFile['use']>> = {
+  read: 'read',
+  secret: 'read',
+  sent: 'read',
+  code: 'read',
+  log: 'write',
+  store: 'write',
+  socket: 'socket',
+};
+
+function usedFiles({ config: { persistence }, tree, files }: Loaded, cwd: string): UsedFile[] {
+  const used: UsedFile[] = files.map((path) => ({ key: 'configuration', path, use: 'read' }));
+  for (const file of namedFiles(tree).filter(({ isUsed }) => isUsed)) {
+    // The store follows below, since it has a path even if no key names one.
+    if (!isRead(file) && ['persistence', 'sqlite'].includes(file.keyPath[0])) continue;
+    const base = file.use === 'code' ? dirname(files[0] ?? '.') : '';
+    const key = file.keyPath[0] === 'log' ? 'log.dir' : file.key;
+    // The users of dynamic_security can log in even if their file cannot be changed.
+    const use = file.keyPath[0] === 'auth' ? 'read' : USES[file.use];
+    used.push({ key, path: resolve(cwd, base, file.path), use });
+  }
+  if (persistence.enable && persistence.url === '')
+    used.push({ key: 'persistence.path', path: resolve(cwd, persistence.path), use: 'write' });
+  return used;
+}
+
+function forbiddenByUnit(unit: ServiceUnit, { key, path, use }: UsedFile): DeniedFile | null {
+  const mount = mountOf(unit, path);
+  if (mount === null || mount.access === 'writable' || (mount.access === 'read-only' && use === 'read')) return null;
+  const effect = mount.access === 'hidden' ? `hides ${mount.folder}` : `makes ${mount.folder} read-only`;
+  const problem = `the service cannot ${use === 'read' ? use : 'write'} ${path}: its unit ${effect} (${mount.setting})`;
+  return { key, problem, advice: use === 'read' ? `move it out of ${mount.folder}` : otherPlace(unit, use) };
+}
+
+function otherPlace(unit: ServiceUnit, use: UsedFile['use']): string {
+  const runtime = managedFolders(unit).find((folder) => use === 'socket' && folder.startsWith('/run/'));
+  return `choose a path in ${runtime ?? workingFolder({ unit }) ?? "a folder of the service's own"}`;
+}
+
+async function deniedToUser(user: ServiceUser, files: readonly UsedFile[]): Promise<DeniedFile[]> {
+  // Root notices a missing file too.
+  const needs = files.flatMap((file) => needsOf(user.unit, file)).filter(({ path }) => existsSync(path));
   const codes = needs.length === 0 ? [] : await tryAs(user, needs);
-  return needs.flatMap(({ key, path, mode }, i) => {
-    const cannot = `the service cannot ${mode & W_OK ? 'write' : 'read'} ${path}`;
-    if (user.unit.get('ProtectHome') === 'yes' && liesIn(realpathSync(path), HOMES))
-      return { key, problem: `${cannot}: its unit hides the home folders`, advice: 'move it out of the home folder' };
+  return needs.flatMap((need, i) => {
     if (!codes[i]) return [];
     const reason = systemErrorText(Object.assign(new Error(codes[i]), { code: codes[i] }));
-    const command = mode & W_OK ? `chown ${user.name} ${path}` : `chgrp ${user.group} ${path}; chmod g+r ${path}`;
-    const advice = `run \`${command}\`, and let that user enter the folders above it`;
-    return { key, problem: `${cannot} as user ${user.name}: ${reason}`, advice };
+    const cannot = `the service cannot ${need.mode & W_OK ? 'write' : 'read'} ${need.path}`;
+    return { key: need.file.key, problem: `${cannot} as user ${user.name}: ${reason}`, advice: adviceFor(user, need) };
   });
 }
 
-/** Leaves out the files that are missing, which root notices too. */
-function needsOf({ unit }: ServiceUser, { config, tree, files }: Loaded, cwd: string): FileNeed[] {
-  const needs: FileNeed[] = files.map((path) => ({ key: 'configuration', path, mode: R_OK }));
-  for (const file of namedFiles(tree).filter((one) => one.isUsed && (isRead(one) || one.use === 'code'))) {
-    const base = file.use === 'code' ? dirname(files[0] ?? '.') : '';
-    needs.push({ key: file.key, path: resolve(cwd, base, file.path), mode: R_OK });
-  }
-  // At the start, systemd creates these and gives them to the user.
-  const managed = [
-    ...wordsOf(unit, 'StateDirectory').map((name) => join('/var/lib', name)),
-    ...wordsOf(unit, 'LogsDirectory').map((name) => join('/var/log', name)),
-  ];
-  const written = (key: string, file: string): void => {
-    const folder = existingFolder(dirname(file));
-    if (!managed.some((one) => liesIn(file, [one]) && liesIn(one, [folder])))
-      needs.push({ key, path: folder, mode: W_OK | X_OK });
-    needs.push({ key, path: file, mode: R_OK | W_OK });
-  };
-  const { persistence, log } = config;
-  if (persistence.enable && persistence.url === '') written('persistence.path', resolve(cwd, persistence.path));
-  for (const { name, path } of config.tables) if (path !== '') written(`tables.${name}.path`, resolve(cwd, path));
-  if (log.to.includes('file')) written('log.dir', resolve(cwd, log.dir, log.file));
-  return needs.filter(({ path }) => existsSync(path));
+function needsOf(unit: ServiceUnit, file: UsedFile): FileNeed[] {
+  const { path, use } = file;
+  // The folder of a socket may be made by its peer, or at the next boot.
+  if (use === 'socket') return [];
+  if (use === 'read') return [{ file, path, mode: R_OK }];
+  const folder = existingFolder(dirname(path));
+  const isManaged = managedFolders(unit).some((one) => liesIn(path, [one]) && liesIn(one, [folder]));
+  return [...(isManaged ? [] : [{ file, path: folder, mode: W_OK | X_OK }]), { file, path, mode: R_OK | W_OK }];
 }
 
-/** The nearest folder that exists. */
-export function existingFolder(folder: string): string {
-  let at = folder;
-  while (!existsSync(at) && dirname(at) !== at) at = dirname(at);
-  return at;
+/** The owner of a folder can replace every file in it, so the service is only given a folder that has no others. */
+function adviceFor({ name, group, unit }: ServiceUser, { file, path, mode }: FileNeed): string {
+  const run = (command: string): string => `run \`${command}\`, and let that user enter the folders above it`;
+  const folder = dirname(file.path);
+  if (!(mode & W_OK)) return run(`chgrp ${group} ${shellWord(path)}; chmod g+r ${shellWord(path)}`);
+  if (path === file.path) return run(`chown ${name} ${shellWord(path)}`);
+  if (path !== folder) return run(`install -d -o ${name} -g ${group} ${shellWord(folder)}`);
+  const isShared = dirname(folder) === '/' || readdirSync(folder).some((one) => !one.startsWith(basename(file.path)));
+  return isShared ? `${otherPlace(unit, file.use)}, or in a new folder` : run(`chown ${name} ${shellWord(folder)}`);
 }
 
 /** Finds nothing where root may not change its user, as in a container without that capability. */

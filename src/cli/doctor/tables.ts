@@ -10,9 +10,9 @@ import { systemClock } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import { isInMemory } from '../../base/system/disk-room.ts';
 import type { Config, TableConfig } from '../../config/config.ts';
-import { may } from './files.ts';
+import { may, OWN_FOLDER } from './files.ts';
 import { type Finding, Findings } from './finding.ts';
-import { existingFolder } from './service-files.ts';
+import { existingFolder } from './sandbox.ts';
 
 const SQLITE_HEADER = 'SQLite format 3\0';
 
@@ -43,8 +43,7 @@ function checkFile(key: string, file: string, found: Findings): void {
   const exists = existsSync(file);
   const { R_OK, W_OK, X_OK } = constants;
   const problem = may(folder, W_OK | X_OK) ?? (exists ? (may(file, R_OK | W_OK) ?? headerProblem(file)) : null);
-  if (problem !== null)
-    found.fail(`${key}: ${file}: ${problem}`, 'let the gateway write the file and its folder, or choose another path');
+  if (problem !== null) found.fail(`${key}: ${file}: ${problem}`, OWN_FOLDER);
   else if (isInMemory(folder))
     found.warn(`${key}: ${folder} is in memory: a reboot loses the rows`, 'set path to a disk');
   else found.ok(`${key}: ${file} can be ${exists ? 'written' : 'created'}`);

@@ -3,6 +3,7 @@
 import { errorText } from '../../base/errors.ts';
 import type { Log } from '../../base/log/log.ts';
 import { maskUrl } from '../../base/net/url.ts';
+import { shellWord } from '../../base/text/shell.ts';
 import type { PersistenceConfig } from '../../config/config.ts';
 import { inspectStore } from '../../store/sqlite/inspect.ts';
 import { CURSORS } from '../../store/sqlite/queue-tables.ts';
@@ -52,8 +53,4 @@ function moveCommand(file: string, { url, broker, passwordFile }: PersistenceCon
     ['mv', file, `${file}.old`],
   ];
   return commands.map((words) => words.map(shellWord).join(' ')).join(' && ');
-}
-
-function shellWord(text: string): string {
-  return /^[\w@:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
