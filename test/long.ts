@@ -7,7 +7,7 @@ export const HEAVY: readonly string[] = [
   'test/bridge/mqtt/{line/line,recovery,window}.test.ts',
   'test/broker/{admission/serials,delivery/state-first,delivery/stored-queue,load}.test.ts',
   'test/broker/session/{absent,allocation,large,persistence,refusal}.test.ts',
-  'test/config/{text/hocon,too-many}.test.ts',
+  'test/config/{nanomq-databases,text/hocon,too-many}.test.ts',
   'test/docs/examples.test.ts',
   'test/e2e/{conversations,nng-backpressure,orderly-stop,overload}.test.ts',
   'test/gateway/{cuts/drawn,probation,restarts,stalls/stalls,stalls/table,stalls/waiting,trials/model}.test.ts',

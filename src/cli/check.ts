@@ -58,13 +58,13 @@ export async function check(
 ): Promise<number> {
   const { config: file, set, nanomqDefaults } = options;
   const { loaded, source } = loadWithSource({ file, set, nanomqDefaults, env: place.env, cwd: place.cwd });
-  await checkRules(loaded.config);
+  const { warnings: skipped } = await checkRules(loaded.config);
   await checkPolicies(loaded.config);
   const { cwd, denied } = place.ask ? await serviceView(place.ask, loaded, place.cwd) : { cwd: place.cwd, denied: [] };
   const missing = unreadable(loaded, source, cwd);
   for (const { key, problem, advice } of denied)
     missing.push({ at: wholeFile(loaded), key, message: `${problem}; ${advice}` });
-  const warnings = [...loaded.warnings, ...missing, ...(await installationWarnings(loaded.config))];
+  const warnings = [...loaded.warnings, ...skipped, ...missing, ...(await installationWarnings(loaded.config))];
   warnings.push(...expiryWarnings(loaded, cwd).map((warning) => ({ at: wholeFile(loaded), ...warning })));
   // A start would stop at the first file that is missing.
   const failure = missing.length === 0 ? await place.startProblem?.(loaded, cwd) : null;

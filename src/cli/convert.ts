@@ -4,11 +4,13 @@
 // Exit codes: 0 written, 3 refused because security would be weaker (nothing is written), 78 invalid.
 import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
+import { RuleChecker } from '../addons/rules/engine.ts';
 import { GatewayError } from '../base/errors.ts';
 import { systemErrorText } from '../base/system/system-error.ts';
 import { type ConvertedTree, effective, parseText, readForConvert, type SourceForm } from '../config/converting.ts';
 import { formatProblem, isToml } from '../config/problem.ts';
 import { writeHocon, writeToml } from '../config/text/write.ts';
+import { problemsOf } from '../gateway/optional/rules.ts';
 import type { CheckPlace } from './check.ts';
 import type { Context, Io } from './command.ts';
 import { type ServiceUser, serviceUser, writePrivateFile } from './service.ts';
@@ -46,6 +48,7 @@ export function convert(options: ConvertOptions, io: Pick<Io, 'stdout' | 'stderr
     file: options.file,
     output: options.output ?? null,
     nanomqDefaults: options.nanomqDefaults === true,
+    ruleProblems: (rules) => problemsOf(new RuleChecker(), rules),
   });
   for (const problem of read.dropped) io.stderr.write(`${formatProblem(problem)}\n`);
   for (const problem of [...read.refused, ...read.impossible])

@@ -15,8 +15,10 @@ import { NANOMQ_CHOICES } from './nanomq/choices.ts';
 import type { Variables } from './nanomq/environment.ts';
 import { readKeyValue } from './nanomq/keyvalue.ts';
 import { adaptNanomq } from './nanomq/nanomq.ts';
+import { refusedRules, withoutBlocks } from './nanomq/refused-rules.ts';
 import { ConfigError, fileError, type Position, type Problem } from './problem.ts';
 import { Report } from './report.ts';
+import type { RuleConfig } from './rules.ts';
 import type { Inside, Key } from './schema/key.ts';
 import { REPUBS, RULES } from './schema/rules.ts';
 import { ROOT } from './schema/schema.ts';
@@ -48,6 +50,8 @@ export interface ConvertFrom {
   /** Where the text will be written; null = standard output. */
   readonly output: string | null;
   readonly nanomqDefaults: boolean;
+  /** Compiles rules, which config/ cannot do itself. */
+  readonly ruleProblems?: (rules: readonly RuleConfig[]) => Problem[];
 }
 
 const NO_EXTRAS = { refused: [], impossible: [], choices: [], files: new Map<string, string>() };
@@ -72,8 +76,8 @@ export function readForConvert(options: ConvertFrom): ConvertedTree {
   const written = treeOf(file, cwd, lookup, [], dropped);
   // A drop-in is only a part of a configuration, so it is checked when the gateway reads it.
   const isPart = isToml && basename(dirname(resolve(cwd, file))) === FOLDER;
-  const tree = isPart ? written : adaptNanomq(written, sink, nanomqDefaults);
-  if (!isPart) dropped.push(...checked(tree, sink));
+  const tree = isPart ? written : usable(adaptNanomq(written, sink, nanomqDefaults), sink, options);
+  dropped.push(...sink.warnings, ...sink.needlessLine());
   if (/(?:^|\s)(?:#|\/\/)/m.test(text)) {
     dropped.push({ at: { file, line: 0, column: 0 }, key: 'comments', message: 'not carried over' });
   }
@@ -147,6 +151,14 @@ export function effective(tree: BlockNode): string {
   const sink = new Sink();
   const root = ROOT.read(tree, '', sink);
   return root === undefined || sink.problems.length > 0 ? '' : JSON.stringify(ROOT.show(root, false));
+}
+
+/** Checks the tree, and leaves out the database rules that a start would skip. As rules of our own, they would stop it. */
+function usable(tree: BlockNode, sink: Sink, { ruleProblems }: ConvertFrom): BlockNode {
+  const { config, skipped } = checkTree(tree, {}, sink);
+  const { paths, warnings } = refusedRules(tree, ruleProblems?.(config.rules) ?? []);
+  sink.warnings.push(...warnings);
+  return withoutBlocks(tree, [...skipped, ...paths]);
 }
 
 /** Runs all checks of `tidegate check` and returns the warnings. Throws ConfigError. */

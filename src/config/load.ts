@@ -28,6 +28,7 @@ import { misplacedKeys } from './misplaced.ts';
 import { type Pass, withOrWithoutCommas } from './nanomq/commas.ts';
 import { applyNanomqEnvironment, nanomqFile, type Variables } from './nanomq/environment.ts';
 import { adaptNanomq } from './nanomq/nanomq.ts';
+import { refusedRules, withoutBlocks } from './nanomq/refused-rules.ts';
 import { overriddenWarnings } from './overridden.ts';
 import { applyOverrides } from './overrides.ts';
 import { ConfigError, fileError, type Position, type Problem, syntaxError } from './problem.ts';
@@ -136,6 +137,13 @@ function loadOnce(
   return { loaded, source: tree };
 }
 
+export interface CheckedTree {
+  readonly root: CheckedRoot;
+  readonly config: Config;
+  /** The translated rules and tables that have been left out. */
+  readonly skipped: readonly (readonly string[])[];
+}
+
 /**
  * Builds a Config from a tree in this gateway's format, running all checks; warnings go to the sink. Throws ConfigError
  * with every problem found.
@@ -145,14 +153,21 @@ export function checkTree(
   env: Variables,
   sink: Sink,
   lookup: EnvLookup = (name) => own(env, name),
-): { root: CheckedRoot; config: Config } {
+): CheckedTree {
   const rewind = sink.mark();
   misplacedKeys(ROOT, tree, sink);
   const root = ROOT.read(withListeners(withSiteName(tree)), '', sink);
   if (sink.problems.length === 0 && root !== undefined) {
     const config = buildConfig(root, (name) => lookup(name) !== undefined, sink);
     checkEffects(ROOT, root, sink);
-    if (sink.problems.length === 0) return { root, config };
+    if (sink.problems.length === 0) return { root, config, skipped: [] };
+  }
+  const refused = refusedRules(tree, sink.problems);
+  if (refused.paths.length > 0) {
+    rewind();
+    for (const { at, key, message } of refused.warnings) sink.warn(at, key, message);
+    const rest = checkTree(withoutBlocks(tree, refused.paths), env, sink, lookup);
+    return { ...rest, skipped: [...refused.paths, ...rest.skipped] };
   }
   const pruned = withoutIncomplete(ROOT, tree, sink.problems);
   const problems = sink.problems.filter((problem) => !pruned.excused.has(problem));

@@ -7,6 +7,8 @@ export interface Position {
   readonly file: string;
   readonly line: number;
   readonly column: number;
+  /** For the translation of one of NanoMQ's database rules, the key that the file has here. */
+  readonly origin?: string;
 }
 
 /** One error or warning about a configuration. */

@@ -7,6 +7,7 @@ import { loadConfig } from '../../config/load.ts';
 import { formatProblem } from '../../config/problem.ts';
 import { keepsOldAccess } from '../../config/resets.ts';
 import { installationWarnings } from '../../gateway/manage/installation.ts';
+import { checkRules } from '../../gateway/optional/rules.ts';
 import { askSystem } from '../ask-system.ts';
 import { type CheckPlace, thisProcess } from '../check.ts';
 import type { Context, Io } from '../command.ts';
@@ -46,7 +47,9 @@ export async function doctor(
   const pids = gateways.map(({ pid }) => pid);
   const others = file === undefined ? [] : await runningOtherFiles(gateways, loaded.files[0]);
   const [configuration, access] = [new Findings('configuration'), new Findings('access')];
-  const warnings = [...loaded.warnings, ...(await installationWarnings(config))];
+  // Errors in the other rules are reported below, since they would stop a start.
+  const translated = await checkRules({ rules: config.rules.filter(({ source }) => source.origin !== undefined) });
+  const warnings = [...loaded.warnings, ...translated.warnings, ...(await installationWarnings(config))];
   for (const warning of warnings) {
     const text = formatProblem(warning);
     if (keepsOldAccess(warning)) access.fail(text, 'complete the block after the null, then `tidegate ctl reload`');

@@ -9,6 +9,7 @@ import type { RULE } from '../schema/rules.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
 import { TABLE } from '../schema/tables.ts';
 import type { Sink } from '../sink.ts';
+import { FORBIDDEN_KEY } from '../text/node.ts';
 import { nearest } from '../values.ts';
 
 /** The name is a part of queue names, labels of metrics and routes. */
@@ -83,6 +84,7 @@ function columnProblem(column: string, seen: ReadonlySet<string>): string | null
   const lower = column.toLowerCase();
   if (column === '*') return '"*" cannot fill a table, since a device must not change its columns; name each column';
   if (lower === JOB_ID || lower === ROW_ID) return `the column ${lower} is filled by the gateway; choose another name`;
+  if (column === FORBIDDEN_KEY) return `${column} cannot be the name of a column`;
   if (seen.has(lower)) return `the column "${column}" is there twice, since databases ignore the case of its name`;
   const problem = nameProblem(column);
   return problem && `"${column}": ${problem}`;

@@ -1,9 +1,10 @@
 // Rewrites NanoMQ's rules that write to a database as tables and rules with `to_table`. NanoMQ's own sample has these
 // blocks with placeholders, so a block acts only with `enable = true`. Old files can have that key already, so what
-// cannot be translated is a warning. Pure: the input tree is not modified.
+// cannot be translated is a warning, and so is what the checks refuse later (refused-rules.ts). Pure.
 // Source: NanoMQ 0.25.6, its documentation of the rule engine.
 import { createHash } from 'node:crypto';
 import { isIPv6 } from 'node:net';
+import type { Position } from '../problem.ts';
 import { FALSE, TRUE } from '../schema/keys.ts';
 import type { Sink } from '../sink.ts';
 import { listOf, put } from '../text/grow.ts';
@@ -85,19 +86,29 @@ function placeOf(block: BlockNode, { scheme }: NanomqDatabase, path: string, sin
     if (values[i] === '') sink.warn(block.at, `${path}.${key}`, 'is missing, so no rows are written');
   warnOfUnknown(block, ['enable', 'rules', scheme === null ? 'path' : 'conn'], path, sink);
   if (values.includes('')) return null;
-  const place = blockNode(block.at);
+  const place = blockNode(origin(block, path));
   const conn = blockAt(block, 'conn');
   if (scheme === null || conn === null) {
-    put(place, 'path', nodeAt(block, ['path']) ?? '', block.at);
+    put(place, 'path', values[0], origin(nodeAt(block, ['path']) ?? block, `${path}.path`));
     return place;
   }
   warnOfUnknown(conn, ['host', 'username', 'password', 'database'], `${path}.conn`, sink);
   const [host, user, database] = values;
   const address = isIPv6(host) ? `[${host}]` : host.replaceAll('/', '%2F');
-  put(place, 'url', `${scheme}://${encodeURIComponent(user)}@${address}/${encodeURIComponent(database)}`, conn.at);
-  const password = conn.fields.get('password');
-  if (password !== undefined && textAt(password.value) !== '') place.fields.set('password', password);
+  const at = origin(conn, `${path}.conn`);
+  put(place, 'url', `${scheme}://${inUrl(user)}@${address}/${inUrl(database)}`, at);
+  if (textAt(conn, 'password') !== '') put(place, 'password', textAt(conn, 'password'), at);
   return place;
+}
+
+/** encodeURIComponent() throws for half a surrogate pair, which UTF-8 replaces. */
+function inUrl(text: string): string {
+  return encodeURIComponent(Buffer.from(text).toString());
+}
+
+/** The position for a value that is made from `node`, which the file has under `key`. */
+function origin({ at }: Node, key: string): Position {
+  return { ...at, origin: key };
 }
 
 function warnOfUnknown(block: BlockNode, known: readonly string[], path: string, sink: Sink): void {
@@ -135,12 +146,14 @@ function withRules(given: BlockNode, { keys, block, place, database }: EnabledBl
     const sql = statementOf(item, `${path}[${i}].sql`, sink);
     if (sql === null || written === '') continue;
     const own = blockAt(tree, 'tables', name)?.fields ?? [];
-    const fields = new Map([...place.fields, ['table', { at: item.at, value: textNode(table, item.at) }], ...own]);
+    const at = origin(nodeAt(item, ['table']) ?? item, `${path}[${i}].table`);
+    const fields = new Map([...place.fields, ['table', { at, value: textNode(table, at) }], ...own]);
     tree = withNode(tree, ['tables', name], { ...place, fields });
     const count = (counts.get(name) ?? 0) + 1;
     counts.set(name, count);
     const rulePath = ['rules', count === 1 ? name : `${name}:${count}`];
-    if (nodeAt(tree, rulePath) === undefined) tree = withNode(tree, rulePath, ruleOf(item, sql, name, database));
+    const rule = ruleOf(origin(nodeAt(item, ['sql']) ?? item, `${path}[${i}].sql`), sql, name, database);
+    if (nodeAt(tree, rulePath) === undefined) tree = withNode(tree, rulePath, rule);
   }
   return tree;
 }
@@ -165,13 +178,12 @@ function statementOf(item: Node, path: string, sink: Sink): SqlRule | null {
   return typeof withNulls === 'string' ? null : withNulls;
 }
 
-function ruleOf(item: Node, sql: SqlRule, table: string, { foldsNames, timestamp }: NanomqDatabase): BlockNode {
-  const { at } = nodeAt(item, ['sql']) ?? item;
+function ruleOf(at: Position, sql: SqlRule, table: string, { foldsNames, timestamp }: NanomqDatabase): BlockNode {
   const stored = new Map([
     ['payload', 'rawPayload'],
     ['int(now)', timestamp],
   ]);
-  const [rule, set] = [blockNode(item.at), blockNode(at)];
+  const [rule, set] = [blockNode(at), blockNode(at)];
   for (const [column, source] of sql.set)
     set.fields.set(foldsNames ? column.toLowerCase() : column, {
       at,

@@ -20,7 +20,8 @@ import type { Engine } from '../../broker/broker.ts';
 import type { Config } from '../../config/config.ts';
 import { type DocumentProblem, readRule, ruleDocument } from '../../config/documents.ts';
 import { same, valueAt, withoutNode } from '../../config/keep.ts';
-import { ConfigError, type Problem } from '../../config/problem.ts';
+import { skippedRule } from '../../config/nanomq/refused-rules.ts';
+import { ConfigError, formatProblem, type Problem } from '../../config/problem.ts';
 import type { RuleConfig } from '../../config/rules.ts';
 import { withNode } from '../../config/text/node.ts';
 import { isTree, type Tree } from '../../config/tree.ts';
@@ -54,12 +55,26 @@ export function problemsOf(engine: Pick<Rules, 'check'>, rules: readonly RuleCon
   });
 }
 
-/** Throws ConfigError listing all expression errors in a configuration. For `check`, and before anything runs. */
-export async function checkRules(config: Config): Promise<void> {
-  if (config.rules.length === 0) return;
-  const { RuleChecker } = await import('../../addons/rules/engine.ts');
-  const problems = problemsOf(new RuleChecker(), config.rules);
-  if (problems.length > 0) throw new ConfigError(problems);
+export interface CheckedExpressions {
+  readonly rules: readonly RuleConfig[];
+  /** One for each rule that is left out. */
+  readonly warnings: readonly Problem[];
+}
+
+/**
+ * Throws ConfigError listing all expression errors in a configuration, except that a rule translated from one of
+ * NanoMQ's database blocks is left out instead. For `check`, and before anything runs.
+ */
+export async function checkRules({ rules }: Pick<Config, 'rules'>): Promise<CheckedExpressions> {
+  if (rules.length === 0) return { rules, warnings: [] };
+  const checker = new (await import('../../addons/rules/engine.ts')).RuleChecker();
+  const checked = rules.map((rule) => ({ rule, problems: problemsOf(checker, [rule]) }));
+  const errors = checked.flatMap(({ rule, problems }) => (rule.source.origin === undefined ? problems : []));
+  if (errors.length > 0) throw new ConfigError(errors);
+  return {
+    rules: checked.flatMap(({ rule, problems }) => (problems.length === 0 ? rule : [])),
+    warnings: checked.flatMap(({ problems }) => problems.slice(0, 1).map(skippedRule)),
+  };
 }
 
 export class RulesControl implements RuleControl, Part {
@@ -74,14 +89,18 @@ export class RulesControl implements RuleControl, Part {
     this.fetches = new RetainedFetches(parts.broker);
   }
 
-  async prepare({ next: { config } }: Transition): Promise<Prepared> {
-    await checkRules(config);
+  async prepare({ before, next: { config }, effects }: Transition): Promise<Prepared> {
+    const { rules, warnings } = await checkRules(config);
+    effects.warnings.push(...warnings.map(formatProblem));
     const engine = config.rules.length === 0 ? this.engine : await this.load();
     // A rule that is only switched off keeps its topics, so that switching it on repeats no alarm.
     const watching = config.rules.flatMap(({ name, silentForMs }) => (silentForMs > 0 ? name : []));
     return {
       commit: () => {
-        engine?.apply(config.rules.map(optionsOf));
+        // A reload reports the warnings of its effects, but a start does not.
+        if (before === null)
+          for (const one of warnings) this.parts.log('warn', 'CFG-WARNING', { at: formatProblem(one) });
+        engine?.apply(rules.map(optionsOf));
         keepRowsOf(this.parts.broker().tables, watching);
       },
     };
