@@ -33,16 +33,17 @@ const SERVICE_URL = /^(?:tcp|udp|sctp):\/\//;
  * @param hasWebLogin whether `ctl` could use a password at this gateway
  */
 export function variableWarnings(env: Variables, referred: ReadonlySet<string>, hasWebLogin: boolean): Problem[] {
-  const isLoginUsed = Boolean(env.TIDEGATE_LISTEN || env.TIDEGATE_URL || (env.TIDEGATE_USER && hasWebLogin));
   const names = Object.keys(env).filter((name) => name.toUpperCase().startsWith(PREFIX) && !referred.has(name));
   return names.sort().flatMap((name) => {
     const value = env[name];
     if (!value || name.startsWith(variableFor([])) || isServiceLink(name, value)) return [];
     const rest = name.slice(PREFIX.length);
     if (!name.startsWith(PREFIX) || !KNOWN.includes(rest)) return misspelt(name, rest);
-    if (isLoginUsed || !IMAGE_LOGIN.includes(rest)) return [];
+    if (!IMAGE_LOGIN.includes(rest) || env.TIDEGATE_LISTEN || env.TIDEGATE_URL) return [];
+    // `ctl` reads the password, but takes the name from --user or TIDEGATE_USER.
+    if (hasWebLogin && (rest !== 'USERNAME' || env.TIDEGATE_USER)) return [];
     const ways = `set TIDEGATE_LISTEN too in the container image, or else ${variableFor(['auth', 'password', 'USER'])}`;
-    return { ...ignored(name, `it sets no login; ${ways}`), ...ACCESS };
+    return { ...ignored(name, ways), key: 'sets no login', ...ACCESS };
   });
 }
 
@@ -50,7 +51,7 @@ export function variableWarnings(env: Variables, referred: ReadonlySet<string>, 
 export function entryPointWarnings(env: Variables): Problem[] {
   const bind = variableFor(['listeners', 'tcp', 'bind']);
   if (!env.TIDEGATE_LISTEN || env[bind] !== undefined) return [];
-  const text = `only the entry point of the container image reads it and TIDEGATE_PASSWORD; without that, set ${bind}`;
+  const text = `only the entry point of the container image reads it and sets up a login; without that, set ${bind}`;
   return [ignored('TIDEGATE_LISTEN', text)];
 }
 

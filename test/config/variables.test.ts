@@ -43,7 +43,10 @@ test('a warning counts among those about access if the variable was meant to kee
 test("the image's login needs TIDEGATE_LISTEN, unless it is there for ctl", () => {
   const WEB = 'http_server { username = admin, password = long-enough-1 }';
   for (const name of ['TIDEGATE_PASSWORD', 'TIDEGATE_PASSWORD_FILE', 'TIDEGATE_USERNAME']) {
-    expect(warnings({ [name]: 'x' }, WEB)).toEqual([expect.stringContaining('TIDEGATE_LISTEN')]);
+    expect(warnings({ [name]: 'x' })).toEqual([expect.stringMatching(/: sets no login: set TIDEGATE_LISTEN/)]);
+    // `ctl --user admin` reads the password, but never TIDEGATE_USERNAME.
+    expect(warnings({ [name]: 'x' }, WEB)).toHaveLength(name === 'TIDEGATE_USERNAME' ? 1 : 0);
+    expect(warnings({ [name]: 'x', TIDEGATE_URL: 'http://gateway:8081' })).toEqual([]);
     expect(warnings({ [name]: 'x', TIDEGATE_USER: 'admin' })).toHaveLength(1);
     expect(warnings({ [name]: 'x', TIDEGATE_USER: 'admin' }, WEB)).toEqual([]);
     expect(warnings({ [name]: 'x', TIDEGATE_LISTEN: '::' })).toEqual([]);
