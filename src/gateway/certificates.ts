@@ -24,7 +24,7 @@ import type { TlsNameConfig } from '../config/listeners.ts';
 import { namedFiles } from '../config/named-files.ts';
 import { nngBridges } from '../config/nng-bridges.ts';
 import { certificateFacts } from '../transport/tls/examine.ts';
-import { listPeriod, type UnlistedAuthority, unlistedAuthorities } from '../transport/tls/revocations.ts';
+import { listPeriod, type UnlistedAuthorities, unlistedAuthorities } from '../transport/tls/revocations.ts';
 import type { TlsServerOptions } from '../transport/transport.ts';
 import type { Degradation, Part, Prepared, Transition } from './lifecycle.ts';
 import { namesOf } from './transports.ts';
@@ -112,18 +112,22 @@ export function certificatesOf(tree: Tree, cwd: string, nowMs: number): Certific
   return [...named(tree, '')].filter(matters).flatMap((one) => look(one, cwd, nowMs) ?? []);
 }
 
-/** The authorities for which the `crlfile` at `key` has no current list; none if its files cannot be read. */
-export function authoritiesWithoutList(tree: Tree, key: string, cwd: string, nowMs: number): UnlistedAuthority[] {
+/** The authorities for which the `crlfile` at `key` has no current list; null if its files cannot be read. */
+export function authoritiesWithoutList(
+  tree: Tree,
+  key: string,
+  cwd: string,
+  nowMs: number,
+): UnlistedAuthorities | null {
   const list = [...named(tree, '')].find((one) => one.key === key);
-  const { cacertfile: trusted, certfile: own } = list?.block ?? {};
-  if (list === undefined || typeof trusted !== 'string') return [];
-  const read = (value: string): string => readAuthorities(isPemText(value) ? value : resolve(cwd, value));
+  const trusted = list?.block?.cacertfile;
+  if (list === undefined || typeof trusted !== 'string') return null;
   try {
     const lists = isPemText(list.value) ? list.value : decodeText(readRegularFile(resolve(cwd, list.value)));
-    return unlistedAuthorities(lists, read(trusted), typeof own === 'string' ? read(own) : null, nowMs);
+    return unlistedAuthorities(lists, readAuthorities(isPemText(trusted) ? trusted : resolve(cwd, trusted)), nowMs);
   } catch {
     // certificatesOf() reports such a file.
-    return [];
+    return null;
   }
 }
 

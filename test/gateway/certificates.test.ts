@@ -95,7 +95,6 @@ describe.skipIf(!hasOpenssl())('certificates of a configuration', () => {
         cas.Twin = new Authority('Other');
         // It has issued the listener's certificate.
         cas.Own = authority;
-        cas.Last = new Authority('Last', null, 'ec', ',pathlen:0');
         for (const [name, one] of Object.entries(cas))
           Object.assign(lists, { [name]: one.listFor(-1, 90), [`old-${name}`]: one.listFor(-9, -5) });
       });
@@ -105,19 +104,19 @@ describe.skipIf(!hasOpenssl())('certificates of a configuration', () => {
         ['Root Devices', 'Devices', 'ok', null],
         ['Root', 'Root Devices', 'ok', null],
         ['Root Devices', 'Devices old-Root', 'warn', null],
-        ['Root Other', 'Root', 'fail', 'Other'],
-        ['Root Other', 'Root old-Other', 'warn fail', 'Other'],
-        // Nothing in these files says whether the list is that of an authority below the trusted one.
+        // Nothing in these files says which authority issues the certificates of clients.
+        ['Own Other', 'Other', 'warn', 'Test Authority'],
+        ['Own', 'Devices', 'warn', 'Test Authority'],
+        ['Root Other', 'Root old-Other', 'warn warn', 'Other'],
         ['Root', 'Devices', 'warn', 'Root'],
-        ['Other', 'Root', 'warn', 'Other'],
-        ['Root', 'old-Root Devices', 'warn fail', 'Root'],
-        ['Own', 'Other', 'fail', 'Test Authority'],
-        ['Last', 'Root', 'fail', 'Last'],
-        ['Root', 'Other old-Devices', 'warn fail', 'Devices'],
+        ['Root', 'old-Root Devices', 'warn warn', 'Root'],
+        ['Root', 'Other old-Devices', 'warn warn', 'Root, Devices'],
+        ['Root Devices', 'Root', 'warn', 'Devices'],
+        ['Root', 'Root old-Devices', 'warn warn', 'Devices'],
+        ['Root Devices Other', 'old-Root Devices', 'warn warn', 'Other'],
+        // No client can get in.
         ['Other', 'Twin', 'fail', 'Other'],
-        ['Root Devices', 'Root', 'fail', 'Devices'],
-        ['Root', 'Root old-Devices', 'warn fail', 'Devices'],
-        ['Root Devices Other', 'old-Root Devices', 'warn fail', 'Other'],
+        ['Root Other', 'old-Root old-Other', 'fail', null],
       ])('that trusts %s and has the lists %s, doctor says %s and names %s', (trusted, listed, states, name) => {
         const [first, ...others] = trusted.split(' ').map((one) => cas[one]);
         const file = first.lists(...listed.split(' ').map((one) => lists[one]));

@@ -43,18 +43,13 @@ export class Authority {
   private count = 0;
 
   /** `by`: the parent authority that signs its certificate; self-signed if absent. */
-  constructor(name = 'Test Authority', by: Authority | null = null, kind = 'ec', constraints = '') {
+  constructor(name = 'Test Authority', by: Authority | null = null, kind = 'ec') {
     this.folder = tempFolder();
     this.ca = join(this.folder, 'ca.pem');
     this.caKey = join(this.folder, 'ca.key');
     if (kind === 'ec') openssl(['ecparam', '-name', 'prime256v1', '-genkey', '-noout', '-out', this.caKey]);
     else openssl(['genpkey', '-algorithm', kind, '-out', this.caKey]);
-    const extensions = [
-      '-addext',
-      `basicConstraints=critical,CA:TRUE${constraints}`,
-      '-addext',
-      'keyUsage=keyCertSign,cRLSign',
-    ];
+    const extensions = ['-addext', 'basicConstraints=critical,CA:TRUE', '-addext', 'keyUsage=keyCertSign,cRLSign'];
     const signer = by === null ? [] : ['-CA', by.ca, '-CAkey', by.caKey];
     openssl([
       'req',

@@ -9,8 +9,7 @@ import { authoritiesWithoutList, certificatesOf, daysLeft, LIST_EXPIRY } from '.
 import { type Finding, Findings } from './finding.ts';
 
 const RENEW = 'renew it; a running gateway uses the new files at once';
-const ADD_LIST = 'add a current list. If that authority issues no client certificates, take it out of both files';
-const ADD_AUTHORITY = 'add a current list, or add the intermediate authority that has one to cacertfile';
+const ADD_LIST = 'add a current list, unless that authority issues no client certificates';
 /** A bundle of the system has about 150 authorities. */
 const MAX_NAMED = 5;
 
@@ -25,8 +24,7 @@ function validityOf(view: CertificateView, nowMs: number): Validity {
   const { key, validFrom = 0, validTo } = view;
   const day = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
   const [advice, effect] = [RENEW, isRevocationList(view) ? `; ${LIST_EXPIRY}` : ''];
-  // The stale list of a root locks nobody out if the clients' certificates come from an authority below it.
-  // listGap() tells these cases apart.
+  // A stale list locks nobody out if the clients' certificates come from another authority.
   const verdict = view.hasCurrentSibling === true ? 'warn' : 'fail';
   if (validFrom > nowMs)
     return { verdict, text: `is valid from ${day(validFrom)}${effect}`, advice: 'set the clock, or wait' };
@@ -41,14 +39,13 @@ function validityOf(view: CertificateView, nowMs: number): Validity {
 /** Says whose clients are or may be refused although the file has a current list; null if nobody's are. */
 function listGap({ tree }: Loaded, view: CertificateView, cwd: string, nowMs: number): Validity | null {
   if (!isRevocationList(view) || view.error !== undefined || validityOf(view, nowMs).verdict === 'fail') return null;
-  const all = authoritiesWithoutList(tree, view.key, cwd, nowMs);
-  if (all.length === 0) return null;
-  const fails = all.some(({ isCertain }) => isCertain);
-  const names = all.filter(({ isCertain }) => isCertain === fails).map(({ name }) => name);
+  const unlisted = authoritiesWithoutList(tree, view.key, cwd, nowMs);
+  if (unlisted === null || unlisted.names.length === 0) return null;
+  const { names, hasCurrentSibling } = unlisted;
   const more = names.length > MAX_NAMED ? ` and ${names.length - MAX_NAMED} more` : '';
-  const clients = fails ? 'clients are all refused' : 'clients are refused unless an authority below it has a list';
+  const clients = hasCurrentSibling ? 'own clients, if there are any, are refused' : 'clients are all refused';
   const text = `has no current list of ${names.slice(0, MAX_NAMED).join(', ')}${more}, whose ${clients}`;
-  return fails ? { verdict: 'fail', text, advice: ADD_LIST } : { verdict: 'warn', text, advice: ADD_AUTHORITY };
+  return { verdict: hasCurrentSibling ? 'warn' : 'fail', text, advice: ADD_LIST };
 }
 
 export function checkCertificates(loaded: Loaded, cwd: string, nowMs: number = Date.now()): Finding[] {

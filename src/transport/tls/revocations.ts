@@ -28,8 +28,6 @@ const DIGESTS: ReadonlyMap<string, string> = new Map([
 ]);
 const ISSUING_DISTRIBUTION_POINT = '551d1c';
 const COMMON_NAME = '550403';
-/** The value of the Basic Constraints of an authority that may have no authority below it. */
-const PATH_LENGTH_ZERO = '040830060101ff020100';
 
 const SEQUENCE = 0x30;
 const INTEGER = 0x02;
@@ -138,27 +136,18 @@ export function listPeriod(lists: string, nowMs: number): ListPeriod | null {
   return { authority: shortNameOf(issuer), fromMs, untilMs, hasCurrentSibling: current.some((one) => one !== worst) };
 }
 
-export interface UnlistedAuthority {
-  readonly name: string;
-  /**
-   * False if it may issue only the certificate of an intermediate authority: the file has a current list of an unknown
-   * one, and nothing shows that this one keeps a list or issues certificates to machines.
-   */
-  readonly isCertain: boolean;
+export interface UnlistedAuthorities {
+  readonly names: readonly string[];
+  /** Whether another authority has a current list. That one may be the only one that issues client certificates. */
+  readonly hasCurrentSibling: boolean;
 }
 
 /**
  * The authorities whose clients are refused for want of a current list: those that are trusted, and those
  * that have a list. One is left out if an authority below it has a current list, as it may issue only that one's
  * certificate. Takes PEM text, and throws if a list or certificate cannot be read.
- * @param own the listener's certificates
  */
-export function unlistedAuthorities(
-  lists: string,
-  authorities: string,
-  own: string | null,
-  nowMs: number,
-): UnlistedAuthority[] {
+export function unlistedAuthorities(lists: string, authorities: string, nowMs: number): UnlistedAuthorities {
   const heads = blocks(lists, 'X509 CRL').map((der, index) => readHead(der, `list ${index + 1}`).head);
   const current = heads.filter(
     ({ fromMs, untilMs, authoritiesOnly }) => !authoritiesOnly && fromMs <= nowMs && nowMs < untilMs,
@@ -176,16 +165,12 @@ export function unlistedAuthorities(
     ({ issuer, authoritiesOnly }) => !authoritiesOnly && !all.some(({ subject }) => subject === issuer),
   );
   const issuers = new Set([...current, ...served].map(({ issuer }) => issuer));
-  const hasUnknown = sent.some((list) => current.includes(list));
-  const certainty = new Map<string, boolean>();
-  const leaf = own === null ? null : certificateOf(new X509Certificate(own));
-  const needsList = (one: Certificate): boolean =>
-    heads.some((list) => list.issuer === one.subject && !list.authoritiesOnly) ||
-    (leaf !== null && signed(one, leaf)) ||
-    one.x509.raw.includes(PATH_LENGTH_ZERO, 0, 'hex');
-  for (const one of trusted) if (!served.has(one)) certainty.set(one.subject, !hasUnknown || needsList(one));
-  for (const { issuer } of sent) if (!issuers.has(issuer)) certainty.set(issuer, true);
-  return [...certainty].map(([name, isCertain]) => ({ name: shortNameOf(name), isCertain }));
+  const unlisted = new Set([
+    ...trusted.filter((one) => !served.has(one)).map(({ subject }) => subject),
+    ...sent.map(({ issuer }) => issuer).filter((issuer) => !issuers.has(issuer)),
+  ]);
+  const hasCurrentSibling = served.size > 0 || sent.some((list) => current.includes(list));
+  return { names: [...unlisted].map(shortNameOf), hasCurrentSibling };
 }
 
 /** Name: a sequence of sets of { type, value }. */
