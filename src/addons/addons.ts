@@ -1,2 +1,3 @@
-// Optional features that observe or transform messages, one folder each. gateway/ loads a feature when the
-// configuration enables it. They use the broker through its seam and do not depend on each other, but share sink/.
+// The optional features that watch, change or store messages, each in a folder of its own. Begin with the file that has
+// the folder's name. gateway/optional/ loads a feature when the configuration enables it. Features reach the broker
+// only through broker/broker.ts. They do not depend on each other, but share sink/.

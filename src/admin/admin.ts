@@ -1,6 +1,7 @@
-// SEAM of admin/: everything the HTTP side needs, handed in by gateway/manage/console.ts; admin/ reaches for nothing
-// itself. Tests build it from stand-ins. What comes back from here is shown to people: no secret may be in it, masked
-// values read "***". The web pages that use the API are in console/web/.
+// The REST API, and the HTTP server that also serves the console's pages (console/web/). Begin with api/routes.ts,
+// which lists every operation, and http/route.ts, which shows how one is declared.
+// This file has all that the API may see of a gateway; gateway/manage/console.ts supplies it. People read these values,
+// so a secret in them must be masked as "***".
 
 import type { RuleSample, RuleStatus, RuleTrial, SilentTopic } from '../addons/rules/rules.ts';
 import type { SparkplugAccess } from '../addons/sparkplug/sparkplug.ts';

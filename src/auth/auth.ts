@@ -1,9 +1,9 @@
-// SEAM of auth/: who may connect (authenticators) and what they may do (authorizers). Asked at CONNECT, PUBLISH,
-// SUBSCRIBE, on delivery and for wills. The two chains are independent: a denial applies however the client
-// authenticated. Everything fails closed: an error in a source refuses the client, and a failed reload keeps the last
-// good state. Results are returned directly or as a promise; session/ pauses the client while one is pending. A verdict
-// promise rejects (ProtocolError 0x89) only if no source could decide, which is not a denial. Other promises never
-// reject.
+// Decides who may connect (authenticators) and what they may do (authorizers). Begin with chain.ts, which builds both
+// for each listener, and then read authenticator.ts and authorizer.ts.
+//  - The two are independent: a denial applies however the client has logged in.
+//  - Everything fails closed. An error in a source refuses the client, and a failed reload keeps the last good state.
+//  - A result comes directly or as a promise. The promise of a verdict rejects (ProtocolError 0x89) only if no source
+//    could decide, which is not a denial. Other promises never reject.
 import type { Arrival } from '../mqtt/message.ts';
 import type { TlsInfo } from '../transport/transport.ts';
 

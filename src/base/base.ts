@@ -1,2 +1,2 @@
-// SEAM of base/: the leaf tools that every other folder may use. There is no state here and no import from another
-// folder. Each file stands for itself; import from where a thing is made.
+// Small tools that every other folder may use, such as the clock, errors, the log and metrics. They import nothing from
+// other folders. Import each from its own file. Only flow/ needs an introduction, which flow/flow.ts gives.

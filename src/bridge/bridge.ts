@@ -1,7 +1,7 @@
-// SEAM of bridge/: bridges to NNG and to remote MQTT brokers as the rest of the gateway sees them. Options come from
-// the configuration (gateway/gateway.ts hands them in, the types of config/ fit), views go to REST, console and log. A
-// bridge is a supervised instance: one socket, one client of the broker. Sources: docs/concepts/nng-bridges.md and
-// docs/concepts/mqtt-bridges.md, which say what users may rely on.
+// Bridges carry messages between the broker and other software: NNG peers (nng/) and remote MQTT brokers (mqtt/). Each
+// bridge is a client of the broker. Begin with supervisor.ts, which starts, changes and stops them all, and then read
+// nng/bridge.ts or mqtt/bridge.ts. This file has the options that bridges take and the status that they report.
+// What users may rely on is in docs/concepts/nng-bridges.md and docs/concepts/mqtt-bridges.md.
 import type { DroppedTopic } from '../base/drops.ts';
 import type * as keys from '../config/config.ts';
 import type { PipeView } from '../sp/sp.ts';

@@ -1,5 +1,7 @@
-// SEAM of broker/: the MQTT broker interface, independent of the engine. The engines are broker/native/engine.ts and
-// broker/aedes/engine.ts. Both pass the same contract suite (test/contract/broker.ts).
+// The MQTT broker. A message enters through session/, is checked in admission/, finds its receivers in router/, and
+// leaves through delivery/. Begin with native/engine.ts, which connects these stages.
+// This file has the interface that the rest of the gateway uses. aedes/engine.ts is a second engine behind it, and both
+// pass test/contract/broker.ts.
 
 import type { Access, Identity, Verdict } from '../auth/auth.ts';
 import type { DropCause } from '../base/drops.ts';

@@ -1,7 +1,7 @@
-// SEAM of cli/: the command line as a function of arguments and streams, testable in-process. Finds the command, loads
-// its module lazily, and maps any outcome to an exit code (sysexits(3): 0 ok, 1 failed, 64 usage, 78 configuration) and
-// one line on standard error. Each command has its own file and registers its options on the program; it must not call
-// process.exit.
+// The `tidegate` command. Begin with COMMANDS below: each command has a file or folder of its own, which is loaded only
+// when that command runs. runCli() takes arguments and streams, so that tests can call it in their own process, and no
+// command may call process.exit.
+// Exit codes follow sysexits(3): 0 ok, 1 failed, 64 wrong usage, 78 wrong configuration.
 import { PassThrough } from 'node:stream';
 import { Command, CommanderError, Help } from 'commander';
 import { ERRORS, errorText, GatewayError } from '../base/errors.ts';

@@ -1,9 +1,8 @@
-// SEAM of config/: the effective configuration as the rest of the gateway sees it; load.ts reads it. Values are checked
-// and normalised: sizes in bytes, durations in milliseconds (names end in Ms), defaults filled in, everything frozen. A
-// limit of 0 means no limit unless stated otherwise. Bridges and proxy have their own files next to this one. Nothing
-// here opens a socket or another section's file; a stage gets its section and never reads the configuration file.
-// Sources: the tables of config/schema/schema.ts, which define every key once; docs/reference/config.md is generated
-// from them.
+// Reads and checks the configuration. Begin with load.ts, which has the steps: text/ parses the files, nanomq/ rewrites
+// NanoMQ's notation, schema/ checks each key, and build/ checks across keys and makes the Config. Every key is defined
+// once in schema/, from which docs/reference/config.md is generated.
+// This file has the result, and no other folder reads a configuration file. The result is frozen and has its defaults.
+// Sizes are in bytes, durations in milliseconds, and a limit of 0 means no limit unless its comment says otherwise.
 
 import type { AuthConfig } from './auth.ts';
 import type { BridgesConfig } from './bridges.ts';

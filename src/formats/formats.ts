@@ -1,2 +1,2 @@
-// SEAM of formats/: formats and names taken from other programs, which the configuration checks and a stage uses. Each
-// file stands for itself.
+// Formats that both the configuration and another folder must understand, such as password hashes, mosquitto's file of
+// accounts, and the rows of tables. The files are mostly independent, so open the one that is named after your format.

@@ -1,7 +1,7 @@
-// The wiring: a gateway is a list of parts (parts.ts) that lifecycle.ts starts, changes and stops. Knows only their
-// dependencies, nothing about MQTT, SP or HTTP. The files of this folder wire up the core. The main job passes none
-// of its subfolders: optional/ wires up what is loaded only when configured, manage/ serves REST, the console and the
-// commands, and features/ has what is built on a whole gateway, such as sites and the standby.
+// Puts the other folders together as one gateway. A gateway is a list of parts. Begin with parts.ts, which has that
+// list, and lifecycle.ts, which starts, changes and stops the parts.
+// The files here wire up the core. optional/ wires up what is loaded only when configured, manage/ serves REST, the
+// console and the commands, and features/ has what builds on a whole gateway, such as sites and the standby.
 import { Happenings } from '../addons/archive/happenings.ts';
 import type { Caution, ChangeResult } from '../admin/admin.ts';
 import type { AccessControl } from '../auth/chain.ts';

@@ -1,6 +1,7 @@
-// The library entry point: a gateway embedded in another program. Includes the MQTT broker, bridges, and SP sockets
-// that share inproc:// with them. These exports are the entire public API, documented in docs/guides/embedding.md,
-// whose examples run as tests.
+// The packages that other Node.js programs import. Begin here: this file exports `tidegate`, a whole gateway inside
+// such a program. nng/ is `tidegate/nng`, which has only NNG sockets, and aedes/ serves programs that were written for
+// aedes.
+// These exports are public, so they may only grow. The examples of docs/guides/embedding.md run as tests.
 
 import { isIP } from 'node:net';
 import type { Duplex } from 'node:stream';

@@ -1,5 +1,5 @@
-// SEAM of outbound/: how this process reaches other machines. Every outgoing TCP connection is opened by socket.ts and
-// every HTTP request is sent by http.ts, so all of them resolve names, race addresses, use proxies and trust CAs alike.
+// How the gateway reaches other machines. Begin with socket.ts, which opens every outgoing TCP connection, and http.ts,
+// which sends every HTTP request. So all of them resolve names, race addresses, use proxies and trust CAs alike.
 //  - Names mean what they mean to the system. Silent name servers delay only the attempts that need them.
 //  - One deadline and one abort signal cover lookup, connect, tunnel and TLS.
 //  - Errors are TRANSPORT-DIAL (the network; try again) or TRANSPORT-TLS (files, trust, TLS settings). They never

@@ -1,8 +1,7 @@
-// SEAM of proxy/: the CONNECT-aware proxy as the rest of the gateway sees it. Options come from the configuration (the
-// types of config/ fit), transports and the built-in broker are handed in by gateway/gateway.ts, views go to REST and
-// `ctl`. proxies.ts runs all of it; a connection lives in relay.ts. Nothing here reaches for sockets, files or names by
-// itself but the access log. Source: docs/guides/proxy.md, which says what users may rely on; NGINX's stream modules
-// for balancing.
+// The MQTT proxy, which reads a client's CONNECT and then passes the connection to another server or to the local
+// broker. Begin with relay.ts, which follows one client from start to end. proxies.ts starts, changes and stops the
+// proxies. They get their transports from gateway/, and open no file but the access log.
+// Sources: docs/guides/proxy.md, which says what users may rely on; NGINX's stream modules for balancing.
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log/log.ts';
 import type { Metrics } from '../base/metrics.ts';

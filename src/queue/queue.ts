@@ -1,5 +1,5 @@
-// SEAM of queue/: the one message queue, for sessions, MQTT bridges, NNG bridges and webhooks. All but sessions empty
-// it through dispatcher.ts.
+// The one message queue, for sessions, bridges, webhooks and tables. Begin with the terms and invariants below, and
+// then read message-queue.ts. All but sessions empty their queue through dispatcher.ts.
 //
 // An entry is *waiting* from append() until take(), then *taken* until done(), deadLetter(), putBack() or park(). A
 // parked entry is a waiting one that peek() passes over; once *shelved*, it is only in the store. Invariants:

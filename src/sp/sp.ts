@@ -1,7 +1,9 @@
-// SEAM of sp/: Scalability Protocols sockets (names are nng's: socket, pipe, dialer, listener). Protocols: the table
-// protocol.ts, one file each in protocols/, their contract in pattern.ts. Drivers: native.ts (our own) and nanomsg.ts
-// (the C library, loaded on demand). Both pass test/contract/sp.ts. Wire (sp-tcp-mapping, sp-ipc-mapping): greeting 00
-// 53 50 00 <protocol u16> 00 00, then frames u64 length + body; ipc puts 01 before each.
+// The sockets of NNG and nanomsg, whose protocols are called Scalability Protocols (SP). The names are NNG's: socket,
+// pipe, dialer, listener. Begin with native.ts, our own socket, and pipe.ts, which serves one peer. protocols/ has a
+// file for each protocol, which follows pattern.ts. nanomsg.ts is a second driver on the C library, and both pass
+// test/contract/sp.ts.
+// A connection begins with the greeting 00 53 50 00 <protocol u16> 00 00. Each frame is then a u64 length and a body,
+// and ipc puts 01 before it. Sources: sp-tcp-mapping, sp-ipc-mapping.
 
 import type { SharedBytes } from '../base/bytes/shared-bytes.ts';
 import type { FlowLabel, Reprioritize } from '../base/flow/fair-backlog.ts';

@@ -1,9 +1,10 @@
-// SEAM of store/: persistence across restarts. At run time the in-memory state (session/, router/) is authoritative; a
-// Journal records every change and restores it at the next start. Queued messages are the exception: they stay in the
-// store, and queue/ reads them in pages. memory.ts discards changes; journal/ commits them in batches, in the bytes of
-// format/, to sqlite/ or postgres/. Calls never block or throw; to delay an acknowledgement until a change is durable,
-// pass its Hold to barrier(). Contract (test/contract/store.ts): once barrier() has released a hold with 0, a new
-// process finds everything it covers.
+// Keeps sessions, retained messages and queues across restarts. Begin with the Journal below, and then read
+// journal/journal.ts, which commits changes in batches to sqlite/ or postgres/, in the bytes of format/. Without
+// persistence, memory.ts discards them.
+//  - While the gateway runs, the state in memory counts. The Journal records each change, and restores all at a start.
+//  - Queued messages are the exception: they stay in the store, and queue/ reads them in pages.
+//  - Calls never block or throw. To delay an acknowledgement until a change is durable, pass its Hold to barrier().
+//    Once that has released the hold with 0, a new process finds all that it covers (test/contract/store.ts).
 import type { Hold, Message } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { SparseSession, StoredSession, StoredSubscription, StoredWill } from './format/records.ts';

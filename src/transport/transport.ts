@@ -1,13 +1,12 @@
-// SEAM of transport/: byte streams, whatever carries them. A Connection delivers chunks to one reader and takes writes
-// of any size; it knows nothing of MQTT or SP. Contract (test/contract/transport.ts holds it for every kind):
-//  - onData gets each chunk once, in order; the chunk belongs to the callee only until it returns. Of tcp, tls and unix
-//    it is a buffer of its own that nobody writes to again: proxy/ hands such chunks on without copying, a transport
-//    that pools them must be another kind.
-//  - write() keeps order; the bytes may not change until done() is called, which happens exactly once, also when the
+// Byte streams over TCP, TLS, WebSocket and Unix sockets, which know nothing of MQTT or NNG. Begin with Connection
+// below, then read tcp.ts for a listener, and dial.ts for outgoing connections. Every kind passes
+// test/contract/transport.ts:
+//  - onData gets each chunk once and in order, and may use it only until it returns. But tcp, tls and unix never write
+//    to a chunk again, and proxy/ relies on that to pass it on without a copy.
+//  - write() keeps order. The bytes must not change until done() is called, which happens exactly once, even if the
 //    connection dies.
-//  - onClose is called exactly once, after the last onData, whichever side closed. Nothing is ever thrown at the
-//    user.
-//  - pause() stops onData soon (a chunk already read may still come); resume() goes on.
+//  - onClose is called exactly once, after the last onData, whichever side has closed. No call throws.
+//  - pause() stops onData, though a chunk that has been read may still come. resume() continues.
 import type { Server, TLSSocket, TlsOptions } from 'node:tls';
 import type { ByteSink } from '../base/bytes/writer.ts';
 import type { Pace } from '../base/flow/pace.ts';

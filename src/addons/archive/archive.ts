@@ -1,5 +1,6 @@
-// SEAM of archive/: the gateway's history in its own file: messages, metrics and events. Implemented by thread.ts;
-// serves admin/. Best effort: what cannot be written is counted and logged, and never delays a message.
+// The gateway's history: recorded messages, metrics and events, in an SQLite file of their own. Begin with recorder.ts,
+// which collects messages, and thread.ts, which hands them to the thread that owns the file.
+// What cannot be written is counted and logged, and never delays a message.
 
 /** Selects recorded messages. Times are wall-clock milliseconds, inclusive. */
 export interface MessageQuery {

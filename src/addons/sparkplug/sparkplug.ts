@@ -1,6 +1,6 @@
-// SEAM of sparkplug/: what the gateway knows of Sparkplug B edge nodes, devices and host applications from the messages
-// that pass through it. Built by gateway/ when it is enabled. It only observes: no message is changed, delayed or
-// refused. Source: Eclipse Sparkplug 3.0.0, chapters 4 to 6.
+// Keeps track of Sparkplug B edge nodes, devices and host applications, from the messages that pass through the
+// gateway. It only observes: no message is changed, delayed or refused. Begin with service.ts, which takes the
+// messages, and tracker.ts, which follows births and deaths. Source: Eclipse Sparkplug 3.0.0, chapters 4 to 6.
 /** An edge node (device = "") or one of its devices. */
 export interface NodeAddress {
   readonly group: string;

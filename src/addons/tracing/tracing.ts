@@ -1,7 +1,7 @@
-// SEAM of tracing/: exports message traces and metrics to an OpenTelemetry collector. Built by
-// gateway/optional/tracing.ts, loaded only when `tracing` is configured. Never blocks the broker: the span queue is
-// bounded, and overflow is dropped and counted. Exports topics and client ids, but never payloads. Sources: OTLP 1.x
-// over HTTP with JSON; OpenTelemetry's messaging conventions; docs/guides/tracing.md.
+// Sends traces of messages, and metrics, to an OpenTelemetry collector. Begin with sampler.ts, which makes the spans,
+// and exporter.ts, which sends them. It never blocks the broker: spans that do not fit into its queue are dropped and
+// counted. Topics and client ids are exported, but payloads are not.
+// Sources: OTLP 1.x over HTTP with JSON; OpenTelemetry's messaging conventions; docs/guides/tracing.md.
 import type { Service } from '../../base/service.ts';
 import type { Sent } from '../../broker/delivery/delivery.ts';
 import type { RouteTracer } from '../../broker/router/router.ts';

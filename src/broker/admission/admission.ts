@@ -1,6 +1,8 @@
-// SEAM of admission/: the one way into the router, for every source of messages. A source describes itself as a
-// Submitter, gets a Clearance for a topic, which it may cache until rights or policies change, and submits each message
-// with it. Contract: admit() never throws, reports its own drops, and delivers nothing unless it returns `accepted`.
+// The checks that every message passes before it is routed, whatever its source. Begin with pipeline.ts, which has them
+// in order.
+// A source describes itself as a Submitter, gets a Clearance for a topic, and submits each message with that. It may
+// keep the Clearance until rights or policies change. admit() never throws, reports its own drops, and delivers nothing
+// unless it returns `accepted`.
 
 import type { Access, Identity } from '../../auth/auth.ts';
 import type { DropCause } from '../../base/drops.ts';

@@ -1,8 +1,8 @@
-// SEAM of delivery/: sends messages to clients, with queues, flow control and retransmission.
-// router/ finds the Targets for a topic and passes each publication to their
-// Receivers; an Outbox (one per session) is the receiver that speaks MQTT. Independent of subscriptions, sockets and
-// files. Contract: deliver() and deliverRun() never block or throw, and receivers count what they drop. A publication's
-// bytes are valid only during the call. Order is preserved per topic and QoS [MQTT-4.6.0-6].
+// Sends messages to MQTT clients, with queues, flow control and retransmission. The router passes each message to the
+// Receivers of its topic. Begin with outbox.ts, the Receiver of one session.
+//  - deliver() and deliverRun() never block or throw, and receivers count what they drop.
+//  - The bytes of a publication are valid only during the call.
+//  - Messages of the same topic and QoS keep their order [MQTT-4.6.0-6].
 
 import type { Writer } from '../../base/bytes/writer.ts';
 import type { Clock } from '../../base/clock.ts';

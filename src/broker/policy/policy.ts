@@ -1,6 +1,7 @@
-// SEAM of policy/: configured rules for clients' topics and payloads, other than permissions. Covers topic rewriting,
-// mount points, automatic subscriptions, payload validation and delayed messages. Asked once per client and topic,
-// never per message on an ordinary topic. Permissions are checked on its results, so it cannot bypass them.
+// The configured rules for clients' topics and payloads, other than rights: rewriting, mount points, automatic
+// subscriptions, validation, quotas and delayed messages. Begin with topics.ts.
+// A policy is asked once for each client and topic, not for each message on an ordinary topic. Rights are checked on
+// its results, so it cannot bypass them.
 import type { Identity } from '../../auth/auth.ts';
 import type { SubscriptionRequest } from '../../mqtt/packet.ts';
 

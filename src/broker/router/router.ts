@@ -1,7 +1,6 @@
-// SEAM of router/: maps a topic to its receivers. Used by session/ (subscribe, publish), broker/ (local clients,
-// introspection). A Route is the result for one topic, cached until any subscription changes; callers that keep one
-// must check its version. Contract: publish() serves targets in subscription order, stores retained messages, and never
-// throws.
+// Finds the receivers of a topic, and keeps the retained messages. Begin with routes.ts.
+// A Route is the result for one topic. It is cached until any subscription changes, so a caller that keeps one must
+// check its version. publish() serves targets in the order of their subscriptions, and never throws.
 
 import type { DropCause } from '../../base/drops.ts';
 import type { Message, Origin, Publication, TopicNames } from '../../mqtt/message.ts';

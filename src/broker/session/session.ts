@@ -1,5 +1,5 @@
-// SEAM of session/: handles the packets of clients and keeps their sessions. broker/ builds a Core and hands
-// connections to Client (client.ts). A Connection is bytes, a Client adds MQTT, a Session outlives both.
+// Answers the packets of MQTT clients, and keeps their sessions. A Connection carries bytes, a Client adds MQTT, and a
+// Session outlives both. Begin with client.ts, which passes each packet to the phase that the connection is in:
 //
 //   CONNECT -> authenticate -> [AUTH ...] -> open -> PUBLISH, SUBSCRIBE, ... -> DISCONNECT, loss -> session stays, ends
 //                 \-> refused: CONNACK, close       \-> ProtocolError: (5.0) DISCONNECT, will, close

@@ -1,4 +1,6 @@
-// Entry of the console pages: theme, language, address, then who is logged in; draws into #app. Loaded by index.html.
+// The console, a Preact application that runs in the browser and uses only the REST API. This file applies theme and
+// language, asks who is logged in, and draws into #app of index.html. Begin with a page in pages/. They share the
+// components in ui/, and reach the gateway through lib/api.ts.
 import { render } from 'preact';
 import { whoAmI } from './lib/api.ts';
 import { startRoute } from './lib/route.ts';

@@ -1,7 +1,8 @@
-// SEAM of codec/: bytes <-> packets, pure functions, one file per packet group. Used by session/, bridge/, proxy/,
-// cli/. Decoders read [start, end) of a buffer that may hold more, and never look past `end`; they throw ProtocolError
-// and nothing else. Encoders return whole packets. PUBLISH and the acknowledgements also have forms that write into a
-// given buffer: the hot path.
+// Turns bytes into MQTT packets and back, with one file for each group of packets. Begin with cutter.ts, which finds
+// the packets in a stream. publish.ts then handles PUBLISH, and packet.ts all others.
+// A decoder reads [start, end) of a buffer that may hold more, never looks past `end`, and throws only ProtocolError.
+// An encoder returns a whole packet. For the hot path, PUBLISH and the acknowledgements can be written into a given
+// buffer.
 
 /** The side that sent a packet. Some packets and properties are valid in one direction only. */
 export type SendingSide = 'client' | 'server';
