@@ -153,7 +153,7 @@ export function effective(tree: BlockNode): string {
   return root === undefined || sink.problems.length > 0 ? '' : JSON.stringify(ROOT.show(root, false));
 }
 
-/** Checks the tree, and leaves out the database rules that a start would skip. As rules of our own, they would stop it. */
+/** Checks the tree, and leaves out the database rules that a start would skip: converted, they would stop it. */
 function usable(tree: BlockNode, sink: Sink, { ruleProblems }: ConvertFrom): BlockNode {
   const { config, skipped } = checkTree(tree, {}, sink);
   const { paths, warnings } = refusedRules(tree, ruleProblems?.(config.rules) ?? []);

@@ -112,6 +112,7 @@ describe("the unit's sandbox", () => {
     setConf(tableAt(file));
     expect(await forbidden()).toEqual(isForbidden ? ['tables.t.path'] : []);
     expect((await run('check', '-c', conf)).err.includes('ProtectSystem')).toBe(isForbidden);
+    expect((await run('doctor', '-c', conf)).out.match(/^\w+ +(files|tables) +tables\.t/gm)).toHaveLength(1);
   });
 
   test('holds for all that is written, whoever owns the folder, until the unit allows it', async () => {
@@ -134,11 +135,12 @@ describe("the unit's sandbox", () => {
   });
 
   test('hides the home folders, and does not bind another configuration', async () => {
-    setConf(tableAt('/home/ann/rows.db'));
+    setConf(`${tableAt('/home/ann/rows.db')}, auth.password_file = "/home/ann/passwd"`);
     setConf(tableAt('/home/ann/rows.db'), join(top, 'other.conf'));
     for (const ProtectHome of ['yes', 'tmpfs', 'read-only']) {
       setUnit({ ProtectHome });
-      expect(await forbidden()).toEqual(['tables.t.path']);
+      const hidden = ProtectHome === 'read-only' ? [] : ['auth.password_file'];
+      expect((await forbidden()).sort()).toEqual([...hidden, 'tables.t.path']);
       expect((await run('check', '-c', join(top, 'other.conf'))).err).not.toContain('its unit');
     }
   });
