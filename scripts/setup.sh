@@ -5,8 +5,8 @@
 #   setup.sh driver F   compiles the package nanomsg, which `start` leaves for later, if the configuration F uses it
 #   setup.sh prepare    the packages and a build, for `npm pack` and for an install from a git URL; called by npm
 #   setup.sh peers      Debian packages of programs that tests and benchmarks talk to. Also a Python with the
-#                       libraries of the samples, by micromamba or pip. Never fails: without root, apt or network,
-#                       the tests that need them are skipped
+#                       libraries of the samples, by micromamba or pip, and NNG 1.11 by micromamba. Never fails: without
+#                       root, apt or network, the tests that need them are skipped
 # Must not stop or start any service, leave one enabled that it has brought, or reinstall anything that is up to date.
 # Must run in bash 3.2, which macOS has.
 set -u
@@ -168,6 +168,7 @@ peers() {
 }
 
 # The libraries of etc/examples, in .python/ unless the system's Python has them. Debian has no package of pynng.
+# The tests take any version, because conda-forge may have only an older one than the manual asks for.
 python_libraries() {
   local python
   for python in .python/bin/python python3; do "$python" -c 'import pynng, numpy, paho.mqtt' 2>/dev/null && return 0; done
@@ -181,11 +182,20 @@ python_libraries() {
   fi </dev/null >python.log 2>&1 || say "pynng could not be installed (python.log); tests that need it are skipped"
 }
 
+# For the tests' workers, since Debian 12's libnng can stop dialling. It cannot share .python/ with an older pynng.
+newer_nng() {
+  [ ! -e .nng/include/nng/nng.h ] && command -v micromamba >/dev/null || return 0
+  say "installing NNG 1.11 in .nng/, 35 MB (nng.log)"
+  rm -rf .nng
+  node scripts/test/time-limit.mjs 600 micromamba create -y -q -p "$PWD/.nng" -c conda-forge 'nng>=1.11,<2' \
+    </dev/null >nng.log 2>&1 || say "NNG 1.11 could not be installed (nng.log); the tests use the system's libnng"
+}
+
 case "${1:-}" in
   packages) packages ;;
   start) start_packages ;;
   driver) driver "$2" ;;
   prepare) prepare ;;
-  peers) (peers); python_libraries ;;
+  peers) (peers); python_libraries; newer_nng ;;
   *) say "usage: setup.sh packages|start|driver FILE|prepare|peers"; exit 64 ;;
 esac

@@ -5,6 +5,7 @@ import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { tempFolder } from './folders.ts';
+import { compileWorker } from './libnng.ts';
 import { Conditions, until } from './wait.ts';
 
 export class NngPeers {
@@ -18,7 +19,9 @@ export class NngPeers {
   constructor(file = 'nng-peer.c') {
     const source = fileURLToPath(new URL(file, import.meta.url));
     try {
-      execFileSync('gcc', ['-O1', '-o', this.program, source, '-lnng'], { stdio: 'pipe' });
+      // nng-peer.c stays on the system's libnng, since it shows that the gateway works with that one.
+      if (file === 'nng-peer.c') execFileSync('gcc', ['-O1', '-o', this.program, source, '-lnng'], { stdio: 'pipe' });
+      else compileWorker(source, this.program);
       this.missing = null;
     } catch (error) {
       this.missing = `gcc or libnng-dev is missing (${String(error).split('\n', 1)[0]})`;

@@ -1,5 +1,5 @@
 /*
- * A rep0 worker on a stock libnng socket, and the req0 side to compare it with. Compiled by test/harness/nng-peer.ts.
+ * A rep0 worker on a plain libnng socket, and the req0 side to compare it with. Compiled by test/harness/nng-peer.ts.
  *
  *   repworker URL                dials and echoes each request; dies on one that starts with "poison"
  *   repworker URL COUNT WINDOW   listens, sends COUNT requests of 64 bytes, WINDOW at a time, and prints their rate
@@ -13,20 +13,25 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "dead-socket.h"
+
 static void check(int rv) {
   if (rv == 0) return;
   fprintf(stderr, "%s\n", nng_strerror(rv));
   exit(1);
 }
 
-static void work(const char *url) {
+static void work(char **argv) {
   nng_socket sock;
   check(nng_rep0_open(&sock));
   check(nng_setopt_ms(sock, NNG_OPT_RECONNMINT, 20));
-  check(nng_dial(sock, url, NULL, NNG_FLAG_NONBLOCK));
+  check(nng_setopt_ms(sock, NNG_OPT_RECVTIMEO, STUCK_MS));
+  check(nng_dial(sock, argv[1], NULL, NNG_FLAG_NONBLOCK));
   for (;;) {
     nng_msg *msg;
-    check(nng_recvmsg(sock, &msg, 0));
+    int error;
+    while ((error = nng_recvmsg(sock, &msg, 0)) == NNG_ETIMEDOUT) restart_if_stuck(argv);
+    check(error);
     if (nng_msg_len(msg) >= 6 && memcmp(nng_msg_body(msg), "poison", 6) == 0) _exit(3);
     check(nng_sendmsg(sock, msg, 0));
   }
@@ -58,7 +63,7 @@ static void ask(const char *url, unsigned count, unsigned window) {
 }
 
 int main(int argc, char **argv) {
-  if (argc == 2) work(argv[1]);
+  if (argc == 2) work(argv);
   else if (argc == 4) ask(argv[1], (unsigned) atoi(argv[2]), (unsigned) atoi(argv[3]));
   else return 2;
   _exit(0);

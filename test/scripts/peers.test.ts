@@ -45,3 +45,18 @@ test('without micromamba, pip installs the libraries of the samples into .python
     '-m pip install -q pynng numpy paho-mqtt>=2\n',
   ]);
 });
+
+test('micromamba installs NNG 1.11 apart from the Python, whose pynng may need an older one, and only once', () => {
+  const root = tempFolder({});
+  mkdirSync(`${root}/bin`);
+  const micromamba = 'echo "$@" >>calls; mkdir -p $5/include/nng; : >$5/include/nng/nng.h';
+  const standIns = { id: 'echo 1000', node: 'shift 2; exec "$@"', python3: '', micromamba };
+  const tools = [...TOOLS, 'mkdir'].map((name) => [name, `exec "$(command -pv ${name})" "$@"`]);
+  for (const [name, text] of [...Object.entries(standIns), ...tools])
+    writeFileSync(`${root}/bin/${name}`, `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+  cpSync(new URL('../../scripts/setup.sh', import.meta.url), `${root}/scripts/setup.sh`);
+  const run = () =>
+    spawnSync('bash', ['scripts/setup.sh', 'peers'], { cwd: root, env: { PATH: `${root}/bin` } }).status;
+  expect([run(), run()]).toEqual([0, 0]);
+  expect(readFileSync(`${root}/calls`, 'utf8')).toMatch(/^create .*\/\.nng -c conda-forge nng>=1\.11,<2\n$/);
+});

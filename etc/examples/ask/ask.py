@@ -1,4 +1,4 @@
-"""Asks a meter for a register: python3 ask.py [METER [REGISTER]]. Needs: pip install pynng
+"""Asks a meter for a register: python3 ask.py [METER [REGISTER]]. Needs: pip install 'pynng>=0.9'
 Configuration: ask/tidegate.conf"""
 import base64
 import json

@@ -1,4 +1,4 @@
-"""Keeps a moving average for each machine. Start one copy for each core. Needs: pip install pynng
+"""Keeps a moving average for each machine. Start one copy for each core. Needs: pip install 'pynng>=0.9'
 Configuration: average/tidegate.conf"""
 import collections
 import statistics

@@ -1,4 +1,4 @@
-"""Finds the bright object in each picture, and handles alarms. Needs: pip install pynng numpy
+"""Finds the bright object in each picture, and handles alarms. Needs: pip install 'pynng>=0.9' numpy
 Configuration: camera/tidegate.conf"""
 import json
 import time

@@ -1,4 +1,4 @@
-/* Publishes a counter on result/count twice a second. For NNG 1: cc -o publisher publisher.c -lnng
+/* Publishes a counter on result/count twice a second. For NNG 1.11: cc -o publisher publisher.c -lnng
  * Configuration: pubsub/tidegate.conf */
 #include <nng/nng.h>
 #include <nng/protocol/pubsub0/pub.h>

@@ -1,4 +1,4 @@
-"""Publishes a counter on result/count twice a second. Needs: pip install pynng
+"""Publishes a counter on result/count twice a second. Needs: pip install 'pynng>=0.9'
 Configuration: pubsub/tidegate.conf"""
 import itertools
 import time

@@ -1,4 +1,4 @@
-/* Prints every message below sensor/. For NNG 1: cc -o subscriber subscriber.c -lnng
+/* Prints every message below sensor/. For NNG 1.11: cc -o subscriber subscriber.c -lnng
  * Configuration: pubsub/tidegate.conf */
 #include <nng/nng.h>
 #include <nng/protocol/pubsub0/sub.h>

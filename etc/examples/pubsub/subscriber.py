@@ -1,4 +1,4 @@
-"""Prints every message below sensor/. Needs: pip install pynng
+"""Prints every message below sensor/. Needs: pip install 'pynng>=0.9'
 Configuration: pubsub/tidegate.conf"""
 import pynng
 

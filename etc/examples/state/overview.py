@@ -1,4 +1,4 @@
-"""Knows the state of every machine from its start, and since when. Needs: pip install pynng
+"""Knows the state of every machine from its start, and since when. Needs: pip install 'pynng>=0.9'
 Configuration: state/tidegate.conf"""
 import json
 import time

@@ -1,4 +1,4 @@
-"""Reports the strength and main frequency of each block of samples. Needs: pip install pynng numpy
+"""Reports the strength and main frequency of each block of samples. Needs: pip install 'pynng>=0.9' numpy
 Configuration: vibration/tidegate.conf"""
 import json
 

@@ -1,4 +1,4 @@
-/* Converts °C to °F, for the gateway of `tidegate init worker`. For NNG 1: cc -o worker worker.c -lnng */
+/* Converts °C to °F, for the gateway of `tidegate init worker`. For NNG 1.11: cc -o worker worker.c -lnng */
 #include <math.h>
 #include <nng/nng.h>
 #include <nng/protocol/reqrep0/rep.h>

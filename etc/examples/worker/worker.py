@@ -1,4 +1,4 @@
-"""Converts °C to °F, for the gateway of `tidegate init worker`. Needs: pip install pynng"""
+"""Converts °C to °F, for the gateway of `tidegate init worker`. Needs: pip install 'pynng>=0.9'"""
 import math
 
 import pynng

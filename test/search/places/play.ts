@@ -10,6 +10,7 @@ import { build } from 'esbuild';
 import { MqttClient } from 'mqtt';
 import { type Built, built } from '../../harness/built-once.ts';
 import { KillGateway, type Program } from '../../harness/kill-gateway.ts';
+import { compileWorker } from '../../harness/libnng.ts';
 import { poll } from '../../harness/wait.ts';
 import type { Broken, PlaceCase } from './cases.ts';
 import { FAR, Hosts, NEAR } from './hosts.ts';
@@ -36,7 +37,7 @@ export interface PlaceOutcome {
 
 export function compileTools(): Promise<Built> {
   return built(path.join(HERE, '../../..'), async (folder) => {
-    execFileSync('gcc', ['-o', `${folder}/process`, `${HERE}/process.c`, '-lnng']);
+    compileWorker(`${HERE}/process.c`, `${folder}/process`);
     execFileSync('gcc', ['-shared', '-fPIC', '-o', `${folder}/no-sock-diag.so`, `${HERE}/no-sock-diag.c`]);
     const files = { entryPoints: [`${HERE}/process.ts`], outfile: `${folder}/process.mjs` };
     await build({ ...files, bundle: true, packages: 'external', format: 'esm', platform: 'node' });

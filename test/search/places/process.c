@@ -12,23 +12,14 @@
 #include <nng/protocol/pipeline0/push.h>
 #include <nng/protocol/pubsub0/sub.h>
 #include <nng/protocol/reqrep0/rep.h>
-#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#define IS(name) (strcmp(argv[1], name) == 0)
+#include "dead-socket.h"
 
-/*
- * After a reset by any peer, a pair of libnng 1.5.2 sometimes keeps the dead socket, and never sends or dials again.
- * Only a restart helps. A connection that the gateway has left open is not mistaken for this.
- */
-static int holds_dead_socket(void) {
-  for (struct pollfd one = {.fd = 3}; one.fd < 64; one.fd++)
-    if (poll(&one, 1, 0) == 1 && (one.revents & POLLHUP)) return 1;
-  return 0;
-}
+#define IS(name) (strcmp(argv[1], name) == 0)
 
 int main(int argc, char **argv) {
   nng_socket sock;
@@ -40,7 +31,8 @@ int main(int argc, char **argv) {
     /* A subscriber drops what its queue cannot hold, whatever the gateway does. */
     nng_setopt_int(sock, NNG_OPT_RECVBUF, 8192);
   }
-  if (IS("pair0")) nng_setopt_ms(sock, NNG_OPT_SENDTIMEO, 5000);
+  if (IS("pair0")) nng_setopt_ms(sock, NNG_OPT_SENDTIMEO, STUCK_MS);
+  if (IS("rep0")) nng_setopt_ms(sock, NNG_OPT_RECVTIMEO, STUCK_MS);
   if (strcmp(argv[2], "listen") == 0 ? nng_listen(sock, argv[3], NULL, 0)
                                      : nng_dial(sock, argv[3], NULL, NNG_FLAG_NONBLOCK))
     return 1;
@@ -48,11 +40,12 @@ int main(int argc, char **argv) {
     char text[16] = "";
     size_t size = sizeof text - 1;
     if (IS("push0")) sprintf(text, "%d", count);
-    else if (nng_recv(sock, text, &size, 0) != 0) continue;
+    int error = IS("push0") ? 0 : nng_recv(sock, text, &size, 0);
+    if (error == NNG_ETIMEDOUT) restart_if_stuck(argv);
+    if (error != 0) continue;
     usleep(1000 * atoi(argv[4]));
     if (!IS("push0")) dprintf(1, "%d\n", atoi(text));
     if (!IS("push0") && !atoi(argv[5])) continue;
-    while (nng_send(sock, text, strlen(text), 0) == NNG_ETIMEDOUT)
-      if (holds_dead_socket()) execv(argv[0], argv);
+    while (nng_send(sock, text, strlen(text), 0) == NNG_ETIMEDOUT) restart_if_stuck(argv);
   }
 }

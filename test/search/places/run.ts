@@ -2,6 +2,7 @@
 //   --seed N      chooses the cells        --all         every cell, instead of all pairs
 //   --only REGEX  on the names of cases    --commit C    the gateway of that commit
 //   --jobs N      cases side by side       --log         prints the gateway's log for a failure
+//   --repeat N    plays each case N times
 import { parseArgs } from 'node:util';
 import { gatewayProgram } from '../../harness/kill-gateway.ts';
 import { Random } from '../../harness/random.ts';
@@ -18,6 +19,7 @@ const { values } = parseArgs({
     only: { type: 'string', default: '' },
     commit: { type: 'string' },
     jobs: { type: 'string', default: '12' },
+    repeat: { type: 'string', default: '1' },
     log: { type: 'boolean' },
   },
 });
@@ -36,7 +38,9 @@ const cases = [
     allowed: [] as string[],
     play: () => playBystander(one, program, tools.folder),
   })),
-].filter(({ name }) => new RegExp(values.only).test(name));
+].flatMap((one) =>
+  new RegExp(values.only).test(one.name) ? Array.from({ length: Number(values.repeat) }, () => one) : [],
+);
 const counts = { passed: 0, excused: 0, FAILED: 0 };
 
 async function playRest(): Promise<void> {
