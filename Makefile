@@ -20,6 +20,9 @@ ARCHS ?=
 # Options and files for vitest, and the time limit of a test run.
 TESTS ?=
 TEST_SECONDS ?= 4500
+# How many mutants `make mutate` draws, and the time that it gives them after one run of CI's tests.
+COUNT = 40
+MINUTES = 30
 # The folder whose files `make coverage` reports.
 COVER ?= src
 # Versions of Node.js for `make trynode`; the last is the one that the Debian packages bundle.
@@ -69,7 +72,7 @@ setup-start:
 setup: ## install npm packages that are missing or outdated
 	@scripts/setup.sh packages
 
-peers: ## install what larger tests, searches and benchmarks talk to: about 100 Debian packages (as root) and a Python, 1.5 GB
+peers: ## install what larger tests, searches and benchmarks talk to: about 100 Debian packages (as root), a Python and NNG, 1.5 GB
 	@scripts/setup.sh peers
 
 clean: ## remove build output
@@ -116,6 +119,10 @@ test-full: setup peers build ## those with all their rounds, then fuzzing and a 
 	@$(call vitest,$(all),$(TESTS))
 	$(if $(TESTS),,$(MAKE) search NAME=fuzz OPTIONS="--seed 1")
 	$(if $(TESTS),,$(MAKE) search NAME=churn OPTIONS="--rate 20 --topics 1000 --seed 1")
+
+mutate: setup peers ## do the tests catch COUNT=40 mutants of the lines changed since COMMIT=...? An hour; SEED=7 draws others
+	@node --import tsx scripts/mutate/run.ts --commit '$(COMMIT)' --mutant '$(MUTANT)' --seed '$(or $(SEED),1)' \
+	  --count '$(COUNT)' --minutes '$(MINUTES)' $(TESTS)
 
 trynode: ## run all tests of the last commit on other versions of Node.js: NODES="26 24 22"
 	@failed=0; for version in $(NODES); do scripts/test/trynode.sh $$version $(TESTS) || failed=1; done; exit $$failed

@@ -16,7 +16,7 @@ export const HEAVY: readonly string[] = [
   'test/mistakes/silent-states.test.ts',
   'test/mqtt/codec/roundtrip.test.ts',
   'test/queue/{dispatcher,shelf}.test.ts',
-  'test/scripts/make-options.test.ts',
+  'test/scripts/{make-options,mutate}.test.ts',
   'test/search/{chains/order,known/seeds,limits/idle-peers,limits/ledger,model/flows/flows,simulate/short}.test.ts',
   'test/store/{convert,damage,sqlite}.test.ts',
   'test/upgrade/data.test.ts',
