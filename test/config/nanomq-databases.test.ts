@@ -197,4 +197,11 @@ test("rules.option of NanoMQ's old samples is a warning, unless it is a rule", (
   for (const value of ['ON', 'OFF'])
     expect(load(`rules.option = ${value}`).warnings).toMatchObject([{ key: 'rules.option' }]);
   expect(load('rules.option { from = a, to = b }').config.rules).toMatchObject([{ name: 'option' }]);
+  const rule = (enable: boolean) => `{ enable = ${enable}, topic = ${enable}-topic, sql = "SELECT qos FROM \\"a\\"" }`;
+  const sample = (enable: boolean) =>
+    load(`mqtt.session.keepalive_backoff = 1250, rules.option = OFF
+      rules.repub { enable = ${enable}, rules = [${rule(false)}, ${rule(true)}] }`);
+  expect(sample(false).config).toMatchObject({ rules: [], mqtt: { keepaliveMultiplier: 1.25 } });
+  expect(sample(true).config.rules).toMatchObject([{ to: 'true-topic' }]);
+  expect(sample(true).warnings.map(({ key }) => key)).toEqual(['defaults', 'rules.option']);
 });

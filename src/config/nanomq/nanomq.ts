@@ -6,17 +6,7 @@ import { basename } from 'node:path';
 import { MQTT } from '../schema/mqtt.ts';
 import { ACCESS, Sink } from '../sink.ts';
 import { put } from '../text/grow.ts';
-import {
-  type BlockNode,
-  blockAt,
-  blockNode,
-  formatPath,
-  isNull,
-  joinPath,
-  type Member,
-  nodeAt,
-  textAt,
-} from '../text/node.ts';
+import { type BlockNode, blockAt, blockNode, formatPath, joinPath, type Member, nodeAt, textAt } from '../text/node.ts';
 import { formatSize, parseSize } from '../values.ts';
 import { withNanomqAuth } from './auth.ts';
 import { CACHE_SIZE, withAws, withCache } from './bridges.ts';
@@ -42,12 +32,6 @@ export function adaptNanomq(given: BlockNode, sink: Sink, defaults = false): Blo
     if (value.kind !== 'scalar' || (parseSize(value.text) ?? 0) <= MAX_PACKET) return member;
     sink.warn(value.at, 'mqtt.max_packet_size', 'more than MQTT has: 256MB');
     return { at: member.at, value: { ...value, value: MAX_PACKET, text: String(MAX_PACKET), quoted: false } };
-  });
-  tree = change(tree, ['rules', 'option'], (member) => {
-    // A block is a rule that has this name.
-    if (member.value.kind !== 'scalar' || isNull(member.value)) return member;
-    sink.warn(member.at, 'rules.option', 'has no effect: each block of rules has its own switch, `enable`');
-    return null;
   });
   tree = withoutCacheSize(withHttp(withDatabases(tree, sink), sink), sink);
   tree = withCache(dropValues(tree, ['bridges', 'mqtt'], sink), sink);

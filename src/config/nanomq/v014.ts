@@ -1,10 +1,11 @@
 // Adapts the first HOCON format of nanomq.conf (0.14). Covers mqtt.session, short certificate key names,
-// bridges.mqtt.nodes and authorization.sources. A tree without such keys is unchanged. Sources: NanoMQ's documentation
-// of 0.14.
+// bridges.mqtt.nodes, rules.option and authorization.sources. A tree without such keys is unchanged. Sources: NanoMQ's
+// documentation of 0.14.
 import type { Position } from '../problem.ts';
+import { FALSE } from '../schema/keys.ts';
 import type { Sink } from '../sink.ts';
 import { child, put } from '../text/grow.ts';
-import { type BlockNode, blockAt, blockNode, type Member, type Node, nodeAt, textAt } from '../text/node.ts';
+import { type BlockNode, blockAt, blockNode, isNull, type Member, type Node, nodeAt, textAt } from '../text/node.ts';
 import { change } from './tidy.ts';
 
 export function adaptFirstForm(given: BlockNode, sink: Sink): BlockNode {
@@ -13,7 +14,7 @@ export function adaptFirstForm(given: BlockNode, sink: Sink): BlockNode {
   tree = withNodes(tree, sink);
   tree = withShortRules(tree, 'forwards', forwardOf);
   tree = withShortRules(tree, 'subscription', subscriptionOf);
-  return withSources(tree, sink);
+  return withSources(withRuleSwitches(tree, sink), sink);
 }
 
 /** A shallow copy without `key`, safe to modify. */
@@ -46,11 +47,33 @@ function withSession(tree: BlockNode, sink: Sink): BlockNode {
     // In 0.14 a bare number meant kilobytes.
     if (key === 'max_packet_size' && /^\d+$/.test(textAt(value)))
       put(root, 'mqtt.max_packet_size', `${textAt(value)}KB`, at);
+    // NanoMQ's samples write 1250 for 1.25.
+    else if (key === 'keepalive_backoff' && Number(textAt(value)) >= 1000)
+      put(root, 'mqtt.keepalive_multiplier', Number(textAt(value)) / 1000, at);
     else if (to !== undefined) put(root, to, value, at);
     else if (SESSION_NEEDLESS.includes(key)) sink.needless(at, `mqtt.session.${key}`);
     else sink.warn(at, `mqtt.session.${key}`, 'unknown key; it has no effect');
   }
   return root;
+}
+
+// ---- rules.option
+
+/** NanoMQ does not read this key either. But the versions whose samples have it obey `enable` in rules.repub. */
+function withRuleSwitches(given: BlockNode, sink: Sink): BlockNode {
+  const option = nodeAt(given, ['rules', 'option']);
+  // A block is a rule that has this name.
+  if (option?.kind !== 'scalar' || isNull(option)) return given;
+  sink.warn(option.at, 'rules.option', 'has no effect: each block of rules has its own switch, `enable`');
+  const isOff = (node: Node): boolean => FALSE.has(textAt(node, 'enable').toLowerCase());
+  let tree = change(given, ['rules', 'option'], () => null);
+  tree = change(tree, ['rules', 'repub'], (member) => (isOff(member.value) ? null : member));
+  tree = change(tree, ['rules', 'repub', 'rules'], ({ at, value }) => ({
+    at,
+    value: value.kind === 'list' ? { ...value, items: value.items.filter((item) => !isOff(item)) } : value,
+  }));
+  tree = change(tree, ['rules', 'repub', 'rules', 'enable'], () => null);
+  return change(tree, ['rules', 'repub', 'enable'], () => null);
 }
 
 // ---- listeners.ssl
