@@ -262,6 +262,18 @@ describe('a bridge does not forward', () => {
     box.raw(`${box.folder}/out.ipc`, '100c 00044d515454 04 02 003c 0000');
     await box.shows('bridges', /does not speak SP/);
   });
+  test(row('never dials again', 'the job waits until the process is restarted'), async () => {
+    const box = await startedBox(`bridges.nng.req.jobs { enable = true, req_url = "ipc:///run/tidegate/jobs.ipc"
+      work = [{ local_topic = job, frame = payload }] }`);
+    const stuck = box.raw(`${box.folder}/jobs.ipc`, HELLO.rep);
+    await box.shows('bridges', /jobs +nng req +connected/);
+    await (await box.device()).publishAsync('job', 'reading-1', { qos: 1 });
+    await stuck.until(() => stuck.bytes.includes('reading-1'));
+    stuck.destroy();
+    await box.shows('bridges', /jobs +nng req +listening/);
+    const restarted = box.raw(`${box.folder}/jobs.ipc`, HELLO.rep);
+    await restarted.until(() => restarted.bytes.includes('reading-1'));
+  });
   test(row('get nothing', 'a wrong prefix in the subscriber'), async () => {
     const box = await startedBox();
     const printed = nng(`sub --dial ipc://${box.folder}/out.ipc --count 1`);
