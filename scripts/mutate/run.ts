@@ -20,6 +20,9 @@ interface TestFile {
   endMs: number;
 }
 
+/** By the id of a mutant. */
+type Reach = ReadonlyMap<string, ReadonlySet<TestFile>>;
+
 interface Trial {
   readonly mutant: Mutant;
   /** The files that reach it, the most promising first. */
@@ -32,6 +35,7 @@ interface Trial {
 const CI_SUITES = 'quick medium gates';
 /** The console runs in a browser, where no probe can write. */
 const MUTABLE = /^src\/(?!console\/web\/).*(?<!\.d)\.ts$/;
+const NEAR_LINES = 10;
 const TRACE_LIMIT_MS = 3 * 3_600_000;
 /** Every mutant needs a new dist/. */
 const BUILD_MS = 120_000;
@@ -99,8 +103,13 @@ function chooseMutants(): { mutants: Mutant[]; changed: ReadonlySet<string> } {
   return { mutants, changed: new Set(changes.keys()) };
 }
 
-/** Returns the test files that reach each mutant, by its id. A file that fails without a mutant does not count. */
-async function trace(sandbox: Sandbox, mutants: readonly Mutant[]): Promise<Map<string, Set<TestFile>>> {
+/** The mutants of the lines around one, itself included. A test that reaches many of them is about that code. */
+function neighboursOf({ file, line }: Mutant): Mutant[] {
+  return mutantsOf(file, sourceOf(file)).filter((other) => Math.abs(other.line - line) <= NEAR_LINES);
+}
+
+/** Returns the test files that reach each mutant. A file that fails without a mutant does not count. */
+async function trace(sandbox: Sandbox, mutants: readonly Mutant[]): Promise<Reach> {
   const files = new Set(mutants.map(({ file }) => file));
   const inFile = (file: string): Mutant[] => mutants.filter((mutant) => mutant.file === file);
   for (const file of files) sandbox.write(file, probed(sourceOf(file), inFile(file), sandbox.log));
@@ -137,14 +146,16 @@ function durationOf({ startMs, endMs }: TestFile): number {
   return endMs - startMs;
 }
 
-/** Short files first, but each word that a path shares with the mutant's, and being new, is worth a factor of four. */
-function byPromise(files: Iterable<TestFile>, { file }: Mutant, changed: ReadonlySet<string>): TestFile[] {
-  const words = new Set(file.split(/\W/).slice(1, -1));
+/** Short files first, unless a longer one shares words with the mutant's path, is new, or reaches more around it. */
+function byPromise(mutant: Mutant, reached: Reach, changed: ReadonlySet<string>): TestFile[] {
+  const words = new Set(mutant.file.split(/\W/).slice(1, -1));
+  const around = neighboursOf(mutant);
   const cost = (test: TestFile): number => {
     const shared = new Set(test.name.split(/\W/).filter((word) => words.has(word))).size;
-    return (durationOf(test) + 1000) / 4 ** (shared + Number(changed.has(test.name)));
+    const share = around.filter(({ id }) => reached.get(id)?.has(test)).length / around.length;
+    return (durationOf(test) + 1000) / 4 ** (shared + Number(changed.has(test.name)) + 5 * share);
   };
-  return [...files].sort((a, b) => cost(a) - cost(b));
+  return [...(reached.get(mutant.id) ?? [])].sort((a, b) => cost(a) - cost(b));
 }
 
 /** Runs the next files of a trial. Each turn has three times as many as the one before. */
@@ -190,10 +201,10 @@ function report({ mutant, files, passed }: Trial): void {
 const { mutants, changed } = chooseMutants();
 const sandbox = new Sandbox(checkout);
 const beganMs = Date.now();
-const reached = await trace(sandbox, mutants);
+const reached = await trace(sandbox, [...new Map(mutants.flatMap(neighboursOf).map((one) => [one.id, one])).values()]);
 console.log(`Finding the tests that reach them took ${Math.round((Date.now() - beganMs) / 1000)} s.`);
 const trials = mutants.map((mutant): Trial => {
-  return { mutant, files: byPromise(reached.get(mutant.id) ?? [], mutant, changed), passed: 0, catcher: null };
+  return { mutant, files: byPromise(mutant, reached, changed), passed: 0, catcher: null };
 });
 const endMs = values.mutant === '' ? Date.now() + 60_000 * Number(values.minutes) : Number.POSITIVE_INFINITY;
 const hasTurn = ({ catcher, passed, files }: Trial): boolean =>

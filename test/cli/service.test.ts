@@ -128,7 +128,11 @@ describe("the unit's sandbox", () => {
     }
     setUnit({ ProtectSystem: 'strict', ReadWritePaths: `-${top}/link/new` });
     expect(await forbidden()).toHaveLength(keys.length);
-    for (const unit of [{ ReadWritePaths: `/missing -${state}` }, { BindPaths: `/srv:${state}:rbind` }]) {
+    for (const unit of [
+      { PrivateTmp: 'yes' },
+      { ReadWritePaths: `/missing -${state}` },
+      { BindPaths: `/srv:${state}:rbind` },
+    ]) {
       setUnit({ ProtectSystem: 'strict', ...unit } as never);
       expect(await failures()).toEqual([]);
     }
@@ -141,6 +145,9 @@ describe("the unit's sandbox", () => {
       setUnit({ ProtectHome });
       const hidden = ProtectHome === 'read-only' ? [] : ['auth.password_file'];
       expect((await forbidden()).sort()).toEqual([...hidden, 'tables.t.path']);
+      const words =
+        ProtectHome === 'read-only' ? /cannot write .* makes \/home read-only/ : /cannot read .* hides \/home/;
+      expect((await run('check', '-c', conf)).err).toMatch(words);
       expect((await run('check', '-c', join(top, 'other.conf'))).err).not.toContain('its unit');
     }
   });

@@ -127,6 +127,7 @@ describe.skipIf(!hasOpenssl())('certificates of a configuration', () => {
         const named = (line: string): string[] => /no current list of (.*), whose/.exec(line)?.slice(1) ?? [];
         const names = name === null ? [] : [name];
         expect(findings.flatMap((one) => named(one.text))).toEqual(names);
+        expect(findings.some(({ text }) => text.includes('whose clients are all refused'))).toBe(listed === 'Twin');
         expect(expiryWarnings(loaded, '/').flatMap((one) => named(one.message))).toEqual(names);
       });
     });
