@@ -41,8 +41,6 @@ const SWAPS: Readonly<Record<string, string>> = {
   '||': '&&',
 };
 const TYPE_KEYS: readonly string[] = ['typeAnnotation', 'returnType', 'typeArguments', 'typeParameters'];
-/** Neither a mutant nor a probe keeps the types right, and the build would stop at them. */
-const UNCHECKED = '// @ts-nocheck\n';
 
 export function mutantsOf(file: string, source: string): Mutant[] {
   const mutants: Mutant[] = [];
@@ -58,7 +56,8 @@ export function mutantsOf(file: string, source: string): Mutant[] {
       if (!TYPE_KEYS.includes(key)) visit(value[key], isInFunction || value.type.includes('Function'));
   };
   visit(parseAst(source, { lang: 'ts' }).body, false);
-  return mutants;
+  // Nested conditions can begin at the same place.
+  return [...new Map(mutants.map((mutant) => [mutant.id, mutant])).values()];
 }
 
 function changesOf(node: Node, source: string): Change[] {
@@ -100,8 +99,13 @@ export function draw(mutants: readonly Mutant[], seed: string, count: number): M
   return [...byLine.values()].slice(0, count);
 }
 
+/** Neither a mutant nor a probe keeps the types right, and the build would stop at them. */
+function unchecked(source: string): string {
+  return source.replace(/^(?:#!.*\n)?/, '$&// @ts-nocheck\n');
+}
+
 export function mutated(source: string, { start, end, replacement }: Mutant): string {
-  return `${UNCHECKED}${source.slice(0, start)}(${replacement})${source.slice(end)}`;
+  return unchecked(`${source.slice(0, start)}(${replacement})${source.slice(end)}`);
 }
 
 /**
@@ -116,7 +120,7 @@ export function probed(source: string, mutants: readonly Mutant[], log: string):
   let text = source;
   for (const one of insertions.sort((a, b) => b.at - a.at || b.inner - a.inner))
     text = text.slice(0, one.at) + one.text + text.slice(one.at);
-  return `${UNCHECKED}${text}
+  return `${unchecked(text)}
 function __reach(id) {
   const test = (globalThis.MUTATE_TEST ??= globalThis.process?.env.MUTATE_TEST ?? '');
   if (__reach[id] === test) return;

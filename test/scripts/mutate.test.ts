@@ -48,7 +48,7 @@ test('it finds the tests of each changed line, and a survivor can be run again a
     'src/direct.ts': 'export const isBig = (a: number) => a > 9;\nexport const unused = (a: number) => a * 2;\n',
     'src/thread.ts':
       "const twice = (a: number) => a * 2;\nrequire('node:worker_threads').parentPort.postMessage(twice(4));",
-    'src/main.ts': 'const less = (a: number) => a - 1;\nconsole.log(less(4));',
+    'src/main.ts': '#!/usr/bin/env node\nconst less = (a: number) => a - 1;\nconsole.log(less(4));',
     'test/a.test.ts': "import { isBig } from '../src/direct.ts';\ntest('big', () => expect(isBig(20)).toBe(true));",
     'test/b.test.ts': `test('in a thread', async () =>
       expect(await once(new Worker(bundle('thread'), { eval: true }), 'message')).toEqual([8]));`,
@@ -60,7 +60,7 @@ test('it finds the tests of each changed line, and a survivor can be run again a
   expect(out).toMatch(/draws 4 of 4[^$]*2 caught, 2 survived/);
   expect(out).toMatch(/test\/d.test.ts is left out/);
   expect(out).toMatch(/caught +src\/thread.ts:1:32:swap +test\/b.test.ts: in a thread/);
-  expect(out).toMatch(/caught +src\/main.ts:1:31:swap +test\/c.test.ts/);
+  expect(out).toMatch(/caught +src\/main.ts:2:31:swap +test\/c.test.ts/);
   expect(out).toMatch(/SURVIVED +src\/direct.ts:3:.*\n.*\n +No test reaches it/);
   const [, id, tests] = /1 of 1 .*\n +make mutate MUTANT=(\S+) TESTS="(.*)"/.exec(out) ?? [];
   expect([status, id, tests]).toEqual([1, 'src/direct.ts:2:39:swap', 'test/a.test.ts']);
