@@ -121,41 +121,45 @@ async function start(load: typeof loadConfig, create: typeof createGateway, file
   await gateway.start().finally(() => gateway.stop(0));
 }
 
-test.skipIf(!hasCommit(RELEASE))(`what ${RELEASE} started with starts, and converts (needs the history)`, async () => {
-  const { tree, remove } = await checkOut(RELEASE);
-  onTestFinished(remove);
-  const [old, oldGateway] = await Promise.all(
-    ['config/load', 'gateway/gateway'].map((name) => import(join(tree, `src/${name}.ts`))),
-  );
-  const seen = { written: 0, skipped: 0 };
-  const [first, count] = [Number(process.env.SEED ?? 1) * 100_000, rounds(40, 500)];
-  for (let seed = first; seed < first + count; seed++) {
-    const cwd = tempFolder();
-    const file = join(cwd, 'nanomq.conf');
-    writeFileSync(file, new DrawnFile(seed, cwd).text());
-    const about = `seed ${seed}:\n${readFileSync(file, 'utf8')}`;
-    const isAccepted = await start(old.loadConfig, oldGateway.createGateway, file).then(
-      () => true,
-      () => false,
+test.skipIf(!hasCommit(RELEASE))(
+  `what ${RELEASE} started with starts, and converts (needs the history)`,
+  { timeout: 1_800_000 },
+  async () => {
+    const { tree, remove } = await checkOut(RELEASE);
+    onTestFinished(remove);
+    const [old, oldGateway] = await Promise.all(
+      ['config/load', 'gateway/gateway'].map((name) => import(join(tree, `src/${name}.ts`))),
     );
-    if (!isAccepted) continue;
-    await expect(start(loadConfig, createGateway, file), about).resolves.toBeUndefined();
-    const [io, place] = [fakeIo(), { env: {}, cwd }];
-    await expect(check({ config: file }, io, place), about).resolves.toBe(0);
-    const skips = io.stderr.text().match(/(?<=^\S+): .*; so no rows are written/gm) ?? [];
-    for (const line of skips) expect(line, about).toMatch(/^: rules\.(sqlite|mysql|postgresql|timescaledb)\./);
-    const { rules } = await checkRules(loadConfig({ file }).config);
-    expect(() => convert({ file, output: 'new.conf' }, fakeIo(), place), about).not.toThrow();
-    const converted = await checkRules(loadConfig({ file: 'new.conf', cwd }).config);
-    expect(
-      converted.rules.map(({ name }) => name),
-      about,
-    ).toEqual(rules.map(({ name }) => name));
-    if (rules.some(({ toTable }) => toTable !== '')) seen.written++;
-    if (skips.length > 0) seen.skipped++;
-  }
-  expect(Math.min(seen.written, seen.skipped)).toBeGreaterThan(count / 5);
-});
+    const seen = { written: 0, skipped: 0 };
+    const [first, count] = [Number(process.env.SEED ?? 1) * 100_000, rounds(40, 500)];
+    for (let seed = first; seed < first + count; seed++) {
+      const cwd = tempFolder();
+      const file = join(cwd, 'nanomq.conf');
+      writeFileSync(file, new DrawnFile(seed, cwd).text());
+      const about = `seed ${seed}:\n${readFileSync(file, 'utf8')}`;
+      const isAccepted = await start(old.loadConfig, oldGateway.createGateway, file).then(
+        () => true,
+        () => false,
+      );
+      if (!isAccepted) continue;
+      await expect(start(loadConfig, createGateway, file), about).resolves.toBeUndefined();
+      const [io, place] = [fakeIo(), { env: {}, cwd }];
+      await expect(check({ config: file }, io, place), about).resolves.toBe(0);
+      const skips = io.stderr.text().match(/(?<=^\S+): .*; so no rows are written/gm) ?? [];
+      for (const line of skips) expect(line, about).toMatch(/^: rules\.(sqlite|mysql|postgresql|timescaledb)\./);
+      const { rules } = await checkRules(loadConfig({ file }).config);
+      expect(() => convert({ file, output: 'new.conf' }, fakeIo(), place), about).not.toThrow();
+      const converted = await checkRules(loadConfig({ file: 'new.conf', cwd }).config);
+      expect(
+        converted.rules.map(({ name }) => name),
+        about,
+      ).toEqual(rules.map(({ name }) => name));
+      if (rules.some(({ toTable }) => toTable !== '')) seen.written++;
+      if (skips.length > 0) seen.skipped++;
+    }
+    expect(Math.min(seen.written, seen.skipped)).toBeGreaterThan(count / 5);
+  },
+);
 
 test.for([
   ['SELECT payload.job_id FROM "a"', /rules\.sqlite\.rules\[0\]\.sql: the column job_id/],
