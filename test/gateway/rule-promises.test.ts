@@ -76,7 +76,7 @@ test.skipIf(noSqlite)('a row of QoS 2 is written only once the store has it (nee
 
 test.each([
   ['client:desk', 'to = alarm', ''],
-  ['table:t', 'to_table = t', `${ABSENT['table:t'][1]}, tables.t.queue.overflow = block`],
+  ['table:t', ...ABSENT['table:t']],
   ['webhook', 'to_webhook = true', `${ABSENT.webhook[1]}, webhook.queue.overflow = block`],
 ])('an alarm for %s is stored even beyond max_size', async (party, target, receiver) => {
   const plant = await Plant.with(`rules.quiet { from = beat, silent_for = 10s, ${target} }\n${receiver}`);

@@ -4,6 +4,7 @@ import { booksOf } from '../../src/admin/api/books.ts';
 import type { Will } from '../../src/mqtt/packet.ts';
 import { QUOTA_EXCEEDED } from '../../src/mqtt/reason.ts';
 import { Plant, upTo } from '../harness/plant.ts';
+import { until } from '../harness/wait.ts';
 import type { Device } from '../search/model/flows/device.ts';
 
 const QUIET = 'rules.quiet { from = "sensor/+", silent_for = 10s, to = "alarm/{1}" }';
@@ -238,21 +239,23 @@ test.each([
   },
 );
 
-test('at max_size, a message is refused if its result would be', async () => {
-  const plant = await Plant.with('rules.copy { from = in, to = out }');
-  await plant.leave(await plant.join('away', 'out'));
-  const device = await plant.join('device');
-  plant.disk.fillsDisk = false;
-  plant.disk.set('full');
-  await plant.run(100);
-  expect(await plant.publish(device, 'in', 1)).toBe(QUOTA_EXCEEDED);
-  expect(plant.gateway.rules.list()).toMatchObject([{ matched: 0, dropped: {} }]);
-});
+test.each(['to = out', 'to_table = t', 'to_table = t, each = "[1, 2]"'])(
+  'at max_size, a message is refused if its result would be: %s',
+  async (keys) => {
+    const plant = await Plant.with(`rules.copy { from = in, ${keys} }, tables.t.url = "postgres://u@${DEAD}/d"`);
+    await plant.leave(await plant.join('away', 'out'));
+    const device = await plant.join('device');
+    plant.disk.fillsDisk = false;
+    plant.disk.set('full');
+    await plant.run(100);
+    expect(await plant.publish(device, 'in', 1)).toBe(QUOTA_EXCEEDED);
+    expect(plant.gateway.rules.list()).toMatchObject([{ matched: 0, dropped: {} }]);
+  },
+);
 
 test.each([
   ['a result of QoS 0', 'rules.copy { from = in, to = out, qos = 0 }'],
   ['a message that gives no result', 'rules.copy { from = in, to = out, where = "false" }'],
-  ['a table with default keys', `rules.copy { from = in, to_table = t }, tables.t.url = "postgres://u@${DEAD}/d"`],
   ['a webhook with default keys', `rules.copy { from = in, to_webhook = true }, webhook.url = "http://${DEAD}/"`],
 ])('at max_size, %s refuses nobody', async (_, rules) => {
   const plant = await Plant.with(rules);
@@ -262,6 +265,18 @@ test.each([
   plant.disk.set('full');
   await plant.run(100);
   expect(await plant.publish(device, 'in', 1)).toBe(0);
+});
+
+test.each(['', BLOCKS])('at max_size, a table that is up still gets every item (%s)', async (keys) => {
+  const plant = await Plant.with(`rules.split { from = in, each = payload, to_table = t }
+    tables.t { path = "{dir}/rows.db", ${keys} }`);
+  const device = await plant.join('device');
+  plant.disk.fillsDisk = false;
+  plant.disk.set('full');
+  await plant.run(100);
+  for (const qos of [1, 0] as const) expect((await plant.publish(device, 'in', upTo(200), qos)) ?? 0).toBe(0);
+  const rows = () => plant.gateway.metrics.value('tidegate_table_rows_total', { table: 't' });
+  await until(() => plant.run(100).then(() => rows() === 400));
 });
 
 test('a refusal that has nothing to do with the store reaches the publisher too', async () => {

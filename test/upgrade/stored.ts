@@ -28,6 +28,7 @@ export const RELEASES = [
   '10c17f4a',
   'f0dc8f7a',
   '99712203',
+  '2c9e9135',
 ] as const;
 /** Those that have priorities, dead letters, acknowledged work and PostgreSQL (backlog.ts). */
 export const WITH_BACKLOG = RELEASES.slice(2);

@@ -29,6 +29,8 @@ export interface CompiledRule {
   readonly changed: Expression | null;
   /** Message variables that the expressions and templates read. */
   readonly names: ReadonlySet<string>;
+  /** The fields that they read directly from the payload. */
+  readonly fields: ReadonlySet<string>;
   readonly decoder: PayloadDecoder | null;
 }
 
@@ -39,6 +41,7 @@ export interface RuleProblem {
 }
 
 const NNG_SOURCE = 'nng:';
+const FIELD = /\bpayload(?:\.(\w+)|\[['"]([^'"]+))/g;
 
 export class Compiler {
   private readonly expressions: Partial<Record<ScopeKind, Expressions>> = {};
@@ -74,7 +77,10 @@ export class Compiler {
     const names = new Set(expressions.flatMap((one) => [...one.names]));
     if (sources.some(({ to }) => to.json)) names.add('payload');
     const decoder = options.payload === 'auto' ? this.decoder : null;
-    return { options, sources, decoder, each, where, set, changed, names };
+    const fields = new Set(
+      expressions.flatMap(({ source }) => [...source.matchAll(FIELD)].map((one) => one[1] ?? one[2])),
+    );
+    return { options, sources, decoder, each, where, set, changed, names, fields };
   }
 }
 
@@ -99,7 +105,8 @@ export function keysOf({ set, toTable, payload, each, silentForMs }: RuleOptions
 
 /** For an expression that is written like the `to` of a rule; null for any other. */
 function placeholderAdvice(source: string, from: readonly string[]): string | null {
-  const [placeholder, number, field] = /\{(?:(\d+)|topic|key|(?:json|item):([\w.]+))\}/.exec(source) ?? [];
+  const code = source.replace(/'[^']*'|"[^"]*"/g, '');
+  const [placeholder, number, field] = /\{(?:(\d+)|topic|key|(?:json|item):([\w.]+))\}/.exec(code) ?? [];
   if (placeholder === undefined) return null;
   const wildcards = (from[0] ?? '').split('/').flatMap((level, i) => (level === '+' || level === '#' ? i : []));
   const variable = /[a-z]+/.exec(placeholder)?.[0].replace('json', 'payload');

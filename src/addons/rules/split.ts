@@ -46,7 +46,7 @@ export function split(rule: CompiledRule, transform: Transform, message: SplitIn
   const items = transform.items();
   if (items === null) return whole('error', transform.error);
   const { length } = items.values;
-  if (length === 0) return whole('filtered', 'each gives no item');
+  if (length === 0) return whole('filtered', transform.explained('each gives no item'));
   if (count.items + length > MOST_ITEMS) {
     const earlier = count.items === 0 ? '' : ', with those of the same original message';
     return whole('error', `each: more than ${MOST_ITEMS} items${earlier}`);

@@ -232,7 +232,7 @@ export class Transform {
   explained(error: string): string {
     const { payload } = this.scope;
     if (this.rule.options.payload !== 'auto' || !this.isUnparsed) return error;
-    const lacksField = error.startsWith('No such key');
+    const lacksField = this.rule.fields.has(/^No such key: (.*)/.exec(error)?.[1] ?? '');
     if (!lacksField && !(typeof payload === 'string' && /^\s*[{[]/.test(payload))) return error;
     this.syntaxError ??= syntaxErrorOf(payload);
     return lacksField ? this.syntaxError : `${error}; ${this.syntaxError}`;

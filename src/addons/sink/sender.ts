@@ -1,5 +1,6 @@
 // The sender of a sink, as far as all have it in common: messages wait until a batch is full or its interval is over,
-// and a stop sends them at once.
+// and a stop sends them at once. A subclass answers each delivery with a report to `dispatcher` (queue/delivery.ts),
+// such as delivered() or unavailable().
 import { type Clock, type Timer, within } from '../../base/clock.ts';
 import type { Delivery, DispatchTarget } from '../../queue/delivery.ts';
 import { Dispatcher } from '../../queue/dispatcher.ts';

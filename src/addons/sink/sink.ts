@@ -9,6 +9,8 @@ import type { SinkSender } from './sender.ts';
 
 /** How long a stop goes on sending what the store would keep anyway. */
 const STORED_DRAIN_MS = 1000;
+/** What a receiver that is up may have queued although the store has no room for it. Its messages soon leave again. */
+const OVERDRAFT_BYTES = 256 * 1024;
 
 export interface QueueSinkParts {
   readonly queue: Queue;
@@ -18,6 +20,8 @@ export interface QueueSinkParts {
   readonly handoverMs: number;
   /** Whether a stop waits for what is being sent, until its deadline. */
   readonly finishes: boolean;
+  /** Unless its queue blocks, a store at its max_size refuses no publisher for it, and its messages may be dropped. */
+  readonly passesFullStore: boolean;
   dropped(reason: QueueDrop, count: number): void;
 }
 
@@ -38,10 +42,10 @@ export class QueueSink {
     this.started = this.start();
   }
 
-  /** A full queue refuses with `block`, and while the disk fails: only the receiver can then make a message safe. */
   refusal(): 'store-full' | null {
-    const { queue } = this.parts;
-    return !queue.accepting && (queue.diskFails || queue.limits.overflow === 'block') ? 'store-full' : null;
+    const { queue, passesFullStore } = this.parts;
+    const passes = passesFullStore && !queue.diskFails && queue.limits.overflow !== 'block';
+    return queue.accepting || passes || this.mayOverdraw ? null : 'store-full';
   }
 
   /**
@@ -53,7 +57,7 @@ export class QueueSink {
     const { queue } = this.parts;
     const isAwaited = publication.qos > 0;
     const hold = isAwaited && queue.limits.overflow === 'block' ? publication.hold() : null;
-    const promised = isAwaited && isAdmitted && this.refusal() !== null;
+    const promised = !queue.accepting && (this.mayOverdraw || (isAwaited && isAdmitted && this.refusal() !== null));
     const isStored = isAwaited && queue.durable && (promised || queue.accepting);
     const outcome = this.append(message, label, hold, promised);
     if (outcome === 'refused') {
@@ -67,7 +71,7 @@ export class QueueSink {
 
   append(message: Message, label: string, hold: Hold | null = null, promised = false): Appended {
     const { envelope, parts } = this;
-    // A full store must not keep messages from a receiver that is up: at QoS 0 they pass through memory.
+    // At QoS 0, a message needs no room in the store as long as its receiver keeps up.
     envelope.qos = promised || parts.queue.accepting ? 1 : 0;
     envelope.label = label;
     const outcome = parts.queue.append(message, envelope, hold, promised);
@@ -87,6 +91,11 @@ export class QueueSink {
     if (queue.user !== user) return;
     if (!queue.durable) queue.purge('stopped');
     queue.user = null;
+  }
+
+  private get mayOverdraw(): boolean {
+    const { online, diskFails, depthBytes } = this.parts.queue;
+    return online && !diskFails && depthBytes < OVERDRAFT_BYTES;
   }
 
   private async start(): Promise<void> {

@@ -88,7 +88,7 @@ export class RunningTable implements RuleTarget {
     const { queue, sender } = this;
     const dropped = this.dropped.bind(this);
     this.sink = new QueueSink(
-      { queue, sender, clock, handoverMs: HANDOVER_MS, finishes: true, dropped },
+      { queue, sender, clock, handoverMs: HANDOVER_MS, finishes: true, passesFullStore: false, dropped },
       before?.sink ?? null,
     );
   }

@@ -116,7 +116,10 @@ export class Webhook implements RuleTarget {
       lost: (reason) => this.count(reason, 1),
     });
     const dropped = (reason: QueueDrop, count: number): void => this.dropped(reason, count, queue);
-    this.sink = new QueueSink({ queue, sender, clock, handoverMs: HANDOVER_MS, finishes: false, dropped }, before);
+    this.sink = new QueueSink(
+      { queue, sender, clock, handoverMs: HANDOVER_MS, finishes: false, passesFullStore: true, dropped },
+      before,
+    );
     for (const reason of USUAL_DROPS) this.count(reason, 0);
     metrics.read(WEBHOOK_METRICS.queued, () => queue.depth);
     const wanted = new Set(this.settings.events.map((event) => event.event));

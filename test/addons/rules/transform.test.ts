@@ -197,6 +197,11 @@ describe('expressions for rows', () => {
     ]);
   });
 
+  test('braces in a text are no placeholder', () => {
+    const problems = compiler.compile({ ...RULE, where: "topic.matches('k[0-9]{3}') && paylod.t > 3" });
+    expect(problems).toEqual([{ key: 'where', text: 'Unknown variable: paylod' }]);
+  });
+
   test('the topic of a large message can be split', () => {
     expect(fieldOf("topic.split('/')[1]", 'x'.repeat(300_000))).toBe('k1');
     expect(fieldOf("rawPayload.split('')[1]", 'x'.repeat(300_000))).toMatch(/too large/);
@@ -241,6 +246,9 @@ describe('payloads that are nearly JSON', () => {
     [{ each: 'payload' }, NAN, expect.stringMatching(/not a string; the payload is not JSON at character 22$/)],
     [{ set: { v: 'payload.a' } }, Buffer.from('{"a":"\xb0"}', 'latin1'), expect.stringContaining('not UTF-8')],
     [{ set: { v: 'payload.a' } }, '{"b":1}', 'set.v: No such key: a'],
+    [{ set: { v: "{'ON':1}[payload]" } }, 'TOGGLE', 'set.v: No such key: TOGGLE'],
+    [{ set: { v: 'payload["a-1"]' } }, 'on', 'set.v: the payload is not JSON at character 1'],
+    [{ each: 'payload.?a.orValue({})' }, NAN, 'each gives no item; the payload is not JSON at character 22'],
     [{ where: 'payload == "on"' }, 'off', 'where is false'],
   ])('%j names the cause', (rule, payload, expected) => {
     expect(resultOf(rule, payload)).toEqual(expected);

@@ -153,7 +153,9 @@ export async function judged(scene: Scene): Promise<{ direct: Tally; ruled: Tall
   const margin = 0.1 * countOf(scene) + scene.window;
   const checks = {
     'a receiver with block has lost messages': scene.overflow === 'block' && direct.lost > 0,
-    'more is lost': ruled.lost > (direct.lost === 0 ? 0 : direct.lost + 2 * margin),
+    'messages are lost': ruled.lost > 0 && direct.lost === 0,
+    // How much drop_oldest evicts in a burst depends on when the store's reads end.
+    'more is lost': scene.window === 1 && ruled.lost > direct.lost + margin,
     'another number is refused': Math.abs(ruled.refused - direct.refused) > margin,
     'refused messages have been delivered': ruled.leaked > (direct.leaked === 0 ? 0 : direct.leaked + margin),
     'the store was never full': direct.refused + direct.lost === 0,
