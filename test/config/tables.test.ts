@@ -112,3 +112,11 @@ it("starts with what NanoMQ's old files have beside enable = true, and writes no
   });
   expect(warningsOf(secret)).toMatch(/never leave the gateway, so it is NULL/);
 });
+
+it('keep needs a unit, since 90 seconds in place of 90 days would empty the table', () => {
+  const keepMs = (value: string): number =>
+    loadConfig({ text: { text: `tables.t { path = t.db, keep = ${value} }`, dialect: 'hocon' } }).config.tables[0]
+      .keepMs;
+  expect(['0', '90s', '90d'].map(keepMs)).toEqual([0, 90_000, 90 * 86_400_000]);
+  expect(() => keepMs('90')).toThrow(/keep.*a duration such as/);
+});

@@ -272,6 +272,7 @@ test.each(['', BLOCKS])('at max_size, a table that is up still gets every item (
     tables.t { path = "{dir}/rows.db", ${keys} }`);
   const device = await plant.join('device');
   plant.disk.fillsDisk = false;
+  plant.disk.roomBytes = 0;
   plant.disk.set('full');
   await plant.run(100);
   for (const qos of [1, 0] as const) expect((await plant.publish(device, 'in', upTo(200), qos)) ?? 0).toBe(0);

@@ -70,12 +70,18 @@ export class QueueSink {
   }
 
   append(message: Message, label: string, hold: Hold | null = null, promised = false): Appended {
-    const { envelope, parts } = this;
+    const { envelope } = this;
+    const { queue, sender } = this.parts;
+    const { limits } = queue;
     // At QoS 0, a message needs no room in the store as long as its receiver keeps up.
-    envelope.qos = promised || parts.queue.accepting ? 1 : 0;
+    envelope.qos = promised || queue.accepting ? 1 : 0;
     envelope.label = label;
-    const outcome = parts.queue.append(message, envelope, hold, promised);
-    parts.sender.readable();
+    // In a full store the queue's share is nothing, so each promised message would evict the one before it.
+    const sparesQueued = promised && limits.atShare === 'overflow';
+    if (sparesQueued) queue.limits = { ...limits, atShare: 'refuse' };
+    const outcome = queue.append(message, envelope, hold, promised);
+    if (sparesQueued) queue.limits = limits;
+    sender.readable();
     return outcome;
   }
 

@@ -1,9 +1,11 @@
 // Says which rows are older than `keep`, without trusting a clock that has been set forward. A step of the wall clock
 // is left out of all ages until `keep` has really passed since. The steps are in the store, so they outlast a restart.
-import { type Boot, type Clock, PLAUSIBLE_MS } from '../../base/clock.ts';
+import type { Boot, Clock } from '../../base/clock.ts';
 import { isRecord, parseJson } from '../../base/text/json.ts';
 import type { StateTables } from '../../broker/broker.ts';
 
+/** 2020: an earlier time comes from a clock that had not been set. */
+export const DATED_MS = Date.UTC(2020, 0, 1);
 const STATE_TABLE = 'table-ages';
 /** A smaller difference between two clocks may come from reading one after the other. */
 const STEP_MS = 1000;
@@ -42,7 +44,7 @@ export class Ageing {
     const { clock, keepMs } = this;
     const wallMs = clock.now();
     // Such a clock can only age the rows that it has dated itself, and setting it is not a step.
-    if (wallMs < PLAUSIBLE_MS) return wallMs - keepMs;
+    if (wallMs < DATED_MS) return wallMs - keepMs;
     const [noted, boot] = [this.noted(), clock.boot()];
     const steps = noted === null ? [] : this.stepsSince(noted, wallMs, boot);
     this.state.put(STATE_TABLE, this.name, JSON.stringify({ wallMs, boot, steps }));

@@ -38,8 +38,7 @@ const SETTINGS = `('timescaledb.max_tuples_decompressed_per_dml_transaction', '0
 
 const COLUMNS = `SELECT attname AS name, coalesce(nullif(typbasetype, 0), atttypid)::regtype::text AS type,
     greatest(atttypmod, typtypmod) AS modifier, attgenerated <> '' AS "isGenerated",
-    pg_get_serial_sequence(attrelid::regclass::text, attname) IS NOT NULL AS "isSerial",
-    (SELECT relhassubclass AND relkind = 'r' FROM pg_class WHERE oid = attrelid) AS "hasChunks"
+    pg_get_serial_sequence(attrelid::regclass::text, attname) IS NOT NULL AS "isSerial"
   FROM pg_attribute JOIN pg_type t ON t.oid = atttypid
   WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped ORDER BY attnum`;
 /** Those of its partitions and chunks too, one of which a violation names. */
@@ -79,8 +78,6 @@ interface CatalogColumn {
   readonly modifier: number;
   readonly isGenerated: boolean;
   readonly isSerial: boolean;
-  /** Of its table, which is a hypertable then. */
-  readonly hasChunks: boolean;
 }
 
 class PostgresTable implements TableDatabase {
@@ -119,9 +116,7 @@ class PostgresTable implements TableDatabase {
     const indexes = await this.query<{ id: number; name: string }>(UNIQUE_INDEXES, [this.table]);
     this.jobIndexes.clear();
     const columns = found.map(columnOf);
-    // Chunks are ordered by time alone, so each step of deleting by a serial would read them all.
-    const isByTime = found.some(({ name, hasChunks }) => hasChunks && name === TIME);
-    const serial = isByTime ? null : (columns.find((_, i) => found[i].isSerial) ?? null);
+    const serial = columns.find((_, i) => found[i].isSerial) ?? null;
     return { columns, jobKeys: jobKeysOf(indexes.map(({ id, name }) => [id, name])), serial, isAtomic: true };
   }
 
@@ -203,7 +198,10 @@ class PostgresTable implements TableDatabase {
 
   /** Adds the values of the conditions to `values`. */
   private from(where: readonly RowCondition[], values: unknown[]): string {
-    return `FROM ${this.table} WHERE ${whereOf(where, quoted, (value) => `$${values.push(value)}`)}`;
+    // A boundary may lie beyond the range of a narrow column.
+    const bind = (value: BoundValue, { kind, isNarrow }: DatabaseColumn): string =>
+      `$${values.push(value)}${kind === 'integer' && isNarrow === true ? '::bigint' : ''}`;
+    return `FROM ${this.table} WHERE ${whereOf(where, quoted, bind)}`;
   }
 
   /** It asks the server, since a chunk may be newer than the description of its table. */

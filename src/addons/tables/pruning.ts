@@ -1,6 +1,6 @@
 // Deletes the rows of a table that `keep` and `keep_rows` no longer want, in small steps. Each pass first finds a
 // boundary, and then deletes only below it. So it does not matter who else writes or deletes meanwhile.
-import { PLAUSIBLE_MS } from '../../base/clock.ts';
+import { DATED_MS } from './ageing.ts';
 import type { RowBinder } from './binder.ts';
 import type { BoundValue, DatabaseColumn, RowCondition, TableDatabase } from './database.ts';
 import { fitted } from './fit.ts';
@@ -10,8 +10,6 @@ export type PruningPass = AsyncGenerator<void, void>;
 
 /** Twice a batch, so that deleting keeps up with a flood. */
 const STEP_ROWS = 2000;
-/** 2020: an earlier time comes from a clock that had not been set, and says nothing about the age of its row. */
-const DATED_MS = Date.UTC(2020, 0, 1);
 const NUMERIC: readonly DatabaseColumn['kind'][] = ['integer', 'float', 'decimal'];
 const TIMED: readonly DatabaseColumn['kind'][] = ['time', 'date', 'any', ...NUMERIC];
 
@@ -43,7 +41,7 @@ export async function* pruneByAge(
   const cutoffMs = Math.floor(Math.min(boxCutoffMs, ((await database.nowMs?.()) ?? Infinity) - keepMs));
   if (cutoffMs <= 0) return;
   const at = (ms: number): BoundValue => fitted(new Date(ms), time, () => {});
-  const isUnset = cutoffMs + keepMs < PLAUSIBLE_MS;
+  const isUnset = cutoffMs + keepMs < DATED_MS;
   const between = (first: BoundValue, end: BoundValue): RowCondition[] => [
     [time, '>=', first],
     [time, 'before', end],

@@ -99,6 +99,9 @@ export class TableWriter implements RowWriter {
   private pass: PruningPass | null = null;
   /** The latest pass was for keep_rows. The two kinds take turns. */
   private hasCounted = false;
+  /** A pass has failed. If rows fail too, the disk may be full, and deleting is due as soon as it works again. */
+  private hasFailed = false;
+  private lastCutoffMs: number | null = null;
 
   constructor(database: TableDatabase, retention: Retention, mono: () => number) {
     this.database = database;
@@ -117,17 +120,19 @@ export class TableWriter implements RowWriter {
     } catch (error) {
       this.binder = null;
       this.isUnsure = true;
+      if (this.hasFailed) [this.untilCount, this.cutoffMs, this.hasFailed] = [0, this.lastCutoffMs, false];
       return this.outcome(progress, errorText(error));
     }
   }
 
   async trim(cutoffMs: number | null): Promise<WriteOutcome> {
-    this.cutoffMs = cutoffMs ?? this.cutoffMs;
+    if (cutoffMs !== null) this.cutoffMs = this.lastCutoffMs = cutoffMs;
     this.pass ??= this.prune();
     try {
       if (!this.database.rests?.(true) && (await this.pass.next()).done) this.pass = null;
     } catch (error) {
       this.pass = null;
+      this.hasFailed = true;
       this.noticeOnce('TAB-KEEP', { error: errorText(error) });
     }
     return this.outcome({ settled: 0, refused: new Map() }, null);

@@ -193,14 +193,16 @@ export function size(options: Common<number> & Range & { readonly default: strin
 /** Node.js timers are limited to 31 bits of milliseconds. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
-type DurationOptions = Common<number> & Range & { readonly unit?: 's' | 'ms' };
+type DurationOptions = Common<number> & Range & { readonly unit?: 's' | 'ms'; readonly needsUnit?: true };
 
-/** Milliseconds; `unit` applies to a bare number and defaults to seconds. */
+/** Milliseconds; `unit` applies to a bare number and defaults to seconds. With `needsUnit`, only 0 may be bare. */
 export function duration(options: DurationOptions & { readonly default: null }): Key<Quantity<'Ms'> | null>;
 export function duration(options: DurationOptions & { readonly default: string }): Key<Quantity<'Ms'>>;
 export function duration(options: DurationOptions & { readonly default: string | null }): Key<Quantity<'Ms'> | null> {
   const { unit = 's', min = 0, max = MAX_TIMER_MS } = options;
-  const key = scalar<number, null>(PHRASES.duration, (node) => parseDuration(node.text, unit) ?? undefined, {
+  const parse = ({ text }: ScalarNode): number | undefined =>
+    options.needsUnit && Number(text) > 0 ? undefined : (parseDuration(text, unit) ?? undefined);
+  const key = scalar<number, null>(PHRASES.duration, parse, {
     ...options,
     fallback: options.default === null ? null : (parseDuration(options.default, unit) ?? 0),
     written: options.default,

@@ -72,7 +72,9 @@ export const TABLE = block(
     keep: duration({
       default: '0',
       max: MAX_KEEP_MS,
-      text: 'Age at which rows are deleted. 0 = no limit.',
+      // Read as seconds, a forgotten "d" would empty the table.
+      needsUnit: true,
+      text: 'Age at which rows are deleted; it must have a unit. 0 = no limit.',
       example: '90d',
       when: ALWAYS,
     }),

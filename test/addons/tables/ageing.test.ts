@@ -53,6 +53,12 @@ it('is not put off by a board that begins each boot in 1970', () => {
   expect([box.reboot(-nowDays), box.set(nowDays + 1)]).toEqual([90, 90]);
 });
 
+it('takes the setting of a clock that is years behind for a step', () => {
+  const box = new Box();
+  box.clock.setWall(Date.UTC(2022, 0, 1));
+  expect([box.run(1), box.set(1800)]).toEqual([90, 1890]);
+});
+
 it('keeps a bounded age and note on a board whose clock stands still every night', () => {
   const box = new Box();
   box.run(1);

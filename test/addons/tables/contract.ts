@@ -316,6 +316,23 @@ export function serverContract(rig: TableRig): void {
     expect([await written('stepped', 'n'), relay.lost]).toEqual([numbers(0, 50), 1]);
   });
 
+  it('writes rows with times of their own once, even the first and the last that there are', async () => {
+    const { bench, db } = rig;
+    const relay = await CommitRelay.to(server());
+    onTestFinished(() => relay.close());
+    await db.sql(
+      `CREATE TABLE extreme ("time" ${db.dialect.time} NULL, job_id VARCHAR(40), n INTEGER, UNIQUE ("time", job_id))`,
+    );
+    await bench.use(tableConf('extreme', db.keys(relay.port), 'n = "payload.n", time = "payload.t"'));
+    relay.losing = 1;
+    const times = [null, '0001-01-01T00:00:00Z', '9999-12-31T23:59:59Z', 1_700_000_000];
+    await bench.send(
+      'extreme',
+      times.map((t, n) => JSON.stringify({ n, t })),
+    );
+    expect([await written('extreme', 'n'), relay.lost]).toEqual([numbers(0, 4), 1]);
+  });
+
   it('goes on if the line dies before a COMMIT, although the server never hears of that', async () => {
     const { bench, db } = rig;
     const relay = await CommitRelay.to(server());

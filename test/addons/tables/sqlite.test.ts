@@ -73,6 +73,21 @@ it('looks for repeats only within the times of a batch, if its key begins with t
   expect(await db.sql('SELECT n FROM narrowed ORDER BY n')).toEqual([['0'], ['1']]);
 });
 
+it('deletes as soon as a full disk has room again', async () => {
+  const { db } = rig;
+  await db.sql("CREATE TABLE crammed (time TEXT, n); INSERT INTO crammed VALUES ('2024-01-01T00:00:00.000Z', 1)");
+  const file = new SqliteFile((db as Awaited<ReturnType<typeof sqlite>>).file);
+  const writer = new TableWriter(new SqliteTable(file, 'crammed'), { keepRows: 0, keepMs: 1000 }, Date.now);
+  const write = () =>
+    writer.write({ rows: ['{"n":2}'], jobIds: [null], timesMs: [Date.now()], shownMs: [0], mayWait: false });
+  file.use((open) => open.exec('PRAGMA query_only = 1'));
+  for (let cutoffMs: number | null = Date.UTC(2025, 0, 1); (await writer.trim(cutoffMs)).needsTrim; ) cutoffMs = null;
+  expect((await write()).problem).toMatch(/readonly/);
+  file.use((open) => open.exec('PRAGMA query_only = 0'));
+  for (let { needsTrim } = await write(); needsTrim; ) ({ needsTrim } = await writer.trim(null));
+  expect(await db.sql('SELECT n FROM crammed')).toEqual([['2']]);
+});
+
 it('leaves a file that is no database alone, says so before any row comes, and holds up no other file', async () => {
   const { bench, db } = rig;
   const folder = tempFolder({ 'notes.db': 'These are my notes, which must stay as they are.' });
