@@ -7,6 +7,7 @@ export const HEAVY: readonly string[] = [
   'test/bridge/mqtt/{line/line,recovery,window}.test.ts',
   'test/broker/{admission/serials,delivery/state-first,delivery/stored-queue,load}.test.ts',
   'test/broker/session/{absent,allocation,large,persistence,refusal}.test.ts',
+  'test/cli/backup/{backup,restore}.test.ts',
   'test/config/{nanomq-databases,text/hocon,too-many}.test.ts',
   'test/docs/examples.test.ts',
   'test/e2e/{conversations,nng-backpressure,orderly-stop,overload}.test.ts',
@@ -51,7 +52,7 @@ export const GATES: readonly string[] = [
 /** Floods, fault injection, model checks and browsers. Unless they are gates, only `make test-all` runs them. */
 export const LONG: readonly string[] = [
   'test/search/churn/churn.test.ts',
-  'test/cli/store/store.test.ts',
+  'test/cli/{backup/faults,store/store}.test.ts',
   'test/search/keys/sweep.test.ts',
   'test/docs/tours.test.ts',
   'test/e2e/{batches,proxy-topics,tls-scanner}.test.ts',

@@ -80,6 +80,16 @@ const COMMANDS: readonly CommandRow[] = [
     load: async () => (await import('./convert.ts')).registerConvert,
   },
   {
+    name: 'backup',
+    summary: 'copy the configuration and data of a gateway',
+    load: async () => (await import('./backup/backup.ts')).registerBackup,
+  },
+  {
+    name: 'restore',
+    summary: 'put the files of a backup back',
+    load: async () => (await import('./backup/restore.ts')).registerRestore,
+  },
+  {
     name: 'store',
     summary: 'check, export, import a database',
     load: async () => (await import('./store/store.ts')).registerStore,

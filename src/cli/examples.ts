@@ -146,6 +146,8 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     'tidegate convert tidegate.conf --to toml',
   ],
   store: ['tidegate store check /var/lib/tidegate/tidegate.db'],
+  backup: ['tidegate backup /media/usb/monday'],
+  restore: ['tidegate restore /media/usb/monday --dry-run'],
   'store check': ['tidegate store check /var/lib/tidegate/tidegate.db'],
   'store export': ['tidegate store export /var/lib/tidegate/tidegate.db -o backup.jsonl'],
   'store import': ['tidegate store import new.db backup.jsonl', 'tidegate store import new.db mosquitto.db'],

@@ -1,5 +1,6 @@
 // What one load of the configuration has found on the disk. A later load that is given it finds the same, whatever has
 // become of the files, so other kept changes can be laid over the configuration in force.
+import { basename, dirname } from 'node:path';
 
 export class DiskSnapshot {
   private readonly outcomes = new Map<string, { readonly value: unknown } | { readonly error: unknown }>();
@@ -15,5 +16,30 @@ export class DiskSnapshot {
     this.outcomes.set(key, outcome);
     if ('error' in outcome) throw outcome.error;
     return outcome.value as T;
+  }
+}
+
+/** A disk that has only these files, by their absolute paths, and no links. */
+export class GivenFiles extends DiskSnapshot {
+  private readonly files: ReadonlyMap<string, () => Buffer>;
+
+  constructor(files: ReadonlyMap<string, () => Buffer>) {
+    super();
+    this.files = files;
+  }
+
+  override once<T>(key: string, read: () => T): T {
+    const [, question, path] = /^(?:(real|list|exists) )?(\/.*)/s.exec(key) ?? [];
+    return super.once(key, path === undefined ? read : () => this.answer(question, path) as T);
+  }
+
+  private answer(question: string | undefined, path: string): unknown {
+    if (question === 'real') return path;
+    if (question === 'exists') return this.files.has(path);
+    if (question === 'list')
+      return [...this.files.keys()].flatMap((file) => (dirname(file) === path ? basename(file) : []));
+    const read = this.files.get(path);
+    if (read === undefined) throw Object.assign(new Error(`there is no ${path}`), { code: 'ENOENT' });
+    return read();
   }
 }

@@ -113,7 +113,7 @@ export function authOptions(config: Config, folder: string | null = null): AuthO
     ...auth,
     passwords: auth.users.length === 0 ? null : new Map(auth.users.map((user) => [user.username, user.password])),
     rules: auth.acl === null ? null : { rules: auth.acl, noMatch: auth.noMatch },
-    accountsFile: auth.dynamicSecurity === null ? null : accountsPath(config, folder),
+    accountsFile: auth.dynamicSecurity === null ? null : resolve(accountsPath(config, folder)),
     lineageFile: lineagePath(config),
     accountsControl: auth.dynamicSecurity?.controlTopic ?? false,
     http: auth.httpAuth === null ? null : { ...auth.httpAuth, portOf: (name) => portOf(config, name) },
@@ -124,10 +124,10 @@ export function authOptions(config: Config, folder: string | null = null): AuthO
 const ACCOUNTS_FILE = 'dynamic-security.json';
 
 /** The file for users managed by control topic and REST API. Throws CFG-INVALID if there is no location. */
-function accountsPath({ auth, persistence }: Config, folder: string | null): string {
+export function accountsPath({ auth, persistence }: Config, folder: string | null): string {
   const file = auth.dynamicSecurity?.file ?? null;
-  if (file !== null) return resolve(file);
-  if (persistence.enable) return resolve(dirname(persistence.path), ACCOUNTS_FILE);
+  if (file !== null) return file;
+  if (persistence.enable) return join(dirname(persistence.path), ACCOUNTS_FILE);
   if (folder !== null) return join(folder, ACCOUNTS_FILE);
   throw new GatewayError('CFG-INVALID', 'auth.dynamic_security.file: required when persistence is off');
 }

@@ -39,13 +39,13 @@ function programIn({ folder, remove }: Built): Program {
 }
 
 async function bundle(root: string, folder: string, more: BuildOptions = {}): Promise<void> {
-  // Older trees have it elsewhere or not at all.
-  const archive = ['addons/archive', 'archive'].map((at) => path.join(root, 'src', at, 'worker.ts')).find(existsSync);
-  const tables = path.join(root, 'src/addons/tables/worker.ts');
-  const threads = {
-    ...(archive ? { 'archive-worker': archive } : {}),
-    ...(existsSync(tables) ? { 'tables-worker': tables } : {}),
-  };
+  // Older trees have them elsewhere or not at all.
+  const workers = ['addons/archive', 'archive', 'addons/tables', 'cli/backup'].map(
+    (at) => `${root}/src/${at}/worker.ts`,
+  );
+  const threads = Object.fromEntries(
+    workers.filter(existsSync).map((file) => [`${path.basename(path.dirname(file))}-worker`, file]),
+  );
   const store = existsSync(path.join(root, 'src/store/sqlite')) ? 'src/store/sqlite' : 'src/store';
   await build({
     ...more,

@@ -50,8 +50,13 @@ export function replaceFileSync(file: string, text: string): void {
   writeFileSync(draft, text, { flag: 'wx', mode: MODE });
   syncFile(draft);
   renameSync(draft, file);
+  syncFolder(dirname(file));
+}
+
+/** Blocks until the names in a folder are on disk, where the system can do that. */
+export function syncFolder(folder: string): void {
   try {
-    syncFile(dirname(file));
+    syncFile(folder);
   } catch (error) {
     rethrowFolderError(error);
   }

@@ -27,6 +27,11 @@ export function prepareCopyMark(db: Database): CopyMarker {
   };
 }
 
+/** For a copy that was made without the mark, as of a stopped gateway. */
+export function forgetIds(db: Database): void {
+  db.exec('DELETE FROM inbound');
+}
+
 /** If the store is a backup, deletes its ids and makes it an ordinary store. Call within a transaction. */
 export function forgetIdsOfCopy(db: Database): void {
   const isCopy = `id = 1 AND boot = '${COPY}'`;

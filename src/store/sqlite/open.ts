@@ -149,6 +149,21 @@ function openForWriting(path: string, options: OpenOptions): OpenDatabase {
   }
 }
 
+/** Whether a gateway holds the store. Changes and creates no file, and needs only the right to read. */
+export function isInUse(path: string): boolean {
+  const db = openByUri(`${pathToFileURL(path)}?mode=ro`, [undefined, 'libsql']);
+  if (db === null) return false;
+  try {
+    // Without a holder this fails too, but with another code, and before SQLite would create the log.
+    db.exec('PRAGMA busy_timeout = 0; PRAGMA locking_mode = EXCLUSIVE; PRAGMA user_version');
+    return false;
+  } catch (error) {
+    return error instanceof SqliteError && error.code === SQLITE_BUSY;
+  } finally {
+    closeAfterError(db);
+  }
+}
+
 /** The target if `path` is a symbolic link, else `path`. SQLite keeps the write-ahead log beside the target. */
 export function followLink(path: string): string {
   return existsSync(path) && lstatSync(path).isSymbolicLink() ? realpathSync(path) : path;

@@ -149,7 +149,7 @@ function realPaths({ path: file, use }: RealFile, { files }: Loaded): string[] {
 }
 
 /** Like realpath(3), but also for a file that does not exist yet, and for a link to one. */
-function realOf(file: string): string {
+export function realOf(file: string): string {
   if (file.length > LONGEST_PATH) throw new Error(`a path has more than ${LONGEST_PATH} characters`);
   const names = file.split('/');
   let real = path.isAbsolute(file) ? '/' : process.cwd();

@@ -9,6 +9,11 @@ import { errorText, GatewayError } from '../../../base/errors.ts';
 /** Also matches in comments and strings, which checks more than necessary and never less. */
 const IMPORT = /\b(?:from|import|require)[\s(]{0,80}(['"`])([^'"`\n]{1,1024})\1/g;
 
+/** The modules that this code imports by a literal name, without those of Node.js. */
+export function importsOf(code: string): string[] {
+  return Array.from(code.matchAll(IMPORT), ([, , name]) => name).filter((name) => !isBuiltin(name));
+}
+
 /** In a sticky folder like /tmp, anyone can add files but not replace another user's. */
 function othersMayWrite(found: Stats): boolean {
   const sticky = found.isDirectory() && (found.mode & 0o1000) !== 0;
@@ -26,8 +31,7 @@ class Inspection {
     if (!lstatSync(real).isFile()) throw new Error(`${real} is not a file`);
     if (this.followed.has(real)) return real;
     this.followed.add(real);
-    for (const [, , name] of readFileSync(real, 'utf8').matchAll(IMPORT))
-      if (!isBuiltin(name)) this.imported(name, real);
+    for (const name of importsOf(readFileSync(real, 'utf8'))) this.imported(name, real);
     return real;
   }
 

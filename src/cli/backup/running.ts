@@ -1,0 +1,36 @@
+// Finds the gateways that run a configuration on this machine.
+import { readlinkSync } from 'node:fs';
+import { markOf } from '../../base/system/run-folder.ts';
+import { CtlClient } from '../ctl/client.ts';
+import { type Env, type LocalGateway, localGateways } from '../ctl/local.ts';
+
+export interface RunningGateway extends LocalGateway {
+  /** Null where /proc does not show it. */
+  readonly workdir: string | null;
+}
+
+/** A gateway that does not answer, or whose control socket is out of reach, shows only by its lock on the store. */
+export async function gatewaysOf(main: string, env: Env): Promise<RunningGateway[]> {
+  const found: RunningGateway[] = [];
+  for (const gateway of await localGateways(env)) {
+    const { mark, path, pid } = gateway;
+    const isOurs =
+      mark === undefined ? await runs(CtlClient.local(path), main).catch(() => false) : mark === markOf(main);
+    if (isOurs) found.push({ ...gateway, workdir: workdirOf(pid) });
+  }
+  return found;
+}
+
+/** Throws CLI-FAILED if the gateway does not answer. */
+export async function runs(client: CtlClient, main: string): Promise<boolean> {
+  const [{ config_file: file }] = (await client.call('GET /nodes')).data;
+  return markOf(file ?? undefined) === markOf(main);
+}
+
+function workdirOf(pid: number): string | null {
+  try {
+    return readlinkSync(`/proc/${pid}/cwd`);
+  } catch {
+    return null;
+  }
+}

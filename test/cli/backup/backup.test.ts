@@ -1,0 +1,170 @@
+// `tidegate backup`, judged by what a restored gateway has.
+import { chmodSync, existsSync, mkdirSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { expect, test } from 'vitest';
+import { gatewayFiles } from '../../../src/cli/backup/places.ts';
+import { loadConfig } from '../../../src/config/load.ts';
+import { tempFolder } from '../../harness/folders.ts';
+import { freePort } from '../../harness/port.ts';
+import { CONF, contentsOf, MAIN_FILE, ODD, Plant } from './plant.ts';
+
+async function rebuild(plant: Plant): Promise<void> {
+  await plant.gateway.kill();
+  rmSync(plant.folder, { recursive: true });
+  expect(await plant.restore()).toMatchObject({ code: 0, stderr: '' });
+  await plant.gateway.start();
+}
+
+test.each(['running', 'stopped', 'killed'])('a %s gateway is rebuilt from its backup', async (state) => {
+  const plant = await Plant.create();
+  chmodSync(plant.at(ODD), 0o640);
+  await plant.gateway.start();
+  const absent = await plant.client('absent', true);
+  await absent.subscribe('sensor/#');
+  await absent.end();
+  await plant.publish('1');
+  if (state !== 'running') await (state === 'stopped' ? plant.gateway.stop() : plant.gateway.kill());
+  expect(await plant.save()).toMatchObject({ code: 0, stderr: '' });
+
+  const copies = readdirSync(plant.backup).map((name) => path.join(plant.backup, name));
+  expect(copies.map((copy) => path.basename(copy)).join(' ')).toMatch(
+    /^1-kill.conf 2-tables.conf 3-10-record.conf 4-a_c_l__ (\d-t-realms.json )?\d-t.db \d-rows.db \d-t-archive.db backup.json$/,
+  );
+  expect([plant.backup, ...copies].filter((one) => statSync(one).mode & 0o077)).toEqual([]);
+  // As a disk without modes would bring them.
+  for (const copy of copies) chmodSync(copy, 0o777);
+  await rebuild(plant);
+  expect([ODD, 'data'].map((name) => statSync(plant.at(name)).mode & 0o777)).toEqual([0o640, 0o750]);
+  const returned = await plant.client('absent', true);
+  await expect.poll(() => returned.messages).toEqual(['sensor/a 1 1']);
+  await expect.poll(() => plant.rows()).toEqual(['1']);
+});
+
+test('each reading that was acknowledged before a backup is in the rebuilt table once', async () => {
+  const plant = await Plant.create(`${CONF}tables.rows.commit_interval = 1500ms`);
+  await plant.gateway.start();
+  const device = await plant.client();
+  const sent: string[] = [];
+  let isSending = true;
+  const sending = (async () => {
+    while (isSending)
+      if ((await device.publish('sensor/a', String(sent.length))) === 'puback 0') sent.push(String(sent.length));
+  })();
+  await expect.poll(() => sent.length).toBeGreaterThan(50);
+  const before = sent.length;
+  expect((await plant.save({ cwd: '/' })).code).toBe(0);
+  isSending = false;
+  await sending;
+  await rebuild(plant);
+  await plant.publish('last');
+  await expect.poll(async () => (await plant.rows()).at(-1)).toBe('last');
+  const rows = await plant.rows();
+  expect(rows.slice(0, before)).toEqual(sent.slice(0, before));
+  expect(new Set(rows).size).toBe(rows.length);
+});
+
+test('the copy of a stopped store forgets the packet ids that clients will use again', async () => {
+  const plant = await Plant.create();
+  await plant.gateway.start();
+  const publish = async (payload: string): Promise<void> => {
+    const device = await plant.client('device', true);
+    // Without its PUBREL, the id stays in the store.
+    const packet = {
+      cmd: 'publish',
+      topic: 'sensor/a',
+      payload,
+      qos: 2,
+      retain: false,
+      dup: false,
+      messageId: 7,
+    } as const;
+    device.stream.pause();
+    device.send(packet);
+    await expect.poll(() => plant.rows()).toContain(payload);
+    await plant.publish('barrier');
+  };
+  await publish('old');
+  await plant.gateway.stop();
+  await plant.save();
+  await rebuild(plant);
+  await publish('new');
+});
+
+test('a gateway whose control socket is out of reach is asked at its http_server', async () => {
+  const plant = await Plant.create(`${CONF}http_server { ip_addr = "127.0.0.1", port = ${await freePort()} }`);
+  await plant.gateway.start();
+  await plant.publish('1');
+  const env = { TIDEGATE_RUN: tempFolder(), TIDEGATE_URL: 'http://127.0.0.1:1' };
+  expect(await plant.save({ env })).toMatchObject({ code: 0, stderr: '' });
+  const refused = await plant.run(['restore', plant.backup, '--force'], { env });
+  expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('t.db is in use') });
+});
+
+test('it names what it cannot copy, and shows no password', async () => {
+  const plant = await Plant.create(`persistence { url = "postgres://ann:secret@127.0.0.1:1/plant", password_file = pw }
+    tables.far.url = "mysql://ann:secret@127.0.0.1:1/plant"
+    tables.new.path = new.db
+    plugins = ["plugin.mjs"]
+    bridges.mqtt.off { enable = false, server = "tls+mqtt-tcp://127.0.0.1:1", ssl { cacertfile = authorities, keyfile = none, certfile = none } }`);
+  for (const name of ['pw', 'authorities/a.0', 'authorities/A.0', 'data/dynamic-security.json', 'data/scram.secret'])
+    plant.write(name, name);
+  plant.write('data/tidegate-logins.json', '');
+  plant.write('plugin.mjs', "import 'node:fs';\nimport { x } from './helper.mjs';");
+  const env = { TIDEGATE__tables__far__password: 'secret' };
+  const { code, stdout, stderr } = await plant.save({ env });
+  expect([code, stderr.replaceAll('not in the backup: ', '').split('\n')]).toEqual([
+    0,
+    [
+      'new.db (tables.new.path), which does not exist',
+      'data/tidegate-archive.db (record.path), which does not exist',
+      expect.stringMatching(/^postgres:\/\/ann:\*\*\*@.* \(persistence.url\)/),
+      expect.stringMatching(/^mysql:\/\/ann:\*\*\*@.* \(tables.far.url\)/),
+      './helper.mjs, which plugin.mjs imports',
+      'TIDEGATE__tables__far__password; give restore the same',
+      '',
+    ],
+  ]);
+  const workdir = tempFolder();
+  expect((await plant.restore('--workdir', workdir)).code).toBe(0);
+  const { [ODD]: _, 'parts/tables.conf': __, 'data/tidegate-logins.json': ___, ...needed } = contentsOf(plant.folder);
+  expect(contentsOf(workdir)).toEqual(needed);
+  expect(stdout).toMatch(/^8 files saved/m);
+});
+
+test('it names a table that only the running gateway has', async () => {
+  const plant = await Plant.create(`${CONF}tables.extra.path = extra.db`);
+  await plant.gateway.start();
+  plant.gateway.conf = CONF;
+  expect((await plant.save()).stderr).toContain('extra.db (tables.extra.path), which only the running gateway names');
+});
+
+test('it makes no backup in the wrong working folder, of a damaged database, or over anything', async () => {
+  const plant = await Plant.afterCrash();
+  const parent = tempFolder();
+  const refusal = async (name: string, cwd?: string): Promise<string> => {
+    const { code, stderr } = await plant.save({ cwd }, path.join(parent, name));
+    expect(code).toBe(1);
+    return stderr;
+  };
+  expect(await refusal('b', parent)).toContain("run backup in the gateway's working folder");
+  expect(await refusal('unmounted/b')).toContain('no such file or folder');
+  mkdirSync(`${parent}/folder`);
+  symlinkSync('nowhere', `${parent}/link`);
+  for (const name of ['folder', 'link']) expect(await refusal(name)).toContain('exists');
+  for (const name of ['data/rows.db', 'data/t.db']) {
+    for (const ending of ['-wal', '-shm']) rmSync(plant.at(name + ending), { force: true });
+    writeFileSync(plant.at(name), Buffer.alloc(4096, 1));
+    expect(await refusal('b')).toContain(`cannot copy ${name}: `);
+  }
+  expect(readdirSync(parent)).toEqual(['folder', 'link']);
+  expect(existsSync(plant.at('data/t.db'))).toBe(true);
+});
+
+test("the store comes before the tables, also if NanoMQ's block names it", () => {
+  const folder = tempFolder({
+    [MAIN_FILE]: 'tables.a.path = a.db, sqlite.mounted_file_path = old, record.path = r.db',
+  });
+  const files = gatewayFiles(loadConfig({ file: path.join(folder, MAIN_FILE) }), folder);
+  const databases = files.filter(({ kind }) => kind === 'store' || kind === 'database');
+  expect(databases.map((one) => one.path)).toEqual(['old/tidegate.db', 'a.db', 'r.db']);
+});
