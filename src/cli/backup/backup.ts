@@ -5,7 +5,6 @@ import { once } from 'node:events';
 import {
   accessSync,
   constants,
-  createWriteStream,
   existsSync,
   lstatSync,
   mkdtempSync,
@@ -17,9 +16,8 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
-import type { Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import { errorCode } from '../../base/errors.ts';
 import { maskUrl } from '../../base/net/url.ts';
@@ -41,11 +39,11 @@ import { CtlClient } from '../ctl/client.ts';
 import { sizeText } from '../ctl/table.ts';
 import { isForService, serviceUnit, workingFolder } from '../service.ts';
 import { configOptions, type StartOptions } from '../start.ts';
-import { cannot, clearingUp, failed, plainStream, printLine, sha256Of, withProgress } from './copying.ts';
+import { cannot, clearingUp, failed, piecesOf, printLine, sha256Of, withProgress } from './copying.ts';
 import { copyName, MANIFEST, type Manifest, manifestText, type SavedFile } from './manifest.ts';
 import { Owners } from './owners.ts';
 import { type GatewayFile, gatewayFiles } from './places.ts';
-import { gatewaysOf, runs } from './running.ts';
+import { gatewaysOf, type RunningGateway, runs } from './running.ts';
 import type { CopyTask } from './worker.ts';
 
 const PRIVATE_MODE = 0o600;
@@ -118,7 +116,10 @@ async function originOf({ config: file, set, nanomqDefaults }: StartOptions): Pr
   const [main] = loaded.files;
   if (main === undefined) throw failed('no configuration file was found; name it with -c');
   const cwd = process.cwd();
-  const all = (await gatewaysOf(main, process.env)).filter(({ open, trusted }) => open && trusted);
+  // Root also finds the sockets of strangers, who could pose as the gateway. Its own user gains nothing by that.
+  const users = [main, loaded.config.persistence.path].filter(existsSync).map((file) => statSync(file).uid);
+  const isGenuine = ({ trusted, path }: RunningGateway): boolean => trusted || users.includes(lstatSync(path).uid);
+  const all = (await gatewaysOf(main, process.env)).filter((gateway) => gateway.open && isGenuine(gateway));
   const running = all.length === 1 ? all[0] : all.find(({ workdir }) => workdir === cwd);
   const unit = await serviceUnit(askSystem);
   const ofService = isForService(unit, main) ? workingFolder({ unit }) : null;
@@ -187,7 +188,7 @@ function copyTo(copy: string, source: SourceFile, origin: Origin, { stdout }: Io
   const { kind, path, real, stats } = source;
   const progress = { totalBytes: stats.size, doneBytes: () => sizeOrZero(copy) };
   return withProgress(stdout, `copy ${path}`, progress, async () => {
-    if (kind === 'input' || kind === 'state') await write(plainStream(real), copy);
+    if (kind === 'input' || kind === 'state') await write(piecesOf(real), copy);
     else if (kind === 'database' && existsSync(`${real}-shm`)) {
       writeFileSync(copy, '', { mode: PRIVATE_MODE });
       await inThread({ source: real, copy });
@@ -201,8 +202,8 @@ function copyTo(copy: string, source: SourceFile, origin: Origin, { stdout }: Io
   });
 }
 
-function write(data: Readable, copy: string): Promise<void> {
-  return pipeline(data, createWriteStream(copy, { flags: 'wx', mode: PRIVATE_MODE }));
+function write(pieces: AsyncIterable<Buffer>, copy: string): Promise<void> {
+  return writeFile(copy, pieces, { flag: 'wx', mode: PRIVATE_MODE });
 }
 
 /** Takes no lock, which would keep a gateway from starting. */
@@ -210,12 +211,14 @@ async function copyAtRest(database: string, copy: string): Promise<void> {
   const parts = (): string[] => ['', '-wal', '-journal'].filter((ending) => existsSync(database + ending));
   const state = (): string => String(parts().map((ending) => statSync(database + ending, { bigint: true }).mtimeNs));
   const before = state();
-  for (const ending of parts()) await write(plainStream(database + ending), copy + ending);
+  for (const ending of parts()) await write(piecesOf(database + ending), copy + ending);
   if (state() !== before) throw new Error('it has changed meanwhile; run backup again');
 }
 
-async function liveStore({ loaded, client }: Origin): Promise<Readable> {
+async function liveStore({ loaded, client }: Origin): Promise<AsyncIterable<Buffer>> {
   const [main] = loaded.files;
+  if (client === null && loaded.config.httpServer === null)
+    throw new Error("it is in use, and the gateway's control socket was not found; use its user and its TIDEGATE_RUN");
   // The gateway of another user or session may still be reached at its http_server, but TIDEGATE_URL may be any.
   const gateway = client ?? (await CtlClient.open({ config: main }, { ...process.env, TIDEGATE_URL: undefined }));
   if (!(await runs(gateway, main))) throw new Error(`it is in use, but not by the gateway at ${gateway.address}`);

@@ -1,8 +1,9 @@
 // What `backup` and `restore` share in handling files: reading without following links, checksums, progress, and
 // clearing up after an error or a signal.
 import { createHash } from 'node:crypto';
-import { closeSync, constants, createReadStream, fstatSync, lstatSync, openSync, readFileSync } from 'node:fs';
-import type { Readable, Writable } from 'node:stream';
+import { closeSync, constants, fstatSync, lstatSync, openSync, read, readFileSync } from 'node:fs';
+import type { Writable } from 'node:stream';
+import { promisify } from 'node:util';
 import { GatewayError } from '../../base/errors.ts';
 import { systemErrorText } from '../../base/system/system-error.ts';
 import { printable, sizeText } from '../ctl/table.ts';
@@ -29,14 +30,24 @@ export function readPlain(path: string): Buffer {
   }
 }
 
-export function plainStream(path: string): Readable {
-  return createReadStream('', { fd: openPlain(path), highWaterMark: PIECE_BYTES });
+/** All pieces share one buffer, since a small box has no room for the garbage of a large file. */
+export async function* piecesOf(path: string): AsyncIterable<Buffer> {
+  const [fd, buffer] = [openPlain(path), Buffer.alloc(PIECE_BYTES)];
+  try {
+    for (;;) {
+      const { bytesRead } = await promisify(read)(fd, buffer, 0, PIECE_BYTES, null);
+      if (bytesRead === 0) return;
+      yield buffer.subarray(0, bytesRead);
+    }
+  } finally {
+    closeSync(fd);
+  }
 }
 
 /** @param take gets each piece on the way */
 export async function sha256Of(path: string, take: (piece: Buffer) => void = () => {}): Promise<string> {
   const sum = createHash('sha256');
-  for await (const piece of plainStream(path)) {
+  for await (const piece of piecesOf(path)) {
     sum.update(piece);
     take(piece);
   }

@@ -12,7 +12,7 @@ const STRIKER = `const fs = require('node:fs');
 const { STRIKE, STRIKE_AT } = process.env;
 let calls = 0;
 if (require('node:worker_threads').isMainThread) {
-  for (const name of ['renameSync', 'fsyncSync', 'writeFileSync', 'mkdirSync', 'mkdtempSync', 'fchmodSync', 'createWriteStream']) {
+  for (const name of ['renameSync', 'fsyncSync', 'writeFileSync', 'mkdirSync', 'mkdtempSync', 'fchmodSync']) {
     const real = fs[name];
     fs[name] = (...values) => {
       if (++calls !== Number(STRIKE_AT)) return real(...values);
