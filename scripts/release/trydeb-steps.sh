@@ -87,6 +87,17 @@ kill -9 $gateway
 wait $gateway 2>/dev/null || true
 start "${service[@]}"
 expect "data after a kill" "$(stored)" stored
+
+# Root saves the running gateway, and restores it after the loss of all its files.
+rights() { (cd "$root" && stat -c '%n %u %g %a' etc/tidegate/tidegate.conf var/lib/tidegate var/lib/tidegate/tidegate.db); }
+had=$(rights)
+in_root tidegate backup /tmp/backup >/dev/null || failed "tidegate backup"
+stop
+rm -r "$root/etc/tidegate/tidegate.conf" "$root/var/lib/tidegate"
+in_root tidegate restore /tmp/backup >/dev/null || failed "tidegate restore"
+expect "owners and modes after a restore" "$(rights)" "$had"
+start "${service[@]}"
+expect "data after a restore" "$(stored)" stored
 stop
 
 npx tsx scripts/release/probes.ts "$root" /tmp "${as_user[@]}" tidegate || failed "a table, or a feature with an optional package"

@@ -73,7 +73,7 @@ async function doesTheMainJob(start: () => Promise<Ready>): Promise<void> {
   await expect.poll(() => again.seen).toEqual(['kept yes']);
 }
 
-/** With a table, whose thread is a file of its own. */
+/** With a table and a backup, whose threads are files of their own. */
 async function commandDoesTheMainJob(command: string, name: string): Promise<void> {
   const file = configuration(name);
   const folder = path.dirname(file);
@@ -81,6 +81,14 @@ async function commandDoesTheMainJob(command: string, name: string): Promise<voi
   await doesTheMainJob(() => place.start(folder, command, 'start', '-c', file));
   const rows = new Database(`${folder}/rows.db`);
   await expect.poll(() => rows.prepare('SELECT topic, payload FROM rows').raw().all()).toEqual([['kept', 'yes']]);
+  const backup = path.join(place.made('backups'), name);
+  await place.run(folder, command, 'backup', '-c', file, backup);
+  await place.kill();
+  rmSync(folder, { recursive: true });
+  await place.run(place.folder, command, 'restore', backup);
+  const restored = await subscribed(await place.start(folder, command, 'start', '-c', file), 'kept');
+  await expect.poll(() => restored.seen).toEqual(['kept yes']);
+  expect(new Database(`${folder}/rows.db`).prepare('SELECT payload FROM rows').raw().all()).toEqual([['yes']]);
 }
 
 /** Each sample with its configuration, and what shows that it has done its job with a reading of 35. */
