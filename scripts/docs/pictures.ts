@@ -223,7 +223,7 @@ const workUrl = `ipc://${site}/worker.ipc`;
 await start('hub.toml');
 const login = ['http_server.username=admin', `http_server.password=${PASSWORD}`];
 await start('tidegate.toml', `bridges.nng.req.analytics.req_url=${workUrl}`, ...login);
-children.push(spawn(PYTHON, ['worker.py', workUrl], { cwd: site, stdio: 'inherit' }));
+children.push(spawn(PYTHON, ['worker/worker.py', workUrl], { cwd: site, stdio: 'inherit' }));
 // The pictures should not show a gateway that Chromium starves.
 setPriority(Math.min(19, getPriority() + 10));
 await accounts();

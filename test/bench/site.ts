@@ -81,7 +81,9 @@ forwards = [{ local_topic = "sensor/#", nng_delimiter = "#" }]
 function prepare(folder: string, main: string, sample = path.join(ROOT, 'etc/examples/site')): void {
   cpSync(sample, folder, { recursive: true });
   const write = (name: string, text: string): void => writeFileSync(path.join(folder, name), text, { mode: 0o600 });
-  write('worker.py', readFileSync(`${folder}/worker.py`, 'utf8').replace('ipc:///tmp', `ipc://${folder}`));
+  // Up to 1.3.0, the worker has no folder of its own.
+  const [worker] = ['worker/worker.py', 'worker.py'].map((name) => path.join(folder, name)).filter(existsSync);
+  write('worker.py', readFileSync(worker, 'utf8').replace('ipc:///tmp', `ipc://${folder}`));
   execFileSync(process.execPath, [main, 'passwd', '-c', '-b', `${folder}/devices`, 'first', PASSWORD]);
   const entry = readFileSync(`${folder}/devices`, 'utf8');
   write('devices', DEVICE_NAMES.map((name) => entry.replace('first', name)).join(''));

@@ -21,7 +21,8 @@ function python(site: SampleSite, source: string, ...args: string[]): SampleProc
 }
 
 /** The worker, with this line at the start of analyse(). */
-const workerWith = (line: string): string => sampleText('site/worker.py').replace(/^def analyse.*/m, `$&\n    ${line}`);
+const workerWith = (line: string): string =>
+  sampleText('site/worker/worker.py').replace(/^def analyse.*/m, `$&\n    ${line}`);
 const numbers = (count: number): string[] => Array.from({ length: count }, (_, i) => String(i + 1));
 
 async function rowsOf(site: SampleSite, columns: string): Promise<string[]> {
@@ -41,7 +42,7 @@ describe.skipIf(PYTHON === undefined)('the site (needs pynng)', () => {
     await expect
       .poll(() => rowsOf(site, 'device, count(payload), count(value), count(time) FROM readings GROUP BY device'))
       .toEqual([`a b ${500 + BAD_PAYLOADS.length} 500 ${500 + BAD_PAYLOADS.length}`, 'c 1 1 1']);
-    python(site, sampleText('site/worker.py'));
+    python(site, sampleText('site/worker/worker.py'));
     await expect
       .poll(() => results)
       .toEqual([
@@ -80,7 +81,7 @@ describe.skipIf(PYTHON === undefined)('the site (needs pynng)', () => {
     const late = `${site.gateway.folder}/late`;
     const pauses = `import time; pauses = []
 time.sleep = lambda _: pauses.append(1) or len(pauses) == 3 and os.symlink("ipc:///tmp/tidegate-site.ipc"[6:], "${late}")\n`;
-    const worker = python(site, pauses + sampleText('site/worker.py'), `ipc://${late}`);
+    const worker = python(site, pauses + sampleText('site/worker/worker.py'), `ipc://${late}`);
     await expect.poll(() => results.length).toBe(1);
     await expect
       .poll(() => worker.lines)

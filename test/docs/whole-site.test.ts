@@ -17,7 +17,7 @@ const hasSqlite = spawnSync('sqlite3', ['-version']).status === 0;
 
 test('the guide names the parts of the sample', () => {
   const named = [...readFileSync(PAGE, 'utf8').matchAll(/^\| `([\w.]+)` \|/gm)].map(([, part]) => part);
-  expect(named).toEqual(sampleText('site/tidegate.toml').match(/(?<=^\[)(?:rules|bridges)[\w.]+/gm));
+  expect(named).toEqual(sampleText('site/tidegate.toml').match(/(?<=^\[)(?:rules|site|bridges)[\w.]*/gm));
 });
 
 test.skipIf(PYTHON === undefined || !hasSqlite || !canIsolate)(

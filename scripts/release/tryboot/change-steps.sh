@@ -2,16 +2,28 @@
 etc=/etc/tidegate
 worker_said() { journalctl -b -u $worker -o cat | grep -c "$1" || true; }
 worker_has_said() { [ "$(worker_said "$1")" -gt 0 ]; }
-install_site() { sh /srv/site/install.sh "$@" || failed "install.sh"; }
 holds() { grep -qF -e "$3" <<<"$2" && say "ok: $1" || failed "$1: expected '$3' in '$2'"; }
+source=/srv/site/worker/worker.py
+move=(python3 /srv/site/from-1.2.0/move.py)
+backup=/media/usb/plant-7
 
-# refuses WHAT TEXT: install.sh fails with this text, and leaves both services alone.
+install_worker() {
+  local pid
+  pid=$(shown MainPID)
+  sh /srv/site/install-worker.sh "$@" || failed "install-worker.sh"
+  expect "a new worker leaves the gateway alone" "$(shown MainPID)" "$pid"
+}
+
+# refuses WHAT TEXT [COMMAND...]: install-worker.sh, or the command, fails with this text and leaves both services alone.
 refuses() {
-  local before said
-  before="$(shown MainPID) $(shown MainPID $worker) $(cksum $etc/tidegate.toml)"
-  ! said=$(sh /srv/site/install.sh 2>&1) || failed "$1: install.sh has passed"
-  holds "$1" "$said" "$2"
-  expect "and nothing is replaced" "$(shown MainPID) $(shown MainPID $worker) $(cksum $etc/tidegate.toml)" "$before"
+  local what=$1 text=$2 before said
+  shift 2
+  [ $# != 0 ] || set -- sh /srv/site/install-worker.sh
+  services() { echo "$(shown MainPID) $(shown MainPID $worker) $(cat $etc/tidegate.toml $etc/tidegate.d/* 2>&1 | cksum)"; }
+  before=$(services)
+  ! said=$("$@" 2>&1) || failed "$what: $* has passed"
+  holds "$what" "$said" "$text"
+  expect "and nothing is replaced" "$(services)" "$before"
 }
 
 status_of() {
@@ -60,10 +72,9 @@ lock_worker_out() {
 
 check_access() {
   expect "the console needs a password" "$(status_of)" 401
-  expect "it is in the configuration" "$(status_of "admin:$(sed -n 's/^password = "\(.*\)"/\1/p' $etc/tidegate.toml)")" 200
+  expect "it is in the configuration" "$(status_of "admin:$(cat $etc/tidegate.d/40-* | sed -n 's/.*password = "\(.*\)".*/\1/p')")" 200
   tidegate ctl status >/dev/null || failed "ctl as root"
-  expect "no outdated copy is found" "$(cd /srv/site && tidegate check 2>&1)" "$etc/tidegate.toml: ok"
-  (cd /srv/site && tidegate doctor >/tmp/said) || failed "doctor: $(cat /tmp/said)"
+  (cd $etc && tidegate doctor >/tmp/said) || failed "doctor: $(cat /tmp/said)"
   expect "the worker has got no secret" "$(cd /opt/site/current && ls -d *.key devices passwd hub.* tidegate.toml* 2>/dev/null)" ""
 }
 
@@ -75,27 +86,61 @@ check_dashboard() {
     failed "the dashboard can reach more"
 }
 
+# with_line LINE gives the sample's worker this line at its start.
+with_line() { fetch_folder && sed -i "/^LIMIT = /a $1" $source; }
+
+install_reader() {
+  expect "no outdated copy is found" "$(cd /srv/site && tidegate check 2>&1)" "$etc/tidegate.toml: ok"
+  with_line "__import__('sqlite3').connect('file:$database?mode=ro', uri=True).execute('SELECT count(*) FROM readings')"
+  (cd /srv/site && sh -ex guide.sh) || failed "a first worker that opens the database at its start"
+}
+
 try_bad_workers() {
-  fetch_folder
-  echo 'def (' >>/srv/site/worker.py
+  with_line 'def ('
   refuses "a syntax error is refused" SyntaxError
-  fetch_folder
-  sed -i 's/^LIMIT = .*/open("log.txt", "w")/' /srv/site/worker.py
+  with_line 'open("log.txt", "w")'
   refuses "a worker that fails only under the unit's limits is refused" 'Read-only file system'
+  runuser -u $worker -- sh -c "echo real >/var/lib/$worker/state"
+  with_line "state = Path('/var/lib/$worker/state'); state.write_text('was ' + state.read_text()); sys.exit(state.read_text().upper())"
+  refuses "the trial works on a copy of the worker's state" 'WAS REAL'
+  expect "which stays as it was" "$(cat /var/lib/$worker/state)" real
+  refuses "a second installation of the gateway is refused" 'install-worker.sh' sh /srv/site/install.sh
+}
+
+fail_at_start() {
+  local cursor
+  sed -i.whole '1i import missing' /opt/site/current/worker.py
+  cursor=$(journalctl -n 0 --show-cursor | sed -n 's/^-- cursor: //p')
+  systemctl restart $worker
+  sleep 90
+  expect "a worker that fails at its start is tried five times, then once a minute" "$(worker_said "No module named 'missing'")" 6
+  say "each attempt takes $(($(journalctl --after-cursor "$cursor" -u $worker -o export | wc -c) / 6)) bytes of the journal"
+  mv /opt/site/current/worker.py{.whole,}
+  timeout 30 systemctl restart $worker || failed "a restart by hand has waited for the pause"
 }
 
 # analyse_with LINE [OPTION] installs the sample's worker with this line at the start of analyse().
 analyse_with() {
   fetch_folder
-  sed -i "/^def analyse/a\\    $1" /srv/site/worker.py
-  install_site "${@:2}"
+  sed -i "/^def analyse/a\\    $1" $source
+  install_worker "${@:2}"
+}
+
+# A Python package that a new box lacks until the guide's commands install it.
+make_wheel() {
+  mkdir -p /tmp/wheel/extra-1.dist-info && cd /tmp/wheel && touch extra.py extra-1.dist-info/RECORD
+  printf 'Metadata-Version: 2.1\nName: extra\nVersion: 1\n' >extra-1.dist-info/METADATA
+  printf 'Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n' >extra-1.dist-info/WHEEL
+  python3 -m zipfile -c /opt/wheels/extra-1-py3-none-any.whl ./* && cd /
 }
 
 use_subfolder() {
-  mkdir -p /srv/site/{model,data}
-  echo 'limit = int(open("data/limit.txt").read())' >/srv/site/model/limits.py
-  echo 30 >/srv/site/data/limit.txt
-  analyse_with 'from model.limits import limit'
+  make_wheel
+  /opt/site/bin/pip install -q extra
+  mkdir -p /srv/site/worker/{model,data}
+  echo 'limit = int(open("data/limit.txt").read()) + int(open(".env").read())' >/srv/site/worker/model/limits.py
+  echo 30 | tee /srv/site/worker/{data/limit.txt,.env} >/dev/null
+  analyse_with 'import extra; from model.limits import limit'
 }
 
 # The readings below 0 are the deadly ones.
@@ -105,7 +150,7 @@ has_dead_letters() { is_empty nng:req: && [ "$(queue nng:req: dead_letters)" = "
 still_hangs() { ! is_empty nng:req: || failed "the rows have waited for the worker"; }
 fail_always() {
   fetch_folder
-  sed -i 's/json.dumps({"value"/jsn.dumps({"value"/' /srv/site/worker.py
+  sed -i 's/json.dumps({"value"/jsn.dumps({"value"/' $source
   refuses "a worker that fails on the newest reading is refused" "NameError"
   analyse_with 'raise ValueError(int(value))' --force
 }
@@ -120,8 +165,35 @@ stop_worker() { systemctl stop $worker; }
 start_worker() { systemctl start $worker; }
 check_dropped() { [ "$(queue nng:req: dropped)" -gt 0 ] && say "ok: old jobs are dropped" || failed "no job is dropped"; }
 
+lock_table() { (sqlite3 -cmd '.timeout 10000' $database 'BEGIN IMMEDIATE' '.system touch /run/locked; while [ -e /run/locked ]; do sleep 1; done' &); await test -e /run/locked; }
+unlock_table() { rm /run/locked; }
+
 plug_in_disk() { mkdir -p /media/usb; }
-rebuild() { fetch_folder && rm /srv/site/tidegate.toml && (cd /media/usb/plant-7 && sh -ex /srv/site/guide.sh) || failed "the rebuild"; }
+# The guide's commands up to the one for the gateway, and then the others.
+rebuild_gateway() { fetch_folder && sed '/^sh install.sh/q' /srv/site/guide.sh | sh -ex || failed "the rebuild of the gateway"; }
+rebuild_worker() { make_wheel && sed '/^sh install.sh/d' /srv/site/guide.sh | sh -ex || failed "the rebuild of the worker"; }
+make_venv() { python3 -m venv /opt/site && /opt/site/bin/pip install -q "$@"; }
+lack_package() {
+  make_venv pynng
+  refuses "a worker that lacks a package is refused" "No module named 'extra'" sh /srv/site/install-worker.sh $backup/worker
+}
+check_state() { expect "the worker has its state again" "$(stat -c %U /var/lib/$worker/state) $(cat /var/lib/$worker/state)" "$worker real"; }
+
+# As docs/guides/databases.md would have it.
+add_table() {
+  printf '[tables.later]\npath = "data/later.db"\n' >>$etc/tidegate.toml
+  tidegate ctl reload >/dev/null || failed "a reload with another table"
+  await test -e /var/lib/tidegate/later.db
+}
+
+restore_table() {
+  tidegate backup /media/usb/gateway >/dev/null || failed "tidegate backup"
+  refuses "a restore is refused while the gateway runs" "stop it first" tidegate restore /media/usb/gateway --table readings --force
+  systemctl stop tidegate
+  head -c 100000 /dev/urandom >$database
+  tidegate restore /media/usb/gateway --table readings --force || failed "tidegate restore"
+  systemctl start tidegate
+}
 
 check_removal() {
   expect "no file of the site is left" "$(find /etc /opt/site /var/lib /run/tidegate -name '*tidegate*' -not -path '/var/lib/systemd/*' 2>/dev/null)" ""
@@ -129,18 +201,30 @@ check_removal() {
   expect "nor a process" "$(grep -las 'worker[.]py' /proc/[0-9]*/cmdline)" ""
 }
 
-# With the desk's certificates and commands, and more rows than the sample keeps.
+# install_old_site VERSION: with the desk's certificates and commands. That of 1.2.0 keeps more rows than the sample.
 install_old_site() {
-  dpkg -i /opt/old.deb >/dev/null || failed "the install of 1.2.0"
+  dpkg -i "/opt/old-$1.deb" >/dev/null || failed "the install of $1"
   fetch_folder
-  cp /opt/old.deb /srv/site/tidegate_1.2.0_arm64.deb
+  cp "/opt/old-$1.deb" "/srv/site/tidegate_$1_arm64.deb"
   cp -r /usr/share/doc/tidegate/examples/site /srv/old
   cp /srv/site/{*.pem,*.key,devices} /srv/old
   sed -i s/localhost/10.0.2.2/ /srv/old/tidegate.toml
   tail -3 /srv/site/tidegate.toml >>/srv/old/tidegate.toml
-  sed -i 's/^KEEP_ROWS = .*/KEEP_ROWS = 50_000_000/' /srv/old/worker.py
-  (cd /srv/old && sh -ex /srv/site/guide.sh) || failed "the guide's commands"
+  sed -i 's/^KEEP_ROWS = .*/KEEP_ROWS = 5 * 10**7/; s/value > LIMIT/value >= LIMIT/' /srv/old/worker.py
+  make_venv pynng
+  sh /srv/old/install.sh || failed "install.sh of $1"
   useradd --system --groups $worker viewer
+}
+
+rebuild_old_site() {
+  make_venv -r $backup/saved/requirements.txt
+  sh $backup/install.sh || failed "the install.sh in a backup of 1.3.0"
+}
+
+install_old_worker() {
+  cp /srv/old/worker.py $source
+  install_worker
+  expect "a worker.py of 1.3.0 never pauses" "$(shown ExecStartPre $worker)" ""
 }
 
 # It stores its first window of jobs without replying, and gets no more. The file is whole again for going back.
@@ -156,23 +240,31 @@ block_old_worker() {
 worker_runs() { tidegate ctl --json queue list --search nng:req: | grep -q '"state":"online"'; }
 
 try_bad_upgrades() {
-  cp /srv/old/worker.py /srv/site
-  refuses "the old worker is refused" 'failed its trial'
-  fetch_folder
+  refuses "a new worker does not replace one that stores" move.py
+  for edit in 's/value = float(payload.rstrip(b"\\0"))/&; value *= 10/' 's/^    with database:/&\n        rows = rows[::2]/'; do
+    sed -i.whole "$edit" /opt/site/worker.py
+    refuses "an edit to number() or store() is refused" "worker.py:" "${move[@]}"
+    mv /opt/site/worker.py{.whole,}
+  done
   sed -i 's/^window = 100/window = 99/' $etc/tidegate.toml
-  refuses "a changed bridge is refused" "Carry your changes"
+  refuses "a changed bridge is refused" bridges.nng.req.database "${move[@]}"
   sed -i 's/^window = 99/window = 100/' $etc/tidegate.toml
 }
 
-install_with_small_queue() {
-  sed -i s/100MB/20KB/ /srv/site/tidegate.toml
-  install_site
-  await is_empty nng:req:
+move_over() {
+  "${move[@]}" || failed move.py
   expect "the old queue is gone" "$(queue nng:req:database messages)" ""
+  install_worker
+}
+
+move_with_small_queue() {
+  sed -i s/100MB/20KB/ /srv/site/from-1.2.0/40-site.conf
+  move_over
+  await is_empty nng:req:
 }
 
 check_upgrade() {
-  expect "KEEP_ROWS is carried over" "$(grep ^keep_rows $etc/tidegate.toml)" "keep_rows = 50_000_000"
+  expect "KEEP_ROWS is carried over" "$(grep -o 'keep_rows.*' $etc/tidegate.d/40-site.conf)" "keep_rows = 50000000"
   expect "every row has its time" "$(sqlite3 $database 'SELECT DISTINCT typeof(time) FROM readings')" integer
   expect "a dashboard still reads it" "$(runuser -u viewer -- sqlite3 /var/lib/$worker/readings.db 'SELECT count(*) > 0 FROM readings')" 1
   expect "the gateway is healthy" "$(tidegate ctl wait)" healthy

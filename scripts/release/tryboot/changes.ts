@@ -1,11 +1,12 @@
 // The site in containers, through its changes: mistakes in the analytics, a rebuild on a second box, its removal, and
-// the way from 1.2.0 and back. Started by tryboot.sh in a network of its own: changes.ts COPY_OF_THE_SAMPLE SYSTEM
+// the ways from 1.2.0 and 1.3.0. Started by tryboot.sh in a network of its own: changes.ts COPY_OF_THE_SAMPLE SYSTEM
 import { execFileSync } from 'node:child_process';
 import type { MqttClient } from 'mqtt';
 import { type Box, bootContainer } from './machine.ts';
 import {
   acknowledged,
   atCentre,
+  centreHears,
   checkRows,
   deviceOf,
   judge,
@@ -77,6 +78,7 @@ async function tryMistakes(plant: Plant): Promise<void> {
   await box.run('still_hangs');
   await worksAt('with a hang and eight deadly readings', plant);
   await box.run(`check_dead_letters ${DEADLY.length}`);
+  await centreHears('There are dead letters');
 
   await box.run('fail_always');
   const failing = await sendWithoutResults(plant, 500);
@@ -88,6 +90,8 @@ async function tryMistakes(plant: Plant): Promise<void> {
 async function tryAbsences(plant: Plant): Promise<void> {
   const { box } = plant;
   await box.run('stop_worker');
+  await sendWithoutResults(plant, 1);
+  await centreHears('dead worker');
   await box.run('set_key max_size 100MB 10KB');
   await box.run('set_key silent_for 10m 2s');
   await sendWithoutResults(plant, 500);
@@ -99,20 +103,29 @@ async function tryAbsences(plant: Plant): Promise<void> {
   await box.run('start_worker');
 }
 
-/** What the first box acknowledges after the backup has begun may be lost with that box. */
-async function rebuild(plant: Plant): Promise<Plant> {
+async function tryPausedTable({ box, device }: Plant): Promise<void> {
+  await box.run('lock_table');
+  await sendAcknowledged(box, device);
+  await centreHears('table is paused');
+  await box.run('unlock_table');
+}
+
+/** What a box acknowledges after its backup has begun may be lost with that box. */
+async function backUp(plant: Plant): Promise<void> {
   await plant.box.run('plug_in_disk');
   const later = await amidReadings(plant, () => onBox(plant.box, 'backup.sh'));
   await plant.box.until('readings and results at the centre', () => missing().length === 0);
   for (const one of later) acknowledged.delete(one);
-  await plant.box.cutPower();
-  const box = await newBox('second');
-  // As a disk without owners would bring it.
-  execFileSync('cp', ['-R', `${system}-first/media/usb`, `${system}-second/media`]);
+}
+
+/** A new box with the package, and with the disk that holds the backup of the box `from`. */
+async function boxWithBackup(from: string, name: string): Promise<Box> {
+  const box = await newBox(name);
+  // As a disk without owners and modes would bring it.
+  execFileSync('cp', ['-R', '--no-preserve=all', `${system}-${from}/media/usb`, `${system}-${name}/media`]);
   await box.run('install_package');
-  putOnDesk('install.sh');
-  await box.run('rebuild');
-  return { ...plant, box };
+  putOnDesk('install.sh /media');
+  return box;
 }
 
 async function firstAndSecondBox(device: MqttClient, centre: MqttClient): Promise<void> {
@@ -120,37 +133,83 @@ async function firstAndSecondBox(device: MqttClient, centre: MqttClient): Promis
   await first.box.run('install_package');
   await first.box.run('check_files_of_root');
   await onBox(first.box, 'install.sh');
+  putOnDesk('install-worker.sh');
+  await first.box.run('install_reader');
   await worksAt('after the install', first);
   await tryAccess(first);
   await first.box.run('lock_worker_out');
   await first.box.run('try_bad_workers');
+  await first.box.run('fail_at_start');
   await tryMistakes(first);
   await first.box.run('use_subfolder');
+  await first.box.run('add_table');
+  await tryPausedTable(first);
   await tryAbsences(first);
-  await worksAt('with a subfolder and a data file', first);
+  await worksAt('with a subfolder, a data file, a .env and another package', first);
+  await backUp(first);
+  await first.box.cutPower();
+  await centreHears('box is lost');
 
-  const second = await rebuild(first);
-  await worksAt('on the second box', second);
+  const second = { box: await boxWithBackup('first', 'second'), device, centre };
+  await second.box.run('rebuild_gateway');
+  await second.box.run('lack_package');
+  await sendAcknowledged(second.box, device);
   await checkRows(second.box);
+  await second.box.run('rebuild_worker');
+  await second.box.run('check_state');
+  await worksAt('on the second box', second);
   await tryAccess(second);
+  await second.box.run('restore_table');
+  await worksAt('with a restored table', second);
+  await checkRows(second.box);
   await onBox(second.box, 'dpkg --purge');
   await second.box.run('check_removal');
   await second.box.cutPower();
+}
+
+async function boxesOfLastSite(device: MqttClient, centre: MqttClient): Promise<void> {
+  const last = { box: await newBox('last'), device, centre };
+  acknowledged.clear();
+  await last.box.run('install_old_site 1.3.0');
+  await worksAt('on 1.3.0', last);
+  await backUp(last);
+  const inOldBackup = new Set(acknowledged);
+  execFileSync('mkdir', ['-p', `${system}-disk/media`]);
+  execFileSync('mv', [`${system}-last/media/usb`, `${system}-disk/media`]);
+  await last.box.run('install_package');
+  await worksAt('with the new package on the site of 1.3.0', last);
+  await amidReadings(last, () => last.box.run('install_worker'));
+  await amidReadings(last, () => last.box.run('install_old_worker'));
+  await worksAt('with new workers on the site of 1.3.0', last);
+  await checkRows(last.box);
+  await backUp(last);
+  await last.box.cutPower();
+
+  for (const [from, ...steps] of [
+    ['last', 'rebuild_gateway', 'rebuild_worker'],
+    ['disk', 'rebuild_old_site'],
+  ]) {
+    if (from === 'disk') for (const one of acknowledged) if (!inOldBackup.has(one)) acknowledged.delete(one);
+    const box = await boxWithBackup(from, `after-${from}`);
+    for (const step of steps) await box.run(step);
+    await worksAt(`after ${steps[0]} of the site of 1.3.0`, { box, device, centre });
+    await checkRows(box);
+    await box.cutPower();
+  }
 }
 
 async function boxOfOldSite(device: MqttClient, centre: MqttClient): Promise<void> {
   const plant = { box: await newBox('old'), device, centre };
   const { box } = plant;
   acknowledged.clear();
-  putOnDesk('install.sh');
-  await box.run('install_old_site');
+  await box.run('install_old_site 1.2.0');
   await worksAt('on 1.2.0', plant);
   await box.run('install_package');
   await worksAt('with the new package alone', plant);
   await box.run('try_bad_upgrades');
   await box.run('block_old_worker');
   await sendAcknowledged(box, device, nextReadings(1500));
-  await amidReadings(plant, () => box.run('install_site'));
+  await amidReadings(plant, () => box.run('move_over'));
   await worksAt('after moving over', plant);
   await checkRows(box);
   await box.run('check_upgrade');
@@ -162,7 +221,7 @@ async function boxOfOldSite(device: MqttClient, centre: MqttClient): Promise<voi
   await box.run('install_package');
   await box.run('block_old_worker');
   await sendWithoutResults(plant, 3000);
-  await box.run('install_with_small_queue');
+  await box.run('move_with_small_queue');
   await worksAt('after moving over with more jobs than the new queue holds', plant);
   await checkRows(box);
   await box.cutPower();
@@ -174,5 +233,6 @@ await judge('the site with its changes', async () => {
   const centre = await watchCentre();
   const device = deviceOf('pump-7', 'first password');
   await firstAndSecondBox(device, centre);
+  await boxesOfLastSite(device, centre);
   await boxOfOldSite(device, centre);
 });

@@ -97,6 +97,7 @@ async function main(): Promise<void> {
   let box = await boot();
   await box.run('install_package');
   await onBox(box, 'install.sh');
+  await onBox(box, 'install-worker.sh');
   let device = deviceOf('pump-7', 'first password');
   await works('after the install', box, device, centre);
   for (const cut of [1, 2]) {

@@ -5,6 +5,7 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { connect, type MqttClient } from 'mqtt';
 import { type Box, SITE_PORT } from './machine.ts';
 
@@ -14,6 +15,7 @@ const desk = process.argv[2];
 /** Where site-steps.sh fetches the folder. */
 const COPY_PORT = 9000;
 const BURST = 100;
+const REPORT_MS = 300_000;
 
 export const acknowledged = new Set<number>();
 /** The readings on which a spoilt analyse() fails. */
@@ -36,14 +38,14 @@ export function blockOf(page: string, text: string): string {
   return found[1];
 }
 
-export function atDesk(commands: string): void {
+export function atDesk(commands: string): string {
   const program = `tidegate() { "${process.execPath}" "${MAIN}" "$@"; }`;
-  execFileSync('sh', ['-ec', `${program}\n${commands}`], { cwd: desk, stdio: 'inherit' });
+  return execFileSync('sh', ['-ec', `${program}\n${commands}`], { cwd: desk, encoding: 'utf8' });
 }
 
-/** The box fetches this block of a guide as guide.sh. */
+/** The box fetches this block of a guide as guide.sh. Its only pynng is this machine's, whatever the version. */
 export function putOnDesk(text: string, page = 'whole-site.md'): void {
-  writeFileSync(`${desk}/guide.sh`, blockOf(page, text));
+  writeFileSync(`${desk}/guide.sh`, blockOf(page, text).replace(/pynng>=[\d.]+/, 'pynng'));
 }
 
 export async function onBox(box: Box, text: string, page?: string): Promise<void> {
@@ -62,7 +64,7 @@ export function prepareDesk(): void {
 }
 
 export function startHub(): ChildProcess {
-  const words = [MAIN, 'start', '-c', 'hub.toml', '--set', 'log.level=error', '--set', 'http_server.enable=false'];
+  const words = [MAIN, 'start', '-c', 'hub.conf', '--set', 'log.level=error'];
   const hub = spawn(process.execPath, words, { cwd: desk, stdio: 'inherit' });
   process.once('exit', () => hub.kill('SIGKILL'));
   return hub;
@@ -124,6 +126,23 @@ export async function works(when: string, box: Box, device: MqttClient, centre: 
   await centre.publishAsync(`plants/plant-7/${topic}`, when, { qos: 1 });
   await box.until('the command', () => commands.includes(when));
   say(`ok: ${when}: a command has arrived, and the centre has all ${acknowledged.size} acknowledged readings`);
+}
+
+/** Waits until the guide's command shows the site as the guide's row about this trouble says. */
+export async function centreHears(trouble: string): Promise<void> {
+  const command = /(?<=^\$ ).*/m.exec(blockOf('whole-site.md', 'tidegate sites'))?.[0] ?? '';
+  const row = read(`${ROOT}/docs/guides/whole-site.md`).match(new RegExp(`^\\| .*${trouble}.*`, 'm'))?.[0] ?? '';
+  const [state, problem] = row
+    .split('|')
+    .slice(2, 4)
+    .map((cell) => cell.replace(/[` ]/g, ''));
+  const beganMs = performance.now();
+  for (let line = ''; performance.now() < beganMs + REPORT_MS; await sleep(2000)) {
+    line = /^plant-7 .*/m.exec(atDesk(command))?.[0] ?? '';
+    if (line.split(/ +/)[1] === state && line.includes(problem))
+      return say(`ok: after ${Math.round((performance.now() - beganMs) / 1000)} s, the centre sees: ${line}`);
+  }
+  throw new Error(`the centre has not heard of "${trouble}": ${atDesk(command)}`);
 }
 
 export async function checkRows(box: Box): Promise<void> {

@@ -1,12 +1,14 @@
-"""Answers each reading with a result. Needs: pip install pynng
+"""Answers each reading with a result. Needs: pip install 'pynng>=0.9'
 Usage: worker.py [ADDRESS]. Configuration: site/tidegate.toml"""
 import faulthandler
 import json
 import math
+import os
 import signal
 import sys
 import time
 import traceback
+from pathlib import Path
 
 import pynng
 
@@ -48,6 +50,8 @@ def answer(job):
         return json.dumps({"error": f"{type(error).__name__}: {error}"[:500]}).encode()
 
 
+if "RUNTIME_DIRECTORY" in os.environ:  # Tells tidegate-worker.service that this start has not failed.
+    Path(os.environ["RUNTIME_DIRECTORY"], "starts").unlink(missing_ok=True)
 signal.signal(signal.SIGINT, signal.SIG_DFL)  # Python would notice Ctrl-C only with the next job.
 with pynng.Rep0(recv_max_size=0) as socket:
     while not socket.dialers:  # NNG would wait too, but without saying what is wrong. It reconnects by itself.
