@@ -1,7 +1,8 @@
-// The peers of site.ts: devices that send numbered readings at QoS 1, and a line to the central broker that can be cut.
+// The peers of site.ts: devices that send numbered readings, and a line to the central broker that can be cut.
 import net from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { encodePublish } from '../../src/mqtt/codec/publish.ts';
+import { PUBCOMP, PUBREC, PUBREL } from '../../src/mqtt/packet-type.ts';
 import type { DialTarget } from '../../src/transport/transport.ts';
 import type { Random } from '../harness/random.ts';
 import { Device } from './device.ts';
@@ -17,6 +18,8 @@ const PATIENCE_MS = 10_000;
 export interface SiteHabits {
   readonly readingBytes?: number;
   readonly topics: number;
+  /** At 2, devices have stored sessions, as the guide recommends. */
+  readonly qos: 1 | 2;
   /** Devices reconnect, and site.ts causes outages. */
   readonly isRough: boolean;
   /** A device sends nothing while a PUBACK is missing. */
@@ -43,14 +46,17 @@ export class SiteDevices {
   }
 
   private async playOne(name: string, endMs: number): Promise<void> {
-    const { topics, isRough, waits } = this.habits;
+    const { topics, qos, isRough, waits } = this.habits;
     const login = { username: name, password: Buffer.from(PASSWORD) };
     let [count, dueMs] = [0, performance.now() + this.random.below(PERIOD_MS)];
     while (performance.now() < endMs) {
-      const device = await Device.connect(this.target, name, 300, true, undefined, login);
+      const device = await Device.connect(this.target, name, 300, qos === 1, undefined, login);
       const leaveMs = isRough ? Math.min(endMs, performance.now() + STAY_MS / 2 + this.random.below(STAY_MS)) : endMs;
       const inFlight: number[] = [];
-      device.onPacket = () => this.acknowledged.push(inFlight.shift() as number);
+      device.onPacket = (buffer, { type, end }) => {
+        if (type === PUBREC) device.wire.write(Buffer.from([(PUBREL << 4) | 2, 2, buffer[end - 2], buffer[end - 1]]));
+        if (type !== PUBCOMP) this.acknowledged.push(inFlight.shift() as number);
+      };
       const answered = async (): Promise<void> => {
         for (let ms = 0; inFlight.length > 0 && ms < PATIENCE_MS; ms += 10) await pause(10);
       };
@@ -63,7 +69,7 @@ export class SiteDevices {
         const packetId = (count++ % 65_535) + 1;
         inFlight.push(this.sentCount++);
         device.wire.write(
-          encodePublish(4, { topic, payload, qos: 1, retain: false, dup: false, packetId, properties: null }),
+          encodePublish(4, { topic, payload, qos, retain: false, dup: false, packetId, properties: null }),
         );
       }
       if (leaveMs === endMs) await answered();

@@ -1,8 +1,10 @@
 // The rows of `make bench` for a whole site: etc/examples/site with a `pub` bridge added, and mosquitto as the central
 // broker. A run is long, because memory takes minutes to level off. The peers are in site-load.ts. Linux only.
-//   npx tsx test/bench/site.ts [--minutes N] [--build FOLDER] [--sample FOLDER] [--cgroup FOLDER] [--loop] [LOAD ...]
+//   npx tsx test/bench/site.ts [--minutes N] [--build FOLDER] [--sample FOLDER] [--against FOLDER] [--cgroup FOLDER]
+//     [--loop] [LOAD ...]
 // --build measures another checkout or an installed package, and --sample a changed copy of the sample. --cgroup puts
 // gateway and worker into that control group. --loop gives each load a disk of its own and counts its writes (root).
+// --against runs the site of another built checkout at the same time.
 // The exit code is 1 if an acknowledged reading is missing.
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -41,10 +43,11 @@ interface SiteLoad extends SiteHabits {
   readonly hasTls: boolean;
 }
 
-const ROUGH = { topics: 200, isRough: true, waits: false, hasTls: false };
+const ROUGH = { topics: 200, qos: 1, isRough: true, waits: false, hasTls: false } as const;
 const LOADS: readonly SiteLoad[] = [
   { ...ROUGH, name: 'calm', text: 'calm', isRough: false },
   { ...ROUGH, name: 'short', text: 'calm, readings of 6 bytes', isRough: false, readingBytes: 6 },
+  { ...ROUGH, name: 'guide', text: 'calm, with TLS and QoS 2', isRough: false, hasTls: true, qos: 2 },
   { ...ROUGH, name: 'rough', text: 'rough' },
   { ...ROUGH, name: 'tls', text: 'rough, with TLS', hasTls: true },
   { ...ROUGH, name: 'topics', text: 'rough, 10,000 topics, devices that wait', topics: 10_000, waits: true },
@@ -56,6 +59,7 @@ export interface SiteOptions {
   readonly minutes: number;
   readonly cgroup?: string;
   readonly sample?: string;
+  readonly against?: string;
   readonly loop?: boolean;
 }
 
@@ -225,7 +229,14 @@ async function measure(load: SiteLoad, options: SiteOptions): Promise<[string, n
 
 /** The loads run side by side, since each needs little processor time. Sets the exit code if a reading is missing. */
 export async function siteLines(options: SiteOptions, loads = LOADS): Promise<string[]> {
-  const rows = await Promise.all(loads.map((load) => measure(load, options)));
+  const { against } = options;
+  const other = (load: SiteLoad, build: string): Promise<[string, number]> =>
+    measure({ ...load, text: `${load.text}, ${build}` }, { ...options, build, sample: `${build}/etc/examples/site` });
+  const runs = loads.flatMap((load) => [
+    measure(load, options),
+    ...(against ? [other(load, path.resolve(against))] : []),
+  ]);
+  const rows = await Promise.all(runs);
   if (rows.some(([, missing]) => missing > 0)) process.exitCode = 1;
   return [
     '| load | peak MB | of a core | GB a day | worker: peak MB | worker: GB a day | block device: GB a day | acknowledged readings | missing: rows / readings / results at the centre | rows twice |',
@@ -242,6 +253,7 @@ if (process.argv[1] === import.meta.filename) {
       build: { type: 'string' },
       cgroup: { type: 'string' },
       sample: { type: 'string' },
+      against: { type: 'string' },
       loop: { type: 'boolean' },
     },
   });
