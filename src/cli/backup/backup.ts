@@ -242,6 +242,6 @@ async function foldersOf(files: readonly SavedFile[], workdir: string, owners: O
 export function registerBackup(program: Command, { io }: Context): void {
   configOptions(program.command('backup'))
     .argument('<folder>')
-    .description('copy the configuration and data of a gateway, running or stopped, into a new folder')
+    .description('copy a running or stopped gateway into a new folder')
     .action((folder: string, options: StartOptions) => backup(folder, options, io));
 }

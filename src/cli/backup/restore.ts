@@ -299,9 +299,9 @@ export function registerRestore(program: Command, { io }: Context): void {
   program
     .command('restore')
     .argument('<folder>')
-    .description('check a backup, and put its files back while the gateway is stopped')
+    .description('check a backup, and put its files back')
     .option('--dry-run', 'only check it, and list the places')
-    .option('--force', 'set files that are in the way aside, as NAME.old')
+    .option('--force', 'rename existing files to NAME.old')
     .option('--table <name>', 'restore only this table; may be repeated', collect)
     .option('--workdir <folder>', 'where relative paths begin (default: as at the backup)')
     .option('--set <key=value>', 'as given to backup', collect)
