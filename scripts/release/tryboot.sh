@@ -3,7 +3,7 @@
 #   scripts/release/tryboot.sh FILE.deb [--only gateway|site|changes] [options of run.ts]
 # Makes boxes with Debian 12, or 13 if the package needs Debian's Node.js. Emulated ones run the gateway alone
 # (tryboot/run.ts) and the recommended site (tryboot/site.ts). For this machine's processor, containers take the site
-# through its changes (tryboot/changes.ts). The system and the packages of earlier releases are kept in TRYDEB_DIR for the next run.
+# through its changes (tryboot/changes.ts). The system and older packages are kept in TRYDEB_DIR for the next run.
 # Needs root, debootstrap, e2fsprogs, iproute2, and qemu-system-x86 or qemu-system-arm; for another processor also
 # qemu-user-static; for the site also systemd-container, faketime and a Python with pynng (make peers). The emulator
 # needs a core to itself.

@@ -14,7 +14,7 @@ install_worker() {
   expect "a new worker leaves the gateway alone" "$(shown MainPID)" "$pid"
 }
 
-# refuses WHAT TEXT [COMMAND...]: install-worker.sh, or the command, fails with this text and leaves both services alone.
+# refuses WHAT TEXT [COMMAND...]: install-worker.sh or the command fails with this text, and changes no service.
 refuses() {
   local what=$1 text=$2 before said
   shift 2

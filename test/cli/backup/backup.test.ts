@@ -12,13 +12,13 @@ async function rebuild(plant: Plant): Promise<void> {
   await plant.gateway.kill();
   rmSync(plant.folder, { recursive: true });
   expect(await plant.restore()).toMatchObject({ code: 0, stderr: '' });
-  await plant.gateway.start();
+  await plant.start();
 }
 
 test.each(['running', 'stopped', 'killed'])('a %s gateway is rebuilt from its backup', async (state) => {
   const plant = await Plant.create();
   chmodSync(plant.at(ODD), 0o640);
-  await plant.gateway.start();
+  await plant.start();
   const absent = await plant.client('absent', true);
   await absent.subscribe('sensor/#');
   await absent.end();
@@ -42,7 +42,7 @@ test.each(['running', 'stopped', 'killed'])('a %s gateway is rebuilt from its ba
 
 test('each reading that was acknowledged before a backup is in the rebuilt table once', async () => {
   const plant = await Plant.create(`${CONF}tables.rows.commit_interval = 1500ms`);
-  await plant.gateway.start();
+  await plant.start();
   const device = await plant.client();
   const sent: string[] = [];
   let isSending = true;
@@ -65,7 +65,7 @@ test('each reading that was acknowledged before a backup is in the rebuilt table
 
 test('the copy of a stopped store forgets the packet ids that clients will use again', async () => {
   const plant = await Plant.create();
-  await plant.gateway.start();
+  await plant.start();
   const publish = async (payload: string): Promise<void> => {
     const device = await plant.client('device', true);
     // Without its PUBREL, the id stays in the store.
@@ -92,7 +92,7 @@ test('the copy of a stopped store forgets the packet ids that clients will use a
 
 test('a gateway whose control socket is out of reach is asked at its http_server', async () => {
   const plant = await Plant.create(`${CONF}http_server { ip_addr = "127.0.0.1", port = ${await freePort()} }`);
-  await plant.gateway.start();
+  await plant.start();
   await plant.publish('1');
   const env = { TIDEGATE_RUN: tempFolder(), TIDEGATE_URL: 'http://127.0.0.1:1' };
   expect(await plant.save({ env })).toMatchObject({ code: 0, stderr: '' });
@@ -133,7 +133,7 @@ test('it names what it cannot copy, and shows no password', async () => {
 
 test('it names a table that only the running gateway has', async () => {
   const plant = await Plant.create(`${CONF}tables.extra.path = extra.db`);
-  await plant.gateway.start();
+  await plant.start();
   plant.gateway.conf = CONF;
   expect((await plant.save()).stderr).toContain('extra.db (tables.extra.path), which only the running gateway names');
 });

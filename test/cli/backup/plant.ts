@@ -1,13 +1,14 @@
 // A gateway with all kinds of files, and the commands on it, for the tests of `backup` and `restore`.
 import { execFile } from 'node:child_process';
 import { hash } from 'node:crypto';
-import { lstatSync, mkdirSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, lstatSync, mkdirSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { onTestFinished } from 'vitest';
 import { MANIFEST, type Manifest, manifestText, readManifest } from '../../../src/cli/backup/manifest.ts';
 import { TestClient } from '../../harness/client.ts';
 import { tempFolder } from '../../harness/folders.ts';
 import { gatewayProgram, KillGateway } from '../../harness/kill-gateway.ts';
+import { poll } from '../../harness/wait.ts';
 
 export const MAIN_FILE = 'kill.conf';
 /** No FAT takes this name, and it differs from its neighbour only in case. */
@@ -60,12 +61,18 @@ export class Plant {
   /** It has stored the reading 1, been backed up, stored the reading 2, and been killed. */
   static async afterCrash(): Promise<Plant> {
     const plant = await Plant.create();
-    await plant.gateway.start();
+    await plant.start();
     await plant.publish('1');
     await plant.save();
     await plant.publish('2');
     await plant.gateway.kill();
     return plant;
+  }
+
+  /** The threads of the table and the recording open their files after the gateway is ready. */
+  async start(): Promise<void> {
+    await this.gateway.start();
+    await poll(() => ['rows', 't-archive'].every((name) => existsSync(this.at(`data/${name}.db-shm`))));
   }
 
   at(name: string): string {
