@@ -94,9 +94,10 @@ health() { inside node -e "fetch('http://127.0.0.1:$((port + 1))/readyz?only=lis
 expect "the health check" "$(health)" healthy
 stop KILL
 expect "the health check of a dead gateway" "$(health)" unhealthy
-start A=1; ready
+# The control socket needs a folder that can be written, as `--tmpfs /tmp` would give it.
+start TMPDIR=/run/tidegate; ready
 expect "stored over a kill" "$(timeout 60 "${enter[@]}" tidegate sub -p $port -t keep/a -C 1)" stored
-inside tidegate backup /run/tidegate/backup >/dev/null || failed "tidegate backup"
+inside TMPDIR=/run/tidegate tidegate backup /run/tidegate/backup >/dev/null || failed "tidegate backup"
 stop TERM
 expect "an orderly stop" "$(grep -c GW-STOPPED "$log")" 1
 rm -r "$work/state-$$"/*
