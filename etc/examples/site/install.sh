@@ -58,4 +58,4 @@ fi
 systemctl daemon-reload && systemctl start tidegate && sleep 3 || exit
 ! tidegate ctl -c $etc/tidegate.toml --json queue list --search table: | grep -q '"problem": *"' ||
   fail "the readings wait in the gateway, which cannot write to the database; this says why: tidegate ctl status"
-echo "The gateway is installed. Check it with: cd $etc && tidegate doctor"
+echo "The gateway is installed. Check it with: tidegate doctor"

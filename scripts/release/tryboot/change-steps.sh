@@ -74,7 +74,7 @@ check_access() {
   expect "the console needs a password" "$(status_of)" 401
   expect "it is in the configuration" "$(status_of "admin:$(cat $etc/tidegate.d/40-* | sed -n 's/.*password = "\(.*\)".*/\1/p')")" 200
   tidegate ctl status >/dev/null || failed "ctl as root"
-  (cd $etc && tidegate doctor >/tmp/said) || failed "doctor: $(cat /tmp/said)"
+  tidegate doctor >/tmp/said || failed "doctor: $(cat /tmp/said)"
   expect "the worker has got no secret" "$(cd /opt/site/current && ls -d *.key devices passwd hub.* tidegate.toml* 2>/dev/null)" ""
 }
 

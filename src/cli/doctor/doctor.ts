@@ -67,7 +67,7 @@ export async function doctor(
     announce: (text) => io.stderr.write(`note: ${text}\n`),
   });
   const tables = config.tables.filter(({ name }) => !isDenied(denied, `tables.${name}.path`));
-  const findings: Finding[] = [
+  const examine = async (): Promise<Finding[]> => [
     ...access.list,
     ...configuration.list,
     ...(await checkRunning(gateways.filter(({ pid }) => !others.includes(pid)))),
@@ -87,6 +87,10 @@ export async function doctor(
     ...(options.peers === false ? [] : await checkPeers(config, await peersContext())),
     ...(await checkService(config, ask, undefined, loaded.files[0])),
   ];
+  // The probes open certificates and password files from the working directory of the process.
+  const own = process.cwd();
+  if (cwd !== place.cwd) process.chdir(cwd);
+  const findings = await examine().finally(() => cwd !== place.cwd && process.chdir(own));
   const shown =
     options.quiet === true ? findings.filter(({ state }) => state === 'warn' || state === 'fail') : findings;
   io.stdout.write(options.json === true ? `${JSON.stringify(shown, null, 2)}\n` : report(shown, findings));

@@ -112,8 +112,8 @@ function forbiddenByUnit(unit: ServiceUnit, { key, path, use }: UsedFile): Denie
 }
 
 function otherPlace(unit: ServiceUnit, use: UsedFile['use']): string {
-  const runtime = managedFolders(unit).find((folder) => use === 'socket' && folder.startsWith('/run/'));
-  return `choose a path in ${runtime ?? workingFolder({ unit }) ?? "a folder of the service's own"}`;
+  const own = managedFolders(unit).find((folder) => folder.startsWith(use === 'socket' ? '/run/' : '/var/lib/'));
+  return `choose a path in ${own ?? workingFolder({ unit }) ?? "a folder of the service's own"}`;
 }
 
 async function deniedToUser(user: ServiceUser, files: readonly UsedFile[]): Promise<DeniedFile[]> {
