@@ -1,4 +1,4 @@
-// SEAM of rules/: rules that filter, change and route messages inside the gateway. Loaded only when one is configured.
+// Rules that filter, change and route messages inside the gateway. Loaded only when one is configured.
 // Begin with rule.ts, which takes a message through transform.ts to output.ts. engine.ts holds all running rules.
 
 import type { DropCause } from '../../base/drops.ts';

@@ -1,4 +1,4 @@
-// SEAM of sink/: what the receivers of add-ons have in common. A sink takes messages into a queue, decides what their
+// What the receivers of add-ons have in common. A sink takes messages into a queue, decides what their
 // publishers wait for, and hands the queue over at a reload. The queue outlives it, so its messages survive a reload,
 // and with persistence a crash. A receiver adds the form of its messages, and a sender that extends sender.ts.
 import type { Clock } from '../../base/clock.ts';

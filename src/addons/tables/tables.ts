@@ -1,4 +1,4 @@
-// SEAM of tables/: the tables that rules write their rows to, in SQLite or on a server. Loaded only when one is
+// The tables that rules write their rows to, in SQLite or on a server. Loaded only when one is
 // configured. Each has a queue, "table:<name>", and each row a job id, by which the table refuses a repeat.
 // Begin with table.ts, and follow a row through sender.ts and writer.ts to database.ts.
 // Source: docs/guides/databases.md.
