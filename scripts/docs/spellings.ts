@@ -103,6 +103,8 @@ function choicesOf(key: Key<unknown>, plain: ConfigSchema): readonly ConfigSchem
   if (plain.type === 'number') return [numberOf('number', min, max), textOf(decimals(min, max))];
   if (plain.type === 'string') return accepts(key, '0660') && !accepts(key, '0680') ? MODE : [anyText(key)];
   if (type === 'size') return sizeOf(key, min, max);
+  if (type === 'duration' && unit === undefined)
+    return [...quantity(DURATIONS, Infinity, min, max), ...quantity(DURATIONS, 1000, 0, 0)];
   if (type.endsWith('duration')) return quantity(DURATIONS, unit === 'ms' ? 1 : 1000, min, max);
   if (type.startsWith('number/s')) return [numberOf('integer', 0, 999_999_999), textOf('\\s*\\d{1,9}(/[smh])?\\s*')];
   if (type === 'percent | *') return [numberOf('number', 0.01, 100), textOf(`\\s*(\\*|${decimals(0.01, 100)})%?\\s*`)];

@@ -175,6 +175,8 @@ export interface Loaded {
   readonly file: string | null;
   /** Every file that was read, the main one first. */
   readonly files: readonly string[];
+  /** The variables of the environment that these files read. */
+  readonly variables?: readonly string[];
   /** The effective tree, secrets unmasked. */
   readonly tree: Tree;
   /** The same with secrets as "***": for `check --print`, REST and logs. */

@@ -128,6 +128,7 @@ function loadOnce(
     warnings: [...sorted([...sink.warnings, ...sink.needlessLine()]), ...sink.rest()],
     file: main,
     files,
+    variables: [...referred].filter((name) => own(env, name) !== undefined),
     snapshot,
     ...locked,
     tree: ROOT.show(root, false) as Tree,

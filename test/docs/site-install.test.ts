@@ -29,9 +29,9 @@ function run(cwd: string, words: readonly string[], commands: Readonly<Record<st
 function install(files: Readonly<Record<string, string | Uint8Array>>) {
   const root = tempFolder();
   const script = sampleText('site/install.sh')
-    .replace(/(?<=[ =])\/(etc|var\/lib\/tidegate-readings)/g, `${root}/$1`)
+    .replace(/(?<=[ =])\/(etc|opt|var\/lib\/tidegate-(?:readings|worker))/g, `${root}/$1`)
     .replace(/ -[og] tidegate[\w-]*/g, '');
-  const cwd = tempFolder({ ...FILES, 'tidegate.toml': SAMPLE, 'install.sh': script, ...files });
+  const cwd = tempFolder({ ...FILES, 'tidegate.toml': SAMPLE, 'install.sh': script, 'backup.sh': '', ...files });
   const system = { id: 'echo 0', getent: '', groupadd: '', systemctl: '', sync: '', sleep: '' };
   // No gateway runs, so `ctl` has nobody to ask.
   const tidegate = `[ "$1" = ctl ] || exec "${process.execPath}" "${ROOT}/dist/main.js" "$@"`;

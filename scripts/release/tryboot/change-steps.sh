@@ -104,6 +104,16 @@ try_bad_workers() {
   with_line "state = Path('/var/lib/$worker/state'); state.write_text('was ' + state.read_text()); sys.exit(state.read_text().upper())"
   refuses "the trial works on a copy of the worker's state" 'WAS REAL'
   expect "which stays as it was" "$(cat /var/lib/$worker/state)" real
+  fetch_folder
+  refuses "a folder with the gateway's keys is refused" 'files of the gateway' \
+    sh -c 'cp /srv/site/worker/*.service /srv/site && sh /srv/site/install-worker.sh /srv/site'
+  with_line "sys.exit(Path('/opt/site/current/new.txt').read_text() + __import__('os').environ['WORD'])"
+  echo -n FROM_ >/srv/site/worker/new.txt
+  echo WORD=THE_NEW_FOLDER >/srv/site/worker/new.env
+  sed -i '/^User=/a EnvironmentFile=/opt/site/current/new.env' /srv/site/worker/*.service
+  refuses "the trial has the new files at their later place" FROM_THE_NEW_FOLDER
+  rm /srv/site/worker/new.*
+  refuses "a unit that cannot start says why" 'environment files'
   refuses "a second installation of the gateway is refused" 'install-worker.sh' sh /srv/site/install.sh
 }
 
@@ -170,8 +180,8 @@ unlock_table() { rm /run/locked; }
 
 plug_in_disk() { mkdir -p /media/usb; }
 # The guide's commands up to the one for the gateway, and then the others.
-rebuild_gateway() { fetch_folder && sed '/^sh install.sh/q' /srv/site/guide.sh | sh -ex || failed "the rebuild of the gateway"; }
-rebuild_worker() { make_wheel && sed '/^sh install.sh/d' /srv/site/guide.sh | sh -ex || failed "the rebuild of the worker"; }
+rebuild_gateway() { fetch_folder && sed '/\/install.sh /q' /srv/site/guide.sh | sh -ex || failed "the rebuild of the gateway"; }
+rebuild_worker() { make_wheel && sed '/\/install.sh /d' /srv/site/guide.sh | sh -ex || failed "the rebuild of the worker"; }
 make_venv() { python3 -m venv /opt/site && /opt/site/bin/pip install -q "$@"; }
 lack_package() {
   make_venv pynng
@@ -193,6 +203,17 @@ restore_table() {
   head -c 100000 /dev/urandom >$database
   tidegate restore /media/usb/gateway --table readings --force || failed "tidegate restore"
   systemctl start tidegate
+}
+
+# Without a worker, and from a backup of the gateway alone that restore has put back too early.
+back_up_alone() {
+  plug_in_disk
+  sh /opt/site/current/backup.sh /media/usb/alone >/dev/null || failed "a backup without a worker"
+}
+rebuild_plainly() {
+  tidegate restore /media/usb/alone/gateway --force >/dev/null || failed "tidegate restore on a new box"
+  sh /usr/share/doc/tidegate/examples/site/install.sh /media/usb/alone/gateway || failed "a rebuild from tidegate backup"
+  expect "the site's table is open" "$(tidegate ctl queue list | grep -c '^table:readings')" 1
 }
 
 check_removal() {

@@ -133,6 +133,7 @@ async function firstAndSecondBox(device: MqttClient, centre: MqttClient): Promis
   await first.box.run('install_package');
   await first.box.run('check_files_of_root');
   await onBox(first.box, 'install.sh');
+  await first.box.run('back_up_alone');
   putOnDesk('install-worker.sh');
   await first.box.run('install_reader');
   await worksAt('after the install', first);
@@ -149,6 +150,10 @@ async function firstAndSecondBox(device: MqttClient, centre: MqttClient): Promis
   await backUp(first);
   await first.box.cutPower();
   await centreHears('box is lost');
+
+  const plain = await boxWithBackup('first', 'plain');
+  await plain.run('rebuild_plainly');
+  await plain.cutPower();
 
   const second = { box: await boxWithBackup('first', 'second'), device, centre };
   await second.box.run('rebuild_gateway');

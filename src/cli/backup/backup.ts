@@ -19,7 +19,7 @@ import {
 import { writeFile } from 'node:fs/promises';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { errorCode } from '../../base/errors.ts';
+import { errorCode, errorText } from '../../base/errors.ts';
 import { maskUrl } from '../../base/net/url.ts';
 import { roomIn } from '../../base/system/disk-room.ts';
 import { sizeOrZero, textOrEmpty } from '../../base/system/optional-files.ts';
@@ -32,6 +32,7 @@ import { loadConfig } from '../../config/load.ts';
 import { namedFiles } from '../../config/named-files.ts';
 import { variableFor } from '../../config/overrides.ts';
 import { importsOf } from '../../gateway/features/plugins/trust.ts';
+import { SQLITE_CORRUPT, SQLITE_NOTADB } from '../../store/sqlite/driver.ts';
 import { isInUse } from '../../store/sqlite/open.ts';
 import { askSystem } from '../ask-system.ts';
 import type { Context, Io } from '../command.ts';
@@ -67,7 +68,7 @@ async function backup(folder: string, options: StartOptions, io: Io): Promise<vo
   if (lstatSync(target, { throwIfNoEntry: false })) throw failed(`${folder} exists; give each backup a new name`);
   const origin = await originOf(options);
   const { sources, absent } = sourcesOf(origin);
-  const omitted = [...absent, ...(await keptElsewhere(origin, sources)), ...overridesIn(options)];
+  const omitted = [...absent, ...(await keptElsewhere(origin, sources)), ...overridesIn(origin.loaded, options)];
   const neededBytes = sources.reduce((sum, { stats }) => sum + stats.size, 0);
   const { freeBytes } = roomIn(dirname(target));
   // The disk may be the gateway's own.
@@ -131,6 +132,7 @@ async function originOf({ config: file, set, nanomqDefaults }: StartOptions): Pr
 /** The files that exist, and a line for each that should. Throws if one cannot be read. */
 function sourcesOf({ loaded, workdir, isWorkdirKnown }: Origin): { sources: SourceFile[]; absent: string[] } {
   const [sources, absent]: [SourceFile[], string[]] = [[], []];
+  const lacking = new Set<GatewayFile['kind']>();
   const look = (file: GatewayFile, mayBeFolder: boolean): void => {
     const { key, path, kind, isExpected } = file;
     try {
@@ -147,10 +149,13 @@ function sourcesOf({ loaded, workdir, isWorkdirKnown }: Origin): { sources: Sour
       if (isExpected && !isWorkdirKnown && !isAbsolute(path))
         throw failed(`there is no ${path} (${key}) in ${workdir}; run backup in the gateway's working folder`);
       if (isExpected) absent.push(`${path} (${key}), which does not exist`);
+      if (isExpected) lacking.add(kind);
     }
   };
   for (const file of gatewayFiles(loaded, workdir)) look(file, file.kind === 'input');
   if (sources[0]?.key !== 'configuration') throw failed(`${loaded.file} is not a plain file`);
+  if (lacking.has('store') && lacking.has('input'))
+    throw failed(`no gateway has run with ${loaded.file}: ${absent[0]}, nor does its store; name another file with -c`);
   return { sources, absent };
 }
 
@@ -177,9 +182,9 @@ async function keptElsewhere({ loaded, client }: Origin, sources: readonly Sourc
 }
 
 /** Without their values, which are often secrets. */
-function overridesIn({ set = [] }: StartOptions): string[] {
+function overridesIn({ variables: read = [] }: Loaded, { set = [] }: StartOptions): string[] {
   const variables = Object.keys(process.env).filter((name) => name.startsWith(variableFor([])));
-  const names = [...variables, ...set.map((one) => `--set ${one.split('=')[0]}`)];
+  const names = [...read, ...variables, ...set.map((one) => `--set ${one.split('=')[0]}`)];
   return names.length === 0 ? [] : [`${names.join(', ')}; give restore the same`];
 }
 
@@ -228,7 +233,16 @@ async function liveStore({ loaded, client }: Origin): Promise<AsyncIterable<Buff
 async function inThread(task: CopyTask): Promise<void> {
   const url = new URL(import.meta.url.endsWith('.ts') ? './worker.ts' : './backup-worker.js', import.meta.url);
   const options = { task, small: false };
-  await once(spawnThread('tidegate-backup', url, options), 'exit');
+  await once(spawnThread('tidegate-backup', url, options), 'exit').catch((error: unknown) => {
+    if (!isDamage(error)) throw error;
+    throw new Error(`${errorText(error)}; restore it from an earlier backup, or move it away to save the rest`);
+  });
+}
+
+/** Only the code of an error crosses from a thread, not its class. */
+function isDamage(error: unknown): boolean {
+  const { code } = error as { code?: unknown };
+  return code === SQLITE_CORRUPT || code === SQLITE_NOTADB;
 }
 
 async function foldersOf(files: readonly SavedFile[], workdir: string, owners: Owners): Promise<Manifest['folders']> {

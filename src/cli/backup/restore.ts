@@ -74,6 +74,8 @@ class Restoration {
     const { io, manifest } = this;
     for (const saved of manifest.files) await this.read(saved, `use ${this.copyOf(saved)}`);
     const loaded = this.configuration(set);
+    if (table !== undefined && !isThere(this.main))
+      throw failed(`there is no ${this.main}; if the gateway's folder has moved, name it with --workdir`);
     const places = gatewayFiles(loaded, this.workdir);
     const all = this.stepsFor(places, table && this.filesOfTables(loaded, table));
     const steps: RestoreStep[] = [];

@@ -2,7 +2,7 @@
 // go of a file only when its thread ends. Sources: https://www.sqlite.org/lang_vacuum.html, /wal.html.
 import { workerData } from 'node:worker_threads';
 import { forgetIds } from '../../store/sqlite/copy-mark.ts';
-import { openDatabase } from '../../store/sqlite/driver.ts';
+import { openDatabase, SQLITE_CORRUPT, SqliteError } from '../../store/sqlite/driver.ts';
 
 export interface CopyTask {
   readonly copy: string;
@@ -18,7 +18,7 @@ else {
   // So the log needs no shared memory, which the backup's disk may lack.
   db.exec('PRAGMA locking_mode = EXCLUSIVE');
   const [[isSound]] = db.prepare("SELECT quick_check = 'ok' FROM pragma_quick_check LIMIT 1", true).all([]);
-  if (isSound !== 1) throw new Error('it is damaged');
+  if (isSound !== 1) throw new SqliteError(SQLITE_CORRUPT, 'it is damaged');
   if (isStore) forgetIds(db);
   // This moves the log into the file.
   db.exec('PRAGMA journal_mode = DELETE');

@@ -206,7 +206,7 @@ export function duration(options: DurationOptions & { readonly default: string |
     ...options,
     fallback: options.default === null ? null : (parseDuration(options.default, unit) ?? 0),
     written: options.default,
-    unit,
+    unit: options.needsUnit ? undefined : unit,
     max,
     check: (value) => (value >= min && value <= max ? null : rangeExpected(formatDuration(min), formatDuration(max))),
   });

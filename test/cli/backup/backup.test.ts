@@ -131,6 +131,18 @@ test('it names what it cannot copy, and shows no password', async () => {
   expect(stdout).toMatch(/^8 files saved/m);
 });
 
+test('it names the variables that its configuration reads', async () => {
+  const plant = await Plant.create(`${CONF}auth.password.ann = \${PW}\nmqtt.max_qos = \${?UNSET}`);
+  expect((await plant.save({ env: { PW: 'secret' } })).stderr).toContain(
+    'not in the backup: PW; give restore the same',
+  );
+});
+
+test('it makes no backup of a sample with which no gateway has run', async () => {
+  const plant = await Plant.create(`${CONF}auth.acl_file = absent.acl`);
+  expect(await plant.save()).toMatchObject({ code: 1, stderr: expect.stringContaining('no gateway has run') });
+});
+
 test('it names a table that only the running gateway has', async () => {
   const plant = await Plant.create(`${CONF}tables.extra.path = extra.db`);
   await plant.start();
@@ -154,7 +166,7 @@ test('it makes no backup in the wrong working folder, of a damaged database, or 
   for (const name of ['data/rows.db', 'data/t.db']) {
     for (const ending of ['-wal', '-shm']) rmSync(plant.at(name + ending), { force: true });
     writeFileSync(plant.at(name), Buffer.alloc(4096, 1));
-    expect(await refusal('b')).toContain(`cannot copy ${name}: `);
+    expect(await refusal('b')).toMatch(new RegExp(`cannot copy ${name}: .*move it away`));
   }
   expect(readdirSync(parent)).toEqual(['folder', 'link']);
   expect(existsSync(plant.at('data/t.db'))).toBe(true);

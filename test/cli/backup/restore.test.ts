@@ -74,6 +74,7 @@ test('one damaged table is restored alone, and gets the rows that have waited fo
   await plant.publish('2');
   await plant.gateway.stop();
   await expectRefusal(plant, 'no table other', '--table', 'other', '--force');
+  await expectRefusal(plant, 'name it with --workdir', '--table', 'rows', '--workdir', plant.at('moved'));
   const before = contentsOf(plant.folder);
   expect((await plant.restore('--table', 'rows', '--force')).code).toBe(0);
   const changed = Object.entries(contentsOf(plant.folder)).filter(([name, sum]) => before[name] !== sum);

@@ -45,6 +45,8 @@ export const FILES = {
 const ARGUMENTS: readonly [RegExp, ...string[]][] = [
   [/^check$/, '-c {conf} --print'],
   [/^doctor$/, '-c {conf}'],
+  [/^backup$/, '-c {conf} {dir}/saved'],
+  [/^restore$/, '{dir}/saved'],
   [/^convert$/, '{conf} --to toml'],
   [/^completion$/, 'bash'],
   [/^store /, '{dir}/site.db'],
