@@ -220,6 +220,11 @@ describe.skipIf(process.getuid?.() !== 0)('for the service (needs root)', () => 
     expect(await failures()).toHaveLength(1);
   });
 
+  test('a working folder that the service has not made yet leaves doctor in its own', async () => {
+    setUnit({ WorkingDirectory: join(top, 'unmade') });
+    expect(await failures()).toEqual([]);
+  });
+
   test("the configuration and the store are judged too, from the unit's working folder", async () => {
     setUnit({ WorkingDirectory: state });
     privateFile(join(state, 'passwd'), NOBODY, 0o640);

@@ -239,10 +239,11 @@ test.each([
   },
 );
 
-test.each(['to = out', 'to_table = t', 'to_table = t, each = "[1, 2]"'])(
+test.each(['to = out', 'to = out, to_webhook = true', 'to_table = t', 'to_table = t, each = "[1, 2]"'])(
   'at max_size, a message is refused if its result would be: %s',
   async (keys) => {
-    const plant = await Plant.with(`rules.copy { from = in, ${keys} }, tables.t.url = "postgres://u@${DEAD}/d"`);
+    const plant = await Plant.with(`rules.copy { from = in, ${keys} }
+    tables.t.url = "postgres://u@${DEAD}/d", webhook.url = "http://${DEAD}/"`);
     await plant.leave(await plant.join('away', 'out'));
     const device = await plant.join('device');
     plant.disk.fillsDisk = false;
@@ -278,6 +279,16 @@ test.each(['', BLOCKS])('at max_size, a table that is up still gets every item (
   for (const qos of [1, 0] as const) expect((await plant.publish(device, 'in', upTo(200), qos)) ?? 0).toBe(0);
   const rows = () => plant.gateway.metrics.value('tidegate_table_rows_total', { table: 't' });
   await until(() => plant.run(100).then(() => rows() === 400));
+  expect(plant.gateway.broker.queues.find('table:t')?.limits.atShare).toBe(keys === '' ? 'overflow' : 'refuse');
+});
+
+test('without a store, a table that is removed while its database is away counts its rows as dropped', async () => {
+  const plant = await Plant.with(`persistence.enable = false
+    rules.copy { from = in, to_table = t }, tables.t.url = "postgres://u@${DEAD}/d"`);
+  await plant.publish(await plant.join('device'), 'in', 1);
+  const queue = plant.gateway.broker.queues.find('table:t');
+  await plant.stop(1000);
+  expect([queue?.depth, queue?.totals.dropped, queue?.user]).toEqual([0, 1, null]);
 });
 
 test('a refusal that has nothing to do with the store reaches the publisher too', async () => {

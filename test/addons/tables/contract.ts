@@ -141,7 +141,7 @@ export function tableContract(rig: TableRig): void {
     await use('unordered', undefined, 'keep_rows = 1');
     await bench.send('unordered', readings(0, 3));
     expect(await written('unordered', 'n')).toEqual([0, 1, 2]);
-    await until(() => bench.logged('TAB-KEEP', 'unordered').length === 1);
+    expect(await until(() => bench.logged('TAB-KEEP', 'unordered')[0]?.fields?.error)).toMatch(/needs a serial column/);
   });
 
   it('quotes every name', async () => {

@@ -96,6 +96,12 @@ export function retentionContract(rig: TableRig): void {
     await until(async () => (await left('brief')).length === 0);
   });
 
+  it('leaves the rows without a time alone while a table without a serial is within keep_rows', async () => {
+    await rig.db.sql('CREATE TABLE roomy (n INTEGER, "time" BIGINT)');
+    await fill('roomy', [null, 1, null], 'keep_rows = 10');
+    await expectLeft('roomy', [0, 1, 2]);
+  });
+
   it('says so if keep finds no time', async () => {
     await rig.db.sql('CREATE TABLE timeless (n INTEGER)');
     await rig.use('timeless', undefined, 'keep = 1d');

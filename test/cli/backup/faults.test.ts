@@ -39,6 +39,19 @@ function momentsOf({ stderr }: { readonly stderr: string }): number[] {
   );
 }
 
+test('a mode that the disk cannot keep does not stop a restore, but a failing disk does', async () => {
+  const plant = await Plant.afterCrash();
+  await plant.save();
+  const codes = [];
+  for (const code of ['ENOTSUP', 'EIO']) {
+    const failer = `require('node:fs').fchmodSync = () => { throw Object.assign(new Error('no'), { code: '${code}' }); };
+      require('node:module').syncBuiltinESMExports();`;
+    const env = { NODE_OPTIONS: `--require ${tempFolder({ 'failer.cjs': failer })}/failer.cjs` };
+    codes.push((await plant.run(['restore', plant.backup, '--workdir', tempFolder()], { env })).code);
+  }
+  expect(codes).toEqual([0, 1]);
+});
+
 test.each(['SIGKILL', 'SIGINT', 'ENOSPC'])('a backup that meets %s is complete, or lacks its name', async (strike) => {
   const plant = await Plant.afterCrash();
   await plant.gateway.start();
