@@ -26,7 +26,11 @@ export function packTime({ boot, sinceMs }: ArrivalTime): string {
 
 /** Reads the start of a text as packTime() wrote it; UNKNOWN_TIME if it is anything else. */
 export function unpackTime(text: string): ArrivalTime {
-  const [boot, since] = text.split('.', 2);
+  return timeOfFields(text.split('.', 2));
+}
+
+/** The same for a text that is split at its dots already. */
+export function timeOfFields([boot, since]: readonly string[]): ArrivalTime {
   const sinceMs = Number.parseInt(since, RADIX);
   return Math.abs(sinceMs) < LATEST_MS ? { boot, sinceMs } : UNKNOWN_TIME;
 }

@@ -4,7 +4,6 @@ import { Backoff } from '../../base/backoff.ts';
 import { type Clock, type Timer, within } from '../../base/clock.ts';
 import type { Cell } from '../../base/metrics.ts';
 import { cutText } from '../../base/text/cut.ts';
-import { jobIdIn } from '../../bridge/mqtt/stamps.ts';
 import type { Delivery } from '../../queue/delivery.ts';
 import type { Entry, Queue } from '../../queue/queue.ts';
 import { BATCH_BYTES, SinkSender } from '../sink/sender.ts';
@@ -207,15 +206,15 @@ export class TableSender extends SinkSender {
 
   private rowsOf(batch: readonly Delivery[]): RowBatch {
     const { queue, times } = this.parts;
-    const shownMs = batch.map(({ entry }) => times.shownMs(entry.label));
+    const stamps = batch.map(({ entry }) => times.read(entry.label));
     return {
       rows: batch.map(({ entry: { message } }) => {
         const { buffer, byteOffset } = message.buffer;
         return Buffer.from(buffer, byteOffset + message.payloadStart, message.payloadBytes).toString();
       }),
-      jobIds: batch.map(({ entry }) => jobIdIn(entry.label) || null),
-      timesMs: batch.map(({ entry }, i) => times.timeMs(entry.label, shownMs[i])),
-      shownMs,
+      jobIds: stamps.map(({ jobId }) => jobId),
+      timesMs: stamps.map(({ timeMs }) => timeMs),
+      shownMs: stamps.map(({ shownMs }) => shownMs),
       mayWait: this.state !== 'draining' && queue.roomBytes > queue.depthBytes,
     };
   }

@@ -1,20 +1,29 @@
 // The time of a row's arrival. Its label has the stamp of bridge/mqtt/stamps.ts with one more field: what the clock
 // showed then. That stands in for the corrected time while the clock is not confirmed, so that every row has a time.
 import type { Clock } from '../../base/clock.ts';
-import { arrivalTimeIn, fieldsOf, Stamper, stampOf } from '../../bridge/mqtt/stamps.ts';
+import { fieldsOf, jobIdOfFields, Stamper, stampOf } from '../../bridge/mqtt/stamps.ts';
 import type { MessageTimes } from '../../broker/broker.ts';
-import { type ArrivalTime, givenTime, UNKNOWN_TIME } from '../../mqtt/arrival-time.ts';
+import { type ArrivalTime, givenTime, timeOfFields } from '../../mqtt/arrival-time.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import { timeIn } from '../../mqtt/time-property.ts';
 
 const RADIX = 36;
 const SHOWN_FIELD = 4;
 
+interface RowStamp {
+  readonly jobId: string | null;
+  readonly timeMs: number;
+  /** NaN if the row was queued by 1.3.0, or for another receiver. */
+  readonly shownMs: number;
+}
+
 export class RowTimes {
   private readonly times: MessageTimes;
   private readonly clock: Clock;
   private readonly stamper: Stamper;
   private readonly unconfirmed: () => void;
+  /** The rows of a burst share their time, which is slow to look up and to format. */
+  private last: { readonly arrived: ArrivalTime | null; readonly shown: string } = { arrived: null, shown: '' };
 
   /** @param unconfirmed called for each time that is not corrected */
   constructor(times: MessageTimes, clock: Clock, unconfirmed: () => void) {
@@ -29,18 +38,21 @@ export class RowTimes {
   labelOf({ properties }: Publication, own: ArrivalTime | null): string {
     const givenMs = timeIn(properties);
     const arrived = givenMs === null ? (own ?? this.times.now()) : givenTime(givenMs);
-    const shownMs = this.times.wallMs(arrived) ?? this.clock.now();
-    return stampOf(arrived, `${this.stamper.nextSerial(0)}.${shownMs.toString(RADIX)}`);
+    if (arrived !== this.last.arrived) {
+      const shownMs = this.times.wallMs(arrived) ?? this.clock.now();
+      this.last = { arrived, shown: `.${shownMs.toString(RADIX)}` };
+    }
+    return stampOf(arrived, this.stamper.nextSerial(0) + this.last.shown);
   }
 
-  /** NaN if the row was queued by 1.3.0, or for another receiver. */
-  shownMs(label: string | null): number {
-    return Number.parseInt(fieldsOf(label)[SHOWN_FIELD], RADIX);
+  read(label: string | null): RowStamp {
+    const fields = fieldsOf(label);
+    const shownMs = Number.parseInt(fields[SHOWN_FIELD], RADIX);
+    const timeMs = this.times.wallMs(timeOfFields(fields)) ?? this.uncorrectedMs(shownMs);
+    return { jobId: jobIdOfFields(fields) || null, timeMs, shownMs };
   }
 
-  timeMs(label: string | null, shownMs: number): number {
-    const correctedMs = this.times.wallMs(arrivalTimeIn(label) ?? UNKNOWN_TIME);
-    if (correctedMs !== null) return correctedMs;
+  private uncorrectedMs(shownMs: number): number {
     if (Number.isNaN(shownMs)) return this.clock.now();
     this.unconfirmed();
     return shownMs;

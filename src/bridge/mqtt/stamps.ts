@@ -67,7 +67,10 @@ export function serialIn(label: string | null): Omit<MessageStamp, 'timeMs'> | n
 
 /** The stream and serial in a label as one word; "" if it has none. All streams have names of the same length. */
 export function jobIdIn(label: string | null): string {
-  const [, , stream, serial] = fieldsOf(label);
+  return jobIdOfFields(fieldsOf(label));
+}
+
+export function jobIdOfFields([, , stream, serial]: readonly string[]): string {
   return serial === undefined ? '' : stream + serial;
 }
 
