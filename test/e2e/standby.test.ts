@@ -57,11 +57,14 @@ describe.skipIf(why !== null)(`a standby${why === null ? '' : ` (${why})`}`, { t
   test('goes on in a table where a frozen owner has stopped, and that owner repeats no row', async () => {
     const conf = `tables.taken_over { url = "${server.url}", commit_interval = 1s }
       rules.store { from = t, to_table = taken_over, set.n = payload }`;
-    const [a, b] = await pair('rows', '3s', conf);
+    const [a, b] = await pair('rows', '8s', conf);
     const numbers = Array.from({ length: 3000 }, (_, n) => n);
     const publish = async (node: TestNode, some: number[]): Promise<unknown> => {
       const device = (await connect(node)).on('error', () => {});
-      return Promise.all(some.map((n) => device.publishAsync('t', String(n), { qos: 1 })));
+      return new Promise((resolve, reject) => {
+        device.on('close', () => reject(new Error(`${node.name} has hung up:\n${node.process.log}`)));
+        Promise.all(some.map((n) => device.publishAsync('t', String(n), { qos: 1 }))).then(resolve, reject);
+      });
     };
     expect((await b.call('GET', '/api/v4/queues/table:taken_over')).status).not.toBe(200);
     await publish(a, numbers.slice(0, 2500));

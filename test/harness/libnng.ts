@@ -1,12 +1,16 @@
-// Compiles the C programs that must outlive a gateway's crash. They use the NNG 1.11 that `make peers` puts into .nng/
-// where it can, or else the system's libnng, whose fault dead-socket.h describes.
+// Gives the tests' programs the NNG 1.11 that `make peers` puts into .nng/ where it can. Otherwise they use an older
+// libnng, whose fault dead-socket.h describes.
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 
 const NEWER = join(import.meta.dirname, '../../.nng');
+const NEWER_LIBRARY = `${NEWER}/lib/libnng.so.1`;
 
-/** Throws if gcc or libnng is missing. */
+/** For the environment of conda-forge's pynng. Its NNG 1.6 hangs in nng_close() in about 3 of 100 busy runs. */
+export const ON_NEWER_NNG = existsSync(NEWER_LIBRARY) ? { LD_PRELOAD: NEWER_LIBRARY } : {};
+
+/** For a C program that must outlive a gateway's crash. Throws if gcc or libnng is missing. */
 export function compileWorker(source: string, program: string): void {
   const hasNewer = existsSync(`${NEWER}/include/nng/nng.h`);
   const library = hasNewer ? [`-I${NEWER}/include`, `-L${NEWER}/lib`, `-Wl,-rpath,${NEWER}/lib`] : [];

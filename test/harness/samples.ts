@@ -10,14 +10,14 @@ import mqtt, { type MqttClient } from 'mqtt';
 import { onTestFinished } from 'vitest';
 import { tempFolder } from './folders.ts';
 import { type TestGateway, testGateway } from './gateway.ts';
+import { ON_NEWER_NNG } from './libnng.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
+const OWN_PYTHON = path.join(ROOT, '.python/bin/python');
 const FINDS_MODULES = `import importlib.util as u, sys; sys.exit(not all(map(u.find_spec, ["pynng", "numpy", "paho"])))`;
 
 /** A Python that has the libraries of the samples, such as the one of `make peers`. */
-export const PYTHON = [path.join(ROOT, '.python/bin/python'), 'python3'].find(
-  (python) => spawnSync(python, ['-c', FINDS_MODULES]).status === 0,
-);
+export const PYTHON = [OWN_PYTHON, 'python3'].find((python) => spawnSync(python, ['-c', FINDS_MODULES]).status === 0);
 
 export function hasNanomsg(): boolean {
   try {
@@ -119,7 +119,7 @@ export class SampleSite {
     const source = text.replaceAll('ipc:///tmp', `ipc://${this.folder}`).replace('1883', String(this.gateway.port));
     const [program, ...first] = this.command(extension, source);
     // Without the variable, numpy starts a thread for each core.
-    const env = { ...process.env, OPENBLAS_NUM_THREADS: '1' };
+    const env = { ...process.env, OPENBLAS_NUM_THREADS: '1', ...(program === OWN_PYTHON && ON_NEWER_NNG) };
     const child = spawn(program, [...first, ...args], { cwd: ROOT, env, stdio: ['ignore', 'pipe', 'inherit'] });
     const lines: string[] = [];
     createInterface(child.stdout).on('line', (line) => lines.push(line));
