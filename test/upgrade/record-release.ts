@@ -1,6 +1,6 @@
-// Records what a release stores and offers, for the tests of this folder: tsx test/upgrade/record-release.ts COMMIT.
+// Records what a release stores, for the tests of this folder: tsx test/upgrade/record-release.ts COMMIT.
 // Run it once for each release, after adding the commit to RELEASES.
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 import { KillGateway } from '../harness/kill-gateway.ts';
 import { TestPostgres } from '../harness/postgres.ts';
@@ -10,7 +10,6 @@ import { checkOut } from './checkout.ts';
 import { dump, leaveInRedis, openRedis, redisConf } from './redis.ts';
 import { dataOf, vector } from './scene.ts';
 import { KINDS, openServices, RELEASES, type Recorded, Site, WITH_BACKLOG } from './stored.ts';
-import { declaredSurface, SURFACE_FILE, servedSurface } from './surface.ts';
 
 const index = (RELEASES as readonly string[]).indexOf(process.argv[2]);
 if (index < 0) throw new Error(`name one of ${RELEASES.join(', ')}`);
@@ -50,12 +49,6 @@ try {
     await gateway.remove();
     await server.stop();
   }
-
-  const known = existsSync(SURFACE_FILE) ? readFileSync(SURFACE_FILE, 'utf8').trimEnd().split('\n') : [];
-  const lines = new Set([...known, ...declaredSurface(program.tree), ...(await servedSurface(program))]);
-  // It only said that a feature was missing.
-  lines.delete('error CFG-NOT-BUILT 78');
-  writeFileSync(SURFACE_FILE, `${[...lines].sort().join('\n')}\n`);
 } finally {
   await services.close();
   program.remove();
