@@ -68,6 +68,8 @@ export const DROP_REASONS = {
   // Rules
   filtered: { text: 'The condition of the rule was not met', key: '.where', intended: true },
   unchanged: { text: 'The value had not changed', key: '.changed', intended: true },
+  cleared: { text: 'The message only clears a retained value, so it gives no row', key: '', intended: true },
+  refetched: { text: 'A bridge fetched the retained value again, so it gives no row', key: '', intended: true },
   throttled: { text: 'A newer message replaced it within the interval', key: '.throttle', intended: true },
   error: { text: 'An expression of the rule failed', key: '.where' },
   'not-json': { text: 'The rule needs a JSON payload', key: '.payload' },

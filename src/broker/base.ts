@@ -300,6 +300,10 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     return this.core.admission.follow(watch);
   }
 
+  onNoRoom(handler: Pipeline['onNoRoom']): void {
+    this.core.admission.onNoRoom = handler;
+  }
+
   setWitness(witness: TrafficWitness | null): void {
     this.core.admission.witness = witness;
   }

@@ -293,6 +293,8 @@ export interface Engine extends Broker {
   /** Valid after start(). */
   readonly tables: StateTables;
   readonly times: MessageTimes;
+  /** Sets the one handler that sees each message which is refused for lack of room. */
+  onNoRoom(handler: ((publication: Publication) => void) | null): void;
   /** Loads the code that policies with `unpack` need. Call after start(); native engine only. */
   loadUnpacker?(): Promise<void>;
   /** Publishes a bridge's connection to a remote broker in $SYS, as that of a client is. */

@@ -3,6 +3,8 @@
 //
 // Values that JSON lacks are objects with one member: {"$bytes":"<base64>"} and {"$time":"<ISO 8601>"}. An object of
 // the message that could be taken for one of these is wrapped in {"$json":...}.
+//
+// A message of which no row could be made is a list: the reason, and the payload as a member. It becomes a dead letter.
 import { isUtf8 } from 'node:buffer';
 import { isRecord, parseJson, writeJson } from '../base/text/json.ts';
 
@@ -32,10 +34,15 @@ export function writeRowValue(value: unknown): string {
   return json.startsWith('{"$') ? `{"$json":${json}}` : json;
 }
 
-/** The members of a row; null if the text is none. */
-export function parseRow(text: string): Readonly<Record<string, unknown>> | null {
+export function writeFailedRow(reason: string, payload: Buffer): string {
+  return `[${writeJson(reason)},${writeRowValue(asSent(payload))}]`;
+}
+
+/** The members of a row. Throws with the reason if the text is none. */
+export function parseRow(text: string): Readonly<Record<string, unknown>> {
   const row = parseJson(text);
-  return isRecord(row) ? row : null;
+  if (isRecord(row)) return row;
+  throw new Error(Array.isArray(row) && typeof row[0] === 'string' ? row[0] : 'the message is no row');
 }
 
 export function readRowValue(member: unknown): RowValue {
@@ -65,4 +72,9 @@ export function withoutClosingNul(text: string): string | null {
     if (i < end ? !isPrintable : code !== 0) return null;
   }
   return text.slice(0, end);
+}
+
+/** Whether the text is a decimal number, as devices send in quotes. */
+export function isNumberText(text: string): boolean {
+  return /^\s*[-+]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[-+]?\d+)?\s*$/i.test(text);
 }

@@ -273,6 +273,8 @@ export class Publication {
   delayMs = 0;
   /** Receivers that make further messages of this one. Admission has them publish those before it returns. */
   derivers: { flush(): void }[] | null = null;
+  /** For a bridge's message with RETAIN: the retained message whose place it has taken. */
+  replaces: Message | null = null;
   /** Set while an operator follows this message; never for a run. */
   trail: Trail | null = null;
   origin: Origin;
@@ -296,6 +298,7 @@ export class Publication {
     this.commitLater = false;
     this.delayMs = 0;
     this.derivers = null;
+    this.replaces = null;
     this.topicUtf8 = null;
     this.packetStart = -1;
     this.properties = null;
@@ -310,6 +313,7 @@ export class Publication {
     this.buffer = NOTHING;
     this.shared = null;
     this.kept = null;
+    this.replaces = null;
     this.properties = null;
   }
 

@@ -452,8 +452,6 @@ describe('rules by REST and ctl', () => {
     expect(await call('DELETE', '/rules/quiet/silent/x')).toMatchObject({ status: 404, body: { error: 'watched' } });
     expect(await call('GET', '/rules/none/silent')).toMatchObject({ status: 404, body: { error: 'rule' } });
     expect(status('quiet')).toMatchObject({ passed: 2 });
-    await call('DELETE', '/rules/quiet');
-    expect([...gateway.gateway.broker.tables.all.keys()]).not.toContain('silent:quiet');
   });
   test('a rule is tried on live messages', async () => {
     await begin('rules.r { from = "s/+", where = "payload.t > 1", to = "out/{1}" }');

@@ -64,7 +64,7 @@ test.each(['full', 'failing'] as const)(
   },
 );
 
-test('a stop raises no alarm, and a rule that leaves the file takes its topics along', async () => {
+test('a stop raises no alarm, and a rule that leaves the file and returns still has its topics', async () => {
   const plant = await Plant.with(QUIET);
   const [desk, sensor] = [await plant.join('desk', '#'), await plant.join('k1')];
   // The stop waits for this client's acknowledgement.
@@ -79,7 +79,77 @@ test('a stop raises no alarm, and a rule that leaves the file takes its topics a
     plant.write(rules);
     await plant.start();
   }
-  expect(plant.gateway.rules.list()).toMatchObject([{ watched: 0 }]);
+  expect(plant.gateway.rules.list()).toMatchObject([{ watched: 1 }]);
+});
+
+async function reload(plant: Plant, rules: string): Promise<void> {
+  plant.write(rules);
+  let isOver = false;
+  const reloaded = plant.gateway.reload({ allowLockout: true }).finally(() => (isOver = true));
+  while (!isOver) await plant.run(10);
+  expect(await reloaded).toMatchObject({ ok: true });
+}
+
+const RENAMED = QUIET.replace('quiet', 'mute');
+const ELSEWHERE = RENAMED.replace('alarm/', 'other/');
+
+test.each([
+  ['is renamed', [RENAMED]],
+  ['is removed, and added under another name', ['', RENAMED]],
+  ['is added under another name, and removed', [`${QUIET}\n${RENAMED}`, RENAMED]],
+  ['is renamed, and back', [RENAMED, QUIET]],
+  ['is removed, and that is undone', ['', QUIET]],
+  ['gives way to a rule with another target, and that is undone', [ELSEWHERE, QUIET]],
+])('a rule that %s knows its dead sensor, and ends its alarm', async (_, steps) => {
+  for (const restarts of [false, true]) {
+    const plant = await Plant.with(QUIET);
+    await plant.publish(await plant.join('k1'), 'sensor/k1', 1);
+    await plant.run(11_000);
+    for (const rules of steps) {
+      if (!restarts) await reload(plant, rules);
+      else
+        await plant
+          .stop(1000)
+          .then(() => plant.write(rules))
+          .then(() => plant.start());
+      if (rules === ELSEWHERE) expect(plant.gateway.rules.list()).toMatchObject([{ watched: 0 }]);
+    }
+    expect(plant.gateway.rules.list()).toMatchObject([{ watched: 1, silent: 1 }]);
+    const desk = await plant.join('desk', 'alarm/#');
+    await plant.publish(await plant.join('k1'), 'sensor/k1', 1);
+    expect(states(desk)).toEqual(['alarm/k1 false']);
+  }
+});
+
+test('a rule that is renamed back takes the newer state, and only the last removed rules keep rows', async () => {
+  const plant = await Plant.with(QUIET);
+  const sensor = await plant.join('k1');
+  await plant.publish(sensor, 'sensor/k1', 1);
+  await plant.run(11_000);
+  await reload(plant, RENAMED);
+  await plant.publish(sensor, 'sensor/k1', 1);
+  await reload(plant, QUIET);
+  expect(plant.gateway.rules.list()).toMatchObject([{ watched: 1, silent: 0 }]);
+  for (const n of upTo(12)) await reload(plant, QUIET.replace('quiet', `quiet${n}`));
+  expect([...plant.gateway.broker.tables.all.keys()].filter((name) => name.startsWith('silent:'))).toHaveLength(9);
+});
+
+test.each([
+  ['is watched', 'sensor/k1', 'rules.copy { from = "sensor/+", to = out }'],
+  ['is split first', 'in', 'rules.split { from = in, each = payload, to = "sensor/{key}" }'],
+])('a sensor that %s is not silent while its readings are refused', async (_, topic, rules) => {
+  const plant = await Plant.with(`${QUIET}\n${rules}`);
+  await plant.leave(await plant.join('away', topic === 'in' ? 'sensor/#' : 'out'));
+  const sensor = await plant.join('k1');
+  expect(await plant.publish(sensor, topic, { k1: 1 })).toBe(0);
+  plant.disk.fillsDisk = false;
+  plant.disk.set('full');
+  for (let i = 0; i < 5; i++) {
+    await plant.run(4000);
+    expect([await plant.publish(sensor, topic, { k1: 1 }), plant.silent()]).toEqual([QUOTA_EXCEEDED, []]);
+  }
+  await plant.run(11_000);
+  expect(plant.silent()).toEqual(['sensor/k1']);
 });
 
 test('a bridge that resumes its session and sends a retained value each time causes one alarm', async () => {

@@ -16,7 +16,7 @@ import type { CountParts, RuleCounts } from './counts.ts';
 import { RULE_METRICS } from './metrics.ts';
 import { NOBODY, type RuleOutput } from './output.ts';
 import { isFar, shortValue } from './pace.ts';
-import { type Provenance, type Provenances, Repeats } from './repeats.ts';
+import { type Provenance, Repeats } from './repeats.ts';
 import { type SilenceListener, Silences, type WatchedTopic } from './silence.ts';
 import { SilenceRows } from './silence-rows.ts';
 import { type RuleInput, Transform, type TransformOutcome } from './transform.ts';
@@ -35,14 +35,11 @@ export interface SilenceParts {
   readonly tables: StateTables;
   /** Has all changes so far committed together, and makes `hold` wait for that. */
   commit(hold: Hold): void;
-  /** See repeats.ts. */
-  fetchOf(origin: Origin): number;
 }
 
 export interface AlarmParts extends CountParts {
   readonly turn: Turn;
   readonly chains: Chains;
-  readonly provenances: Provenances;
   readonly silence: SilenceParts;
 }
 
@@ -52,6 +49,8 @@ interface WatchedMessage {
   readonly origin: Origin;
   readonly chain: Chain;
   readonly provenance: Provenance;
+  /** There was no room for it, so it may come again. */
+  readonly isRefused?: true;
 }
 
 /** What has become of a message. Only `heard` is a sign of life. */
@@ -92,9 +91,8 @@ export class Alarms implements SilenceListener, Flushable {
 
   start(): void {
     const { silences, rule } = this;
-    this.parts.provenances.watchers++;
     if (silences.size === 0) this.restore();
-    for (const watched of silences.all()) if (this.sourceOf(watched.topic) === undefined) this.remove(watched);
+    else this.dropUnmatched();
     for (const { filter, bridge, captures } of rule.sources)
       if (bridge === null && captures === 0 && silences.get(filter) === undefined) this.add(filter);
     silences.start(rule.options.silentForMs, this);
@@ -102,7 +100,6 @@ export class Alarms implements SilenceListener, Flushable {
   }
 
   stop(): void {
-    this.parts.provenances.watchers--;
     this.silences.suspend();
     this.flush();
     this.parts.metrics.remove(RULE_METRICS.silent, { rule: this.rule.options.name });
@@ -167,12 +164,17 @@ export class Alarms implements SilenceListener, Flushable {
     this.parts.silence.commit(hold);
   }
 
-  private judge({ input, qos, origin, chain, provenance }: WatchedMessage): WatchOutcome {
+  private judge({ input, qos, origin, chain, provenance, isRefused }: WatchedMessage): WatchOutcome {
     if (provenance === 'lifeless') return 'lifeless';
     const { transform, repeats } = this;
     const isResult = chain.names.length > 1;
     const known = this.silences.get(input.topic);
-    const verdict = known === undefined || provenance === null ? 'live' : repeats.take(known, provenance, isResult);
+    const isPlain = known === undefined || provenance === null;
+    const verdict = isPlain
+      ? 'live'
+      : isRefused
+        ? repeats.peek(known, provenance)
+        : repeats.take(known, provenance, isResult);
     const fetch = provenance?.fetch ?? 0;
     if (verdict === 'repeated' || (verdict === 'doubtful' && !mayPutOff(known, fetch))) return 'repeated';
     const outcome = transform.select(input, qos, origin.clientId, origin.username);
@@ -184,7 +186,7 @@ export class Alarms implements SilenceListener, Flushable {
     const watched = known ?? this.add(input.topic);
     if (watched === null) return 'unwatched';
     // A new topic is watched even if this is an old value, but the next fetch must know its payload.
-    if (known === undefined && provenance !== null) repeats.take(watched, provenance, isResult);
+    if (known === undefined && provenance !== null && !isRefused) repeats.take(watched, provenance, isResult);
     watched.value = value;
     watched.chain = chain;
     if (verdict === 'doubtful') {
@@ -236,16 +238,22 @@ export class Alarms implements SilenceListener, Flushable {
     return source === undefined ? null : this.transform.alarmTopic(source, topic);
   }
 
-  private restore(): void {
-    const paused = this.rows.paused();
+  /** Watches the stored topics that it does not know yet. */
+  restore(): void {
+    const paused = this.rows.paused().filter(({ topic }) => this.silences.get(topic) === undefined);
     for (const { topic, silent, lastMs, value, digest } of this.rows.read()) {
-      const watched = this.silences.add(topic, silent);
+      const watched = this.silences.get(topic) === undefined ? this.silences.add(topic, silent) : null;
       if (watched === null) continue;
       watched.lastMs = lastMs;
       watched.value = value;
       watched.digest = digest;
     }
-    for (const one of paused) this.silences.resume(one);
+    this.silences.resume(paused);
+    this.dropUnmatched();
+  }
+
+  private dropUnmatched(): void {
+    for (const watched of this.silences.all()) if (this.sourceOf(watched.topic) === undefined) this.remove(watched);
   }
 
   private add(topic: string): WatchedTopic | null {

@@ -7,6 +7,7 @@ import { parseTemplate, type Template, wildcardCount } from '../../mqtt/template
 import { isShared, isTopicFilter, isTopicName, matches } from '../../mqtt/topic.ts';
 import { type Expression, Expressions, type ScopeKind } from './expression.ts';
 import { withItemFields } from './items.ts';
+import { conditionApartFrom, type FieldPath, overlaps } from './reads.ts';
 import type { PayloadDecoder, RuleOptions } from './rules.ts';
 
 /** Where messages come from: a filter with its wildcards, or a bridge. */
@@ -16,6 +17,8 @@ export interface RuleSource {
   readonly bridge: string | null;
   readonly captures: number;
   readonly to: Template;
+  /** The payload's fields in `to` that `changed` does not read. They tell the devices of one topic apart. */
+  readonly sender: Template | null;
   /** Whether this source matches a broker message on this topic. */
   takes(topic: string): boolean;
 }
@@ -27,10 +30,17 @@ export interface CompiledRule {
   readonly where: Expression | null;
   readonly set: readonly (readonly [string, Expression])[];
   readonly changed: Expression | null;
+  /**
+   * Set if `where` tests what `changed` watches: the rest of `where`. A message that fails `where` but passes this one
+   * still shows that the value has changed.
+   */
+  readonly observes: Expression | null;
   /** Message variables that the expressions and templates read. */
   readonly names: ReadonlySet<string>;
   /** The fields that they read directly from the payload. */
   readonly fields: ReadonlySet<string>;
+  /** Whether they read any part of the payload, however that is written. */
+  readonly readsFields: boolean;
   readonly decoder: PayloadDecoder | null;
 }
 
@@ -71,8 +81,11 @@ export class Compiler {
       const compiled = expression(`set.${name}`, source, watches ? 'alarm' : input);
       return compiled === null ? [] : [[name, compiled] as const];
     });
-    const sources = sourcesOf(options, problems);
+    const watched = changed?.paths ?? [];
+    const sources = sourcesOf(options, watched, problems);
     if (problems.length > 0) return problems;
+    const rest = where === null || changed === null ? null : conditionApartFrom(where.source, watched);
+    const observes = rest === null ? null : expression('where', rest);
     const expressions = [each, where, changed, ...set.map(([, one]) => one)].filter((one) => one !== null);
     const names = new Set(expressions.flatMap((one) => [...one.names]));
     if (sources.some(({ to }) => to.json)) names.add('payload');
@@ -80,7 +93,9 @@ export class Compiler {
     const fields = new Set(
       expressions.flatMap(({ source }) => [...source.matchAll(FIELD)].map((one) => one[1] ?? one[2])),
     );
-    return { options, sources, decoder, each, where, set, changed, names, fields };
+    const paths = expressions.flatMap((one) => one.paths);
+    const readsFields = paths.some(([name, field]) => name === 'payload' && (field !== undefined || each !== null));
+    return { options, sources, decoder, each, where, set, changed, observes, names, fields, readsFields };
   }
 }
 
@@ -123,7 +138,17 @@ function withAdvice(error: string, kind: ScopeKind): string {
   return name === 'silent' || name === 'last' ? `${error}; set has it in a rule with silent_for` : error;
 }
 
-function sourcesOf(options: RuleOptions, problems: RuleProblem[]): RuleSource[] {
+/** @param hasItems the paths of the template begin with a variable, and not within the payload */
+function senderOf({ parts }: Template, hasItems: boolean, watched: readonly FieldPath[]): Template | null {
+  const fields = parts.filter((part) => {
+    const path = part.kind !== 'json' ? [] : hasItems ? part.path : ['payload', ...part.path];
+    return path[0] === 'payload' && !overlaps(path, watched);
+  });
+  if (fields.length === 0) return null;
+  return { parts: fields.flatMap((field) => [field, { kind: 'text', text: '/' }]), plain: false, json: true };
+}
+
+function sourcesOf(options: RuleOptions, watched: readonly FieldPath[], problems: RuleProblem[]): RuleSource[] {
   const { from, to, fallbackTopic } = options;
   if (from.length === 0) problems.push({ key: 'from', text: 'names no topic filter' });
   if (fallbackTopic !== '' && !isTopicName(fallbackTopic))
@@ -139,6 +164,6 @@ function sourcesOf(options: RuleOptions, problems: RuleProblem[]): RuleSource[] 
       problems.push({ key: 'to', text: `"${to}" is not a topic name` });
     if (to === '' && targetsOf(options).length === 0) problems.push({ key: 'to', text: PHRASES.needsTarget });
     const takes = (topic: string): boolean => bridge === null && matches(filter, topic);
-    return { filter, bridge, captures, to: template, takes };
+    return { filter, bridge, captures, to: template, sender: senderOf(template, options.each !== '', watched), takes };
   });
 }

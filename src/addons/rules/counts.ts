@@ -80,6 +80,10 @@ export class RuleCounts {
   /** Drops a message for which an expression has failed. */
   fail(topic: string, origin: Origin, text: string): void {
     this.drop('error', topic, origin);
+    this.noteError(topic, text);
+  }
+
+  noteError(topic: string, text: string): void {
     this.lastError = { atMs: this.parts.clock.now(), topic, text };
     this.parts.warn('warn', 'RULE-ERROR', { rule: this.name, topic, error: text });
   }

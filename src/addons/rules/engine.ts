@@ -8,11 +8,13 @@ import type { Turn } from '../../base/flow/turn.ts';
 import { type Log, limitLog } from '../../base/log/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import type { Broker, MessageTimes } from '../../broker/broker.ts';
+import type { Publication } from '../../mqtt/message.ts';
 import type { SilenceParts } from './alarms.ts';
 import { Chains, LONGEST_CHAIN } from './chain.ts';
 import { Compiler, type RuleProblem } from './compiler.ts';
-import { Provenances } from './repeats.ts';
-import { RunningRule } from './rule.ts';
+import { ItemTally } from './items.ts';
+import { type Fetches, Provenances } from './repeats.ts';
+import { type RefusedMessage, RunningRule } from './rule.ts';
 import type {
   PayloadDecoder,
   RuleOptions,
@@ -35,6 +37,7 @@ export interface RulesParts {
   readonly ledger?: Ledger;
   readonly targets: RuleTargets;
   readonly silence: SilenceParts;
+  readonly fetches: Fetches;
   readonly times: Pick<MessageTimes, 'now'>;
   readonly decoder?: PayloadDecoder | null;
 }
@@ -72,7 +75,7 @@ export class Rules extends RuleChecker {
     this.parts = parts;
     parts.ledger?.watch('rules', () => [...this.running.values()].reduce((sum, rule) => sum + rule.bytes, 0));
     this.chains = new Chains(parts.broker);
-    this.provenances = new Provenances((origin) => parts.silence.fetchOf(origin));
+    this.provenances = new Provenances(parts.fetches);
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
   }
 
@@ -124,6 +127,24 @@ export class Rules extends RuleChecker {
   /** False if the rule does not watch the topic. */
   forget(name: string, topic: string): boolean {
     return this.running.get(name)?.alarms?.forget(topic) === true;
+  }
+
+  /** Lets these rules read the topics that they have inherited (succession.ts). */
+  inherit(names: readonly string[]): void {
+    for (const name of names) this.running.get(name)?.alarms?.restore();
+  }
+
+  /** A sensor whose message we have no room for is alive, also if the watched topic is the result of other rules. */
+  noRoomFor(publication: Publication): void {
+    const rules = [...this.running.values()];
+    if (rules.every(({ alarms }) => alarms === null)) return;
+    const { qos, origin } = publication;
+    const passed = this.chains.passedBy(origin) ?? [];
+    const provenance = this.provenances.of(publication, passed.length > 0);
+    const offer = (message: RefusedMessage): void => {
+      for (const rule of rules) for (const result of rule.takeRefused(message)) offer(result);
+    };
+    this.chains.within(new ItemTally().draft(), () => offer({ input: publication, qos, origin, passed, provenance }));
   }
 
   suspendAlarms(): void {

@@ -10,8 +10,9 @@ import { compilePattern } from '../../config/pattern.ts';
 import { timeInUtc } from '../../mqtt/time-value.ts';
 import { computeExactly, keepAllKeys } from './exact.ts';
 import { keyBy } from './items.ts';
-import { boundReads, isNode, largestIn, loopReads, MACROS, type SyntaxNode } from './loop-cost.ts';
+import { boundReads, isNode, largestIn, loopReads, MACROS, type SyntaxNode, TooMuchWork } from './loop-cost.ts';
 import { LoopErrors } from './loop-errors.ts';
+import { type FieldPath, pathsBelow } from './reads.ts';
 
 const LONGEST_SOURCE = 4096;
 const LIMITS = { maxAstNodes: 1000, maxDepth: 48, maxListElements: 200, maxMapEntries: 200, maxCallArguments: 16 };
@@ -65,6 +66,8 @@ export interface Expression {
   readonly source: string;
   /** Scope variables that it reads; the others need not be computed. */
   readonly names: ReadonlySet<string>;
+  /** The parts of the message that it reads. */
+  readonly paths: readonly FieldPath[];
   /** The CEL type of its value; "dyn" if that depends on the message. */
   readonly type: string;
   /** Nesting depth of comprehensions; 0 = none. */
@@ -125,13 +128,14 @@ export class Expressions {
     if (source.length > LONGEST_SOURCE) return `longer than ${LONGEST_SOURCE} characters`;
     try {
       const parsed = this.environment.parse(source);
+      const paths = pathsBelow(parsed.ast);
       const found = this.inspect(parsed.ast as unknown as SyntaxNode);
       if (typeof found === 'string') return found;
       const checked = parsed.check();
       if (!checked.valid) return firstLine(checked.error);
       for (const node of found.nodes) computeExactly(node);
       const expression = expressionOf(source, parsed, found, this.errors, this.steps, this.perItem);
-      return { ...expression, type: checked.type ?? 'dyn' };
+      return { ...expression, paths, type: checked.type ?? 'dyn' };
     } catch (error) {
       return firstLine(error);
     }
@@ -218,7 +222,7 @@ function expressionOf(
   errors: LoopErrors,
   steps: StepBudget,
   perItem: boolean,
-): Omit<Expression, 'type'> {
+): Omit<Expression, 'type' | 'paths'> {
   const { names, loops, splits } = found;
   const reads = loopReads(parsed.ast, perItem);
   let itemValues = LEAST_VALUES;
@@ -252,14 +256,14 @@ function bound(scope: Scope, loops: number, splits: boolean): void {
     largestIn([scope.rawPayload], splits),
     largestIn(scope.properties, splits),
   );
-  if (largest ** Math.max(loops, 1) > MOST_STEPS) throw new Error('the message is too large for nested loops');
+  if (largest ** Math.max(loops, 1) > MOST_STEPS) throw new TooMuchWork('the message is too large for nested loops');
 }
 
 /** As bound(), for the steps of all items together. */
 function boundItems(payload: unknown, items: readonly unknown[], loops: number, splits: boolean): void {
   const shared = Math.max(largestIn(payload, splits), 1);
   const steps = items.reduce((sum: number, item) => sum + Math.max(shared, largestIn(item, splits)) ** loops, 0);
-  if (steps > MOST_STEPS) throw new Error('the message is too large for nested loops');
+  if (steps > MOST_STEPS) throw new TooMuchWork('the message is too large for nested loops');
 }
 
 function registerNumbers(environment: Environment): void {

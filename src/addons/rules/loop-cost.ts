@@ -10,6 +10,9 @@ const MOST_ENTRIES = 1_000_000;
 /** This many characters or bytes count as one entry. */
 const ENTRY_CHARACTERS = 16;
 
+/** The message is too large for an expression, although nothing else may be wrong with it. */
+export class TooMuchWork extends Error {}
+
 /** The parts of the library's syntax tree nodes that we use. */
 export interface SyntaxNode {
   readonly op: string;
@@ -87,7 +90,7 @@ export function boundReads(scope: object, reads: readonly LoopRead[], splits: bo
       if (range === null) entries *= largestIn(scope, splits);
       else entries *= typeof range === 'number' ? range : largestAt(scope, range, (value) => itemsOf(value).length);
     }
-    if (entries > MOST_ENTRIES) throw new Error('the message is too large to be read in every step of a loop');
+    if (entries > MOST_ENTRIES) throw new TooMuchWork('the message is too large to be read in every step of a loop');
   }
 }
 

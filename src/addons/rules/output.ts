@@ -60,12 +60,13 @@ const NO_CAUSE: Cause = { origin: NOBODY, qos: 0, expiresAt: 0, promised: false 
 
 export class RuleOutput implements Flushable {
   dirty = false;
+  /** Whether the results go to a topic. */
+  readonly publishes: boolean;
   private readonly options: RuleOptions;
   private readonly parts: OutputParts;
   private readonly counts: RuleCounts;
   private readonly changes: Changes | null;
   private readonly chosen: readonly ChosenTarget[];
-  private readonly publishes: boolean;
   /** Results are published at the end of the turn, so that they never overtake their input message. */
   private pending: Pending[] = [];
   /** Reused for each result that goes to `chosen`. */

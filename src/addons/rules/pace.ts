@@ -4,6 +4,7 @@
 import type { Clock, Timer } from '../../base/clock.ts';
 import { remember } from '../../base/collections/bounded.ts';
 import { boundedKey } from '../../base/text/brief.ts';
+import { isNumberText, withoutClosingNul } from '../../formats/row.ts';
 
 /** Topics tracked per rule. */
 export const MOST_TOPICS = 100_000;
@@ -23,6 +24,13 @@ export interface ChangedValue {
   readonly text: string;
   /** null if the value is not a finite number. */
   readonly number: number | bigint | null;
+}
+
+/** The finite number that a text is, such as "20.1"; null for any other text. */
+export function numberIn(given: string): number | bigint | null {
+  const text = given.length > LONG_CHARACTERS ? '' : (withoutClosingNul(given)?.trim() ?? '');
+  if (!isNumberText(text) || !Number.isFinite(Number(text))) return null;
+  return /^[-+]?\d+$/.test(text) ? BigInt(text) : Number(text);
 }
 
 function isWhole(value: number | bigint): boolean {
@@ -68,6 +76,11 @@ export class Changes {
     if (before !== undefined && !isFar(before, value, this.by)) return false;
     if (passes) remember(this.last, key, value, MOST_TOPICS);
     return true;
+  }
+
+  /** Notes a value that does not pass. If it differs, the next one passes, whatever it is. */
+  observe(topic: string, value: ChangedValue | null): void {
+    if (value !== null && this.differs(topic, value, false)) this.forget(topic);
   }
 
   /** Lets the next value of a topic pass: the last one did not reach its target. */

@@ -13,6 +13,7 @@ import type { Clock } from '../../base/clock.ts';
 import { UNKNOWN_TIME } from '../../mqtt/arrival-time.ts';
 import type { Origin, Publication } from '../../mqtt/message.ts';
 import type { WatchedTopic } from './silence.ts';
+import type { RuleInput } from './transform.ts';
 
 /** The digest after a message without RETAIN, which says nothing about the retained value. */
 const UNKNOWN = 0;
@@ -26,21 +27,30 @@ interface Brought {
   readonly digest: number;
   /** Whether the bridge is another broker's. */
   readonly isForeign: boolean;
+  /** As in Fetches.repeats(). It is no new reading, so it gives no row. */
+  readonly isRetained: boolean;
 }
 
 /** What is known of the message with which a chain of rules has begun; null if it is an ordinary live one. */
 export type Provenance = Brought | 'lifeless' | null;
 
+/** What the gateway knows of its bridges. */
+export interface Fetches {
+  /** The number of the latest fetch by this source; 0 for one that is not a bridge. */
+  of(origin: Origin): number;
+  /** Whether the message is fetched, and equals the value that was retained here already. */
+  repeats(message: Publication): boolean;
+}
+
 export class Provenances {
-  /** The running rules with `silent_for`. Without any, nothing is looked at. */
+  /** The running rules with `silent_for` or a table. Without any, nothing is looked at. */
   watchers = 0;
   /** That of the result which a rule is publishing now. */
   current: Provenance = null;
-  private readonly fetchOf: (origin: Origin) => number;
+  private readonly fetches: Fetches;
 
-  /** @param fetchOf gives 0 for a source that is not a bridge */
-  constructor(fetchOf: (origin: Origin) => number) {
-    this.fetchOf = fetchOf;
+  constructor(fetches: Fetches) {
+    this.fetches = fetches;
   }
 
   /** @param isResult a rule has published the message */
@@ -48,12 +58,26 @@ export class Provenances {
     if (this.watchers === 0) return null;
     if (message.isWill || (message.retain && message.payloadEnd === message.payloadStart)) return 'lifeless';
     if (isResult) return this.current;
-    const fetch = this.fetchOf(message.origin);
+    const fetch = this.fetches.of(message.origin);
     if (fetch === 0) return null;
     // The bridge's rule may have cleared the flag.
     const digest = message.retain || message.arrived === UNKNOWN_TIME ? digestOf(message) : UNKNOWN;
-    return { fetch, digest, isForeign: message.origin.kind === 'client' };
+    return { fetch, digest, isForeign: message.origin.kind === 'client', isRetained: this.fetches.repeats(message) };
   }
+}
+
+/** Whether it clears a retained value. A rule, or the remote of a bridge, may have taken RETAIN off. */
+export function isClearing(input: RuleInput, origin: Origin, provenance: Provenance): boolean {
+  if (input.payloadEnd > input.payloadStart) return false;
+  return input.retain || provenance === 'lifeless' || origin.bridge?.startsWith('mqtt:') === true;
+}
+
+export function asReading(provenance: Provenance): Provenance {
+  return provenance === null || provenance === 'lifeless' ? provenance : { ...provenance, isRetained: false };
+}
+
+export function isRetainedAgain(provenance: Provenance): boolean {
+  return provenance !== null && provenance !== 'lifeless' && provenance.isRetained;
 }
 
 export type RepeatVerdict = 'live' | 'doubtful' | 'repeated';
@@ -65,6 +89,11 @@ export class Repeats {
   constructor(clock: Clock, silentForMs: number) {
     this.clock = clock;
     this.copiesMs = Math.min(COPIES.mostMs, silentForMs * COPIES.share);
+  }
+
+  /** For a message that is refused. It changes nothing, so that a bridge's next attempt gets the same verdict. */
+  peek(watched: WatchedTopic, { digest }: Brought): RepeatVerdict {
+    return digest !== UNKNOWN && digest === watched.digest ? 'repeated' : 'live';
   }
 
   /**

@@ -14,13 +14,22 @@ import { RuleCounts } from './counts.ts';
 import { ItemTally, topicIn } from './items.ts';
 import { NOBODY, type OutputParts, type ResultContent, type ResultSource, RuleOutput } from './output.ts';
 import { type ChangedValue, Changes, TopicThrottle } from './pace.ts';
+import { asReading, isClearing, isRetainedAgain, type Provenance } from './repeats.ts';
 import type { RuleOptions, RuleStatus } from './rules.ts';
+import { samplesOf } from './samples.ts';
 import type { Silences } from './silence.ts';
 import { failureText, type ItemOutcome, type SplitInput, split } from './split.ts';
-import { type RuleInput, Transform } from './transform.ts';
+import { failedRow, type RuleInput, Transform } from './transform.ts';
 
 export interface RuleParts extends OutputParts, AlarmParts {
   readonly broker: Pick<Broker, 'attach'>;
+}
+
+/** A message that was refused for lack of room, or what rules would have made of it. */
+export interface RefusedMessage extends Omit<SplitInput, 'source'> {
+  /** The rules that have made it. */
+  readonly passed: readonly string[];
+  readonly provenance: Provenance;
 }
 
 interface Throttled extends ResultContent {
@@ -70,6 +79,7 @@ export class RunningRule {
     const { parts, rule, options } = this;
     if (options.silentForMs > 0) this.alarms = new Alarms(rule, parts, this.counts, this.output, earlier);
     this.alarms?.start();
+    if (this.needsProvenance) parts.provenances.watchers++;
     const clientId = `rule-in:${options.name}`;
     const client = parts.broker.attach({ clientId, username: null, kind: 'api', bridge: null, trusted: true });
     this.client = client;
@@ -96,6 +106,7 @@ export class RunningRule {
     this.releaseThrottled();
     this.alarms?.stop();
     this.output.flush();
+    if (this.client !== null && this.needsProvenance) this.parts.provenances.watchers--;
     this.client?.close();
     this.client = null;
   }
@@ -114,6 +125,27 @@ export class RunningRule {
     const silences = this.alarms?.silences;
     const topics = silences && { watched: silences.size, silent: silences.silentCount };
     return { name, enabled: enable, from, to, ...this.counts.status(), ...topics };
+  }
+
+  /** Counts it as a sign of life. Returns the results that it would have published, and changes nothing else. */
+  takeRefused({ input, qos, origin, passed, provenance }: RefusedMessage): RefusedMessage[] {
+    const source = this.client === null ? undefined : this.rule.sources.find((one) => one.takes(input.topic));
+    const chain = source && this.parts.chains.extend(passed, this.options.name);
+    if (!chain) return [];
+    this.alarms?.take({ input, qos, origin, chain, provenance, isRefused: true }, null);
+    if (this.alarms !== null || !this.output.publishes) return [];
+    const { retain } = this.options;
+    return this.wouldSend({ source, input, qos, origin }).map(({ topic, payload, properties }) => ({
+      input: { topic, buffer: payload, payloadStart: 0, payloadEnd: payload.length, retain, properties },
+      qos: this.options.qos ?? qos,
+      origin,
+      passed: chain.names,
+      provenance,
+    }));
+  }
+
+  private get needsProvenance(): boolean {
+    return this.options.silentForMs > 0 || this.options.toTable !== '';
   }
 
   private receive(source: RuleSource, publication: Publication, qos: Qos): void {
@@ -136,27 +168,39 @@ export class RunningRule {
     const { origin } = input;
     const chain = chains.extend(chains.passedBy(origin) ?? [], this.options.name);
     if (chain === null || !this.isFirst(source, input.topic)) return null;
-    if (this.sending) this.replaceTransform();
-    const { transform, output } = this;
-    const outQos = this.options.qos ?? qos;
-    if (this.rule.each !== null) return this.itemRefusal({ source, input, qos, origin }, chain, outQos);
-    if (this.throttle?.holds(input.topic)) return null;
-    if (transform.run(source, input, qos, origin.clientId, origin.username) !== 'passed') return null;
-    if (!this.wouldDiffer(input.topic, transform.changedValue())) return null;
-    return output.refusal(this.resultOf(input), chain, outQos);
-  }
-
-  private itemRefusal(message: SplitInput, chain: Chain, qos: Qos): DropCause | null {
-    const { chains } = this.parts;
-    const firstRefusal = (items: readonly ItemOutcome[]): DropCause | null => {
-      for (const item of items) {
-        if (item.outcome !== 'passed' || this.throttle?.holds(item.state)) continue;
-        const refusal = this.wouldDiffer(item.state, item.changed) ? this.output.refusal(item, chain, qos) : null;
+    const message = { source, input, qos, origin };
+    return chains.within((chains.tally ?? new ItemTally()).draft(), () => {
+      for (const result of this.wouldSend(message)) {
+        const refusal = this.output.refusal(result, chain, this.options.qos ?? qos);
         if (refusal !== null) return refusal;
       }
       return null;
-    };
-    return chains.within((chains.tally ?? new ItemTally()).draft(), () => this.withItems(message, firstRefusal));
+    });
+  }
+
+  /** The results that would leave at once. Call it within a draft tally. */
+  private wouldSend(message: SplitInput): ResultContent[] {
+    if (this.sending) this.replaceTransform();
+    const { transform, rule } = this;
+    const { source, qos, origin } = message;
+    const isDue = (state: string, changed: ChangedValue | null): boolean =>
+      this.throttle?.holds(state) !== true && this.wouldDiffer(state, changed);
+    return (samplesOf(rule, message.input) ?? [message.input]).flatMap((input): ResultContent[] => {
+      if (rule.each !== null)
+        return this.withItems({ ...message, input }, (items) =>
+          items.flatMap((item) => {
+            if (item.outcome === 'passed') return isDue(item.state, item.changed) ? [item] : [];
+            return item.isUnread === true ? (this.failureOf(input, item.error) ?? []) : [];
+          }),
+        );
+      const outcome = transform.run(source, input, qos, origin.clientId, origin.username);
+      if (outcome === 'error' && transform.isUnread) return [this.failureOf(input, transform.error) ?? []].flat();
+      if (outcome !== 'passed') return [];
+      const result = this.resultOf(source, input);
+      // Copy: the next sample reuses the buffer.
+      const payload = rule.set.length === 0 ? result.payload : new Uint8Array(result.payload);
+      return isDue(result.state, transform.changedValue()) ? [{ ...result, payload }] : [];
+    });
   }
 
   private wouldDiffer(from: string, value: ChangedValue | null): boolean {
@@ -210,41 +254,69 @@ export class RunningRule {
       this.alarms.take({ input, qos, origin, chain, provenance }, publication?.trail ?? null);
       return;
     }
+    const noReading = this.options.toTable === '' ? null : this.whyNoReading(input, origin, provenance);
+    if (noReading !== null) {
+      this.counts.matched.value++;
+      this.counts.drop(noReading, input.topic, origin);
+      return;
+    }
     const results = { chain, qos: this.options.qos ?? qos, provenance };
-    if (this.sending) this.replaceTransform();
-    if (this.rule.each !== null) this.takeItems({ source, input, qos, origin }, results, publication);
-    else this.takeWhole({ source, input, qos, origin }, results, publication);
+    const samples = samplesOf(this.rule, input);
+    if (samples === null || samples.length === 1)
+      this.takeSample({ source, input: samples?.[0] ?? input, qos, origin }, results, publication);
+    else this.takeSamples({ source, input, qos, origin }, samples, results, publication);
   }
 
-  private takeWhole(
-    { source, input, qos, origin }: SplitInput,
+  private whyNoReading(input: RuleInput, origin: Origin, provenance: Provenance): DropCause | null {
+    if (isRetainedAgain(provenance)) return 'refetched';
+    return this.rule.readsFields && isClearing(input, origin, provenance) ? 'cleared' : null;
+  }
+
+  /** Like items, the samples of a message count together against the limits of later rules. */
+  private takeSamples(
+    message: SplitInput,
+    samples: readonly RuleInput[],
     results: ResultSource,
     publication: Publication | null,
   ): void {
-    const { transform, counts } = this;
+    const { chains } = this.parts;
+    chains.within(chains.tally ?? new ItemTally(), () => {
+      for (const input of samples) this.takeSample({ ...message, input }, results, publication);
+    });
+  }
+
+  private takeSample(message: SplitInput, results: ResultSource, publication: Publication | null): void {
+    if (this.sending) this.replaceTransform();
+    if (this.rule.each !== null) this.takeItems(message, results, publication);
+    else this.takeWhole(message, results, publication);
+  }
+
+  private takeWhole(message: SplitInput, results: ResultSource, publication: Publication | null): void {
+    const { source, input, qos, origin } = message;
+    const { transform, counts, changes } = this;
     const from = input.topic;
     counts.matched.value++;
-    const outcome = transform.run(source, input, qos, origin.clientId, origin.username);
+    let outcome = transform.run(source, input, qos, origin.clientId, origin.username);
+    const value = outcome === 'passed' ? transform.changedValue() : null;
+    if (outcome === 'passed' && changes !== null && value === null) outcome = 'error';
+    if (outcome === 'filtered' && this.rule.observes !== null)
+      changes?.observe(transform.stateFor(source, from), transform.observedValue());
     if (outcome !== 'passed') {
-      if (outcome === 'error') counts.fail(from, origin, transform.error);
+      if (outcome === 'error') this.fail(message, transform.error, transform.isUnread, results, publication);
       else counts.drop(outcome, from, origin);
       return;
     }
-    if (this.changes !== null) {
-      const value = transform.changedValue();
-      if (value === null) {
-        counts.fail(from, origin, transform.error);
-        return;
-      }
-      if (!this.changes.differs(from, value)) {
-        counts.drop('unchanged', from, origin);
-        return;
-      }
+    const result = this.resultOf(source, input);
+    const nulls = transform.nulls();
+    // A rule that reads the payload as a whole, as in double(payload), finds no value in it either.
+    if (nulls !== null && isClearing(input, origin, results.provenance)) counts.drop('cleared', from, origin);
+    else if (value !== null && changes?.differs(result.state, value) === false) counts.drop('unchanged', from, origin);
+    else {
+      counts.noteNulls(from, nulls);
+      this.sending = true;
+      this.pass(result, results, origin, publication);
+      this.sending = false;
     }
-    counts.noteNulls(from, transform.nulls());
-    this.sending = true;
-    this.pass(this.resultOf(input), results, origin, publication);
-    this.sending = false;
   }
 
   private takeItems(message: SplitInput, results: ResultSource, publication: Publication | null): void {
@@ -254,9 +326,12 @@ export class RunningRule {
       counts.matched.value += items.length;
       output.beginItems();
       for (const item of items) {
-        if (item.outcome === 'error') counts.fail(input.topic, origin, failureText(item));
-        else if (item.outcome !== 'passed') counts.drop(item.outcome, input.topic, origin);
-        else if (item.changed !== null && this.changes?.differs(item.state, item.changed) === false)
+        if (item.outcome === 'error')
+          this.fail(message, failureText(item), item.isUnread === true, results, publication);
+        else if (item.outcome !== 'passed') {
+          if (item.observed !== undefined) this.changes?.observe(item.observed.state, item.observed.value);
+          counts.drop(item.outcome, input.topic, origin);
+        } else if (item.changed !== null && this.changes?.differs(item.state, item.changed) === false)
           counts.drop('unchanged', input.topic, origin);
         else {
           counts.noteNulls(input.topic, item.nulls);
@@ -265,6 +340,30 @@ export class RunningRule {
       }
       output.endItems();
     });
+  }
+
+  /** A message that could not be read may hold readings, so a table keeps it as a dead letter. */
+  private fail(
+    { input, origin }: SplitInput,
+    error: string,
+    isUnread: boolean,
+    results: ResultSource,
+    publication: Publication | null,
+  ): void {
+    const failure = isUnread ? this.failureOf(input, error) : null;
+    if (failure === null) this.counts.fail(input.topic, origin, error);
+    else {
+      this.counts.noteError(input.topic, error);
+      this.output.send(failure, results, publication);
+    }
+  }
+
+  /** null unless the rule has a table. */
+  private failureOf(input: RuleInput, error: string): ResultContent | null {
+    const { topic, properties } = input;
+    const { name, toTable } = this.options;
+    if (toTable === '') return null;
+    return { state: topic, topic, properties, payload: failedRow(input, `rules.${name}: ${error}`) };
   }
 
   /** Splits a message. What later rules make of the results of `use` counts as made of the same original message. */
@@ -289,7 +388,9 @@ export class RunningRule {
     }
     const { tally } = this.parts.chains;
     const bytes = state.length + topic.length + payload.length + propertiesMemory(properties);
-    const kept = { state, topic, payload: new Uint8Array(payload), properties, source, tally, bytes };
+    // A repeat may take the place of the reading that it repeats, and must then give that reading's row.
+    const held = { ...source, provenance: asReading(source.provenance) };
+    const kept = { state, topic, payload: new Uint8Array(payload), properties, source: held, tally, bytes };
     if (this.throttle.keep(state, kept)) this.counts.drop('throttled', topicIn(state), origin);
     else {
       this.counts.held.value++;
@@ -306,7 +407,8 @@ export class RunningRule {
   }
 
   /** What `transform` has made of the input. If `set` replaces the payload, the properties describe it as JSON. */
-  private resultOf({ topic: state, properties: own }: RuleInput): ResultContent {
+  private resultOf(source: RuleSource, { topic: from, properties: own }: RuleInput): ResultContent {
+    const state = this.transform.stateFor(source, from);
     const { topic, payload } = this.transform;
     const isSame = own === null || this.rule.set.length === 0;
     const properties = isSame ? own : { ...own, payloadFormatIndicator: 1, contentType: 'application/json' };

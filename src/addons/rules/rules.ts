@@ -66,7 +66,7 @@ export interface RuleSample {
 
 /** A rule's output for a sample, or the reason there is none. */
 export type RuleTrial = OneTrial & {
-  /** With `each`: the outcomes of the items. The trial itself is that of the first that passes, or else the first. */
+  /** The outcomes of items, or of several samples. The trial itself is that of the first that passes, or the first. */
   readonly items?: readonly (OneTrial & { readonly key: string })[];
   /** With `silent_for`: the sample is a sign of life, and the result is the alarm that follows if no other comes. */
   readonly afterMs?: number;
@@ -89,6 +89,9 @@ export type OneTrial =
 
 /** Decodes topic-specific payload formats (Sparkplug B), for rules with `payload = auto`. */
 export interface PayloadDecoder {
-  /** Returns undefined for other topics. Throws if the payload cannot be decoded. */
-  values(topic: string, payload: Uint8Array): object | undefined;
+  /**
+   * At least one set of values, the oldest first; undefined for other topics. Throws if the payload cannot be decoded,
+   * or has more than `maxSets`.
+   */
+  samples(topic: string, payload: Uint8Array, maxSets: number): readonly object[] | undefined;
 }

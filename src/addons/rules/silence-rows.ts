@@ -15,7 +15,7 @@ import { isRecord, parseJson } from '../../base/text/json.ts';
 import type { StateTables } from '../../broker/broker.ts';
 import { LATEST_MS } from '../../mqtt/arrival-time.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
-import type { ChangedValue } from './pace.ts';
+import { type ChangedValue, numberIn } from './pace.ts';
 import type { PausedTopic, WatchedTopic } from './silence.ts';
 
 const TABLE = 'silent:';
@@ -36,6 +36,7 @@ interface Row {
   /** Only in a page: see PausedTopic. */
   readonly ran?: number;
   readonly doubted?: true;
+  readonly restarted?: true;
 }
 
 export type StoredTopic = Pick<WatchedTopic, 'topic' | 'silent' | 'lastMs' | 'value' | 'digest'>;
@@ -50,7 +51,7 @@ export class SilenceRows {
 
   constructor(tables: StateTables, rule: string) {
     this.tables = tables;
-    this.table = TABLE + rule;
+    this.table = tableOf(rule);
   }
 
   /** The stored topics. Rows that cannot be read are deleted. */
@@ -71,7 +72,8 @@ export class SilenceRows {
         const stored = isRecord(row) && typeof row.topic === 'string' ? topicOf(keyOf(row.topic), row) : null;
         if (stored === null || typeof row.ran !== 'number') continue;
         const { topic, lastMs, value, digest } = stored;
-        paused.push({ topic, lastMs, value, digest, ranMs: row.ran, wasDoubted: row.doubted === true });
+        const [wasDoubted, wasRestarted] = [row.doubted === true, row.restarted === true];
+        paused.push({ topic, lastMs, value, digest, ranMs: row.ran, wasDoubted, wasRestarted });
       }
     }
     return paused;
@@ -80,7 +82,8 @@ export class SilenceRows {
   pause(topics: Iterable<PausedTopic>): void {
     const pages = [''];
     for (const one of topics) {
-      const row: Row = { topic: one.topic, ran: one.ranMs, doubted: one.wasDoubted || undefined, ...stateOf(one) };
+      const [doubted, restarted] = [one.wasDoubted || undefined, one.wasRestarted || undefined];
+      const row: Row = { topic: one.topic, ran: one.ranMs, doubted, restarted, ...stateOf(one) };
       if (pages[pages.length - 1].length > PAGE_CHARACTERS) pages.push('');
       pages[pages.length - 1] += `,${JSON.stringify(row)}`;
     }
@@ -122,13 +125,27 @@ function topicOf(key: string, row: unknown): StoredTopic | null {
 
 function changedOf(text: unknown, isNumeric: boolean): ChangedValue | null {
   if (typeof text !== 'string') return null;
-  return { text, number: !isNumeric ? null : /^-?\d+$/.test(text) ? BigInt(text) : Number(text) };
+  const quoted = parseJson(text);
+  return { text, number: isNumeric ? numberIn(typeof quoted === 'string' ? quoted : text) : null };
 }
 
-/** Deletes the topics of all rules but those named, and the pages that a rule has not read since it is off. */
-export function keepRowsOf(tables: StateTables, rules: readonly string[]): void {
-  for (const table of [...tables.all.keys()].filter((name) => name.startsWith(TABLE))) {
-    if (!rules.includes(table.slice(TABLE.length))) tables.clear(table);
+export function tableOf(rule: string): string {
+  return TABLE + rule;
+}
+
+export function rulesWithRows(tables: StateTables): string[] {
+  return [...tables.all.keys()].flatMap((table) => (table.startsWith(TABLE) ? table.slice(TABLE.length) : []));
+}
+
+/** @param overwrites also over the rows that `heir` has */
+export function copyRows(tables: StateTables, rule: string, heir: string, overwrites: boolean): void {
+  const table = tableOf(heir);
+  for (const [key, text] of tables.all.get(tableOf(rule)) ?? [])
+    if (overwrites || !tables.all.get(table)?.has(key)) tables.put(table, key, text);
+}
+
+/** Deletes the pages that no rule has read, since theirs is switched off or gone. */
+export function dropPages(tables: StateTables): void {
+  for (const table of rulesWithRows(tables).map(tableOf))
     for (const key of pagesOf(tables, table).keys()) tables.delete(table, key);
-  }
 }

@@ -19,6 +19,8 @@ export class WatchedTopic {
   sinceMs = 0;
   /** False until it has had a sign of life since the gateway started. */
   wasHeard = false;
+  /** A restart has begun its time again since its last sign of life. */
+  wasRestarted = false;
   /** By how much doubtful messages have moved `sinceMs`, and the fetch that has brought them; 0 = none has. */
   putOffMs = 0;
   doubtedFetch = 0;
@@ -41,7 +43,7 @@ export class WatchedTopic {
 }
 
 /** What an orderly stop keeps of a live topic. */
-export interface PausedTopic extends Pick<WatchedTopic, 'topic' | 'lastMs' | 'value' | 'digest'> {
+export interface PausedTopic extends Pick<WatchedTopic, 'topic' | 'lastMs' | 'value' | 'digest' | 'wasRestarted'> {
   /** How much of `silent_for` has run. */
   readonly ranMs: number;
   readonly wasDoubted: boolean;
@@ -112,14 +114,23 @@ export class Silences {
   /** The live topics as they were at suspend(), the newest first. */
   *paused(): Generator<PausedTopic> {
     for (let watched = this.newest; watched !== null; watched = watched.older) {
-      const { topic, value, digest } = watched;
+      const { topic, value, digest, wasRestarted } = watched;
       const ranMs = Math.max(0, Math.round(this.suspendedMs - watched.sinceMs));
-      yield { topic, value, digest, ranMs, lastMs: this.lastOf(watched), wasDoubted: watched.doubtedFetch !== 0 };
+      const wasDoubted = watched.doubtedFetch !== 0;
+      yield { topic, value, digest, ranMs, lastMs: this.lastOf(watched), wasDoubted, wasRestarted };
     }
   }
 
-  /** Goes on with a topic that add() has added. Call it before start(), in the order of paused(). */
-  resume({ topic, ranMs, wasDoubted, ...rest }: PausedTopic): void {
+  /**
+   * Goes on with topics that add() has added. Call it before start(). A message may have fallen into the restart, so
+   * the time begins again. That happens only once for each silence, or nightly restarts would hide a dead sensor.
+   */
+  resume(topics: readonly PausedTopic[]): void {
+    const resumed = topics.map((one) => ({ ...one, ranMs: one.wasRestarted ? one.ranMs : 0, wasRestarted: true }));
+    for (const one of resumed.sort((a, b) => a.ranMs - b.ranMs)) this.prepend(one);
+  }
+
+  private prepend({ topic, ranMs, wasDoubted, ...rest }: PausedTopic): void {
     const watched = this.topics.get(topic);
     if (watched?.silent !== false) return;
     this.unlink(watched);
@@ -158,6 +169,7 @@ export class Silences {
     else this.unlink(watched);
     watched.silent = false;
     watched.wasHeard = true;
+    watched.wasRestarted = false;
     watched.putOffMs = watched.doubtedFetch = 0;
     this.append(watched);
     if (wasSilent) this.listener?.spoke(watched);

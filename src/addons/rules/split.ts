@@ -26,6 +26,10 @@ export interface ItemFailure {
   /** null if the message as a whole has no result. */
   readonly key: string | null;
   readonly error: string;
+  /** As in Transform. */
+  readonly isUnread?: boolean;
+  /** For an item that `where` has rejected: see Transform.observedValue(). */
+  readonly observed?: { readonly state: string; readonly value: ChangedValue };
 }
 
 export type ItemOutcome = ItemResult | ItemFailure;
@@ -42,17 +46,17 @@ export interface SplitInput {
 export function split(rule: CompiledRule, transform: Transform, message: SplitInput, count: ItemCount): ItemOutcome[] {
   const { input, qos, origin } = message;
   const read = transform.read(input, qos, origin.clientId, origin.username);
-  if (read !== 'passed') return whole(read, transform.error);
+  if (read !== 'passed') return whole(read, transform.error, transform.isUnread);
   const items = transform.items();
-  if (items === null) return whole('error', transform.error);
+  if (items === null) return whole('error', transform.error, transform.isUnread);
   const { length } = items.values;
   if (length === 0) return whole('filtered', transform.explained('each gives no item'));
   if (count.items + length > MOST_ITEMS) {
     const earlier = count.items === 0 ? '' : ', with those of the same original message';
-    return whole('error', `each: more than ${MOST_ITEMS} items${earlier}`);
+    return whole('error', `each: more than ${MOST_ITEMS} items${earlier}`, true);
   }
   count.items += length;
-  if (!transform.beginItems(items)) return whole('error', transform.error);
+  if (!transform.beginItems(items)) return whole('error', transform.error, true);
   // Every item may fail, and most of an error's cost is its stack, which nobody reads.
   const { stackTraceLimit } = Error;
   Reflect.set(Error, 'stackTraceLimit', 0);
@@ -63,8 +67,8 @@ export function split(rule: CompiledRule, transform: Transform, message: SplitIn
   }
 }
 
-function whole(outcome: ItemFailure['outcome'], error: string): ItemOutcome[] {
-  return [{ outcome, key: null, error }];
+function whole(outcome: ItemFailure['outcome'], error: string, isUnread = false): ItemOutcome[] {
+  return [{ outcome, key: null, error, isUnread }];
 }
 
 function outcomesOf(
@@ -80,20 +84,26 @@ function outcomesOf(
   const isPaced = rule.changed !== null || rule.options.throttleMs > 0;
   // A list that names its items may have other items at the same index in the next message.
   const isNamed = keys === null && rule.options.to.includes('{item:');
+  const sender = transform.stateFor(source, input.topic);
+  const stateAt = (key: string): string => stateOf(sender, isNamed ? transform.topic : key);
   for (let i = 0; i < values.length; i++) {
     const key = String(keys === null ? i : keys[i]);
     let outcome = transform.runItem(source, input, keys === null ? BigInt(i) : keys[i], values[i]);
     const changed = outcome === 'passed' ? transform.changedValue() : null;
     if (outcome === 'passed' && changed === null && rule.changed !== null) outcome = 'error';
     if (outcome !== 'passed') {
-      outcomes.push({ outcome, key, error: outcome === 'error' ? transform.error : '' });
+      const error = outcome === 'error' ? transform.error : '';
+      const value = outcome === 'filtered' ? transform.observedValue() : null;
+      const isKnown = value !== null && (!isNamed || transform.fillTopic(source, input.topic) === 'passed');
+      outcomes.push({ outcome, key, error, observed: isKnown ? { state: stateAt(key), value } : undefined });
       continue;
     }
     const { topic, bytes: payload } = transform;
     // Each result repeats the properties, and perhaps the topic or a part of the payload.
     count.bytes += topic.length + payload.length + propertyBytes;
-    if (count.bytes > MOST_BYTES) return whole('error', `each: the results have more than ${MOST_BYTES >> 20} MB`);
-    const state = isPaced ? stateOf(input.topic, isNamed ? topic : key) : input.topic;
+    if (count.bytes > MOST_BYTES)
+      return whole('error', `each: the results have more than ${MOST_BYTES >> 20} MB`, true);
+    const state = isPaced ? stateAt(key) : input.topic;
     const properties = rule.set.length === 0 && typeof values[i] === 'string' ? ofText : ofJson;
     outcomes.push({ outcome, key, state, topic, payload, properties, changed, nulls: transform.nulls() });
   }

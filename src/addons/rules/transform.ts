@@ -6,7 +6,7 @@ import { isUtf8 } from 'node:buffer';
 import { BoundedCache } from '../../base/collections/bounded.ts';
 import { hasMoreValues, parseJson, writeJson } from '../../base/text/json.ts';
 import { jsonErrorAt } from '../../base/text/json-reader.ts';
-import { asSent, withoutClosingNul, writeRowValue } from '../../formats/row.ts';
+import { asSent, withoutClosingNul, writeFailedRow, writeRowValue } from '../../formats/row.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { capturesOf, fillFromJson, fillTemplate } from '../../mqtt/template.ts';
@@ -14,8 +14,9 @@ import { isTopicName } from '../../mqtt/topic.ts';
 import type { CompiledRule, RuleSource } from './compiler.ts';
 import { mayHideType, withPlainTypes } from './exact.ts';
 import type { Scope } from './expression.ts';
-import { type Items, itemsIn, itemText } from './items.ts';
-import type { ChangedValue } from './pace.ts';
+import { type Items, itemsIn, itemText, MOST_ITEMS, stateOf } from './items.ts';
+import { TooMuchWork } from './loop-cost.ts';
+import { type ChangedValue, numberIn } from './pace.ts';
 import type { RuleOptions } from './rules.ts';
 
 /** A rule's view of a message. */
@@ -27,6 +28,8 @@ export interface RuleInput {
   readonly payloadEnd: number;
   readonly retain: boolean;
   readonly properties: Properties | null;
+  /** One set of the samples in a payload of a special format (samples.ts); absent = the last one. */
+  readonly decoded?: object;
 }
 
 export interface NullFields {
@@ -69,6 +72,8 @@ export class Transform {
   end = 0;
   /** The message of the last run() that returned `error`. */
   error = '';
+  /** With `error`: the message is too large or cannot be decoded, so it is unknown what the rule would make of it. */
+  isUnread = false;
   /** For a row or an alarm: the keys of `set` that failed and are NULL. `error` describes the last of them. */
   private readonly failedColumns: string[] = [];
   private readonly rule: CompiledRule;
@@ -140,13 +145,15 @@ export class Transform {
     const { scope, needs, rule } = this;
     scope.topic = input.topic;
     this.syntaxError = undefined;
+    this.isUnread = false;
     scope.qos = QOS[qos];
     scope.retain = input.retain;
     scope.clientId = clientId;
     scope.username = username ?? '';
     if (needs.payload) {
       const decoded = this.decode(input);
-      if (decoded === null || (decoded === undefined && this.isTooLarge(input))) return 'error';
+      this.isUnread = decoded === null || (decoded === undefined && this.isTooLarge(input));
+      if (this.isUnread) return 'error';
       this.measured = decoded !== undefined;
       const { payload: form, toTable } = rule.options;
       const parsed =
@@ -176,16 +183,16 @@ export class Transform {
         this.error = `each: ${this.explained(`the value must be a map or a list, not ${kindOf(value)}`)}`;
       return items;
     } catch (error) {
-      this.error = `each: ${this.explained(textOf(error))}`;
+      this.fail('each', error);
       return null;
     }
   }
 
   /** Call before runItem(); false if the expressions would take too long for all these items: see `error`. */
   beginItems({ values }: Items): boolean {
-    const { where, changed, set, options } = this.rule;
+    const { where, changed, observes, set, options } = this.rule;
     try {
-      for (const one of [where, changed, ...set.map(([, expression]) => expression)])
+      for (const one of [where, changed, observes, ...set.map(([, expression]) => expression)])
         one?.beginItems(this.scope, values, options.maxValues);
       return true;
     } catch (error) {
@@ -246,9 +253,9 @@ export class Transform {
   }
 
   /** Returns undefined if the topic has no special format; null: see `error`. */
-  private decode({ topic, buffer, payloadStart, payloadEnd }: RuleInput): object | null | undefined {
+  private decode(input: RuleInput): object | null | undefined {
     try {
-      const values = this.rule.decoder?.values(topic, buffer.subarray(payloadStart, payloadEnd));
+      const values = input.decoded ?? this.rule.decoder?.samples(input.topic, payloadOf(input), MOST_ITEMS)?.at(-1);
       return values !== undefined && Object.hasOwn(values, 'constructor') ? new Map(Object.entries(values)) : values;
     } catch (error) {
       this.error = `payload: ${textOf(error)}`;
@@ -271,12 +278,35 @@ export class Transform {
     if (changed === null) return null;
     try {
       const value = changed.evaluate(this.scope, this.rule.options.maxValues);
+      if (typeof value === 'string') return { text: writeJson(value), number: numberIn(value) };
       if (typeof value !== 'number' && typeof value !== 'bigint') return { text: writeJson(value), number: null };
       return { text: String(value), number: typeof value === 'bigint' || Number.isFinite(value) ? value : null };
     } catch (error) {
-      this.error = `changed: ${this.explained(textOf(error))}`;
+      this.fail('changed', error);
       return null;
     }
+  }
+
+  /** The value of `changed` in a message that `where` has just rejected; null if that says nothing about the value. */
+  observedValue(): ChangedValue | null {
+    const { observes, options } = this.rule;
+    try {
+      return observes?.evaluate(this.scope, options.maxValues) === true ? this.changedValue() : null;
+    } catch {
+      return null;
+    }
+  }
+
+  /** What `changed` and `throttle` remember the message that was read by: its topic, and the fields of its sender. */
+  stateFor({ sender }: RuleSource, topic: string): string {
+    if (sender === null || (this.rule.changed === null && this.rule.options.throttleMs === 0)) return topic;
+    const fields = this.rule.each === null ? this.scope.payload : this.scope;
+    return stateOf(topic, fillFromJson(sender, topic, '', [], fields) ?? '');
+  }
+
+  private fail(key: string, error: unknown): void {
+    this.error = `${key}: ${this.explained(textOf(error))}`;
+    this.isUnread = error instanceof TooMuchWork;
   }
 
   private filter(): TransformOutcome {
@@ -289,7 +319,7 @@ export class Transform {
       this.error = `where: the value must be a bool, not ${kindOf(value)}`;
     } catch (error) {
       if (this.rule.options.lenient) return 'filtered';
-      this.error = `where: ${this.explained(textOf(error))}`;
+      this.fail('where', error);
     }
     return 'error';
   }
@@ -374,7 +404,8 @@ export class Transform {
     this.end = this.scratch.write(json);
   }
 
-  private fillTopic(source: RuleSource, topic: string): TransformOutcome {
+  /** Sets `topic` for the message or item at hand. */
+  fillTopic(source: RuleSource, topic: string): TransformOutcome {
     const { to } = source;
     if (to.json) {
       const fields = this.rule.each === null ? this.scope.payload : this.scope;
@@ -408,6 +439,11 @@ export class Transform {
     this.topic = topic;
     return 'passed';
   }
+}
+
+/** What a table gets in place of the rows of a message that could not be read. */
+export function failedRow(input: RuleInput, reason: string): Uint8Array {
+  return Buffer.from(writeFailedRow(reason, payloadOf(input)));
 }
 
 function captured(source: RuleSource, topic: string): readonly string[] {

@@ -7,8 +7,9 @@ import type { Properties } from '../../mqtt/property.ts';
 import { ALARM_QOS } from './alarms.ts';
 import type { CompiledRule, RuleSource } from './compiler.ts';
 import type { OneTrial, RuleSample, RuleTargets, RuleTrial } from './rules.ts';
+import { samplesOf } from './samples.ts';
 import { type ItemOutcome, type ItemResult, type SplitInput, split } from './split.ts';
-import { Transform, type TransformOutcome } from './transform.ts';
+import { type RuleInput, Transform, type TransformOutcome } from './transform.ts';
 
 /** Total payload bytes that a watch collects. */
 const MOST_BYTES = 1 << 20;
@@ -88,8 +89,22 @@ export function tryRule(
   const { topic, payload, retain } = sample;
   const source = rule.sources.find((one) => one.takes(topic) || one.bridge !== null);
   if (source === undefined) return { outcome: 'filtered', reason: 'the topic matches no filter in from' };
-  const transform = new Transform(rule, now);
   const input = { topic, buffer: payload, payloadStart: 0, payloadEnd: payload.length, retain, properties };
+  const inputs = (rule.options.silentForMs === 0 && samplesOf(rule, input)) || [input];
+  const trials = inputs.map((one) => tryInput(rule, source, one, sample, now));
+  if (trials.length === 1) return trials[0];
+  const items = trials.flatMap((one, i) => one.items ?? { key: String(i), ...one });
+  return { ...(trials.find(({ outcome }) => outcome === 'passed') ?? trials[0]), items };
+}
+
+function tryInput(
+  rule: CompiledRule,
+  source: RuleSource,
+  input: RuleInput,
+  sample: RuleSample,
+  now: () => number,
+): RuleTrial {
+  const transform = new Transform(rule, now);
   const { qos, clientId, username } = sample;
   if (rule.each !== null)
     return tryItems(rule, transform, {
@@ -105,7 +120,7 @@ export function tryRule(
   if (outcome === 'filtered') return { outcome, reason: transform.explained('where is false') };
   if (outcome !== 'passed') return failure(outcome, transform.error);
   if (rule.changed !== null && transform.changedValue() === null) return failure('error', transform.error);
-  return isWatched ? tryAlarm(rule, transform, source, topic, now()) : resultIn(rule, transform, sample.qos);
+  return isWatched ? tryAlarm(rule, transform, source, input.topic, now()) : resultIn(rule, transform, sample.qos);
 }
 
 function tryItems(rule: CompiledRule, transform: Transform, message: SplitInput): RuleTrial {

@@ -16,7 +16,7 @@ import { Inventory } from './inventory.ts';
 import { PROBLEMS, SPARKPLUG_METRICS, type SparkplugProblem } from './metrics.ts';
 import type { SparkplugOptions } from './options.ts';
 import { encodeRebirth } from './payload.ts';
-import { readValues } from './reading.ts';
+import { readSamples } from './reading.ts';
 import type { HostRow, NodeAddress, SparkplugControl } from './sparkplug.ts';
 import { isBirth, LONGEST_TOPIC, NAMESPACE, parseTopic, TYPES } from './topic.ts';
 import { Tracker } from './tracker.ts';
@@ -101,10 +101,10 @@ export class Sparkplug implements SparkplugControl {
     return this.publish(`${NAMESPACE}/${group}/NCMD/${node}`, encodeRebirth(this.parts.clock.now()), false);
   }
 
-  /** A message's metrics by name, for rules; undefined for other topics. Throws like readValues(). */
-  values(topic: string, payload: Uint8Array): object | undefined {
+  /** A message's metrics by name, for rules; undefined for other topics. Throws like readSamples(). */
+  samples(topic: string, payload: Uint8Array, maxSets: number): object[] | undefined {
     if (parseTopic(topic) === null) return undefined;
-    return readValues(payload, this.catalogAt(topic, Number.POSITIVE_INFINITY), this.options.maxPayload);
+    return readSamples(payload, this.catalogAt(topic, Number.POSITIVE_INFINITY), this.options.maxPayload, maxSets);
   }
 
   /** The catalog in effect at this wall-clock time; null if unknown, or for a birth. */

@@ -270,7 +270,6 @@ function parsed({ rows, jobIds, timesMs, shownMs }: RowBatch): Progress {
   const open = rows.map((text, i): ParsedRow | null => {
     try {
       const members = parseRow(text);
-      if (members === null) throw new Error('the message is no row');
       const [names, values] = [Object.keys(members), Object.values(members).map(readRowValue)];
       return { jobId: jobIds[i], timeMs: timesMs[i], shownMs: shownMs[i], names, values };
     } catch (error) {

@@ -119,6 +119,8 @@ export interface Admitter {
   /** null until topics.unpack is set. */
   unpacker: BatchUnpacker | null;
   witness: TrafficWitness | null;
+  /** Sees each message that is refused for lack of room. */
+  onNoRoom: ((publication: Publication) => void) | null;
   /** The clearances of a topic without a plan. Sources compare with them to cache a verdict as one bit. */
   readonly allowed: Clearance;
   readonly denied: Clearance;

@@ -151,6 +151,7 @@ export class Pipeline implements Admitter {
   declare core: Core;
   unpacker: BatchUnpacker | null = null;
   witness: TrafficWitness | null = null;
+  onNoRoom: Admitter['onNoRoom'] = null;
   private readonly warn: Log;
   private follower: Follower | null = null;
 
@@ -279,6 +280,8 @@ export class Pipeline implements Admitter {
     // Wills and delayed messages have counters of their own.
     else if (reason === 'denied' && !publication.promised) stats.deniedPublish += count;
     else if (reason === 'invalid-topic' && !publication.promised) stats.misplacedPublish += count;
+    if (reason === 'retained-full' || (failure.kind === 'later' && reason !== 'undecided'))
+      this.onNoRoom?.(publication);
     if (failure.kind === 'later' && recourse === 'resends') return failure;
     drops.report(reason, topic, origin, '', count);
     if (origin.kind === 'client' && reason === 'denied') this.core.deniedPublish(origin, topic);

@@ -320,6 +320,7 @@ export class Routes implements Router {
       return;
     }
     publication.stamp(this.times);
+    if (publication.origin.kind === 'bridge') publication.replaces = this.store.get(publication.topic);
     const message = publication.message();
     if (!this.hasRoom(message, publication.promised)) {
       // The publisher cannot be told, so the old value is removed rather than left stale (MQTT 5.0 section 3.3.1.3).

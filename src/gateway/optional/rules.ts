@@ -5,7 +5,8 @@ import type { SilenceParts } from '../../addons/rules/alarms.ts';
 import type { RuleProblem } from '../../addons/rules/compiler.ts';
 import type { Rules } from '../../addons/rules/engine.ts';
 import type { PayloadDecoder, RuleOptions, RuleTarget, RuleTargets, SilentTopic } from '../../addons/rules/rules.ts';
-import { keepRowsOf } from '../../addons/rules/silence-rows.ts';
+import { dropPages } from '../../addons/rules/silence-rows.ts';
+import { passOnTopics } from '../../addons/rules/succession.ts';
 import type {
   Caution,
   ChangeResult,
@@ -86,7 +87,7 @@ export class RulesControl implements RuleControl, Part {
 
   constructor(parts: RuleWiringParts) {
     this.parts = parts;
-    this.fetches = new RetainedFetches(parts.broker);
+    this.fetches = new RetainedFetches(parts.broker, parts.clock);
   }
 
   async prepare({ before, next: { config }, effects }: Transition): Promise<Prepared> {
@@ -94,14 +95,18 @@ export class RulesControl implements RuleControl, Part {
     effects.warnings.push(...warnings.map(formatProblem));
     const engine = config.rules.length === 0 ? this.engine : await this.load();
     // A rule that is only switched off keeps its topics, so that switching it on repeats no alarm.
-    const watching = config.rules.flatMap(({ name, silentForMs }) => (silentForMs > 0 ? name : []));
+    const watching = config.rules.filter(({ silentForMs }) => silentForMs > 0);
     return {
       commit: () => {
         // A reload reports the warnings of its effects, but a start does not.
         if (before === null)
           for (const one of warnings) this.parts.log('warn', 'CFG-WARNING', { at: formatProblem(one) });
+        const broker = this.parts.broker();
+        const heirs = passOnTopics(broker.tables, watching);
         engine?.apply(rules.map(optionsOf));
-        keepRowsOf(this.parts.broker().tables, watching);
+        engine?.inherit(heirs);
+        dropPages(broker.tables);
+        broker.onNoRoom(watching.length === 0 ? null : (publication) => this.engine?.noRoomFor(publication));
       },
     };
   }
@@ -209,7 +214,6 @@ export class RulesControl implements RuleControl, Part {
     const silence: SilenceParts = {
       tables: broker.tables,
       commit: (hold) => broker.journal.barrierAll(hold),
-      fetchOf: (origin) => this.fetches.of(origin),
     };
     this.engine ??= new RuleEngine({
       broker,
@@ -221,6 +225,7 @@ export class RulesControl implements RuleControl, Part {
       targets,
       decoder,
       silence,
+      fetches: this.fetches,
       times: broker.times,
     });
     return this.engine;

@@ -9,7 +9,7 @@ import { RULE } from './support.ts';
 
 /** A function that runs the rule on a payload. @param metrics what a decoder reads in place of the payload */
 function ruleOf(options: Partial<RuleOptions>, metrics?: object) {
-  const rule = new Compiler({ values: () => metrics }).compile({ ...RULE, from: ['#'], ...options });
+  const rule = new Compiler({ samples: () => metrics && [metrics] }).compile({ ...RULE, from: ['#'], ...options });
   if (!('sources' in rule)) throw new Error(JSON.stringify(rule));
   const transform = new Transform(rule, () => 0);
   const run = (payload: string): string => {

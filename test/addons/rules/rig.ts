@@ -96,8 +96,10 @@ export class RuleRig {
 
   private newEngine(): Rules {
     const { broker, clock, turn, metrics, targets, tables } = this;
-    const silence = { tables, commit: () => {}, fetchOf: ({ bridge }: Origin) => (bridge === null ? 0 : this.fetch) };
+    const silence = { tables, commit: () => {} };
+    const fetches = { of: ({ bridge }: Origin) => (bridge === null ? 0 : this.fetch), repeats: () => false };
     const times = { now: () => ({ boot: 'b', sinceMs: clock.mono() }) };
-    return new Rules({ broker, clock, turn, metrics, targets, silence, times, log: (_, id) => this.logged.push(id) });
+    const log = (_: unknown, id: string): void => void this.logged.push(id);
+    return new Rules({ broker, clock, turn, metrics, targets, silence, fetches, times, log });
   }
 }

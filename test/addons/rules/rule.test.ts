@@ -73,3 +73,73 @@ test.each([
   publish(topic, '{"a":1}');
   expect(broker.published.map((one) => one.topic)).toEqual(expected);
 });
+
+/** The indexes of the payloads that give a result. */
+function passing(options: Partial<RuleOptions>, payloads: readonly unknown[]): number[] {
+  const rig = new RuleRig([{ from: ['in'], ...options }]);
+  const passed = payloads.flatMap((payload, i) => {
+    rig.publish('in', payload);
+    return rig.results().map(() => i);
+  });
+  expect(rig.isBalanced()).toBe(true);
+  return passed;
+}
+
+const heats = (...values: unknown[]): object[] => values.map((t) => ({ t, kind: 'heat' }));
+const WET = { t: 10, kind: 'wet' };
+
+test.each<[string, string, unknown[], number[]]>([
+  ['payload.t > 25', 'payload.t > 25', heats(26, 27, 20, 28), [0, 3]],
+  ['payload["t"] > 25', 'payload.?t.orValue(0)', heats(26, 26, 20, 26), [0, 3]],
+  ['payload > 25', 'payload > 25', [26, 27, 20, 28], [0, 3]],
+  ["payload == 'open'", 'rawPayload', ['open', 'open', 'shut', 'open'], [0, 3]],
+  ['payload.t > 25', 'payload', heats(26, 26, 20, 26), [0, 3]],
+  ['payload.t > 25', 'payload.t > 25', [...heats(26), {}, ...heats(27)], [0]],
+  // A message of another kind says nothing about the value.
+  ["payload.kind == 'heat'", 'payload.t', [...heats(26), WET, ...heats(26)], [0]],
+  ["payload.kind == 'heat' && payload.t > 25", 'payload.t > 25', [...heats(26), WET, ...heats(27, 20, 28)], [0, 4]],
+])('where %s with changed %s passes a value that has gone and come back', (where, changed, payloads, expected) => {
+  expect(passing({ where, changed }, payloads)).toEqual(expected);
+});
+
+test('by keeps a value that hovers around the limit of where from passing again', () => {
+  const options = { where: 'payload.t > 25', changed: 'payload.t', by: 1 };
+  expect(passing(options, heats(25.1, 24.9, 25.1, 24, 25.1))).toEqual([0, 4]);
+});
+
+test.each([
+  ['payload', 'out/{key}', (t: number): unknown => ({ a: { t } })],
+  [
+    'payload',
+    'out/{item:name}',
+    (t: number): unknown => [
+      { name: 'b', t: 0 },
+      { name: 'a', t },
+    ],
+  ],
+])('each item of %s to %s has its own alarm', (each, to, payloadOf) => {
+  const options = { each, to, where: 'item.t > 25', changed: 'item.t > 25' };
+  expect(passing(options, [26, 27, 20, 28].map(payloadOf))).toEqual([0, 3]);
+});
+
+const NODES = ['a', 'b', 'a', 'b'].map((node) => ({ node, v: 1, values: { x: 1 } }));
+
+test.each<Partial<RuleOptions>>([
+  { changed: 'payload.v' },
+  { throttleMs: 1000 },
+  { changed: 'payload.v', throttleMs: 1000 },
+  { each: 'payload.values', changed: 'item' },
+  { each: 'payload.values', throttleMs: 1000 },
+])('a field of to tells two devices on one topic apart, with %j', (options) => {
+  expect(passing({ to: 'value/{json:node}', ...options }, NODES)).toEqual([0, 1]);
+});
+
+test.each(['payload.node', 'payload'])('a field of to that changed reads as %s tells nobody apart', (changed) => {
+  expect(passing({ to: 'state/{json:node}', changed }, NODES)).toEqual([0, 1, 2, 3]);
+});
+
+test('by applies to numbers in quotes, and without it their text decides', () => {
+  const values = heats('20.1', '20.3', 20.4, ' 20.6\0', 'off', 'off', '20.6');
+  expect(passing({ changed: 'payload.t', by: 0.5 }, values)).toEqual([0, 3, 4, 6]);
+  expect(passing({ changed: 'payload.t' }, heats('1.1', '1.10', '1.10'))).toEqual([0, 1]);
+});

@@ -44,7 +44,7 @@ test('an alarm is sent even if a field of set fails', () => {
   expect(rig.results()[1]).toBe(`alarm {"gone":true,"at":${START + 10_000},"now":${START + 20_000}}`);
 });
 
-test.each(['1', '18446744073709551615', '2.5', '"on"', JSON.stringify('long'.repeat(99))])(
+test.each(['1', '18446744073709551615', '2.5', '"on"', '"20"', JSON.stringify('long'.repeat(99))])(
   'a sensor that is stuck on %s stays silent across a restart',
   (value) => {
     const rig = new RuleRig([{ ...QUIET, changed: 'payload', by: 2 }]);
@@ -128,12 +128,26 @@ test.each([
 
 test('the times of many topics outlast a stop, but not a crash after it, before which they may have spoken', () => {
   const rig = new RuleRig([QUIET]);
-  for (let i = 0; i < 3000; i++, rig.clock.advance(1)) rig.publish(`sensor/k${i}/heat`);
+  for (let i = 0; i < 3000; i++) rig.publish(`sensor/k${i}/heat`);
+  rig.stopAndStart(5000);
+  for (let i = 1; i < 3000; i++, rig.clock.advance(1)) rig.publish(`sensor/k${i}/heat`);
+  rig.clock.advance(1);
   rig.stopAndStart(5000);
   rig.clock.advance(7000);
   expect(rig.results()).toEqual([report('k0', true, START)]);
   rig.restart();
   rig.clock.advance(9999);
+  expect(rig.results()).toEqual([]);
+});
+
+test('a reading that falls into an orderly restart causes no alarm, however often that happens', () => {
+  const rig = new RuleRig([{ ...QUIET, silentForMs: 15_000 }]);
+  for (let i = 0; i < 3; i++) {
+    rig.publish(K1);
+    rig.clock.advance(9000);
+    rig.stopAndStart(2000);
+    rig.clock.advance(9000);
+  }
   expect(rig.results()).toEqual([]);
 });
 
@@ -279,6 +293,8 @@ interface ModelTopic {
   waited: number;
   /** The same with the downtime; null if it has had no message since the start. */
   ago: number | null;
+  /** An orderly restart has begun `waited` again. */
+  restarted?: boolean;
   silent: boolean;
   lastMs: number | null;
   value: number | null;
@@ -299,13 +315,14 @@ class Model {
 
   start(): void {
     for (const one of this.topics.values())
-      if (!one.silent) Object.assign(one, { waited: 0, ago: null, value: null, lastMs: null });
+      if (!one.silent) Object.assign(one, { waited: 0, ago: null, value: null, lastMs: null, restarted: false });
     this.topic('k3');
   }
 
   resume(downMs: number): void {
     for (const one of this.topics.values())
       if (!one.silent && one.ago !== null) Object.assign(one, { lastMs: this.wallMs - 1000 * one.ago, ago: null });
+    for (const one of this.topics.values()) if (!one.restarted) Object.assign(one, { waited: 0, restarted: true });
     this.wallMs += downMs;
     this.topic('k3');
   }
@@ -316,7 +333,7 @@ class Model {
     if (this.by !== null && before !== null && Math.abs(value - before) < Math.max(1, this.by)) return;
     const one = this.topic(name);
     if (one.silent) this.flip(name, one);
-    Object.assign(one, { waited: 0, ago: 0, value });
+    Object.assign(one, { waited: 0, ago: 0, value, restarted: false });
   }
 
   second(): void {

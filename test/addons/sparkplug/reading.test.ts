@@ -5,13 +5,13 @@ import type { UMetric } from 'sparkplug-payload/lib/sparkplugbpayload.js';
 import { describe, expect, it } from 'vitest';
 import { Catalog } from '../../../src/addons/sparkplug/catalog.ts';
 import { decodePayload } from '../../../src/addons/sparkplug/payload.ts';
-import { preview, readValues } from '../../../src/addons/sparkplug/reading.ts';
+import { preview, readSamples } from '../../../src/addons/sparkplug/reading.ts';
 import { gauge, payloadOf, rawPayload } from '../../harness/sparkplug.ts';
 
 const MOST = 1 << 20;
 
 function read(payload: Buffer, birth: UMetric[] = []) {
-  return readValues(payload, Catalog.of(decodePayload(payloadOf(0, birth), MOST)), MOST);
+  return readSamples(payload, Catalog.of(decodePayload(payloadOf(0, birth), MOST)), MOST, 1)[0];
 }
 
 function back(type: UMetric['type'], value: UMetric['value']): unknown {

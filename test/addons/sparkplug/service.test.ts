@@ -76,6 +76,17 @@ describe.each(['native', 'aedes'])('with the engine %s', (engine) => {
     await expect.poll(json).toEqual([{ o: -3 }]);
   });
 
+  it('each sample of a metric gives a result, and the last result has the newest of all', async () => {
+    const { send, watch } = await plant(`broker.engine = ${engine}
+      rules.all { from = "spBv1.0/+/DDATA/#", set { "*" = "payload" }, to = all }
+      rules.split { from = "spBv1.0/+/DDATA/#", each = payload, to = "one/{key}" }`);
+    const [all, one] = [await watch('all'), await watch('one/temperature')];
+    const samples = [1, 2, 3].map((floatValue) => ({ alias: 1, floatValue }));
+    await send('DDATA/line1/oven', rawPayload(2, [{ alias: 2, intValue: 7 }, ...samples]));
+    await expect.poll(all.json).toEqual([{ temperature: 1 }, { temperature: 2 }, { offset: 7, temperature: 3 }]);
+    await expect.poll(one.json).toEqual([1, 2, 3]);
+  });
+
   it('the will of the current connection ends node and devices, an earlier will does not', async () => {
     const { connect, states, problems, oven } = await plant(`broker.engine = ${engine}`);
     const die = async (n: number) =>

@@ -144,6 +144,34 @@ export function tableContract(rig: TableRig): void {
     expect(await until(() => bench.logged('TAB-KEEP', 'unordered')[0]?.fields?.error)).toMatch(/needs a serial column/);
   });
 
+  it.each([
+    ['fields', 'n = "payload.?n.orValue(0)"', '{"n":1}', 1],
+    ['number', 'n = "double(payload)"', '1', 1],
+    ['text', '', '1', 2],
+  ])('gives the clearing of a retained value no row if the rule reads values: %s', async (name, set, text, rows) => {
+    const { bench, db } = rig;
+    const table = `cleared_${name}`;
+    await use(table, set);
+    for (const payload of [text, '']) await bench.device.publishAsync(table, payload, { qos: 1, retain: true });
+    await bench.drained(table);
+    expect(await db.sql(`SELECT count(*) FROM ${table}`)).toEqual([[String(rows)]]);
+  });
+
+  it.each([
+    ['values', '', 25_000, 'max_values'],
+    ['items', 'each = "payload.list"', 10_001, 'items'],
+    ['steps', 'where = "payload.list.all(a, payload.list.all(b, a >= b))"', 1000, 'too large'],
+  ])('keeps a message with too many %s as a dead letter', async (name, keys, length, reason) => {
+    const { bench, db } = rig;
+    const table = `many_${name}`;
+    await bench.use(`${tableConf(table, db.keys())} rules.${table} { ${keys} }`);
+    await bench.send(
+      table,
+      [length, 1].map((n) => JSON.stringify({ n, list: Array(n).fill(7) })),
+    );
+    expect([await written(table), await bench.reasons(table)]).toEqual([[1], [expect.stringContaining(reason)]]);
+  });
+
   it('quotes every name', async () => {
     const { bench, db } = rig;
     await use('odd', '"a \\"b\\" `c`?; --" = "payload.n", select = "topic"', 'table = "Order \\"by\\" `x`"');

@@ -87,6 +87,8 @@ export const DROP_WORDS: Readonly<Record<string, string>> = {
   'The receiver did not accept the message': '接收方未接受此消息',
   'The remote side refused the message': '远端拒绝了此消息',
   'The condition of the rule was not met': '不满足规则的条件',
+  'The message only clears a retained value, so it gives no row': '此消息只是清除保留值，因此不写入行',
+  'A bridge fetched the retained value again, so it gives no row': '桥接再次取回了同一保留值，因此不写入行',
   'The value had not changed': '值没有变化',
   'A newer message of the topic replaced it while it waited': '等待期间被同一主题更新的消息取代',
   'A newer message replaced it within the interval': '在间隔内被更新的消息取代',

@@ -19,7 +19,7 @@ import { RuleTrial } from './trial.tsx';
 
 const EVERY_MS = 2000;
 /** The reasons for not passing a message on that are no fault. */
-const INTENDED = ['filtered', 'unchanged', 'heard', 'repeated', 'lifeless'];
+const INTENDED = ['filtered', 'unchanged', 'heard', 'repeated', 'lifeless', 'cleared', 'refetched'];
 
 /** NanoMQ's rules.repub rules have no document; they are edited in their file. */
 function isForeign(rule: RuleRow): boolean {
