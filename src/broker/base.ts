@@ -446,6 +446,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
       stats: newSessionStats(),
       delivery,
       queues,
+      absentRoom: () => queues.absentRoom,
       budget: new Budget(
         clock,
         log,

@@ -21,7 +21,6 @@ export interface EngineParts extends Common {
   readonly hooks: () => ProgramHooks | null;
   /** Whom the change under way disconnects; null at a start. */
   readonly revoked: () => RevokedTest | null;
-  readonly absorbsBursts: boolean;
   /** Tracing options for the native engine. */
   readonly traced: () => Pick<EngineOptions, 'newRoutes' | 'sentFor'>;
   /** Additional $SYS entries: relative topic and value. */
@@ -85,7 +84,7 @@ export class EnginePart implements Part {
         this.policies = policies;
         if (!isNew) broker.setPolicies?.(policies, revoked);
         if (!isNew && quotas !== undefined) broker.setQuotas?.(quotas);
-        broker.setLimits(sessionLimits(config, this.parts.absorbsBursts));
+        broker.setLimits(sessionLimits(config));
         if (!isNew) broker.setSysInterval(config.mqtt.sysIntervalMs);
         if (turn.coalescer !== null) turn.coalescer.latencyMs = coalesceMs(config);
         broker.preset(presets(config));
@@ -127,7 +126,7 @@ async function startEngine(
     cpuMs: processCpuMs,
     log,
     metrics,
-    limits: sessionLimits(config, parts.absorbsBursts),
+    limits: sessionLimits(config),
     localAccess: () => localAccess,
     absentees: access.absentees,
     sys: { version, intervalMs: config.mqtt.sysIntervalMs, more: parts.sysValues },

@@ -58,8 +58,6 @@ export interface GatewayParts extends Pick<ChangesParts, 'fallback' | 'host'> {
   readonly transports?: ProgramTransports;
   /** Folder of the control socket for `tidegate ctl`; absent or null = no socket. */
   readonly controlFolder?: string | null;
-  /** Unless its limits are configured, the queue of a connected client may use half of the spare memory. */
-  readonly absorbsBursts?: boolean;
   /** For broker.coalesce; absent in an embedding program, whose event loop is never paused. */
   readonly loop?: PausableLoop;
   /** Set by features/cluster/member.ts. */
@@ -128,7 +126,6 @@ export class Gateway implements Service {
       tail,
       native: this.native,
       controlFolder: parts.controlFolder ?? null,
-      absorbsBursts: parts.absorbsBursts === true,
       relog: (settings) => {
         parts.relog(settings);
         if (tail !== null) tail.level = settings.level;

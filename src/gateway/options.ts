@@ -8,15 +8,15 @@ import type { AuthOptions, ListenerAuthOptions } from '../auth/options.ts';
 import { GatewayError } from '../base/errors.ts';
 import type { BridgeOptions, MqttBridgeOptions } from '../bridge/bridge.ts';
 import type { Preset } from '../broker/broker.ts';
+import type { OutboxLimits } from '../broker/delivery/delivery.ts';
 import type { SessionLimits } from '../broker/session/session.ts';
 import type { MqttBridgeConfig } from '../config/bridges.ts';
 import type { Config, HttpServerConfig, MetricsConfig } from '../config/config.ts';
 import type { ListenerConfig } from '../config/listeners.ts';
 import { nngBridges } from '../config/nng-bridges.ts';
-import { MQTT } from '../config/schema/mqtt.ts';
-import { DEFAULTS, Sink } from '../config/sink.ts';
 import { looksHashed } from '../formats/password-hash.ts';
 import { siteTopics } from '../mqtt/site-topics.ts';
+import type { AssuredRoom } from '../queue/queue.ts';
 
 /**
  * CONNECT size limit: it is buffered before authentication. Allows one field at MQTT's maximum (65,535 bytes) plus the
@@ -58,29 +58,47 @@ function memoryBudget(configured: number, small: boolean): number {
  */
 const FULL_BUDGETS = 1.5;
 
-function hasDefaultQueues({ mqtt: { maxMqueueLen, maxMqueueBytes, queue } }: Config): boolean {
-  const usual = MQTT.missing(DEFAULTS, '', new Sink());
-  const isUsual = maxMqueueLen === usual?.max_mqueue_len && maxMqueueBytes === usual.max_mqueue_bytes;
-  return isUsual && (queue.maxCount ?? queue.maxSize ?? queue.overflow) === null;
+/** What a session may always hold of a limit that the user has left out. */
+const ASSURED: AssuredRoom = { count: 1024, bytes: 16 * MB };
+/** Without max_session_expiry, a session is kept at least this long. */
+const ASSURED_ABSENCE_MS = 7 * 24 * 3600 * 1000;
+
+function sessionQueues({
+  mqtt,
+  broker,
+  persistence,
+}: Config): Pick<OutboxLimits, 'queueLength' | 'queueBytes' | 'assured' | 'givesWay'> {
+  const { maxMqueueLen, maxMqueueBytes, queue } = mqtt;
+  const [count, bytes] = [queue.maxCount ?? maxMqueueLen, queue.maxSize ?? maxMqueueBytes];
+  const mostCount = (count ?? ASSURED.count) || Number.POSITIVE_INFINITY;
+  const mostBytes = (bytes ?? ASSURED.bytes) || Number.POSITIVE_INFINITY;
+  const raised = [mostCount > ASSURED.count, mostBytes > ASSURED.bytes];
+  const fillsStore = mostBytes >= (persistence.maxSize || Number.POSITIVE_INFINITY);
+  const blocks = queue.overflow === 'block';
+  // By `block` or by lifting the limits, the user asks that sessions keep everything.
+  const givesWay = !blocks && !(fillsStore ? raised.includes(true) : !raised.includes(false));
+  // `block` loses nothing, and needs a fixed size at which its publishers go on. aedes keeps its queues itself.
+  if (blocks || broker.engine === 'aedes' || (count !== null && bytes !== null))
+    return { queueLength: maxMqueueLen ?? ASSURED.count, queueBytes: maxMqueueBytes ?? ASSURED.bytes, givesWay };
+  const assured = {
+    count: count === null ? ASSURED.count : Number.POSITIVE_INFINITY,
+    bytes: bytes === null ? ASSURED.bytes : Number.POSITIVE_INFINITY,
+  };
+  return { queueLength: maxMqueueLen ?? 0, queueBytes: maxMqueueBytes ?? 0, assured, givesWay };
 }
 
-/** Whether the user has asked that sessions keep everything, by `block` or by lifting their limits. */
-function sessionsKeepAll({ mqtt: { maxMqueueLen, maxMqueueBytes, queue }, persistence }: Config): boolean {
-  const usual = MQTT.missing(DEFAULTS, '', new Sink());
-  const count = (queue.maxCount ?? maxMqueueLen) || Number.POSITIVE_INFINITY;
-  const bytes = (queue.maxSize ?? maxMqueueBytes) || Number.POSITIVE_INFINITY;
-  const raised = [count > (usual?.max_mqueue_len ?? 0), bytes > (usual?.max_mqueue_bytes ?? 0)];
-  const fillsStore = bytes >= (persistence.maxSize || Number.POSITIVE_INFINITY);
-  return queue.overflow === 'block' || (fillsStore ? raised.includes(true) : !raised.includes(false));
+function sessionExpiry({ mqtt, broker }: Config): Pick<SessionLimits, 'maxSessionExpiryMs' | 'overdueMs'> {
+  const limitMs = mqtt.maxSessionExpiryMs ?? (broker.engine === 'aedes' ? ASSURED_ABSENCE_MS : null);
+  return limitMs === null ? { maxSessionExpiryMs: 0, overdueMs: ASSURED_ABSENCE_MS } : { maxSessionExpiryMs: limitMs };
 }
 
-/** @param absorbsBursts see GatewayParts */
-export function sessionLimits(config: Config, absorbsBursts = false): SessionLimits {
+export function sessionLimits(config: Config): SessionLimits {
   const { mqtt } = config;
   const small = config.broker.profile === 'small';
   const budget = memoryBudget(mqtt.memoryBudget, small);
   return {
     ...mqtt,
+    ...sessionExpiry(config),
     maxConnectSize: MAX_CONNECT_BYTES,
     retained: { messages: mqtt.maxRetainedMessages, bytes: mqtt.maxRetainedBytes },
     checkRetainSource: config.auth.checkRetainSource,
@@ -91,13 +109,9 @@ export function sessionLimits(config: Config, absorbsBursts = false): SessionLim
     lastValueBytes: Math.min(config.httpServer?.lastValues ?? 0, Math.floor(budget / (small ? 16 : 4))),
     outbox: {
       inflight: mqtt.maxInflightWindow,
-      queueLength: mqtt.maxMqueueLen,
-      queueBytes: mqtt.maxMqueueBytes,
+      ...sessionQueues(config),
       queue: mqtt.queue,
-      givesWay: !sessionsKeepAll(config),
       memoryQueueBytes: small ? SMALL_QUEUE_BYTES : undefined,
-      // Half of the spare memory, so that a client that hangs leaves room for the others.
-      burstBytes: absorbsBursts && hasDefaultQueues(config) ? Math.max(budget / 4, mqtt.maxMqueueBytes) : undefined,
       totalBytes: FULL_BUDGETS * budget,
       queueQos0: mqtt.queueQos0,
       writeBuffer: bounded(mqtt.maxClientWriteBuffer, SMALL_WRITE_BUFFER, small),

@@ -61,7 +61,6 @@ export interface Surroundings {
   readonly native: SpDriver;
   /** Folder of the control socket; null = no socket. */
   readonly controlFolder: string | null;
-  readonly absorbsBursts: boolean;
   readonly relog: (log: LogConfig) => void;
   readonly logProblem: () => string | null;
   readonly budgetBytes: () => number;
@@ -108,7 +107,6 @@ export class PartList {
       access,
       hooks,
       revoked: () => this.access.revoked,
-      absorbsBursts: around.absorbsBursts,
       traced: () => this.tracing.options,
       sysValues: () => (this.bridges.supervisor === null ? [] : bridgeValues(this.bridges.supervisor)),
     });

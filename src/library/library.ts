@@ -58,8 +58,6 @@ export interface GatewayOptions {
   readonly log?: Log;
   /** Environment for ${VAR} and TIDEGATE__a__b=value. Empty by default, so only your program configures it. */
   readonly env?: Readonly<Record<string, string | undefined>>;
-  /** @internal For tidegate/aedes. */
-  readonly absorbsBursts?: boolean;
 }
 
 export interface PublishOptions {
@@ -345,7 +343,6 @@ export function createGateway(source: GatewaySource, options: GatewayOptions = {
     relog: () => {},
     hooks,
     transports: options.transports,
-    absorbsBursts: options.absorbsBursts,
   };
   return new EmbeddedGateway(new Gateway(load(), parts), parts.log);
 }

@@ -1,7 +1,7 @@
 // How much a queue may hold, and what gives way when it is full: the new message, the oldest, or its publisher's time.
 //
 // Three bounds apply, and the first that is reached counts:
-//   limits  The count and the size that the user has configured, or their defaults.
+//   limits  The count and the size that the user has configured. Without them, headroom.ts says how much fits.
 //   share   All queues use one store, so each may take only a part of it, its *share*. That is a multiple of the room
 //           that is still free, so it shrinks as the store fills. One dead receiver can never take all of the store.
 //   pool    The sessions of absent clients also have one share together. Each of them may be small, but thousands of
@@ -10,6 +10,7 @@
 import { Fifo } from '../base/collections/fifo.ts';
 import type { Hold } from '../mqtt/message.ts';
 import type { QueueContents } from './contents.ts';
+import { Headroom } from './headroom.ts';
 import type { Lane } from './lane.ts';
 import type { Entry, QueueBound, QueueLimits } from './queue.ts';
 
@@ -56,6 +57,8 @@ export class QueueCapacity {
   oversized: { readonly lane: Lane; readonly sequence: number; readonly size: number } | null = null;
   /** While old entries are being dropped to make room, the size to get down to. Otherwise -1. */
   evictTo = -1;
+  /** Made when the queue first outgrows its assured room. */
+  headroom: Headroom | null = null;
   /** The highest priority whose entries may be dropped for that. */
   private evictUpTo = 0;
   /**
@@ -73,6 +76,11 @@ export class QueueCapacity {
 
   noteGrowth(diskFails: boolean): void {
     this.soundWeight = diskFails ? Math.min(this.soundWeight, this.weight) : this.weight;
+  }
+
+  /** A message of this size is about to be added, or turned away. */
+  noteDemand(size: number): void {
+    if (this.outgrows(size) !== null) (this.headroom ??= new Headroom(this.queue)).noteGrowth();
   }
 
   block(hold: Hold): void {
@@ -93,7 +101,9 @@ export class QueueCapacity {
 
   /** At its own limit, `drop_newest` does not store the message, so a refusal would save nothing. */
   private get dropsAnyway(): boolean {
-    if (this.limits.overflow !== 'drop_newest' || this.queue.consumer?.makesRoom?.() === true) return false;
+    if (this.limits.overflow !== 'drop_newest') return false;
+    if (this.outgrows(this.usedBytes / this.usedCount) !== null) return true;
+    if (this.queue.consumer?.makesRoom?.() === true) return false;
     return this.fullBy === 'count' || this.fullBy === 'size';
   }
 
@@ -115,11 +125,35 @@ export class QueueCapacity {
 
   /** How many bytes can be added before a limit or the share is reached. Each added byte also shrinks the share. */
   get roomBytes(): number {
-    const { maxCount } = this.limits;
-    const { usedCount, usedBytes } = this;
-    const counted = maxCount > 0 && usedCount > 0 ? ((maxCount - usedCount) * usedBytes) / usedCount : Infinity;
+    const { maxCount, assured } = this.limits;
     const shared = (this.share - this.laneBytes) / (SHARE + 1);
-    return Math.max(0, Math.min(this.maxBytes - usedBytes, counted, shared));
+    const spare =
+      assured === undefined ? Infinity : Math.max(this.roomWithin(assured.count, assured.bytes), this.headroomBytes);
+    return Math.max(0, Math.min(this.roomWithin(maxCount || Infinity, this.maxBytes), spare, shared));
+  }
+
+  private roomWithin(count: number, bytes: number): number {
+    const { usedCount, usedBytes } = this;
+    return Math.min(bytes - usedBytes, usedCount > 0 ? ((count - usedCount) * usedBytes) / usedCount : Infinity);
+  }
+
+  /** The part of its assured room that one more message of this size would exceed; null if none. */
+  private outgrows(size: number): 'count' | 'size' | null {
+    const { assured } = this.limits;
+    if (assured === undefined || this.queue.depth === 0) return null;
+    const { usedCount } = this;
+    if (usedCount >= assured.count) return 'count';
+    return usedCount > 0 && this.usedBytes + size > assured.bytes ? 'size' : null;
+  }
+
+  private get headroomBytes(): number {
+    const { assured } = this.limits;
+    return assured === undefined ? 0 : (this.headroom ?? new Headroom(this.queue)).bytesLeft(assured);
+  }
+
+  /** Whether a message of this size fits neither the assured room nor the headroom. */
+  lacksHeadroom(size: number): boolean {
+    return this.outgrows(size) !== null && this.headroomBytes < size;
   }
 
   /** Which bound leaves no room for a message of average size; null if there is room. */
@@ -130,6 +164,11 @@ export class QueueCapacity {
     if (this.exceedsPool(average)) return 'share';
     if (limits.maxCount > 0 && usedCount >= limits.maxCount) return 'count';
     if (usedBytes + average > this.maxBytes) return 'size';
+    if (this.lacksHeadroom(average)) {
+      // A receiver that is gone or hangs harms only itself. One that works and has used its share needs a larger store.
+      const isAtShare = this.queue.online && (this.headroom?.inShare ?? Infinity) < average;
+      return isAtShare ? 'share' : this.outgrows(average);
+    }
     return this.laneBytes + average > this.share && !this.queue.diskFails ? 'share' : null;
   }
 
@@ -187,7 +226,7 @@ export class QueueCapacity {
 
   /** What happens to a message of this size if the queue has used its share: `overflow` applies, or it is refused. */
   atShare(size = 0): QueueLimits['atShare'] {
-    return this.givesWay(size) ? 'overflow' : this.limits.atShare;
+    return this.givesWay(size) || this.outgrows(size) !== null ? 'overflow' : this.limits.atShare;
   }
 
   /**
@@ -205,11 +244,7 @@ export class QueueCapacity {
     const { store, diskFails, parts } = this.queue;
     if (store === null || diskFails || !this.givesWay(size)) return false;
     if (this.laneBytes + size <= (store.freeBytes - RESERVE_BYTES) * POOLED_PART) return false;
-    // A message for many sessions is in the size of each, but is stored only once. So their sum may be far too high,
-    // and is capped at what the store holds apart from the queues of bridges and the webhook.
-    const { sessions, named } = parts.stored;
-    const bytes = Math.min(sessions.bytes, (store.usedBytes ?? Number.POSITIVE_INFINITY) - named.bytes);
-    return bytes + size > shares * shareOf(store.freeBytes);
+    return this.queue.onDisk(parts.stored.sessions.bytes) + size > shares * shareOf(store.freeBytes);
   }
 
   /** The memory that the queue would take if none of it could be written. */
@@ -260,7 +295,7 @@ export class QueueCapacity {
 
   /** Whether there is no room for one more message of this size. */
   isFull(size: number): boolean {
-    if (this.exceeds(1, size, this.maxBytes)) return true;
+    if (this.exceeds(1, size, this.maxBytes) || this.lacksHeadroom(size)) return true;
     return this.atShare(size) === 'overflow' && (this.pastShare || this.exceedsPool(size));
   }
 
@@ -295,7 +330,8 @@ export class QueueCapacity {
    */
   planEviction({ priority }: Lane, size: number): void {
     const planned = this.evictTo >= 0;
-    const shrinks = (this.pastShare || this.exceedsPool(size)) && !this.exceeds(1, size, this.maxBytes);
+    const isCrowded = this.pastShare || this.exceedsPool(size) || this.lacksHeadroom(size);
+    const shrinks = isCrowded && !this.exceeds(1, size, this.maxBytes);
     if (shrinks) this.evictTo = Math.max(size, (planned ? this.evictTo : this.usedBytes) - size);
     else if (!planned) this.evictTo = this.pastShare ? Math.min(this.maxBytes, this.usedBytes) : this.maxBytes;
     this.evictUpTo = shrinks ? Math.max(priority, planned ? this.evictUpTo : 0) : Number.POSITIVE_INFINITY;

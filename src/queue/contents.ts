@@ -27,8 +27,14 @@ function lanesWithout(lanes: readonly Lane[], bits: number): Lane[] {
 
 /** The size of the messages in all stored queues, by their kind. A message counts for each queue that has it. */
 export interface StoredBytes {
-  readonly sessions: { bytes: number };
-  readonly named: { bytes: number };
+  readonly sessions: StoredSum;
+  readonly named: StoredSum;
+}
+
+export interface StoredSum {
+  bytes: number;
+  /** The part of it in queues that are not `online`. */
+  absentBytes: number;
 }
 
 /** What the queues of a gateway share. */
@@ -40,6 +46,8 @@ export interface QueueParts extends BacklogMemory {
   readonly tables: StateTables;
   readonly set: Pick<QueueSet, 'onGrown'>;
   readonly stored: StoredBytes;
+  /** The memory that waiting messages may take without slowing anybody down, and how much they have taken. */
+  readonly spareMemory: { limitBytes(): number; usedBytes(): number };
   /** The byte limit of a queue that has neither a store nor a limit of its own. */
   memoryBytes(queue: QueueContents): number;
 }
@@ -55,7 +63,7 @@ export interface QueueSetup {
   /** Holds dead letters: they keep their order, do not expire, and were counted as dropped when they came. */
   readonly dead?: boolean;
   /** Its part of StoredBytes. */
-  readonly sum?: { bytes: number };
+  readonly sum?: StoredSum;
 }
 
 export abstract class QueueContents implements LaneOwner {
@@ -155,6 +163,14 @@ export abstract class QueueContents implements LaneOwner {
 
   get resending(): boolean {
     return this.lanes.some((lane) => lane.returned.length > 0 || lane.spilledSent > 0);
+  }
+
+  /**
+   * What sessions of this total size take of the store. A message for many sessions is in the size of each, but is
+   * stored only once. So the sum is capped at what the store holds apart from the queues of bridges and add-ons.
+   */
+  onDisk(sessionBytes: number): number {
+    return Math.min(sessionBytes, (this.store?.usedBytes ?? Number.POSITIVE_INFINITY) - this.parts.stored.named.bytes);
   }
 
   lastSequence(priority: number): number {
@@ -298,7 +314,10 @@ export abstract class QueueContents implements LaneOwner {
   }
 
   protected resized(bytes: number): void {
-    if (this.store !== null && this.setup.sum !== undefined) this.setup.sum.bytes += bytes;
+    const { sum } = this.setup;
+    if (this.store === null || sum === undefined) return;
+    sum.bytes += bytes;
+    if (!this.online) sum.absentBytes += bytes;
   }
 
   demand(lane: Lane): void {

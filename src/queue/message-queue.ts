@@ -74,8 +74,11 @@ export class MessageQueue extends QueueContents implements SessionQueue {
 
   set online(online: boolean) {
     if (online === this.connected) return;
+    this.resized(-this.depthBytes);
     this.connected = online;
+    this.resized(this.depthBytes);
     this.peeked = null;
+    this.capacity.headroom?.renew();
     if (online) return;
     for (const lane of this.lanes) {
       lane.rest();
@@ -101,6 +104,10 @@ export class MessageQueue extends QueueContents implements SessionQueue {
 
   get fullBy(): QueueBound | null {
     return this.capacity.fullBy;
+  }
+
+  lacksHeadroom(size: number): boolean {
+    return this.capacity.lacksHeadroom(size);
   }
 
   // ---- in
@@ -132,6 +139,7 @@ export class MessageQueue extends QueueContents implements SessionQueue {
     if (queuedAt > 0 && staleness(this, queuedAt, 0, this.parts.clock.steady()) !== null)
       return this.turnAway('max-age', message, envelope, 'dropped');
     if (this.deadLetters !== null && !promised) capacity.displaceDeadLetters(this.deadLetters, size);
+    capacity.noteDemand(size);
     const oversized = capacity.isOversized(size) && capacity.usedCount === 0;
     const way = !oversized && capacity.isFull(size) ? capacity.overflowFor(given.priority, size, hold) : null;
     if (way === 'drop_newest') return this.turnAway('queue-full', message, envelope, 'dropped');

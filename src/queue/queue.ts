@@ -59,11 +59,25 @@ export const READY_MADE = OLD_SPOOL;
  */
 export type QueueOverflow = 'drop_oldest' | 'drop_newest' | 'block';
 
+/** Waiting messages and their bytes, as in QueueLimits; Infinity = any. */
+export interface AssuredRoom {
+  readonly count: number;
+  readonly bytes: number;
+}
+
+/** How much of the room for absent receivers is in use, by anybody. */
+export interface AbsentRoom {
+  readonly limitBytes: number;
+  readonly usedBytes: number;
+}
+
 export interface QueueLimits {
   /** Waiting messages, and their bytes on disk (without a store: in memory). 0 = no limit. */
   readonly maxCount: number;
   readonly maxBytes: number;
-  /** Whether taken entries count towards these two. */
+  /** For a queue without written limits: beyond this, it takes only what room there is to spare (headroom.ts). */
+  readonly assured?: AssuredRoom;
+  /** Whether taken entries count towards these limits. */
   readonly withTaken: boolean;
   /** How long a message may wait; 0 = no limit. */
   readonly maxAgeMs: number;
@@ -245,7 +259,7 @@ export interface Queue {
   readonly roomBytes: number;
   /** The limit that leaves no room for a message of average size; null if there is room. */
   readonly fullBy: QueueBound | null;
-  /** `limits.atShare`, unless `limits.isPooled` applies now. */
+  /** `limits.atShare`, unless `limits.isPooled` applies now, or the queue is beyond its assured room. */
   readonly atShare: QueueLimits['atShare'];
   /** Whether publishers are waiting for room. */
   readonly blocking: boolean;
@@ -366,6 +380,8 @@ export interface Queue {
 export interface SessionQueue extends Queue {
   /** Whether entries that were taken before still wait to be taken again. */
   readonly resending: boolean;
+  /** Whether a message of this size fits neither its assured room nor what there is to spare. */
+  lacksHeadroom(size: number): boolean;
   restore(priority: number, cursor: QueueCursor): void;
   /** Deletes the session from the store, and keeps the queue there under a name of its own. */
   rename(name: string): void;

@@ -6,9 +6,10 @@ import { type Log, limitLog } from '../base/log/log.ts';
 import type { Message } from '../mqtt/message.ts';
 import { laneKey, laneOfKey } from '../mqtt/queued.ts';
 import type { QueueCursor, QueueStore, StateTables } from '../store/store.ts';
+import { absentRoomOf } from './headroom.ts';
 import { MessageQueue, type RegistryParts } from './message-queue.ts';
 import { Pager } from './pager.ts';
-import { limitsOf, type Queue, type QueueAccount, type QueueLimits, type QueueSet } from './queue.ts';
+import { type AbsentRoom, limitsOf, type Queue, type QueueAccount, type QueueLimits, type QueueSet } from './queue.ts';
 
 const SWEEP_MS = 1000;
 /** The dead letters of a queue in memory, unless `dead_letters` is set. */
@@ -52,7 +53,11 @@ export class QueueRegistry implements QueueSet, QueueAccount {
       drops,
       tables: options.tables,
       set: this,
-      stored: { sessions: { bytes: 0 }, named: { bytes: 0 } },
+      stored: { sessions: { bytes: 0, absentBytes: 0 }, named: { bytes: 0, absentBytes: 0 } },
+      spareMemory: {
+        limitBytes: () => options.ledger?.spareLimit || Number.POSITIVE_INFINITY,
+        usedBytes: () => options.ledger?.waitingBytes ?? 0,
+      },
       watch: (queue) => this.watch(queue),
       deadLettersOf: (queue) => this.deadLettersOf(queue),
     };
@@ -60,6 +65,10 @@ export class QueueRegistry implements QueueSet, QueueAccount {
 
   get durable(): boolean {
     return this.options.store !== null;
+  }
+
+  get absentRoom(): AbsentRoom {
+    return absentRoomOf(this.options.store, this.parts);
   }
 
   /** Takes over the named queues that the store has kept. */

@@ -86,7 +86,7 @@ export class Ledger {
   keptLimit = 0;
   /** Byte limit for all kinds together, on top of each kind's own limit; 0 = no limit. */
   totalLimit = 0;
-  /** Up to this many bytes of waiting messages, backlogs may grow beyond their own limits; 0 = no limit. */
+  /** Up to this many bytes of waiting messages, backlogs and queues may grow beyond their own limits; 0 = no limit. */
   spareLimit = 0;
   readonly accounts: Readonly<Record<Kind, LedgerAccount>> = newAccounts();
   private readonly all = Object.values(this.accounts);
@@ -120,8 +120,13 @@ export class Ledger {
     return trees + this.of('sessions') + bytes <= limit;
   }
 
+  /** The memory of the messages that wait for receivers. */
+  get waitingBytes(): number {
+    return this.of('unsent') + this.of('queued');
+  }
+
   get hasSpareMemory(): boolean {
-    return this.spareLimit === 0 || this.of('unsent') + this.of('queued') < this.spareLimit;
+    return this.spareLimit === 0 || this.waitingBytes < this.spareLimit;
   }
 
   /** Whether the write buffers alone have used up that memory. */

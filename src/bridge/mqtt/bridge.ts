@@ -21,7 +21,7 @@ import type { LocalClient } from '../../broker/broker.ts';
 import { AWAY_TOPIC, NOTICE_PACKET_ID } from '../../mqtt/codec/batch.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import { PUBCOMP, PUBREL } from '../../mqtt/packet-type.ts';
-import { limitsOf, type Queue, type QueueLimits, type QueueUser } from '../../queue/queue.ts';
+import { type AssuredRoom, limitsOf, type Queue, type QueueLimits, type QueueUser } from '../../queue/queue.ts';
 import type { Connection } from '../../transport/transport.ts';
 import {
   type BridgeInstance,
@@ -85,8 +85,8 @@ const STALL_MS = 15_000;
 const RENEW_DRAIN_MS = 5000;
 /** The replies of a side channel cannot pass the messages on the line, so only this much may queue up there. */
 const CHANNEL_QUEUEING_MS = 400;
-/** NanoMQ's max_send_queue_len, which applies to a queue in memory that has no other limit. */
-const MEMORY_QUEUE_LENGTH = 1024;
+/** What a queue in memory without a written limit may hold even while memory is short: NanoMQ's max_send_queue_len. */
+const ASSURED: AssuredRoom = { count: 1024, bytes: Number.POSITIVE_INFINITY };
 /** Local publishes are authorized as this user, with the bridge's client id. */
 const USERNAME = 'mqtt_bridge';
 
@@ -103,9 +103,10 @@ export interface BridgeHoldings {
 export function queueLimits(options: MqttBridgeOptions, durable: boolean, draining: boolean): QueueLimits {
   const { maxSendQueueLen, queue } = options;
   if (durable && maxSendQueueLen === null) return limitsOf(queue, { withTaken: true });
-  const maxCount = maxSendQueueLen ?? ((queue?.maxSize ?? null) === null ? MEMORY_QUEUE_LENGTH : 0);
-  const overflow = draining ? 'block' : 'drop_newest';
-  return limitsOf(queue, { maxCount, withTaken: true, overflow, atShare: 'refuse' });
+  const overflow = queue?.overflow ?? (draining ? 'block' : 'drop_newest');
+  const isOpenEnded = (maxSendQueueLen ?? queue?.maxSize ?? queue?.maxCount ?? null) === null && overflow !== 'block';
+  const assured = isOpenEnded ? ASSURED : undefined;
+  return limitsOf(queue, { maxCount: maxSendQueueLen ?? 0, assured, withTaken: true, overflow, atShare: 'refuse' });
 }
 
 export class MqttBridge implements BridgeInstance, ConnectionEvents, DialEvents, ForwardsHost {

@@ -11,7 +11,7 @@ import type { Ledger } from '../../base/flow/ledger.ts';
 import type { Message, Publication } from '../../mqtt/message.ts';
 import type { Qos, Version } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
-import type { Queue, QueueSet, QueueSettings } from '../../queue/queue.ts';
+import type { AssuredRoom, Queue, QueueSet, QueueSettings } from '../../queue/queue.ts';
 import type { Journal, QueueCursor } from '../../store/store.ts';
 
 /** All subscriptions of one receiver that match one topic, merged: one copy at the highest QoS [MQTT-3.3.5-1]. */
@@ -155,14 +155,14 @@ export interface OutboxLimits {
   /** Queued messages (max_mqueue_len) and their bytes (max_mqueue_bytes). */
   readonly queueLength: number;
   readonly queueBytes: number;
-  /** Overrides these two and adds to them (mqtt.queue). */
+  /** Set if the user has left out either of them (QueueLimits.assured). */
+  readonly assured?: AssuredRoom;
+  /** Overrides those two and adds to them (mqtt.queue). */
   readonly queue?: QueueSettings;
   /** The user has not lifted these limits, so absent sessions share their room in the store (QueueLimits.isPooled). */
   readonly givesWay?: boolean;
   /** A lower limit on the bytes of a queue that is not stored. */
   readonly memoryQueueBytes?: number;
-  /** Replaces the limits above for a connected client, while there is memory to spare. */
-  readonly burstBytes?: number;
   /** Limit on the memory of all sessions' queues; absent = no limit. */
   readonly totalBytes?: number;
   /** Whether QoS 0 is queued for offline sessions (queue_qos0). */

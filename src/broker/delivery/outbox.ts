@@ -20,6 +20,7 @@ import type { Qos } from '../../mqtt/packet.ts';
 import { storedSize } from '../../mqtt/queued.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
 import {
+  type AssuredRoom,
   type Entry,
   type Envelope,
   type EnvelopeDraft,
@@ -57,13 +58,16 @@ import { TracedSender } from './traced-sender.ts';
 /** While memory is short, a slow client may keep only this much in its writer and in its backlog. */
 const SCARCE = { writerBytes: 16 * 1024, backlogBytes: 64 * 1024 } as const;
 
+const ALL_ASSURED: AssuredRoom = { count: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY };
+
 function queueLimits(
-  { queueLength, queueBytes, queue, memoryQueueBytes, givesWay = false }: OutboxLimits,
+  { queueLength, queueBytes, assured, queue, memoryQueueBytes, givesWay = false }: OutboxLimits,
   durable: boolean,
 ): QueueLimits {
   const limits = limitsOf(queue, {
     maxCount: queueLength,
     maxBytes: queueBytes,
+    assured,
     overflow: 'drop_newest',
     atShare: 'refuse',
     isPooled: givesWay,
@@ -462,18 +466,21 @@ export class Outbox implements SessionOutbox, FlightOwner {
   }
 
   /**
-   * Whether the queue has room for the message. With a `divisor` of 2, it must stay within half of its limits. An empty
-   * queue takes a message of any size.
+   * Whether the queue has room for the message. With a `divisor` of 2, it must stay within half of its limits and of
+   * its assured room. An empty queue takes a message of any size.
    */
   private hasQueueRoom(message: Message, divisor: number): boolean {
     if (!this.journaled && this.tally.isMemoryScarce(this.current.totalBytes ?? 0)) return false;
-    const { length, bytes, durable, limits, fullBy, atShare } = this.ownQueue();
+    const queue = this.ownQueue();
+    const { length, bytes, durable, limits, fullBy, atShare } = queue;
     const size = durable ? storedSize(message) : message.bytes;
     const maxBytes = limits.maxBytes || Number.POSITIVE_INFINITY;
     if (length === 0) return true;
     if (fullBy === 'count' || (fullBy === 'share' && atShare === 'overflow')) return false;
-    const tooMany = divisor > 1 && limits.maxCount > 0 && (length + 1) * divisor > limits.maxCount;
-    return !tooMany && (bytes + size) * divisor <= maxBytes;
+    if (divisor === 1) return bytes + size <= maxBytes && !queue.lacksHeadroom(size);
+    const { count, bytes: assuredBytes } = limits.assured ?? ALL_ASSURED;
+    const fitsCount = (length + 1) * divisor <= Math.min(limits.maxCount || count, count);
+    return fitsCount && (bytes + size) * divisor <= Math.min(maxBytes, assuredBytes);
   }
 
   private reportRoom(): void {
@@ -577,8 +584,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     };
     queue.consumer = {
       held: () => this.inflight.kept(),
-      makesRoom: () =>
-        this.peer !== null && (this.inflight.count < this.window || this.current.burstBytes !== undefined),
+      makesRoom: () => this.peer !== null && this.inflight.count < this.window,
     };
     queue.online = this.peer !== null;
     this.queue = queue;
@@ -613,13 +619,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     this.replays?.order.noteLive(publication, target.share !== null);
     // Count it before the offer. If the queue drops it, its dropped() callback counts it down again.
     if (qos === 0) this.qos0Count++;
-    const queue = this.ownQueue();
-    const { limits } = queue;
-    const { burstBytes } = this.current;
-    const stretches = burstBytes !== undefined && this.peer !== null && this.ledger?.hasSpareMemory === true;
-    if (stretches) queue.limits = { ...limits, maxCount: 0, maxBytes: burstBytes };
-    queue.offer(publication, this.envelopeFor(qos, retain, target));
-    if (stretches) queue.limits = limits;
+    this.ownQueue().offer(publication, this.envelopeFor(qos, retain, target));
   }
 
   /**

@@ -143,12 +143,12 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
   }
 
   override setLimits(limits: SessionLimits): void {
-    const { maxSessionExpiryMs } = this.core.limits;
+    const { maxSessionExpiryMs, overdueMs } = this.core.limits;
     super.setLimits(limits);
     this.core.router.maxMatching = limits.maxMatching;
     this.core.turn.enter();
     for (const session of this.sessions.all()) session.outbox.limits = limits.outbox;
-    if (limits.maxSessionExpiryMs !== maxSessionExpiryMs) this.sessions.limitExpiry();
+    if (limits.maxSessionExpiryMs !== maxSessionExpiryMs || limits.overdueMs !== overdueMs) this.sessions.limitExpiry();
     this.core.turn.leave();
   }
 

@@ -169,6 +169,8 @@ export interface Router {
   ): number;
   /** Chooses the member of a shared subscription for a message that one has given up (MQTT 5.0 section 4.8.2). */
   heir(topicFilter: string, publication: Publication): HeirChoice;
+  /** The number of sessions in the group of a shared subscription. */
+  memberCount(topicFilter: string): number;
   /** Unexpired retained messages that match, lazily; the store may change meanwhile. */
   retained(topicFilter: string): IterableIterator<Message>;
   /** Whether a message found earlier is still its topic's value: not replaced, removed or expired. */

@@ -275,6 +275,11 @@ export class Routes implements Router {
     return this.trie.findGroup(share.shareName, share.topicFilter)?.heir(publication) ?? 'nobody';
   }
 
+  memberCount(topicFilter: string): number {
+    const share = parseShare(topicFilter);
+    return share === null ? 0 : (this.trie.findGroup(share.shareName, share.topicFilter)?.members.size ?? 0);
+  }
+
   /** Calls `onCount` for each existing retained message, then for every change. O(retained). */
   countRetained(onCount: ((message: Message, by: 1 | -1) => void) | null): void {
     this.store.watchCount(onCount);

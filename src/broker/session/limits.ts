@@ -20,6 +20,8 @@ export interface SessionLimits {
   /** Unacknowledged QoS 1 and 2 publishes per client; advertised as Receive Maximum. */
   readonly maxAwaitingRel: number;
   readonly maxSessionExpiryMs: number;
+  /** A session that has been absent this long ends when its room is needed (overdue.ts); absent = none does. */
+  readonly overdueMs?: number;
   readonly maxQos: Qos;
   readonly retainAvailable: boolean;
   readonly wildcardAvailable: boolean;

@@ -8,6 +8,7 @@ import { CleanWills } from './clean-wills.ts';
 import { ExpiryLimit } from './expiry-limit.ts';
 import { capExpiry, NEVER } from './limits.ts';
 import { isOwner, sameArrival } from './origin.ts';
+import { OverdueSessions } from './overdue.ts';
 import { enterScopes, leaveScopes } from './quotas.ts';
 import type { Core } from './session.ts';
 import { Session } from './state.ts';
@@ -19,12 +20,14 @@ export class Registry {
   private readonly sessions = new Map<string, Session>();
   private readonly cleanWills: CleanWills;
   private readonly expiryLimit: ExpiryLimit;
+  private readonly overdue: OverdueSessions;
   private readonly core: Core;
   readonly wills: Wills;
 
   constructor(core: Core, tables: StateTables) {
     this.core = core;
     this.expiryLimit = new ExpiryLimit(core.clock, tables);
+    this.overdue = new OverdueSessions(core, this);
     this.wills = new Wills(core, (session) => this.weigh(session));
     this.cleanWills = new CleanWills(core, this.wills, (session) => this.tell(session, 0));
   }
@@ -46,6 +49,11 @@ export class Registry {
     return this.sessions.values();
   }
 
+  /** Whether the session has been absent for so long that it gives way to whoever needs its place. */
+  isOverdue(session: Session): boolean {
+    return this.overdue.has(session);
+  }
+
   /** Whether this client may resume the session, which belongs to its user (connect/connect.ts refuses others). */
   mayContinue(session: Session, identity: Identity): boolean {
     return this.core.limits.sessionOwner === 'client_id' || isOwner(this.core, session, identity);
@@ -62,6 +70,7 @@ export class Registry {
       known.expiryTimer?.cancel();
       known.expiryTimer = null;
       known.expiresAt = 0;
+      this.overdue.delete(known);
       // Routes cache read permissions, which may differ for another listener, address, user or token.
       if (known.subscriptions.size > 0 && !sameArrival(known.identity, identity)) this.core.router.invalidate();
       known.adopt(identity, version, cleanStart);
@@ -90,6 +99,7 @@ export class Registry {
     session.outbox.resumable = resumable;
     const { journal } = this.core;
     const durable = resumable && journal.durable;
+    this.overdue.makeRoomBeside(session);
     this.cleanWills.arrived(session);
     const hadCleanWill = this.cleanWills.forget(session);
     if (durable) {
@@ -145,6 +155,7 @@ export class Registry {
   end(session: Session, why: string): void {
     session.expiryTimer?.cancel();
     session.expiryTimer = null;
+    this.overdue.delete(session);
     this.leaveGroups(session);
     this.wills.sendNow(session);
     leaveScopes(session);
@@ -207,15 +218,15 @@ export class Registry {
       if (will !== null) this.wills.restore(session, will, now, expiresAt);
       if (this.expiryLimit.endOf(session.expiryInterval, expiresAt) <= now) this.end(session, 'expired');
       else if (stored.expiresAt === 0) this.schedule(session, expiresAt);
-      else this.arm(session, expiresAt);
+      else session.expiresAt = expiresAt;
     }
+    this.armAll();
   }
 
   /** Call when max_session_expiry has changed. Absent sessions end within it from now on, or at their own time. */
   limitExpiry(): void {
     this.expiryLimit.set(this.core.limits.maxSessionExpiryMs);
-    for (const session of this.sessions.values())
-      if (session.client === null && session.expiresAt > 0) this.arm(session, session.expiresAt);
+    this.armAll();
   }
 
   /**
@@ -259,6 +270,7 @@ export class Registry {
       session.expiryTimer?.cancel();
       session.expiryTimer = null;
     }
+    this.overdue.clear();
     this.wills.stop();
     this.cleanWills.stop();
   }
@@ -277,10 +289,11 @@ export class Registry {
     return session;
   }
 
-  /** Begins the absence of a session. Under a limit its end is finite, since that tells when it has left. */
+  /** Begins the absence of a session. If a limit may end it, its end is finite, since that tells when it has left. */
   private startExpiry(session: Session): number {
-    if (this.core.limits.maxSessionExpiryMs > 0) session.expiryInterval = Math.min(session.expiryInterval, NEVER - 1);
-    return session.expiryInterval >= NEVER
+    const { maxSessionExpiryMs, overdueMs } = this.core.limits;
+    if (maxSessionExpiryMs > 0) session.expiryInterval = Math.min(session.expiryInterval, NEVER - 1);
+    return session.expiryInterval >= NEVER && overdueMs === undefined
       ? Number.POSITIVE_INFINITY
       : this.core.clock.steady() + session.expiryInterval * 1000;
   }
@@ -290,15 +303,31 @@ export class Registry {
     this.arm(session, expiresAt);
   }
 
+  /** Sets the timers of all absent sessions, in the order in which they have left. */
+  private armAll(): void {
+    const absent = [...this.sessions.values()].filter(({ client, expiresAt }) => client === null && expiresAt > 0);
+    // Nothing tells since when a session without an end has been absent, so that counts from now.
+    if (this.core.limits.overdueMs !== undefined)
+      for (const session of absent)
+        if (session.expiresAt === Number.POSITIVE_INFINITY) this.schedule(session, this.startExpiry(session));
+    this.overdue.clear();
+    for (const session of absent.sort((a, b) => leftAt(a) - leftAt(b) || 0)) this.arm(session, session.expiresAt);
+  }
+
   private arm(session: Session, expiresAt: number): void {
+    const { clock, limits } = this.core;
     const endsAt = this.expiryLimit.endOf(session.expiryInterval, expiresAt);
     session.expiresAt = expiresAt;
     session.expiryTimer?.cancel();
     session.expiryTimer = null;
+    const overdueAt = leftAt(session) + (limits.overdueMs ?? Number.POSITIVE_INFINITY);
+    if (overdueAt < endsAt && overdueAt > clock.steady()) {
+      session.expiryTimer = clock.after(overdueAt - clock.steady(), () => this.arm(session, expiresAt));
+      return;
+    }
+    if (overdueAt < endsAt) this.overdue.add(session);
     if (endsAt === Number.POSITIVE_INFINITY) return;
-    session.expiryTimer = this.core.clock.after(Math.max(0, endsAt - this.core.clock.steady()), () =>
-      this.end(session, 'expired'),
-    );
+    session.expiryTimer = clock.after(Math.max(0, endsAt - clock.steady()), () => this.end(session, 'expired'));
   }
 
   private tell(session: Session, expiresAt: number): void {
@@ -312,6 +341,11 @@ export class Registry {
       validUntil: session.identity.validUntil ?? 0,
     } satisfies StoredSession);
   }
+}
+
+/** The steady time at which an absent session has left; Infinity if that is not known. */
+function leftAt({ expiresAt, expiryInterval }: Session): number {
+  return expiresAt - expiryInterval * 1000;
 }
 
 /** The placeholder identity, in the global realm, of an unclaimed session. */

@@ -17,6 +17,7 @@ import type { Denials } from '../../base/log/denials.ts';
 import type { Log } from '../../base/log/log.ts';
 import type { SharedAckDelay } from '../../mqtt/ack-delay.ts';
 import type { Origin } from '../../mqtt/message.ts';
+import type { AbsentRoom } from '../../queue/queue.ts';
 import type { Journal } from '../../store/store.ts';
 import type { Admitter } from '../admission/admission.ts';
 import type { BrokerEvent } from '../broker.ts';
@@ -108,6 +109,8 @@ export interface Core {
   readonly delivery: DeliveryStats;
   readonly makeOutbox: MakeOutbox;
   readonly budget: Budget;
+  /** How full the room for the messages of absent sessions is. */
+  readonly absentRoom: () => AbsentRoom;
   /** Authorization of offline clients. */
   readonly absentees: Absentees;
   /** Memory accounting. */

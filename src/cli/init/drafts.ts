@@ -123,8 +123,8 @@ bridges.nng.req.worker {
   # queue { max_size = 100MB, overflow = block }
 }
 
-# A stored subscriber of the results that is away gets them all: its queue is bounded by the store, not by 1,024
-# messages. When that queue is full, results and their messages wait.
+# A stored subscriber of the results that is away gets them all. When its queue has filled the store, results and
+# their messages wait instead of being dropped.
 mqtt { max_mqueue_len = 0, max_mqueue_bytes = 0 }
 
 # The way back, for a req0 socket: {"topic":"result/x","payload":"1","qos":1} is answered with {"ok":true} once stored.
@@ -292,8 +292,6 @@ ${STORE}${CONSOLE}
 mqtt {
   # The largest packet a client may send; up to 256 MB, as in mosquitto.
   max_packet_size = 1MB
-  # Messages queued for each offline client.
-  max_mqueue_len = 1000
 }
 
 log { level = info }

@@ -47,14 +47,15 @@ function withoutCacheSize(tree: BlockNode, sink: Sink): BlockNode {
   const mqtt = sqlite && MQTT.read(blockAt(tree, 'mqtt') ?? blockNode(tree.at), '', new Sink());
   if (sqlite === null || !mqtt?.queue) return tree;
   const { max_count: ownCount, max_size: ownBytes } = mqtt.queue;
-  const [count, countKey] = ownCount === null ? [mqtt.max_mqueue_len, 'max_mqueue_len'] : [ownCount, 'queue.max_count'];
+  const [count, countKey] =
+    ownCount === null ? [mqtt.max_mqueue_len ?? 0, 'max_mqueue_len'] : [ownCount, 'queue.max_count'];
   const [bytes, bytesKey] =
-    ownBytes === null ? [mqtt.max_mqueue_bytes, 'max_mqueue_bytes'] : [ownBytes, 'queue.max_size'];
+    ownBytes === null ? [mqtt.max_mqueue_bytes ?? 0, 'max_mqueue_bytes'] : [ownBytes, 'queue.max_size'];
   const limits = [
     count > 0 ? `${count} messages (mqtt.${countKey})` : [],
     bytes > 0 ? `${formatSize(bytes)} (mqtt.${bytesKey})` : [],
   ].flat();
-  const here = `an absent client keeps at most ${limits.join(' and ') || 'its share of persistence.max_size'}`;
+  const here = `an absent client keeps at most ${limits.join(' and ') || 'what persistence.max_size has room for'}`;
   const [size, length] = [nodeAt(sqlite, ['disk_cache_size']), nodeAt(tree, ['mqtt', 'max_mqueue_len'])];
   if (!isOn(tree, 'sqlite')) {
     if (size) sink.needless(size.at, 'sqlite.disk_cache_size');

@@ -63,13 +63,15 @@ export const MQTT = block(
       when: ALWAYS,
     }),
     max_mqueue_len: int({
-      default: 1024,
-      text: 'Messages waiting for one session. 0 = no limit.',
+      default: null,
+      example: 1024,
+      text: 'Messages waiting for one session. 0 = no limit. Absent = as many as there is room to spare for.',
       when: anyOf('with queue.max_count', [isUnset('queue.max_count'), is('broker.engine', 'aedes')]),
     }),
     max_mqueue_bytes: size({
-      default: '16MB',
-      text: 'Bytes waiting for one session. 0 = no limit.',
+      default: null,
+      example: '16MB',
+      text: 'Bytes waiting for one session. 0 = no limit. Absent = 16MB, and more while there is room to spare.',
       when: [NATIVE, isUnset('queue.max_size')],
     }),
     queue: block(QUEUE_LIMITS, {
@@ -87,9 +89,12 @@ export const MQTT = block(
       when: ALWAYS,
     }),
     max_session_expiry: duration({
-      default: '7d',
+      default: null,
+      example: '7d',
       max: MAX_EXPIRY_MS,
-      text: 'Longest time the session of an offline client is kept. A change counts from then on. 0 = no limit.',
+      text:
+        'Longest time the session of an offline client is kept. A change counts from then on. 0 = no limit. ' +
+        'Absent = seven days, and then until its room is needed.',
       when: ALWAYS,
     }),
     max_qos: digit([0, 1, 2], { default: 2, text: 'Highest QoS of publishes and subscriptions.', when: ALWAYS }),

@@ -452,7 +452,7 @@ const BRIDGE = block(
       default: 1024,
       text:
         'Messages kept while the remote broker is unreachable. 0 = no limit. ' +
-        'Absent = its share of the disk with persistence, otherwise 1024.',
+        'Absent = its share of the disk with persistence, otherwise a quarter of mqtt.memory_budget.',
       when: isUnset('queue.max_count'),
     }),
     queue: QUEUE,

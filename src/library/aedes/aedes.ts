@@ -85,8 +85,6 @@ export class Aedes extends EventEmitter {
     for (const name of HOOKS) Object.assign(this, { [name]: options[name] });
     this.gateway = createGateway(options.gateway ?? sourceOf(options), {
       log: options.log,
-      // aedes has neither a window nor a limit on what waits for a client, so its programs publish in plain loops.
-      absorbsBursts: true,
       hooks: {
         authenticate: async (client, username, password) => {
           const answer = await this.letIn(client, username, password);

@@ -60,7 +60,7 @@ export function checkPrefix(limits: SessionLimits, clientId: string): Refusal | 
  */
 export function checkOwner(core: Core, registry: Registry, identity: Identity): Refusal | null {
   const known = registry.get(identity.clientId);
-  return known === undefined ? null : foreignOwner(core, known, identity);
+  return known === undefined || registry.isOverdue(known) ? null : foreignOwner(core, known, identity);
 }
 
 /**

@@ -92,7 +92,7 @@ function removedRules(before: Config, after: Config): string[] {
 
 /** A warning and not a cut, since nothing ends at once, and a client that returns in time loses nothing. */
 function shortenedSessions({ broker, clock, current }: CompareParts, { mqtt }: Config): string[] {
-  const limitMs = mqtt.maxSessionExpiryMs;
+  const limitMs = mqtt.maxSessionExpiryMs ?? 0;
   if (limitMs === 0 || limitMs >= (current.config.mqtt.maxSessionExpiryMs || Number.POSITIVE_INFINITY)) return [];
   const receivers = [...broker().clients()]
     .filter((one) => !one.connected && one.since + one.sessionExpiryInterval * 1000 > clock.now() + limitMs)
