@@ -116,6 +116,8 @@ export interface LocalClient {
     promised?: boolean,
     /** The time that the message brings along; absent = now. */
     arrived?: ArrivalTime | null,
+    /** See Publication.unrepeatable. */
+    unrepeatable?: boolean,
   ): PublishOutcome;
   /** Why publish() would find no room for this message; null if it would. */
   refusal?(

@@ -129,6 +129,7 @@ export class NativeLocalClient implements LocalClient, Submitter {
     delayMs = 0,
     promised = false,
     arrived: ArrivalTime | null = null,
+    unrepeatable = false,
   ): PublishOutcome {
     const { admission } = this.core;
     const known = this.find(topic, qos, retain);
@@ -139,6 +140,7 @@ export class NativeLocalClient implements LocalClient, Submitter {
     publication.delayMs = delayMs;
     publication.promised = promised;
     publication.arrived = arrived;
+    publication.unrepeatable = unrepeatable;
     if (clearance instanceof Promise)
       return admission.fail(publication, deferred('undecided', clearance), this.recourse);
     if (clearance.rejection?.reason === 'denied') this.denied(known.name);

@@ -27,7 +27,8 @@ interface Placed {
 }
 
 /** A rule of forwards, in file order; nngDelimiter is never empty. */
-export type ForwardRuleConfig = Effective<ValueOf<typeof FORWARD>> & Placed;
+export type ForwardRuleConfig = Omit<Effective<ValueOf<typeof FORWARD>>, 'qos'> &
+  Placed & { readonly qos: 0 | 1 | 2; readonly asPublished: boolean };
 /** A rule of subscription, in file order; nngDelimiter is never empty. */
 export type SubscriptionRule = Effective<ValueOf<typeof SUBSCRIPTION>> & Placed;
 

@@ -265,6 +265,8 @@ export class Publication {
   stored = false;
   /** Already accepted (a will, or a departed group member's message), so even a full store must take it. */
   promised = false;
+  /** Its source cannot send it again. So a receiver without room drops its own copy, and the others get theirs. */
+  unrepeatable = false;
   /** Set only on a Publication that is made for one will, so reset() leaves it alone. */
   isWill = false;
   /** The source journals more along with this message, and then sets the barrier itself. */
@@ -295,6 +297,7 @@ export class Publication {
     this.waiting = null;
     this.stored = false;
     this.promised = false;
+    this.unrepeatable = false;
     this.commitLater = false;
     this.delayMs = 0;
     this.derivers = null;

@@ -181,10 +181,10 @@ test('persistence with a path can be turned off', () => {
 });
 
 test.each([
-  ['sqlite.disk_cache_size = 102400, mqtt.max_mqueue_len = 16', '16 messages (mqtt.max_mqueue_len) and 16MB'],
-  ['sqlite.disk_cache_size = 102400', '1024 messages (mqtt.max_mqueue_len)'],
+  ['sqlite.disk_cache_size = 102400, mqtt.max_mqueue_len = 16', 'at most 16 messages (mqtt.max_mqueue_len)'],
+  ['sqlite.disk_cache_size = 102400', 'what persistence.max_size has room for'],
   ['sqlite.disk_cache_size = 102400, mqtt.queue.max_count = 5', '5 messages (mqtt.queue.max_count)'],
-  ['sqlite.disk_cache_size = 102400, mqtt.max_mqueue_len = 0', 'at most 16MB (mqtt.max_mqueue_bytes)'],
+  ['sqlite.disk_cache_size = 102400, mqtt.max_mqueue_bytes = 16MB', 'at most 16MB (mqtt.max_mqueue_bytes)'],
   ['sqlite {}, mqtt.max_mqueue_len = 16', '16 messages (mqtt.max_mqueue_len)'],
   ['sqlite { enable = false, disk_cache_size = 102400 }', 'not needed: sqlite.disk_cache_size'],
 ])('the limit for an absent client is named with %s', (text, words) => {

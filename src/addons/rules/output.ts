@@ -4,6 +4,7 @@
 // A result is treated as if the device had published it. If its receiver would refuse it, rule.ts refuses the input
 // before that has gone anywhere. Once the input is let in, a result is *promised* if it would be refused after all,
 // because the input or an earlier result has taken the last room. A queue then takes it beyond its share.
+// If the input cannot come again, nothing is refused or promised: a receiver without room drops its own copy.
 
 import type { DropCause } from '../../base/drops.ts';
 import type { Flushable, Turn } from '../../base/flow/turn.ts';
@@ -46,7 +47,7 @@ export interface ResultSource {
 }
 
 /** What a result needs of the message that it was made from. */
-type Cause = Pick<Publication, 'origin' | 'qos' | 'expiresAt' | 'promised'>;
+type Cause = Pick<Publication, 'origin' | 'qos' | 'expiresAt' | 'promised' | 'unrepeatable'>;
 
 /** A result to publish at the end of the turn, with the publisher's hold. */
 interface Pending extends ResultContent, Cause {
@@ -56,7 +57,7 @@ interface Pending extends ResultContent, Cause {
 }
 
 export const NOBODY: Origin = { kind: 'bridge', clientId: '', username: null, bridge: null };
-const NO_CAUSE: Cause = { origin: NOBODY, qos: 0, expiresAt: 0, promised: false };
+const NO_CAUSE: Cause = { origin: NOBODY, qos: 0, expiresAt: 0, promised: false, unrepeatable: true };
 
 export class RuleOutput implements Flushable {
   dirty = false;
@@ -147,14 +148,27 @@ export class RuleOutput implements Flushable {
 
   private defer(result: ResultContent, source: ResultSource, input: Publication | null): void {
     const { state, topic, properties } = result;
-    const { origin, qos, expiresAt, promised } = input ?? NO_CAUSE;
+    const { origin, qos, expiresAt, promised, unrepeatable } = input ?? NO_CAUSE;
     const { tally } = this.parts.chains;
     const hold = input !== null && qos > 0 ? input.hold() : null;
     hold?.add();
     // Copy: the input and the `set` buffer are reused before the turn ends.
     const payload = new Uint8Array(result.payload);
     if (input !== null && (hold !== null || tally !== null)) this.follow(input);
-    this.pending.push({ state, topic, payload, properties, origin, qos, expiresAt, promised, source, tally, hold });
+    this.pending.push({
+      state,
+      topic,
+      payload,
+      properties,
+      origin,
+      qos,
+      expiresAt,
+      promised,
+      unrepeatable,
+      source,
+      tally,
+      hold,
+    });
     this.parts.turn.touch(this);
   }
 
@@ -174,14 +188,26 @@ export class RuleOutput implements Flushable {
     const { retain } = this.options;
     const { targets, provenances } = this.parts;
     const delayMs = hold?.delayMs ?? UNHURRIED;
-    const isAwaited = hold !== null && qos > 0;
+    const isAwaited = hold !== null && qos > 0 && !result.unrepeatable;
     // Only where a refusal is due: a promise would also bypass a spool that makes its publishers wait.
     const promised =
       result.promised ||
       (isAwaited && targets.mayRefuse() && Boolean(chain.client.refusal?.(topic, payload, qos, retain, properties)));
     const outer = provenances.current;
     provenances.current = source.provenance;
-    const outcome = chain.client.publish(topic, payload, 0, payload.length, qos, retain, properties, delayMs, promised);
+    const outcome = chain.client.publish(
+      topic,
+      payload,
+      0,
+      payload.length,
+      qos,
+      retain,
+      properties,
+      delayMs,
+      promised,
+      null,
+      !isAwaited,
+    );
     provenances.current = outer;
     // A result that fails a check reaches nobody. One that only finds no room may still be of use as a copy.
     if (this.chosen.length > 0 && outcome.kind !== 'rejected' && this.offer(result, qos, result, delayMs, null)) {
@@ -210,6 +236,7 @@ export class RuleOutput implements Flushable {
     output.retain = this.options.retain;
     output.properties = result.properties;
     output.expiresAt = cause.expiresAt;
+    output.unrepeatable = cause.unrepeatable;
     output.delayMs = delayMs;
     output.buffer = result.payload;
     output.payloadStart = 0;
@@ -217,7 +244,8 @@ export class RuleOutput implements Flushable {
     for (const one of this.chosen) {
       const target = this.parts.targets.find(one);
       if (target !== undefined) {
-        output.promised = cause.promised || (cause.qos > 0 && qos > 0 && target.refusal() !== null);
+        output.promised =
+          cause.promised || (cause.qos > 0 && qos > 0 && !cause.unrepeatable && target.refusal() !== null);
         target.take(output, arrived);
         continue;
       }

@@ -57,7 +57,8 @@ export class QueueSink {
     const { queue } = this.parts;
     const isAwaited = publication.qos > 0;
     const hold = isAwaited && queue.limits.overflow === 'block' ? publication.hold() : null;
-    const promised = !queue.accepting && (this.mayOverdraw || (isAwaited && isAdmitted && this.refusal() !== null));
+    const isOwed = isAwaited && isAdmitted && !publication.unrepeatable;
+    const promised = !queue.accepting && (this.mayOverdraw || (isOwed && this.refusal() !== null));
     const isStored = isAwaited && queue.durable && (promised || queue.accepting);
     const outcome = this.append(message, label, hold, promised);
     if (outcome === 'refused') {

@@ -218,7 +218,8 @@ export class NngAsk {
       return;
     }
     this.open.value--;
-    const outcome = client.publish(topic, bytes, start, end, rule.qos, false, correlation);
+    // The peer answers only once.
+    const outcome = client.publish(topic, bytes, start, end, rule.qos, false, correlation, 0, false, null, true);
     if (outcome.kind !== 'accepted') {
       counters.drop(failureLabel(outcome));
       if (outcome.kind === 'later')

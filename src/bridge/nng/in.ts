@@ -217,6 +217,7 @@ export class NngIn {
       this.throttle.delayMs,
       false,
       time,
+      !this.peersWait,
     );
     if (outcome.kind === 'accepted') this.published(outcome, counters, topic, bytes, start, end, flags);
     else this.failed(outcome, unpublished(counters, topic, bytes.subarray(start, end), flags, properties));
@@ -246,8 +247,12 @@ export class NngIn {
   }
 
   /** A publisher (pub0) does not wait for its subscribers, so holding it up would only hide the loss. */
+  private get peersWait(): boolean {
+    return this.options.type !== 'sub';
+  }
+
   private waitsFor(outcome: Rejected | Deferred, { flags }: Unpublished): outcome is Deferred {
-    return outcome.kind === 'later' && (outcome.ready !== null || (flags.qos > 0 && this.options.type !== 'sub'));
+    return outcome.kind === 'later' && (outcome.ready !== null || (flags.qos > 0 && this.peersWait));
   }
 
   private giveUp(outcome: Rejected | Deferred, { counters, topic }: Unpublished): void {
@@ -272,7 +277,19 @@ export class NngIn {
     for (let message = waiting.peek(); message !== undefined; message = waiting.peek()) {
       const { counters, topic, payload, flags, properties } = message;
       const { qos, retain, time } = flags;
-      const outcome = client.publish(topic, payload, 0, payload.length, qos, retain, properties, 0, false, time);
+      const outcome = client.publish(
+        topic,
+        payload,
+        0,
+        payload.length,
+        qos,
+        retain,
+        properties,
+        0,
+        false,
+        time,
+        !this.peersWait,
+      );
       if (outcome.kind === 'accepted') this.published(outcome, counters, topic, payload, 0, payload.length, flags);
       else if (this.waitsFor(outcome, message)) {
         this.wait(outcome);

@@ -317,8 +317,9 @@ export class NngOut implements Forwarding, QueueUser, PeerWatcher {
       : 'ready';
   }
 
-  private isSpoolFullFor({ promised }: Publication): boolean {
-    return this.hasSpool && this.queue.limits.overflow === 'block' && !promised && !this.queue.accepting;
+  private isSpoolFullFor({ promised, unrepeatable }: Publication): boolean {
+    const mayWait = !promised && !unrepeatable;
+    return this.hasSpool && this.queue.limits.overflow === 'block' && mayWait && !this.queue.accepting;
   }
 
   private isPerishable(from: Publication): boolean {

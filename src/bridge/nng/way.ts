@@ -25,11 +25,13 @@ export type PeerReadiness = 'ready' | 'busy' | 'away';
 /** @param qos of the message, capped by that of its rule */
 export function wayOf(
   keeping: BridgeKeeping,
-  rule: { readonly qos: Qos; readonly conflate?: boolean },
+  rule: { readonly qos: Qos; readonly conflate?: boolean; readonly asPublished?: boolean },
   qos: Qos,
   peers: PeerReadiness,
 ): MessageWay {
-  const isSpoolsRule = (keeping === 'spool' || keeping === 'full spool') && rule.qos > 0 && rule.conflate !== true;
+  // A written `qos` asks for the spool even for QoS 0. Otherwise a camera must not fill it and block the others.
+  const isKept = (rule.asPublished === true ? qos : rule.qos) > 0 && rule.conflate !== true;
+  const isSpoolsRule = (keeping === 'spool' || keeping === 'full spool') && isKept;
   // What a spool has acknowledged stays there until a peer has it.
   if (peers === 'ready' && !(isSpoolsRule && qos > 0)) return 'direct';
   if (peers === 'away' && !keepsForAbsent(keeping)) return 'dropped';

@@ -124,7 +124,7 @@ function commit({ journal }: Core, publication: Publication, heard: boolean): Pu
 
 /** If this step passes a message for which there is no room, the router delivers it without retaining it. */
 function retainedRoom(core: Core, publication: Publication, _: unknown, recourse: Recourse): PublishOutcome | null {
-  if (!publication.retain || publication.promised) return null;
+  if (!publication.retain || publication.promised || publication.unrepeatable) return null;
   // Its acknowledgement would wait for a commit that is known to fail.
   if (publication.qos > 0 && !core.journal.writing) return STORE_FULL;
   if (!keepsValue(publication)) return null;
@@ -258,8 +258,9 @@ export class Pipeline implements Admitter {
       route = router.route(publication.topic, slot?.transient);
       if (slot !== null) slot.route = route;
     }
-    // All or nothing: no receiver may refuse the message after another has taken it.
-    const refusal = publication.qos === 0 || publication.promised ? null : router.refusal(publication, route);
+    // All or nothing: no receiver may refuse a message that will come again after another has taken it.
+    const comesAgain = publication.qos > 0 && !publication.promised && !publication.unrepeatable;
+    const refusal = comesAgain ? router.refusal(publication, route) : null;
     if (refusal !== null)
       return this.refuse(publication, refusal === 'store-full' ? STORE_FULL : deferred(refusal), recourse);
     const receivers = router.publish(publication, route);

@@ -132,7 +132,7 @@ function nngTlsClient({ tls }: NngKeys): TlsClientConfig {
 export function buildPub(name: string, block: PubKeys, compat: NngCompat, sink: Sink): NngPubConfig {
   const { pubUrl: urls, tls: _, ...own } = effective(NNG_PUB, block);
   const common = buildCommon(block, 'pub_url', urls, compat, sink);
-  if (common.enable && hasSpool(block) && block.forwards.some((rule) => rule.enable && rule.qos > 0))
+  if (common.enable && hasSpool(block) && block.forwards.some((rule) => rule.enable && rule.qos !== 0))
     sink.doubt(
       block,
       'spool',
@@ -213,7 +213,7 @@ function sending(block: PubKeys | PushKeys | PairKeys, needed: boolean, sink: Si
       'spool',
       'driver = nanomsg does not report whether a peer is connected, so nothing can be kept for it',
     );
-  const holds = block.forwards.some((rule) => rule.enable && rule.qos > 0);
+  const holds = block.forwards.some((rule) => rule.enable && (rule.qos ?? 0) > 0);
   if (block.overflow === 'block' && !spools && holds && 'enable' in block && block.enable !== false) {
     if (writesThrough(block))
       sink.doubt(
@@ -231,7 +231,11 @@ function sending(block: PubKeys | PushKeys | PairKeys, needed: boolean, sink: Si
       );
   }
   for (const rule of block.forwards) checkFrame(rule, sink);
-  return block.forwards.map((rule) => sendingRule(effective(FORWARD, rule), sink.at(rule)));
+  return block.forwards.map((rule) => {
+    const asPublished = spools && rule.qos === null;
+    const qos = rule.qos ?? (asPublished ? 2 : 0);
+    return { ...sendingRule(effective(FORWARD, rule), sink.at(rule)), qos, asPublished };
+  });
 }
 
 /** The default delimiter suits a fixed topic. Rules that only inherit `frame = topic` are checked at run time. */

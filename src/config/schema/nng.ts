@@ -62,10 +62,15 @@ const FORWARD_KEYS = {
     when: HAS_TOPIC,
   }),
   nng_delimiter: DELIMITER,
-  qos: QOS(
-    'Highest QoS used by the rule. ' +
-      'Above 0, the publisher is acknowledged only once the frame is queued for every peer.',
-  ),
+  qos: digit([0, 1, 2], {
+    default: null,
+    example: 1,
+    text:
+      'Highest QoS used by the rule. ' +
+      'Above 0, the publisher is acknowledged only once the frame is queued for every peer. ' +
+      'Absent = as published if the bridge has a spool, otherwise 0.',
+    when: ALWAYS,
+  }),
   retain: word(['any', 'live', 'retained'], {
     default: 'any',
     text:
@@ -304,12 +309,12 @@ function urls(direction: string) {
   );
 }
 
-type Rules = readonly { readonly enable: boolean; readonly qos: number; readonly retain: string }[];
+type Rules = readonly { readonly enable: boolean; readonly qos: number | null; readonly retain: string }[];
 /** Without forwards, a bridge carries only the results of rules, which may have any QoS. */
 const SPOOLED_RULE = where<Rules>(
   'forwards',
-  'while no rule has qos 1 or 2: nothing is kept',
-  (rules) => rules.length === 0 || rules.some(({ enable, qos }) => enable && qos > 0),
+  'while all rules have qos 0: nothing is kept',
+  (rules) => rules.length === 0 || rules.some(({ enable, qos }) => enable && qos !== 0),
 );
 const HAS_SPOOL = isSet('spool', 'queue.max_size', 'queue.max_count', 'queue.max_age');
 const REPLAYS = anyOf('without a spool or a rule with retain = retained', [
@@ -344,7 +349,7 @@ function sending(overflow: 'drop_oldest' | 'block') {
     spool: size({
       default: '0',
       text:
-        'Bytes of frames kept while no peer is connected (rules with qos 1 or 2); ' +
+        'Bytes of frames kept while no peer is connected, except for rules with qos 0; ' +
         'with persistence also across restarts. 0 = none.',
       when: SPOOLED_RULE,
       access: HARMLESS,

@@ -321,9 +321,9 @@ describe('a loop of 10,000 calls of publish()', () => {
     await expect.poll(() => count).toBe(COUNT);
   });
 
-  test('obeys a configured limit, the limit for an absent client, and the memory budget', async () => {
+  test('obeys a configured limit, also for an absent client, and the memory budget', async () => {
     expect(await burst(configured('max_mqueue_len = 10'), 1, 10)).toHaveLength(2048 + 10);
-    expect(await burst({}, 1, 10, true)).toHaveLength(1024);
+    expect(await burst(configured('max_mqueue_len = 10'), 1, 10, true)).toHaveLength(10);
     expect((await burst(configured('memory_budget = 16MB'), 1, 1000)).length).toBeLessThan(COUNT);
   });
 });

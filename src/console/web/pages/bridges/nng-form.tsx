@@ -50,7 +50,7 @@ function ruleFields(
     { key: 'metadata', label: t('with time and properties'), hidden: effective(rule, 'payload') !== 'json' },
     traceField(),
     fallbackField(rule, 'local_topic'),
-    { key: 'qos', label: 'QoS', words: QOS_WORDS },
+    { key: 'qos', label: 'QoS', words: QOS_WORDS, unset: out ? t('unchanged with a spool, else 0') : undefined },
     { key: 'retain', label: out ? t('Retained messages') : 'RETAIN' },
     { key: 'match', label: t('Match'), hidden },
   ];
