@@ -147,8 +147,7 @@ export class QueueCapacity {
   }
 
   private get headroomBytes(): number {
-    const { assured } = this.limits;
-    return assured === undefined ? 0 : (this.headroom ?? new Headroom(this.queue)).bytesLeft(assured);
+    return (this.headroom ?? new Headroom(this.queue)).bytesLeft;
   }
 
   /** Whether a message of this size fits neither the assured room nor the headroom. */
@@ -178,14 +177,12 @@ export class QueueCapacity {
     for (const hold of blocked ?? []) hold.done();
   }
 
-  /** The limit on the size. A queue in memory always has one, since nothing else would stop its growth. */
+  /** The limit on the size. A queue in memory has one unless its headroom stops its growth. */
   private get maxBytes(): number {
-    const { maxBytes } = this.limits;
-    return maxBytes > 0
-      ? maxBytes
-      : this.queue.store === null
-        ? this.queue.parts.memoryBytes(this.queue)
-        : Number.POSITIVE_INFINITY;
+    const { maxBytes, assured } = this.limits;
+    if (maxBytes > 0) return maxBytes;
+    const isBounded = this.queue.store !== null || Number.isFinite(assured?.bytes);
+    return isBounded ? Number.POSITIVE_INFINITY : this.queue.parts.memoryBytes(this.queue);
   }
 
   get usedCount(): number {

@@ -6,14 +6,14 @@
 //              its receiver is connected                            its receiver is away
 //   store      its share, but at most a quarter of the store        until the store is a quarter full, and then
 //              between two acknowledgements                         up to 16 MB
-//   memory     a quarter of the memory budget                       the assured size, within that quarter
+//   memory     a quarter of the memory budget                       until waiting messages take a quarter of it
 //
 // So a receiver that is gone or hangs takes a bounded part of the store, and its writes end there.
 // Source: docs/concepts/queues.md.
 
 import type { QueueStore } from '../store/store.ts';
 import type { QueueContents, QueueParts } from './contents.ts';
-import type { AbsentRoom, AssuredRoom } from './queue.ts';
+import type { AbsentRoom } from './queue.ts';
 
 /** The part of the store that absent receivers may fill. */
 const ABSENT_PART = 1 / 4;
@@ -67,9 +67,9 @@ export class Headroom {
   }
 
   /** How many more bytes the queue may take now; 0 or less if none. */
-  bytesLeft(assured: AssuredRoom): number {
+  get bytesLeft(): number {
     const { store } = this.queue;
-    if (store === null) return this.inMemory(assured);
+    if (store === null) return this.inMemory();
     // A disk that another program has filled must not make the queue drop. Its publishers are refused instead.
     if (this.queue.diskFails) return Number.POSITIVE_INFINITY;
     return Math.min(this.inShare, this.inStore(store));
@@ -93,11 +93,11 @@ export class Headroom {
     return Math.max(whileAway, quarter - unacknowledged);
   }
 
-  private inMemory(assured: AssuredRoom): number {
+  private inMemory(): number {
     const { online, bytes, parts } = this.queue;
     const spareBytes = parts.spareMemory.limitBytes();
     const left = (online ? spareBytes : spareBytes / 2) - parts.spareMemory.usedBytes();
-    return Math.min((online ? spareBytes / 2 : assured.bytes) - bytes, left - bytes / MEMORY_SHARE);
+    return Math.min(spareBytes / 2 - bytes, left - bytes / MEMORY_SHARE);
   }
 
   /** What all sessions take of the store. A message that a bridge's queue has too still counts for this one. */

@@ -43,7 +43,7 @@ describe('bridges.nng.push, pull and pair', () => {
   });
   test('a spool that no rule uses is pointed out', () => {
     const idle =
-      'bridges.nng.pub.p { enable = true, pub_url = "tcp://127.0.0.1:1", spool = 1MB, forwards = [ { local_topic = "a" } ] }';
+      'bridges.nng.pub.p { enable = true, pub_url = "tcp://127.0.0.1:1", spool = 1MB, forwards = [ { local_topic = "a", qos = 0 } ] }';
     expect(warnings(idle)).toEqual([expect.stringContaining('nothing is kept')]);
   });
   test('count as separate changes on reload', () => {

@@ -70,6 +70,12 @@ export class FakeClock implements Clock {
     this.move(untilMs);
   }
 
+  /** Like advance, for days: the periodic timers leave out their rounds in that time. */
+  jump(byMs: number): void {
+    for (const timer of this.pending) if (timer.periodMs !== null) timer.atMs += byMs;
+    this.advance(byMs);
+  }
+
   /** Advances to the next timer and fires it, but by at most `mostMs`. */
   advanceToTimer(mostMs: number): void {
     const next = this.next(this.monoMs + mostMs);

@@ -1,6 +1,7 @@
 // A set of queues for tests, in memory or on a journal, with its drops and its log captured.
 import { type Clock, systemClock } from '../../src/base/clock.ts';
 import { Drops } from '../../src/base/drops.ts';
+import type { Ledger } from '../../src/base/flow/ledger.ts';
 import type { MsgId } from '../../src/base/log/messages.ts';
 import { JournalTables } from '../../src/broker/tables.ts';
 import { QueueRegistry } from '../../src/queue/queues.ts';
@@ -8,7 +9,14 @@ import { memoryJournal } from '../../src/store/memory.ts';
 import type { QueueStore } from '../../src/store/store.ts';
 
 export function testQueues(
-  options: { clock?: Clock; store?: QueueStore; budget?: number; drops?: Drops; tables?: JournalTables } = {},
+  options: {
+    clock?: Clock;
+    store?: QueueStore;
+    budget?: number;
+    drops?: Drops;
+    tables?: JournalTables;
+    ledger?: Ledger;
+  } = {},
 ) {
   const { clock = systemClock, store = null, budget = 256 * 1024 * 1024, drops = new Drops() } = options;
   const { tables = new JournalTables(memoryJournal()) } = options;
@@ -18,6 +26,7 @@ export function testQueues(
     clock,
     store,
     drops,
+    ledger: options.ledger,
     budget: () => budget,
     log: (_level, id) => logged.push(id),
   });

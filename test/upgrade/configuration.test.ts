@@ -17,12 +17,28 @@ const RECORDED = readVector<Recorded[]>('configurations-0.1.0');
 /** 0.1.0 ignored NanoMQ's `bridges.mqtt.nodes` with a warning; its entries are bridges now. */
 const hasNodes = ({ text }: Recorded): boolean => /\bnodes = /.test(text);
 
+/** These defaults have become "absent", which loses less. A written value still has to be the same. */
+const OLD_DEFAULTS: Readonly<Record<string, unknown>> = {
+  max_mqueue_len: 1024,
+  max_mqueue_bytes: 16 * 1024 * 1024,
+  max_session_expiry: 7 * 86_400_000,
+};
+
+function withOldDefaults(tree: unknown): unknown {
+  const old = (key: string, value: unknown): unknown => {
+    // The rule of an NNG bridge.
+    if (Object(value).nng_delimiter !== undefined) return { ...Object(value), qos: Object(value).qos ?? 0 };
+    return value ?? OLD_DEFAULTS[key] ?? null;
+  };
+  return JSON.parse(JSON.stringify(tree), old);
+}
+
 test.each(RECORDED.filter((one) => !hasNodes(one)))(
   '$name gives every key the value that it had',
   ({ tree, ...text }) => {
     // One address is shown as a list of one.
     for (const proxy of Object.values(tree.proxy ?? {})) proxy.bind = [proxy.bind];
-    expect(loadConfig({ text, cwd: '/' }).tree).toMatchObject(tree);
+    expect(withOldDefaults(loadConfig({ text, cwd: '/' }).tree)).toMatchObject(tree);
   },
 );
 

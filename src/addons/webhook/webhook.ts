@@ -11,7 +11,7 @@ import { FilterReceiver } from '../../mqtt/filter-receiver.ts';
 import { Message, type Origin, type Publication } from '../../mqtt/message.ts';
 import { isTopicFilter } from '../../mqtt/topic.ts';
 import { HttpClient } from '../../outbound/http.ts';
-import { limitsOf, type Queue, type QueueDrop, type QueueSettings } from '../../queue/queue.ts';
+import { limitsOf, type Queue, type QueueDrop, type QueueLimits, type QueueSettings } from '../../queue/queue.ts';
 import type { TlsClientOptions } from '../../transport/transport.ts';
 import type { RuleTarget } from '../rules/rules.ts';
 import { QueueSink } from '../sink/sink.ts';
@@ -68,13 +68,20 @@ export const WEBHOOK_METRICS = {
 const NAME = WEBHOOK_KIND.word;
 /** Created up front: a rate needs a value before the first drop. */
 const USUAL_DROPS = ['queue-full', 'refused', 'failed', 'stopped'] as const;
-/** The default limits without a store; with one, the queue has its share of the disk. */
-const IN_MEMORY = { maxCount: 10_000, maxBytes: 16 * 1024 * 1024, overflow: 'drop_newest' } as const;
+/** What the queue may hold without a store, even while memory is short. With one, it has its share of the disk. */
+const IN_MEMORY = { count: 10_000, bytes: 16 * 1024 * 1024 } as const;
 const WARN_EVERY_MS = 10_000;
 /** How long a replacement waits for the requests in flight. Those that take longer are sent again. */
 const HANDOVER_MS = 2000;
 /** The origin of the events that are no messages. */
 const SERVER: Origin = { kind: 'server', clientId: '', username: null, bridge: null };
+
+function queueLimits(settings: QueueSettings | undefined, durable: boolean): QueueLimits {
+  if (durable) return limitsOf(settings, { withTaken: true });
+  const isOpenEnded = (settings?.maxCount ?? settings?.maxSize ?? null) === null && settings?.overflow !== 'block';
+  const room = isOpenEnded ? { assured: IN_MEMORY } : { maxCount: IN_MEMORY.count, maxBytes: IN_MEMORY.bytes };
+  return limitsOf(settings, { withTaken: true, overflow: 'drop_newest', ...room });
+}
 
 export class Webhook implements RuleTarget {
   private readonly settings: WebhookSettings;
@@ -104,8 +111,7 @@ export class Webhook implements RuleTarget {
   async start(replaced: Webhook | null = null): Promise<void> {
     const { broker, clock, log, metrics } = this.parts;
     const before = replaced?.leave() ?? null;
-    const limits = limitsOf(this.settings.queue, { withTaken: true, ...(broker.queues.durable ? {} : IN_MEMORY) });
-    const queue = broker.queues.open(NAME, limits);
+    const queue = broker.queues.open(NAME, queueLimits(this.settings.queue, broker.queues.durable));
     const sender = new WebhookSender(this.settings, {
       queue,
       http: this.http,

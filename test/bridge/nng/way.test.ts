@@ -7,6 +7,8 @@ const MESSAGES = {
   'QoS 1': [{ qos: 1 }, 1],
   'QoS 0 under a rule of QoS 1': [{ qos: 1 }, 0],
   'QoS 0': [{ qos: 0 }, 0],
+  'QoS 1 as published': [{ qos: 2, asPublished: true }, 1],
+  'QoS 0 as published': [{ qos: 2, asPublished: true }, 0],
   conflated: [{ qos: 1, conflate: true }, 1],
 } as const;
 
@@ -25,6 +27,8 @@ test.for([
   ['blocking', 'conflated', 'direct backlog backlog'],
   ['spool', 'QoS 1', 'spooled spooled spooled'],
   ['spool', 'QoS 0 under a rule of QoS 1', 'direct spooled spooled'],
+  ['spool', 'QoS 1 as published', 'spooled spooled spooled'],
+  ['spool', 'QoS 0 as published', 'direct backlog backlog'],
   ['spool', 'QoS 0', 'direct backlog backlog'],
   ['spool', 'conflated', 'direct backlog backlog'],
   ['full spool', 'QoS 1', 'transient transient transient'],

@@ -47,7 +47,7 @@ export const MENDS: readonly Mend[] = [
   {
     fault: 'another user destroys a stored session',
     folder: 'broker/session',
-    now: 'known === undefined ? null : foreignOwner(core, known, identity)',
+    now: 'known === undefined || registry.isOverdue(known) ? null : foreignOwner(core, known, identity)',
     before: 'null',
   },
   {

@@ -1,0 +1,142 @@
+// Queues without written limits, at real size, on a store that only counts what it is given.
+import { describe, expect, test } from 'vitest';
+import { Ledger } from '../../src/base/flow/ledger.ts';
+import { Message } from '../../src/mqtt/message.ts';
+import { limitsOf, newEnvelope, type QueueLimits, type SessionQueue } from '../../src/queue/queue.ts';
+import { memoryJournal } from '../../src/store/memory.ts';
+import type { QueueStore } from '../../src/store/store.ts';
+import { testQueues } from '../harness/queues.ts';
+
+const MB = 1024 * 1024;
+const ORIGIN = { kind: 'client', clientId: 'device', username: null, bridge: null } as const;
+const PAYLOAD = new Uint8Array(8000);
+const UNWRITTEN: QueueLimits = limitsOf(null, {
+  assured: { count: 64, bytes: 16 * MB },
+  overflow: 'drop_newest',
+  atShare: 'refuse',
+  isPooled: true,
+});
+
+/** @param storeBytes 0 = no store */
+function rig(storeBytes: number, budget = 256 * MB) {
+  const sessions: SessionQueue[] = [];
+  const ledger = new Ledger();
+  ledger.spareLimit = budget / 2;
+  const used = (): number => [...sessions, ...queues.all()].reduce((sum, queue) => sum + queue.depthBytes, 0);
+  const store: QueueStore = Object.create(memoryJournal(), {
+    usedBytes: { get: used },
+    freeBytes: { get: () => storeBytes - used() },
+  });
+  const { queues } = testQueues({ store: storeBytes > 0 ? store : undefined, budget, ledger });
+  const account = { bookMemory: ({ bytes }: Message, sign: number) => ledger.add('queued', sign * bytes), count() {} };
+  const append = (queue: Pick<SessionQueue, 'append'>) =>
+    queue.append(new Message('t', PAYLOAD, 1, false, null, 0, ORIGIN), newEnvelope(1));
+  return {
+    used,
+    ledger,
+    append,
+    session(online = false, limits = UNWRITTEN): SessionQueue {
+      const queue = queues.forSession(`s${sessions.length}`, true, account, limits);
+      queue.online = online;
+      sessions.push(queue);
+      return queue;
+    },
+    outage(bytes: number): void {
+      const uplink = queues.open('mqtt:up', limitsOf(null));
+      while (uplink.bytes < bytes) append(uplink);
+    },
+    /** Until all of them drop. None may refuse. Returns the size of the first in MB. */
+    fill(list: readonly SessionQueue[], each = (): void => {}): number {
+      for (let outcomes = ['queued']; outcomes.includes('queued'); each()) {
+        outcomes = list.map(append);
+        if (outcomes.includes('refused') || list.some(({ accepting }) => !accepting)) throw new Error('refused');
+      }
+      return Math.round(list[0].bytes / MB);
+    },
+  };
+}
+
+describe('in a store of 1 GB', () => {
+  test('an absent session keeps everything until it is a quarter full, and the next one 16 MB', () => {
+    const { session, fill } = rig(1024 * MB);
+    expect([fill([session()]), fill([session()])]).toEqual([256, 16]);
+  });
+
+  test('an absent session keeps 16 MB beside a long outage, or beside a subscriber that is far behind', () => {
+    const { session, fill, outage, append } = rig(1024 * MB);
+    outage(300 * MB);
+    const behind = session(true, limitsOf(null));
+    while (behind.bytes < 400 * MB) append(behind);
+    expect(fill([session()])).toBe(16);
+  });
+
+  test('30 abandoned sessions take little more than the quarter, and leave room for a short absence', () => {
+    const { session, fill, used } = rig(1024 * MB);
+    fill(Array.from({ length: 30 }, () => session()));
+    expect(used()).toBeLessThan((256 + 32) * MB);
+    expect(fill([session()])).toBeGreaterThanOrEqual(4);
+  });
+
+  test.for([1, 5])('%i subscribers that hang take a quarter', (count) => {
+    const { session, fill, used } = rig(1024 * MB);
+    fill(Array.from({ length: count }, () => session(true)));
+    expect(Math.round(used() / MB / 8) * 8).toBe(256);
+  });
+
+  test('a subscriber that acknowledges now and then has its share, and is then shown as full', () => {
+    const { session, fill } = rig(1024 * MB);
+    const slow = session(true);
+    let offered = 0;
+    const acknowledge = (): void => {
+      const entry = ++offered % 1000 === 0 ? slow.take() : null;
+      if (entry !== null) slow.done(entry);
+    };
+    expect([fill([slow], acknowledge), slow.fullBy, slow.atShare]).toEqual([877, 'share', 'overflow']);
+  });
+
+  test('a session that has returned takes new messages before it has acknowledged any', () => {
+    const { session, fill, append } = rig(1024 * MB);
+    const queue = session();
+    fill([queue]);
+    expect(queue.fullBy).toBe('count');
+    queue.online = true;
+    expect([queue.fullBy, append(queue)]).toEqual([null, 'queued']);
+  });
+
+  test('a written limit holds', () => {
+    const { session, fill } = rig(1024 * MB);
+    expect(fill([session(true, { ...UNWRITTEN, maxBytes: 4 * MB })])).toBe(4);
+  });
+});
+
+test.for([false, true])('in a store of 8 MB, a session that outgrows it refuses nobody (connected: %s)', (online) => {
+  const { session, fill, outage } = rig(8 * MB);
+  const queue = session(online);
+  fill([queue]);
+  outage(7.4 * MB - queue.bytes);
+  expect(queue.accepting).toBe(true);
+});
+
+describe('with a memory budget of 256 MB', () => {
+  test('drop_oldest keeps the newest messages in the same room', () => {
+    const { session, append } = rig(0);
+    const queue = session(true, { ...UNWRITTEN, overflow: 'drop_oldest' });
+    const outcomes = new Set(Array.from({ length: 12_000 }, () => append(queue)));
+    expect([[...outcomes], Math.round(queue.bytes / MB)]).toEqual([['queued'], 64]);
+  });
+
+  test('a connected session has a quarter of it, and several always leave spare memory', () => {
+    const { session, fill, ledger } = rig(0);
+    expect(fill([session(true)])).toBe(64);
+    fill([session(true), session(true)]);
+    expect(ledger.hasSpareMemory).toBe(true);
+  });
+
+  test('absent sessions stay within a quarter of it together, and leave a connected one nearly as much', () => {
+    const { session, fill, ledger } = rig(0);
+    fill([session(), session(), session()]);
+    expect(ledger.waitingBytes / MB).toBeGreaterThan(56);
+    expect(ledger.waitingBytes / MB).toBeLessThan(64);
+    expect(fill([session(true)])).toBeGreaterThan(56);
+  });
+});
