@@ -138,6 +138,7 @@ searches := $(notdir $(wildcard test/search/*))
 size-chains := --rounds 300
 size-chaos := --rounds 30
 size-churn := --minutes 5 --rate 20 --topics 1000
+size-defaults := --scenes 20
 size-dispatch := --scripts 1000
 size-fuzz := --scale 0.25
 size-model := --scripts 300

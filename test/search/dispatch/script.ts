@@ -29,7 +29,7 @@ const RECOVERY_MS = 90_000;
 const EACH_MS = { quick: 5000, timeout: 15 * TIMEOUT_MS };
 /**
  * With batches, the timeout keeps doubling until a batch passes, up to 32 times cancel_timeout for a ping and 8 times
- * ack_timeout for a batch. A bad message right behind another may take three attempts of that length [exception 19].
+ * ack_timeout for a batch. A bad message right behind another may take three attempts of that length [exception 9].
  */
 const EACH_IN_A_ROW_MS: Partial<Record<Fault, number>> = { mute: 3 * 32 * TIMEOUT_MS, ignores: 3 * 8 * TIMEOUT_MS };
 

@@ -11,7 +11,7 @@ import { playScript } from '../dispatch/script.ts';
 import { World } from '../dispatch/world.ts';
 
 test.each([270_888, 512_304, 512_928, 512_976])(
-  'dispatch %i: a remote that hangs on some batches delays the others within the bound [exception 19]',
+  'dispatch %i: a remote that hangs on some batches delays the others within the bound [exception 9]',
   async (seed) => expect(await playScript(seed)).toBeNull(),
 );
 
@@ -27,7 +27,7 @@ test.each([
   { bad: 6, batch: true, cancelSeconds: 10, mostSeconds: 36 * 60 },
   { bad: 1, batch: false, cancelSeconds: 2, mostSeconds: 31 },
   { bad: 1, batch: true, cancelSeconds: 2, mostSeconds: 100 },
-])('the figures of exception 19 hold: %j', ({ bad, batch, cancelSeconds, mostSeconds }) => {
+])('the figures of exception 9 hold: %j', ({ bad, batch, cancelSeconds, mostSeconds }) => {
   const timeouts = { cancelTimeoutMs: 1000 * cancelSeconds, ackTimeoutMs: 20_000, resendIntervalMs: 5000 };
   return World.with('mqtt', { timeouts, batchDelayMs: batch ? 0 : undefined }, async (world) => {
     await world.run(1000);

@@ -58,7 +58,7 @@ export function writesThrough({ kind, dials, overflow, keeps, peers }: Bystander
   return kind === 'push' && dials === 'gateway' && overflow === 'block' && keeps === 'no spool' && peers === 'one peer';
 }
 
-/** After a restart in an outage, the kernel may still deliver old frames of the earlier connection [exception 18]. */
+/** After a restart in an outage, the kernel may still deliver old frames of the earlier connection [exception 17]. */
 export function mayBeLate({ dials, overflow, keeps, event }: BystanderCase): boolean {
   return dials === 'gateway' && event === 'outage and restart' && keeps === 'no spool' && overflow !== 'block';
 }

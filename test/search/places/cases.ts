@@ -217,7 +217,7 @@ export function excused(one: PlaceCase): Broken[] {
   return mayDrop ? ['loss', ...excusedByPlace(one)] : excusedByPlace(one);
 }
 
-/** What may break where the gateway cannot see a peer read [exception 17], or reset at a kill [exception 18]. */
+/** What may break where the gateway cannot see a peer read, or reset at a kill [exception 17]. */
 function excusedByPlace({ kind, dials, place, manner, event, lacks }: PlaceCase): Broken[] {
   const isHidden = place === 'machine' || (lacks === 'koffi' && place !== 'loopback');
   const isLeftBehind =

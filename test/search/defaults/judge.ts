@@ -1,0 +1,86 @@
+// What a receiver is owed and has got. It may miss a message only if so much has waited for it that room was short.
+import { loadConfig } from '../../../src/config/load.ts';
+import { sessionLimits } from '../../../src/gateway/options.ts';
+import type { Scene } from './scene.ts';
+
+/** What a message takes beyond its payload, at most: in the store, and in memory. */
+const OVERHEAD_BYTES = { store: 150, memory: 800 } as const;
+const { config } = loadConfig({ text: { text: '', dialect: 'hocon' }, env: {}, cwd: '/' });
+const DEFAULT_BYTES = { store: config.persistence.maxSize, memory: sessionLimits(config).memoryBudget } as const;
+/** An absent receiver has a quarter of the room, less what is kept free for newcomers. */
+const USABLE_PART = (1 / 4) * (3 / 4);
+
+/** A payload is "<source>-<number>", and then dots. */
+export function idOf(payload: string): string {
+  return /^[a-z]+-\d+/.exec(payload)?.[0] ?? '';
+}
+
+export class Account {
+  /** The size of each message that it has not got yet. */
+  private readonly missing = new Map<string, number>();
+  private readonly excused = new Set<string>();
+  private readonly latest = new Map<string, number>();
+  private readonly disorders: string[] = [];
+  private readonly name: string;
+  private readonly keepsOrder: boolean;
+
+  constructor(name: string, keepsOrder: boolean) {
+    this.name = name;
+    this.keepsOrder = keepsOrder;
+  }
+
+  get missingCount(): number {
+    return this.missing.size;
+  }
+
+  /** Whether all that it misses is excused. */
+  get isSettled(): boolean {
+    return this.lost().length === 0;
+  }
+
+  /** @param isExcused room may be short when it comes */
+  owe(id: string, bytes: number, isExcused: boolean): void {
+    this.missing.set(id, bytes);
+    if (isExcused) this.excused.add(id);
+  }
+
+  /** A repeat counts for nothing. */
+  got(payload: string): void {
+    const id = idOf(payload);
+    if (!this.missing.delete(id)) return;
+    const [source, number] = id.split('-');
+    const before = this.latest.get(source) ?? 0;
+    if (this.keepsOrder && Number(number) < before) this.disorders.push(`${this.name} got ${id} after ${before}`);
+    this.latest.set(source, Number(number));
+  }
+
+  complaints(): string[] {
+    const lost = this.lost();
+    const losses = lost.length === 0 ? [] : [`${this.name} lost ${lost.length} messages, the first ${lost[0]}`];
+    return [...losses, ...this.disorders.slice(0, 3)];
+  }
+
+  weight(overheadBytes: number): number {
+    let bytes = 0;
+    for (const size of this.missing.values()) bytes += size + overheadBytes;
+    return bytes;
+  }
+
+  private lost(): string[] {
+    return [...this.missing.keys()].filter((id) => !this.excused.has(id));
+  }
+}
+
+/** How many more messages of this size certainly find room, if no receiver takes any. */
+export function roomFor(bytes: number, scene: Scene, accounts: readonly Account[]): number {
+  const counts = (scene.hasStore ? (['store', 'memory'] as const) : (['memory'] as const)).map((place) => {
+    const isSmall = (place === 'store') === scene.hasStore;
+    const roomBytes = (isSmall ? scene.roomBytes : undefined) ?? DEFAULT_BYTES[place];
+    // With a store, only the subscriber without a session keeps its messages in memory.
+    const holders =
+      place === 'memory' && scene.hasStore ? accounts.filter((_, i) => scene.receivers[i] === 'subscriber') : accounts;
+    const usedBytes = holders.reduce((sum, account) => sum + account.weight(OVERHEAD_BYTES[place]), 0);
+    return (USABLE_PART * roomBytes - usedBytes) / (holders.length * (bytes + OVERHEAD_BYTES[place]));
+  });
+  return Math.min(...counts);
+}

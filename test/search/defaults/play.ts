@@ -1,0 +1,153 @@
+// Plays a scene on a gateway in a child process, and returns the judge's complaints.
+import { rmSync } from 'node:fs';
+import { errorText } from '../../../src/base/errors.ts';
+import { KillGateway, type Program } from '../../harness/kill-gateway.ts';
+import { poll } from '../../harness/wait.ts';
+import { Account, roomFor } from './judge.ts';
+import { FAR_ENDS, type FarEnd } from './receivers.ts';
+import type { ReceiverKind, Scene, SourceKind, Step } from './scene.ts';
+import { MAKE_SOURCE, type Source } from './sources.ts';
+
+/** Longer than a receiver's pause between two attempts. */
+const PATIENCE_MS = 45_000;
+const QUIET_MS = 1000;
+
+interface Party {
+  readonly end: FarEnd;
+  readonly account: Account;
+  state: 'there' | 'paused' | 'away';
+}
+
+export interface Outcome {
+  readonly sent: number;
+  /** Messages that a receiver has missed while room was short. */
+  readonly excused: number;
+  readonly complaints: string[];
+}
+
+function confOf({ hasStore, roomBytes }: Scene): string {
+  const room =
+    roomBytes === undefined ? '' : `${hasStore ? 'persistence.max_size' : 'mqtt.memory_budget'} = ${roomBytes}`;
+  return `listeners.tcp.bind = "127.0.0.1:0"\n${hasStore ? 'persistence.path = "{dir}/t.db"' : ''}\n${room}`;
+}
+
+class Stage {
+  sent = 0;
+  readonly parties = new Map<ReceiverKind, Party>();
+  private readonly sources = new Map<SourceKind, Source>();
+  private readonly scene: Scene;
+  private readonly gateway: KillGateway;
+  private readonly patienceMs: number;
+
+  constructor(program: Program, scene: Scene, patienceMs: number) {
+    this.scene = scene;
+    this.gateway = new KillGateway(program, '');
+    this.patienceMs = patienceMs;
+  }
+
+  async play(): Promise<void> {
+    const { scene, gateway, parties, sources } = this;
+    for (const kind of scene.receivers) {
+      const end = await FAR_ENDS[kind]((payload) => account.got(payload));
+      const account: Account = new Account(kind, end.isUnordered !== true);
+      parties.set(kind, { end, account, state: 'there' });
+    }
+    for (const step of scene.steps)
+      if (step.kind === 'burst' && !sources.has(step.source))
+        sources.set(step.source, await MAKE_SOURCE[step.source]());
+    const ends = [...parties.values()].map(({ end }) => end);
+    gateway.conf = [confOf(scene), ...[...ends, ...sources.values()].map(({ conf }) => conf)].join('\n');
+    await gateway.start();
+    for (const party of parties.values()) await this.arrive(party);
+    for (const step of scene.steps) await this.take(step);
+    for (const party of parties.values()) await this.arrive(party);
+    for (const party of parties.values()) await this.settle(party);
+  }
+
+  async clear(): Promise<void> {
+    await this.gateway.kill();
+    for (const { end } of this.parties.values()) {
+      await end.leave();
+      end.close?.();
+    }
+    for (const source of this.sources.values()) await source.close?.();
+    rmSync(this.gateway.folder, { recursive: true, force: true });
+  }
+
+  private async take(step: Step): Promise<void> {
+    if (step.kind === 'burst') return this.burst(step.source, step.count, step.bytes);
+    if (!('receiver' in step)) return this.restart(step.kind);
+    const party = this.parties.get(step.receiver) as Party;
+    if (step.kind === 'leave') return this.leave(party);
+    await this.arrive(party);
+    if (step.kind === 'return') return;
+    party.end.pause?.();
+    party.state = 'paused';
+  }
+
+  private async burst(source: SourceKind, count: number, bytes: number): Promise<void> {
+    const parties = [...this.parties.values()];
+    const fitting = roomFor(
+      bytes,
+      this.scene,
+      parties.map(({ account }) => account),
+    );
+    const ids = Array.from({ length: count }, () => `${source}-${++this.sent}`);
+    for (const { end, account, state } of parties)
+      if (state !== 'away' || end.isVolatile !== true)
+        for (const [i, id] of ids.entries()) account.owe(id, bytes, i >= fitting);
+    await this.sources.get(source)?.send(
+      ids.map((id) => id.padEnd(bytes, '.')),
+      this.gateway,
+    );
+  }
+
+  private async restart(kind: 'stop' | 'kill'): Promise<void> {
+    const present = [...this.parties.values()].filter(({ state }) => state !== 'away');
+    for (const party of present) if (party.end.isVolatile === true) await this.leave(party);
+    await this.gateway[kind]();
+    await this.gateway.start();
+    for (const party of present) await this.arrive(party);
+  }
+
+  private async arrive(party: Party): Promise<void> {
+    await party.end.arrive(this.gateway);
+    party.state = 'there';
+  }
+
+  /** A receiver that would lose what is on its way first gets all of it. */
+  private async leave(party: Party): Promise<void> {
+    if (party.state === 'away') return;
+    if (party.end.isVolatile === true || party.end.leavesLossy === true) {
+      await this.arrive(party);
+      await this.settle(party);
+    }
+    await party.end.leave();
+    party.state = 'away';
+  }
+
+  private async settle({ end, account }: Party): Promise<void> {
+    const isSettled = (): boolean => {
+      end.look?.(this.gateway);
+      return account.isSettled;
+    };
+    const progress = (): number => account.missingCount;
+    await poll(isSettled, { patienceMs: this.patienceMs, progress, everyMs: 50 });
+    // What is excused may still be on its way, and would then take the room of the next burst.
+    await poll(() => isSettled() && account.missingCount === 0, { patienceMs: QUIET_MS, progress, everyMs: 50 });
+  }
+}
+
+/** @param patienceMs how long a receiver may get nothing before its messages count as lost */
+export async function play(program: Program, scene: Scene, patienceMs = PATIENCE_MS): Promise<Outcome> {
+  const stage = new Stage(program, scene, patienceMs);
+  const failures = await stage.play().then(
+    () => [],
+    (error: unknown) => [errorText(error)],
+  );
+  const accounts = [...stage.parties.values()].map(({ account }) => account);
+  const complaints = [...failures, ...accounts.flatMap((account) => account.complaints())];
+  const excused = accounts.reduce((sum, account) => sum + (account.isSettled ? account.missingCount : 0), 0);
+  await stage.clear();
+  return { sent: stage.sent, excused, complaints };
+}
