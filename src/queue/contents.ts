@@ -21,6 +21,9 @@ import type {
   QueueUser,
 } from './queue.ts';
 
+/** A queue that has outgrown its assured room grows on disk, so a subscriber that hangs costs little memory. */
+const HEADROOM_HEAD_BYTES = 8 * 1024 * 1024;
+
 function lanesWithout(lanes: readonly Lane[], bits: number): Lane[] {
   return lanes.filter(({ priority }) => (bits & (1 << priority)) === 0);
 }
@@ -119,6 +122,10 @@ export abstract class QueueContents implements LaneOwner {
 
   get depth(): number {
     return this.length + this.taken;
+  }
+
+  get maxHeadBytes(): number {
+    return this.capacity.headroom === null ? Number.POSITIVE_INFINITY : HEADROOM_HEAD_BYTES;
   }
 
   get inLine(): number {

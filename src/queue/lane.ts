@@ -22,6 +22,8 @@ export interface LaneOwner {
   readonly store: QueueStore | null;
   readonly pager: Pager;
   readonly account: QueueAccount;
+  /** The most memory that a head may take, however much the pager allows. */
+  readonly maxHeadBytes: number;
   /** A page has arrived; `lost` entries of `lostBytes` could not be read. */
   loaded(lost: number, lostBytes: number): void;
 }
@@ -152,9 +154,12 @@ export class Lane {
 
   /** Whether a new entry would be kept only in the store. */
   get spills(): boolean {
-    const { store, pager, online } = this.owner;
+    const { store, pager, online, maxHeadBytes } = this.owner;
     if (store === null) return false;
-    return this.spilled > 0 || (this.memory >= pager.allowance(online) && (!online || this.head.length > 0));
+    return (
+      this.spilled > 0 ||
+      (this.memory >= Math.min(pager.allowance(online), maxHeadBytes) && (!online || this.head.length > 0))
+    );
   }
 
   /** Adds an entry at the end. `durable`: it is stored even if it stays in memory. */

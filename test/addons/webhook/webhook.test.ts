@@ -253,12 +253,18 @@ test('an event that the service refuses while it takes another is dropped and co
   expect(b.service.posts.map(({ body }) => body.payload)).toEqual(['bad', 'good', 'bad']);
 });
 
-test('a full queue drops and counts new events, and the broker does not wait', async () => {
-  const b = await bench({ poolSize: 1 });
-  b.service.held = [];
-  for (let i = 0; i < 10_010; i++) b.broker.publish('a/1', 'x', 0);
-  expect(b.metrics.value('tidegate_webhook_dropped_total', { reason: 'queue-full' })).toBe(10);
-});
+test.for([
+  [null, 0],
+  [10_000, 10],
+] as const)(
+  'with max_count = %s, the queue drops and counts the events beyond it, and the broker does not wait',
+  async ([maxCount, dropped]) => {
+    const b = await bench({ poolSize: 1, queue: { maxCount, maxSize: null, maxAgeMs: null, overflow: null } });
+    b.service.held = [];
+    for (let i = 0; i < 10_010; i++) b.broker.publish('a/1', 'x', 0);
+    expect(b.metrics.value('tidegate_webhook_dropped_total', { reason: 'queue-full' })).toBe(dropped);
+  },
+);
 
 test('a stop gives the service time to receive pending events', async () => {
   const b = await bench({ poolSize: 1 });
