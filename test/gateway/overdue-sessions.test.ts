@@ -136,7 +136,7 @@ test('another user may take the client id after seven days, and gets nothing of 
   expect([answer.slice(0, 5), await rig.site.drain(wire, 'box')]).toEqual(['0 new', []]);
 });
 
-test('after seven days, the other members of a group take over its messages, but a sole member keeps them', async () => {
+test('after seven days, a group takes over the messages of its member, but a sole member keeps them', async () => {
   const { rig, abandon, send, days, connect, left } = await started('');
   await abandon('gone', '$share/g/job');
   await send('job', '1');
