@@ -44,6 +44,11 @@ export class Account {
     if (isExcused) this.excused.add(id);
   }
 
+  /** Room may get short, and its queue then drops the oldest messages. */
+  excuseAll(): void {
+    for (const id of this.missing.keys()) this.excused.add(id);
+  }
+
   /** A repeat counts for nothing. */
   got(payload: string): void {
     const id = idOf(payload);

@@ -96,6 +96,8 @@ class Stage {
     for (const { end, account, state } of parties)
       if (state !== 'away' || end.isVolatile !== true)
         for (const [i, id] of ids.entries()) account.owe(id, bytes, i >= fitting);
+    if (count > fitting && this.scene.hasStore)
+      for (const { end, account } of parties) if (end.evicts) account.excuseAll();
     await this.sources.get(source)?.send(
       ids.map((id) => id.padEnd(bytes, '.')),
       this.gateway,

@@ -22,6 +22,8 @@ export interface FarEnd {
   /** It loses the frames in its socket when it leaves. */
   readonly leavesLossy?: boolean;
   readonly isUnordered?: boolean;
+  /** At its share of the store, its queue drops the oldest messages. */
+  readonly evicts?: boolean;
   /** Connects unless it is connected, and reads on. */
   arrive(place: Place): Promise<void>;
   leave(): Promise<void>;
@@ -79,6 +81,7 @@ async function uplink(got: Got): Promise<FarEnd> {
   const port = await portOf(server);
   return {
     conf: `bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${port}", forwards = [{ local_topic = "in/#" }] }`,
+    evicts: true,
     async arrive() {
       isThere = true;
       for (const socket of sockets) socket.resume();
