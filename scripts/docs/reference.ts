@@ -10,7 +10,7 @@ import { conditionsOf } from '../../src/config/schema/when.ts';
 const HEAD = (dialect: string): string[] => [
   `## Every configuration key, in ${dialect}. Loading this file gives exactly the defaults.`,
   '## "##" marks explanations; "#" marks keys that are off or have no default. To set one, remove the "#" and enter your value.',
-  '## Sizes: 512B 16KB 8MB 1GB (1024). Durations: 500ms 5s 10m 1h 2d; a bare number has the unit given with the key.',
+  '## Sizes: 512B 16KB 8MB 1GB (1024). Durations: 500ms 5s 10m 1h 2d "90 days"; a bare number has the key\'s unit.',
   '## Generated from the schema by `make docs`; edits to this file are lost.',
 ];
 

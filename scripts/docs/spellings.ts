@@ -3,10 +3,10 @@
 import type { Key } from '../../src/config/schema/key.ts';
 import { FALSE, TRUE } from '../../src/config/schema/keys.ts';
 import { DEFAULTS, Sink } from '../../src/config/sink.ts';
+import { DURATION_UNITS, RETENTION_UNITS } from '../../src/config/values.ts';
 import type { ConfigSchema } from './editors.ts';
 
 const SIZES = { '[bB]?': 1, '[kK]([iI]?[bB])?': 2 ** 10, '[mM]([iI]?[bB])?': 2 ** 20, '[gG]([iI]?[bB])?': 2 ** 30 };
-const DURATIONS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 /** An editor sees 0o660 as 432. The number 660 is read as its digits. */
 const MODE: readonly ConfigSchema[] = [
   { type: 'string', pattern: '^0?[0-7]{3}$' },
@@ -61,6 +61,8 @@ function numberOf(type: 'integer' | 'number', minimum: number, maximum: number):
 /** @param units what each unit is worth, by its pattern. @param bare what a number without a unit is worth */
 function quantity(units: Record<string, number>, bare: number, min: number, max: number): ConfigSchema[] {
   const texts = Object.entries(units).map(([unit, worth]) => {
+    // Only whole milliseconds are valid, and their range is not worth a pattern in smaller units.
+    if (worth < 1) return `\\s*\\d*0{${-Math.round(Math.log10(worth))}}\\s*(${unit})\\s*`;
     const amount = worth === 1 ? `${digits(min, max)}(\\.0+)?` : decimals(min / worth, max / worth);
     return `\\s*${amount}\\s*(${unit})${worth === bare ? '?' : ''}\\s*`;
   });
@@ -103,9 +105,10 @@ function choicesOf(key: Key<unknown>, plain: ConfigSchema): readonly ConfigSchem
   if (plain.type === 'number') return [numberOf('number', min, max), textOf(decimals(min, max))];
   if (plain.type === 'string') return accepts(key, '0660') && !accepts(key, '0680') ? MODE : [anyText(key)];
   if (type === 'size') return sizeOf(key, min, max);
+  const units = key.doc.isRetention ? RETENTION_UNITS : DURATION_UNITS;
   if (type === 'duration' && unit === undefined)
-    return [...quantity(DURATIONS, Infinity, min, max), ...quantity(DURATIONS, 1000, 0, 0)];
-  if (type.endsWith('duration')) return quantity(DURATIONS, unit === 'ms' ? 1 : 1000, min, max);
+    return [...quantity(units, Infinity, min, max), ...quantity(units, 1000, 0, 0)];
+  if (type.endsWith('duration')) return quantity(units, unit === 'ms' ? 1 : 1000, min, max);
   if (type.startsWith('number/s')) return [numberOf('integer', 0, 999_999_999), textOf('\\s*\\d{1,9}(/[smh])?\\s*')];
   if (type === 'percent | *') return [numberOf('number', 0.01, 100), textOf(`\\s*(\\*|${decimals(0.01, 100)})%?\\s*`)];
   if (type === 'map of texts') return [{ ...plain, additionalProperties: { type: ['string', 'number', 'boolean'] } }];

@@ -9,14 +9,25 @@ import { PHRASES, phrase } from '../base/text/phrases.ts';
 import { intersect } from '../mqtt/topic-sets.ts';
 
 const SIZE = /^(\d{1,15}(?:\.\d{1,6})?)\s*(b|kb?|kib|mb?|mib|gb?|gib)?$/i;
-const DURATION = /^(\d{1,15}(?:\.\d{1,6})?)\s*(ms|s|m|h|d)?$/;
-const UNIT_MS: ReadonlyMap<string, number> = new Map([
-  ['ms', 1],
-  ['s', 1000],
-  ['m', 60_000],
-  ['h', 3_600_000],
-  ['d', 86_400_000],
-]);
+const DURATION = /^(\d{1,15}(?:\.\d{1,6})?)\s*([a-z]{1,12})?$/;
+const DAY_MS = 86_400_000;
+/** The milliseconds of each unit, by the pattern of its words in HOCON. */
+export const DURATION_UNITS = {
+  'ns|nanos?|nanoseconds?': 1e-6,
+  'us|micros?|microseconds?': 1e-3,
+  'ms|millis?|milliseconds?': 1,
+  's|seconds?': 1000,
+  'm|min|minutes?': 60_000,
+  'h|hours?': 3_600_000,
+  'd|days?': DAY_MS,
+} as const;
+/** For how long something is kept. A bare m could mean months. Months and years are the longest that there are. */
+export const RETENTION_UNITS = {
+  ...Object.fromEntries(Object.entries(DURATION_UNITS).map(([words, ms]) => [words.replace(/^m\|/, ''), ms])),
+  'w|weeks?': 7 * DAY_MS,
+  'mo|months?': 31 * DAY_MS,
+  'y|years?': 366 * DAY_MS,
+} as const;
 
 /** "8MB", "512 KB", "1048576" -> bytes; null if invalid. */
 export function parseSize(text: string): number | null {
@@ -27,11 +38,16 @@ export function parseSize(text: string): number | null {
   return Number.isSafeInteger(bytes) ? bytes : null;
 }
 
-/** "500ms", "5 s", "10m", "2d", "7" -> milliseconds; a bare number is in `unit`. Null if invalid. */
-export function parseDuration(text: string, unit: 's' | 'ms'): number | null {
-  const found = DURATION.exec(text.trim());
-  if (found === null) return null;
-  const ms = Number(found[1]) * (UNIT_MS.get(found[2] ?? unit) ?? Number.NaN);
+/** "500ms", "5 s", "90 days", "7" -> milliseconds; a bare number is in `unit`. Null if invalid. */
+export function parseDuration(
+  text: string,
+  unit: 's' | 'ms',
+  units: Readonly<Record<string, number>> = DURATION_UNITS,
+): number | null {
+  const [, amount, word = unit] = DURATION.exec(text.trim()) ?? [];
+  const worth = Object.entries(units).find(([words]) => new RegExp(`^(?:${words})$`).test(word))?.[1];
+  // 1.1 * 1000 is not a whole number in floating point.
+  const ms = Number((Number(amount) * (worth ?? Number.NaN)).toPrecision(15));
   return Number.isSafeInteger(ms) ? ms : null;
 }
 
@@ -49,10 +65,8 @@ export function formatSize(bytes: number): string {
 /** Formats milliseconds: 60000 -> "1m", 250 -> "250ms". */
 export function formatDuration(ms: number): string {
   if (ms === 0) return '0s';
-  for (const unit of ['d', 'h', 'm', 's']) {
-    const length = UNIT_MS.get(unit) ?? 1;
+  for (const [unit, length] of Object.entries({ d: DAY_MS, h: 3_600_000, m: 60_000, s: 1000 }))
     if (ms % length === 0) return `${ms / length}${unit}`;
-  }
   return `${ms}ms`;
 }
 

@@ -2,7 +2,8 @@
 // so it may only be extended. Pure.
 //
 // Values that JSON lacks are objects with one member: {"$bytes":"<base64>"} and {"$time":"<ISO 8601>"}. An object of
-// the message that could be taken for one of these is wrapped in {"$json":...}.
+// the message that could be taken for one of these is wrapped in {"$json":...}. A word for a missing value is wrapped
+// in {"$text":...} if the rule says that its column holds text.
 //
 // A message of which no row could be made is a list: the reason, and the payload as a member. It becomes a dead letter.
 import { isUtf8 } from 'node:buffer';
@@ -25,9 +26,25 @@ export class JsonValue {
 /** A bigint is an integer beyond 2^53. */
 export type RowValue = null | boolean | number | bigint | string | Uint8Array | Date | JsonValue;
 
-/** The member for the value of an expression. Throws if it has no JSON form. */
-export function writeRowValue(value: unknown): string {
+/** In lower case: those that pandas reads as missing, and the two states of Home Assistant. */
+const MISSING: ReadonlySet<string> = new Set([
+  ...['', '#n/a', '#n/a n/a', '#na', '-1.#ind', '-1.#qnan', '-nan', '1.#ind', '1.#qnan', '<na>', 'n/a', 'na', 'nan'],
+  ...['none', 'null', 'unavailable', 'unknown'],
+]);
+const MISSING_CHARACTERS = 32;
+
+/** Whether the text is a word for a missing value. */
+export function isMissing(text: string): boolean {
+  return text.length < MISSING_CHARACTERS && MISSING.has(withoutClosingNul(text)?.trim().toLowerCase() ?? text);
+}
+
+/**
+ * The member for the value of an expression. Throws if it has no JSON form.
+ * @param isText the expression is meant to give text
+ */
+export function writeRowValue(value: unknown, isText = false): string {
   const json = writeJson(value);
+  if (isText && typeof value === 'string' && isMissing(value)) return `{"$text":${json}}`;
   if (typeof value !== 'object') return json;
   if (value instanceof Uint8Array) return `{"$bytes":${json}}`;
   if (value instanceof Date) return `{"$time":${json}}`;
@@ -50,6 +67,7 @@ export function readRowValue(member: unknown): RowValue {
   const json = writeJson(member);
   if (!json.startsWith('{"$') || !isRecord(member)) return new JsonValue(json);
   if (typeof member.$bytes === 'string') return Buffer.from(member.$bytes, 'base64');
+  if (typeof member.$text === 'string') return member.$text;
   if (typeof member.$time === 'string') return new Date(member.$time);
   return new JsonValue(writeJson(member.$json ?? member));
 }

@@ -24,8 +24,8 @@ describe('decodeText', () => {
 });
 
 describe('decodeSecret', () => {
-  test.each(SAVED.filter(([name]) => name !== 'CR CR LF'))('%s: only the line end is removed', (_, save) => {
-    expect(decodeSecret(save(' pass wörd \n'))).toBe(' pass wörd ');
+  test.each(SAVED)('%s: only the line ends are removed', (_, save) => {
+    expect(decodeSecret(save(' pass wörd \n\n\n'))).toBe(' pass wörd ');
   });
 });
 

@@ -5,6 +5,8 @@ import { expect, it } from 'vitest';
 import { convert } from '../../src/cli/convert.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { formatProblem } from '../../src/config/problem.ts';
+import { ROOT } from '../../src/config/schema/schema.ts';
+import { withUnits } from '../../src/config/schema/units.ts';
 import { sectionsOf } from '../../src/gateway/features/cluster/comparison.ts';
 import { tempFolder } from '../harness/folders.ts';
 import { fakeIo } from '../harness/io.ts';
@@ -119,4 +121,17 @@ it('keep needs a unit, since 90 seconds in place of 90 days would empty the tabl
       .keepMs;
   expect(['0', '90s', '90d'].map(keepMs)).toEqual([0, 90_000, 90 * 86_400_000]);
   expect(() => keepMs('90')).toThrow(/keep.*a duration such as/);
+  const days = ['90 days', '2 weeks', '6 months', '6mo', '1 year', '10y'].map((text) => keepMs(text) / 86_400_000);
+  expect(days).toEqual([90, 14, 186, 186, 366, 3660]);
 });
+
+it.each(['tables.t { path = t.db, keep = {} }', 'record { topics = ["#"], path = r.db, keep = {} }'])(
+  '%s refuses a bare m, and is never written with one',
+  (block) => {
+    const read = (text: string) => loadConfig({ text: { text, dialect: 'hocon' } });
+    expect(() => read(block.replace('{}', '6m'))).toThrow(/6 months.*ambiguous/);
+    const written = JSON.stringify(withUnits(ROOT, read(block.replace('{}', '6 minutes')).tree, true));
+    expect(written).toContain('"keep":"6min"');
+    expect(() => read(block.replace('{}', '6min'))).not.toThrow();
+  },
+);

@@ -40,13 +40,21 @@ describe('sizes and durations', () => {
       ['1.5h', 5400000],
       ['7', 7000],
       ['5 s', 5000],
+      ['1.1s', 1100],
+      ['90 days', 7776000000],
+      ['1 hour', 3600000],
+      ['2minutes', 120000],
+      ['30 seconds', 30000],
+      ['5 millis', 5],
+      ['3000 microseconds', 3],
+      ['2000000ns', 2],
     ];
     for (const [text, ms] of want) expect(parseDuration(text, 's')).toBe(ms);
     expect(parseDuration('7', 'ms')).toBe(7);
   });
 
   test('an invalid duration is refused', () => {
-    for (const text of ['', 's', '5 parsecs', '-1s', '1h30m', '1S', '0.0001s'])
+    for (const text of ['', 's', '5 parsecs', '-1s', '1h30m', '1S', '0.0001s', '1us', '2 months', '1 constructor'])
       expect(parseDuration(text, 's')).toBeNull();
   });
 

@@ -352,6 +352,23 @@ test.each(['', BLOCKS])('at max_size, a table that is up still gets every item (
   expect(plant.gateway.broker.queues.find('table:t')?.limits.atShare).toBe(keys === '' ? 'overflow' : 'refuse');
 });
 
+test('at max_size, a table that is up but slow queues only a little more, and then refuses', async () => {
+  const plant = await Plant.with(`rules.copy { from = in, to_table = t }
+    tables.t { path = "{dir}/rows.db", commit_interval = 1h }`);
+  const device = await plant.join('device');
+  const queue = plant.gateway.broker.queues.find('table:t');
+  // After its first row, the table waits for the interval.
+  await plant.publish(device, 'in', 1);
+  await until(() => plant.run(100).then(() => plant.gateway.faults().length === 0 && queue?.online));
+  plant.disk.fillsDisk = false;
+  plant.disk.roomBytes = 0;
+  plant.disk.set('full');
+  await plant.run(100);
+  const codes = [];
+  for (let i = 0; i < 8; i++) codes.push(await plant.publish(device, 'in', 'x'.repeat(60_000)));
+  expect(codes).toEqual([0, 0, 0, 0, 0, QUOTA_EXCEEDED, QUOTA_EXCEEDED, QUOTA_EXCEEDED]);
+});
+
 test('without a store, a table that is removed while its database is away counts its rows as dropped', async () => {
   const plant = await Plant.with(`persistence.enable = false
     rules.copy { from = in, to_table = t }, tables.t.url = "postgres://u@${DEAD}/d"`);

@@ -368,7 +368,8 @@ export class Transform {
         const value = expression.evaluate(this.scope, rule.options.maxValues);
         if (typeof value === 'number' && !Number.isFinite(value) && !this.measured)
           throw new Error(`${value} is no number`);
-        member = writeRowValue(value);
+        const isText = expression.type === 'string' || expression.source === 'rawPayload';
+        member = writeRowValue(value, isText || rule.options.set.length === 0);
       } catch (error) {
         if (!rule.options.lenient) failedColumns.push(name);
         this.error = `set.${name}: ${this.explained(textOf(error))}`;

@@ -1,5 +1,6 @@
-// Says which rows are older than `keep`, without trusting a clock that has been set forward. A step of the wall clock
-// is left out of all ages until `keep` has really passed since. The steps are in the store, so they outlast a restart.
+// Says which rows are older than `keep`, without trusting any clock too far. A step of the wall clock is left out of
+// all ages until `keep` has really passed since. A row's own time may be wrong too, so up to forty times within `keep`,
+// a *period* begins with a mark of the table's last row (pruning.ts). All that is in the store, and outlasts a restart.
 import type { Boot, Clock } from '../../base/clock.ts';
 import { isRecord, parseJson } from '../../base/text/json.ts';
 import type { StateTables } from '../../broker/broker.ts';
@@ -13,16 +14,50 @@ const STEP_MS = 1000;
 const MERGED_PART = 0.05;
 /** Only the wall clock tells how long a machine was off. Beyond this part of `keep`, that counts as a step. */
 const TRUSTED_PART = 0.5;
+/** A long weekend. Marks do not age by a longer gap, since it may come from a clock that was behind until then. */
+const TRUSTED_OFF_MS = 3 * 24 * 3_600_000;
+/** More than a time server corrects of a clock that runs well. */
+const BEHIND_MS = 600_000;
+/** A period lasts at least this part of `keep`. Rows stay longer by as much. */
+const PERIOD_PART = 0.025;
+/** How long after its boot a board may wait for a time server, which would tell how long it was off. */
+const UNSET_MS = 3_600_000;
+
+export interface RowMark {
+  /** null if the table had no row, or no serial. */
+  readonly serial: string | null;
+  /** The job id or time of that row. */
+  readonly row: string | null;
+}
+
+export interface AgeLimit {
+  /** Rows from before this wall-clock time are too old. */
+  readonly cutoffMs: number;
+  /** The rows after it have come within `keep`. null if there is no mark yet. */
+  readonly mark: RowMark | null;
+  /** Whether `keep` has passed since the mark. If not, it is the first, and earlier rows have only their times. */
+  readonly isMarkOld: boolean;
+  /** The earliest time from 2020 on that we have written within `keep`; Infinity if there is none. */
+  readonly earliestMs: number;
+}
 
 interface ClockStep {
   readonly byMs: number;
   readonly agoMs: number;
 }
 
+interface Period extends RowMark {
+  readonly agoMs: number;
+  /** As in AgeLimit. */
+  readonly earliestMs?: number;
+}
+
 interface ClockNote {
   readonly wallMs: number;
   readonly boot: Boot;
   readonly steps: readonly ClockStep[];
+  /** The oldest first. */
+  readonly periods?: readonly Period[];
 }
 
 export class Ageing {
@@ -30,42 +65,93 @@ export class Ageing {
   private readonly keepMs: number;
   private readonly clock: Clock;
   private readonly state: StateTables;
+  /** That of the current period, which spares reading the note for each batch. */
+  private earliestMs = Number.POSITIVE_INFINITY;
 
   constructor(name: string, keepMs: number, clock: Clock, state: StateTables) {
     this.name = name;
     this.keepMs = keepMs;
     this.clock = clock;
     this.state = state;
-    if (keepMs === 0 && this.noted() !== null) state.delete(STATE_TABLE, name);
   }
 
-  /** Rows from before this wall-clock time are too old. Reads files. */
-  cutoffMs(): number {
-    const { clock, keepMs } = this;
-    const wallMs = clock.now();
-    // Such a clock can only age the rows that it has dated itself, and setting it is not a step.
-    if (wallMs < DATED_MS) return wallMs - keepMs;
-    const [noted, boot] = [this.noted(), clock.boot()];
-    const steps = noted === null ? [] : this.stepsSince(noted, wallMs, boot);
-    this.state.put(STATE_TABLE, this.name, JSON.stringify({ wallMs, boot, steps }));
-    const aheadMs = steps.reduce((sum, { byMs }) => sum + byMs, 0);
-    return wallMs - Math.max(0, aheadMs) - keepMs;
+  /** Call when the table starts. */
+  start(): void {
+    if (this.keepMs === 0) this.state.delete(STATE_TABLE, this.name);
   }
 
-  private stepsSince(noted: ClockNote, wallMs: number, boot: Boot): ClockStep[] {
+  /** Notes the time that has passed. Reads files. */
+  advance(): void {
+    this.save(this.current());
+  }
+
+  /** Changes nothing. */
+  limit(): AgeLimit {
     const { keepMs } = this;
-    const shownMs = wallMs - noted.wallMs;
+    const { steps, periods = [] } = this.current();
+    const mark = periods.at(0) ?? null;
+    return {
+      cutoffMs: this.clock.now() - Math.max(0, sumOf(steps)) - keepMs,
+      mark,
+      isMarkOld: mark !== null && mark.agoMs >= keepMs,
+      earliestMs: Math.min(...periods.map(({ earliestMs = Number.POSITIVE_INFINITY }) => earliestMs)),
+    };
+  }
+
+  /** Takes a mark that has just been made, if a new period is due. */
+  mark({ serial, row }: RowMark): void {
+    const note = this.current();
+    const { periods = [] } = note;
+    // The note waits for the clock to be set, and the time that the box was off would then be added to this mark.
+    if (note.boot.id !== this.clock.boot().id) return;
+    if ((periods.at(-1)?.agoMs ?? Number.POSITIVE_INFINITY) < PERIOD_PART * this.keepMs) return;
+    this.earliestMs = Number.POSITIVE_INFINITY;
+    this.save({ ...note, periods: [...periods, { serial, row, agoMs: 0 }] });
+  }
+
+  /** Notes the earliest time of some rows that have been written. */
+  wrote(timeMs: number): void {
+    if (timeMs >= this.earliestMs) return;
+    const note = this.current();
+    const { periods = [] } = note;
+    const last = periods.at(-1) ?? { serial: null, row: null, agoMs: 0 };
+    this.earliestMs = Math.min(timeMs, last.earliestMs ?? timeMs);
+    this.save({ ...note, periods: [...periods.slice(0, -1), { ...last, earliestMs: this.earliestMs }] });
+  }
+
+  /** The note, brought up to now. */
+  private current(): ClockNote {
+    const { clock, keepMs } = this;
+    const [noted, boot, nowMs] = [this.noted(), clock.boot(), clock.now()];
+    if (noted === null) return { wallMs: nowMs, boot, steps: [] };
     const isSameBoot = boot.id === noted.boot.id && boot.uptimeMs >= noted.boot.uptimeMs;
     const leastMs = boot.uptimeMs - (isSameBoot ? noted.boot.uptimeMs : 0);
+    const isUnset = nowMs < DATED_MS;
+    if (isUnset && !isSameBoot && boot.uptimeMs < Math.min(UNSET_MS, keepMs)) return noted;
+    // A clock that is not set only counts the time that passes, and setting it is no step.
+    const wallMs = isUnset ? noted.wallMs + leastMs : nowMs;
+    const shownMs = noted.wallMs < DATED_MS ? leastMs : wallMs - noted.wallMs;
     const passedMs = !isSameBoot && shownMs <= TRUSTED_PART * keepMs ? Math.max(0, shownMs) : leastMs;
-    const steps = noted.steps
-      .map(({ byMs, agoMs }) => ({ byMs, agoMs: agoMs + passedMs }))
-      .filter(({ agoMs }) => agoMs < keepMs);
-    const byMs = shownMs - passedMs;
+    // If the clock had fallen back, it may have been set again while the gateway was not running.
+    const isGapSure = passedMs - leastMs <= TRUSTED_OFF_MS && sumOf(noted.steps) > -BEHIND_MS;
+    const agedMs = isGapSure ? Math.max(passedMs, leastMs) : leastMs;
+    const periods = (noted.periods ?? []).map((one) => ({ ...one, agoMs: Math.round(one.agoMs + agedMs) }));
+    const lastOld = periods.findLastIndex(({ agoMs }) => agoMs >= keepMs);
+    const steps = this.stepsAfter(noted.steps, passedMs, shownMs - passedMs);
+    return { wallMs, boot, steps, periods: periods.slice(Math.max(0, lastOld)) };
+  }
+
+  private stepsAfter(earlier: readonly ClockStep[], passedMs: number, byMs: number): ClockStep[] {
+    const { keepMs } = this;
+    const steps = earlier.map((one) => ({ ...one, agoMs: one.agoMs + passedMs })).filter(({ agoMs }) => agoMs < keepMs);
     if (Math.abs(byMs) < STEP_MS) return steps;
     const last = steps.at(-1);
     if (last === undefined || last.agoMs > MERGED_PART * keepMs) return [...steps, { byMs, agoMs: 0 }];
     return [...steps.slice(0, -1), { byMs: last.byMs + byMs, agoMs: last.agoMs }];
+  }
+
+  private save(note: ClockNote): void {
+    this.state.put(STATE_TABLE, this.name, JSON.stringify(note));
   }
 
   private noted(): ClockNote | null {
@@ -73,4 +159,8 @@ export class Ageing {
     const isWhole = isRecord(note) && isRecord(note.boot) && Array.isArray(note.steps);
     return isWhole ? (note as unknown as ClockNote) : null;
   }
+}
+
+function sumOf(steps: readonly ClockStep[]): number {
+  return steps.reduce((sum, { byMs }) => sum + byMs, 0);
 }

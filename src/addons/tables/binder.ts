@@ -1,7 +1,8 @@
 // Assigns the members of a row to the columns of a table, as it was last described. Pure.
 import { JOB_ID, type RowValue, TIME } from '../../formats/row.ts';
-import type { BoundRow, BoundValue, DatabaseColumn, TableLayout } from './database.ts';
-import { fitted, isNoNumber } from './fit.ts';
+import { timeInUtc } from '../../mqtt/time-value.ts';
+import type { BoundRow, BoundValue, DatabaseColumn, TableLayout, ValueSort } from './database.ts';
+import { fitted } from './fit.ts';
 
 export interface ParsedRow {
   readonly jobId: string | null;
@@ -11,16 +12,15 @@ export interface ParsedRow {
   /** Its members. */
   readonly names: readonly string[];
   readonly values: readonly RowValue[];
+  readonly sorts: readonly ValueSort[];
 }
 
 /** Hears of what is written, but not as its user would expect. */
 export interface ColumnWatch {
   /** The column is declared with fewer digits than a value has. */
   rounded(column: DatabaseColumn): void;
-  /** The column gets both text and numbers. */
+  /** A column of text gets a number, which then compares as text. */
   mixed(column: DatabaseColumn): void;
-  /** By column: whether the first text or number was text. It outlasts the description of the table. */
-  readonly beganAsText: Map<string, boolean>;
 }
 
 /** What follows from the names of a row's members. */
@@ -60,12 +60,25 @@ export class RowBinder {
     return this.shapeOf(row).missing;
   }
 
+  /** A binder in which the row's values have decided what its undecided columns hold; this one if there are none. */
+  decidedBy(row: ParsedRow): RowBinder {
+    const { present, columns } = this.shapeOf(row);
+    const at = present.findIndex((member, i) => columns[i].isUndecided === true && row.sorts[member] !== 'null');
+    if (at < 0) return this;
+    const sort = row.sorts[present[at]];
+    const holds = isNumber(sort) || sort === 'boolean' ? ({ kind: 'decimal' } as const) : { takesText: true };
+    const decided = this.layout.columns.map(
+      (one): DatabaseColumn => (one === columns[at] ? { ...one, ...holds, isUndecided: false } : one),
+    );
+    return new RowBinder({ ...this.layout, columns: decided }).decidedBy(row);
+  }
+
   /** Throws RowError if a value does not fit its column. */
   bind(row: ParsedRow, watch: ColumnWatch): BoundRow {
     const { present, columns, hasArrival } = this.shapeOf(row);
     const { jobId, timeMs } = row;
     const values: BoundValue[] = present.map((member, i) => {
-      if (mixes(row.values[member], columns[i], watch)) watch.mixed(columns[i]);
+      if (holdsText(columns[i]) && isNumber(row.sorts[member])) watch.mixed(columns[i]);
       return fitted(row.values[member], columns[i], watch.rounded);
     });
     if (this.jobId !== null) values.push(fitted(jobId, this.jobId, watch.rounded));
@@ -102,13 +115,20 @@ export class RowBinder {
   }
 }
 
-/** The type of a column also counts, since the value that has decided it may have come before a restart. */
-function mixes(value: RowValue, { name, kind }: DatabaseColumn, { beganAsText }: ColumnWatch): boolean {
-  const isText = typeof value === 'string';
-  if (!isText && typeof value !== 'number' && typeof value !== 'bigint') return false;
-  if (kind === 'text') return !isText;
-  if (kind !== 'any' && kind !== 'integer' && kind !== 'float' && kind !== 'decimal') return false;
-  const began = beganAsText.get(name);
-  if (began === undefined) beganAsText.set(name, isText);
-  return began === !isText || (isText && kind !== 'any' && isNoNumber(value));
+function holdsText({ kind, takesText }: DatabaseColumn): boolean {
+  return kind === 'text' || (kind === 'any' && takesText === true);
+}
+
+function isNumber(sort: ValueSort): boolean {
+  return sort === 'number' || sort === 'long';
+}
+
+/** The time of a row: its own, or else that of its arrival. Infinity if it has none. */
+export function timeMsOf({ names, values, timeMs }: ParsedRow): number {
+  const at = names.findIndex((name) => name.toLowerCase() === TIME);
+  if (at < 0) return timeMs;
+  const own = values[at];
+  if (own instanceof Date) return own.getTime();
+  const utc = typeof own === 'object' || typeof own === 'boolean' ? null : timeInUtc(own);
+  return utc === null ? Number.POSITIVE_INFINITY : Date.parse(utc);
 }

@@ -32,6 +32,13 @@ export interface DatabaseColumn {
   readonly scale?: number;
   /** As in SQLite, it also stores values that are not of its kind, and its integers have 64 bits. */
   readonly isLoose?: boolean;
+  /** In SQLite: it has a type that is unknown there, such as JSON or STRING, or it has none and holds text. */
+  readonly takesText?: boolean;
+  /** It has no type, and no value yet that would tell whether it holds numbers. */
+  readonly isUndecided?: boolean;
+  readonly isBoolean?: boolean;
+  /** A serial whose sequence this user may not read. New rows may get lower numbers than rows that were copied in. */
+  readonly mayLag?: boolean;
   /** The members of MySQL's ENUM or SET, which takes any other number for a member's position. */
   readonly members?: readonly string[];
   /** The database computes it. */
@@ -61,7 +68,7 @@ export interface BoundRow {
 /** before: as `<`, but only for a value that certainly is an earlier time. */
 export type RowCondition =
   | readonly [column: DatabaseColumn, test: 'IS NULL' | 'IS NOT NULL']
-  | readonly [column: DatabaseColumn, test: '<' | '<=' | '>=' | 'before', value: BoundValue];
+  | readonly [column: DatabaseColumn, test: '<' | '<=' | '=' | '>=' | 'before', value: BoundValue];
 
 /**
  * refused: the database objects to one of the rows. repeat: the job id of one is there already. changed: the table or
@@ -96,7 +103,10 @@ export interface TableDatabase {
    * @param index in ascending order, as for Array.at(); null = any
    */
   valueAt(column: DatabaseColumn, where: readonly RowCondition[], index: number | null): Promise<BoundValue>;
+  count(where: readonly RowCondition[]): Promise<number>;
   delete(where: readonly RowCondition[]): Promise<void>;
+  /** The serial as it is now; null if new rows do not get its highest values. Absent: they always do. */
+  risingSerial?(serial: DatabaseColumn): Promise<DatabaseColumn | null>;
   /** The time by the server's own clock. */
   nowMs?(): Promise<number>;
   /** Call before each change. True: it has waited a moment for a rest that it needs, and should get a longer one. */

@@ -2,7 +2,7 @@
 // here. Pure.
 import { cutText } from '../../base/text/cut.ts';
 import { parseJson, writeJson } from '../../base/text/json.ts';
-import { JsonValue, type RowValue, withoutClosingNul } from '../../formats/row.ts';
+import { isMissing, isNumberText, JsonValue, type RowValue, withoutClosingNul } from '../../formats/row.ts';
 import { dayIn, timeInUtc } from '../../mqtt/time-value.ts';
 import { type BoundValue, type DatabaseColumn, RowError, type ValueSort } from './database.ts';
 
@@ -12,24 +12,26 @@ const INT64 = { min: -(2n ** 63n), max: 2n ** 63n - 1n } as const;
 /** The digits that a float of 32 bits shows. */
 const FLOAT_DIGITS = 7;
 const SHOWN_CHARACTERS = 40;
-const NUMBER = /^\s*[-+]?(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d+)?\s*$/i;
+const NUMERIC: readonly DatabaseColumn['kind'][] = ['integer', 'float', 'decimal'];
 
-export function sortOf(value: RowValue): ValueSort {
-  if (value === null) return 'null';
+/** @param isText the rule says that the value is text, whatever it reads */
+export function sortOf(value: RowValue, isText: boolean): ValueSort {
+  if (value === null || (!isText && typeof value === 'string' && isMissing(value))) return 'null';
   if (typeof value === 'string') return withoutClosingNul(value) === null ? 'bytes' : 'text';
   if (typeof value === 'object') return value instanceof Date ? 'time' : value instanceof JsonValue ? 'json' : 'bytes';
   return typeof value === 'bigint' ? 'long' : typeof value === 'number' ? 'number' : 'boolean';
 }
 
 /**
- * Throws RowError for a number that would become another one.
+ * Throws RowError for a number that would become another one, and for anything else among numbers.
  * @param rounded called if the column is declared with fewer digits than the value has
  */
 export function fitted(given: RowValue, column: DatabaseColumn, rounded: (column: DatabaseColumn) => void): BoundValue {
   if (given === null) return null;
   if (column.kind === 'bytes') return given instanceof Uint8Array ? given : Buffer.from(textOf(given));
   const value = typeof given === 'string' ? (withoutClosingNul(given) ?? Buffer.from(given)) : given;
-  if (value instanceof Uint8Array && column.isLoose === true) return value;
+  if (typeof value === 'string' && !keepsWords(column) && isMissing(value)) return null;
+  if (value instanceof Uint8Array && column.isLoose === true && !holdsNumbers(column)) return value;
   switch (column.kind) {
     case 'json':
       return jsonOf(value);
@@ -48,14 +50,19 @@ export function fitted(given: RowValue, column: DatabaseColumn, rounded: (column
   }
 }
 
-/** Whether a column of numbers would refuse this text, keep it as text, or lose its leading zeros. */
-export function isNoNumber(text: string): boolean {
-  return !NUMBER.test(text) || /^\s*[-+]?0\d/.test(text);
+function holdsNumbers({ kind, takesText }: DatabaseColumn): boolean {
+  return NUMERIC.includes(kind) && takesText !== true;
+}
+
+/** Whether a word for a missing value is a value like any other in this column. */
+function keepsWords(column: DatabaseColumn): boolean {
+  const { kind, isBoolean, isUndecided } = column;
+  return !holdsNumbers(column) && kind !== 'time' && kind !== 'date' && isBoolean !== true && isUndecided !== true;
 }
 
 function memberOf(value: Present, column: DatabaseColumn): string {
   const text = textOf(value);
-  if (NUMBER.test(text) && !column.members?.includes(text)) throw refusal(value, column, 'has no such member');
+  if (isNumberText(text) && !column.members?.includes(text)) throw refusal(value, column, 'has no such member');
   return text;
 }
 
@@ -108,13 +115,16 @@ function inUtc(value: Present, column: DatabaseColumn): string | null {
 }
 
 function numberOf(value: Present, column: DatabaseColumn, rounded: (column: DatabaseColumn) => void): BoundValue {
-  if (typeof value === 'boolean') return Number(value);
+  if (typeof value === 'boolean') return column.isLoose === true ? BigInt(value) : Number(value);
   if (value instanceof Date) return column.isNarrow === true ? Math.floor(value.getTime() / 1000) : value.getTime();
-  if (typeof value === 'object') return textOf(value);
-  if (typeof value === 'string' && !NUMBER.test(value)) return value;
+  if (typeof value === 'object' || (typeof value === 'string' && !isNumberText(value))) {
+    if (holdsNumbers(column)) throw refusal(value, column, 'takes numbers');
+    return textOf(value);
+  }
   // The database would read such text as a number, and round it like one.
   const exact = typeof value === 'string' && /^\s*[-+]?\d+\s*$/.test(value) ? BigInt(value.trim()) : value;
   const number = Number(exact);
+  if (typeof exact === 'string' && !Number.isFinite(number)) throw refusal(value, column, 'has no such number');
   if (column.kind === 'integer' && !Number.isInteger(number)) throw refusal(value, column, 'takes whole numbers');
   if (typeof exact === 'bigint' && !isDouble(exact)) {
     if (column.kind === 'float') throw refusal(value, column, 'would round it');
@@ -122,6 +132,9 @@ function numberOf(value: Present, column: DatabaseColumn, rounded: (column: Data
     return column.isLoose === true && !isInt64(exact) ? Buffer.from(String(exact)) : exact;
   }
   if (losesDigits(number, column)) rounded(column);
+  // A column of SQLite without a type would keep the text, and make 21.0 of 21.
+  if (column.isLoose === true && holdsNumbers(column))
+    return asItIs(typeof exact === 'bigint' && isInt64(exact) ? exact : number);
   return column.kind === 'integer' && typeof exact === 'string' ? number : exact;
 }
 

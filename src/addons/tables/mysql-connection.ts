@@ -1,6 +1,10 @@
 // One connection to MySQL or MariaDB, made again whenever it is lost. The only file that uses `mysql2`.
+//
+// It uses TLS whenever the server offers it. With `ssl`, TLS is required, and the password goes to no other server.
+// A server blocks a host that keeps breaking off handshakes (max_connect_errors). So where a login must not be tried,
+// the handshake is finished with a *decoy*: a user that does not exist, and no password.
 import type { Socket } from 'node:net';
-import { rootCertificates } from 'node:tls';
+import { rootCertificates, TLSSocket } from 'node:tls';
 import { type Connection, createConnection, type SslOptions } from 'mysql2';
 import type { Clock } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
@@ -13,6 +17,7 @@ import { decodeSecret } from '../../base/text/user-text.ts';
 import { Attempt } from '../../outbound/attempt.ts';
 import { openSocket, openUnixSocket } from '../../outbound/socket.ts';
 import { type BoundValue, SERVER_LIMITS, type ServerSettings } from './database.ts';
+import { offersTls } from './mysql-greeting.ts';
 
 /** The server's own answer. Only the statement has failed, unless `errno` says otherwise. */
 export interface MysqlFailure {
@@ -32,6 +37,9 @@ const PREPARED_STATEMENTS = 16;
 /** Bytes a millisecond. A large row must not pass for a server that hangs. */
 const SLOW_LINE = 256;
 const GOODBYE_MS = 100;
+const DECOY = 'tidegate-tls-check';
+const NO_KEY = 'this login needs TLS, which the server does not offer';
+const TLS_FAILED = 'HANDSHAKE_SSL_ERROR';
 
 interface MysqlLink {
   readonly client: Connection;
@@ -45,6 +53,8 @@ export class MysqlConnection {
   private readonly clock: Clock;
   private readonly closing = new AbortController();
   private link: MysqlLink | null = null;
+  /** The last attempt has failed in TLS, so a decoy goes first. */
+  private doubtsTls = false;
 
   constructor(settings: ServerSettings, clock: Clock) {
     this.settings = settings;
@@ -70,10 +80,8 @@ export class MysqlConnection {
     if (this.link !== null) return this.link;
     const address = parseMysqlUrl(this.settings.url);
     if (typeof address === 'string') throw new Error(address);
-    const link = await this.dial(address);
-    this.link = link;
     try {
-      await this.ask(link, SERVER_LIMITS.connectMs, (done) => link.client.connect((error) => done(error, null)));
+      const link = await this.logIn(address);
       await this.run(SETTINGS);
       const [{ bytes }] = await this.run<{ bytes: number }>('SELECT @@max_allowed_packet AS bytes');
       this.maxPacketBytes = Number(bytes);
@@ -81,8 +89,9 @@ export class MysqlConnection {
     } catch (error) {
       this.drop();
       // The library's advice names options of its own.
-      const why = /allowPublicKeyRetrieval/.test(errorText(error)) ? 'this login needs TLS: add ssl' : errorText(error);
-      throw new Error(`${address.host}:${address.port}: ${why}`);
+      const why = /allowPublicKeyRetrieval/.test(errorText(error)) ? NO_KEY : errorText(error);
+      const place = `${address.host}:${address.port}`;
+      throw new Error(why.includes(place) ? why : `${place}: ${why}`);
     }
   }
 
@@ -101,17 +110,66 @@ export class MysqlConnection {
     this.drop();
   }
 
-  private async dial({ host, port, user, password: written, database }: MysqlAddress): Promise<MysqlLink> {
+  private async logIn(address: MysqlAddress, prefersTls = !address.host.startsWith('/')): Promise<MysqlLink> {
     const { passwordFile, tls } = this.settings;
     const password =
-      passwordFile === null ? (written ?? this.settings.password) : decodeSecret(readRegularFile(passwordFile));
-    const ssl = tls === null ? undefined : sslOptions(tls);
+      passwordFile === null
+        ? (address.password ?? this.settings.password)
+        : decodeSecret(readRegularFile(passwordFile));
+    const required = tls === null ? undefined : sslOptions(tls);
+    if (this.doubtsTls && tls?.verify === true) await this.checkCertificate(address, required);
+    const { socket, hasTls } = await this.dial(address);
+    if (required !== undefined && hasTls === false) {
+      await this.sendDecoy(socket, address, undefined);
+      throw new Error('the server offers no TLS; set it up there, or remove ssl from the table');
+    }
+    const ssl = required ?? (prefersTls && hasTls === true ? { rejectUnauthorized: false } : undefined);
+    const link = this.linkOver(socket, { ...address, password }, ssl);
+    try {
+      await this.shakeHands(link);
+      this.doubtsTls = false;
+      return link;
+    } catch (error) {
+      this.doubtsTls = (error as { code?: string }).code === TLS_FAILED;
+      if (!this.doubtsTls || required !== undefined) throw error;
+      // As libpq does: the server may know only versions of TLS that are out of date.
+      this.drop();
+      return this.logIn(address, false);
+    }
+  }
+
+  /** Throws if the server's certificate would be refused. */
+  private async checkCertificate(address: MysqlAddress, ssl: SslOptions | undefined): Promise<void> {
+    const { socket, hasTls } = await this.dial(address);
+    const client = await this.sendDecoy(socket, address, hasTls ? { ...ssl, rejectUnauthorized: false } : undefined);
+    const stream: unknown = Reflect.get(client, 'stream');
+    if (stream instanceof TLSSocket && !stream.authorized)
+      throw new Error(`its certificate is not trusted: ${stream.authorizationError ?? 'TLS has failed'}`);
+  }
+
+  private async sendDecoy(socket: Socket, address: MysqlAddress, ssl: SslOptions | undefined): Promise<Connection> {
+    const link = this.linkOver(socket, { ...address, user: DECOY, password: null, database: '' }, ssl);
+    await this.shakeHands(link).catch(() => {});
+    this.drop();
+    return link.client;
+  }
+
+  private shakeHands(link: MysqlLink): Promise<null> {
+    this.link = link;
+    return this.ask(link, SERVER_LIMITS.connectMs, (done) => link.client.connect((error) => done(error, null)));
+  }
+
+  private async dial({ host, port }: MysqlAddress): Promise<{ socket: Socket; hasTls: boolean | null }> {
     const attempt = new Attempt(`${host}:${port}`, { timeoutMs: SERVER_LIMITS.connectMs, signal: this.closing.signal });
-    const isSocket = host.startsWith('/');
-    const socket = await (isSocket ? openUnixSocket(host, attempt) : openSocket({ host, port }, attempt));
+    const socket = await (host.startsWith('/') ? openUnixSocket(host, attempt) : openSocket({ host, port }, attempt));
     socket.allowHalfOpen = false;
     // The library gives TLS no host if that is an address, and Node.js then takes the socket's.
     Object.assign(socket, { _host: host });
+    return { socket, hasTls: await attempt.within(socket, offersTls(socket)) };
+  }
+
+  private linkOver(socket: Socket, address: MysqlAddress, ssl: SslOptions | undefined): MysqlLink {
+    const { host, port, user, password, database } = address;
     const client = createConnection({
       stream: socket,
       ...{ host, port, user, password: password ?? undefined, database, ssl },
@@ -119,7 +177,7 @@ export class MysqlConnection {
       connectTimeout: 0,
       maxPreparedStatements: PREPARED_STATEMENTS,
       // Elsewhere, anybody on the way could send a key of their own, and read the password.
-      allowPublicKeyRetrieval: isSocket || isLoopback(host),
+      allowPublicKeyRetrieval: host.startsWith('/') || isLoopback(host),
       trace: false,
     });
     const link = { client, socket };

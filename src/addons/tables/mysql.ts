@@ -156,6 +156,12 @@ class MysqlTable implements TableDatabase {
     return (await this.run<{ value: string }>(sql, values, rowAtMs(index)))[0]?.value ?? null;
   }
 
+  async count(where: readonly RowCondition[]): Promise<number> {
+    const values: BoundValue[] = [];
+    const sql = `SELECT count(*) AS count ${this.from(where, values)}`;
+    return Number((await this.run<{ count: unknown }>(sql, values, SERVER_LIMITS.stepMs))[0].count);
+  }
+
   async delete(where: readonly RowCondition[]): Promise<void> {
     const values: BoundValue[] = [];
     await this.run(`DELETE ${this.from(where, values)}`, values, SERVER_LIMITS.stepMs);

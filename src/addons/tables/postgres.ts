@@ -53,6 +53,10 @@ const MAY_ALTER = `SELECT pg_has_role(relowner, 'USAGE') AS may FROM pg_class WH
 const DENIED_SEQUENCES = `SELECT name FROM pg_attribute, pg_get_serial_sequence(attrelid::regclass::text, attname) name
   WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped AND attidentity = ''
     AND NOT has_sequence_privilege(name, 'USAGE, UPDATE')`;
+const SEQUENCE = `SELECT seqincrement > 0 AND NOT seqcycle AS "isPlain", may AS "mayRead",
+    CASE WHEN may THEN pg_sequence_last_value(seqrelid)::text END AS last
+  FROM pg_sequence, has_sequence_privilege(seqrelid, 'SELECT, USAGE') may
+  WHERE seqrelid = pg_get_serial_sequence($1, $2)::regclass`;
 
 const KINDS: Readonly<Record<string, Omit<DatabaseColumn, 'name'>>> = {
   text: { kind: 'text' },
@@ -64,6 +68,7 @@ const KINDS: Readonly<Record<string, Omit<DatabaseColumn, 'name'>>> = {
   'timestamp with time zone': { kind: 'time' },
   'timestamp without time zone': { kind: 'time' },
   date: { kind: 'date' },
+  boolean: { kind: 'other', isBoolean: true },
   smallint: { kind: 'integer', isNarrow: true },
   integer: { kind: 'integer', isNarrow: true },
   bigint: { kind: 'integer' },
@@ -78,6 +83,13 @@ interface CatalogColumn {
   readonly modifier: number;
   readonly isGenerated: boolean;
   readonly isSerial: boolean;
+}
+
+interface SequenceState {
+  readonly isPlain: boolean;
+  readonly mayRead: boolean;
+  /** null until it has given a number. */
+  readonly last: string | null;
 }
 
 class PostgresTable implements TableDatabase {
@@ -118,6 +130,15 @@ class PostgresTable implements TableDatabase {
     const columns = found.map(columnOf);
     const serial = columns.find((_, i) => found[i].isSerial) ?? null;
     return { columns, jobKeys: jobKeysOf(indexes.map(({ id, name }) => [id, name])), serial, isAtomic: true };
+  }
+
+  async risingSerial(serial: DatabaseColumn): Promise<DatabaseColumn | null> {
+    // The sequence is read second, since rows that come meanwhile move it on.
+    const highest = await this.valueAt(serial, [[serial, 'IS NOT NULL']], -1);
+    const [{ isPlain, mayRead, last }] = await this.query<SequenceState>(SEQUENCE, [this.table, serial.name]);
+    if (!isPlain) return null;
+    if (!mayRead) return { ...serial, mayLag: true };
+    return highest === null || (last !== null && BigInt(String(highest)) <= BigInt(last)) ? serial : null;
   }
 
   async create(): Promise<void> {
@@ -166,6 +187,12 @@ class PostgresTable implements TableDatabase {
     // JSON has every digit of a time, whatever DateStyle is.
     const sql = `SELECT to_json(one) #>> '{}' AS value FROM (${row}) found`;
     return (await this.query<{ value: string }>(sql, values, rowAtMs(index)))[0]?.value ?? null;
+  }
+
+  async count(where: readonly RowCondition[]): Promise<number> {
+    const values: unknown[] = [];
+    const sql = `SELECT count(*) AS count ${this.from(where, values)}`;
+    return Number((await this.query<{ count: unknown }>(sql, values, SERVER_LIMITS.stepMs))[0].count);
   }
 
   async delete(where: readonly RowCondition[]): Promise<void> {

@@ -31,6 +31,8 @@ export interface TableSenderParts {
   readonly writer: RowWriter;
   readonly times: RowTimes;
   readonly ageing: Ageing;
+  /** As in TrimOrder. */
+  readonly filled: () => readonly string[];
   readonly clock: Clock;
   readonly written: Cell;
   readonly failures: Cell;
@@ -68,6 +70,7 @@ export class TableSender extends SinkSender {
 
   /** Connects at once, so that a mistake in the settings shows before the first row. */
   override start(): void {
+    this.parts.ageing.start();
     if (this.settings.keepMs > 0) this.age();
     this.write();
     super.start();
@@ -169,6 +172,7 @@ export class TableSender extends SinkSender {
       this.resize(batch.length, outcome, clock.mono() - beganMs);
       this.batch = [];
       this.batchBytes = 0;
+      this.noteAges(outcome);
       if (this.dispatcherHasLeft) return;
       this.report(batch, outcome);
       this.needsTrim = outcome.needsTrim;
@@ -185,12 +189,20 @@ export class TableSender extends SinkSender {
   }
 
   private trim(): void {
-    const cutoffMs = this.hasAged ? this.parts.ageing.cutoffMs() : null;
+    const { ageing, writer, filled } = this.parts;
+    if (this.hasAged) ageing.advance();
+    const limit = this.hasAged ? ageing.limit() : null;
     this.hasAged = false;
-    this.call = this.parts.writer.trim(cutoffMs).then((outcome) => {
+    this.call = writer.trim({ limit, filled: filled() }).then((outcome) => {
+      if (this.state === 'running') this.noteAges(outcome);
       for (const notice of outcome.notices) if (this.state === 'running') this.parts.notice(notice);
       this.ended(outcome);
     });
+  }
+
+  private noteAges({ mark, earliestMs = Number.POSITIVE_INFINITY }: WriteOutcome): void {
+    if (mark !== undefined) this.parts.ageing.mark(mark);
+    this.parts.ageing.wrote(earliestMs);
   }
 
   private ended({ needsTrim }: WriteOutcome): void {

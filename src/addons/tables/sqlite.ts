@@ -1,5 +1,5 @@
 // A table in an SQLite file. Sources: https://www.sqlite.org/datatype3.html, rescode.html and pragma.html.
-import { JOB_ID, ROW_ID, TIME } from '../../formats/row.ts';
+import { isMissing, JOB_ID, ROW_ID, TIME } from '../../formats/row.ts';
 import { type Database, rollBack, SqliteError, type Statement, transaction } from '../../store/sqlite/driver.ts';
 import {
   type BoundRow,
@@ -23,9 +23,11 @@ const INCREMENTAL_VACUUM = 2;
 /** New rows will soon fill this part of the file again, so it is not worth moving pages for. */
 const SPARE_PART = 0.1;
 const RECLAIMED_PAGES = 1000;
+/** What is read of a column without a type, each time that the table is described. It takes some milliseconds. */
+const SAMPLE = { rows: 100_000, values: 1000, characters: 40 } as const;
 
 export class SqliteTable implements TableDatabase {
-  /** A column without a type keeps every value as it is, so it need not wait for one. */
+  /** A column need not wait for a value: without a type, the values that it holds decide (byItsValues). */
   readonly types = {
     null: '',
     boolean: 'INTEGER',
@@ -50,14 +52,22 @@ export class SqliteTable implements TableDatabase {
 
   async describe(): Promise<TableLayout | null> {
     return this.file.use((db) => {
-      const found = query(db, 'SELECT name, type, hidden FROM pragma_table_xinfo(?)', [this.name]);
+      const found = query(db, 'SELECT name, type, hidden, pk FROM pragma_table_xinfo(?)', [this.name]);
       if (found.length === 0) return null;
       const unique = `SELECT i.name, c.name FROM pragma_index_list(?) AS i, pragma_index_info(i.name) AS c
         WHERE i."unique" AND NOT i.partial`;
+      const hasRowid = compiles(db, `SELECT ${ROW_ID} FROM ${this.table}`);
+      const keys = found.filter(([, , , pk]) => pk !== 0);
+      // Such a key is the rowid, under a name by which a rule may fill it.
+      const serial = keys.length === 1 && /^INTEGER$/i.test(String(keys[0][1])) ? String(keys[0][0]) : ROW_ID;
       return {
-        columns: found.map(([name, type, hidden]) => columnOf(String(name), String(type), hidden !== 0)),
+        columns: found.map(([name, type, hidden]) => {
+          const column = columnOf(String(name), String(type), hidden !== 0);
+          const isOwn = [JOB_ID, TIME].includes(column.name.toLowerCase());
+          return type === '' && !isOwn ? this.byItsValues(db, column, hasRowid) : column;
+        }),
         jobKeys: jobKeysOf(query(db, unique, [this.name])),
-        serial: compiles(db, `SELECT ${ROW_ID} FROM ${this.table}`) ? { name: ROW_ID, kind: 'integer' } : null,
+        serial: hasRowid ? { name: serial, kind: 'integer' } : null,
         isAtomic: true,
       };
     });
@@ -132,6 +142,11 @@ export class SqliteTable implements TableDatabase {
     });
   }
 
+  async count(where: readonly RowCondition[]): Promise<number> {
+    const { sql, values } = conditionOf(where);
+    return this.file.use((db) => Number(query(db, `SELECT count(*) FROM ${this.table} WHERE ${sql}`, values)[0][0]));
+  }
+
   async delete(where: readonly RowCondition[]): Promise<void> {
     const { sql, values } = conditionOf(where);
     this.file.use((db) => db.prepare(`DELETE FROM ${this.table} WHERE ${sql}`, false).run(values));
@@ -161,6 +176,19 @@ export class SqliteTable implements TableDatabase {
 
   close(): void {}
 
+  /** A column without a type counts as one of numbers if its latest values are numbers. */
+  private byItsValues(db: Database, column: DatabaseColumn, hasRowid: boolean): DatabaseColumn {
+    const order = hasRowid ? `ORDER BY ${ROW_ID} DESC` : '';
+    const latest = `SELECT ${quoted(column.name)} AS one FROM ${this.table} ${order} LIMIT ${SAMPLE.rows}`;
+    const sql = `SELECT typeof(one), iif(typeof(one) = 'text', substr(one, 1, ${SAMPLE.characters}), NULL)
+      FROM (${latest}) WHERE one IS NOT NULL LIMIT ${SAMPLE.values}`;
+    const types = query(db, sql).flatMap(([type, text]) => (text !== null && isMissing(String(text)) ? [] : type));
+    if (types.length === 0) return { ...column, isUndecided: true };
+    return types.every((type) => type === 'integer' || type === 'real')
+      ? { ...column, kind: 'decimal' }
+      : { ...column, takesText: true };
+  }
+
   private insertOf(columns: readonly DatabaseColumn[]): string {
     if (columns.length === 0) return `INSERT INTO ${this.table} DEFAULT VALUES`;
     const names = columns.map(({ name }) => quoted(name));
@@ -176,7 +204,8 @@ function columnOf(name: string, type: string, isGenerated: boolean): DatabaseCol
   if (/BLOB/i.test(type)) return { ...column, kind: 'bytes' };
   if (/^(?:ANY)?$/i.test(type)) return { ...column, kind: 'any' };
   if (/REAL|FLOA|DOUB/i.test(type)) return { ...column, kind: 'float' };
-  return { ...column, kind: /DATE|TIME/i.test(type) ? 'time' : 'decimal' };
+  if (/DATE|TIME/i.test(type)) return { ...column, kind: 'time' };
+  return { ...column, kind: 'decimal', takesText: !/NUM|DEC/i.test(type) };
 }
 
 /** Times are compared as text, which the index can do. But another program may write them with a space or a zone. */

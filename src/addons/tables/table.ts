@@ -24,6 +24,8 @@ export interface TableParts {
   readonly metrics: Metrics;
   /** A row gets a time from a clock that is not confirmed. */
   readonly unconfirmed: () => void;
+  /** The columns of a table that rules fill, in lower case. */
+  readonly filledOf: (table: string) => readonly string[];
 }
 
 export const TABLE_METRICS = {
@@ -79,6 +81,7 @@ export class RunningTable implements RuleTarget {
       writer,
       times: this.times,
       ageing: new Ageing(settings.name, settings.keepMs, clock, broker.tables),
+      filled: () => parts.filledOf(settings.name),
       clock,
       written: metrics.cell(TABLE_METRICS.written, labels),
       failures: metrics.cell(TABLE_METRICS.failures, labels),

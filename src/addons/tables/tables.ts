@@ -2,14 +2,22 @@
 // configured. Each has a queue, "table:<name>", and each row a job id, by which the table refuses a repeat.
 // Begin with table.ts, and follow a row through sender.ts and writer.ts to database.ts.
 // Source: docs/guides/databases.md.
+import { existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
+import { within } from '../../base/clock.ts';
+import type { RuleOptions } from '../rules/rules.ts';
+import { Ageing } from './ageing.ts';
 import { serverOpener } from './servers.ts';
 import { RunningTable, type TableParts, type TableSettings } from './table.ts';
 import { SqliteThreads } from './threads.ts';
-import { type RowWriter, TableWriter } from './writer.ts';
+import { type RowWriter, TableWriter, unavailable } from './writer.ts';
 
 /** How long a table that a change has removed goes on writing. */
 const REMOVED_DRAIN_MS = 2000;
+/** How long a dry run waits for a database to count rows. */
+const FORECAST_MS = 5000;
+
+export type FillingRule = Pick<RuleOptions, 'toTable' | 'set'>;
 
 export interface TablesChange {
   /** The names of the running tables that it replaces or removes. */
@@ -24,14 +32,15 @@ export class Tables {
   private readonly running = new Map<string, RunningTable>();
   /** Removed tables still take what their rules release when those stop. */
   private readonly leaving = new Map<string, { readonly table: RunningTable; readonly left: Promise<void> }>();
+  private rules: readonly FillingRule[] = [];
 
-  constructor(parts: Omit<TableParts, 'unconfirmed'>) {
+  constructor(parts: Omit<TableParts, 'unconfirmed' | 'filledOf'>) {
     let hasWarned = false;
     const unconfirmed = (): void => {
       if (!hasWarned) parts.log('warn', 'TAB-CLOCK');
       hasWarned = true;
     };
-    this.parts = { ...parts, unconfirmed };
+    this.parts = { ...parts, unconfirmed, filledOf: (table) => filledBy(this.rules, table) };
   }
 
   /** What is wrong with the tables that still take rows. */
@@ -44,15 +53,14 @@ export class Tables {
   }
 
   /** Loads the drivers that are needed. It opens nothing, so there is nothing to abort. */
-  async prepare(wanted: readonly TableSettings[]): Promise<TablesChange> {
-    const isKept = (settings: TableSettings): boolean =>
-      isDeepStrictEqual(settings, this.running.get(settings.name)?.settings);
-    const changed = wanted.filter((settings) => !isKept(settings));
+  async prepare(wanted: readonly TableSettings[], rules: readonly FillingRule[]): Promise<TablesChange> {
+    const changed = this.changedOf(wanted);
     const writers = await Promise.all(changed.map((settings) => this.writerOf(settings)));
     const removed = [...this.running.keys()].filter((name) => !wanted.some((settings) => settings.name === name));
     return {
       restarts: [...changed.map(({ name }) => name).filter((name) => this.running.has(name)), ...removed],
       commit: () => {
+        this.rules = rules;
         for (const [i, settings] of changed.entries()) {
           const before = this.find(settings.name) ?? null;
           this.running.set(settings.name, new RunningTable(settings, writers[i], before, this.parts));
@@ -62,9 +70,38 @@ export class Tables {
     };
   }
 
+  /** For a dry run: says of each new or changed table how many rows it would lose at once. */
+  async forecast(wanted: readonly TableSettings[], rules: readonly FillingRule[]): Promise<string[]> {
+    const pruned = this.changedOf(wanted).filter(
+      ({ keepMs, keepRows, server, path }) => keepMs + keepRows > 0 && (server !== null || existsSync(path)),
+    );
+    return (await Promise.all(pruned.map((one) => this.forecastOf(one, filledBy(rules, one.name))))).flat();
+  }
+
   async stop(deadlineMs: number): Promise<void> {
     for (const name of [...this.running.keys()]) this.remove(name, deadlineMs);
     await Promise.all([...this.leaving.values()].map(({ left }) => left));
+  }
+
+  private changedOf(wanted: readonly TableSettings[]): TableSettings[] {
+    return wanted.filter((settings) => !isDeepStrictEqual(settings, this.running.get(settings.name)?.settings));
+  }
+
+  private async forecastOf(settings: TableSettings, filled: readonly string[]): Promise<string[]> {
+    const { name, keepMs, keepRows } = settings;
+    const { clock, broker } = this.parts;
+    const limit = keepMs > 0 ? new Ageing(name, keepMs, clock, broker.tables).limit() : null;
+    const writer = await this.writerOf(settings);
+    let outcome = unavailable(`no answer within ${FORECAST_MS} ms`);
+    const counted = writer.forecast({ limit, filled }).then((one) => (outcome = one));
+    await within(clock, FORECAST_MS, counted);
+    // A thread answers only after its count.
+    void writer.close();
+    const { problem, forecast } = outcome;
+    if (problem !== null) return [`tables.${name}: the rows that would be deleted cannot be counted: ${problem}`];
+    if (forecast === undefined || forecast.doomed === 0) return [];
+    const least = keepMs > 0 && keepRows > 0 ? 'at least ' : '';
+    return [`tables.${name}: ${least}${forecast.doomed} of its ${forecast.rows} rows would be deleted`];
   }
 
   private remove(name: string, deadlineMs: number): void {
@@ -84,4 +121,8 @@ export class Tables {
     const open = await serverOpener(settings.server);
     return new TableWriter(open(settings, clock), settings, () => clock.mono());
   }
+}
+
+function filledBy(rules: readonly FillingRule[], table: string): string[] {
+  return rules.flatMap(({ toTable, set }) => (toTable === table ? set.map(([name]) => name.toLowerCase()) : []));
 }

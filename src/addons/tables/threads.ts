@@ -4,7 +4,8 @@ import { resolve } from 'node:path';
 import type { Worker } from 'node:worker_threads';
 import { errorText } from '../../base/errors.ts';
 import { spawnThread } from '../../base/system/thread.ts';
-import { type Retention, type RowBatch, type RowWriter, unavailable, type WriteOutcome } from './writer.ts';
+import type { Retention, TrimOrder } from './pruner.ts';
+import { type RowBatch, type RowWriter, unavailable, type WriteOutcome } from './writer.ts';
 
 export interface SqliteSettings extends Retention {
   readonly path: string;
@@ -15,7 +16,7 @@ export interface SqliteSettings extends Retention {
 export interface ThreadRequest extends Omit<SqliteSettings, 'path'> {
   /** Tells the writers of a thread apart. */
   readonly writer: number;
-  readonly task: RowBatch | { readonly cutoffMs: number | null } | 'close';
+  readonly task: RowBatch | { readonly trim: TrimOrder } | { readonly forecast: TrimOrder } | 'close';
 }
 
 /** Rows live for one batch, so a larger young generation would only take memory. */
@@ -84,7 +85,8 @@ export class SqliteThreads {
     };
     return {
       write: ask,
-      trim: (cutoffMs) => ask({ cutoffMs }),
+      trim: (trim) => ask({ trim }),
+      forecast: (forecast) => ask({ forecast }),
       close: () => thread.close({ writer, table, keepRows, keepMs, task: 'close' }),
     };
   }

@@ -16,7 +16,8 @@ async function serve({ writer: id, table, task, ...retention }: ThreadRequest): 
   }
   const writer = writers.get(id) ?? new TableWriter(new SqliteTable(file, table), retention, () => performance.now());
   writers.set(id, writer);
-  return 'rows' in task ? writer.write(task) : writer.trim(task.cutoffMs);
+  if ('rows' in task) return writer.write(task);
+  return 'trim' in task ? writer.trim(task.trim) : writer.forecast(task.forecast);
 }
 
 // SQLite never waits for an event, so each request is answered before the next is read.

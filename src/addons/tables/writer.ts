@@ -1,5 +1,5 @@
 // Writes batches of rows into one table of any database: creates what is missing, leaves out repeats, finds the rows
-// that are refused, and lets pruning.ts delete old ones. It knows no queue, so it can run in a thread.
+// that are refused, and lets pruner.ts delete old ones. It knows no queue, so it can run in a thread.
 //
 // Rows are settled strictly in order. After a failure it is unknown whether the last statement was committed, so the
 // job ids of the next rows are looked up. If the lookup misses a commit that is still under way, the unique index stops
@@ -10,7 +10,7 @@ import { type ColumnWatch, type ParsedRow, RowBinder } from './binder.ts';
 import { type BoundRow, RowError, type TableDatabase } from './database.ts';
 import { sortOf } from './fit.ts';
 import { knownJobIds } from './lookup.ts';
-import { type PruningPass, pruneByAge, pruneByCount } from './pruning.ts';
+import { type AgeNews, type PruningForecast, Pruner, type Retention, type TrimOrder } from './pruner.ts';
 
 /** Parallel lists, which pass to a thread faster than objects. */
 export interface RowBatch {
@@ -24,19 +24,13 @@ export interface RowBatch {
   readonly mayWait: boolean;
 }
 
-/** How many rows stay, and for how long; 0 = no limit. */
-export interface Retention {
-  readonly keepRows: number;
-  readonly keepMs: number;
-}
-
 /** Something for the log. */
 export interface TableNotice {
   readonly id: 'TAB-CREATED' | 'TAB-COLUMN' | 'TAB-REPEATS' | 'TAB-ROUNDED' | 'TAB-MIXED' | 'TAB-KEEP' | 'TAB-READERS';
   readonly fields: Readonly<Record<string, string>>;
 }
 
-export interface WriteOutcome {
+export interface WriteOutcome extends AgeNews {
   /** How many rows, from the first on, are in the table or refused. The others have to come again. */
   readonly settled: number;
   /** The reasons, by the index of the row. */
@@ -48,21 +42,22 @@ export interface WriteOutcome {
   /** trim() has something to do. */
   readonly needsTrim: boolean;
   readonly notices: readonly TableNotice[];
+  readonly forecast?: PruningForecast;
 }
 
 /** No call rejects, and only close() may be called while another is under way. */
 export interface RowWriter {
   /** An empty batch only connects, and creates the table. */
   write(batch: RowBatch): Promise<WriteOutcome>;
-  /** One small step of deleting. @param cutoffMs if it is not null, the rows from before it are to go too */
-  trim(cutoffMs: number | null): Promise<WriteOutcome>;
+  /** One small step of deleting. */
+  trim(order: TrimOrder): Promise<WriteOutcome>;
+  /** Changes nothing, not even by creating the table. */
+  forecast(order: TrimOrder): Promise<WriteOutcome>;
   close(): Promise<void>;
 }
 
 /** A refusal says nothing about which row is meant, so a search follows. After this many statements it reports. */
 const MAX_STATEMENTS = 64;
-/** Finding the boundary reads a whole index, so it is done only when the table has grown by this part of keep_rows. */
-const COUNTED_AFTER = 0.01;
 /** Somebody may alter the table in a way that causes no error. */
 const LAYOUT_LASTS_MS = 60_000;
 
@@ -72,6 +67,7 @@ export function unavailable(problem: string): WriteOutcome {
 
 /** The state of one write(). */
 interface Progress {
+  readonly rows: readonly (ParsedRow | null)[];
   /** null: the row is refused, or in the table already. */
   readonly open: (ParsedRow | null)[];
   readonly refused: Map<number, string>;
@@ -80,7 +76,7 @@ interface Progress {
 
 export class TableWriter implements RowWriter {
   private readonly database: TableDatabase;
-  private readonly retention: Retention;
+  private readonly pruner: Pruner;
   private readonly mono: () => number;
   private binder: RowBinder | null = null;
   private describedMs = 0;
@@ -91,22 +87,16 @@ export class TableWriter implements RowWriter {
   private readonly watch: ColumnWatch = {
     rounded: ({ name }) => this.noticeOnce('TAB-ROUNDED', { column: name }),
     mixed: ({ name }) => this.noticeOnce('TAB-MIXED', { column: name }),
-    beganAsText: new Map(),
   };
-  /** Rows to be written until the next pass for keep_rows, and the cutoff that waits for a pass. */
-  private untilCount = 0;
-  private cutoffMs: number | null = null;
-  private pass: PruningPass | null = null;
-  /** The latest pass was for keep_rows. The two kinds take turns. */
-  private hasCounted = false;
-  /** A pass has failed. If rows fail too, the disk may be full, and deleting is due as soon as it works again. */
-  private hasFailed = false;
-  private lastCutoffMs: number | null = null;
 
   constructor(database: TableDatabase, retention: Retention, mono: () => number) {
     this.database = database;
-    this.retention = retention;
     this.mono = mono;
+    this.pruner = new Pruner(retention, {
+      database,
+      binder: async (isFresh) => (isFresh ? null : this.binder) ?? this.describe(),
+      warn: (error) => this.noticeOnce('TAB-KEEP', { error: errorText(error) }),
+    });
   }
 
   async write(batch: RowBatch): Promise<WriteOutcome> {
@@ -120,22 +110,24 @@ export class TableWriter implements RowWriter {
     } catch (error) {
       this.binder = null;
       this.isUnsure = true;
-      if (this.hasFailed) [this.untilCount, this.cutoffMs, this.hasFailed] = [0, this.lastCutoffMs, false];
+      this.pruner.writeHasFailed();
       return this.outcome(progress, errorText(error));
     }
   }
 
-  async trim(cutoffMs: number | null): Promise<WriteOutcome> {
-    if (cutoffMs !== null) this.cutoffMs = this.lastCutoffMs = cutoffMs;
-    this.pass ??= this.prune();
+  async trim(order: TrimOrder): Promise<WriteOutcome> {
+    await this.pruner.step(order);
+    return this.outcome({ settled: 0, refused: new Map(), rows: [] }, null);
+  }
+
+  async forecast(order: TrimOrder): Promise<WriteOutcome> {
     try {
-      if (!this.database.rests?.(true) && (await this.pass.next()).done) this.pass = null;
+      const layout = await this.database.describe();
+      const forecast = layout === null ? undefined : await this.pruner.forecast(new RowBinder(layout), order);
+      return { ...unavailable(''), problem: null, forecast };
     } catch (error) {
-      this.pass = null;
-      this.hasFailed = true;
-      this.noticeOnce('TAB-KEEP', { error: errorText(error) });
+      return unavailable(errorText(error));
     }
-    return this.outcome({ settled: 0, refused: new Map() }, null);
   }
 
   async close(): Promise<void> {
@@ -196,16 +188,19 @@ export class TableWriter implements RowWriter {
   /** Gives the table all that these rows need, and closes those that it has already. */
   private async prepare({ open }: Progress): Promise<RowBinder> {
     let binder = this.binder ?? (await this.describe());
+    await this.pruner.begin(binder);
     for (const row of open) {
       if (row === null) continue;
       for (const name of binder.missingOf(row)) {
-        const type = this.database.types[sortOf(row.values[row.names.indexOf(name)])];
+        const type = this.database.types[row.sorts[row.names.indexOf(name)]];
         if (type === null) continue;
         await this.database.addColumn(name, type);
         this.notices.push({ id: 'TAB-COLUMN', fields: { column: name, type } });
         binder = await this.describe();
       }
     }
+    for (const row of open) if (row !== null) binder = binder.decidedBy(row);
+    this.binder = binder;
     if (!this.isUnsure || !binder.stopsRepeats) return binder;
     const rows = open.filter((row) => row !== null);
     const known: ReadonlySet<unknown> = await knownJobIds(this.database, binder, rows);
@@ -227,41 +222,19 @@ export class TableWriter implements RowWriter {
     return this.binder;
   }
 
-  /** Does one of the passes that are due. If it fails, the other still has its turn. */
-  private async *prune(): PruningPass {
-    const { database, cutoffMs } = this;
-    const { keepRows, keepMs } = this.retention;
-    const byCount = keepRows > 0 && this.untilCount <= 0 && (cutoffMs === null || !this.hasCounted);
-    this.hasCounted = byCount;
-    if (byCount) this.untilCount = Math.ceil(keepRows * COUNTED_AFTER);
-    else this.cutoffMs = null;
-    const passOver = (binder: RowBinder): PruningPass =>
-      byCount ? pruneByCount(database, binder, keepRows) : pruneByAge(database, binder, cutoffMs ?? 0, keepMs);
-    try {
-      yield* passOver(this.binder ?? (await this.describe()));
-    } catch {
-      // Another gateway may be deleting the same rows, or the table may have been altered.
-      yield;
-      yield* passOver(await this.describe());
-    }
-    while (await database.reclaim?.()) yield;
-  }
-
   private noticeOnce(id: TableNotice['id'], fields: TableNotice['fields']): void {
     const key = `${id} ${Object.values(fields)}`;
     if (!this.noticed.has(key)) this.notices.push({ id, fields });
     this.noticed.add(key);
   }
 
-  private outcome({ settled, refused }: Omit<Progress, 'open'>, problem: string | null): WriteOutcome {
-    // Also the rows that were found in the table: nobody has counted them if the answer to their commit was lost.
-    this.untilCount -= settled;
-    const { notices } = this;
+  private outcome({ settled, refused, rows }: Omit<Progress, 'open'>, problem: string | null): WriteOutcome {
+    const { notices, pruner } = this;
     this.notices = [];
-    const isDue = this.cutoffMs !== null || (this.retention.keepRows > 0 && this.untilCount <= 0);
+    const news = pruner.wrote(rows, settled);
     // A pass goes on while rows fail, since it may be making the room that they lack.
-    const needsTrim = this.pass !== null || (problem === null && isDue);
-    return { settled, refused, problem, warning: this.database.warning ?? null, needsTrim, notices };
+    const needsTrim = pruner.isRunning || (problem === null && pruner.isDue);
+    return { settled, refused, problem, warning: this.database.warning ?? null, needsTrim, notices, ...news };
   }
 }
 
@@ -271,12 +244,13 @@ function parsed({ rows, jobIds, timesMs, shownMs }: RowBatch): Progress {
     try {
       const members = parseRow(text);
       const [names, values] = [Object.keys(members), Object.values(members).map(readRowValue)];
-      return { jobId: jobIds[i], timeMs: timesMs[i], shownMs: shownMs[i], names, values };
+      const sorts = values.map((value, at) => sortOf(value, typeof members[names[at]] === 'object'));
+      return { jobId: jobIds[i], timeMs: timesMs[i], shownMs: shownMs[i], names, values, sorts };
     } catch (error) {
       // A value may also be nested too deeply for the stack.
       refused.set(i, errorText(error));
       return null;
     }
   });
-  return { open, refused, settled: 0 };
+  return { rows: [...open], open, refused, settled: 0 };
 }

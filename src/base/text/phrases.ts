@@ -13,6 +13,7 @@ export const PHRASES = {
   wholeNumber: 'a whole number',
   size: 'a size such as 512B, 16KB, 8MB',
   duration: 'a duration such as 500ms, 5s, 10m',
+  retention: 'a duration such as 90 days, 6 months or 30 minutes (m alone is ambiguous)',
   text: 'a text',
   quotedText: 'a text in quotes',
   scalar: 'a single value',

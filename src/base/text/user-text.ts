@@ -31,11 +31,11 @@ export function decodeText(bytes: Uint8Array): string {
   return plainLines(decode(bytes));
 }
 
-/** A password or token from a file: all of its text but a byte order mark and the last line end. */
+/** A password or token from a file: all of its text but a byte order mark and the line ends after it. */
 export function decodeSecret(bytes: Uint8Array): string {
   return decode(bytes)
     .replace(/^\ufeff/, '')
-    .replace(/\r?\n$|\r$/, '')
+    .replace(/(?<![\r\n])[\r\n]+$/, '')
     .replace(/\udcff/gu, '\ufffd');
 }
 

@@ -46,6 +46,8 @@ export interface KeyDoc {
   readonly max?: number;
   /** Unit of a bare number. */
   readonly unit?: string;
+  /** A duration that also takes weeks, months and years, and no bare m. */
+  readonly isRetention?: true;
   /** Unit suffix of the code name: reconnect_max becomes reconnectMaxMs. */
   readonly counts?: 'Ms' | 'Seconds' | 'PerSecond';
   /** A change requires a restart. */

@@ -7,7 +7,7 @@ import { PHRASES, phrase } from '../../base/text/phrases.ts';
 import { oddCharacterInValue } from '../../base/text/user-text.ts';
 import { isNull, type ScalarNode } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
-import { formatDuration, formatSize, parseDuration, parseSize } from '../values.ts';
+import { formatDuration, formatSize, parseDuration, parseSize, RETENTION_UNITS } from '../values.ts';
 import { type Key, type KeyDoc, kindOf, type Quantity, required } from './key.ts';
 import { literalSubstitution, type TextUse } from './substitution.ts';
 
@@ -193,16 +193,18 @@ export function size(options: Common<number> & Range & { readonly default: strin
 /** Node.js timers are limited to 31 bits of milliseconds. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
-type DurationOptions = Common<number> & Range & { readonly unit?: 's' | 'ms'; readonly needsUnit?: true };
+type DurationOptions = Common<number> &
+  Range & { readonly unit?: 's' | 'ms'; readonly needsUnit?: true; readonly isRetention?: true };
 
 /** Milliseconds; `unit` applies to a bare number and defaults to seconds. With `needsUnit`, only 0 may be bare. */
 export function duration(options: DurationOptions & { readonly default: null }): Key<Quantity<'Ms'> | null>;
 export function duration(options: DurationOptions & { readonly default: string }): Key<Quantity<'Ms'>>;
 export function duration(options: DurationOptions & { readonly default: string | null }): Key<Quantity<'Ms'> | null> {
-  const { unit = 's', min = 0, max = MAX_TIMER_MS } = options;
+  const { unit = 's', min = 0, max = MAX_TIMER_MS, isRetention } = options;
+  const units = isRetention && RETENTION_UNITS;
   const parse = ({ text }: ScalarNode): number | undefined =>
-    options.needsUnit && Number(text) > 0 ? undefined : (parseDuration(text, unit) ?? undefined);
-  const key = scalar<number, null>(PHRASES.duration, parse, {
+    options.needsUnit && Number(text) > 0 ? undefined : (parseDuration(text, unit, units) ?? undefined);
+  const key = scalar<number, null>(isRetention ? PHRASES.retention : PHRASES.duration, parse, {
     ...options,
     fallback: options.default === null ? null : (parseDuration(options.default, unit) ?? 0),
     written: options.default,
@@ -210,7 +212,7 @@ export function duration(options: DurationOptions & { readonly default: string |
     max,
     check: (value) => (value >= min && value <= max ? null : rangeExpected(formatDuration(min), formatDuration(max))),
   });
-  return counted(key, 'Ms');
+  return counted(isRetention ? { ...key, doc: { ...key.doc, isRetention } } : key, 'Ms');
 }
 
 /** A number that may have a fraction. */

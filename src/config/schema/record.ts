@@ -6,7 +6,7 @@ import { duration, size, text } from './keys.ts';
 import { ALWAYS, anyOf, isSet } from './when.ts';
 
 /** Ten years. */
-export const MAX_KEEP_MS = 3650 * 24 * 3_600_000;
+export const MAX_KEEP_MS = 3660 * 24 * 3_600_000;
 
 /** The console keeps its history in the same file, and shows what was recorded earlier. */
 const RECORDS = anyOf('without record.topics', [isSet('topics'), isSet('http_server.enable')]);
@@ -22,7 +22,8 @@ export const RECORD = block(
     keep: duration({
       default: '7d',
       max: MAX_KEEP_MS,
-      text: 'Age at which recorded messages are deleted. 0 = no limit.',
+      isRetention: true,
+      text: 'Age at which recorded messages are deleted, such as 30 minutes, 7 days or 6 months. 0 = no limit.',
       when: RECORDS,
     }),
     max_size: size({

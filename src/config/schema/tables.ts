@@ -60,7 +60,11 @@ export const TABLE = block(
         key_password: only(isSet('keyfile'), TLS_CLIENT.key_password),
         verify_peer: TLS_CLIENT.verify,
       },
-      { unknown: 'error', text: 'TLS to the server.', when: WITH_SERVER },
+      {
+        unknown: 'error',
+        text: 'Requires and verifies TLS. Without this block, TLS is used if the server offers it.',
+        when: WITH_SERVER,
+      },
     ),
     commit_interval: duration({
       default: '100ms',
@@ -74,7 +78,8 @@ export const TABLE = block(
       max: MAX_KEEP_MS,
       // Read as seconds, a forgotten "d" would empty the table.
       needsUnit: true,
-      text: 'Age at which rows are deleted; it must have a unit. 0 = no limit.',
+      isRetention: true,
+      text: 'Age at which rows are deleted, with a unit, such as 30 minutes, 90 days or 6 months. 0 = no limit.',
       example: '90d',
       when: ALWAYS,
     }),

@@ -17,7 +17,8 @@ export function withUnits(
   const { inside, doc } = key;
   if (typeof value === 'number') {
     const isTime = doc.counts === 'Ms' && (every || doc.unit !== 'ms');
-    return isTime ? write(value) : value;
+    if (!isTime) return value;
+    return doc.isRetention ? write(value).replace(/m$/, 'min') : write(value);
   }
   if (inside === null) return value;
   if (isList(value))

@@ -7,7 +7,7 @@ import type { Common, Degradation, Part, Prepared, Transition } from '../lifecyc
 
 export class TablesPart implements Part {
   readonly name = 'tables';
-  readonly reads = ['tables'] as const;
+  readonly reads = ['tables', 'rules'] as const;
   readonly kind = TABLE_KIND;
   private tables: Tables | null = null;
   private readonly common: Common;
@@ -22,12 +22,14 @@ export class TablesPart implements Part {
     return this.tables?.find(name);
   }
 
-  async prepare({ next: { config }, effects }: Transition): Promise<Prepared> {
+  async prepare({ before, next: { config }, dryRun, effects }: Transition): Promise<Prepared> {
     if (config.tables.length === 0 && this.tables === null) return {};
     const { Tables } = await import('../../addons/tables/tables.ts');
     const { clock, log, metrics } = this.common;
     this.tables ??= new Tables({ broker: this.broker(), clock, log, metrics });
-    const { restarts, commit } = await this.tables.prepare(config.tables.map(({ source: _, ...settings }) => settings));
+    const wanted = config.tables.map(({ source: _, ...settings }) => settings);
+    const { restarts, commit } = await this.tables.prepare(wanted, config.rules);
+    if (dryRun && before !== null) effects.warnings.push(...(await this.tables.forecast(wanted, config.rules)));
     effects.restarts.push(...restarts.map((name) => `tables.${name}`));
     return { commit };
   }

@@ -16,7 +16,12 @@ class Box {
 
   /** How many days the cutoff lies before the clock. */
   get keptDays(): number {
-    return (this.clock.now() - new Ageing('t', KEEP_MS, this.clock, this.state).cutoffMs()) / DAY_MS;
+    this.ageing.advance();
+    return (this.clock.now() - this.ageing.limit().cutoffMs) / DAY_MS;
+  }
+
+  get ageing(): Ageing {
+    return new Ageing('t', KEEP_MS, this.clock, this.state);
   }
 
   run(days: number): number {
@@ -82,6 +87,27 @@ it('never lets a step forward delete a row that is younger than most of keep', (
       box.run(1);
       if (random.below(20) === 0) box.set(random.below(500));
       if (random.below(20) === 0) box.reboot(random.pick([0, 100, 4000]));
+    }
+  }
+});
+
+it('calls a mark old only when keep has passed, whatever the clock shows, and does so in the end', () => {
+  const random = new Random(Number(process.env.SEED ?? 1));
+  const today = (day: number): number => Date.UTC(2027, 0, 1 + day);
+  for (let round = 0; round < 20; round++) {
+    const box = new Box();
+    // Some boards never learn the date.
+    const shownMs = (day: number): number =>
+      round % 5 === 0 ? 0 : random.pick([0, today(day - 20), today(day - 900), today(day)]);
+    for (let day = 0; day < 300; day++) {
+      const event = day === 0 ? 0 : random.below(10);
+      if (event === 0) box.reboot((shownMs(day) - box.clock.now()) / DAY_MS);
+      else if (event === 1) box.set((shownMs(day) - box.clock.now()) / DAY_MS);
+      box.ageing.mark({ serial: String(day), row: null });
+      const { mark, isMarkOld } = box.ageing.limit();
+      if (isMarkOld) expect(day - Number(mark?.serial)).toBeGreaterThanOrEqual(90);
+      expect(day - Number(mark?.serial)).toBeLessThan(180);
+      box.run(1);
     }
   }
 });

@@ -34,6 +34,13 @@ export async function tableBench(lasting = '') {
       writeFileSync(join(made.folder, 'test.conf'), head + conf);
       expect(await made.gateway.reload({ allowLockout: true })).toMatchObject({ ok: true });
     },
+    /** What a dry run says about tables. */
+    async dryRun(conf: string): Promise<unknown> {
+      writeFileSync(join(made.folder, 'test.conf'), head + conf);
+      const result = await made.gateway.reload({ dryRun: true });
+      const warnings = result.ok ? result.report?.warnings : null;
+      return Array.isArray(warnings) ? warnings.filter((one) => String(one).startsWith('tables.')) : result;
+    },
     async send(topic: string, payloads: readonly (string | Buffer)[], qos: 0 | 1 | 2 = 1): Promise<void> {
       await Promise.all(payloads.map((payload) => device.publishAsync(topic, payload, { qos })));
       // Its answer shows that the gateway has read all before it.

@@ -259,20 +259,45 @@ export function tableContract(rig: TableRig): void {
     expect(await bench.reasons('phoenix')).toEqual([]);
   });
 
-  it('warns once of each column that gets text and numbers, and double() and string() cure that', async () => {
+  it.each([
+    ['a word', ['unavailable', 9.5, 21.5]],
+    ['a number', [9.5, 'unavailable', 'nan', 'NaN', ' N/A', '', 21.5]],
+    ['nothing', [undefined, 'None', 9.5, 'Unknown\0', '21.5']],
+  ])('takes words for a missing value as NULL among numbers, if %s comes first', async (first, values) => {
     const { bench, db } = rig;
-    const plain = ['a', 'b', 'c', 'd'].map((name) => `${name} = "payload.${name}"`);
-    await use('motley', `${plain.join(', ')}, e = "double(payload.a)", f = "string(payload.b)"`);
-    const first = '{"a":"unavailable","b":1,"c":1,"d":"on"}';
-    await bench.send('motley', [first, '{"a":9.5,"b":"007","c":true,"d":"7"}', '{"a":21.5,"b":2,"c":null}']);
-    await bench.drained('motley');
-    expect(bench.logged('TAB-MIXED', 'motley').map(({ fields }) => fields?.column)).toEqual(['a', 'b']);
-    expect(await db.sql('SELECT max(e), min(f), count(*) FROM motley')).toEqual([['21.5', '007', '3']]);
+    const table = `gaps_${first.split(' ').at(-1)}`;
+    for (const [i, v] of [...values, 'open', 'Infinity', [1]].entries()) {
+      // Each value finds a writer that knows only what the table holds.
+      await use(table, 'v = "payload.v"', `keep_rows = ${100 + i}`);
+      await bench.send(table, [JSON.stringify({ v })]);
+      await bench.drained(table);
+    }
+    const [row] = await db.sql(`SELECT max(v), avg(v), count(v), count(*) FROM ${table}`);
+    expect(row.map(Number)).toEqual([21.5, 15.5, 2, values.length]);
+    expect(await bench.reasons(table)).toEqual(Array(3).fill(expect.stringContaining('takes numbers')));
+  });
+
+  it('gives a column of text such words as they are, and other columns NULL', async () => {
+    const { bench, db } = rig;
+    await use('worded', 'a = "payload.a", b = "string(payload.b)", c = "payload.c", d = "rawPayload", e = "payload.e"');
+    await bench.send('worded', ['{"a":"on","b":"unknown","c":true}']);
+    await bench.drained('worded');
+    await bench.send('worded', ['{"a":"unknown","b":7,"c":"unknown","e":1}', '{"c":false,"e":"unknown"}']);
+    await bench.drained('worded');
+    expect(await db.sql('SELECT a, b FROM worded ORDER BY rowid LIMIT 2')).toEqual([
+      ['on', 'unknown'],
+      ['unknown', '7'],
+    ]);
+    expect(await db.sql('SELECT count(c), count(e), count(*) FROM worded')).toEqual([['2', '1', '3']]);
+    await use('whole', '');
+    await bench.send('whole', ['unknown']);
+    await bench.drained('whole');
+    expect(await db.sql('SELECT payload FROM whole')).toEqual([['unknown']]);
   });
 
   it('warns of a number for a column that text has made before a restart', async () => {
     const { bench } = rig;
-    for (const [i, payload] of ['{"n":"unavailable"}', '{"n":9.5}'].entries()) {
+    for (const [i, payload] of ['{"n":"starting"}', '{"n":9.5}'].entries()) {
       await use('spoilt', undefined, `keep_rows = ${10 + i}`);
       await bench.send('spoilt', [payload]);
       await bench.drained('spoilt');
@@ -384,7 +409,7 @@ export function serverContract(rig: TableRig): void {
     expect(await until(() => bench.problemOf('guarded'))).toMatch(/password/);
     expect(await examine(conf)).toMatchObject([{ state: 'fail', text: expect.stringMatching(/password/) }]);
     await bench.send('guarded', readings(0, 20));
-    writeFileSync(file, 's3cret\r\n');
+    writeFileSync(file, 's3cret\r\n\n\n');
     await until(() => /permission denied|command denied/.test(bench.problemOf('guarded') ?? ''));
     expect(await examine(conf)).toMatchObject([{ state: 'fail', text: expect.stringMatching(/denied/) }]);
     expect(await examine(conf.replace('password_file', 'table = absent, password_file'))).toMatchObject([
@@ -504,7 +529,7 @@ export function serverContract(rig: TableRig): void {
     for (const name of names) expect(await written(name)).toEqual(numbers(0, 50));
   });
 
-  it('verifies the server with ssl (needs openssl)', async () => {
+  it('verifies the server with ssl, and uses its TLS without (needs openssl)', async () => {
     const { bench, db } = rig;
     const [authority, stranger] = [new Authority(), new Authority('Other')];
     const secured = (ssl: string, keys = db.keys()): string => tableConf('secured', `${keys}, ssl { ${ssl} }`);
@@ -518,6 +543,12 @@ export function serverContract(rig: TableRig): void {
     await server().useTls(authority.issue({ name: 'db', alt: ['IP:127.0.0.1'] }));
     expect(await examine(secured(`cacertfile = "${stranger.ca}"`))).toMatchObject([{ state: 'fail' }]);
     expect(await examine(secured('verify_peer = false'))).toMatchObject([{ state: 'ok' }]);
+    const url = await server().addUser('prudent', 'pw');
+    await db.sql('CREATE TABLE preferred (n INTEGER)');
+    await db.sql('GRANT INSERT ON preferred TO prudent');
+    await bench.use(tableConf('preferred', `url = "${url}", password = pw`));
+    await bench.send('preferred', readings(0, 1));
+    expect([await written('preferred', 'n'), await server().usesTls('prudent')]).toEqual([[0], true]);
     await bench.use(secured(trusting));
     await bench.send('secured', readings(0, 3));
     expect(await written('secured')).toEqual([0, 1, 2]);

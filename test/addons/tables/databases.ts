@@ -24,6 +24,7 @@ export interface TestDatabase {
     readonly bytes: string;
     readonly time: string;
     readonly json: string;
+    readonly serial: string;
     readonly dropsIndexOn?: boolean;
     hex(column: string): string;
     utc(column: string): string;
@@ -38,6 +39,8 @@ export interface TestDatabase {
     /** Parts of such statements. `noted` is true if `note` has run in the same INSERT. */
     readonly inTrigger: Readonly<Record<'raise' | 'note' | 'noted', string>> & { sleep(seconds: number): string };
     useTls(pair: KeyPair): Promise<void>;
+    /** Whether the user, who is connected, has come over TLS. */
+    usesTls(user: string): Promise<boolean>;
   };
 }
 
@@ -66,6 +69,7 @@ export async function sqlite(): Promise<TestDatabase & { readonly file: string }
       bytes: 'BLOB',
       time: 'TEXT',
       json: 'TEXT',
+      serial: 'INTEGER',
       hex: (column) => `lower(hex(${column}))`,
       utc: (column) => column,
     },
@@ -100,6 +104,7 @@ export async function postgres(): Promise<TestDatabase & { readonly instance: Te
       bytes: 'bytea',
       time: 'timestamptz',
       json: 'jsonb',
+      serial: 'serial',
       hex: (column) => `encode(${column}, 'hex')`,
       utc: (column) => `to_char(${column} AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')`,
     },
@@ -127,6 +132,12 @@ export async function postgres(): Promise<TestDatabase & { readonly instance: Te
         await server.set('ssl_key_file', server.write('tls.key', readFileSync(key)));
         await server.set('ssl_cert_file', server.write('tls.pem', readFileSync(cert)));
         await server.set('ssl', 'on');
+      },
+      async usesTls(user) {
+        const rows = await sql(
+          `SELECT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE usename = '${user}'`,
+        );
+        return rows.join() === 't';
       },
     },
   };
@@ -161,6 +172,7 @@ export async function mariadb(): Promise<TestDatabase> {
       bytes: 'BLOB',
       time: 'DATETIME(3)',
       json: 'JSON',
+      serial: 'INTEGER AUTO_INCREMENT',
       dropsIndexOn: true,
       hex: (column) => `lower(hex(${column}))`,
       utc: (column) => `left(date_format(${column}, '%Y-%m-%dT%T.%f'), 23) || 'Z'`,
@@ -187,7 +199,13 @@ export async function mariadb(): Promise<TestDatabase> {
       async useTls({ key, cert }) {
         const files = [server.write('tls.key', readFileSync(key)), server.write('tls.pem', readFileSync(cert))];
         await crash();
-        await server.up(`--ssl-key=${files[0]}`, `--ssl-cert=${files[1]}`);
+        await server.up(`--ssl-key=${files[0]}`, `--ssl-cert=${files[1]}`, '--userstat');
+      },
+      async usesTls(user) {
+        const counts = 'total_ssl_connections > 0 AND total_ssl_connections = total_connections';
+        return (
+          (await sql(`SELECT ${counts} FROM information_schema.user_statistics WHERE user = '${user}'`)).join() === '1'
+        );
       },
     },
   };

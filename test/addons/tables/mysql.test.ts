@@ -1,6 +1,8 @@
 // Tables in a real MariaDB.
 import { describe, expect, it } from 'vitest';
+import { Authority } from '../../harness/certificates.ts';
 import { hasMariadb } from '../../harness/mariadb.ts';
+import { until } from '../../harness/wait.ts';
 import { numbers, readings, tableConf } from './bench.ts';
 import { examine, serverContract, tableContract, tableRig } from './contract.ts';
 import { mariadb } from './databases.ts';
@@ -53,5 +55,30 @@ describe.skipIf(!hasMariadb)('a table (needs mariadb)', () => {
     expect(await rig.written('front', 'n')).toEqual([0, 1, 2]);
   });
 
+  /** Lets a table with `ssl` fail three times, and returns how many handshakes the server saw broken off. */
+  async function brokenHandshakes(table: string, ssl: string, problem: RegExp): Promise<number> {
+    const { bench, db } = rig;
+    const broken = async () => Number((await db.sql("SHOW GLOBAL STATUS LIKE 'Aborted_connects_preauth'"))[0][1]);
+    const before = await broken();
+    await bench.use(tableConf(table, `${db.keys()}, ssl { ${ssl} }`));
+    await until(() => bench.total('failures', table) >= 3);
+    expect(bench.problemOf(table)).toMatch(problem);
+    return (await broken()) - before;
+  }
+
+  it('does not get its host blocked by a server that lacks the TLS which ssl asks for', async () => {
+    expect(await brokenHandshakes('demanding', 'verify_peer = false', /offers no TLS/)).toBe(0);
+  });
+
   serverContract(rig);
+
+  it('breaks off only its first handshake with a server that it does not trust (needs openssl)', async () => {
+    const [authority, stranger] = [new Authority(), new Authority('Other')];
+    const use = (by: Authority) => rig.db.server?.useTls(by.issue({ name: 'db', alt: ['IP:127.0.0.1'] }));
+    await use(stranger);
+    expect(await brokenHandshakes('wary', `cacertfile = "${authority.ca}"`, /not trusted/)).toBeLessThanOrEqual(1);
+    await use(authority);
+    await rig.bench.send('wary', readings(0, 2));
+    expect(await rig.written('wary')).toEqual([0, 1]);
+  });
 });

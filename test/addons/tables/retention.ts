@@ -9,7 +9,7 @@ const DIGITS = `(${numbers(0, 10)
   .map((d) => `SELECT ${d} AS d`)
   .join(' UNION ALL ')})`;
 
-export function retentionContract(rig: TableRig): void {
+export function retentionContract(rig: TableRig, isServer = true): void {
   const left = async (table: string): Promise<number[]> =>
     (await rig.db.sql(`SELECT n FROM ${table} ORDER BY n`)).flat().map(Number);
   /** Waits for these rows, and for the end of the pass: a further row is written only between its steps. */
@@ -49,10 +49,10 @@ export function retentionContract(rig: TableRig): void {
     expect(await left('shared')).toEqual(numbers(20_000, 30_000));
   });
 
-  it('deletes by age, and neither a row from the future nor one without a time misleads it', async () => {
+  it('deletes by age, but no row from the future, and none whose age is unknown', async () => {
     const unset = Date.now() / DAY_MS - 1;
     await fill('aged', [null, unset, 200, null, 91, null, 89, -4000, null, 1000, unset, 0], 'keep = 90d');
-    await expectLeft('aged', [5, 6, 7, 8, 10, 11]);
+    await expectLeft('aged', [0, 1, 3, 5, 6, 7, 8, 10, 11]);
     expect(rig.bench.logged('TAB-KEEP', 'aged')).toEqual([]);
   });
 
@@ -78,22 +78,105 @@ export function retentionContract(rig: TableRig): void {
     await until(async () => (await left('twofold')).length === 3);
   });
 
-  it('deletes rows as they age, and none because the clock is set forward', async () => {
+  /** Waits for a whole pass of `keep`, which alone deletes a row that another program has dated long ago. */
+  async function passOver(table: string, time = "'2020-01-02 00:00:00'"): Promise<void> {
+    for (const keep of ['91d', '90d']) {
+      await rig.db.sql(`INSERT INTO ${table} (n, "time") VALUES (-1, ${time})`);
+      await rig.use(table, 'n = "payload.n", time = "payload.?t.orValue(now)"', `keep = ${keep}`);
+      await until(async () => !(await left(table)).includes(-1));
+      await rig.bench.send(table, readings(1e6, 1e6 + 1));
+      await rig.bench.drained(table);
+    }
+  }
+  const ownRows = async (table: string): Promise<number[]> => (await left(table)).filter((n) => n < 1e6);
+
+  it('deletes no row because the clock is set forward', async () => {
     const { bench } = rig;
     onTestFinished(() => void (bench.clock.aheadMs = 0));
     await fill('ageing', [1000, 1], 'keep = 90d');
     await expectLeft('ageing', [1]);
     bench.clock.aheadMs = 400 * DAY_MS;
-    await bench.send('ageing', [JSON.stringify({ n: 0, t: Date.now() - 1000 * DAY_MS })]);
-    await bench.drained('ageing');
-    await rig.use('ageing', undefined, 'keep = 91d');
-    await until(async () => !(await left('ageing')).includes(0));
-    expect(await left('ageing')).toEqual([1, 1e6, 1e6 + 1]);
-    bench.clock.aheadMs = 0;
-    await rig.use('brief', undefined, 'keep = 1s');
-    await bench.send('brief', readings(0, 3));
-    await bench.drained('brief');
-    await until(async () => (await left('brief')).length === 0);
+    await passOver('ageing');
+    expect(await ownRows('ageing')).toEqual([1]);
+  });
+
+  if (isServer)
+    it("deletes no row that is young by the server's clock, if the box has always been ahead", async () => {
+      const { bench } = rig;
+      onTestFinished(() => void (bench.clock.aheadMs = 0));
+      await fill('outvoted', [1000, 1], '');
+      bench.clock.aheadMs = 400 * DAY_MS;
+      await passOver('outvoted');
+      expect(await ownRows('outvoted')).toEqual([1]);
+    });
+
+  it.each([
+    ['serial', ''],
+    ['plain', 'job_id VARCHAR(40) UNIQUE, n INTEGER, "time" TIMESTAMP NULL'],
+  ])('keeps what a board with an old date has written, once it is set, in a %s table', async (kind, columns) => {
+    const { bench, db } = rig;
+    const table = `board_${kind}`;
+    onTestFinished(() => void (bench.clock.aheadMs = 0));
+    if (columns !== '') await db.sql(`CREATE TABLE ${table} (${columns})`);
+    await rig.use(table, 'n = "payload.n", time = "now"', 'keep = 90d');
+    for (const [n, days] of [0, -700, 0].entries()) {
+      bench.clock.aheadMs = days * DAY_MS;
+      await bench.send(table, readings(n, n + 1));
+      await bench.drained(table);
+    }
+    await passOver(table);
+    expect(await ownRows(table)).toEqual([0, 1, 2]);
+  });
+
+  it('deletes rows with wrong times, or none, only when keep has really passed since they came', async () => {
+    const { bench } = rig;
+    const set = 'n = "payload.n", time = "payload.t"';
+    await rig.use('wrong', set, 'keep = 90d');
+    const times = [5, 6, null, '2021-03-04T05:06:07Z', Date.now()];
+    await bench.send(
+      'wrong',
+      times.map((t, n) => JSON.stringify({ n, t })),
+    );
+    await bench.drained('wrong');
+    await passOver('wrong');
+    expect(await ownRows('wrong')).toEqual(numbers(0, 5));
+    await rig.use('wrong', set, 'keep = 1s');
+    await until(async () => (await left('wrong')).length === 0);
+  });
+
+  it("keeps the newest rows if the user's own key wraps", async () => {
+    const { bench, db } = rig;
+    await db.sql(`CREATE TABLE wrapped (id ${db.dialect.serial} PRIMARY KEY, n INTEGER, "time" BIGINT)`);
+    const set = 'id = "int(payload.n) % 100 + 1", n = "payload.n", time = "1700000000000 + int(payload.n)"';
+    await rig.use('wrapped', set);
+    await bench.send('wrapped', readings(80, 105));
+    await bench.drained('wrapped');
+    await rig.use('wrapped', set, 'keep_rows = 10');
+    await until(async () => (await left('wrapped')).length <= 10);
+    expect(await left('wrapped')).toEqual(numbers(95, 105));
+  });
+
+  it('keeps the newest rows of a table without a serial if their time falls back', async () => {
+    const { bench, db } = rig;
+    await db.sql(`CREATE TABLE fallen (n INTEGER PRIMARY KEY, "time" BIGINT)${db.server ? '' : ' WITHOUT ROWID'}`);
+    await rig.use('fallen', 'n = "payload.n", time = "payload.t"', 'keep_rows = 3');
+    for (const [n, day] of [5, 6, 7, 1, 2, 3].entries()) {
+      await bench.send('fallen', [JSON.stringify({ n, t: Date.UTC(2024, 0, day) })]);
+      await bench.drained('fallen');
+    }
+    expect((await left('fallen')).slice(-3)).toEqual([3, 4, 5]);
+  });
+
+  it('says in a dry run how many rows would go, and deletes none', async () => {
+    const { bench, db } = rig;
+    await fill('warned', numbers(0, 151), '');
+    const warningsOf = (keys: string) => bench.dryRun(tableConf('warned', `${db.keys()}, ${keys}`));
+    expect(await warningsOf('keep = "6 minutes"')).toEqual(['tables.warned: 150 of its 151 rows would be deleted']);
+    expect(await warningsOf('keep_rows = 100')).toEqual(['tables.warned: 51 of its 151 rows would be deleted']);
+    expect(await warningsOf('keep = "6 months"')).toEqual([]);
+    expect(await warningsOf('keep = 1d, table = unmade')).toEqual([]);
+    expect(await left('warned')).toHaveLength(151);
+    await expect(db.sql('SELECT 1 FROM unmade')).rejects.toThrow();
   });
 
   it('leaves the rows without a time alone while a table without a serial is within keep_rows', async () => {

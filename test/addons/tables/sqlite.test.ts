@@ -2,6 +2,7 @@
 import { existsSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import type { AgeLimit } from '../../../src/addons/tables/ageing.ts';
 import { SqliteTable } from '../../../src/addons/tables/sqlite.ts';
 import { SqliteFile } from '../../../src/addons/tables/sqlite-file.ts';
 import { TableWriter } from '../../../src/addons/tables/writer.ts';
@@ -15,7 +16,7 @@ import { retentionContract } from './retention.ts';
 
 const rig = tableRig(sqlite);
 tableContract(rig);
-retentionContract(rig);
+retentionContract(rig, false);
 
 function read(file: string, sql: string): unknown[] {
   const db = openDatabase(file);
@@ -81,10 +82,13 @@ it('deletes as soon as a full disk has room again', async () => {
   const write = () =>
     writer.write({ rows: ['{"n":2}'], jobIds: [null], timesMs: [Date.now()], shownMs: [0], mayWait: false });
   file.use((open) => open.exec('PRAGMA query_only = 1'));
-  for (let cutoffMs: number | null = Date.UTC(2025, 0, 1); (await writer.trim(cutoffMs)).needsTrim; ) cutoffMs = null;
+  const trim = (limit: AgeLimit | null) => writer.trim({ limit, filled: [] });
+  const mark = { serial: '1', row: '2024-01-01T00:00:00.000Z' };
+  let limit: AgeLimit | null = { cutoffMs: Date.UTC(2025, 0, 1), mark, isMarkOld: false, earliestMs: Infinity };
+  while ((await trim(limit)).needsTrim) limit = null;
   expect((await write()).problem).toMatch(/readonly/);
   file.use((open) => open.exec('PRAGMA query_only = 0'));
-  for (let { needsTrim } = await write(); needsTrim; ) ({ needsTrim } = await writer.trim(null));
+  for (let { needsTrim } = await write(); needsTrim; ) ({ needsTrim } = await trim(null));
   expect(await db.sql('SELECT n FROM crammed')).toEqual([['2']]);
 });
 
@@ -108,6 +112,14 @@ it('makes a dead letter of a row on which a function of the table fails', async 
   await rig.bench.send('parsed', ['{"n":1,"doc":"{"}', '{"n":2,"doc":{"a":1}}']);
   expect(await rig.written('parsed')).toEqual([2]);
   expect(await rig.bench.reasons('parsed')).toEqual(['malformed JSON']);
+});
+
+it('keeps text in a column whose type SQLite does not know, or that holds text already', async () => {
+  await rig.db.sql("CREATE TABLE loose (a JSON, b STRING, c); INSERT INTO loose (c) VALUES (1), ('on'), (2)");
+  await rig.use('loose', 'a = "payload", b = "payload", c = "payload"');
+  await rig.bench.send('loose', ['off', 'unknown']);
+  await rig.bench.drained('loose');
+  expect((await rig.db.sql('SELECT * FROM loose LIMIT 2 OFFSET 3')).join()).toBe('off,off,off,unknown,unknown,unknown');
 });
 
 it('drops the oldest rows of a full queue, and names the key', async () => {

@@ -57,7 +57,7 @@ export class Neighbours {
       listeners.tcp { bind = "127.0.0.1:0" }
       http_server { ip_addr = "127.0.0.1", port = ${ports.console}, username = "admin", password = "soak-Pw-1" }
       persistence { path = "{dir}/data/t.db" }
-      record { topics = ["t/3/#", "ruled/#", "will"], keep = 2m }
+      record { topics = ["t/3/#", "ruled/#", "will"], keep = 2min }
       mqtt { max_mqueue_len = 20, max_inflight_window = 20 }
       rules.shaped { from = ["t/5/+", "t/6/+"], where = "payload.v > 10", set { v = "payload.v * 2" }, to = "ruled/a" }
       rules.paced { from = "t/7/+", changed = "payload.v", throttle = 2s, to = "ruled/{1}" }

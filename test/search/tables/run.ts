@@ -1,10 +1,12 @@
 // `make search NAME=tables`: rows under kills, stops, reloads, outages, lost commits and retried dead letters,
 // at QoS 1 and 2, with one gateway or two, and with deleting. The faults of a database are spread over those scenes.
+// Then deleting under wrong clocks and odd keys, with as many steps in each of its scenes as there are faults in all.
 //   npx tsx test/search/tables/run.ts [--faults N] [--seed N] [--database NAME]
 import { parseArgs } from 'node:util';
 import { DATABASES } from '../../addons/tables/databases.ts';
 import { gatewayProgram } from '../../harness/kill-gateway.ts';
 import { Random } from '../../harness/random.ts';
+import { DELETING_SCENES, rowsUnderDeleting } from './deleting.ts';
 import { rowsUnderFaults, SCENES } from './faults.ts';
 
 const { values } = parseArgs({
@@ -29,6 +31,11 @@ try {
           Math.ceil(Number(values.faults) / SCENES.length),
           scene,
         );
+        console.log(JSON.stringify({ database, ...scene, ...outcome }));
+        if (outcome.complaints.length > 0) process.exitCode = 1;
+      }
+      for (const scene of DELETING_SCENES) {
+        const outcome = await rowsUnderDeleting(db, random, Number(values.faults), scene);
         console.log(JSON.stringify({ database, ...scene, ...outcome }));
         if (outcome.complaints.length > 0) process.exitCode = 1;
       }

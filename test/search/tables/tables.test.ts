@@ -3,7 +3,8 @@ import { expect, it, onTestFinished } from 'vitest';
 import { sqlite } from '../../addons/tables/databases.ts';
 import { gatewayProgram } from '../../harness/kill-gateway.ts';
 import { Random } from '../../harness/random.ts';
-import { rounds } from '../../harness/rounds.ts';
+import { rounds, sampled } from '../../harness/rounds.ts';
+import { DELETING_SCENES, rowsUnderDeleting } from './deleting.ts';
 import { rowsUnderFaults } from './faults.ts';
 
 it.each([
@@ -18,4 +19,11 @@ it.each([
   const outcome = await rowsUnderFaults(program, db, new Random(Number(process.env.SEED ?? 1)), rounds(6, 40), scene);
   expect(outcome.complaints).toEqual([]);
   expect(outcome.readings).toBeGreaterThan(100);
+});
+
+it.each(sampled(DELETING_SCENES, 3))('no row is deleted early, whatever the clocks and keys: %o', async (scene) => {
+  const db = await sqlite();
+  onTestFinished(() => db.stop());
+  const outcome = await rowsUnderDeleting(db, new Random(Number(process.env.SEED ?? 1)), rounds(15, 60), scene);
+  expect(outcome.complaints).toEqual([]);
 });

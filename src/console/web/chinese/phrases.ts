@@ -11,6 +11,7 @@ export const CHINESE_PHRASES: Readonly<Partial<Record<PhraseId, string>>> = {
   wholeNumber: '整数',
   size: '大小（例如 512B、16KB、8MB）',
   duration: '时长（例如 500ms、5s、10m）',
+  retention: '时长（例如 90 days、6 months 或 30 minutes；单独的 m 有歧义）',
   text: '文本',
   quotedText: '带引号的文本',
   scalar: '单个值',

@@ -65,6 +65,7 @@ export const ADDON_KEYS: Readonly<Record<string, string>> = {
   'File with that password; read for each connection.': '存放该密码的文件；每次连接时读取。',
   'Whether TLS is required.': '是否必须使用 TLS。',
   'The rows of this time share one commit.': '这段时间内的行共用一次提交。',
-  'Age at which rows are deleted; it must have a unit. 0 = no limit.': '行达到此年龄后即被删除；必须带单位。0 = 不限。',
+  'Age at which rows are deleted, with a unit, such as 30 minutes, 90 days or 6 months. 0 = no limit.':
+    '行达到此年龄后即被删除；必须带单位，例如 30 minutes、90 days 或 6 months。0 = 不限。',
   'Older rows beyond this number are deleted. 0 = all are kept.': '超出此数量的较旧的行将被删除。0 = 全部保留。',
 };

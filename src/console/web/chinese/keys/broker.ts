@@ -278,7 +278,8 @@ export const BROKER_KEYS: Readonly<Record<string, string>> = {
     'publishes、bytes 或 inflight 超出时：delay = 到时才继续读取该客户端；drop = 丢弃流量最大的来源的 QoS 0，延迟 QoS 1 和 2；disconnect = 0x96（inflight：0x97）。connects：delay = CONNACK 最多等待 5 秒；其他情况及超时以 0x9F 拒绝。',
   'Topic filters of the messages that are recorded. Empty = nothing is recorded.':
     '要录制的消息的主题过滤器。空 = 不录制。',
-  'Age at which recorded messages are deleted. 0 = no limit.': '录制的消息保留多久后删除。0 = 不限。',
+  'Age at which recorded messages are deleted, such as 30 minutes, 7 days or 6 months. 0 = no limit.':
+    '录制的消息保留多久后删除，例如 30 minutes、7 days 或 6 months。0 = 不限。',
   'Maximum size of the file in use; beyond it, the oldest recorded messages are deleted. 0 = no limit.':
     '文件的最大使用量；超出时删除最旧的录制消息。0 = 不限。',
   'File of the recording. Empty = next to the persistence database, with -archive in its name.':
