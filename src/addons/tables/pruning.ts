@@ -159,8 +159,10 @@ function undatedRanges(time: DatabaseColumn): RowCondition[][] {
   return [none, [[time, '<', DATED_MS / 1000]], noSeconds];
 }
 
+/** A column that has cut the milliseconds off a row's time would make that row seem older than its own time. */
 function timeValue(ms: number, time: DatabaseColumn): BoundValue {
-  return fitted(new Date(ms), time, () => {});
+  const isCoarse = time.kind === 'time' && (time.scale ?? 3) < 3;
+  return fitted(new Date(isCoarse ? ms - (ms % 1000) : ms), time, () => {});
 }
 
 function boundOf(serial: string | null): BoundValue {
