@@ -17,7 +17,8 @@ peers=(mosquitto:mosquitto mosquitto_pub:mosquitto-clients nngcat:nng-utils nano
   chromium:chromium promtool:prometheus gcc:gcc groff:groff fish:fish zsh:zsh faketime:faketime slapd:slapd
   nft:nftables ip:iproute2 sqlite3:sqlite3
   tinyproxy:tinyproxy-bin microsocks:microsocks pgbouncer:pgbouncer bindfs:bindfs mkfs.ext4:e2fsprogs
-  mariadbd:mariadb-server-core mariadb:mariadb-client-core rabbitmq-server:rabbitmq-server nats-server:nats-server nginx:nginx)
+  mariadbd:mariadb-server-core mariadb:mariadb-client-core rabbitmq-server:rabbitmq-server nats-server:nats-server nginx:nginx
+  influxd:influxdb victoria-metrics:victoria-metrics)
 # files that identify packages without a program
 headers=(/usr/include/nng/nng.h:libnng-dev)
 policy=${DPKG_ROOT:-}/usr/sbin/policy-rc.d
