@@ -10,7 +10,7 @@ import { type ColumnWatch, type ParsedRow, RowBinder } from './binder.ts';
 import { type BoundRow, RowError, type TableDatabase } from './database.ts';
 import { sortOf } from './fit.ts';
 import { knownJobIds } from './lookup.ts';
-import { type AgeNews, type PruningForecast, Pruner, type Retention, type TrimOrder } from './pruner.ts';
+import { type AgeNews, Pruner, type PruningForecast, type Retention, type TrimOrder } from './pruner.ts';
 
 /** Parallel lists, which pass to a thread faster than objects. */
 export interface RowBatch {
